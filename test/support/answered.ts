@@ -1,11 +1,11 @@
 import { eventually } from "./eventually.ts";
 
-/** An election, or a node or store that is still catching up, refuses a request or leaves its outcome open. */
+/** The statuses of a temporary refusal and of an unknown outcome, as during an election or while a node catches up. */
 const TEMPORARY_STATUSES: readonly number[] = [503, 504];
 
 /**
- * Repeats a request until it has a final answer, as the manual tells callers to. A lost connection is no answer either.
- * The request must be safe to repeat.
+ * Repeats a request until it has a final answer, as the manual tells callers to. It also retries after a lost
+ * connection. The request must be safe to repeat.
  */
 export function answered<Reply extends { readonly status: number; readonly body: unknown }>(
   request: () => Promise<Reply>,

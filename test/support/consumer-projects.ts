@@ -44,7 +44,7 @@ export async function installConsumerProjects(folder: string): Promise<ConsumerP
     runIn(project, "npm", "install", "--prefer-offline", ...packages);
   writeJson(jest, "package.json", { dependencies });
   await install(jest, "hono@4.13.21");
-  // npm prepares a git dependency by installing all of its tools. The second project finds it prepared.
+  // npm prepares a git dependency by installing all of its tools. Copying the first project avoids doing that twice.
   await runIn(folder, "cp", "-R", jest, vitest);
   writeJson(vitest, "package.json", { type: "module", dependencies });
   const linters = ["publint@0.3.25", "@arethetypeswrong/cli@0.18.5"];
@@ -71,7 +71,10 @@ export async function installConsumerProjects(folder: string): Promise<ConsumerP
   return { jest, vitest };
 }
 
-/** Jest runs every file in `__tests__`, where its project's compiler writes, and cannot read TypeScript. */
+/**
+ * Copies the test files into both projects. Jest cannot read TypeScript, so those files go to `src`, and the compiler
+ * writes them to `__tests__`, where Jest runs every file.
+ */
 function addTests({ jest, vitest }: ConsumerProjects): void {
   for (const name of readdirSync(join(TESTS, "jest"))) {
     cpSync(join(TESTS, "jest", name), join(jest, name.endsWith(".ts") ? "src" : "__tests__", name));

@@ -1,4 +1,7 @@
-/** A node refuses writes until it has caught up with its sockets, which takes at least 100 ms. */
+/**
+ * How long a refused write is retried. After a pause, a node refuses writes for at least 100 ms while it reads its
+ * sockets.
+ */
 const DEADLINE_MS = 5_000;
 const INTERVAL_MS = 50;
 

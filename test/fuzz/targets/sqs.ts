@@ -51,10 +51,13 @@ const REQUESTS: readonly (readonly [action: string, input: object])[] = [
   ["ChangeMessageVisibilityBatch", { Entries: [{ Id: "a", ReceiptHandle: "AQEBAQEBcQ", VisibilityTimeout: 1 }] }],
 ];
 
-/** No request may cause an internal error, or store a message that cannot be received. The action is in its body. */
+/**
+ * No request may cause an internal error, or store a message that cannot be received. The input's `Action` field names
+ * the action.
+ */
 function requests(): Subject {
   let store: QueueStore;
-  // Each case has a new store, but an application takes too long to build.
+  // Each case gets a new store. All cases share one application, because building it takes too long.
   const current = {
     get backend() {
       return store.backend;
@@ -82,7 +85,7 @@ function requests(): Subject {
           "CreateQueue",
           JSON.stringify({ QueueName, Attributes: { FifoQueue: `${QueueName === "f.fifo"}` } }),
         );
-        // A receive then never waits.
+        // Every queue holds a message, so that a receive never waits.
         await queues.publish(QueueName, [WAITING]);
       }
       const Attributes = { RedrivePolicy: ATTRIBUTES.RedrivePolicy };
@@ -96,7 +99,10 @@ function requests(): Subject {
   };
 }
 
-/** The input is an unsigned header, which may change, and a request's lines, in which only spaces may. */
+/**
+ * Checks that a changed request fails verification. The input's first line is an unsigned header, which may change
+ * freely. The other lines are the signed request, in which only spaces may change.
+ */
 function signatures(): Subject {
   const [key, token, nowMs] = [new SqsKey("5e".repeat(32)), TOKENS[0]!, Date.UTC(2027, 0)];
   const pair = { accessKeyId: `mfk_${token.id}`, secretAccessKey: key.secretOf(token.hash) };

@@ -68,7 +68,10 @@ export class Shop implements AsyncDisposable {
     return new Shop(project, port);
   }
 
-  /** The service gets the README's variables. It keeps its settings for Redis, where nothing listens. */
+  /**
+   * Starts the service with the README's variables. It keeps its Redis settings, which point to a port where nothing
+   * listens.
+   */
   static onMufakat(project: string, ports: readonly number[]): Shop {
     const lines = withPorts(readPage("README.md"), ports).matchAll(/^(MUFAKAT_URL|NODE_OPTIONS)="?([^"\n]+)/gm);
     return new Shop(project, freePorts(1)[0]!, Object.fromEntries([...lines].map((line) => line.slice(1))));
@@ -120,7 +123,7 @@ export class Shop implements AsyncDisposable {
     await page.getByRole("tab", { name: "Logs" }).click();
     await page.getByText("priced in a child process").waitFor();
 
-    // The board cleans only the jobs that finished five seconds ago.
+    // The board cleans only the jobs that finished at least five seconds ago.
     const isCleaned = async (): Promise<boolean> => {
       await open("mails?status=completed");
       if ((await page.getByRole("link", { name: /^COMPLETED/ }).textContent())?.match(/\d/) === null) return true;

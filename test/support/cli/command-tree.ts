@@ -2,7 +2,7 @@ import type { commands } from "../../../src/cli/application.ts";
 import { kebabCase } from "../../../src/settings/setting.ts";
 
 interface CommandInTree {
-  /** `lock ls` */
+  /** The command's full name, such as `lock ls`. */
   readonly name: string;
   /** The visible flags, such as `--fencing-token`. */
   readonly flags: readonly string[];

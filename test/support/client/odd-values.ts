@@ -11,7 +11,7 @@ export interface Place {
   readonly odd: (id: number) => readonly OddValue[];
 }
 
-/** Like MongoDB's ObjectId. */
+/** An id with a `toJSON` method, like MongoDB's ObjectId. */
 export class DatabaseId {
   readonly #text: string;
 
@@ -87,7 +87,7 @@ export const flag: Place = place(
   ],
 );
 
-/** The user's own value. */
+/** An argument that takes any JSON value, such as a message's data. */
 export const json: Place = place(
   (id) => ({ id }),
   (value: object) => [
@@ -103,7 +103,7 @@ export const exactly = (value: unknown): Place =>
     () => refused({ ...MISSING, Infinity, text: "1", "a promise": Promise.resolve(value) }),
   );
 
-/** Gives some of a place's odd values another meaning, by their labels. */
+/** Returns a copy of a place in which the odd values with the given labels have other expected meanings. */
 export function except({ plain, odd }: Place, meanings: Record<string, unknown>): Place {
   const changed = ([label, given, meant]: OddValue): OddValue => [
     label,
@@ -115,7 +115,7 @@ export function except({ plain, odd }: Place, meanings: Record<string, unknown>)
 
 export const optional = (given: Place): Place => except(given, { null: undefined, undefined });
 
-/** A function that is only told of events. A wrong one gets a warning, and the call goes on. */
+/** An event listener. An invalid one causes a warning, and the call goes on. */
 export const listener: Place = except(optional(exactly(() => {})), {
   Infinity: undefined,
   text: undefined,

@@ -13,10 +13,10 @@ export function scripted(behaviours: Record<"a" | "b" | "c", Behaviour>, options
   const clock = new Timeline(new Prng(1));
   const sent: { node: string; input: Record<string, unknown> }[] = [];
   const breaks = new Map<string, (why: string) => void>();
-  /** By node: sends its view again, with the given changes. */
+  /** For each node, a function that makes it send its view again with the given changes. */
   const announce = new Map<string, (changes: Partial<ClusterView>) => void>();
   const links = { open: 0, opened: 0 };
-  /** By operation. Other operations answer with the name of the node. */
+  /** The scripted output of each operation. Any other operation answers with the name of the node. */
   const outputs: Record<string, unknown> = {};
   const transport: Transport = async (url, { onBroken, onView }) => {
     const node = new URL(url).hostname as "a";
@@ -50,7 +50,7 @@ export function scripted(behaviours: Record<"a" | "b" | "c", Behaviour>, options
   };
   const cluster = connect(urls, { transport, clock, followLeaders: false, ...options });
   const end = (call: Promise<unknown>) => clock.run(call.catch((error: unknown) => error));
-  /** Changes every node, and breaks the links unless the nodes only fall silent. */
+  /** Gives every node this behaviour. It also breaks their links, unless the behaviour is `silent`. */
   const become = (behaviour: Behaviour): void => {
     Object.assign(behaviours, { a: behaviour, b: behaviour, c: behaviour });
     if (behaviour !== "silent") for (const onBroken of breaks.values()) onBroken("killed");

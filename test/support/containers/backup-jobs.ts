@@ -11,7 +11,7 @@ export interface JobStep {
 export interface JobPlaces {
   /** The working directory of the steps. */
   readonly backups: string;
-  /** Has `ca.pem` and `backup.token`. */
+  /** The directory with `ca.pem` and `backup.token`. */
   readonly keys: string;
   readonly urls: string;
 }

@@ -68,7 +68,10 @@ export class BullmqApp implements AsyncDisposable {
     await this.cluster.close();
   }
 
-  /** The result has the type of the same class with Redis, which differs only in `getBackend`. */
+  /**
+   * Collects the object's errors, and closes it on disposal. The result is typed as the same class on Redis, which
+   * differs only in `getBackend`.
+   */
   private keep<Kept>(made: { close(force: boolean): Promise<void> }): Kept {
     (made as Queue).on("error", (error) => this.errors.push(error));
     this.opened.push(made);
@@ -107,7 +110,10 @@ export class HeldJobs {
   }
 }
 
-/** `expect().rejects` would block the turn from which an in-memory cluster runs. */
+/**
+ * Returns the error of a call that must fail. `expect().rejects` would block the event loop that the in-memory cluster
+ * needs.
+ */
 export function failure(call: Promise<unknown>): Promise<MufakatError> {
   return call.then(
     () => Promise.reject(new Error("the call succeeded")),

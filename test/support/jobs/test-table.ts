@@ -97,7 +97,7 @@ export class TestTable {
     this.table = new JobTable(this.host);
   }
 
-  /** One entry. @returns undefined if the command must be sent again */
+  /** Applies the command as one log entry. @returns undefined if the command must be sent again */
   attempt(command: JobCommand): JobResult | undefined {
     const result = execute(this.table, "bull", carried(jobCommand, command));
     return result && carried(jobResult, result);
@@ -107,7 +107,7 @@ export class TestTable {
     return this.attempt(command) ?? this.run(command);
   }
 
-  /** A time entry. @returns false if none is due */
+  /** Runs the chores that are due, as a time entry of the log does. @returns false if none is due */
   tick(): boolean {
     if ((this.table.nextChoreMs ?? Infinity) > this.host.nowMs) return false;
     doChores(this.table);

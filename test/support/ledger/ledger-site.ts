@@ -16,7 +16,7 @@ import {
 import { eventually } from "../eventually.ts";
 import { freePorts } from "../free-ports.ts";
 
-/** What a node requires by itself once it listens beyond loopback. */
+/** These flags turn on the security that a node requires by default when it listens beyond loopback. */
 const SECURE = ["--peer-tls", "require", "--client-tls", "require", "--tokens", "require"];
 
 export class LedgerSite implements AsyncDisposable {
@@ -81,7 +81,10 @@ export class LedgerSite implements AsyncDisposable {
     return ["serve", ...place, ...SECURE, ...SLOW_HEARTBEATS, ...flags];
   }
 
-  /** Starts or restarts a node. It finds no mark of use beside its key, as on a read-only mount. */
+  /**
+   * Starts or restarts a node. It first deletes the `.used` marker beside the node's key, which a read-only mount would
+   * lack.
+   */
   async start(id: string, ...flags: string[]): Promise<void> {
     await this.stop(id);
     for (const name of readdirSync(this.directory, { recursive: true, encoding: "utf8" })) {

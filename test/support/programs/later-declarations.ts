@@ -1,6 +1,6 @@
 /**
- * Runs the queue code as the next release would: with `declared` as its argument, it first declares a tenth setting and a
- * second message attribute at today's feature level. It prints what a shard below and a shard at that level do.
+ * Runs the queue code as the next release would: with `declared` as its argument, it first declares one more setting
+ * and one more message attribute at today's feature level. It prints what a shard below and a shard at that level do.
  */
 import { FEATURE_LEVEL } from "../../../src/kernel/feature-level.ts";
 import { MESSAGE_ATTRIBUTES } from "../../../src/queue/message-attributes.ts";

@@ -1,6 +1,7 @@
 /**
- * Reads one key through a near cache in a tight loop: `near-reader.ts URLS KEY FILE`. FILE has the version of the last
- * write that has returned, twice, so that a torn read shows. Prints `stale …` for a read that is older, and `hits N`.
+ * Reads one key through a near cache in a tight loop: `near-reader.ts URLS KEY FILE`. FILE holds the version of the
+ * last completed write twice, so that a torn read of the file can be detected. The program prints `stale …` for each
+ * read of an older version, and `hits N`.
  */
 import { openSync, readSync } from "node:fs";
 import { connect } from "../../../src/client/node.ts";

@@ -1,4 +1,6 @@
-/** Turns buffers into garbage as the log's cache does, under the loop's limit. Prints the largest heap in MiB. */
+/**
+ * Discards buffers as the log's cache does, while a `GarbageLimit` watches the heap. Prints the peak heap size in MiB.
+ */
 import { edenGC } from "bun:jsc";
 import { totalmem } from "node:os";
 import { BackgroundCollector, GarbageLimit } from "../../../src/io/garbage-limit.ts";

@@ -9,7 +9,7 @@ import { runInContainer, type Running } from "./host-container.ts";
 export interface ServerOptions {
   /** The executable, if it is not `redis-server`. */
   readonly program?: string | undefined;
-  /** Runs it in a container of this image. */
+  /** The image of a container to run the server in. Without one, the server runs as a process. */
   readonly image?: string | false;
   /** Makes every port and link use TLS, with this self-signed certificate. */
   readonly tls?: { readonly keyFile: string; readonly certificateFile: string } | undefined;

@@ -5,7 +5,7 @@ import { hostImage } from "./host-container.ts";
 import { RedisServer, type ServerOptions } from "./redis-server.ts";
 
 export interface TopologyOptions extends Omit<ServerOptions, "lines" | "image"> {
-  /** For each primary. */
+  /** The number of replicas of each primary. */
   readonly replicas?: number;
   /** Command-line arguments of the servers that hold data. */
   readonly settings?: readonly string[];
@@ -14,7 +14,10 @@ export interface TopologyOptions extends Omit<ServerOptions, "lines" | "image"> 
 }
 
 const SLOTS = 16_384;
-/** A replica syncs at once, and soon has an offset, without which `CLUSTER SLOTS` hides it. */
+/**
+ * These settings make a replica sync at once and get an offset soon. `CLUSTER SLOTS` hides a replica that has no
+ * offset.
+ */
 const QUICK = ["--repl-diskless-sync-delay", "0", "--repl-ping-replica-period", "1"];
 
 function times<Value>(count: number, make: () => Promise<Value>): Promise<Value[]> {

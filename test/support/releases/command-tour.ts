@@ -22,7 +22,7 @@ export function commandsOf(release: Release): Commands {
   };
 }
 
-/** These run in this process, because starting a process for each command takes most of a tour's time. */
+/** Runs today's commands in this process, because starting a process for each would take most of a tour's time. */
 export const currentCommands: Commands = (words, variables) =>
   cli(words, { environment: { PATH: process.env["PATH"], ...variables } });
 
@@ -42,7 +42,7 @@ interface Printed {
   readonly token: string;
 }
 
-/** On one line, or indented over several. */
+/** Matches a JSON object that is printed on one line, or indented over several. */
 const JSON_OBJECT = /^\{(.*\}|[^]*?^\})$/m;
 
 class Shell {
@@ -105,7 +105,7 @@ export async function commandTour(release: Release, commands: Commands, nodes: P
   const shell = new Shell(commands, cluster);
   await useLocks(shell, isFull);
   await useQueues(shell, isFull);
-  // Otherwise the first entry would be an anchor of the audit log in only some runs.
+  // Wait until the audit log's anchor is the ledger's first entry. Otherwise that entry would differ from run to run.
   const isAnchored = async () => (await cluster.client("node1").call("GET", "/pbft/log/1")).status === 200;
   if (isFull) await eventually(isAnchored, { deadlineMs: 60_000, intervalMs: 100, what: "an anchor" });
   await useCacheAndLedger(shell);
@@ -238,7 +238,10 @@ async function continueLedger(shell: Shell): Promise<void> {
   expect(await shell.prints("jobs failures bull:mail")).toContain("out of paper");
 }
 
-/** Replaces a stopped cluster by a restored node1. A version restores only for nodes of its own. */
+/**
+ * Replaces a stopped cluster by a restored node1. It uses the nodes' own program, because `restore` must have the same
+ * version as the node.
+ */
 export async function restoreFirstNode(cluster: ProcessCluster, backup: string): Promise<void> {
   for (const { dataDirectory } of cluster.nodes) rmSync(dataDirectory, { recursive: true });
   const flags = ["--data", cluster.node("node1").dataDirectory, "--keep-access-tokens"];

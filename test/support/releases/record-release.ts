@@ -116,7 +116,10 @@ async function fill(node: RecordedNode, path: string): Promise<void> {
   await eventually(isAnchored, { what: "an anchor of the audit log" });
 }
 
-/** Jobs, SQS queues, a loan to a near cache and a new validator set, with what the test needs in `name`-samples.json. */
+/**
+ * Stores jobs and SQS queues, lends a value to a near cache and rotates the validator's key. Writes what the test needs
+ * to `name`-samples.json.
+ */
 async function fillSamples(node: RecordedNode, path: string, name: "early" | "late"): Promise<void> {
   const { client, ca, variables } = node;
   const { connect, bullmq } = await libraryOf(release);
@@ -157,7 +160,10 @@ async function fillQueue(client: NodeClient): Promise<void> {
   await call("PUT", "/schedules/yearly", { cron: "0 0 1 1 *", zone: "Asia/Jakarta", data: "report" });
 }
 
-/** A request id and a subscription in the queue `name`, and tokens in `name`.json. The valid token never expires. */
+/**
+ * Stores a request id and a subscription in the queue `name`, and writes three tokens to `name`.json. The valid token
+ * never expires.
+ */
 async function fillWorkAndTokens(client: NodeClient, path: string, name: "early" | "late"): Promise<void> {
   const post = async <Body>(target: string, body: unknown) =>
     success(await client.call<Body>("POST", target, { body }));

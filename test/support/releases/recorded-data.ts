@@ -24,7 +24,7 @@ export function unpack(commit: string, path: string): void {
 export interface Samples {
   readonly jobs: SampleJobs;
   readonly sqs: SampleSqs;
-  /** The release derived it from `sqs.key` and the first admin token. */
+  /** The SQS credentials that the release derived from `sqs.key` and the first admin token. */
   readonly keyPair: KeyPair;
   /** A reader's token with the grant `near-cache:*`. */
   readonly nearToken: string;
@@ -47,7 +47,8 @@ export interface RecordedNode {
 }
 
 /**
- * Runs a node on `path`/`data` until `work` is done, with the keys in `path`. It requires TLS and tokens if they include a CA.
+ * Runs a node on `path`/`data` until `work` is done, with the keys in `path`. If those keys include a CA, the node
+ * requires TLS and tokens.
  */
 export async function withNode(
   program: Program,

@@ -5,7 +5,7 @@ import { projectRoot } from "../source-files.ts";
 
 export interface Release {
   readonly version: string;
-  /** Also names its files in test/recorded. */
+  /** The release's commit, which also names its files in test/recorded. */
   readonly commit: string;
   /** The highest feature level that it supports. */
   readonly level: number;

@@ -3,7 +3,7 @@ import { expect } from "bun:test";
 import type { Job } from "bullmq";
 import type { Bullmq } from "./clients.ts";
 
-/** It survives JSON, so that a recording can hold it. */
+/** Describes the stored jobs. It is plain JSON, so that a recording can hold it. */
 export interface SampleJobs {
   /** The name of the main queue, with which the names of the others begin. */
   readonly name: string;
@@ -15,7 +15,10 @@ const TOKEN = "holder:1";
 const LOCK_MS = 12 * 3_600_000;
 const FAR_FUTURE_MS = Date.UTC(2200, 0);
 const STATES = ["waiting", "prioritized", "delayed", "active", "completed", "failed", "waiting-children"] as const;
-/** A job stores the stack, and a real one would put the paths of the checkout into the recording. */
+/**
+ * An error with a fixed stack. A failed job stores the stack, and a real one would put this checkout's paths into the
+ * recording.
+ */
 const FAILURE = Object.assign(new Error("out of paper"), {
   stack: "Error: out of paper\n    at print (printer.js:1:1)",
 });
@@ -27,7 +30,7 @@ interface Queues extends AsyncDisposable {
   readonly main: Queue;
   readonly parents: Queue;
   readonly paused: Queue;
-  /** It claims a job only when asked to. */
+  /** A worker without a processor, which claims a job only when the test asks it to. */
   readonly worker: Worker;
 }
 
@@ -90,7 +93,7 @@ async function read({ main, parents, paused }: Queues): Promise<unknown> {
   return JSON.parse(JSON.stringify(seen));
 }
 
-/** Reads everything, and changes nothing. */
+/** Checks that the jobs still read as they did when they were stored. It changes nothing. */
 export async function expectJobs(bullmq: Bullmq, { name, seen }: SampleJobs): Promise<void> {
   await using queues = open(bullmq, name);
   // The client of 0.3.0 showed a job's `repeat.offset` as null. Later ones leave it out, as BullMQ does on Redis.

@@ -4,7 +4,7 @@ import { eventually } from "../eventually.ts";
 import type { SqsMessage } from "../sqs/sqs-requests.ts";
 import type { Sqs } from "./clients.ts";
 
-/** It survives JSON, so that a recording can hold it. */
+/** Describes the stored SQS queues. It is plain JSON, so that a recording can hold it. */
 export interface SampleSqs {
   /** The name of the standard queue, with which the names of the others begin. */
   readonly name: string;
@@ -91,7 +91,7 @@ function read(sqs: Sqs, name: string): Promise<object[]> {
   return Promise.all(Object.values(namesOf(name)).map(readQueue));
 }
 
-/** Reads everything, and changes nothing. */
+/** Checks that the queues still read as they did when they were stored. It changes nothing. */
 export async function expectSqs(sqs: Sqs, { name, seen }: SampleSqs): Promise<void> {
   expect(await read(sqs, name)).toMatchObject(seen);
 }

@@ -7,7 +7,7 @@ interface Trap {
   readonly spring: (client: Socket, reply: Buffer) => Promise<void>;
 }
 
-/** A TCP relay in front of a node. It recognises a reply by a word in it, and then fails. */
+/** A TCP relay in front of a node. It breaks the connection at a chosen reply, which it recognises by a word in it. */
 export class LossyRelay implements Disposable {
   readonly port: number = freePorts(1)[0]!;
   readonly url: string = `http://127.0.0.1:${this.port}`;

@@ -69,7 +69,10 @@ export class Server implements AsyncDisposable {
     return server;
   }
 
-  /** Bundles a module as Wrangler does, and serves it. With variables it has `process.env`, and otherwise nothing of Node. */
+  /**
+   * Bundles a module as Wrangler does, and serves it. With `variables`, the worker gets Node compatibility and
+   * `process.env`. Otherwise it has none of Node's APIs.
+   */
   static async onWorkerd(path: string, variables?: Record<string, string>): Promise<Server> {
     const conditions = ["workerd", "worker", "browser"];
     const { outputs } = await Bun.build({ entrypoints: [path], target: "browser", conditions, external: ["node:*"] });

@@ -76,7 +76,10 @@ export const scenarios = {
 
   name: (target: Target) => using(target, async ({ name }) => name),
 
-  /** Keeps a client until `closeAll`, with a worker if it has a node to fail over to. Its calls need not end. */
+  /**
+   * Opens a client that lives until `closeAll`, and starts a call that may never end. With several addresses, it also
+   * starts a worker.
+   */
   async keep(target: Target, isAwaited: boolean): Promise<void> {
     const cluster = clientOf(target);
     clients.push(cluster);
@@ -85,7 +88,7 @@ export const scenarios = {
     await (isAwaited ? call : new Promise((resolve) => setTimeout(resolve, 100)));
   },
 
-  /** Each client has a call under way. */
+  /** Closes all kept clients while each has a call under way. */
   async closeAll(): Promise<void> {
     for (const cluster of clients) void outcomeOf(cluster.status());
     await new Promise((resolve) => setTimeout(resolve, 50));

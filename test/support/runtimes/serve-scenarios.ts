@@ -1,4 +1,7 @@
-/** Serves the scenarios under Node, Bun and Deno, on the port in its argument. After `closeAll` it has nothing to do. */
+/**
+ * Serves the scenarios under Node, Bun and Deno, on the port in its argument. It stops listening after `closeAll`, so
+ * the process exits unless a client keeps it alive.
+ */
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import { text } from "node:stream/consumers";
 import { answer } from "./scenarios.ts";

@@ -9,7 +9,8 @@ export function awsEnvironment(endpoint: string): Record<string, string> {
     ...Object.fromEntries(inherited),
     AWS_ENDPOINT_URL: endpoint,
     AWS_ENDPOINT_URL_SQS: endpoint,
-    // A client that ignores these variables, as version 1 of the aws CLI does, then fails at the test's own server.
+    // A client that ignores the endpoint variables, as version 1 of the aws CLI does, uses this proxy. It then fails at
+    // the test's own server instead of reaching AWS.
     HTTP_PROXY: endpoint,
     HTTPS_PROXY: endpoint,
     NO_PROXY: "127.0.0.1",

@@ -11,7 +11,7 @@ const FOLDER = join(
 );
 const INSTALLED = join(FOLDER, "installed");
 
-/** Has `python`, `aws` and `celery`. */
+/** The directory with the programs `python`, `aws` and `celery`. */
 export const PYTHON_BIN: string = join(FOLDER, "bin");
 
 /** Installs the clients unless they are there. @returns the reason and the remedy, or false if they can be used */

@@ -1,7 +1,7 @@
 import type { CensusRecord, HistoryRecord, OperationRecord } from "../history.ts";
 import type { Check, Violation } from "./violation.ts";
 
-/** A message, job or fencing token of the pipelines. Its name is used for one put only. */
+/** A message, job or fencing token of the pipelines. Only one request, its *put*, ever stores an item of this name. */
 interface Item {
   readonly name: string;
   readonly place: string;
@@ -15,7 +15,9 @@ interface Item {
   readonly takes: OperationRecord[];
 }
 
-/** The earliest time that a census can show. Everything that had returned by then must be part of it. */
+/**
+ * The earliest time whose state a census can reflect. The census must include every request that had returned by then.
+ */
 interface Moment {
   readonly atUs: number;
   /** The request that began at that time, and whose effect the census shows. */
@@ -31,8 +33,8 @@ const DELIVERIES: ReadonlySet<unknown> = new Set(["receive", "ReceiveMessage"]);
 const BY_HANDLE: ReadonlySet<unknown> = new Set(["ack", "DeleteMessage"]);
 
 /**
- * Accounts for every item of the pipelines at each census: it is still there, or a request has removed it. A restore
- * discards the later history, so each census is also the start of the next account.
+ * A *census* lists every item in the cluster. Each item of the pipelines must be in it, unless a request has removed
+ * the item. A restore discards the later history, so each census is also the start of the next account.
  */
 export const checkItems: Check = ({ records }) => {
   const found: Violation[] = [];
@@ -64,7 +66,8 @@ class Account {
     const place = String(input["place"]);
     if (operation === "items.put") this.add(place, namesIn(input), record, returnedUs(record));
     else if (operation === "items.clear") this.clears.set(place, [...(this.clears.get(place) ?? []), record]);
-    // A consumer may finish an item before its put returns, so these wait until all puts are known.
+    // A consumer may finish an item before its put returns, so takes and removals are matched only when all puts are
+    // known.
     else if (operation !== "items.return") this.uses.push(record);
   }
 
@@ -105,8 +108,9 @@ class Account {
   }
 
   /**
-   * Finds the census's moment. An item that is present shows that its put is part of the census. An item that was there
-   * by the moment and is absent shows the same for one of its removals, which may move the moment past further items.
+   * Finds the census's moment, and the items that are wrongly absent. If an item is present, the moment is after the
+   * start of its put. If an item existed before the moment and is absent, the moment is after the start of its first
+   * removal. That can move the moment later, so that further absent items need an explanation.
    */
   private explainAbsent(census: CensusRecord, present: ReadonlySet<Item>): { moment: Moment; missing: Violation[] } {
     const { from_us: beganUs = Infinity, to_us: endedUs = Infinity } = census.backup ?? {};
@@ -137,7 +141,10 @@ class Account {
     });
   }
 
-  /** An item that comes back is finished again, so no census would show it. */
+  /**
+   * Finds items that were delivered after their removal. A consumer removes such an item again, so no census would show
+   * it.
+   */
   private checkTakes(): Violation[] {
     return [...this.items.values()].flatMap((item) => {
       // A job's take is stamped when its run starts. By then another worker may have claimed and completed it.
@@ -161,7 +168,10 @@ class Account {
     });
   }
 
-  /** A deletion would hide an earlier loss, so its count must include every item that nothing else can have removed. */
+  /**
+   * Checks the count that each deletion of a queue reports, because a deletion would otherwise hide an earlier loss.
+   * The count must include every item that no other request can have removed.
+   */
   private checkCounts(): Violation[] {
     const least = new Map<OperationRecord, number>();
     for (const item of this.items.values()) {
@@ -185,7 +195,10 @@ class Account {
   }
 }
 
-/** Whether a delivery began after the removal's handle was handed out. It found the item, and made that handle void. */
+/**
+ * Whether the item was delivered again after the removal's handle was issued. If so, the removal had no effect: the
+ * item still existed, and the new delivery made the handle invalid.
+ */
 function isOutdated({ input, from_us }: OperationRecord, { takes }: Item): boolean {
   if (!BY_HANDLE.has(input["by"])) return false;
   const deliveries = takes.filter((take) => DELIVERIES.has(take.input["by"]));

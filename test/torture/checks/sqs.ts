@@ -3,14 +3,14 @@ import type { Check, Violation } from "./violation.ts";
 
 /** The `maxReceiveCount` of the queues that have a dead-letter queue. */
 export const MAX_RECEIVES = 3;
-/** The refusals that a correct request can get. A settlement with an expired handle gets the first. */
+/** The errors that a correct request can get. A settlement with an expired handle gets `InvalidParameterValue`. */
 const REFUSALS = ["InvalidParameterValue", "RequestThrottled", "ECONNREFUSED"];
 
 export interface SqsDelivery {
   readonly id: string;
   readonly body: string;
   readonly handle: string;
-  /** It goes on rising in the dead-letter queue. */
+  /** The message's receive count, which keeps rising in the dead-letter queue. */
   readonly count: number;
 }
 
@@ -18,7 +18,7 @@ interface Seen extends SqsDelivery {
   readonly receive: OperationRecord;
   /** The one deletion or release that was sent with its handle. */
   readonly end: OperationRecord | undefined;
-  /** Its visibility timeout lasts at least until then. */
+  /** The earliest time at which this delivery's visibility timeout can end. */
   readonly hiddenUntilUs: number;
 }
 
@@ -28,7 +28,7 @@ interface Sent {
   /** The confirmed send, or else the last one that may have taken effect. */
   readonly send: OperationRecord;
   readonly id: string | undefined;
-  /** By count. */
+  /** The message's deliveries, sorted by their receive count. */
   readonly seen: Seen[];
 }
 
@@ -79,7 +79,8 @@ function checkDeliveries({ body, send, id, seen }: Sent): Violation[] {
 function checkHidden(group: readonly Sent[]): Violation[] {
   const all = group.flatMap(({ seen }) => seen);
   return all.flatMap(({ body, receive, end, hiddenUntilUs }) => {
-    // In a dead-letter queue, a group has the order of its deaths, so only a receive's own order is known.
+    // A dead-letter queue orders a group by when its messages were moved there, so only the order within one receive is
+    // known.
     const run = deliveriesOf(receive).map((each) => each.body);
     const earlier = run.slice(0, run.indexOf(body));
     const untilUs = Math.min(hiddenUntilUs, end?.from_us ?? Infinity);

@@ -61,7 +61,9 @@ export const restore: Strike = async (striker, fault, prng) => {
   return { nodes, detail, renewed: nodes };
 };
 
-/** Uses HTTP, because the start of a command would blur the time at which the backup began. */
+/**
+ * Downloads a backup over HTTP. The start-up time of `mufakat backup` would make it uncertain when the backup began.
+ */
 async function download({ tools }: Striker, prng: Prng, file: string): Promise<CensusRecord["backup"]> {
   const { cluster, members, history } = tools;
   // After another fault the clients may be stalled, and a backup of an idle cluster would prove little.

@@ -14,10 +14,10 @@ import type { Prng } from "../../../src/kernel/prng.ts";
 import { eventually } from "../../support/eventually.ts";
 import type { History, JobRecord } from "../history.ts";
 
-/** They lie in different shards. */
+/** These two BullMQ prefixes belong to different shards. */
 const PREFIXES = ["bull", "shop"];
 const QUEUES = ["mails", "reports"];
-/** Each has a client, a producer, and a worker for each queue. */
+/** Each application has its own client, and for each prefix a producer and one worker per queue. */
 const APPLICATIONS = 3;
 const THINK_MS = 150;
 const SHORT_LOCK_MS = 400;
@@ -98,7 +98,7 @@ export class JobApplications {
   private open<Opened extends { close(): Promise<void>; on(event: "error", listener: () => void): unknown }>(
     opened: Opened,
   ): Opened {
-    // Faults and lost locks cause errors. The checks judge what follows from them.
+    // Errors are expected after faults and lost locks. The checks of the history decide whether they did harm.
     opened.on("error", () => {});
     this.opened.push(opened);
     return opened;

@@ -7,7 +7,7 @@ const READERS = 3;
 const THINK_MS = 20;
 /** A client that was slow once keeps no copies for a minute, so a new one takes over after at most this many reads. */
 const MAX_READS = 500;
-/** Short, so that a reader soon returns to its copies when a node does not answer. */
+/** The timeout is short, so that a reader soon returns to its copies when a node does not answer. */
 const TIMEOUT_MS = 200;
 
 /** Applications that read the keys of `cachedValues` through the client's near cache (rule C8). */
@@ -30,7 +30,8 @@ export class NearReaders {
 
   private async run(name: string, prng: Prng): Promise<void> {
     while (!this.isStopping) {
-      // A client that does not follow the homes borrows shared copies, which other nodes' writes must recall.
+      // Without `followLeaders`, a client borrows from a node that may not be the key's home. Writes through other
+      // nodes must then recall those copies too.
       const routing = { followLeaders: prng.chance(0.5), timeoutMs: TIMEOUT_MS };
       const first = prng.pick(this.urls);
       const urls = [first, ...this.urls.filter((url) => url !== first)];

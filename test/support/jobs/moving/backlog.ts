@@ -54,7 +54,10 @@ export async function addBacklog(site: Site, prng: Prng): Promise<void> {
   await Promise.all([site.a.setGlobalConcurrency(3), site.b.setGlobalRateLimit(100, 1_000)]);
 }
 
-/** Everything about both queues, without the site's prefix and those of automatic ids. */
+/**
+ * Returns the whole state of both queues. It removes the site's prefix and the prefixes of generated ids, so that two
+ * sites can be compared.
+ */
 export async function pictureOf(site: Site): Promise<unknown> {
   const text = JSON.stringify(await Promise.all([site.a, site.b].map(pictureOfQueue)));
   return JSON.parse(text.replaceAll(site.options.prefix, "").replaceAll(/(redis|mufakat)-(?=\d)/g, ""));
@@ -63,13 +66,13 @@ export async function pictureOf(site: Site): Promise<unknown> {
 async function pictureOfQueue(queue: Queue): Promise<unknown> {
   const lists = STATES.map(async (state, at) => {
     const jobs = await queue.getJobs(state, 0, -1, true);
-    // The jobs of the later states have no order in which they run.
+    // Only the first three states have a defined order, so the jobs of the others are sorted.
     if (at > 2) jobs.sort((a, b) => (a.name + a.id).localeCompare(b.name + b.id));
     return [state, await Promise.all(jobs.map((job) => pictureOfJob(queue, job)))];
   });
   return {
     ...Object.fromEntries(await Promise.all(lists)),
-    // `getJobs` would hide an id that is listed twice.
+    // Compare the counts too, because `getJobs` would hide an id that is listed twice.
     counts: await queue.getJobCounts(),
     schedulers: await queue.getJobSchedulers(),
     settings: await Promise.all([queue.isPaused(), queue.getGlobalConcurrency(), queue.getGlobalRateLimit()]),

@@ -1,4 +1,4 @@
-/** What one version gives its clients, for them to present to another. */
+/** The sessions, tokens, ids and receipts that one version gives its clients, and that another version must accept. */
 import { expect } from "bun:test";
 import { type NodeClient, success } from "../../cluster/node-client.ts";
 import type { ProcessCluster } from "../../cluster/process-cluster.ts";
@@ -8,9 +8,9 @@ import { drainSqs, expectSqs, storeSqs } from "../sample-sqs.ts";
 import { DEADLINE_MS } from "./load.ts";
 
 export interface Handles {
-  /** Presents every handle, and leaves it valid. */
+  /** Checks that the cluster accepts every handle, without using any of them up. */
   check(): Promise<void>;
-  /** Releases, acks and resumes with the handles. */
+  /** Uses the handles up: it releases the locks, acks the messages and resumes the subscriptions. */
   spend(): Promise<void>;
 }
 

@@ -64,7 +64,10 @@ export function jobLoad(cluster: ProcessCluster, library: Library): Load {
   };
 }
 
-/** A deletion can come too late while a node restarts. The message then returns. */
+/**
+ * Ignores an expired receipt handle. A deletion can come too late while a node restarts, and the message is then
+ * redelivered.
+ */
 function unlessExpired(error: Error): Awaited<ReturnType<Sqs>> {
   if (error.message.includes("ReceiptHandle: has expired")) return {};
   throw error;
@@ -239,7 +242,7 @@ async function releasedClient(cluster: ProcessCluster, urls: readonly string[], 
   const { connect } = await importFrom<typeof Client>(release, "src/client/index.ts");
   const client = connect(urls, { ...cluster.credentials, transport: "connection", timeoutMs: DEADLINE_MS });
   const queue = client.queue<number>("jobs");
-  /** The number in each message, by the message's id. */
+  /** Both maps hold the number in each message, by the message's id. */
   const [published, handled] = [new Map<string, number>(), new Map<string, number>()];
   const worker = queue.work((number, { id }) => void handled.set(id, number), { onError: () => {} });
   const stopping = new AbortController();

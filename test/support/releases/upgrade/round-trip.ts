@@ -46,7 +46,8 @@ export async function roundTrip(release: Release, options: Pick<ClusterOptions, 
   await trip.issueHandles("before");
   await trip.rotate("node1", commandsOf(release));
 
-  // The hold of one node counts for shards that it does not replicate, and while it is down.
+  // Only one node gets `--hold-level`. That must also hold back the shards that it does not replicate, even while it is
+  // down.
   const holder = cluster.ids.at(-1)!;
   // The first release must ignore the audit log that a node with tokens writes.
   const hold = { "--hold-level": String(release.level), ...(!secure && { "--tokens": "accept" }) };
@@ -96,7 +97,7 @@ async function continueLedger(cluster: ProcessCluster, commands: Commands): Prom
   await restoreFirstNode(cluster, backup);
   await succeed(cluster, commands, "ledger", "continue", next, "--dir", cluster.keys);
   await cluster.stop("node1");
-  // The node has logged the closed ledger as an error.
+  // Discard the output so far. The node has logged the closed ledger as an error, and the final check allows no errors.
   cluster.node("node1").output = "";
   adoptKeys(next, cluster.keys);
   for (const id of cluster.ids) {
@@ -134,7 +135,7 @@ class Trip {
     this.loads.push(jobLoad(cluster, library), await sqsLoad(nodes));
   }
 
-  /** Gives a validator a new key, if the release can follow that. */
+  /** Gives a validator a new key, unless the release is too old to support that. */
   async rotate(id: string, commands: Commands): Promise<void> {
     if (!isAfterSecond(this.release)) return;
     await this.progress();

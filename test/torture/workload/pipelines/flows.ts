@@ -23,7 +23,7 @@ const WORKER_OPTIONS = { concurrency: 4, lockDuration: 2_000, stalledInterval: 5
 
 type Completion = Pick<OperationRecord, "input" | "from_us">;
 
-/** The pipelines' jobs. A flow's parent hands on to a job in another shard, and that job to a message queue. */
+/** Runs the pipelines' jobs. A flow's parent adds a job in another shard, and that job publishes to a message queue. */
 export class Flows {
   private readonly cluster: Cluster;
   private readonly producers = new Map<string, FlowProducer>();
@@ -125,7 +125,10 @@ function factoryOf(cluster: Cluster): BackendFactory<RedisQueueBackend> {
   return backend(cluster) as BackendFactory<RedisQueueBackend>;
 }
 
-/** Faults and lost locks cause errors. The checks judge what follows from them. */
+/**
+ * Ignores error events, which are expected after faults and lost locks. The checks of the history decide whether they
+ * did harm.
+ */
 function quiet<Emitter extends { on(event: "error", listener: () => void): unknown }>(emitter: Emitter): Emitter {
   emitter.on("error", () => {});
   return emitter;

@@ -13,7 +13,7 @@ export interface Taken {
 interface Shown {
   readonly id: string;
   readonly ack_token?: string;
-  /** SQS's dead letters have an envelope. */
+  /** A dead letter of SQS is wrapped in an envelope, whose `body` holds the item as JSON text. */
   readonly data: { readonly item: string } | { readonly body: string };
 }
 
@@ -38,7 +38,7 @@ export async function publish(client: TortureClient, place: string, count: numbe
   return (await send(client, "items.put", input, `POST /queue/${place}/batch`, { messages })).outcome === "ok";
 }
 
-/** It does not wait, because a receive that waits could take a message during a census. */
+/** Receives without waiting, because a waiting receive could take a message during a census. */
 export function receive(client: TortureClient, place: string): Promise<Taken[]> {
   const body = { max: MAX_TAKEN, visibility: VISIBILITY_SECONDS };
   return take(client, { place, by: "receive" }, `POST /queue/${place}/receive`, body);

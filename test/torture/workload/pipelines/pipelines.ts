@@ -11,7 +11,7 @@ import { createQueue } from "./sqs.ts";
 
 const THINK_MS = 30;
 const CENSUS_MS = 60_000;
-/** The fence's token 1 is kept for reading it. */
+/** Tokens start at 2, because `readTally` uses token 1 to read the fence. */
 const FIRST_TOKEN = 2;
 
 export interface PipelinesOptions {
@@ -121,7 +121,7 @@ export class Pipelines {
     }
   }
 
-  /** Raises a fence by one token at a time, which shows the moment of the control group in a backup. */
+  /** Raises a fence by one token at a time. Its value in a backup shows when the control group's state was captured. */
   private async count(client: TortureClient): Promise<void> {
     while (!client.stopping) {
       if ((await raiseTally(client, this.nextToken)).outcome !== "error") this.nextToken++;

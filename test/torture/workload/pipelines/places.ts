@@ -1,5 +1,6 @@
 /**
- * Work passes through these places in order. Neighbours lie in different shards, in both rising and falling order.
+ * Work passes through these places in order. Each step leads to another shard, sometimes with a higher number and
+ * sometimes with a lower one.
  *
  *     intake → cutting → sewing → labels (→ dead-labels) → finishing
  *                               → flows in plant → jobs in depot → finishing
@@ -33,7 +34,10 @@ export class ScratchQueues {
     return name;
   }
 
-  /** A deletion with an unknown outcome would excuse every later loss in its queue, so the slot takes a new name. */
+  /**
+   * Gives the slot a new queue. Call it after a deletion with an unknown outcome, which could explain any later loss in
+   * the old one.
+   */
   abandon(slot: string): void {
     this.current.delete(slot);
   }

@@ -99,7 +99,9 @@ async function refillNative(client: TortureClient, { scratch }: Shared): Promise
   else await native.publish(client, place, 1 + client.prng.int(3));
 }
 
-/** `DeleteQueue` counts nothing, so only the listing before it can show an earlier loss. */
+/**
+ * Lists the queue before deleting it. `DeleteQueue` reports no count, so only that listing can reveal an earlier loss.
+ */
 async function refillSqs(client: TortureClient, { scratch }: Shared): Promise<void> {
   const slot = client.prng.pick(["drafts", "samples"]);
   const place = scratch.nameOf(slot);

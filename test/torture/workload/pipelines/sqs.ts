@@ -7,7 +7,10 @@ import { MAX_TAKEN, type Taken, takenIn, VISIBILITY_SECONDS } from "./native.ts"
 
 const ARN = "arn:aws:sqs:us-east-1:000000000000:";
 
-/** The cluster moves messages to a dead-letter queue by itself, so that queue counts as the place of its source. */
+/**
+ * A queue, and the place under which the history records its items. A dead-letter queue shares the place of its source,
+ * because the cluster moves messages there without a request.
+ */
 export interface SqsQueue {
   readonly place: string;
   readonly queue: string;
@@ -23,7 +26,10 @@ export async function createQueue(client: TortureClient, queue: string, target?:
   return outcome === "ok";
 }
 
-/** Records a failure if the queue lacks the retention of SQS, as it would if a send had outlived its deletion. */
+/**
+ * Records a failure if the queue lacks SQS's retention setting. That would mean that a send had recreated a deleted
+ * queue.
+ */
 export async function checkDefaults(client: TortureClient, queue: string): Promise<void> {
   await callSqs(client, "sqs.attributes", { queue }, async (sdk, QueueUrl, options) => {
     try {
@@ -36,7 +42,7 @@ export async function checkDefaults(client: TortureClient, queue: string): Promi
   });
 }
 
-/** Starts a task that returns the queue's dead letters. They keep their place. */
+/** Starts a task that moves the dead letters back to their source. The history counts both queues as one place. */
 export async function moveBack(client: TortureClient, queue: string): Promise<void> {
   const asked = { SourceArn: ARN + queue, MaxNumberOfMessagesPerSecond: client.prng.pick([5, 500]) };
   await callSqs(client, "sqs.move", { queue }, async (sdk, _, options) => ({

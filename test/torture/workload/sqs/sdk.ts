@@ -6,7 +6,7 @@ process.env["AWS_EC2_METADATA_DISABLED"] = "true";
 
 type Call = (sdk: SQS, QueueUrl: string, options: { abortSignal: AbortSignal }) => Promise<Fields>;
 
-/** One for each node's address. */
+/** The SDK clients, by the address of their node. */
 const sdks = new Map<string, SQS>();
 
 /** Makes one request to one node through the AWS SDK, and records it. */

@@ -8,8 +8,8 @@ export interface HttpRequest extends RequestInit {
 }
 
 /**
- * What a request does. The runtime may resend a `read`, but not a `change`. An `unsafe` request is a change that the
- * client cannot retry either, so an unknown outcome fails the call.
+ * What a request does. The runtime may resend a `read`, but not a `change`. An `unsafe` request is a change whose
+ * operation gives the client no means to recover from an unknown outcome, such as a request id.
  */
 export type Effect = "read" | "change" | "unsafe";
 

@@ -17,7 +17,7 @@ import { COMMANDS, MOVE_COMMANDS, SQS_COMMANDS } from "../support/queues/queue-c
 import { JobClient } from "../../src/sim/workloads/job-client.ts";
 import { type RandomEntry, randomLog, encodeEntry } from "../unit/locks/random-log.ts";
 import { Harness, message, small, subscribing } from "../unit/queue/harness.ts";
-import { type Given, queueCommand } from "./random-queue-command.ts";
+import { type QueueDelivery, queueCommand } from "./random-queue-command.ts";
 
 const LENGTH = 40;
 /** Every level once, and the newest three again with other seeds. */
@@ -70,7 +70,7 @@ export function lockLog(level: number, seed: number, length: number = LENGTH): M
 export function queueRun(level: number, seed: number, length: number = LENGTH): Harness {
   const random = new Prng(seed);
   const harness = new Harness(QUEUE_LIMITS, 7, level);
-  const receipts: Given[] = [];
+  const receipts: QueueDelivery[] = [];
   const ask = (command: QueueCommand, queue: string): void => {
     const result = harness.ask(command, random.chance(0.1) ? `key-${random.int(3)}` : undefined);
     if (result?.type === "received") receipts.push(...result.messages.map((each) => ({ ...each, queue })));

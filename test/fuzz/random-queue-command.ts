@@ -4,7 +4,7 @@ import type { QueueCommand } from "../../src/queue/commands.ts";
 import type { DeliveryId } from "../../src/queue/fields.ts";
 import type { NewMessage, Settlement } from "../../src/queue/types.ts";
 
-export interface Given extends DeliveryId {
+export interface QueueDelivery extends DeliveryId {
   readonly queue: string;
 }
 
@@ -13,7 +13,7 @@ export function queueCommand(
   random: Prng,
   sequence: number,
   nowMs: number,
-  receipts: readonly Given[],
+  receipts: readonly QueueDelivery[],
   level: number,
 ): QueueCommand {
   const queue = random.pick(["a", "b", "c"]);
@@ -31,8 +31,8 @@ export function queueCommand(
   const latest = receipts.slice(-12);
   if (draw < 76 && latest.length > 0) {
     const { queue: from } = random.pick(latest);
-    const ids = latest.filter((each) => each.queue === from && random.chance(0.4)).map(idOf);
-    if (ids.length === 0) ids.push(idOf(random.pick(latest)));
+    const ids = latest.filter((each) => each.queue === from && random.chance(0.4)).map(toDeliveryId);
+    if (ids.length === 0) ids.push(toDeliveryId(random.pick(latest)));
     if (random.chance(0.1)) return { type: "giveBack", queue: from, receipts: ids };
     return { type: "settle", queue: from, receipts: ids, settlement: randomSettlement(random, level) };
   }
@@ -53,7 +53,7 @@ export function queueCommand(
   return { type: "fireSchedule", queue, id, instantMs: wallMs - random.int(300) };
 }
 
-function idOf({ message, attempt, nonce }: DeliveryId): DeliveryId {
+function toDeliveryId({ message, attempt, nonce }: DeliveryId): DeliveryId {
   return { message, attempt, nonce };
 }
 

@@ -16,7 +16,10 @@ import { eventually } from "../support/eventually.ts";
 const [MESSAGES, BACKUPS] = process.env["MUFAKAT_TEST_FULL"] === "1" ? [10_000, 20] : [2_000, 4];
 const SHARDS = 8;
 const names = Array.from({ length: 100 }, (_, i) => `stage-${i}`);
-/** Five queues on different shards. A message moves against the order in which the shards are written. */
+/**
+ * Five queues on different shards. Messages pass through them in the opposite order to that in which a backup writes
+ * the shards.
+ */
 const queues = [7, 5, 3, 1, 0].map((shard) => names.find((name) => shardOf(name, SHARDS) === shard)!);
 
 const urlsOf = (cluster: ProcessCluster) => cluster.ids.map((id) => cluster.url(id));

@@ -73,7 +73,8 @@ describe("backup - with the first node down", () => {
 test("a backup trusts the issuer of the node's --client-cert, and names a peer that has another", async () => {
   await using nodes = await ProcessCluster.start({ size: 4, secure: true, startOnly: [] });
   const hosts = new Map(nodes.ids.map((id) => [id, { host: "127.0.0.1", port: 1 }]));
-  const [company, other] = [join(nodes.directory, "company"), join(nodes.directory, "other")];
+  const company = join(nodes.directory, "company");
+  const other = join(nodes.directory, "other");
   for (const issuer of [company, other]) await writeCertificates(issuer, issuer.slice(-5), hosts);
   const both = join(nodes.directory, "both.pem");
   writeFileSync(both, [company, other].map((issuer) => readFileSync(join(issuer, "ca.pem"), "utf8")).join(""));

@@ -20,7 +20,10 @@ const BUN = [process.execPath, "--no-install"];
 const PRELOADING_BUN = [...BUN, "--preload", REGISTER];
 const NO_VARIABLES = { NODE_OPTIONS: "", MUFAKAT_URL: "", MUFAKAT_CA: "", MUFAKAT_TOKEN_FILE: "" };
 
-/** It stands for the root of an image. The package is mounted there, where it cannot resolve BullMQ. */
+/**
+ * This directory stands for the root of a container image. The package is mounted there, where it cannot resolve
+ * BullMQ.
+ */
 const root = temporaryDirectory();
 let nodes: ProcessCluster;
 let redisConnections = 0;
@@ -30,7 +33,7 @@ const oldRedis = Bun.listen({
   socket: { open: () => void redisConnections++, data() {} },
 });
 
-/** The application's packages are links, as with pnpm. */
+/** Creates an application whose packages are symbolic links, as with pnpm. */
 function createApp(app: string, packages: Variables): void {
   cpSync(join(projectRoot, "test/consumers/bullmq"), join(root.path, app), { recursive: true });
   mkdirSync(join(root.path, app, "node_modules"));

@@ -101,7 +101,8 @@ describe("three nodes that require tokens", () => {
 
   test("after kill -9 of the leader under load, every job runs once, `waitUntilFinished` returns, and cancelling works", async () => {
     await using app = appOn(nodes, { ...nodes.credentials, timeoutMs: 60_000 });
-    const [queue, events] = [app.queue(), app.events()];
+    const queue = app.queue();
+    const events = app.events();
     events.setMaxListeners(0);
     queue.setMaxListeners(0);
     const runs: string[] = [];
@@ -154,7 +155,8 @@ test("after a restore, a running listener and worker miss nothing, and no job ge
   await nodes.featureLevelRaised();
   const onClusterReplaced = mock();
   await using app = appOn(nodes, { timeoutMs: 60_000, onClusterReplaced });
-  const [queue, events] = [app.queue(), app.events()];
+  const queue = app.queue();
+  const events = app.events();
   const untilCancelled: Processor = (_job, _token, signal) =>
     new Promise((resolve) => signal!.addEventListener("abort", () => resolve(signal!.reason)));
   acceptCancellations(app.worker(untilCancelled));
@@ -167,7 +169,8 @@ test("after a restore, a running listener and worker miss nothing, and no job ge
   };
   const run = async (...words: string[]) =>
     expect(await runCommand([...nodes.program, ...words])).toMatchObject({ code: 0 });
-  const [file, { dataDirectory }] = [join(nodes.directory, "backup"), nodes.node("node1")];
+  const file = join(nodes.directory, "backup");
+  const { dataDirectory } = nodes.node("node1");
 
   await runJob();
   await run("backup", file, "--url", nodes.url("node1"));

@@ -42,7 +42,7 @@ test.if(process.platform === "linux")(
 
     // The second renewal closes the first listener.
     for (let round = 0; round < 2; round++) {
-      // It has sent nothing yet, so the listener has not accepted it.
+      // This connection has sent nothing yet, so the listener has not accepted it.
       const silent = createConnection(clientPort, "127.0.0.1");
       await renewCertificates(nodes.keys, ["node1"]);
       for (const port of ports) {
@@ -59,7 +59,8 @@ test.if(process.platform === "linux")(
     const other = { "--data": join(nodes.directory, "other"), "--peer-listen": `127.0.0.1:${peerPort}` };
     expect((await runCommand(nodes.command("node1", other), 60_000)).stderr).toContain("is in use by another process");
 
-    const [good, fingerprint] = [readFileSync(file, "utf8"), fingerprintOf(file)];
+    const good = readFileSync(file, "utf8");
+    const fingerprint = fingerprintOf(file);
     writeFileSync(file, good.slice(0, 100));
     const status = async () => (await client.call("cluster.status", { detail: "all" })).tls;
     await eventually(async () => (await status())?.problem !== undefined, { what: "the problem" });

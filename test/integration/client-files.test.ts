@@ -8,7 +8,9 @@ import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 
 const crlf = (text: string): string => text.replaceAll("\n", "\r\n");
 const utf16 = (text: string): Buffer => Buffer.from(`\uFEFF${crlf(text)}`, "utf16le");
-/** How editors and shells save a file. The commands refuse UTF-16, and name it. */
+/**
+ * The ways in which editors and shells save a file. The commands refuse UTF-16 with a message that names the encoding.
+ */
 const savings: [string, (text: string) => Buffer][] = [
   ["unchanged", (text) => Buffer.from(text)],
   ["with a byte order mark", (text) => Buffer.from(`\uFEFF${text}`)],

@@ -4,7 +4,7 @@ import { connect, type Job } from "../../src/client/index.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 import { eventually } from "../support/eventually.ts";
 
-/** No renewal or extension falls into the test. */
+/** Leases and visibility timeouts last this long, so that no renewal or extension happens during the test. */
 const HOUR_MS = 3_600_000;
 
 test("an idle holder keeps its lock and job over a restart, and loses both when the cluster is recreated", async () => {

@@ -26,7 +26,7 @@ function withGetters(fields: Record<string, unknown>): object {
   return Object.defineProperties({}, Object.fromEntries(getters));
 }
 
-/** JSON would show only its role. */
+/** An object with a private id. All members have the same JSON, which shows only the role. */
 class Member {
   readonly role = "member";
   readonly #id: string;
@@ -73,7 +73,7 @@ type MethodOf<Api> = { [Name in keyof Api]: Api[Name] extends (...args: never[])
 /** A method has `undefined` if it takes nothing, or returns a handle whose methods have rows. */
 type Rows<Api> = Record<MethodOf<Api> & string, Row | undefined>;
 
-/** It only keeps the calls apart. */
+/** An argument that only makes each call unique. It has no odd values. */
 const ownId: Place = { plain: String, odd: () => [] };
 const handler = exactly(() => 7);
 const signal = optional(exactly(new AbortController().signal));
@@ -322,7 +322,7 @@ async function through(middleware: MiddlewareHandler, path = "/"): Promise<unkno
   return status;
 }
 const { signal: _signal, within: _within, ...routeLock } = lock;
-/** A function may return a promise of its name. */
+/** A name that a callback returns. Unlike a plain name, it may be a promise. */
 const returnedName: Place = { ...name, odd: (id) => except(name, { "a promise": String(id) }).odd(id) };
 
 const others: Record<string, Row> = {
@@ -419,7 +419,7 @@ const rows = Object.entries({
   .flatMap(([owner, own]) => Object.entries(own).map(([method, row]) => [`${owner}.${method}`, row] as const))
   .filter((entry): entry is [`${string}.${string}`, Row] => entry[1] !== undefined);
 
-/** These requests depend on timing, and repeat no argument that an earlier request lacks. */
+/** These requests are not compared. They depend on timing, and earlier requests already carry all their arguments. */
 const IN_BACKGROUND = /\.(release|poll|borrow)$/;
 /** Fields that differ between two calls with the same arguments. */
 const RANDOM = /^(owner|request_id|fill_token|subscription|wait|storedAtMs)$/;

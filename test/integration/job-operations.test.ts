@@ -42,7 +42,7 @@ describe("four nodes with tokens", () => {
     const work = { type: "work", queue: "wanted", wallMs: Date.now(), knownDueMs: 0 } as const;
     const links = clients.map((client) => new JobLink(client, "bull"));
     const waits = links.map((link) => link.wait(work, 60_000));
-    // A connection keeps its order, so each wait has begun when this is answered.
+    // A connection keeps its requests in order, so each wait has begun once this later question is answered.
     for (const link of links) expect(await link.ask(work)).toMatchObject({ isReady: false });
     await links[0]!.execute(add("wanted"));
     expect(await Promise.all(waits)).toMatchObject(nodes.ids.map(() => ({ isReady: true })));

@@ -8,7 +8,7 @@ import { runCommand } from "../support/cli/run-command.ts";
 import { defaultProgram, ProcessCluster, sourceProgram } from "../support/cluster/process-cluster.ts";
 import { eventually } from "../support/eventually.ts";
 
-/** These jobs have the bytes for a checkpoint, and more entries than the log keeps behind it. */
+/** This many jobs take enough bytes to trigger a checkpoint, and more entries than the log keeps after one. */
 const ROUND = 60;
 const options = { connection: {} };
 /** The preload triggers checkpoints and compaction after a few requests. */

@@ -245,7 +245,7 @@ test.if(namespacesMissing() === undefined)(
     await using started = await start({ network: (nodes) => new NamespaceNetwork(nodes) });
     const { cluster, slow, slowUrl, otherUrl } = started;
     await using client = await clientOf(slowUrl, "connection");
-    // These lie on several shards, of which the other nodes lead some.
+    // These queues belong to several shards, some of which the other nodes lead.
     const queues = Array.from({ length: 12 }, (_, at) => `mails-${at}`);
     await Promise.all(queues.map((queue) => client.queue(queue).publish("first")));
 
@@ -254,7 +254,7 @@ test.if(namespacesMissing() === undefined)(
     await Promise.all(queues.map((queue) => insist("POST", `${otherUrl}/queue/${queue}`, "second")));
     cluster.heal();
 
-    // Each of these follows the purge on the way to its leader.
+    // Each publish reaches its shard's leader after the purge, so a late purge would have taken effect by then.
     await Promise.all(queues.map((queue) => client.queue(queue).publish("third")));
     const counts = await Promise.all(queues.map(async (queue) => (await client.queue(queue).stats()).ready));
     expect(counts.filter((count) => count < 3)).toEqual([]);

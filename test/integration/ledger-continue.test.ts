@@ -66,7 +66,10 @@ async function restartWith(site: LedgerSite, flags: ReadonlyMap<string, string[]
   await site.ready(...flags.keys());
 }
 
-/** The other validators would silence a replaced one by showing it a vote that it cast after the last checkpoint. */
+/**
+ * Appends entries until a checkpoint has passed. Otherwise the other validators would show a replaced one a vote that
+ * it cast since the last checkpoint, and it would stop signing.
+ */
 async function passCheckpoint(site: LedgerSite): Promise<void> {
   for (let i = 1; i <= limits.checkpointEvery; i++) await entryOf(site, "node1", 100 + i);
 }
@@ -111,7 +114,7 @@ test(
     const signed = await entryOf(site, "node1", 9, signedFor(site, "keys"));
 
     await backUpAndRestore(site, "keys");
-    // Started from their old data, these two would revive the former cluster.
+    // node2 and node3 would revive the former cluster if they were started from their old data.
     expect((await continueLedger(site, "keys", "keys2")).stderr).toMatch(/does not have node2, node3.* Never start/);
     await site.start("node1", ...site.keyFlags("node1", "keys2"), ...ownFiles("node1"));
     for (const id of ["node2", "node3"]) await site.join(id, ...site.keyFlags(id, "keys2"), ...ownFiles(id));
@@ -256,12 +259,14 @@ test.if(has("history"))(
     site.program = [executableOf(releases.find(({ version }) => version === "0.3.0")!)];
     const flagsOf = (id: string) => [...site.keyFlags(id, "keys2"), "--tls", site.path("keys", `${id}.tls.pem`)];
     await found(site);
-    const [first, other] = [await entryOf(site, "node1", 1), await entryOf(site, "node1", 2)];
+    const first = await entryOf(site, "node1", 1);
+    const other = await entryOf(site, "node1", 2);
     await backUpAndRestore(site, "keys");
     await continueLedger(site, "keys", "keys2");
     await site.start("node1", ...flagsOf("node1"));
     await site.join("node2", ...flagsOf("node2"));
-    const [twice, reused] = [await entryOf(site, "node1", 1), await entryOf(site, "node1", 7, billing(2))];
+    const twice = await entryOf(site, "node1", 1);
+    const reused = await entryOf(site, "node1", 7, billing(2));
     expect(twice).toBeGreaterThan(other);
 
     site.program = present;

@@ -1,4 +1,7 @@
-/** Entries that a repair cannot keep are named, and a removal loses none that a running node could pass on. */
+/**
+ * A repair reports the ledger entries that it cannot keep. Removing a node loses no entry that a running node could
+ * pass on.
+ */
 import { expect, test } from "bun:test";
 import { connect } from "../../src/client/index.ts";
 import { MOMENT_LEVEL } from "../../src/kernel/feature-level.ts";

@@ -28,7 +28,10 @@ async function destroy(cluster: ProcessCluster, ids = cluster.ids): Promise<void
   for (const id of ids) rmSync(cluster.node(id).dataDirectory, { recursive: true });
 }
 
-/** Leaves the keys as on a read-only mount, or as in a copy from before their first use. */
+/**
+ * Deletes the `.used` markers beside the keys. A read-only mount lacks them, and so does a copy from before the keys'
+ * first use.
+ */
 function removeMarks({ keys }: ProcessCluster): void {
   for (const name of readdirSync(keys)) if (name.endsWith(".used")) rmSync(join(keys, name));
 }

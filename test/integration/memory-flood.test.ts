@@ -1,4 +1,4 @@
-/** Floods nodes that have the least budget that works. */
+/** Floods nodes that have the smallest allowed memory budget. */
 import { describe, expect, test } from "bun:test";
 import { buildImage } from "../../deploy/build/build-image.ts";
 import { output } from "../../deploy/build/command.ts";

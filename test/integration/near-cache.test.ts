@@ -140,7 +140,8 @@ describe("with TLS and tokens", () => {
         .set(key)
         .then(() => untilHit(near, read(key)));
     await eventually(async () => (await metric("clients")) === 0, { what: "the client rests" });
-    // Only the first key of each node misses, but as often as the test asks before the new lease arrives.
+    // Count keys instead of misses. Only the first key of each node misses, but it does so on every read until the new
+    // lease arrives.
     let missedKeys = 0;
     for (const key of keys) {
       const { misses } = near.nearCacheStats()!;

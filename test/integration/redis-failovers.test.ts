@@ -40,7 +40,8 @@ class Writer {
     for (const queue of this.queues) {
       for (let page; (page = await this.backend.receive(queue, NOW)).length > 0;) stored.push(...page.map(bodyOf));
     }
-    const [found, allowed] = [new Set(stored), new Set([...this.confirmed, ...this.unknown])];
+    const found = new Set(stored);
+    const allowed = new Set([...this.confirmed, ...this.unknown]);
     expect(stored).toHaveLength(found.size);
     expect([...found.difference(allowed)]).toEqual([]);
     return this.confirmed.filter((body) => !found.has(body));
@@ -88,13 +89,15 @@ describe.if(has("redis-server")).concurrent("Redis under Sentinel", () => {
   ])(
     "serves a waiting receiver after %s",
     async (_, kills, isPaused) => {
-      // After a pause, sentinels do nothing for 30 s. They promote no replica that was cut off for ten times this long.
+      // After a pause, sentinels do nothing for 30 s. They promote no replica that was cut off for ten times
+      // `downAfterMs`, so that setting must be longer in the case with a pause.
       await using set = await SentinelSet.start({ downAfterMs: isPaused ? 8_000 : 1_000 });
       await using worker = await openRedisQueues(set.url);
       await using producer = await openRedisQueues(set.url, { nodeId: "node2" });
       const delaysMs: number[] = [];
       for (let kill = 0; kill < kills; kill++) {
-        const [queue, old] = [`q${kill}`, await set.primary()];
+        const queue = `q${kill}`;
+        const old = await set.primary();
         const waiting = receiveOne(worker.queues, queue);
         await eventually(async () => (await producer.queues.statistics(queue)).receivers === 1, { what: "it waits" });
         if (isPaused) {
@@ -113,7 +116,7 @@ describe.if(has("redis-server")).concurrent("Redis under Sentinel", () => {
         });
         expect(await waiting).toEqual(["a"]);
         delaysMs.push(Math.round(performance.now() - promotedAtMs));
-        // The sentinels would take several seconds to demote it.
+        // Restart the old primary as a replica, because the sentinels would take several seconds to demote it.
         await old.start("--replicaof", "127.0.0.1", String((await set.successorOf(old)).port));
         await set.settled();
       }
@@ -129,7 +132,8 @@ describe.if(has("redis-server")).concurrent("Redis under Sentinel", () => {
       await using node = await openRedisQueues(set.url, { address: { wait } });
       const writer = new Writer(node.queues, ["q"]);
       await writer.confirm(200);
-      const [old, successor] = [await set.primary(), await set.failOver()];
+      const old = await set.primary();
+      const successor = await set.failOver();
       await eventually(() => node.parts.router.primaries[0]!.server.port === successor.port, { what: "it follows" });
       const before = writer.confirmed.length;
       await eventually(async () => !(await isPrimary(old)), {
@@ -140,7 +144,7 @@ describe.if(has("redis-server")).concurrent("Redis under Sentinel", () => {
       await writer.confirm(200);
       const lost = await writer.lost();
       console.info(`--redis-wait ${wait}: ${lost.length} of ${writer.confirmed.length} confirmed messages are lost`);
-      // Four publishes can be on their way when the node follows.
+      // Up to four publishes can be in flight when the node switches to the new primary.
       expect(lost.filter((body) => wait > 0 || writer.confirmed.indexOf(body) >= before + 4)).toEqual([]);
     },
     180_000,

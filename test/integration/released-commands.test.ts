@@ -13,7 +13,7 @@ const current = defaultProgram();
 describe.if(has("history")).each(releases)("release $version", (release) => {
   test("has commands that work with the nodes of this version, whose commands print the same fields", async () => {
     const earlier = await commandTour(release, commandsOf(release), current);
-    // The last release has passed this comparison with the one before it.
+    // Compare only with the last release, which has itself passed this comparison with the release before it.
     if (release !== releases.at(-1)) return;
     expect(brokenFields(earlier, await commandTour(release, currentCommands, current), "command")).toEqual([]);
   }, 300_000);

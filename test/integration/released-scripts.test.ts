@@ -43,16 +43,17 @@ async function tour(release: Release, program: Program, hasTokens: boolean) {
  * nodes that MUFAKAT_PROGRAM names, and use the release's own client.
  */
 const OWN_TESTS: [what: string, file: string, names: string][] = [
-  // That test's frame can stall a busy node, which then refuses its release as late (rule Q5). Its bare client never retries.
+  // The excluded test sends a frame that can stall a busy node. The node then refuses the test's lock release as late
+  // (rule Q5), and the test's bare client never retries.
   ["the connection", "connection", "^(?! *too many requests under way)"],
   ["exit codes", "exit-codes", "exits"],
   ["its client, over HTTP and the connection", "client-conformance", "."],
   ["its built client, under Node", "client-examples", "docs/examples.*Node"],
-  // The test of `status` expects the release's own feature level.
+  // The test of `status` is excluded, because it expects the release's own feature level.
   ["its client with TLS and tokens", "client-tls", "with TLS and tokens required (?!.*the feature level)"],
 ];
 
-/** The same for every release after the second. */
+/** Like `OWN_TESTS`, for the test files that releases have from 0.3.0 on. */
 const LATER_TESTS: typeof OWN_TESTS = [
   ["its backend for BullMQ", "bullmq", "three nodes that require tokens"],
   ["its near cache", "near-cache", "with TLS and tokens"],

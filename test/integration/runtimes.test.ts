@@ -118,7 +118,8 @@ describe.each([...commands.keys(), "workerd"])("under %s", (runtime) => {
   });
 
   test("a cache write over HTTP fails over from a node that has gone", async () => {
-    const [key, lastWord] = [crypto.randomUUID(), crypto.randomUUID()];
+    const key = crypto.randomUUID();
+    const lastWord = crypto.randomUUID();
     (await relay.start()).stopAfter(lastWord);
     const target = { url: `${relay.url},${nodes.url("node2")}`, key, transport: "http" } as const;
     expect(await run(runtime, "writeAfterFailure", target, lastWord)).toBe("done");
@@ -141,7 +142,7 @@ describe.each([...commands.keys(), "workerd"])("under %s", (runtime) => {
       expect((await other.queue(key).stats()).ready).toBe(1);
     });
 
-    // The guide names this exception.
+    // Over HTTP, workerd may repeat a receive. The guide documents this exception.
     if (runtime === "workerd" && transport === "http") return;
     test("a lost reply does not repeat a receive", async () => {
       const key = crypto.randomUUID();
@@ -235,7 +236,7 @@ test("the edge build works where setImmediate throws, as in the Edge runtime of 
     const { setImmediate } = globalThis;
     globalThis.setImmediate = () => { throw new Error("A Node.js API is used"); };
     const { scenarios } = await import("${path}");
-    // Node's own WebSocket needs it.
+    // Node's own WebSocket needs setImmediate.
     globalThis.setImmediate = setImmediate;
     console.log(JSON.stringify(await scenarios.tour({ url: "${nodes.url("node1")}", key: "edge", transport: "connection" })));`;
   const command = ["node", "--conditions=edge-light", "--experimental-websocket", write("edge.mjs", code)];
@@ -257,11 +258,12 @@ test("a process exits after close() while a node is paused", async () => {
   await keep(true);
   nodes.signal(paused, "SIGSTOP");
   using _ = { [Symbol.dispose]: () => nodes.signal(paused, "SIGCONT") };
-  // These are still connecting when they are closed.
+  // These clients are still connecting when they are closed.
   await keep(false);
   await everywhere((runtime) => run(runtime, "closeAll"));
   const running = () => [...commands.keys()].filter((runtime) => servers.get(runtime)!.child.exitCode !== 0);
-  // It takes about a second. The runtimes' own limits begin at 10 s.
+  // The processes exit in about a second. The deadline is below 10 s, when the runtimes' own timeouts would begin to
+  // end them.
   await eventually(() => running().length === 0, { deadlineMs: 7_000, what: () => `the end of ${running().join()}` });
 });
 

@@ -85,7 +85,7 @@ describe.if(has("python clients", "haproxy"))("a cluster of three nodes", () => 
     writeFileSync(join(folder.path, "haproxy.cfg"), `${withPorts(balancing, ports)}\n`);
     const env = awsEnvironment(`http://${address}`);
     await using haproxy = start([Bun.which("haproxy")!, "-db", "-f", "haproxy.cfg"], env);
-    // A delivery whose reply dies with the node returns after this timeout. Celery's own is half an hour.
+    // A delivery whose reply dies with the node returns after this timeout. Celery's default is half an hour.
     const creation = { QueueName: "celery", Attributes: { VisibilityTimeout: "5" } };
     const request = { method: "POST", headers: { "x-amz-target": "AmazonSQS.CreateQueue" } };
     const create = () => fetch(`http://${address}`, { ...request, body: JSON.stringify(creation) });

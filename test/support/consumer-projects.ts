@@ -38,7 +38,8 @@ export function writeJson(folder: string, name: string, value: object): void {
 
 /** Creates both projects in `folder`, from the working tree. */
 export async function installConsumerProjects(folder: string): Promise<ConsumerProjects> {
-  const [jest, vitest] = [join(folder, "jest"), join(folder, "vitest")];
+  const jest = join(folder, "jest");
+  const vitest = join(folder, "vitest");
   const dependencies = { mufakat: `git+file://${await commitWorkingTree(join(folder, "repository"))}` };
   const install = (project: string, ...packages: string[]): Promise<string> =>
     runIn(project, "npm", "install", "--prefer-offline", ...packages);

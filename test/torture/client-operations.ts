@@ -90,7 +90,8 @@ function inputOf(request: TortureRequest): ClientRequest | undefined {
       return { type: "acquire", lock, mode, joint: isPart(request), ...claimOf(request) };
     }
     case "semaphores.acquire": {
-      const [permits, limit] = [Number(input["permits"] ?? 1), Number(input["limit"])];
+      const permits = Number(input["permits"] ?? 1);
+      const limit = Number(input["limit"]);
       return { type: "acquirePermits", semaphore, permits, limit, ...claimOf(request) };
     }
     case "semaphores.release":

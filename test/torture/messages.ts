@@ -159,7 +159,8 @@ export class Messages {
     if (operation !== "queues.dead") return;
     for (const each of output["messages"] as readonly Fields[]) {
       const { name } = this.known(facts().name, each, request) ?? {};
-      const [reason, failures] = [String(each["dead_reason"]), Number(each["failures"])];
+      const reason = String(each["dead_reason"]);
+      const failures = Number(each["failures"]);
       if (name !== undefined) facts().deadLetters.push({ name, reason, failures, said: each["reason"], request });
     }
   }

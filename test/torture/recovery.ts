@@ -154,7 +154,8 @@ export class Recovery {
 /** Reads the node's local state. Returns undefined if the state changed between the first and last read. */
 async function copyOf(id: string, node: NodeClient): Promise<Omit<ReplicaRecord, "n"> | undefined> {
   const ask = async (path: string) => success(await node.call<Fields>("GET", `${path}?consistency=local`));
-  const [locks, sessions] = [await ask("/locks"), await ask("/sessions")];
+  const locks = await ask("/locks");
+  const sessions = await ask("/sessions");
   const states = await Promise.all(everySemaphore.map((name) => ask(`/semaphore/${name}`)));
   const after = await ask("/locks");
   const ageless = withoutAges(locks["locks"]) as Fields;

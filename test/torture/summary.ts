@@ -17,10 +17,8 @@ export function summaryOf({ records, violations, keptAt }: TortureReport): strin
     `node counters: ${inWords(figures.counters)}`,
     `elections: ${figures.elections}`,
     ...Object.entries(figures.unavailable).map(([load, gaps]) => {
-      const [longest, withMajority] = [
-        gap(gaps.longest_ms, gaps.longest_from_ms),
-        gap(gaps.with_majority_ms, gaps.with_majority_from_ms),
-      ];
+      const longest = gap(gaps.longest_ms, gaps.longest_from_ms);
+      const withMajority = gap(gaps.with_majority_ms, gaps.with_majority_from_ms);
       const what = {
         locks: "lock write",
         queues: "queue write",

@@ -31,7 +31,10 @@ export interface Store {
 
 export type WorkerSettings = Pick<WorkerOptions, "limiter" | "metrics" | "name" | "removeOnComplete" | "removeOnFail">;
 
-/** Chooses among the jobs in a state, or among all that ever existed if it has none. It stays valid as a sequence shrinks. */
+/**
+ * Picks a job by its index among the jobs in a state. If that state is empty, it picks among all jobs that ever
+ * existed, so the choice stays valid while a failing sequence is shrunk.
+ */
 export type Choice = readonly [state: JobState | "any", index: number];
 
 /** BullMQ's objects for one queue, and what they showed after the last step. */
@@ -54,7 +57,8 @@ class Line {
     this.worker = new bullmq.Worker(name, null, { ...options, ...settings, lockDuration: 3_600_000 });
     this.producer = new bullmq.QueueEventsProducer(name, options);
     this.listener = new bullmq.QueueEvents(name, { ...options, lastEventId: "0" });
-    // BullMQ has no listener for all events. It repeats each under a name with the job's id.
+    // BullMQ has no listener for all events, so this replaces `emit`. BullMQ also emits each event as `EVENT:JOB_ID`,
+    // which is skipped.
     this.listener.emit = (event, ...[fields]) => {
       if (event === "mark") this.onMark();
       else if (!event.includes(":")) this.events.push(event === "drained" ? event : [event, fields]);

@@ -7,7 +7,7 @@ import type { Bullmq } from "./versions.ts";
 
 const START_MS = Date.UTC(2030, 0, 1);
 const MAX_STEPS = 80;
-/** After this long, every shorter sequence passes untried, so that the test reports before its own deadline. */
+/** The time limit for shrinking a failing sequence, so that the test reports the failure before its own deadline. */
 const MAX_SHRINK_MS = 60_000;
 let prefixes = 0;
 
@@ -31,7 +31,7 @@ function brief(value: unknown): string {
   );
 }
 
-/** Names each place at which the two values differ. A list of other jobs or events is one difference. */
+/** Names each place at which the two values differ. Two lists with different jobs or events count as one difference. */
 function differences(redis: unknown, ours: unknown, path: string): string[] {
   if (Bun.deepEquals(redis, ours)) return [];
   const areObjects = [redis, ours].every((value) => typeof value === "object" && value !== null);
@@ -52,7 +52,8 @@ async function runOnBoth(
   // BullMQ sends its own time with each call, so both stores see the same times.
   let nowMs = START_MS;
   setSystemTime(nowMs);
-  // The table follows the newest scripts. Older ones have bugs, such as a retried job that loses its priority.
+  // Redis always runs the newest BullMQ, whose scripts the job table follows. Older scripts have bugs, such as a
+  // retried job that loses its priority.
   await using redis = new Application(newest, stores[0], prefix, settings);
   await using ours = new Application(bullmq, stores[1], prefix, settings);
   await Promise.all([redis.observe(), ours.observe()]);

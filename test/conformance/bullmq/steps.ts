@@ -16,7 +16,7 @@ type Kind = fc.WeightedArbitrary<Step>;
 
 const one = fc.constantFrom;
 const flag = fc.boolean();
-/** Redis expires keys by its own clock, which a test cannot move. No sequence lasts this long by either clock. */
+/** A duration that no sequence reaches, by the fake clock or the real one. Redis expires keys by the real clock. */
 const HOUR_MS = 3_600_000;
 
 /** Merges a few of the choices, so that every pair of options meets, and most jobs stay plain enough to run. */
@@ -200,14 +200,15 @@ const managing = [
   onQueue(1, "pause", [], (queue) => queue.pause()),
   onQueue(3, "resume", [], (queue) => queue.resume()),
   onQueue(1, "drain", [flag], async (queue, delayed) => {
-    // Redis means to spare a scheduler's waiting job, but can keep a removed id in its place.
+    // Do not drain while a scheduler's job waits. Redis tries to keep that job, but may keep the id of a removed job
+    // instead.
     if ((await queue.getWaiting()).every((job) => job.repeatJobKey === undefined)) await queue.drain(delayed);
   }),
   onQueue(
     3,
     "clean",
     [one(0, 2_000), one(0, 1, 2), one("completed", "failed", "wait", "prioritized", "delayed", "active")],
-    // In the other states, Redis counts the jobs that it spares towards the limit.
+    // Only finished states get a limit. In the others, Redis also counts the jobs that it keeps towards the limit.
     async (queue, graceMs, limit, state) =>
       (await queue.clean(graceMs, state === "completed" || state === "failed" ? limit : 0, state)).toSorted(),
   ),
@@ -272,7 +273,7 @@ const reading = [
     ],
     (queue, ...inputs) => queue.getRanges(...inputs),
   ),
-  // Only Redis sorts the schedulers with the same due time by id.
+  // Compare only the due times, because Redis sorts schedulers with the same due time by id and mufakat does not.
   onQueue(2, "readSchedulers", [schedulerId, ...range, flag], async (queue, id, ...inputs) => [
     await queue.getJobScheduler(id),
     (await queue.getJobSchedulers(...inputs)).map(({ next }) => next),

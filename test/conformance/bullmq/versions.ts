@@ -10,7 +10,7 @@ export const VERSIONS: [name: "newest" | "oldest", bullmq: Bullmq][] = [
   ["oldest", oldest as unknown as Bullmq],
 ];
 
-/** The objects that `create` constructs use the store. */
+/** Runs `create` with the store as BullMQ's default backend. */
 export function onStore<Made>(bullmq: Bullmq, { factory }: Store, create: () => Made): Made {
   bullmq.setDefaultBackendFactory(factory);
   try {

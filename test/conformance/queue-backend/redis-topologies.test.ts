@@ -4,7 +4,7 @@ import { RedisCluster, SentinelSet } from "../../support/redis/redis-topologies.
 import { describeQueues } from "./describe-queues.ts";
 import { has } from "../../support/needs.ts";
 
-/** On a busy machine, no server may be taken for dead, and no replica for late. */
+/** These timeouts are long, so that a busy machine does not make a server look dead or a replica look late. */
 const downAfterMs = 60_000;
 const timings = { waitMs: 4_000 };
 

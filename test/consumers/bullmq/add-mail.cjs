@@ -1,4 +1,4 @@
-// A sandboxed processor that adds a job. As a program, it adds one too.
+// A sandboxed processor that adds a job. It also adds one when it is run as a program.
 const { Queue } = require("bullmq");
 const options = require("./options.cjs");
 

@@ -6,7 +6,7 @@ import { FlowProducer, Queue, QueueEvents, Worker } from "bullmq";
 import options from "./options.cjs";
 
 const fileOf = (name) => fileURLToPath(new URL(name, import.meta.url));
-// Neither the flags nor the variables of this process reach such a sandbox by themselves.
+// A sandbox with these options inherits neither the flags nor the environment of this process.
 const bare = { env: {}, execArgv: [] };
 const sandboxes = {
   process: {},

@@ -104,7 +104,9 @@ function requests(): Subject {
  * freely. The other lines are the signed request, in which only spaces may change.
  */
 function signatures(): Subject {
-  const [key, token, nowMs] = [new SqsKey("5e".repeat(32)), TOKENS[0]!, Date.UTC(2027, 0)];
+  const key = new SqsKey("5e".repeat(32));
+  const token = TOKENS[0]!;
+  const nowMs = Date.UTC(2027, 0);
   const pair = { accessKeyId: `mfk_${token.id}`, secretAccessKey: key.secretOf(token.hash) };
   const sample = [...Object.values(signed(sqsHeaders("ListQueues", "localhost", nowMs), "{}", pair)), "/", "{}"].join(
     "\n",

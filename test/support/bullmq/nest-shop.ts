@@ -160,7 +160,8 @@ export class Shop implements AsyncDisposable {
   }
 
   private async progress(): Promise<void> {
-    const [orders, ticks] = [this.answered + 3 * CUSTOMERS, this.ids("started repeat").length + 1];
+    const orders = this.answered + 3 * CUSTOMERS;
+    const ticks = this.ids("started repeat").length + 1;
     await this.until(
       "orders and a cron job",
       () => this.answered >= orders && this.ids("started repeat").length >= ticks,

@@ -44,7 +44,8 @@ export class NearClient {
   }
 
   poll(intent: Poll["intent"]): void {
-    const [poll, sentAt] = [this.copies.poll(this.lender, intent), this.now];
+    const poll = this.copies.poll(this.lender, intent);
+    const sentAt = this.now;
     this.cluster.hosts[this.at]!.poll(poll, (reply) => {
       const take = (): void => {
         if (poll.round !== this.lender.round) return;

@@ -282,7 +282,8 @@ export class RandomCache {
   /** Counts the node's lines and checks the result against its counters and bounds. */
   private count({ cache: { lines } }: Member): void {
     const states = { ...NO_LINES };
-    let [entries, bytes] = [0, 0];
+    let entries = 0;
+    let bytes = 0;
     const add = (key: string, state: LineState, value: Value | undefined): void => {
       states[state]++;
       if (value !== undefined) [entries, bytes] = [entries + 1, bytes + sizeOf(key, value)];

@@ -1,7 +1,7 @@
 import { sourceFiles } from "../source-files.ts";
 
 export interface DocstringExample {
-  /** `file:line` */
+  /** Where the example is, as `file:line`. */
   readonly place: string;
   readonly code: string;
 }

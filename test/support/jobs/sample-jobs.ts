@@ -8,13 +8,15 @@ import { encode } from "../../../src/machine/variants.ts";
 import { base64Of } from "../../../src/text/base64.ts";
 
 export function add(queue: string, job: Partial<NewJob> = {}): JobCommand {
-  const [wallMs, empty] = [Date.now(), Buffer.from("{}")];
+  const wallMs = Date.now();
+  const empty = Buffer.from("{}");
   const plain = { queue, id: "", name: "", data: empty, options: empty, timestamp: wallMs, delayMs: 0, priority: 0 };
   return { type: "add", wallMs, jobs: [{ ...plain, lifo: false, waitsForChildren: false, ...job } as NewJob] };
 }
 
 export function setScheduler(queue: string): JobCommand {
-  const [wallMs, empty] = [Date.now(), Buffer.from("{}") as Uint8Array];
+  const wallMs = Date.now();
+  const empty = Buffer.from("{}") as Uint8Array;
   const template = { name: "", data: empty, details: empty, options: empty, priority: 0, lifo: false };
   return { type: "setScheduler", queue, id: "s", wallMs, nextMs: wallMs, ...template } as JobCommand;
 }

@@ -77,7 +77,7 @@ export function finishOf(id: string, changes: Partial<CommandOf<"finish">> = {})
   };
 }
 
-function carried<Value>(field: Field<Value>, value: Value): Value {
+function encodeAndDecode<Value>(field: Field<Value>, value: Value): Value {
   return decode(field, encode(field, value));
 }
 
@@ -99,8 +99,8 @@ export class TestTable {
 
   /** Applies the command as one log entry. @returns undefined if the command must be sent again */
   attempt(command: JobCommand): JobResult | undefined {
-    const result = execute(this.table, "bull", carried(jobCommand, command));
-    return result && carried(jobResult, result);
+    const result = execute(this.table, "bull", encodeAndDecode(jobCommand, command));
+    return result && encodeAndDecode(jobResult, result);
   }
 
   run(command: JobCommand): JobResult {
@@ -115,8 +115,8 @@ export class TestTable {
   }
 
   ask<Question extends JobQuestion>(question: Question): AnswerOf<Question["type"]> {
-    const given = answer(this.table, "bull", carried<JobQuestion>(jobQuestion, question), this.host.nowMs);
-    return carried(jobAnswer, given) as AnswerOf<Question["type"]>;
+    const given = answer(this.table, "bull", encodeAndDecode<JobQuestion>(jobQuestion, question), this.host.nowMs);
+    return encodeAndDecode(jobAnswer, given) as AnswerOf<Question["type"]>;
   }
 
   add(...jobs: NewJob[]): JobResult {

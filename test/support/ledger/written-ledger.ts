@@ -117,7 +117,8 @@ export class WrittenLedger {
     });
     const [signed] = this.signatures(by, { type: "bundle", view: 0, number: batch, digest: unsigned.digest });
     const body = makeBatch(sha256, 1_000, [{ ...unsigned, signature: signed!.signature }]);
-    const [{ digest }, sequence] = [body, this.sequenceOf(batch)];
+    const { digest } = body;
+    const sequence = this.sequenceOf(batch);
     const resultRoot = resultLeaf(sha256, sequence, unsigned.leaves[0]!, result).toHex();
     this.leaves.push(batchLeaf(sha256, { batch, digest, resultRoot, firstSequence: sequence, entries: 1 }));
     const outcome = { digest, resultRoot, chainHash: merkleRoot(sha256, this.leaves).toHex() };

@@ -10,7 +10,8 @@ export interface Certificate {
 
 /** @param names such as `DNS:localhost` or `IP:127.0.0.1` */
 export function makeCertificate(directory: string, ...names: readonly string[]): Certificate {
-  const [keyFile, certificateFile] = [join(directory, "tls.key"), join(directory, "tls.crt")];
+  const keyFile = join(directory, "tls.key");
+  const certificateFile = join(directory, "tls.crt");
   const key = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes", "-keyout", keyFile];
   const subject = ["-subj", "/CN=test", "-addext", `subjectAltName=${names.join(",")}`, "-days", "2"];
   const made = Bun.spawnSync(["openssl", "req", "-x509", ...key, "-out", certificateFile, ...subject]);

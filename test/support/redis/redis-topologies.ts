@@ -151,7 +151,8 @@ export class RedisCluster implements AsyncDisposable {
 
   /** Starts to move a slot as `redis-cli --cluster reshard` does, and stalls. @returns the steps that remain */
   async openMove(slot: number, from: RedisServer, to: RedisServer) {
-    const [fromId, toId] = [String(await from.ask("CLUSTER", "MYID")), String(await to.ask("CLUSTER", "MYID"))];
+    const fromId = String(await from.ask("CLUSTER", "MYID"));
+    const toId = String(await to.ask("CLUSTER", "MYID"));
     await to.ask("CLUSTER", "SETSLOT", slot, "IMPORTING", fromId);
     await from.ask("CLUSTER", "SETSLOT", slot, "MIGRATING", toId);
     const moveKeys = async (): Promise<void> => {

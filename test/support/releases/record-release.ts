@@ -171,7 +171,8 @@ async function fillWorkAndTokens(client: NodeClient, path: string, name: "early"
   await post(`/queue/${name}/subscribe`, { subscription: name.length, epoch: 1, credit: 1, visibility: 43_200 });
   const create = (fields: object) => post<{ id: string; token: string }>("/tokens", { role: "writer", ...fields });
   const valid = await create({ label: name, allow: ["locks:billing.*"], rate: 1_000 });
-  const [revoked, expired] = [await create({}), await create({ expires: 1 })];
+  const revoked = await create({});
+  const expired = await create({ expires: 1 });
   success(await client.call("DELETE", `/tokens/${revoked.id}`));
   writeFileSync(join(path, `${name}.json`), JSON.stringify({ id, valid, revoked, expired }));
 }

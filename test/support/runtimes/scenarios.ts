@@ -14,7 +14,7 @@ function clientOf({ url, key: _, ...options }: Target): Cluster {
   return connect(url, { ...options, discover: false });
 }
 
-async function using<Result>(target: Target, use: (cluster: Cluster) => Promise<Result>): Promise<Result> {
+async function withClient<Result>(target: Target, use: (cluster: Cluster) => Promise<Result>): Promise<Result> {
   const cluster = clientOf(target);
   try {
     return await use(cluster);
@@ -44,7 +44,7 @@ export const changes = {
 
 export const scenarios = {
   tour: (target: Target) =>
-    using(target, async (cluster) => {
+    withClient(target, async (cluster) => {
       const { key } = target;
       const isExclusive = await cluster.withLock(key, async () => (await cluster.tryLock(key)) === undefined);
       const queue = cluster.queue<number>(key);
@@ -61,7 +61,7 @@ export const scenarios = {
 
   /** The first calls leave a connection for the change to reuse. */
   change: (target: Target, change: keyof typeof changes) =>
-    using(target, async (cluster) => {
+    withClient(target, async (cluster) => {
       await cluster.status({ timeoutMs: 30_000 });
       await cluster.status({ timeoutMs: 30_000 });
       return outcomeOf(changes[change](cluster, target.key));
@@ -69,12 +69,12 @@ export const scenarios = {
 
   /** The relay stops after the reply that holds `lastWord`, so the write finds its node gone. */
   writeAfterFailure: (target: Target, lastWord: string) =>
-    using(target, async (cluster) => {
+    withClient(target, async (cluster) => {
       await cluster.call("locks.inspect", { lock_name: lastWord });
       return outcomeOf(cluster.cache(target.key).set("mine"));
     }),
 
-  name: (target: Target) => using(target, async ({ name }) => name),
+  name: (target: Target) => withClient(target, async ({ name }) => name),
 
   /**
    * Opens a client that lives until `closeAll`, and starts a call that may never end. With several addresses, it also

@@ -38,18 +38,18 @@ const BY_HANDLE: ReadonlySet<unknown> = new Set(["ack", "DeleteMessage"]);
  */
 export const checkItems: Check = ({ records }) => {
   const found: Violation[] = [];
-  let account = new Account(undefined);
+  let account = new CensusPeriod(undefined);
   for (const record of records) {
     if (record.type === "operation") account.take(record);
     if (record.type !== "census") continue;
     found.push(...account.close(record));
-    account = new Account(record);
+    account = new CensusPeriod(record);
   }
   return found;
 };
 
 /** The operations between two censuses. */
-class Account {
+class CensusPeriod {
   private readonly items = new Map<string, Item>();
   /** The deletions of each queue that have or may have taken effect. */
   private readonly clears = new Map<string, OperationRecord[]>();
@@ -77,7 +77,7 @@ class Account {
     for (const [place, names] of Object.entries(census.places)) {
       for (const name of names) {
         const item = this.find(place, name);
-        if (item === undefined) strangers.push(stranger(place, name, census));
+        if (item === undefined) strangers.push(unknownItemViolation(place, name, census));
         else present.add(item);
       }
     }
@@ -100,7 +100,7 @@ class Account {
     const place = String(record.input["place"]);
     return namesIn(isTake ? record.output : record.input).flatMap((name) => {
       const item = this.find(place, name);
-      if (item === undefined) return [stranger(place, name, record)];
+      if (item === undefined) return [unknownItemViolation(place, name, record)];
       if (isTake) item.thereByUs = Math.min(item.thereByUs, record.to_us);
       (isTake ? item.takes : item.removals).push(record);
       return [];
@@ -125,8 +125,9 @@ class Account {
       const possible = this.removalsOf(item).filter(({ from_us }) => from_us < endedUs);
       const [first] = possible.toSorted((a, b) => a.from_us - b.from_us);
       if (first !== undefined) moment = later(moment, first);
-      else if (dueUs(item) < beganUs) missing.push(broken(LOST, item, "is missing", census));
-      else missing.push(broken(ONE_MOMENT, item, "is missing, but a later request is not", census, moment.witness));
+      else if (dueUs(item) < beganUs) missing.push(itemViolation(LOST, item, "is missing", census));
+      else
+        missing.push(itemViolation(ONE_MOMENT, item, "is missing, but a later request is not", census, moment.witness));
     }
     return { moment, missing };
   }
@@ -136,8 +137,10 @@ class Account {
       const removal = this.removalsOf(item).find((each) => returnedUs(each) < moment.atUs && surelyRemoves(each, item));
       if (removal === undefined) return [];
       if (removal.to_us < (census.backup?.from_us ?? Infinity))
-        return [broken(REMOVED, item, "is back", census, removal)];
-      return [broken(ONE_MOMENT, item, "lacks its removal, but not a later request", census, removal, moment.witness)];
+        return [itemViolation(REMOVED, item, "is back", census, removal)];
+      return [
+        itemViolation(ONE_MOMENT, item, "lacks its removal, but not a later request", census, removal, moment.witness),
+      ];
     });
   }
 
@@ -151,7 +154,7 @@ class Account {
       const last = latest(item.takes.filter(({ input }) => input["by"] !== "worker"));
       if (last === undefined) return [];
       const removal = this.removalsOf(item).find((each) => each.to_us < last.from_us && surelyRemoves(each, item));
-      return removal === undefined ? [] : [broken(REMOVED, item, "is back", removal, last)];
+      return removal === undefined ? [] : [itemViolation(REMOVED, item, "is back", removal, last)];
     });
   }
 
@@ -164,7 +167,7 @@ class Account {
       const lacking = listings
         .get(item.place)
         ?.find((each) => item.thereByUs < each.from_us && each.to_us < untilUs && !item.takes.includes(each));
-      return lacking === undefined ? [] : [broken(LOST, item, "is missing", lacking)];
+      return lacking === undefined ? [] : [itemViolation(LOST, item, "is missing", lacking)];
     });
   }
 
@@ -235,11 +238,16 @@ function namesIn(fields: OperationRecord["output"]): readonly string[] {
   return (fields?.["items"] ?? []) as readonly string[];
 }
 
-function stranger(place: string, name: string, { n }: HistoryRecord): Violation {
+function unknownItemViolation(place: string, name: string, { n }: HistoryRecord): Violation {
   return { rule: "every item was put in its place", what: `${name} appears in ${place}`, records: [n] };
 }
 
-function broken(rule: string, item: Item, what: string, ...proof: readonly (HistoryRecord | undefined)[]): Violation {
+function itemViolation(
+  rule: string,
+  item: Item,
+  what: string,
+  ...proof: readonly (HistoryRecord | undefined)[]
+): Violation {
   const numbers = [item.origin, ...proof].flatMap((record) => record?.n ?? []);
   return { rule, what: `${item.name} of ${item.place} ${what}`, records: numbers.toSorted((a, b) => a - b) };
 }

@@ -6,7 +6,9 @@ export const checkJobLoss: Check = ({ records }) => {
   // A truncated history does not show what the cluster has kept.
   if (records.at(-1)?.type !== "end") return [];
   return [...byJob(records)].flatMap(([id, own]) =>
-    own.some(({ event }) => event === "kept") ? [] : [broken("confirmed jobs are never lost", `${id} is missing`, own)],
+    own.some(({ event }) => event === "kept")
+      ? []
+      : [jobViolation("confirmed jobs are never lost", `${id} is missing`, own)],
   );
 };
 
@@ -16,7 +18,7 @@ export const checkJobCompletions: Check = ({ records }) =>
     const ends = own.filter(({ event }) => event !== "added" && event !== "ran");
     const isOnce =
       new Set(ends.map(({ run }) => run)).size <= 1 && new Set(ends.map(({ event }) => event)).size === ends.length;
-    return isOnce ? [] : [broken("a job completes once", `${id} completes more than once`, ends)];
+    return isOnce ? [] : [jobViolation("a job completes once", `${id} completes more than once`, ends)];
   });
 
 /** Each run of a parent starts after the runs that completed its children have ended. */
@@ -28,7 +30,9 @@ export const checkParents: Check = ({ records }) => {
       const result = own.find(({ event }) => event === "kept")?.run;
       const child = own.find(({ event, run }) => event === "ran" && run === result);
       if (child === undefined || child.to_us <= (parent.from_us ?? 0)) return [];
-      return [broken("a parent starts after its children", `${parent.id} starts before ${id} ends`, [parent, child])];
+      return [
+        jobViolation("a parent starts after its children", `${parent.id} starts before ${id} ends`, [parent, child]),
+      ];
     }),
   );
 };
@@ -40,6 +44,6 @@ function byJob(records: readonly HistoryRecord[]): Map<string, JobRecord[]> {
   );
 }
 
-function broken(rule: string, what: string, proof: readonly JobRecord[]): Violation {
+function jobViolation(rule: string, what: string, proof: readonly JobRecord[]): Violation {
   return { rule, what, records: proof.map(({ n }) => n) };
 }

@@ -14,7 +14,7 @@ export interface SqsDelivery {
   readonly count: number;
 }
 
-interface Seen extends SqsDelivery {
+interface ObservedDelivery extends SqsDelivery {
   readonly receive: OperationRecord;
   /** The one deletion or release that was sent with its handle. */
   readonly end: OperationRecord | undefined;
@@ -23,13 +23,13 @@ interface Seen extends SqsDelivery {
 }
 
 /** Each body is sent once, or again under its deduplication id. */
-interface Sent {
+interface SentMessage {
   readonly body: string;
   /** The confirmed send, or else the last one that may have taken effect. */
   readonly send: OperationRecord;
   readonly id: string | undefined;
   /** The message's deliveries, sorted by their receive count. */
-  readonly seen: Seen[];
+  readonly seen: ObservedDelivery[];
 }
 
 /** The guarantees of the SQS protocol, through the AWS SDK. */
@@ -41,10 +41,10 @@ export const checkSqs: Check = ({ records }) => {
     return output?.["failed"] !== undefined || (outcome === "error" && !REFUSALS.some((each) => code.startsWith(each)));
   });
   return [
-    ...refused.map((each) => broken("SQS accepts a correct request", `${each.operation}: ${each.code}`, each)),
-    ...strangers.map(({ body, receive }) => broken("SQS delivers only what was sent", body, receive)),
+    ...refused.map((each) => sqsViolation("SQS accepts a correct request", `${each.operation}: ${each.code}`, each)),
+    ...strangers.map(({ body, receive }) => sqsViolation("SQS delivers only what was sent", body, receive)),
     ...undeleted(records).map(({ body, send, seen }) =>
-      broken("SQS loses no message", body, send, seen.at(-1)?.receive),
+      sqsViolation("SQS loses no message", body, send, seen.at(-1)?.receive),
     ),
     ...messages.flatMap(checkDeliveries),
     ...[...groups.values()].flatMap((group) => [...checkHidden(group), ...checkOrder(group)]),
@@ -52,14 +52,14 @@ export const checkSqs: Check = ({ records }) => {
 };
 
 /** The confirmed or delivered messages whose latest known delivery no consumer has deleted. */
-export function undeleted(records: readonly HistoryRecord[]): Sent[] {
+export function undeleted(records: readonly HistoryRecord[]): SentMessage[] {
   return messagesOf(records).messages.filter(({ id, seen }) => {
     const end = seen.at(-1)?.end;
     return (id !== undefined || seen.length > 0) && (end?.operation !== "sqs.delete" || end.outcome === "error");
   });
 }
 
-function checkDeliveries({ body, send, id, seen }: Sent): Violation[] {
+function checkDeliveries({ body, send, id, seen }: SentMessage): Violation[] {
   return seen.flatMap(({ receive, count, end, hiddenUntilUs, id: shown }, i) => {
     const next = seen[i + 1];
     const isDeleted = end?.operation === "sqs.delete" && end.outcome === "ok" && end.to_us < hiddenUntilUs;
@@ -70,13 +70,13 @@ function checkDeliveries({ body, send, id, seen }: Sent): Violation[] {
       "a dead letter has used up its receives": receive.input["queue"] !== send.input["queue"] && count <= MAX_RECEIVES,
     };
     return Object.entries(rules).flatMap(([rule, isBroken]) =>
-      isBroken ? [broken(rule, body, receive, end, next?.receive)] : [],
+      isBroken ? [sqsViolation(rule, body, receive, end, next?.receive)] : [],
     );
   });
 }
 
 /** While a delivery is hidden, no other receive of its queue gets the message or a later one of its group. */
-function checkHidden(group: readonly Sent[]): Violation[] {
+function checkHidden(group: readonly SentMessage[]): Violation[] {
   const all = group.flatMap(({ seen }) => seen);
   return all.flatMap(({ body, receive, end, hiddenUntilUs }) => {
     // A dead-letter queue orders a group by when its messages were moved there, so only the order within one receive is
@@ -90,14 +90,14 @@ function checkHidden(group: readonly Sent[]): Violation[] {
     });
     return rival === undefined
       ? []
-      : [broken("a delivery hides its message and its group", body, receive, rival.receive)];
+      : [sqsViolation("a delivery hides its message and its group", body, receive, rival.receive)];
   });
 }
 
 /** The first deliveries of a group are in the order of its sends. */
-function checkOrder(group: readonly Sent[]): Violation[] {
+function checkOrder(group: readonly SentMessage[]): Violation[] {
   const firsts = group.flatMap(({ seen }) => seen.filter(({ count }) => count === 1));
-  const placeOf = ({ receive, handle }: Seen): number =>
+  const placeOf = ({ receive, handle }: ObservedDelivery): number =>
     deliveriesOf(receive).findIndex((each) => each.handle === handle);
   return firsts.slice(1).flatMap((later, i) => {
     const earlier = firsts[i]!;
@@ -105,21 +105,21 @@ function checkOrder(group: readonly Sent[]): Violation[] {
       later.receive === earlier.receive
         ? placeOf(later) < placeOf(earlier)
         : later.receive.to_us < earlier.receive.from_us;
-    return overtakes ? [broken("a FIFO group keeps its order", later.body, earlier.receive, later.receive)] : [];
+    return overtakes ? [sqsViolation("a FIFO group keeps its order", later.body, earlier.receive, later.receive)] : [];
   });
 }
 
 /** The messages in the order of their sends, and the deliveries of anything else. */
-function messagesOf(records: readonly HistoryRecord[]): { messages: Sent[]; strangers: Seen[] } {
+function messagesOf(records: readonly HistoryRecord[]): { messages: SentMessage[]; strangers: ObservedDelivery[] } {
   const operations = sqsOperations(records);
-  const sent = new Map<string, Sent>();
+  const sent = new Map<string, SentMessage>();
   for (const send of operations.filter(({ operation, outcome }) => operation === "sqs.send" && outcome !== "error")) {
     const ids = (send.output?.["ids"] ?? []) as string[];
     for (const [i, body] of (send.input["bodies"] as string[]).entries())
       sent.set(body, { body, send, id: ids[i], seen: [] });
   }
   const ends = new Map(operations.map((each) => [each.input["handle"], each]));
-  const strangers: Seen[] = [];
+  const strangers: ObservedDelivery[] = [];
   for (const receive of operations) {
     const hiddenUntilUs = receive.from_us + Number(receive.input["visibility"]) * 1e6;
     for (const each of deliveriesOf(receive)) {
@@ -140,6 +140,6 @@ function deliveriesOf({ output }: OperationRecord): readonly SqsDelivery[] {
   return (output?.["deliveries"] ?? []) as SqsDelivery[];
 }
 
-function broken(rule: string, what: string, ...records: readonly (OperationRecord | undefined)[]): Violation {
+function sqsViolation(rule: string, what: string, ...records: readonly (OperationRecord | undefined)[]): Violation {
   return { rule, what, records: records.flatMap((record) => record?.n ?? []).sort((a, b) => a - b) };
 }

@@ -8,7 +8,8 @@ export const leases: WorkloadKind = {
   async round(client) {
     const { prng } = client;
     const lock_name = prng.pick([...locks, ...kept]);
-    const [dead, next] = [client.fresh(), client.fresh()];
+    const dead = client.fresh();
+    const next = client.fresh();
     const ttl = prng.pick([0.1, 0.4, 1]);
     const grant = await client.send("locks.acquire", { lock_name, owner: dead, ttl, timeout: 1 });
     if (grant.outcome !== "ok") return;

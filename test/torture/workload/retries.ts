@@ -28,7 +28,8 @@ export const retries: WorkloadKind = {
 /** Repeatedly disconnects while acquiring an uncontended resource. Watchers record its holders. */
 async function hangUp(client: TortureClient): Promise<void> {
   const { prng } = client;
-  const [name, owner] = [client.fresh(), client.fresh()];
+  const name = client.fresh();
+  const owner = client.fresh();
   const asked = { owner, ttl: 20, timeout: 1 };
   const watched = { watching: true };
   const watchers = [1, 2].map((number) => watch(client.another(number), name, watched));

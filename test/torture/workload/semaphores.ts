@@ -82,7 +82,8 @@ async function queueUp(client: TortureClient, { semaphore, limit }: Semaphore): 
 /** Lets a short lease expire while another owner waits for all permits. */
 async function withShortLease(client: TortureClient, { semaphore, limit }: Semaphore): Promise<void> {
   const { prng } = client;
-  const [dead, next] = [client.fresh(), client.fresh()];
+  const dead = client.fresh();
+  const next = client.fresh();
   const asked = { semaphore, limit, permits: 1 + prng.int(limit), timeout: 1 };
   const grant = await client.send("semaphores.acquire", { ...asked, owner: dead, ttl: prng.pick([0.1, 0.4, 1]) });
   if (grant.outcome !== "ok") return;

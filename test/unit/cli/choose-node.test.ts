@@ -33,7 +33,7 @@ function node(id: string, { leader = "node1", ledger, reply }: NodeOptions = {})
     node_id: each,
     replica: at + 1,
     role: "voter",
-    // No client port follows from this port.
+    // The command cannot derive a client port from this peer port.
     peer_address: "127.0.0.1:1",
     address: null,
     connected: each !== "node4",

@@ -38,7 +38,7 @@ function shell(script: string): Promise<CliRun> {
 
 const backup = (file: string, ...flags: string[]): Promise<CliRun> => cli(["backup", file, "--url", url, ...flags]);
 
-// No test names a path in /dev with --force, so that a fault cannot replace it.
+// No test combines a path in /dev with --force, so that a bug in the command cannot replace a device.
 describe("backup", () => {
   test.each(["- | cat >", "/dev/stdout >", "/dev/fd/1 | cat >"])("%s gets only the backup", async (rest) => {
     const { code, stderr } = await shell(`mufakat backup ${rest} out`);

@@ -83,7 +83,7 @@ class ScriptedNode implements AsyncDisposable {
     const error =
       failure && Response.json({ error: { code: failure.code, message: "No." } }, { status: failure.status });
     if (error !== undefined && failure?.takesEffect !== true) return error;
-    // A key that is not on disk by now could be lost.
+    // The command must have saved the new key before it submits the change. Otherwise a crash could lose the key.
     const stored = readdirSync(this.directory).filter((name) => /secrets.json(.new)?$/.test(name));
     const pairs = stored.map((name) => readSecrets(this.path(name)).keys);
     const removed = [...ledger.present.members.keys()].filter(

@@ -15,7 +15,7 @@ test.each(["node", "level", "time", "msg"])("a field named %s repeats no key of 
   const fields = { [name]: "a", [`field_${name}`]: "b" };
   const line = lineOf("json", fields);
   const parsed: unknown = JSON.parse(line);
-  // Parsing drops a repeated key.
+  // Parsing drops a repeated key, so the line survives this round trip only if it has none.
   expect(`${JSON.stringify(parsed)}\n`).toBe(line);
   expect(parsed).toEqual({
     level: "warn",

@@ -69,7 +69,7 @@ const ofLedger: Calls<Ledger> = {
   entries: ({ ledger }, options) => first(ledger.entries(options)),
   status: ({ ledger }, options) => ledger.status(options),
 };
-/** These take options, but have no call of their own to limit. */
+/** Further places that take options. They have no request of their own, so the tests of time limits skip them. */
 const others: Record<string, Call> = {
   connect: (_, options) => connect("a:1", options).close(),
   "worker.stop": (cluster, options, handler) => cluster.queue("q").work(handler).stop(options),
@@ -149,9 +149,9 @@ describe.each(["silent", "down", "unroutable", "no_leader"] as const)("while all
   /** The simulated clock takes a millisecond for each timer and reply. */
   const SLACK_MS = 10;
   const WAITS = /\.(lock|withLock|lockAll|acquire|with|campaign)$/;
-  /** It has no `timeoutMs`. */
+  /** Matches the method that runs until it is aborted, and so has no `timeoutMs`. */
   const LASTS = /\.leaders$/;
-  // These stop gracefully, and have tests of their own.
+  // `close` and `work` stop gracefully, and have their own tests.
   const calls = methods.filter(([name]) => !/\.(close|work)$/.test(name));
   const withHandler = calls.filter(([name]) => /\.(withLock|with|getOrLoad)$/.test(name));
 

@@ -146,7 +146,8 @@ test("an export gives a node's keys, and its anchors under the key of their time
     const client = { type: "signed", publicKey: keys.publicKey, signature } as const;
     ledger.write({ client, timestamp: 1, operation }, bytesOf("0"), ledger.present);
   };
-  const [old, fresh] = [ledger.first.members.get("node3")!, newEd25519KeyPair()];
+  const old = ledger.first.members.get("node3")!;
+  const fresh = newEd25519KeyPair();
   anchor(old, 1);
   ledger.change({ node3: fresh });
   anchor(fresh, 2);
@@ -163,7 +164,8 @@ describe("a successor genesis", () => {
   first.append();
   first.change({ node1: false });
   first.append();
-  const [logUpToCut, second] = [first.log, newLedger(4, first.end)];
+  const logUpToCut = first.log;
+  const second = newLedger(4, first.end);
   const pastTheCut = first.certificate(first.append('{"lost":true}'));
   second.change({ node2: true });
   second.append();

@@ -1,7 +1,10 @@
 import { afterEach, beforeEach, describe, expect, jest, spyOn, test } from "bun:test";
 import { type MemoryCluster, memoryCluster } from "../../../src/testing/index.ts";
 
-const [SECOND, MINUTE, HOUR, DAY] = [1_000, 60_000, 3_600_000, 86_400_000];
+const SECOND = 1_000;
+const MINUTE = 60_000;
+const HOUR = 3_600_000;
+const DAY = 86_400_000;
 
 // Under fake timers no real time passes, so these tests can be exact.
 let cluster: MemoryCluster;
@@ -19,7 +22,8 @@ afterEach(async () => {
 
 /** Starts a worker. @returns the times of its runs, from now */
 function runsOf(queue: string, handler: () => unknown = () => {}): number[] {
-  const [startMs, runs] = [cluster.now(), [] as number[]];
+  const startMs = cluster.now();
+  const runs: number[] = [];
   cluster.queue(queue).work(() => (runs.push(cluster.now() - startMs), handler()), { onError });
   return runs;
 }

@@ -71,7 +71,7 @@ describe("the time limit of a stop", () => {
     await world.run(way === "stop" ? worker.stop({ timeoutMs: 1_000 }) : cluster.close({ timeoutMs: 1_000 }));
     expect(world.clock.monotonicMs() - startMs).toBeWithin(1_000, 1_251);
     expect(await stats()).toMatchObject({ returned: 2, ready: 2, inFlight: 1, acked: 0, nacked: 0 });
-    // The handler that hangs is never returned by its own time limit.
+    // After the stop, the hanging handler's own time limit must not send another nack.
     await world.pass(61_000);
     expect(world.sent.filter(({ name }) => name === "queues.nack")).toHaveLength(2);
   });
@@ -190,7 +190,8 @@ test("a replaced cluster ends every delivery at once, and gets none of their tok
   const { world, queue, errors, onError, stats } = setUp();
   await world.run(queue.publishBatch([0, 1, 2, 3, 4].map((data) => ({ data }))));
   const jobs: Job[] = [];
-  // 0 and 1 end before the restore and 2 and 3 after it. 4 waits in the worker.
+  // The handlers of messages 0 and 1 end before the restore, and those of 2 and 3 after it. Message 4 waits in the
+  // worker.
   const handler = async (data: number, job: Job) => {
     if (job.attempt > 1) return;
     jobs.push(job);

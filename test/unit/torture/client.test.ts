@@ -8,7 +8,7 @@ import { TortureClient } from "../../torture/client.ts";
 import { History } from "../../torture/history.ts";
 import { deleteQueue } from "../../torture/workload/pipelines/native.ts";
 
-// A repeat within the record would hide a node that applies the write which it has refused.
+// A retry within one history record would hide a node that applies a write which it has refused.
 test.each([
   ["a client", (client: TortureClient) => client.send("cache.delete", { key: "k" })],
   ["a pipeline", (client: TortureClient) => deleteQueue(client, "q")],

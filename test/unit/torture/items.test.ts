@@ -10,7 +10,7 @@ const STRANGER = "every item was put in its place";
 const unknown: Changes = { outcome: "unknown" };
 const refused: Changes = { outcome: "error" };
 
-/** It takes 5 ms. An item's first letter is its place. */
+/** Builds the record of an operation that takes 5 ms. The first letter of an item's name is its place. */
 function item(name: ItemOperationName, atMs: number, input: Fields, output: Fields = {}, changes?: Changes) {
   const { status: _, ...record } = operation(name, atMs, input, output, changes);
   return record satisfies OperationRecord;
@@ -22,7 +22,7 @@ const remove = (by: string, atMs: number, name: string, changes?: Changes, handl
   item("items.remove", atMs, { ...named(name), by, handle }, {}, changes);
 const ack = (atMs: number, name: string, changes?: Changes) => remove("ack", atMs, name, changes);
 const nack = (atMs: number, name: string) => item("items.return", atMs, named(name));
-/** The handle is the time. */
+/** Builds the record of a delivery, whose handle is its time in ms. */
 const take = (atMs: number, name: string, by = "receive") =>
   item("items.take", atMs, { place: name[0], by }, { items: [name], handles: [String(atMs)] });
 const list = (atMs: number, names: string, changes?: Changes) =>

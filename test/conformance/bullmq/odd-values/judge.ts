@@ -9,7 +9,7 @@ type Odd = "null" | "undefined" | "zero" | "negative" | "fraction" | "text" | "N
 /** An option or an argument, with a program that shows its effect. */
 export interface Row {
   readonly name: string;
-  /** The negative number, the fraction and the text derive from this. It is 2 by default. */
+  /** A normal value, from which the negative number, the fraction and the text are derived. Defaults to 2. */
   readonly usual?: number;
   /** Further values, with which both stores must agree. */
   readonly also?: readonly unknown[];
@@ -17,13 +17,21 @@ export interface Row {
   /** Hands the value to BullMQ. Only this step may refuse it. */
   readonly give: (trial: Trial, value: never) => unknown;
   readonly show?: (trial: Trial) => Promise<unknown>;
-  /** The backend refuses these before any effect. */
+  /** The odd values that the backend must refuse before they have any effect. */
   readonly refused?: readonly Odd[];
-  /** Where Redis fails, the backend does what Redis does with a tidy value. These replace the default ones. */
+  /**
+   * If an odd value fails on Redis, the backend must act as Redis does with a valid substitute, its *tidy* value. This
+   * overrides the default substitutes.
+   */
   readonly tidy?: Partial<Record<Odd, unknown>>;
-  /** With these, BullMQ on Redis hangs, hides an error or returns nonsense. They count as failures, and are not tried. */
+  /**
+   * The odd values with which BullMQ on Redis hangs, hides an error or returns nonsense. They are not tried on Redis,
+   * and count as failures there.
+   */
   readonly breaksRedis?: readonly Odd[];
-  /** These work on Redis, but act as their tidy values here. The manual lists them as differences. */
+  /**
+   * The odd values that work on Redis, but act as their tidy values on mufakat. The manual lists them as differences.
+   */
   readonly differs?: readonly Odd[];
 }
 

@@ -197,7 +197,7 @@ const WORKERS: Row[] = [
       await trial.fetch();
       await trial.worker.startStalledCheckTimer();
       await trial.until("the stall", async () => {
-        // The in-memory cluster follows the time of day.
+        // Advance the fake wall clock, which the in-memory cluster uses to expire the lock.
         trial.pass(5);
         return (await trial.queue.getActiveCount()) === 0;
       });
@@ -254,5 +254,5 @@ const QUEUES: Row[] = [
 
 export const OPTIONS: Row[] = [...JOBS, ...SCHEDULERS, ...WORKERS, ...QUEUES];
 
-/** The oldest BullMQ lacks these. */
+/** The options that the oldest supported BullMQ lacks. */
 export const NEWER_OPTIONS: Row[] = [job("deduplication.reschedule", { ...duplicate, breaksRedis: ["NaN"] })];

@@ -14,7 +14,7 @@ import { STATES, type Store } from "../application.ts";
 import { type Bullmq, onStore } from "../versions.ts";
 
 export const START_MS = Date.UTC(2030, 0, 1, 0, 0, 0, 123);
-/** Locks and windows end by the store's own clock. No trial lasts this long. */
+/** A duration that no trial reaches, for locks and windows that must not end. They expire by the store's own clock. */
 export const HOUR_MS = 3_600_000;
 export const TOKEN = "token";
 
@@ -26,13 +26,16 @@ interface Closable {
 
 let trials = 0;
 
-/** One small program with a queue of its own. Its time of day moves only when it says so. */
+/** One small program with its own queue. Its fake wall clock moves only when the program advances it. */
 export class Trial implements AsyncDisposable {
   readonly name = `trial${trials++}`;
   /** What the objects have emitted as `error`. */
   readonly errors: Error[] = [];
   private readonly opened: Closable[] = [];
-  /** A constructor that refuses an option has already made its backend, and leaves it open. */
+  /**
+   * The backends to close at the end. A BullMQ constructor that refuses an option has already made its backend, and
+   * leaves it open.
+   */
   private readonly backends: IQueueBackend[] = [];
   private lastWorker: Worker | undefined;
   queue: Queue;
@@ -100,7 +103,7 @@ export class Trial implements AsyncDisposable {
     return ids;
   }
 
-  /** An `error` event ends the wait too. */
+  /** Waits until the condition holds or an `error` event has occurred. */
   async until(what: string, holds: () => boolean | Promise<boolean>): Promise<void> {
     await eventually(() => this.errors.length > 0 || holds(), { what, intervalMs: 1 });
   }

@@ -30,7 +30,7 @@ const EVENTS = [
   "retries-exhausted",
 ] as const;
 
-/** No lock ends by accident, however slow the machine is. */
+/** With these worker options no lock expires by accident, however slow the machine is. */
 const PATIENT = { lockDuration: 3_600_000, skipStalledCheck: true };
 
 /** An application with one queue, two listeners, and workers that run by themselves in real time. */

@@ -53,7 +53,10 @@ const jobOptions = merged(
   { priority: 3 },
   { lifo: true },
 );
-/** None of these changes a job's outcome, which would otherwise depend on the worker that gets it. */
+/**
+ * Odd worker options that do not change a job's outcome. Otherwise the outcome would depend on which worker gets the
+ * job.
+ */
 const workerOptions = merged(
   ...[null, 0, { age: null }, { count: NaN }].map((keep) => ({ removeOnComplete: keep, removeOnFail: keep })),
   { limiter: null },

@@ -26,7 +26,9 @@ async function crash(queue: TestQueue, deliveries: readonly Delivery[]): Promise
   await queue.shows({ inFlight: 0 });
 }
 
-/** Makes each of these messages a suspect. */
+/**
+ * Publishes the messages and crashes the worker that gets them, so that each is suspected of having caused the crash.
+ */
 async function suspect(queue: TestQueue, ...texts: string[]): Promise<void> {
   await queue.configure({ maxDeliveries: 2 });
   await queue.publish(...texts);

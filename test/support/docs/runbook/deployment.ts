@@ -7,7 +7,7 @@ import { DEADLINE_MS, Machine, NodeMachine } from "./machine.ts";
 
 export class Deployment implements AsyncDisposable {
   readonly nodes: NodeMachine[] = [];
-  /** Has all keys in `keys`, and an admin token. */
+  /** The operator's machine. It has all keys in the directory `keys`, and an admin token. */
   readonly operator: Machine;
   private readonly directory = mkdtempSync(`${DATA_ROOT}/mufakat-runbook-`);
   private readonly machines: Machine[] = [];

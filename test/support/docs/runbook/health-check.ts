@@ -84,7 +84,7 @@ export class HealthCheck {
     this.isClosed = false;
     this.cut = cut;
     this.receipts.length = 0;
-    // An entry's number counts together with its genesis.
+    // A successor may reuse the numbers of lost entries, because a number is unique only under one genesis.
     for (const given of this.identifiers) if (given.startsWith("ledger entry")) this.identifiers.delete(given);
   }
 
@@ -252,7 +252,8 @@ export class HealthCheck {
     const admin = this.deployment.client(node);
     const create = (): Promise<{ id: string; token: string }> =>
       served(() => admin.call("POST", "/tokens", { body: { role: "reader" } }));
-    const [kept, revoked] = [await create(), await create()];
+    const kept = await create();
+    const revoked = await create();
     for (const { id } of [kept, revoked]) this.expectNew(`token ${id}`);
     await served(() => admin.call("DELETE", `/tokens/${revoked.id}`));
     this.tokens.valid.push(kept.token);

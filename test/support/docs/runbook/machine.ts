@@ -9,7 +9,7 @@ import type { CommandRun } from "../../cli/run-command.ts";
 
 type Child = Bun.Subprocess<"ignore", "pipe", "pipe">;
 
-/** Generous, because processes start slowly on a busy machine. */
+/** The deadline is generous, because processes start slowly on a busy machine. */
 export const DEADLINE_MS = 60_000;
 const MAX_LOG = 200_000;
 
@@ -119,11 +119,11 @@ export class NodeMachine extends Machine {
   readonly data = this.path("data");
   /** The client address. */
   address = "";
-  /** The default for {@link address}: its port plus 1000. */
+  /** The default peer address, whose port is that of {@link address} plus 1000. */
   peerAddress = "";
   /** A validator that has lost its records stops signing, and the ledger's anchors belong to its former audit log. */
   hasLostRecords = false;
-  /** Its key was rotated after that, so it signs again. */
+  /** Whether the validator's key was rotated after it lost its records, so that it signs again. */
   hasNewKey = false;
 
   constructor(
@@ -135,7 +135,7 @@ export class NodeMachine extends Machine {
     Object.assign(this.settings, {
       MUFAKAT_ID: id,
       MUFAKAT_DATA: this.data,
-      // These three are the defaults beyond loopback.
+      // A node that listens beyond loopback has these three settings by default.
       MUFAKAT_PEER_TLS: "require",
       MUFAKAT_CLIENT_TLS: "require",
       MUFAKAT_TOKENS: "require",

@@ -44,7 +44,8 @@ export async function basicHandles(node: NodeClient, name: string): Promise<Hand
   const keyed = await acquireOnce();
   await call("PUT", `${queue}/settings`, { dedupe_window: HOUR, visibility: HOUR });
   const publish = (data: string) => call<Message>("POST", `${queue}?group=g&dedupe_id=${data}`, data);
-  const [first, second] = [await publish("first"), await publish("second")];
+  const first = await publish("first");
+  const second = await publish("second");
   await call("POST", `${queue}?delay=${HOUR}`, "delayed");
   await call("PUT", `${queue}/schedules/rare`, { cron: "0 0 29 2 *", data: "report" });
   const { ack_token } = await call<Message>("GET", `${queue}?wait=10`);
@@ -74,7 +75,8 @@ export async function workerHandles(node: NodeClient, name: string, client: numb
   const publish = (number: number) => call<Message>("POST", `${queue}?request_id=${client}:${number}:1`, number);
   const subscribe = (fields: object) =>
     call<{ messages: Message[] }>("POST", `${queue}/subscribe`, { subscription: client, visibility: HOUR, ...fields });
-  const [first, second] = [await publish(1), await publish(2)];
+  const first = await publish(1);
+  const second = await publish(2);
   const held = (await subscribe({ epoch: 1, credit: 2 })).messages[0]!.ack_token;
   return {
     async check() {
@@ -93,7 +95,8 @@ export async function tokenHandles(cluster: ProcessCluster, name: string): Promi
   const call = caller(cluster.client("node1"));
   const create = () =>
     call<{ id: string; token: string }>("POST", "/tokens", { role: "writer", allow: [`locks:${name}`], expires: HOUR });
-  const [kept, revoked] = [await create(), await create()];
+  const kept = await create();
+  const revoked = await create();
   await call("DELETE", `/tokens/${revoked.id}`);
   return {
     async check() {

@@ -37,7 +37,8 @@ export function jobLoad(cluster: ProcessCluster, library: Library): Load {
   const client = library.connect(urls, { ...cluster.credentials, timeoutMs: DEADLINE_MS });
   const { Queue, Worker } = library.bullmq(client);
   const queue = new Queue("load", { connection: {} });
-  const [added, ran] = [[] as number[], [] as number[]];
+  const added: number[] = [];
+  const ran: number[] = [];
   const options = { connection: {}, lockDuration: DEADLINE_MS };
   const worker = new Worker<number>("load", async ({ data }) => void ran.push(data), options);
   worker.on("error", () => {});
@@ -82,7 +83,8 @@ export async function sqsLoad(nodes: readonly Sqs[]): Promise<Load> {
     return eventually(attempt, { deadlineMs: DEADLINE_MS, intervalMs: PAUSE_MS, what: action });
   };
   await call("CreateQueue", { QueueName: "load.fifo", Attributes: { FifoQueue: "true", VisibilityTimeout: "10" } });
-  const [sent, received] = [[] as string[], [] as string[]];
+  const sent: string[] = [];
+  const received: string[] = [];
   const stopping = new AbortController();
   const running = (async () => {
     while (!stopping.signal.aborted || received.at(-1) !== sent.at(-1)) {
@@ -243,7 +245,8 @@ async function releasedClient(cluster: ProcessCluster, urls: readonly string[], 
   const client = connect(urls, { ...cluster.credentials, transport: "connection", timeoutMs: DEADLINE_MS });
   const queue = client.queue<number>("jobs");
   /** Both maps hold the number in each message, by the message's id. */
-  const [published, handled] = [new Map<string, number>(), new Map<string, number>()];
+  const published = new Map<string, number>();
+  const handled = new Map<string, number>();
   const worker = queue.work((number, { id }) => void handled.set(id, number), { onError: () => {} });
   const stopping = new AbortController();
   const running = (async () => {

@@ -31,7 +31,8 @@ import { DEADLINE_MS, jobLoad, type Load, sqsLoad, startLoads } from "./load.ts"
  * under both versions; with embedded queues, the cluster also has a continued ledger, jobs and SQS queues.
  */
 export async function roundTrip(release: Release, options: Pick<ClusterOptions, "size" | "flags">): Promise<void> {
-  const [earlier, current] = [[executableOf(release)], defaultProgram()];
+  const earlier = [executableOf(release)];
+  const current = defaultProgram();
   const secure = isAfterFirst(release);
   const flags = [...SLOW_HEARTBEATS, ...(options.flags ?? [])];
   await using cluster = await ProcessCluster.start({ ...options, flags, program: earlier, ledger: true, secure });

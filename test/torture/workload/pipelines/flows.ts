@@ -39,9 +39,9 @@ export class Flows {
     this.cluster = connect([...urls]);
     for (const prefix of [PLANT, DEPOT]) {
       const options = { connection: {}, prefix };
-      this.producers.set(prefix, quiet(new FlowProducer(options, factoryOf(this.cluster))));
+      this.producers.set(prefix, ignoreErrors(new FlowProducer(options, factoryOf(this.cluster))));
       const run = (job: Job): Promise<string> => this.run(prefix, job);
-      const worker = quiet(new Worker(QUEUE, run, { ...options, ...WORKER_OPTIONS }, factoryOf(this.cluster)));
+      const worker = ignoreErrors(new Worker(QUEUE, run, { ...options, ...WORKER_OPTIONS }, factoryOf(this.cluster)));
       worker.on("completed", (_, result: string) => this.complete(result, "ok"));
       this.workers.push(worker);
     }
@@ -110,7 +110,7 @@ export class Flows {
 /** The ids of the unfinished jobs under a prefix. @throws if the node does not answer */
 export async function listJobs(url: string, prefix: string): Promise<string[]> {
   await using cluster = connect(url);
-  const queue = quiet(new Queue(QUEUE, { connection: {}, prefix }, factoryOf(cluster)));
+  const queue = ignoreErrors(new Queue(QUEUE, { connection: {}, prefix }, factoryOf(cluster)));
   try {
     // A job that completes during the listing leaves a gap.
     const jobs: readonly (Job | undefined)[] = await queue.getJobs(STATES);
@@ -129,7 +129,9 @@ function factoryOf(cluster: Cluster): BackendFactory<RedisQueueBackend> {
  * Ignores error events, which are expected after faults and lost locks. The checks of the history decide whether they
  * did harm.
  */
-function quiet<Emitter extends { on(event: "error", listener: () => void): unknown }>(emitter: Emitter): Emitter {
+function ignoreErrors<Emitter extends { on(event: "error", listener: () => void): unknown }>(
+  emitter: Emitter,
+): Emitter {
   emitter.on("error", () => {});
   return emitter;
 }

@@ -10,7 +10,7 @@ export interface Taken {
   readonly handle: string;
 }
 
-interface Shown {
+interface ListedMessage {
   readonly id: string;
   readonly ack_token?: string;
   /** A dead letter of SQS is wrapped in an envelope, whose `body` holds the item as JSON text. */
@@ -18,7 +18,7 @@ interface Shown {
 }
 
 interface Page {
-  readonly messages: readonly Shown[];
+  readonly messages: readonly ListedMessage[];
   readonly next?: string;
 }
 
@@ -28,7 +28,7 @@ export const MAX_TAKEN = 8;
 export const TALLY = "tally";
 /** Without consumers, a message only moves forward in this list, so a listing in this order cannot miss it. */
 const STATES = ["in_flight", "delayed", "ready", "dead"];
-const PATIENCE_MS = 10_000;
+const REQUEST_TIMEOUT_MS = 10_000;
 
 /** Publishes one atomic batch. @param from the items that these continue @returns whether it was confirmed */
 export async function publish(client: TortureClient, place: string, count: number, from?: readonly string[]) {
@@ -84,7 +84,7 @@ export function tallyItem(token: number): string {
 /** A fence reveals its highest token when it rejects token 1. @throws if the node does not answer */
 export async function readTally(url: string): Promise<number> {
   const reply = await callOnce<{ highest: number }>("POST", `${url}/fence/${TALLY}?token=1`, {
-    timeoutMs: PATIENCE_MS,
+    timeoutMs: REQUEST_TIMEOUT_MS,
   });
   return reply.status === 409 ? Number(reply.body.error.details?.["highest"]) : success(reply).highest;
 }
@@ -102,7 +102,7 @@ export async function listAll(client: TortureClient, place: string): Promise<boo
 export async function browse(
   url: string,
   queue: string,
-  options: CallOptions = { timeoutMs: PATIENCE_MS },
+  options: CallOptions = { timeoutMs: REQUEST_TIMEOUT_MS },
 ): Promise<string[]> {
   const items: string[] = [];
   for (const state of STATES) {
@@ -120,7 +120,9 @@ export async function browse(
 /** The items of queues between which the cluster moves messages. @throws if any moved meanwhile, and could be missed */
 export async function browseAtRest(url: string, queues: readonly string[]): Promise<string[]> {
   const countsOf = async (queue: string): Promise<unknown[]> => {
-    const all = success(await callOnce<Fields>("GET", `${url}/queue/${queue}/stats`, { timeoutMs: PATIENCE_MS }));
+    const all = success(
+      await callOnce<Fields>("GET", `${url}/queue/${queue}/stats`, { timeoutMs: REQUEST_TIMEOUT_MS }),
+    );
     return ["published", "ready", "in_flight", "dead"].map((name) => all[name]);
   };
   const count = async (): Promise<string> => JSON.stringify(await Promise.all(queues.map(countsOf)));
@@ -144,7 +146,7 @@ async function take(client: TortureClient, input: Fields, route: string, body?: 
   return takenIn(await send(client, "items.take", input, route, body, outputOf));
 }
 
-function itemOf({ data }: Shown): string {
+function itemOf({ data }: ListedMessage): string {
   return "item" in data ? data.item : (JSON.parse(data.body) as { item: string }).item;
 }
 

@@ -1,3 +1,4 @@
+import { assert } from "../kernel/assert.ts";
 import { countId, insert } from "./add.ts";
 import { claimJobs, mayStart, NOTHING_CLAIMED, promoteDue } from "./claim.ts";
 import type { CommandOf } from "./commands.ts";
@@ -46,6 +47,7 @@ export function finish(queue: Queue, job: Job, command: CommandOf<"finish">): Jo
   if (fault !== undefined) return refuse(fault);
   if (state === "completed" && command.value.length > queue.limits.maxJobBytes) return beyond("maxJobBytes");
 
+  assert(job.list === "active", "only an active job may finish");
   const failure = state === "failed" ? failureOf(queue, job, command.value, command.stacktrace) : undefined;
   const value = failure?.failedReason ?? command.value;
   const outcome = failure === undefined ? { returnValue: value } : { ...failure, deferredFailure: undefined };
@@ -128,6 +130,7 @@ export function unclaim(queue: Queue, { locks }: CommandOf<"unclaim">): JobResul
       continue;
     }
     const { head } = job;
+    assert(head.attemptsStarted > 0, "the start of an active job must have been counted");
     if (head.deferredFailure === undefined) queue.change({ window: withoutStart(queue.head.window, head.sinceMs) });
     uncountStart(queue, job);
     const attemptsStarted = head.attemptsStarted - 1;
@@ -158,6 +161,7 @@ export function recoverStalled(queue: Queue, { maxStalls, intervalMs }: CommandO
   for (const isSpent = queue.table.budget(); !isSpent();) {
     const job = queue.first("active", endedMs);
     if (job === undefined) break;
+    assert(!isLocked(queue, job), "a job must not stall while its lock lasts");
     const { scheduler } = job.head;
     const stalls = job.head.stalls + 1;
     const isScheduled = scheduler !== undefined && tables.schedulers.get(scope, scheduler) !== undefined;
@@ -175,6 +179,7 @@ export function recoverStalled(queue: Queue, { maxStalls, intervalMs }: CommandO
 export function cancel(queue: Queue, job: Job, { reason }: CommandOf<"cancel">): JobResult {
   const { token } = job.head;
   if (token === undefined) return counted(0);
+  assert(job.list === "active", "only an active job may be marked as cancelled");
   // Unlike a serial, this number rises across a restore, after which a worker still asks for the later ones.
   const score = queue.tables.events.nextNumber();
   queue.tables.cancellations.put({ scope: queue.scope, id: job.id, list: "all", score, head: { token, reason } });

@@ -1,3 +1,4 @@
+import { assert } from "../kernel/assert.ts";
 import { limits } from "../kernel/limits.ts";
 import { readUtf8, utf8Prefix } from "../kernel/utf8.ts";
 import { hasWork, nextDue } from "./claim.ts";
@@ -190,7 +191,8 @@ function page<Head, List extends string, Item>(
   const count = Math.min(end < 0 ? total + end : end, total - 1) - first + 1;
   const items = collect(queue, count, (index) => {
     const [row] = rows.range(range, { offset: first + index, limit: 1, reverse: !ascending });
-    return show(row as Row<Head, List>);
+    assert(row !== undefined, "a list must have as many rows as it counts");
+    return show(row);
   });
   return { items, total, next: items.length < count ? first + items.length : undefined };
 }

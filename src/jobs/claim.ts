@@ -1,3 +1,4 @@
+import { assert } from "../kernel/assert.ts";
 import type { Claim, JobView } from "./fields.ts";
 import { countStart, nextInTurn } from "./groups.ts";
 import { enqueue, GROUPED, place } from "./moves.ts";
@@ -41,6 +42,8 @@ function windowMs({ head, table }: Queue, { limiter }: Claim): number {
 }
 
 function start(queue: Queue, job: Job, by: { claim: Claim; token: string; wallMs: number }): JobView {
+  assert(job.list === "waiting" || job.list === "prioritized", "only a waiting job may start");
+  assert(!queue.head.isPaused, "a paused queue must not start a job");
   countStart(queue, job, by.claim.groups);
   const head = place(
     queue,

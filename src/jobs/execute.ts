@@ -1,3 +1,4 @@
+import { assert } from "../kernel/assert.ts";
 import {
   awaitChildren,
   cancel,
@@ -89,10 +90,13 @@ export function execute(table: JobTable, prefix: string, command: JobCommand): J
   if (addFlowStep(table)) return undefined;
   const queues = new Queues(table, prefix, table.host.nowMs);
   table.work += 1;
+  const sizeBefore = table.tables.jobs.size;
   const result =
     command.type === "add"
       ? add(queues, command)
       : (handlers[command.type] as Handler<JobCommand>)(queues.open(command.queue), command);
+  const isRefused = result?.type === "refused" || result?.type === "limit";
+  assert(!isRefused || table.tables.jobs.size === sizeBefore, "a refused command must not add or remove jobs");
   queues.save();
   return result;
 }

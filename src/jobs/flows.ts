@@ -1,3 +1,4 @@
+import { assert } from "../kernel/assert.ts";
 import type { ChildKind, FinishedState, JobKey } from "./fields.ts";
 import { type Changes, delay, line, update } from "./moves.ts";
 import type { Queue } from "./queue.ts";
@@ -31,6 +32,7 @@ export function linkId({ queue, id }: JobKey): string {
 
 export function keyOfLink(link: string): JobKey {
   const colon = link.indexOf(":");
+  assert(colon >= 0, "the id of a link must name a queue");
   return { queue: link.slice(0, colon), id: link.slice(colon + 1) };
 }
 
@@ -58,6 +60,7 @@ export function isReleasable({ queue, job }: Located): boolean {
 
 /** Lets a parent run, after its own delay. */
 export function release({ queue, job }: Located, wallMs: number, changes?: Changes): void {
+  assert(job.list === "waiting-children" || job.list === "delayed", "only a parent that is held back may be released");
   const delayMs = changes?.delayMs ?? job.head.delayMs;
   if (delayMs > 0) return delay(queue, job, wallMs, delayMs, changes);
   line(queue, job, { front: job.head.priority === 0 }, changes);

@@ -1,3 +1,4 @@
+import { assert } from "../kernel/assert.ts";
 import type { GroupLimits } from "./fields.ts";
 import { NO_WINDOW, type Queue } from "./queue.ts";
 import { FOREVER, type GroupHead, type Job } from "./records.ts";
@@ -17,10 +18,15 @@ export function noteInGroup(queue: Queue, job: Placed, change: 1 | -1, front = f
   const { scope, nowMs } = queue;
   const { groups, lines } = queue.tables;
   const group = groups.get(scope, id);
+  assert(group !== undefined || (isWaiting && change > 0), "a group must outlast its waiting and active jobs");
   let head: GroupHead = group?.head ?? { serial: queue.table.store.nextSerial(), active: 0, window: NO_WINDOW };
-  if (!isWaiting) head = { ...head, active: head.active + change };
-  else if (change < 0) lines.delete(head.serial, job.id);
-  else {
+  if (!isWaiting) {
+    head = { ...head, active: head.active + change };
+    assert(head.active >= 0, "a group must count each of its active jobs");
+  } else if (change < 0) {
+    const wasInLine = lines.delete(head.serial, job.id);
+    assert(wasInLine, "a waiting job must be in its group's line");
+  } else {
     const score = job.list === "waiting" ? 0 : job.head.priority;
     lines.put({ scope: head.serial, id: job.id, list: "all", score, front, head: {} });
   }
@@ -66,10 +72,11 @@ function nextInGroups(queue: Queue, defaults: GroupLimits | undefined, isSpent: 
   const { groups, lines } = queue.tables;
   while (!isSpent()) {
     const group = groups.first({ scope, list: "ready", maxScore: nowMs });
-    const next = group && lines.first({ scope: group.head.serial });
+    if (group === undefined || group.id === UNGROUPED.id) return undefined;
+    const next = lines.first({ scope: group.head.serial });
     const job = next && queue.job(next.id);
-    if (group === undefined || job === undefined) return undefined;
-    const { concurrency = Infinity, rate } = job.head.group?.limits ?? defaults ?? {};
+    assert(job?.head.group?.id === group.id, "the line of a ready group must begin with one of its jobs");
+    const { concurrency = Infinity, rate } = job.head.group.limits ?? defaults ?? {};
     const { active, window } = group.head;
     if (active >= concurrency) groups.move(group, "full");
     else if (limitedMs(window, rate?.max, nowMs) > 0) groups.move(group, "ready", window.endsMs);
@@ -83,6 +90,7 @@ export function countStart(queue: Queue, job: Job, defaults: GroupLimits | undef
   const { scope, nowMs, tables } = queue;
   const group = job.head.group && tables.groups.get(scope, job.head.group.id);
   if (group === undefined) return;
+  assert(group.list === "ready" && group.score <= nowMs, "a full or limited group must not start a job");
   const rate = (job.head.group?.limits ?? defaults)?.rate;
   const window = rate === undefined ? group.head.window : withStart(group.head.window, rate.durationMs, nowMs);
   tables.groups.put({ scope, id: group.id, list: "ready", score: nowMs, head: { ...group.head, window } });

@@ -41,6 +41,7 @@ export function stage(queue: Queue, command: CommandOf<"stage">): JobResult {
   }
   tables.flowParts.put({ scope: flow.scope, id: String(index), list: "jobs", head: {}, body });
   if (isLast) {
+    assert(tables.chores.count({ scope: 0, list: "urgent" }) === 0, "the shard must add one flow at a time");
     tables.chores.put({ scope: 0, id, list: "urgent", head: flow });
     beginGrace(table);
   } else awaitSender(table, id, flow);
@@ -141,6 +142,7 @@ export function collect(queue: Queue, command: CommandOf<"collect">): JobResult 
   const flow = table.chore("flow", id);
   if (flow === undefined) return refuse("missingPart");
   const part = flow.isCommitted ? tables.flowParts.get(flow.scope, String(command.index)) : undefined;
+  assert(part?.list !== "jobs", "a committed flow must be whole before any command runs");
   const result = part === undefined ? refuse("missingPart") : decode(jobResult, tables.flowParts.body(part));
   if (part === undefined || command.index === flow.parts - 1) dropFlow(table, id, flow);
   else awaitSender(table, id, flow);

@@ -1,3 +1,4 @@
+import { assert } from "../kernel/assert.ts";
 import { list, varint } from "../machine/fields.ts";
 import { decode, encode } from "../machine/variants.ts";
 import type { CommandOf } from "./commands.ts";
@@ -20,6 +21,7 @@ export function countFinished(queue: Queue, { state, wallMs, metricsPoints }: Co
     return tables.metrics.put({ scope, id: state, list: "all", head, body: encode(pointList, []) });
   }
   const { count, previousMs, previousCount } = row.head;
+  assert(count >= previousCount, "the count of finished jobs must not fall");
   const minutes = Math.min(Math.floor(wallMs / MINUTE_MS) - Math.floor(previousMs / MINUTE_MS), maxPoints);
   if (minutes <= 0) return tables.metrics.update(row, { ...row.head, count: count + 1 });
   const idle = Array.from({ length: minutes - 1 }, () => 0);

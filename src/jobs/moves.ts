@@ -1,3 +1,4 @@
+import { assert } from "../kernel/assert.ts";
 import type { JobState } from "./fields.ts";
 import { noteInGroup } from "./groups.ts";
 import { lockTimeMs } from "./lock-grace.ts";
@@ -33,9 +34,14 @@ interface Place {
 export function place(queue: Queue, job: Job | Unplaced, { list, score, front }: Place, changes?: Changes): JobHead {
   const { id } = job;
   const head: JobHead = { ...job.head, token: undefined, sinceMs: queue.nowMs, ...changes };
+  assert(queue.exists, "a queue must be created before it gets a job");
+  assert((head.token !== undefined) === (list === "active"), "a job must have a token exactly while it is active");
   if (job.list !== undefined) leave(queue, job);
   const body = job.list === undefined ? job.body : undefined;
-  queue.tables.jobs.put({ scope: queue.scope, id, list, score, front, head, body });
+  const { jobs } = queue.tables;
+  const sizeBefore = jobs.size;
+  jobs.put({ scope: queue.scope, id, list, score, front, head, body });
+  assert(job.list !== undefined || jobs.size > sizeBefore, "a new job must not replace another");
   noteInGroup(queue, { id, list, head }, 1, front);
   return head;
 }
@@ -71,6 +77,7 @@ export function delay(queue: Queue, job: Job | Unplaced, fromMs: number, delayMs
 
 /** Changes a job that keeps its place. */
 export function update(queue: Queue, job: Job, changes: Changes): void {
+  assertCurrent(queue, job);
   queue.tables.jobs.update(job, { ...job.head, ...changes });
 }
 
@@ -81,6 +88,7 @@ export function erase(queue: Queue, job: Job): void {
   tables.jobs.delete(job.scope, job.id);
   const own = { scope: job.head.serial };
   const most = table.hasMomentLevel ? queue.limits.maxJobsPerStep - siblings.erasedRows : Infinity;
+  assert(most >= 0, "a command must not delete more rows than one step allows");
   let erased = tables.logs.deleteFirst(own, most);
   erased += tables.children.deleteFirst(own, most - erased);
   siblings.erasedRows += erased;
@@ -88,7 +96,14 @@ export function erase(queue: Queue, job: Job): void {
   if (erased === most && tables.logs.count(own) + tables.children.count(own) > 0) table.clearLater(own.scope);
 }
 
+/** A row is a copy. Acting on an outdated one would undo a move, or bring back a removed job. */
+function assertCurrent(queue: Queue, job: Job): void {
+  assert(job.scope === queue.scope, "a job must be changed through its own queue");
+  assert(queue.tables.jobs.isInPlace(job), "a job must be read again after it has moved");
+}
+
 function leave(queue: Queue, job: Job): void {
+  assertCurrent(queue, job);
   if (job.list === "active") queue.tables.cancellations.delete(job.scope, job.id);
   noteInGroup(queue, job, -1);
 }

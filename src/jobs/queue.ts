@@ -1,3 +1,4 @@
+import { assert } from "../kernel/assert.ts";
 import type { JobEvent } from "./events.ts";
 import type { JobState } from "./fields.ts";
 import type { Job, JobHead, QueueHead, Window } from "./records.ts";
@@ -114,6 +115,7 @@ export class Queue {
   /** Only the queue's clients are left. They stay listed, and a new queue of this name takes over their scope. */
   destroy(): void {
     const { scope, nowMs } = this;
+    assert(this.tables.jobs.count({ scope }) === 0, "a queue must outlast its jobs");
     const endsMs = this.tables.clients.lastScore({ scope });
     if (endsMs !== undefined) this.table.putChore(this.clientsChoreId, { type: "litter", scope }, endsMs - nowMs);
     this.head = MISSING;
@@ -126,6 +128,7 @@ export class Queue {
   save(): void {
     const { head, stored, key } = this;
     if (!this.exists && stored.serial === 0) return;
+    assert(!this.exists || stored.serial === 0 || head.serial === stored.serial, "a queue must keep its scope");
     this.table.touched.add(key);
     if (!this.exists) this.tables.queues.delete(0, key);
     else if (stored.serial === 0) this.tables.queues.put({ scope: 0, id: key, list: "all", head });

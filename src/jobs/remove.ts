@@ -1,3 +1,4 @@
+import { assert } from "../kernel/assert.ts";
 import type { CommandOf } from "./commands.ts";
 import { freeDeduplication } from "./deduplicate.ts";
 import type { JobKey } from "./fields.ts";
@@ -91,6 +92,7 @@ export function removeOne(from: Queue, key: JobKey): void {
   const found = locate(from, key);
   if (found === undefined) return;
   const { queue, job } = found;
+  assert(!isLocked(queue, job), "a removal must spare a locked job");
   erase(queue, job);
   freeDeduplication(queue, job);
   leaveParent(queue, job);

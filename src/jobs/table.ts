@@ -115,6 +115,7 @@ export class JobTable {
 
   /** Lets later entries delete the rows of a scope that nothing refers to any more. */
   clearLater(scope: number): void {
+    assert(scope !== 0, "scope 0 belongs to no job or flow");
     this.putChore(`litter:${scope}`, { type: "litter", scope }, 0);
   }
 

@@ -1,3 +1,4 @@
+import { assert } from "../kernel/assert.ts";
 import type { CommandOf } from "./commands.ts";
 import type { JobKey } from "./fields.ts";
 import { isSame, keyOfLink, linkId, locate, type Located, unlink } from "./flows.ts";
@@ -109,6 +110,7 @@ class Walk {
     let visit = this.resume(bookmark) ?? this.start();
     for (const isSpent = table.budget(); ;) {
       const { at, minSequence } = visit;
+      assert(this.isRoot(at) === (visit.depth === 0), "a walk must be at depth 0 exactly at its root");
       const [row] = tables.children.range(
         { scope: at.job.head.serial, list, minSequence },
         { offset: visit.offset++, limit: 1 },

@@ -107,6 +107,12 @@ export class Rows<Head, List extends string = string> {
     return slot === 0 ? undefined : this.rowAt(slot);
   }
 
+  /** Whether the row has been neither moved nor deleted since this copy was read. */
+  isInPlace({ scope, id, sequence }: Row<Head, List>): boolean {
+    const slot = this.find(scope, id);
+    return slot !== 0 && this.order.sequences.get(slot) === sequence;
+  }
+
   /** Empty if the row has none. Like the blobs of a head, it is a view that keeps its page in memory. */
   body(row: RowKey): Uint8Array {
     const reader = this.bodies.read(this.slotOf(row));

@@ -1,4 +1,4 @@
-import type { JobCommand } from "../../../src/jobs/commands.ts";
+import { type JobCommand, jobCommand } from "../../../src/jobs/commands.ts";
 import {
   CHILD_KINDS,
   type Claim,
@@ -11,10 +11,16 @@ import {
 import type { ListSubject } from "../../../src/jobs/listing-fields.ts";
 import type { JobQuestion } from "../../../src/jobs/questions.ts";
 import type { TransferStep } from "../../../src/jobs/transfer-fields.ts";
+import { DecodeError } from "../../../src/kernel/bytes.ts";
+import { limits } from "../../../src/kernel/limits.ts";
 import type { Prng } from "../../../src/kernel/prng.ts";
+import { decode, encode } from "../../../src/machine/variants.ts";
 import { bytes, newJob, type TestTable } from "./test-table.ts";
 
 const HUGE = Number.MAX_SAFE_INTEGER;
+/** Texts that a decoder might change, or that resemble the table's own keys. */
+const ODD_TEXTS = ["\uFEFF", "\uFEFF\uFEFFa", "\0", "\uD800", "日本", "__proto__", "grace", "1"];
+const MOMENT_COMMANDS: ReadonlySet<JobCommand["type"]> = new Set(["stage", "collect", "transfer", "beginMove"]);
 
 /** Well-formed commands and questions that no BullMQ would send: cycles of parents, reused ids and extreme numbers. */
 export class RandomJobs {
@@ -23,9 +29,29 @@ export class RandomJobs {
     private readonly jobs: TestTable,
   ) {}
 
+  /** A command that the table's feature level allows. Some have a changed byte, to reach values that no list here has. */
   command(): JobCommand {
+    const drawn = this.draw();
+    const command = this.prng.chance(0.15) ? this.changeByte(drawn) : drawn;
+    return this.jobs.table.hasMomentLevel || !MOMENT_COMMANDS.has(command.type) ? command : this.command();
+  }
+
+  private changeByte(command: JobCommand): JobCommand {
+    const encoded = encode(jobCommand, command);
+    encoded[this.prng.int(encoded.length)] = this.prng.int(this.flag() ? 8 : 256);
+    try {
+      return decode(jobCommand, encoded);
+    } catch (error) {
+      if (error instanceof DecodeError) return command;
+      throw error;
+    }
+  }
+
+  private draw(): JobCommand {
     const { prng } = this;
-    const [queue, wallMs, roll] = [this.queue(), this.ms(), prng.int(100)];
+    const queue = this.queue();
+    const wallMs = this.ms();
+    const roll = prng.int(100);
     const isPaused = this.jobs.table.tables.queues.get(0, `bull:${queue}`)?.head.isPaused;
     if (prng.chance(isPaused ? 0.4 : 0.02)) return { type: "transfer", queue, step: this.transferStep(queue) };
     if (roll < 6) return this.ofFlow(queue, wallMs);
@@ -37,7 +63,9 @@ export class RandomJobs {
 
   question(): JobQuestion {
     const { prng } = this;
-    const [queue, id, wallMs] = [this.queue(), this.id(), this.ms()];
+    const queue = this.queue();
+    const id = this.id();
+    const wallMs = this.ms();
     const rank = (): number => prng.pick([0, 1, 3, -1, -3, 2 ** 52 - 1, -(2 ** 52)]);
     const ranks = { start: rank(), end: rank(), ascending: this.flag() };
     const of = prng.pick<ListSubject>([
@@ -83,8 +111,11 @@ export class RandomJobs {
     const id = this.idIn(queue, prng.pick(JOB_STATES));
     const original = this.jobs.job(id, queue);
     const { name, data, group, parent } = this.job();
-    if (original !== undefined && original.state !== "active" && this.flag()) {
-      return { type: "job", job: { ...original, id: this.id() || "copy", parent }, group, atMs: this.ms() };
+    if (original !== undefined && this.flag()) {
+      const state = prng.pick(JOB_STATES.filter((each) => each !== "active"));
+      const counts = { attemptsStarted: this.ms(), attemptsMade: this.ms(), stalls: this.ms() };
+      const job = { ...original, ...counts, id: this.id() || "copy", state, parent, finishedOn: this.maybe(HUGE) };
+      return { type: "job", job, group, atMs: this.ms() };
     }
     const timing = { everyMs: this.maybe(this.ms() || 1), offsetMs: this.maybe(this.ms()), startMs: undefined };
     return prng.pick<TransferStep>([
@@ -98,7 +129,7 @@ export class RandomJobs {
   }
 
   private ofFlow(queue: string, wallMs: number): JobCommand {
-    const part = { queue, flow: "f", index: this.prng.int(2) };
+    const part = { queue, flow: this.prng.pick(["f", "f", "g"]), index: this.prng.pick([0, 0, 1, 1, 2]) };
     if (this.prng.chance(0.2)) return { type: "collect", ...part };
     return { type: "stage", ...part, isLast: this.flag(), wallMs, jobs: [this.job(), this.job()] };
   }
@@ -139,7 +170,8 @@ export class RandomJobs {
     const { prng } = this;
     const id = this.idIn(queue, prng.pick(JOB_STATES));
     const state = this.flag() ? "completed" : "failed";
-    const [lifo, resets] = [this.flag(), this.flag()];
+    const lifo = this.flag();
+    const resets = this.flag();
     return prng.pick<JobCommand>([
       { type: "setData", queue, id, data: bytes("[1]") },
       { type: "setProgress", queue, id, progress: bytes("50") },
@@ -216,7 +248,10 @@ export class RandomJobs {
       lifo: this.flag(),
       waitsForChildren: prng.chance(0.25),
       parent: this.maybe({ queue: this.queue(), id: this.idIn(queue, prng.pick(JOB_STATES)), onFailure }),
-      group: this.maybe({ id: prng.pick(["g", "h"]), limits: this.maybe(this.groupLimits()) }),
+      group: this.maybe({
+        id: prng.pick(prng.chance(0.05) ? ODD_TEXTS : ["g", "h"]),
+        limits: this.maybe(this.groupLimits()),
+      }),
       scheduler: this.maybe("s"),
       deduplication: this.maybe({ id: "d", ttlMs: this.ms(), ...rule }),
     });
@@ -245,10 +280,12 @@ export class RandomJobs {
   }
 
   private id(): string {
+    if (this.prng.chance(0.05)) return this.prng.pick([...ODD_TEXTS, "x".repeat(limits.maxJobIdBytes)]);
     return this.prng.pick(["", "", "a", "b", "c", "d", "e:f", "7", `repeat:s:${MAX_MS}`]);
   }
 
   private queue(): string {
+    if (this.prng.chance(0.01)) return this.prng.pick(ODD_TEXTS);
     return this.prng.chance(0.75) ? "q" : this.prng.pick(["r", "r", "s"]);
   }
 

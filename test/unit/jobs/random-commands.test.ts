@@ -1,29 +1,50 @@
-/** Random commands with few names so that they collide (rules J1, J3, J4, J6). */
+/** No sequence of commands reaches an assertion or damages the rows (rules J1, J3, J4, J6). */
 import { expect, test } from "bun:test";
 import type { JobCommand } from "../../../src/jobs/commands.ts";
 import { MAX_MS } from "../../../src/jobs/fields.ts";
 import { UNGROUPED } from "../../../src/jobs/groups.ts";
 import { GROUPED } from "../../../src/jobs/moves.ts";
 import type { Job } from "../../../src/jobs/records.ts";
+import type { JobHost } from "../../../src/jobs/table.ts";
+import { FEATURE_LEVEL, MOMENT_LEVEL } from "../../../src/kernel/feature-level.ts";
 import { Prng } from "../../../src/kernel/prng.ts";
 import { RandomJobs } from "../../support/jobs/random-jobs.ts";
 import { TestTable } from "../../support/jobs/test-table.ts";
 
-const BOUNDS = {
-  maxJobsPerStep: 4,
-  maxJobStepGapMs: 200,
-  maxJobs: 24,
-  maxJobChildren: 6,
-  maxJobLogRows: 3,
-  maxJobQueues: 2,
-  pageBytes: 1024,
-};
-const SEEDS = 3;
+const FIRST_SEED = Number(process.env["MUFAKAT_JOBS_SEED"] ?? 0);
+const SEEDS = Number(process.env["MUFAKAT_JOBS_RUNS"] ?? 9);
+/** The levels of a run's two halves: 0.3.0, the upgrade from it, and today. */
+const LEVELS = [
+  [MOMENT_LEVEL - 1, MOMENT_LEVEL - 1],
+  [MOMENT_LEVEL - 1, FEATURE_LEVEL],
+  [FEATURE_LEVEL, FEATURE_LEVEL],
+] as const;
+const RUNS = Array.from({ length: SEEDS }, (_, at) => FIRST_SEED + at).map((seed): [number, number, number] => [
+  seed,
+  ...LEVELS[seed % LEVELS.length]!,
+]);
 const STEPS = 500;
 const ALL = { limit: Infinity };
 
-/** What is wrong with the rows, if anything. */
-function faultsOf({ table: { tables, store } }: TestTable): string[] {
+/** Small limits make commands stop halfway, and fill the shard. */
+function drawBounds(prng: Prng): Partial<JobHost["limits"]> {
+  return {
+    maxJobsPerStep: prng.pick([2, 4, 4, 50]),
+    maxJobStepGapMs: prng.pick([20, 200]),
+    maxJobs: prng.pick([6, 24, 60]),
+    maxJobRecords: prng.pick([15, 1_000, 1_000]),
+    maxKeptJobBytes: prng.pick([8_000, 1_000_000, 1_000_000]),
+    maxLargeFlowJobs: prng.pick([3, 100]),
+    maxJobChildren: prng.pick([2, 6]),
+    maxJobLogRows: 3,
+    maxJobClients: 2,
+    maxJobQueues: prng.pick([2, 5]),
+    pageBytes: 1024,
+  };
+}
+
+/** What is wrong with the rows, if anything. @param moved the serials of the jobs whose fields a transfer has chosen */
+function findFaults({ table: { tables, store } }: TestTable, moved: ReadonlySet<number>): string[] {
   const faults: string[] = [];
   const check = (holds: boolean, fault: string): unknown => holds || faults.push(fault);
   let reached = tables.chores.size;
@@ -43,10 +64,8 @@ function faultsOf({ table: { tables, store } }: TestTable): string[] {
     for (const { id, list, score, head: job } of jobs) {
       reached += tables.logs.count({ scope: job.serial }) + tables.children.count({ scope: job.serial });
       check((job.token !== undefined) === (list === "active"), `${key}:${id} is ${list}, and its token disagrees`);
-      check(
-        (job.finishedOn !== undefined) === (list === "completed" || list === "failed"),
-        `${key}:${id} has a wrong end`,
-      );
+      const isFinished = list === "completed" || list === "failed";
+      check(moved.has(job.serial) || (job.finishedOn !== undefined) === isFinished, `${key}:${id} has a wrong end`);
       check(!isWaiting({ list }) || score >= GROUPED === (job.group !== undefined), `${key}:${id} has a wrong score`);
       const hasGroup = job.group === undefined || groups.get(head.serial, job.group.id) !== undefined;
       check(hasGroup || (list !== "active" && !isWaiting({ list })), `${key}:${id} has lost its group`);
@@ -80,24 +99,31 @@ function completesEarly(jobs: TestTable, command: JobCommand): boolean {
   return jobs.ask({ type: "children", queue, id, kind: "unprocessed", start: 0, end: 0, ascending: true }).total > 0;
 }
 
-test.each(Array.from({ length: SEEDS }, (_, seed) => seed))(
-  "seed %d keeps the rows sound, also after a restore",
-  (seed) => {
+test.each(RUNS)(
+  "seed %d keeps the rows sound from level %d to level %d, also after a restore",
+  (seed, firstLevel, lastLevel) => {
     const prng = new Prng(seed);
-    const jobs = new TestTable(BOUNDS);
+    const jobs = new TestTable(drawBounds(prng), firstLevel);
+    const moved = new Set<number>();
     const random = new RandomJobs(prng, jobs);
     let copy: TestTable | undefined;
     for (let step = 0; step < STEPS; step++) {
-      if (step === STEPS / 2) copy = jobs.restored();
-      jobs.host.nowMs += prng.int(10);
+      if (step === STEPS / 2) {
+        copy = jobs.restored();
+        jobs.host.featureLevel = copy.host.featureLevel = lastLevel;
+      }
+      jobs.host.nowMs += prng.int(prng.chance(0.02) ? 500 : 10);
       // Only one of the two is asked, so a question that changed something would show.
       jobs.ask(random.question());
       const command = random.command();
       const isEarly = completesEarly(jobs, command);
+      const serial = jobs.table.store.lastSerial + 1;
       const result = jobs.attempt(command);
+      if (command.type === "transfer" && result !== undefined && jobs.table.store.lastSerial >= serial)
+        moved.add(serial);
       if (step % 3 === 0) jobs.tick();
       if (isEarly && result !== undefined) expect(result).toEqual({ type: "refused", reason: "pendingChildren" });
-      if (step % 5 === 0) expect(faultsOf(jobs)).toEqual([]);
+      if (step % 5 === 0) expect(findFaults(jobs, moved)).toEqual([]);
       if (copy === undefined) continue;
       copy.host.nowMs = jobs.host.nowMs;
       expect(copy.attempt(command)).toEqual(result);
@@ -110,7 +136,7 @@ test.each(Array.from({ length: SEEDS }, (_, seed) => seed))(
     for (const { id } of jobs.table.tables.queues.range({ scope: 0 }, ALL)) {
       const queue = id.slice("bull:".length);
       jobs.run({ type: "pause", queue, paused: true });
-      for (let step = 0; step < STEPS && jobs.table.tables.queues.get(0, id); step++) {
+      for (let step = 0; step < 10 * STEPS && jobs.table.tables.queues.get(0, id); step++) {
         jobs.run({ type: "obliterate", queue, force: true });
       }
     }

@@ -30,7 +30,9 @@ export function writeParcel(writer: ByteWriter, { from, to, received, isMissing,
 
 /** @throws {DecodeError} if the input is malformed */
 export function readParcel(reader: ByteReader): Parcel {
-  const [from, to, received] = [reader.varint(), reader.varint(), reader.varint()];
+  const from = reader.varint();
+  const to = reader.varint();
+  const received = reader.varint();
   const isMissing = readFlag(reader);
   const first = reader.varint();
   const count = reader.varint();

@@ -1,8 +1,9 @@
+import { assert } from "../kernel/assert.ts";
 import { Heap, type HeapElement } from "../kernel/heap.ts";
 import { limits } from "../kernel/limits.ts";
 import type { CacheContext } from "./cache-context.ts";
 import { DRIFT, LEASE_MS } from "./lease.ts";
-import type { Copy, Line } from "./line.ts";
+import type { Line } from "./line.ts";
 import type { Lines } from "./lines.ts";
 import type { Poll, PollReply } from "./loan-messages.ts";
 
@@ -156,6 +157,7 @@ export class Loans {
   recall(line: Line): boolean {
     const { key, loan } = line;
     if (loan === undefined) return true;
+    assert(loan.awaited === 0 || loan.borrowers.length === 0, "a line must not be lent during its recall");
     const { lapsesAtMs, earlyRecall } = loan;
     if (earlyRecall !== undefined) this.earlyRecalls.remove(earlyRecall);
     loan.earlyRecall = undefined;
@@ -169,7 +171,7 @@ export class Loans {
       if (borrower.poll !== 0) this.due.add(id);
       else if (!this.active.has(borrower) && borrower.recalls.length > limits.maxRecalls) this.forget(borrower);
     }
-    this.copies -= loan.borrowers.length;
+    this.uncountCopies(loan.borrowers.length);
     loan.borrowers = [];
     this.lines.setLoan(line, loan.awaited === 0 ? undefined : loan);
     return loan.awaited === 0;
@@ -258,8 +260,9 @@ export class Loans {
 
   /** Notes that a copy of the line may be served for `forMs` from now. */
   private extend(line: Line, forMs: number): void {
-    const loan = line.loan as Loan;
-    const { expiresAtMs } = line.copy as Copy;
+    const { loan, copy } = line;
+    assert(loan !== undefined && copy !== undefined, "a lent line must have a loan and a value");
+    const { expiresAtMs } = copy;
     loan.lapsesAtMs = Math.max(loan.lapsesAtMs, this.nowMs + forMs);
     if (loan.earlyRecall !== undefined || this.context.nowMs + forMs <= expiresAtMs) return;
     loan.earlyRecall = { key: line.key, atMs: expiresAtMs - LAST_STRETCH * this.leaseMs, heapIndex: -1 };
@@ -270,8 +273,15 @@ export class Loans {
     for (let left = MAX_SWEPT; left > 0; left--) {
       const first = this.earlyRecalls.peek();
       if (first === undefined || first.atMs > this.context.nowMs) return;
-      this.recall(this.lines.get(first.key) as Line);
+      const line = this.lines.get(first.key);
+      assert(line?.loan?.earlyRecall === first, "an early recall must end with its loan");
+      this.recall(line);
     }
+  }
+
+  private uncountCopies(count: number): void {
+    assert(count <= this.copies, "every copy must have been counted when it was lent");
+    this.copies -= count;
   }
 
   private admit(id: number): Borrower {
@@ -282,6 +292,7 @@ export class Loans {
   }
 
   private answer(borrower: Borrower, ownLeaseMs: number): void {
+    assert(this.active.has(borrower), "only an active borrower may get a lease, because ticks end no others");
     const { id, poll, polledAtMs, recalls } = borrower;
     const recalled = recalls.slice(0, limits.maxRecalls).map(({ key }) => key);
     const barredMs = this.barredMs(borrower);
@@ -306,6 +317,7 @@ export class Loans {
   }
 
   private reply(id: number, reply: PollReply): void {
+    assert(id !== 0, "a reply must have a poll that waits for it");
     this.context.effects.push({ type: "polled", id, reply });
   }
 
@@ -328,13 +340,14 @@ export class Loans {
     for (const recall of recalls) {
       if (!recall.isOpen) continue;
       recall.isOpen = false;
-      const line = this.lines.get(recall.key) as Line;
-      if (--(line.loan as Loan).awaited === 0) this.returned.push(line);
+      const line = this.lines.get(recall.key);
+      assert(line?.loan !== undefined && line.loan.awaited > 0, "a line must wait for each of its open recalls");
+      if (--line.loan.awaited === 0) this.returned.push(line);
     }
   }
 
-  /** The borrower must have no lease. */
-  private forget({ id }: Borrower): void {
+  private forget({ id, leaseEndMs }: Borrower): void {
+    assert(leaseEndMs === 0, "a borrower must not be forgotten while it has a lease");
     this.borrowers.delete(id);
     this.needsSweep = true;
   }
@@ -343,11 +356,12 @@ export class Loans {
   private sweep(): void {
     let left = MAX_SWEPT;
     for (let line = this.lines.oldestLent; line !== undefined && left > 0;) {
-      const { next } = line;
-      const loan = line.loan as Loan;
+      const next: Line | undefined = line.next;
+      const loan: Loan | undefined = line.loan;
+      assert(loan !== undefined, "every line in the list of lent lines must have a loan");
       const known = loan.borrowers.filter((id) => this.borrowers.has(id));
       const forgotten = loan.borrowers.length - known.length;
-      this.copies -= forgotten;
+      this.uncountCopies(forgotten);
       loan.borrowers = known;
       // A line without borrowers is being recalled, and keeps its loan until it has been returned.
       if (forgotten > 0 && known.length === 0 && this.recall(line)) left--;

@@ -114,7 +114,8 @@ export class LogMemory {
 
   /** Moves a record to the end of the log. */
   move(from: RecordAddress): void {
-    const [source, start] = [this.segmentAt(from), this.offsetAt(from)];
+    const source = this.segmentAt(from);
+    const start = this.offsetAt(from);
     const size = sizeOf(source, start);
     const to = this.allocate(size);
     copy(source, start, size, this.segmentAt(to), this.offsetAt(to));
@@ -218,7 +219,8 @@ function copy(source: Segment, start: number, size: number, target: Segment, off
     target.bytes.set(source.bytes.subarray(start, start + size), offset);
     return;
   }
-  const [from, to] = [start >>> 2, offset >>> 2];
+  const from = start >>> 2;
+  const to = offset >>> 2;
   for (let word = 0; word * 4 < size; word++) target.words[to + word] = source.words[from + word] ?? 0;
 }
 

@@ -1,3 +1,4 @@
+import { assert } from "../kernel/assert.ts";
 import { type Linked, LinkedList } from "../kernel/linked-list.ts";
 import { Lease, LEASE_MS } from "./lease.ts";
 import type { Poll, PollReply } from "./loan-messages.ts";
@@ -109,7 +110,9 @@ export class NearCopies {
 
   /** Ends the key's {@link borrow}. @param value undefined unless the node has lent it */
   borrowed(key: string, value: LentValue | undefined): void {
-    const { lender, borrower, askedAt, isRecalled } = this.borrowings.get(key) as Borrowing;
+    const borrowing = this.borrowings.get(key);
+    assert(borrowing !== undefined, "a request for a loan must end exactly once");
+    const { lender, borrower, askedAt, isRecalled } = borrowing;
     this.borrowings.delete(key);
     if (value === undefined || isRecalled || borrower !== lender.borrower) return;
     const bytes = COPY_BYTES + 2 * (key.length + value.text.length + value.version.length);
@@ -135,6 +138,7 @@ export class NearCopies {
     this.used.push(copy);
     this.entries++;
     this.bytes += bytes;
+    assert(this.entries <= this.byKey.size, "a key must have at most one copy");
   }
 
   /** Makes the lender's next poll. Replies to earlier ones no longer count. */
@@ -171,13 +175,14 @@ export class NearCopies {
     copy.wasted = copy.hasServed ? 0 : Math.min(MAX_WASTED, copy.wasted + 1);
     copy.skips = 2 ** copy.wasted - 2;
     this.bytes -= freed;
-    this.entries--;
+    this.uncountCopy();
     this.counts.invalidations++;
   }
 
   /** Evicts one record or gives it a second chance. The node is not told, so it may recall the key once in vain. */
   private evict(): void {
-    const copy = this.used.first as NearCopy;
+    const copy = this.used.first;
+    assert(copy !== undefined, "an empty near cache must count no bytes");
     if (copy.isUsed) {
       copy.isUsed = false;
       this.used.remove(copy);
@@ -189,6 +194,7 @@ export class NearCopies {
   }
 
   private remove(copy: NearCopy): void {
+    assert(this.byKey.get(copy.key) === copy, "a replaced copy must have left the eviction list");
     this.byKey.delete(copy.key);
     this.unlist(copy);
   }
@@ -196,7 +202,12 @@ export class NearCopies {
   private unlist(copy: NearCopy): void {
     this.used.remove(copy);
     this.bytes -= copy.bytes;
-    if (copy.value !== undefined) this.entries--;
+    if (copy.value !== undefined) this.uncountCopy();
+  }
+
+  private uncountCopy(): void {
+    assert(this.entries > 0, "every copy must have been counted when it arrived");
+    this.entries--;
   }
 }
 

@@ -7,10 +7,13 @@ import { type PackedRef, USED } from "./packed-entries.ts";
 /** The states in which a line can be packed. */
 const states = ["S", "E", "M"] as const satisfies readonly LineState[];
 /** Tag bits, so that a hit need not decode the record: the state, whether there is a TTL, and `isKept`. */
-const [STATE, EXPIRES, KEPT] = [2, 8, 16];
+const STATE = 2;
+const EXPIRES = 8;
+const KEPT = 16;
 /** Unit of the tag field that counts the epochs since the line was packed. */
 const EPOCH = 32;
-const [OWNED, JSON_TYPE] = [1, 2];
+const OWNED = 1;
+const JSON_TYPE = 2;
 const JSON_CONTENT = "application/json";
 
 /** Packs an idle line, without its key. @returns its tag */

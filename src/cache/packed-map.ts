@@ -5,7 +5,10 @@ import { LogMemory, type RecordAddress, type Position } from "./log-memory.ts";
 import { readUtf8, utf8Length, writeUtf8 } from "../kernel/utf8.ts";
 
 /** The header words after LogMemory's own: next record in the chain, key hash, key length, tag. */
-const [NEXT, HASH, KEY, TAG] = [1, 2, 3, 4];
+const NEXT = 1;
+const HASH = 2;
+const KEY = 3;
+const TAG = 4;
 const HEAD_BYTES = 20;
 const MIN_BUCKETS = 8;
 

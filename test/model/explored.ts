@@ -6,13 +6,13 @@ import { sourceFiles } from "../support/source-files.ts";
 const RECORD = join(import.meta.dir, "explored.txt");
 /** The files that determine the state space. */
 const DECIDES =
-  /^(src\/cache\/|src\/kernel\/roster\.ts|test\/model\/(cache-model|near-model|configurations|explore|clone|state-key)\.ts)/;
+  /^(src\/cache\/|src\/control\/roster\.ts|test\/model\/(cache-model|near-model|configurations|explore|clone|state-key)\.ts)/;
 
 /** Hashes the transpiled code, so that comments and types can change without a new run. */
 function digest(): string {
   const transpiler = new Bun.Transpiler({ loader: "ts", minifyWhitespace: true });
   const hash = createHash("sha256");
-  for (const { path, text } of sourceFiles("src/cache", "src/kernel", "test/model")) {
+  for (const { path, text } of sourceFiles("src/cache", "src/control", "test/model")) {
     if (DECIDES.test(path)) hash.update(`${path}\n${transpiler.transformSync(text)}`);
   }
   return `${hash.digest("hex")}\n`;

@@ -22,6 +22,8 @@ export class CacheCluster {
   nowMs = 0;
   /** The type of each message sent between nodes. */
   readonly messages: CacheMessage["type"][] = [];
+  /** The id of each poll that a node has answered. */
+  readonly answeredPolls: number[] = [];
   /** The backing store, if the cache has one. */
   readonly store = new Map<string, Stored>();
   private roster: Roster = emptyRoster;
@@ -119,6 +121,7 @@ export class CacheCluster {
         for (const effect of node.takeEffects()) {
           isBusy = true;
           if (effect.type === "answer") this.outcomes.set(effect.id, effect.outcome);
+          else if (effect.type === "polled") this.answeredPolls.push(effect.id);
           else if (effect.type === "send") {
             this.messages.push(effect.message.type);
             this.at(effect.to).receive(i + 1, effect.epoch, effect.message);

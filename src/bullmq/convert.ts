@@ -76,7 +76,9 @@ export function keyOf(prefix: string, { queue, id }: JobKey): string {
 export function newJobOf(prefix: string, queue: string, job: JobJson, waitsForChildren = false): NewJob {
   const { opts, parent } = job;
   const { deduplication } = opts;
-  const [name, data, options] = [String(job.name ?? ""), bytesOf(job.data), bytesOf(stringifyOptions(opts))];
+  const name = String(job.name ?? "");
+  const data = bytesOf(job.data);
+  const options = bytesOf(stringifyOptions(opts));
   if (Buffer.byteLength(name) + data.length + options.length > limits.maxJobBytes) throw overLimit("maxJobBytes");
   return {
     queue,

@@ -5,7 +5,7 @@ import type { JobCommand } from "../jobs/commands.ts";
 import type { NewJob } from "../jobs/fields.ts";
 import type { JobResult, ResultOf } from "../jobs/results.ts";
 import { limits } from "../kernel/limits.ts";
-import { expected } from "./base.ts";
+import { expected } from "./remote-queue.ts";
 import { forBullmq, isUnsupported, overLimit } from "./errors.ts";
 
 /**

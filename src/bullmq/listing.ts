@@ -1,4 +1,5 @@
 // Puts a listing together from its answers (rule J8).
+import { JOB_STATES, type JobState, MAX_MS } from "../jobs/fields.ts";
 import type { ListCursor, ListItem, ListSubject } from "../jobs/listing-fields.ts";
 import type { AnswerOf, JobQuestion, QuestionOf } from "../jobs/questions.ts";
 import { limits } from "../kernel/limits.ts";
@@ -93,4 +94,14 @@ function toItems(
     case "schedulers":
       return page.schedulers.map(({ id, nextMs }) => ({ id, score: nextMs }));
   }
+}
+
+/** @returns undefined for a list that has no jobs here, such as `paused` */
+export function stateOf(type: string): JobState | undefined {
+  return type === "wait" ? "waiting" : JOB_STATES.find((state) => state === type);
+}
+
+export function rangeOf(start = 0, end = -1, ascending = true): Ranks {
+  const rank = (value: number): number => Math.max(-MAX_MS, Math.min(Math.trunc(value) || 0, MAX_MS));
+  return { start: rank(start), end: rank(end), ascending };
 }

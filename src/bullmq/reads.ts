@@ -5,17 +5,16 @@ import { type ChildKind, CHILD_KINDS, JOB_STATES, type JobState, MAX_MS } from "
 import type { ListSubject } from "../jobs/listing-fields.ts";
 import type { AnswerOf } from "../jobs/questions.ts";
 import { limits } from "../kernel/limits.ts";
-import { BackendBase } from "./base.ts";
 import { readClientList } from "./client-list.ts";
 import { jobJsonOf, priorityOf, textOf } from "./convert.ts";
 import { isOutage } from "./errors.ts";
-import { type Listed, type Ranks, readLists } from "./listing.ts";
+import { type Listed, rangeOf, stateOf } from "./listing.ts";
 import { toThreshold, whole, wholeIfSet } from "./numbers.ts";
+import { parseJobKey, type RemoteQueue } from "./remote-queue.ts";
 import { pause, RETRY_MS } from "./session.ts";
 
-type Dependencies = Awaited<ReturnType<IQueueBackend["getDependencies"]>>;
+export type Dependencies = Awaited<ReturnType<IQueueBackend["getDependencies"]>>;
 type Child = readonly [key: string, value: string];
-type DueScheduler = Pick<AnswerOf<"schedulers">["schedulers"][number], "id" | "nextMs">;
 
 /** The size of a page of `getDependencies`, as in BullMQ. */
 const DEFAULT_CHILDREN = 20;
@@ -27,19 +26,14 @@ const CURSOR_NAMES = {
   unprocessed: "nextUnprocessedCursor",
 } as const;
 
-/** @returns undefined for a list that has no jobs here, such as `paused` */
-export function stateOf(type: string): JobState | undefined {
-  return type === "wait" ? "waiting" : JOB_STATES.find((state) => state === type);
-}
-
-export function rangeOf(start = 0, end = -1, ascending = true): Ranks {
-  const rank = (value: number): number => Math.max(-MAX_MS, Math.min(Math.trunc(value) || 0, MAX_MS));
-  return { start: rank(start), end: rank(end), ascending };
-}
-
 /** The methods that read jobs and queues. */
-export abstract class BackendReads extends BackendBase {
+export class Reads {
   private wanted: { readonly ids: string[]; readonly jobs: Promise<(JobJson | undefined)[]> } | undefined;
+
+  constructor(
+    private readonly queue: RemoteQueue,
+    private readonly backend: Pick<IQueueBackend, "forQueue" | "getJobSchedulersCount">,
+  ) {}
 
   /** `getJobs` asks for each job of a list at once, so such calls share a question. */
   async getJobData(jobId: string): Promise<JobJson | undefined> {
@@ -54,7 +48,7 @@ export abstract class BackendReads extends BackendBase {
   }
 
   async getState(jobId: string): Promise<JobState | "unknown"> {
-    return (await this.ask({ type: "state", queue: this.queue, id: String(jobId) })).state ?? "unknown";
+    return (await this.queue.ask({ type: "state", queue: this.queue.name, id: String(jobId) })).state ?? "unknown";
   }
 
   async isJobInState(state: string, jobId: string): Promise<boolean> {
@@ -64,7 +58,7 @@ export abstract class BackendReads extends BackendBase {
   /** Only `waitUntilFinished` asks for the value. It does not handle a rejection, which would end the process. */
   async isFinished(jobId: string, returnValue = false): Promise<number | [number, string]> {
     if (!returnValue) return (await this.outcomeOf(jobId))[0];
-    for (const { signal } = this.session; ; await pause(RETRY_MS, signal)) {
+    for (const { signal } = this.queue.session; ; await pause(RETRY_MS, signal)) {
       try {
         return await this.outcomeOf(jobId);
       } catch (error) {
@@ -74,9 +68,12 @@ export abstract class BackendReads extends BackendBase {
   }
 
   private async outcomeOf(jobId: string): Promise<[status: number, value: string]> {
-    const { state, value } = await this.ask({ type: "state", queue: this.queue, id: String(jobId) });
+    const { state, value } = await this.queue.ask({ type: "state", queue: this.queue.name, id: String(jobId) });
     const status = state === undefined ? -1 : ["completed", "failed"].indexOf(state) + 1;
-    return [status, status < 0 ? `Missing key for job ${this.toKey(jobId)}. isFinished` : (textOf(value) ?? "null")];
+    return [
+      status,
+      status < 0 ? `Missing key for job ${this.queue.toKey(jobId)}. isFinished` : (textOf(value) ?? "null"),
+    ];
   }
 
   async getJobLogs(
@@ -85,18 +82,18 @@ export abstract class BackendReads extends BackendBase {
     end: number,
     asc: boolean,
   ): Promise<{ logs: string[]; count: number }> {
-    const { items, total } = await this.list({ type: "logs", id: String(jobId) }, rangeOf(start, end, asc));
+    const { items, total } = await this.queue.list({ type: "logs", id: String(jobId) }, rangeOf(start, end, asc));
     return { logs: items.map(({ value }) => textOf(value)), count: total };
   }
 
   async getDeduplicationJobId(id: string): Promise<string | null> {
-    return (await this.ask({ type: "deduplication", queue: this.queue, id: String(id) })).jobId ?? null;
+    return (await this.queue.ask({ type: "deduplication", queue: this.queue.name, id: String(id) })).jobId ?? null;
   }
 
   async getCounts(types: JobType[], delayedTimestamp?: number): Promise<number[]> {
     const dueBeforeMs = wholeIfSet(delayedTimestamp);
-    const { counts } = await this.ask({ type: "counts", queue: this.queue, dueBeforeMs, priorities: [] });
-    const schedulers = types.includes("repeat") ? await this.getJobSchedulersCount() : 0;
+    const { counts } = await this.queue.ask({ type: "counts", queue: this.queue.name, dueBeforeMs, priorities: [] });
+    const schedulers = types.includes("repeat") ? await this.backend.getJobSchedulersCount() : 0;
     return types.map((type) => {
       const state = stateOf(type);
       return state === undefined ? (type === "repeat" ? schedulers : 0) : counts[state];
@@ -105,7 +102,7 @@ export abstract class BackendReads extends BackendBase {
 
   async getCountsPerPriority(wanted: number[]): Promise<number[]> {
     const priorities = wanted.map(priorityOf);
-    const answer = await this.ask({ type: "counts", queue: this.queue, dueBeforeMs: undefined, priorities });
+    const answer = await this.queue.ask({ type: "counts", queue: this.queue.name, dueBeforeMs: undefined, priorities });
     // No job has a negative or fractional priority.
     return answer.priorities.map((count, at) => (priorities[at] === Number(wanted[at] || 0) ? count : 0));
   }
@@ -113,9 +110,9 @@ export abstract class BackendReads extends BackendBase {
   async getRanges(types: JobType[], start = 0, end = 1, asc = false): Promise<[string][]> {
     const range = rangeOf(start, end, asc);
     const states = JOB_STATES.filter((state) => types.some((type) => stateOf(type) === state));
-    const lists = await this.lists({ type: "jobs", states }, range);
+    const lists = await this.queue.lists({ type: "jobs", states }, range);
     const idsOf = async (type: JobType): Promise<string[]> => {
-      if (type === "repeat") return (await this.schedulers(undefined, range)).map(({ id }) => id);
+      if (type === "repeat") return (await this.queue.list({ type: "schedulers" }, range)).items.map(({ id }) => id);
       const state = stateOf(type);
       if (state === undefined) return [];
       const ids = lists[states.indexOf(state)]?.items.map(({ id }) => id) ?? [];
@@ -126,7 +123,11 @@ export abstract class BackendReads extends BackendBase {
   }
 
   async getMetrics(state: "completed" | "failed", start = 0, end = -1): Promise<[string[], string[], number]> {
-    const { count, previousMs, previousCount, points } = await this.ask({ type: "metrics", queue: this.queue, state });
+    const { count, previousMs, previousCount, points } = await this.queue.ask({
+      type: "metrics",
+      queue: this.queue.name,
+      state,
+    });
     const range = rangeOf(start, end);
     const data = points.slice(range.start, range.end === -1 ? undefined : range.end + 1);
     return [[count, previousMs, previousCount].map(String), data.map(String), points.length];
@@ -134,7 +135,7 @@ export abstract class BackendReads extends BackendBase {
 
   /** BullMQ parses the text of Redis's `CLIENT LIST`. */
   async getClientList(): Promise<string[]> {
-    return [await readClientList((question) => this.ask(question), this.queue)];
+    return [await readClientList((question) => this.queue.ask(question), this.queue.name)];
   }
 
   async isMaxed(): Promise<boolean> {
@@ -162,12 +163,8 @@ export abstract class BackendReads extends BackendBase {
     return (await this.getQueueMetaField(field)) !== null;
   }
 
-  async getJobSchedulersCount(): Promise<number> {
-    return (await this.ask({ type: "schedulers", queue: this.queue, id: undefined, ...rangeOf(1, 0) })).total;
-  }
-
   async getDependencyCounts(jobId: string, types: string[]): Promise<number[]> {
-    const lists = await this.lists(childrenOf(jobId, CHILD_KINDS), rangeOf(1, 0));
+    const lists = await this.queue.lists(childrenOf(jobId, CHILD_KINDS), rangeOf(1, 0));
     return types.map((kind) => lists[CHILD_KINDS.indexOf(kind as ChildKind)]?.total ?? 0);
   }
 
@@ -183,13 +180,13 @@ export abstract class BackendReads extends BackendBase {
   async getDependencies(jobId: string, opts: DependenciesOpts = {}): Promise<Dependencies> {
     const paged = CHILD_KINDS.filter((kind) => opts[kind]);
     if (paged.length === 0) {
-      const lists = await this.lists(childrenOf(jobId, CHILD_KINDS), rangeOf());
+      const lists = await this.queue.lists(childrenOf(jobId, CHILD_KINDS), rangeOf());
       return Object.fromEntries(CHILD_KINDS.map((kind, at) => [kind, shaped(kind, this.toChildren(lists[at]?.items))]));
     }
     const entriesOf = async (kind: ChildKind): Promise<[string, unknown][]> => {
       const after = whole(opts[kind]?.cursor);
       const count = whole(opts[kind]?.count) || DEFAULT_CHILDREN;
-      const { items, total } = await this.list(childrenOf(jobId, [kind], after), rangeOf(0, count - 1));
+      const { items, total } = await this.queue.list(childrenOf(jobId, [kind], after), rangeOf(0, count - 1));
       return [
         [kind, shaped(kind, this.toChildren(items))],
         [CURSOR_NAMES[kind], count < total ? (items.at(-1)?.sequence ?? 0) : 0],
@@ -204,11 +201,11 @@ export abstract class BackendReads extends BackendBase {
     { start, end, fetchJobs }: { start: number; end: number; fetchJobs?: boolean },
   ): ReturnType<IQueueBackend["paginate"]> {
     const kind = key.endsWith(":processed") ? "processed" : "unprocessed";
-    const jobId = key.slice(this.qualifiedName.length + 1, key.lastIndexOf(":"));
+    const jobId = key.slice(this.queue.qualifiedName.length + 1, key.lastIndexOf(":"));
     const { items, total } = await this.children(jobId, kind, start, end);
     const jobs = (fetchJobs ? items : []).map(([child]) => {
-      const { queueName, id } = this.parseNodeKey(child);
-      return this.forQueue(queueName).getJobData(id);
+      const { queueName, id } = parseJobKey(child);
+      return this.backend.forQueue(queueName).getJobData(id);
     });
     return {
       cursor: "0",
@@ -218,31 +215,12 @@ export abstract class BackendReads extends BackendBase {
     };
   }
 
-  abstract forQueue(queueName: string, prefix?: string): IQueueBackend;
-
-  protected settings(max?: number): Promise<AnswerOf<"settings">> {
-    return this.ask({ type: "settings", queue: this.queue, max });
-  }
-
-  /** The scheduler with this id, if it exists, or the ids and due times of a range. */
-  protected schedulers(id: string): Promise<AnswerOf<"schedulers">["schedulers"]>;
-  protected schedulers(id: undefined, range: Ranks): Promise<readonly DueScheduler[]>;
-  protected async schedulers(id: string | undefined, range = rangeOf()): Promise<readonly DueScheduler[]> {
-    if (id !== undefined) return (await this.ask({ type: "schedulers", queue: this.queue, id, ...range })).schedulers;
-    return (await this.list({ type: "schedulers" }, range)).items.map((item) => ({ id: item.id, nextMs: item.score }));
-  }
-
-  /** Closing waits for all answers of a listing. */
-  private lists(subject: ListSubject, ranks: Ranks): Promise<Listed[]> {
-    return this.session.keepOpen(() => readLists((question) => this.ask(question), this.queue, subject, ranks));
-  }
-
-  private async list(subject: ListSubject, ranks: Ranks): Promise<Listed> {
-    return (await this.lists(subject, ranks))[0] as Listed;
+  private settings(max?: number): Promise<AnswerOf<"settings">> {
+    return this.queue.ask({ type: "settings", queue: this.queue.name, max });
   }
 
   private toChildren(items: Listed["items"] = []): Child[] {
-    return items.map(({ id, value }) => [`${this.prefix}:${id}`, textOf(value)]);
+    return items.map(({ id, value }) => [`${this.queue.prefix}:${id}`, textOf(value)]);
   }
 
   private async children(
@@ -251,7 +229,7 @@ export abstract class BackendReads extends BackendBase {
     start?: number,
     end?: number,
   ): Promise<{ items: Child[]; total: number }> {
-    const { items, total } = await this.list(childrenOf(jobId, [kind]), rangeOf(start, end));
+    const { items, total } = await this.queue.list(childrenOf(jobId, [kind]), rangeOf(start, end));
     return { items: this.toChildren(items), total };
   }
 
@@ -259,8 +237,8 @@ export abstract class BackendReads extends BackendBase {
     const jobs: (JobJson | undefined)[] = [];
     while (jobs.length < wanted.length) {
       const ids = wanted.slice(jobs.length, jobs.length + limits.maxJobsPerStep);
-      const answer = await this.ask({ type: "jobs", queue: this.queue, ids });
-      jobs.push(...answer.jobs.map((view) => view && jobJsonOf(this.prefix, view)));
+      const answer = await this.queue.ask({ type: "jobs", queue: this.queue.name, ids });
+      jobs.push(...answer.jobs.map((view) => view && jobJsonOf(this.queue.prefix, view)));
     }
     return jobs;
   }

@@ -1,35 +1,19 @@
 import type { JobsOptions, RepeatableOptions } from "bullmq";
-import * as bullmq from "bullmq";
-import { MufakatError } from "../client/errors.ts";
 import type { CommandOf } from "../jobs/commands.ts";
 import type { AnswerOf } from "../jobs/questions.ts";
 import { limits } from "../kernel/limits.ts";
-import { expected } from "./base.ts";
 import { bytesOf, groupOf, jsonOf, priorityOf, textOf } from "./convert.ts";
-import { isOutage, overLimit } from "./errors.ts";
+import { overLimit } from "./errors.ts";
 import { checkPriority, checkSchedule, isOn, stringifyOptions } from "./job-options.ts";
+import { rangeOf } from "./listing.ts";
 import { whole, wholeIfSet } from "./numbers.ts";
-import { rangeOf } from "./reads.ts";
-import { BackendWrites } from "./writes.ts";
+import { expected, type RemoteQueue } from "./remote-queue.ts";
 
 type Iteration = Omit<CommandOf<"advanceScheduler">, "type" | "producer">;
 
 /** The methods of job schedulers. BullMQ computes the due times of cron patterns, and the table those of intervals. */
-export abstract class BackendSchedulers extends BackendWrites {
-  private hasReportedClose = false;
-
-  /**
-   * Rethrows the error of a call that a Worker repeats. While it closes, a Worker of BullMQ 6.2 repeats it without a
-   * pause after each connection error, which blocks the process. A closed client or backend therefore reports such an
-   * error only once. This can go when `closing.test.ts` passes without it.
-   */
-  protected readonly endRetries = (error: unknown): never => {
-    if (!(error instanceof bullmq.ConnectionClosedError) || isOutage(error)) throw error;
-    if (this.hasReportedClose)
-      throw new MufakatError("closed", "The worker or its client is closed.", { cause: error });
-    this.hasReportedClose = true;
-    throw error;
-  };
+export class Schedulers {
+  constructor(private readonly queue: RemoteQueue) {}
 
   async addJobScheduler(
     id: string,
@@ -46,7 +30,7 @@ export abstract class BackendSchedulers extends BackendWrites {
     const data = bytesOf(templateData);
     const details = jsonOf({ endDate, limit, pattern, tz, opts: unlessEmpty(stringifyOptions(templateOpts)) });
     if (data.length + details.length + iteration.options.length > limits.maxJobBytes) throw overLimit("maxJobBytes");
-    const next = await this.run(
+    const next = await this.queue.run(
       "scheduled",
       {
         type: "setScheduler",
@@ -71,36 +55,47 @@ export abstract class BackendSchedulers extends BackendWrites {
     producer = "",
   ): Promise<string | null> {
     const command = { type: "advanceScheduler", ...this.iterationOf(id, nextMillis, jobOpts), producer } as const;
-    const result = await this.session.execute(this.prefix, command).catch(this.endRetries);
+    const result = await this.queue.execute(command).catch(this.queue.endRetries);
     return result.type === "count" ? null : expected("scheduled", result, { command: "updateJobScheduler" }).id;
   }
 
   /** @returns 0 if the scheduler was removed, and 1 if there was none */
   async removeJobScheduler(id: string): Promise<number> {
-    return 1 - (await this.count({ type: "removeScheduler", queue: this.queue, id: String(id) }));
+    return 1 - (await this.queue.count({ type: "removeScheduler", queue: this.queue.name, id: String(id) }));
   }
 
   /** @returns the names and values of the scheduler's fields in turn, and its next due time */
   async getJobScheduler(id: string): Promise<[string[] | null, string | null]> {
-    const [found] = await this.schedulers(String(id));
+    const [found] = await this.find(String(id));
     return found === undefined ? [null, null] : [fieldsOf(found).flat(), String(found.nextMs)];
   }
 
   async getJobSchedulerData(id: string): Promise<Record<string, string>> {
-    return Object.fromEntries((await this.schedulers(id)).flatMap(fieldsOf));
+    return Object.fromEntries((await this.find(id)).flatMap(fieldsOf));
   }
 
   async isJobScheduler(id: string): Promise<boolean> {
-    return (await this.schedulers(id).catch(this.endRetries)).length > 0;
+    return (await this.find(id).catch(this.queue.endRetries)).length > 0;
   }
 
   async getJobSchedulersRange(start: number, end: number, asc: boolean): Promise<string[]> {
-    return (await this.schedulers(undefined, rangeOf(start, end, asc))).flatMap(({ id, nextMs }) => [id, `${nextMs}`]);
+    const { items } = await this.queue.list({ type: "schedulers" }, rangeOf(start, end, asc));
+    return items.flatMap(({ id, score: nextMs }) => [id, `${nextMs}`]);
+  }
+
+  async getJobSchedulersCount(): Promise<number> {
+    return (await this.queue.ask({ type: "schedulers", queue: this.queue.name, id: undefined, ...rangeOf(1, 0) }))
+      .total;
+  }
+
+  /** The list has the scheduler with this id, or is empty. */
+  private async find(id: string): Promise<AnswerOf<"schedulers">["schedulers"]> {
+    return (await this.queue.ask({ type: "schedulers", queue: this.queue.name, id, ...rangeOf() })).schedulers;
   }
 
   private iterationOf(id: string, nextMillis: number, opts: JobsOptions): Iteration {
     return {
-      queue: this.queue,
+      queue: this.queue.name,
       id: String(id),
       wallMs: Date.now(),
       nextMs: whole(nextMillis),

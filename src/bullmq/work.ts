@@ -1,5 +1,12 @@
 import { Buffer } from "node:buffer";
-import type { JobJson, MinimalJob, MoveToDelayedOpts, MoveToWaitingChildrenOpts, RetryJobOpts } from "bullmq";
+import type {
+  IQueueBackend,
+  JobJson,
+  MinimalJob,
+  MoveToDelayedOpts,
+  MoveToWaitingChildrenOpts,
+  RetryJobOpts,
+} from "bullmq";
 import { onAbort } from "../client/abort.ts";
 import { MufakatError } from "../client/errors.ts";
 import type { JobCommand } from "../jobs/commands.ts";
@@ -9,14 +16,15 @@ import { limits } from "../kernel/limits.ts";
 import { failureOf, jobJsonOf, jsonOf, relativeOf } from "./convert.ts";
 import { closed } from "./errors.ts";
 import { requireAtLeast, toThreshold, whole } from "./numbers.ts";
+import type { BackendOptions } from "./options.ts";
+import type { RemoteQueue } from "./remote-queue.ts";
 import { chooseRetention, type Retention } from "./retention.ts";
-import { BackendSchedulers } from "./schedulers.ts";
 import { after, pause, RETRY_MS } from "./session.ts";
 import { DEFAULT_LOCK_MS, toClaim, toStallCheck } from "./worker-options.ts";
 
 /** The job and its id, or else how long the rate limit lasts and when the next job is due. */
-type NextJob = [job: JobJson | null, id: string | null, limitedMs: number, dueMs: number];
-type Finished = Promise<{ result: NextJob | undefined; finishedOn: number }>;
+export type NextJob = [job: JobJson | null, id: string | null, limitedMs: number, dueMs: number];
+export type Finished = Promise<{ result: NextJob | undefined; finishedOn: number }>;
 
 /** How long a Worker that pauses or closes waits for a claim that is under way. */
 const LAST_CLAIM_MS = 250;
@@ -26,14 +34,19 @@ const NO_JOB: NextJob = [null, null, 0, 0];
  * The methods of a worker: fetching jobs, holding their locks and ending them. Each fetch claims one job, so workers
  * share a burst and start jobs in the queue's order (rule J7).
  */
-export abstract class BackendWork extends BackendSchedulers {
-  readonly minimumBlockTimeout = 0.001;
+export class Work {
   /** The last wait has just ended without work, so the claim that follows can be spared. */
   private isIdle = false;
   /** When the next delayed job is due, or 0. Only a node of 0.3.0 says so; later ones wake one worker at that time. */
   private dueMs = 0;
   /** Aborts when the Worker pauses or closes. */
   private fetching = new AbortController();
+
+  constructor(
+    private readonly queue: RemoteQueue,
+    private readonly options: BackendOptions,
+    private readonly backend: Pick<IQueueBackend, "closing" | "waitUntilReady">,
+  ) {}
 
   async moveToActive(token: string): Promise<NextJob> {
     if (this.isIdle) {
@@ -55,7 +68,7 @@ export abstract class BackendWork extends BackendSchedulers {
   /** The Worker never learns of a later due time, because every idle Worker would then claim at that time. */
   async waitForJob(blockTimeout: number): Promise<{ member: string; score: number } | null> {
     // With an aborted signal, the Worker would loop without ever giving the event loop a turn.
-    if (this.closing !== undefined) throw closed();
+    if (this.backend.closing !== undefined) throw closed();
     void this.reconnectBlocking();
     const { signal } = this.fetching;
     const wallMs = Date.now();
@@ -66,8 +79,8 @@ export abstract class BackendWork extends BackendSchedulers {
       (knownDueMs || Infinity) - wallMs,
     );
     try {
-      const question = { type: "work", queue: this.queue, wallMs, knownDueMs } as const;
-      const { isReady, nextDueMs } = await this.session.wait(this.prefix, question, timeoutMs, signal);
+      const question = { type: "work", queue: this.queue.name, wallMs, knownDueMs } as const;
+      const { isReady, nextDueMs } = await this.queue.session.wait(this.queue.prefix, question, timeoutMs, signal);
       this.isIdle = !isReady && (nextDueMs === 0 || nextDueMs > Date.now());
       this.dueMs = this.isIdle ? nextDueMs : 0;
       if (isReady) return { member: "0", score: 0 };
@@ -79,11 +92,11 @@ export abstract class BackendWork extends BackendSchedulers {
   }
 
   async disconnectBlocking(): Promise<void> {
-    this.release();
+    this.fetching.abort();
   }
 
   async reconnectBlocking(): Promise<void> {
-    if (this.fetching.signal.aborted && this.closing === undefined) this.fetching = new AbortController();
+    if (this.fetching.signal.aborted && this.backend.closing === undefined) this.fetching = new AbortController();
   }
 
   async moveToCompleted(job: MinimalJob, value: unknown, keep: Retention, token: string, fetchNext: boolean): Finished {
@@ -112,7 +125,7 @@ export abstract class BackendWork extends BackendSchedulers {
     const next = opts.fetchNext ? toClaim(this.options, token) : undefined;
     const claimed = await this.leave("claimed", "moveToDelayed", {
       type: "postpone",
-      queue: this.queue,
+      queue: this.queue.name,
       id,
       token,
       ...failureOf(opts.fieldsToUpdate),
@@ -128,7 +141,7 @@ export abstract class BackendWork extends BackendSchedulers {
   async retryJob(id: string, lifo: boolean | undefined, token = "0", opts: RetryJobOpts = {}): Promise<void> {
     await this.leave("count", "retryJob", {
       type: "requeue",
-      queue: this.queue,
+      queue: this.queue.name,
       id,
       token,
       ...failureOf(opts.fieldsToUpdate),
@@ -138,14 +151,14 @@ export abstract class BackendWork extends BackendSchedulers {
   }
 
   async moveJobFromActiveToWait(id: string, token = "0"): Promise<number> {
-    const command = { type: "giveBack", queue: this.queue, id, token } as const;
+    const command = { type: "giveBack", queue: this.queue.name, id, token } as const;
     return (await this.leave("count", "moveJobFromActiveToWait", command)).count;
   }
 
   async moveToWaitingChildren(id: string, token = "0", opts: MoveToWaitingChildrenOpts = {}): Promise<boolean> {
-    const child = opts.child && relativeOf(this.prefix, opts.child.queue, opts.child.id);
-    const waits = await this.count(
-      { type: "awaitChildren", queue: this.queue, id, token, wallMs: Date.now(), child },
+    const child = opts.child && relativeOf(this.queue.prefix, opts.child.queue, opts.child.id);
+    const waits = await this.queue.count(
+      { type: "awaitChildren", queue: this.queue.name, id, token, wallMs: Date.now(), child },
       { command: "moveToWaitingChildren", jobId: id },
     );
     return waits === 1;
@@ -161,7 +174,7 @@ export abstract class BackendWork extends BackendSchedulers {
     const steps: Promise<ResultOf<"ids">>[] = [];
     while (all.length > 0) {
       const locks = all.splice(0, limits.maxJobsPerStep);
-      steps.push(this.run("ids", { type: "extend", queue: this.queue, locks, lockMs }));
+      steps.push(this.queue.run("ids", { type: "extend", queue: this.queue.name, locks, lockMs }));
     }
     return (await Promise.all(steps)).flatMap(({ ids }) => ids);
   }
@@ -169,17 +182,18 @@ export abstract class BackendWork extends BackendSchedulers {
   async moveStalledJobsToWait(): Promise<string[]> {
     const { maxStalls, intervalMs } = toStallCheck(this.options);
     const stalled: string[] = [];
-    await this.waitUntilReady();
+    await this.backend.waitUntilReady();
     for (let more = true; more;) {
-      const step = await this.run("ids", { type: "recoverStalled", queue: this.queue, maxStalls, intervalMs });
+      const step = await this.queue.run("ids", {
+        type: "recoverStalled",
+        queue: this.queue.name,
+        maxStalls,
+        intervalMs,
+      });
       stalled.push(...step.ids);
       more = step.more;
     }
     return stalled;
-  }
-
-  protected release(): void {
-    this.fetching.abort();
   }
 
   /**
@@ -189,10 +203,10 @@ export abstract class BackendWork extends BackendSchedulers {
   private claim(token: string, signal: AbortSignal): Promise<NextJob> {
     let isAbandoned = false;
     const take = async (): Promise<NextJob> => {
-      await this.waitUntilReady();
+      await this.backend.waitUntilReady();
       if (signal.aborted) return NO_JOB;
-      const { queue } = this;
-      const claimed = await this.run("claimed", {
+      const queue = this.queue.name;
+      const claimed = await this.queue.run("claimed", {
         type: "claim",
         queue,
         wallMs: Date.now(),
@@ -201,7 +215,7 @@ export abstract class BackendWork extends BackendSchedulers {
       const [job] = claimed.jobs;
       if (!isAbandoned || job === undefined) return this.nextOf(claimed);
       // If this fails, the lock expires and the job counts as stalled.
-      await this.run("ids", { type: "unclaim", queue, locks: [{ id: job.id, token }] });
+      await this.queue.run("ids", { type: "unclaim", queue, locks: [{ id: job.id, token }] });
       return NO_JOB;
     };
     return new Promise((resolve, reject) => {
@@ -211,7 +225,7 @@ export abstract class BackendWork extends BackendSchedulers {
           resolve(NO_JOB);
         });
       });
-      void this.session
+      void this.queue.session
         .keepOpen(take)
         .then(resolve, reject)
         .finally(() => stopWaiting());
@@ -219,7 +233,7 @@ export abstract class BackendWork extends BackendSchedulers {
   }
 
   private nextOf({ jobs: [job], limitedMs }: ResultOf<"claimed">): NextJob {
-    return job === undefined ? [null, null, limitedMs, 0] : [jobJsonOf(this.prefix, job), job.id, 0, 0];
+    return job === undefined ? [null, null, limitedMs, 0] : [jobJsonOf(this.queue.prefix, job), job.id, 0, 0];
   }
 
   private async finish(
@@ -237,7 +251,7 @@ export abstract class BackendWork extends BackendSchedulers {
     const { keepCount, keepMs, keepLimit } = chooseRetention(retention, ofWorker);
     const claimed = await this.leave("claimed", "moveToFinished", {
       type: "finish",
-      queue: this.queue,
+      queue: this.queue.name,
       id: String(job.id),
       token,
       wallMs: finishedOn,
@@ -260,7 +274,7 @@ export abstract class BackendWork extends BackendSchedulers {
     script: string,
     command: Extract<JobCommand, { token: string }>,
   ): Promise<ResultOf<Type>> {
-    return this.run(type, command, { command: script, jobId: command.id }).catch(this.endRetries);
+    return this.queue.run(type, command, { command: script, jobId: command.id }).catch(this.queue.endRetries);
   }
 }
 

@@ -4,17 +4,17 @@ import type { CommandOf, JobCommand } from "../jobs/commands.ts";
 import type { FinishedState, NewJob, SweepCursor } from "../jobs/fields.ts";
 import type { JobResult, ResultOf } from "../jobs/results.ts";
 import { limits } from "../kernel/limits.ts";
-import { expected } from "./base.ts";
 import { bytesOf, jsonOf, keyOf, newJobOf, priorityOf, sizeOf } from "./convert.ts";
 import { acrossPrefixes, refusal } from "./errors.ts";
 import { checkJobOptions, checkPriority } from "./job-options.ts";
 import { addInParts } from "./large-flows.ts";
 import { MAX_COMMAND_BYTES } from "./link.ts";
+import { stateOf } from "./listing.ts";
 import { requireAtLeast, whole } from "./numbers.ts";
 import { toMetaFields } from "./queue-meta.ts";
-import { BackendReads, stateOf } from "./reads.ts";
+import { expected, type RemoteQueue } from "./remote-queue.ts";
 
-interface FlowEntry {
+export interface FlowEntry {
   readonly jobData: JobJson;
   readonly parentKeyOpts: ParentKeyOpts;
   readonly prefix: string;
@@ -27,19 +27,21 @@ const MAX_ADDED_BYTES = MAX_COMMAND_BYTES - 16;
 const MAX_PART_BYTES = MAX_ADDED_BYTES - limits.maxNameBytes - 64;
 
 /** The methods that add, change and remove jobs, and that steer a queue. */
-export abstract class BackendWrites extends BackendReads {
+export class Writes {
+  constructor(private readonly queue: RemoteQueue) {}
+
   async addJob(job: JobJson): Promise<string> {
     checkJobOptions(job.opts);
-    const [outcome = ""] = await this.tryToAdd(this.prefix, [newJobOf(this.prefix, this.queue, job)]);
+    const [outcome = ""] = await this.tryToAdd(this.queue.prefix, [newJobOf(this.queue.prefix, this.queue.name, job)]);
     return idOrThrow(outcome);
   }
 
   /** It checks every job before it sends the first. A list that exceeds one command takes several. */
   async addJobs(entries: { job: JobJson }[], onJobAdded?: (index: number, id: string) => void): Promise<string[]> {
     for (const { job } of entries) checkJobOptions(job.opts);
-    const batches = batchesOf(entries.map(({ job }) => newJobOf(this.prefix, this.queue, job)));
+    const batches = batchesOf(entries.map(({ job }) => newJobOf(this.queue.prefix, this.queue.name, job)));
     const attempts = batches.map((batch) =>
-      this.tryToAdd(this.prefix, batch).catch((error: Error) => batch.map(() => error)),
+      this.tryToAdd(this.queue.prefix, batch).catch((error: Error) => batch.map(() => error)),
     );
     const outcomes = (await Promise.all(attempts)).flat();
     for (const [index, outcome] of outcomes.entries()) if (typeof outcome === "string") onJobAdded?.(index, outcome);
@@ -48,12 +50,12 @@ export abstract class BackendWrites extends BackendReads {
 
   async addFlow(entries: FlowEntry[]): Promise<[Error | null, string | number][]> {
     for (const { jobData } of entries) checkJobOptions(jobData.opts);
-    const prefix = String(entries[0]?.prefix ?? this.prefix);
+    const prefix = String(entries[0]?.prefix ?? this.queue.prefix);
     const jobs = entries.map((entry) => {
       if (String(entry.prefix) !== prefix) throw acrossPrefixes(prefix, entry.prefix);
       return newJobOf(prefix, entry.queueName, entry.jobData, entry.parentKeyOpts.addToWaitingChildren);
     });
-    const execute = (command: JobCommand): Promise<JobResult> => this.session.execute(prefix, command);
+    const execute = (command: JobCommand): Promise<JobResult> => this.queue.session.execute(prefix, command);
     const outcomes =
       batchesOf(jobs).length > 1
         ? toOutcomes(prefix, jobs, await addInParts(execute, batchesOf(jobs, MAX_PART_BYTES)))
@@ -63,32 +65,32 @@ export abstract class BackendWrites extends BackendReads {
 
   async updateData(job: MinimalJob, data: unknown): Promise<void> {
     const id = String(job.id);
-    await this.count(
-      { type: "setData", queue: this.queue, id, data: jsonOf(data) },
+    await this.queue.count(
+      { type: "setData", queue: this.queue.name, id, data: jsonOf(data) },
       { command: "updateData", jobId: id },
     );
   }
 
   async updateProgress(jobId: string, progress: JobProgress): Promise<void> {
-    await this.count(
-      { type: "setProgress", queue: this.queue, id: String(jobId), progress: jsonOf(progress) },
+    await this.queue.count(
+      { type: "setProgress", queue: this.queue.name, id: String(jobId), progress: jsonOf(progress) },
       { command: "updateProgress", jobId },
     );
   }
 
   async addLog(jobId: string, row: string, keepLogs?: number): Promise<number> {
     const keep = whole(keepLogs) || undefined;
-    return this.count(
-      { type: "log", queue: this.queue, id: String(jobId), row: bytesOf(String(row)), keep },
+    return this.queue.count(
+      { type: "log", queue: this.queue.name, id: String(jobId), row: bytesOf(String(row)), keep },
       { command: "addLog", jobId },
     );
   }
 
   /** A missing job has no logs, so it is no error. */
   async clearLogs(id: string, keepLogs?: number): Promise<void> {
-    await this.session.execute(this.prefix, {
+    await this.queue.execute({
       type: "log",
-      queue: this.queue,
+      queue: this.queue.name,
       id,
       row: undefined,
       keep: requireAtLeast(0, "The number of log rows to keep", keepLogs || 0),
@@ -96,29 +98,34 @@ export abstract class BackendWrites extends BackendReads {
   }
 
   async changeDelay(id: string, delay: number): Promise<void> {
-    await this.count(
-      { type: "setDelay", queue: this.queue, id, wallMs: Date.now(), delayMs: whole(delay) },
+    await this.queue.count(
+      { type: "setDelay", queue: this.queue.name, id, wallMs: Date.now(), delayMs: whole(delay) },
       { command: "changeDelay", jobId: id, state: "delayed" },
     );
   }
 
   async changePriority(id: string, priority?: number, lifo?: boolean): Promise<void> {
     checkPriority(priority);
-    await this.count(
-      { type: "setPriority", queue: this.queue, id, priority: priorityOf(priority), lifo: Boolean(lifo) },
+    await this.queue.count(
+      { type: "setPriority", queue: this.queue.name, id, priority: priorityOf(priority), lifo: Boolean(lifo) },
       { command: "changePriority", jobId: id },
     );
   }
 
   async promote(id: string): Promise<void> {
-    await this.count({ type: "promote", queue: this.queue, id }, { command: "promote", jobId: id, state: "delayed" });
+    await this.queue.count(
+      { type: "promote", queue: this.queue.name, id },
+      { command: "promote", jobId: id, state: "delayed" },
+    );
   }
 
   async retryFinishedJob(job: MinimalJob, state: FinishedState, opts: RetryOptions = {}): Promise<void> {
-    const [id, lifo] = [String(job.id), Boolean(job.opts.lifo)];
-    const [resetsMade, resetsStarted] = [Boolean(opts.resetAttemptsMade), Boolean(opts.resetAttemptsStarted)];
-    await this.count(
-      { type: "retry", queue: this.queue, id, state, lifo, resetsMade, resetsStarted },
+    const id = String(job.id);
+    const lifo = Boolean(job.opts.lifo);
+    const resetsMade = Boolean(opts.resetAttemptsMade);
+    const resetsStarted = Boolean(opts.resetAttemptsStarted);
+    await this.queue.count(
+      { type: "retry", queue: this.queue.name, id, state, lifo, resetsMade, resetsStarted },
       { command: "reprocessJob", jobId: id, state },
     );
   }
@@ -134,13 +141,13 @@ export abstract class BackendWrites extends BackendReads {
   async removeChildDependency(id: string, parentKey: string | undefined): Promise<boolean> {
     const attempt = { command: "removeChildDependency", jobId: id, parentKey };
     // A job and its parent have one prefix, and a queue's name has no colon. The id may have some.
-    const [queue = "", ...rest] = (parentKey ?? this.toKey("")).slice(this.prefix.length + 1).split(":");
+    const [queue = "", ...rest] = (parentKey ?? this.queue.toKey("")).slice(this.queue.prefix.length + 1).split(":");
     const parent = { queue, id: rest.join(":") };
-    return (await this.count({ type: "detach", queue: this.queue, id, parent }, attempt)) === 1;
+    return (await this.queue.count({ type: "detach", queue: this.queue.name, id, parent }, attempt)) === 1;
   }
 
   removeDeduplicationKey(id: string, jobId: string | undefined): Promise<number> {
-    return this.count({ type: "forgetDeduplication", queue: this.queue, id: String(id), jobId });
+    return this.queue.count({ type: "forgetDeduplication", queue: this.queue.name, id: String(id), jobId });
   }
 
   deleteDeduplicationKey(id: string): Promise<number> {
@@ -168,32 +175,34 @@ export abstract class BackendWrites extends BackendReads {
   }
 
   async obliterate({ force }: { force: boolean }): Promise<number> {
-    return Number((await this.run("ids", { type: "obliterate", queue: this.queue, force: Boolean(force) })).more);
+    return Number(
+      (await this.queue.run("ids", { type: "obliterate", queue: this.queue.name, force: Boolean(force) })).more,
+    );
   }
 
   async pause(paused: boolean): Promise<void> {
-    await this.count({ type: "pause", queue: this.queue, paused });
+    await this.queue.count({ type: "pause", queue: this.queue.name, paused });
   }
 
   async setQueueMeta(values: Record<string, string | number>): Promise<number> {
     const fields = toMetaFields(values);
-    return this.count({ type: "setMeta", queue: this.queue, fields });
+    return this.queue.count({ type: "setMeta", queue: this.queue.name, fields });
   }
 
   removeQueueMetaFields(names: string[]): Promise<number> {
-    return this.count({
+    return this.queue.count({
       type: "setMeta",
-      queue: this.queue,
+      queue: this.queue.name,
       fields: names.map((name) => ({ name, value: undefined })),
     });
   }
 
   async setRateLimit(expireTimeMs: number): Promise<void> {
-    await this.count({ type: "throttle", queue: this.queue, forMs: whole(Math.ceil(expireTimeMs)) });
+    await this.queue.count({ type: "throttle", queue: this.queue.name, forMs: whole(Math.ceil(expireTimeMs)) });
   }
 
   removeRateLimitKey(): Promise<number> {
-    return this.count({ type: "throttle", queue: this.queue, forMs: 0 });
+    return this.queue.count({ type: "throttle", queue: this.queue.name, forMs: 0 });
   }
 
   async removeOrphanedJobs(): Promise<number> {
@@ -207,14 +216,14 @@ export abstract class BackendWrites extends BackendReads {
   }
 
   private async tryToAdd(prefix: string, jobs: readonly NewJob[]): Promise<(string | Error)[]> {
-    const result = await this.session.execute(prefix, { type: "add", wallMs: Date.now(), jobs });
+    const result = await this.queue.session.execute(prefix, { type: "add", wallMs: Date.now(), jobs });
     return toOutcomes(prefix, jobs, expected("added", result, { command: "addJob" }).jobs);
   }
 
   /** @returns false if a job is locked */
   private async removeAll(id: string, what: CommandOf<"remove">["what"]): Promise<boolean> {
     for (;;) {
-      const result = await this.session.execute(this.prefix, { type: "remove", queue: this.queue, id, what });
+      const result = await this.queue.execute({ type: "remove", queue: this.queue.name, id, what });
       if (result.type === "refused" && result.reason === "locked") return false;
       if (!expected("ids", result, { command: "removeJob", jobId: id }).more) return true;
     }
@@ -226,11 +235,20 @@ export abstract class BackendWrites extends BackendReads {
     untilMs?: number,
     limit?: number,
   ): Promise<string[]> {
-    const [state, ids] = [stateOf(type), [] as string[]];
+    const state = stateOf(type);
+    const ids: string[] = [];
     if (state === undefined) return ids;
     let cursor: SweepCursor | undefined;
     do {
-      const step = await this.run("swept", { type: "sweep", queue: this.queue, action, state, untilMs, limit, cursor });
+      const step = await this.queue.run("swept", {
+        type: "sweep",
+        queue: this.queue.name,
+        action,
+        state,
+        untilMs,
+        limit,
+        cursor,
+      });
       if (action === "clean") ids.push(...step.ids);
       cursor = step.cursor;
     } while (cursor !== undefined);
@@ -254,7 +272,8 @@ function idOrThrow(outcome: string | Error): string {
 
 function batchesOf(jobs: readonly NewJob[], maxBytes = MAX_ADDED_BYTES): NewJob[][] {
   const batches: NewJob[][] = [];
-  let [batch, bytes] = [[] as NewJob[], Infinity];
+  let batch: NewJob[] = [];
+  let bytes = Infinity;
   for (const job of jobs) {
     const size = sizeOf(job);
     if (bytes + size > maxBytes || batch.length === limits.maxFlowJobs) {

@@ -6,7 +6,7 @@ import { type ExportedJob, type TransferStep, transferStep } from "../../jobs/tr
 import { limits } from "../../kernel/limits.ts";
 import { encode } from "../../machine/variants.ts";
 import type { JobBackend } from "../backend.ts";
-import { expected } from "../base.ts";
+import { expected } from "../remote-queue.ts";
 import { bytesOf, failureOf, jobJsonOf, jsonOf, newJobOf, priorityOf, textOf } from "../convert.ts";
 import { acrossPrefixes, isUnsupported, overLimit } from "../errors.ts";
 import { MAX_COMMAND_BYTES } from "../link.ts";

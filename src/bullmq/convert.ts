@@ -12,7 +12,7 @@ import {
 import { limits } from "../kernel/limits.ts";
 import { acrossPrefixes, overLimit, refusal } from "./errors.ts";
 import { effectiveDelay, isOn, parseOptions, stringifyOptions } from "./job-options.ts";
-import { toThreshold, whole } from "./numbers.ts";
+import { toThreshold, toNonNegativeInteger } from "./numbers.ts";
 import type { GroupOptions } from "./options.ts";
 
 const MAX_PRIORITY = 2 ** 31;
@@ -20,65 +20,69 @@ const FAILURE_FLAGS = { fail: "fpof", continue: "cpof", ignore: "idof", remove: 
 const ON_FAILURE = ["fail", "continue", "ignore", "remove"] as const;
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
-export function priorityOf(value: number | undefined): number {
-  return whole(value, MAX_PRIORITY);
+export function toPriority(value: number | undefined): number {
+  return toNonNegativeInteger(value, MAX_PRIORITY);
 }
 
 /** @throws {MufakatError} if the text is too large for a job */
-export function bytesOf(text: string): Uint8Array {
+export function encodeText(text: string): Uint8Array {
   const bytes = Buffer.from(text);
   if (bytes.length > limits.maxJobBytes) throw overLimit("maxJobBytes");
   return bytes;
 }
 
-export function jsonOf(value: unknown): Uint8Array {
-  return bytesOf(JSON.stringify(value) ?? "null");
+export function encodeJson(value: unknown): Uint8Array {
+  return encodeText(JSON.stringify(value) ?? "null");
 }
 
-export function textOf(bytes: Uint8Array): string;
-export function textOf(bytes: Uint8Array | undefined): string | undefined;
-export function textOf(bytes: Uint8Array | undefined): string | undefined {
+export function decodeText(bytes: Uint8Array): string;
+export function decodeText(bytes: Uint8Array | undefined): string | undefined;
+export function decodeText(bytes: Uint8Array | undefined): string | undefined {
   return bytes && decoder.decode(bytes);
 }
 
-export function rateOf(limiter: RateLimiterOptions | undefined): RateLimit | undefined {
+export function toRateLimit(limiter: RateLimiterOptions | undefined): RateLimit | undefined {
   const max = toThreshold(limiter?.max);
   // A window opens with its first job, so a `max` of 0 admits one.
-  return max === undefined ? undefined : { max: max || 1, durationMs: whole(Math.abs(limiter?.duration ?? 0)) };
+  return max === undefined
+    ? undefined
+    : { max: max || 1, durationMs: toNonNegativeInteger(Math.abs(limiter?.duration ?? 0)) };
 }
 
-export function groupLimitsOf(group: GroupOptions | undefined): GroupLimits | undefined {
-  const concurrency = whole(group?.concurrency) || undefined;
+export function toGroupLimits(group: GroupOptions | undefined): GroupLimits | undefined {
+  const concurrency = toNonNegativeInteger(group?.concurrency) || undefined;
   // Groups do not exist on Redis. Their limits round down, and 0 is no limit.
-  const rate = group?.limit?.max ? rateOf({ ...group.limit, max: whole(group.limit.max) }) : undefined;
+  const rate = group?.limit?.max
+    ? toRateLimit({ ...group.limit, max: toNonNegativeInteger(group.limit.max) })
+    : undefined;
   return (concurrency ?? rate) === undefined ? undefined : { concurrency, rate };
 }
 
-export function groupOf({ group }: JobsOptions): NewJob["group"] {
-  return group ? { id: String(group.id ?? ""), limits: groupLimitsOf(group) } : undefined;
+export function toJobGroup({ group }: JobsOptions): NewJob["group"] {
+  return group ? { id: String(group.id ?? ""), limits: toGroupLimits(group) } : undefined;
 }
 
 /**
  * @param queueKey `PREFIX:QUEUE`
  * @throws if the queue has another prefix, or none
  */
-export function relativeOf(prefix: string, queueKey: string, id: string | undefined): JobKey {
+export function toRelatedKey(prefix: string, queueKey: string, id: string | undefined): JobKey {
   const colon = String(queueKey).lastIndexOf(":");
   if (colon < 0) throw refusal("missingParent", { command: "addJob", parentKey: `${queueKey}:${id}` });
   if (queueKey.slice(0, colon) !== prefix) throw acrossPrefixes(prefix, queueKey.slice(0, colon));
   return { queue: queueKey.slice(colon + 1), id: String(id) };
 }
 
-export function keyOf(prefix: string, { queue, id }: JobKey): string {
+export function formatJobKey(prefix: string, { queue, id }: JobKey): string {
   return `${prefix}:${queue}:${id}`;
 }
 
-export function newJobOf(prefix: string, queue: string, job: JobJson, waitsForChildren = false): NewJob {
+export function toNewJob(prefix: string, queue: string, job: JobJson, waitsForChildren = false): NewJob {
   const { opts, parent } = job;
   const { deduplication } = opts;
   const name = String(job.name ?? "");
-  const data = bytesOf(job.data);
-  const options = bytesOf(stringifyOptions(opts));
+  const data = encodeText(job.data);
+  const options = encodeText(stringifyOptions(opts));
   if (Buffer.byteLength(name) + data.length + options.length > limits.maxJobBytes) throw overLimit("maxJobBytes");
   return {
     queue,
@@ -86,21 +90,21 @@ export function newJobOf(prefix: string, queue: string, job: JobJson, waitsForCh
     name,
     data,
     options,
-    timestamp: whole(job.timestamp),
-    delayMs: whole(effectiveDelay(opts, waitsForChildren)),
-    priority: priorityOf(opts.priority),
+    timestamp: toNonNegativeInteger(job.timestamp),
+    delayMs: toNonNegativeInteger(effectiveDelay(opts, waitsForChildren)),
+    priority: toPriority(opts.priority),
     lifo: isOn(opts.lifo),
     waitsForChildren,
     parent: parent && {
-      ...relativeOf(prefix, parent.queueKey, parent.id),
+      ...toRelatedKey(prefix, parent.queueKey, parent.id),
       onFailure: ON_FAILURE.find((kind) => parent[FAILURE_FLAGS[kind]]) ?? "wait",
     },
-    group: groupOf(opts),
+    group: toJobGroup(opts),
     scheduler: job.repeatJobKey ? String(job.repeatJobKey) : undefined,
     deduplication: deduplication
       ? {
           id: String(deduplication.id),
-          ttlMs: whole(deduplication.ttl),
+          ttlMs: toNonNegativeInteger(deduplication.ttl),
           extend: isOn(deduplication.extend),
           replace: isOn(deduplication.replace),
           reschedule: isOn(deduplication.reschedule),
@@ -111,26 +115,36 @@ export function newJobOf(prefix: string, queue: string, job: JobJson, waitsForCh
 }
 
 /** An upper bound on the job's encoding. A UTF-16 unit has at most three bytes. */
-export function sizeOf({ queue, id, name, data, options, parent, group, scheduler, deduplication }: NewJob): number {
+export function maxEncodedBytes({
+  queue,
+  id,
+  name,
+  data,
+  options,
+  parent,
+  group,
+  scheduler,
+  deduplication,
+}: NewJob): number {
   const texts = [queue, id, parent?.queue, parent?.id, group?.id, scheduler, deduplication?.id];
   const units = texts.reduce((sum, text) => sum + (text?.length ?? 0), 0);
   return Buffer.byteLength(name) + data.length + options.length + 3 * units + 100;
 }
 
-export function jobJsonOf(prefix: string, view: JobView): JobJson {
+export function toJobJson(prefix: string, view: JobView): JobJson {
   const { id, parent, timestamp } = view;
-  const opts = parseOptions(textOf(view.options));
+  const opts = parseOptions(decodeText(view.options));
   if (view.scheduler !== undefined && "repeat" in opts) {
     // The table chose the due time, which ends the id, after the options were written.
     opts.jobId = id;
-    opts.delay = whole(Number(id.slice(id.lastIndexOf(":") + 1)) - timestamp);
+    opts.delay = toNonNegativeInteger(Number(id.slice(id.lastIndexOf(":") + 1)) - timestamp);
   }
   const json: { [Name in keyof JobJson]: JobJson[Name] | undefined } = {
     id,
     name: view.name,
-    data: textOf(view.data),
+    data: decodeText(view.data),
     opts,
-    progress: view.progress === undefined ? 0 : (JSON.parse(textOf(view.progress)) as JobJson["progress"]),
+    progress: view.progress === undefined ? 0 : (JSON.parse(decodeText(view.progress)) as JobJson["progress"]),
     delay: view.delayMs,
     priority: view.priority,
     timestamp,
@@ -142,17 +156,17 @@ export function jobJsonOf(prefix: string, view: JobView): JobJson {
     processedBy: view.processedBy,
     repeatJobKey: view.scheduler,
     deduplicationId: view.deduplicationId,
-    returnvalue: textOf(view.returnValue),
-    failedReason: textOf(view.failedReason),
-    stacktrace: textOf(view.stacktrace),
+    returnvalue: decodeText(view.returnValue),
+    failedReason: decodeText(view.failedReason),
+    stacktrace: decodeText(view.stacktrace),
     deferredFailure: view.deferredFailure,
-    parentKey: parent && keyOf(prefix, parent),
-    parent: parent && parentKeysOf(prefix, parent),
+    parentKey: parent && formatJobKey(prefix, parent),
+    parent: parent && toParentKeys(prefix, parent),
   };
   return json as JobJson;
 }
 
-function parentKeysOf(prefix: string, { queue, id, onFailure }: ParentLink): ParentKeys {
+function toParentKeys(prefix: string, { queue, id, onFailure }: ParentLink): ParentKeys {
   const keys: ParentKeys = { id, queueKey: `${prefix}:${queue}` };
   if (onFailure !== "wait") keys[FAILURE_FLAGS[onFailure]] = true;
   return keys;
@@ -164,7 +178,7 @@ export interface Failure {
 }
 
 /** Cuts the reason and keeps the latest stack traces. Otherwise a job with a huge error could not fail. */
-export function failureOf(fields: { failedReason?: unknown; stacktrace?: string } | undefined): Failure {
+export function encodeFailure(fields: { failedReason?: unknown; stacktrace?: string } | undefined): Failure {
   if (fields === undefined) return { failedReason: undefined, stacktrace: undefined };
   // JSON has at most six bytes for a character.
   const max = Math.floor(limits.maxJobNoteBytes / 7);
@@ -174,7 +188,7 @@ export function failureOf(fields: { failedReason?: unknown; stacktrace?: string 
     stacktrace = JSON.stringify(traces.map((trace) => String(trace).slice(0, max / 10)));
   }
   return {
-    failedReason: bytesOf(String((fields.failedReason as string | undefined) ?? null).slice(0, max)),
-    stacktrace: stacktrace === undefined ? undefined : bytesOf(stacktrace),
+    failedReason: encodeText(String((fields.failedReason as string | undefined) ?? null).slice(0, max)),
+    stacktrace: stacktrace === undefined ? undefined : encodeText(stacktrace),
   };
 }

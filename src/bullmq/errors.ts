@@ -5,7 +5,7 @@ import type { JobLimit, RefusalReason } from "../jobs/results.ts";
 import { InvariantError } from "../kernel/assert.ts";
 import { limits } from "../kernel/limits.ts";
 
-/** What BullMQ's message names. `command` is the name of its Lua script. */
+/** The details for BullMQ's error message. `command` is the name of its Lua script. */
 export interface Attempt {
   readonly command: string;
   readonly jobId?: string | undefined;
@@ -131,7 +131,7 @@ export function forBullmq(error: unknown, isForWorker: boolean): unknown {
   });
 }
 
-/** Whether an error of {@link forBullmq} may pass. That of a closed client has no code. */
+/** Whether an error of {@link forBullmq} is temporary. A closed client throws the same class, but without a code. */
 export function isOutage(error: unknown): boolean {
   return error instanceof bullmq.ConnectionClosedError && "code" in error;
 }

@@ -1,8 +1,8 @@
 import type { IQueueBackend, StreamReadRaw } from "bullmq";
 import type { JobEvent } from "../jobs/events.ts";
 import { limits } from "../kernel/limits.ts";
-import { textOf } from "./convert.ts";
-import { requireAtLeast, toCount, whole } from "./numbers.ts";
+import { decodeText } from "./convert.ts";
+import { requireAtLeast, toCount, toNonNegativeInteger } from "./numbers.ts";
 import type { RemoteQueue } from "./remote-queue.ts";
 
 /** How many events `publishEvent` keeps by default, as in BullMQ. */
@@ -44,9 +44,9 @@ export class EventStream {
     await this.backend.waitUntilReady();
     const { latest } = this;
     const { session, name: queue } = this.queue;
-    const timeoutMs = whole(blockTimeout, limits.maxWaitMs) || limits.maxWaitMs;
+    const timeoutMs = toNonNegativeInteger(blockTimeout, limits.maxWaitMs) || limits.maxWaitMs;
     // An id from Redis, or from before a restore, lies in the future. No event would ever come after it.
-    const after = id === "$" ? latest : whole(parseInt(id), latest);
+    const after = id === "$" ? latest : toNonNegativeInteger(parseInt(id), latest);
     const { events, last } = await session.wait(
       this.queue.prefix,
       { type: "events", queue, after },
@@ -70,7 +70,7 @@ function toStreamEntry(event: JobEvent): string[] {
   if (event.event === "custom") return [...event.fields];
   const entry: string[] = [];
   for (const [name, value] of Object.entries<string | number | Uint8Array | undefined>(event)) {
-    if (value !== undefined) entry.push(name, typeof value === "object" ? textOf(value) : String(value));
+    if (value !== undefined) entry.push(name, typeof value === "object" ? decodeText(value) : String(value));
   }
   return entry;
 }

@@ -98,7 +98,7 @@ function closeDuplicateClient(options: object): void {
  * ```
  */
 export async function cancelJob(queue: Backed, jobId: string, reason = "The job was cancelled."): Promise<boolean> {
-  return backendOf(queue, "cancelJob").cancel(jobId, reason);
+  return requireJobBackend(queue, "cancelJob").cancel(jobId, reason);
 }
 
 /**
@@ -113,7 +113,7 @@ export async function cancelJob(queue: Backed, jobId: string, reason = "The job 
  * ```
  */
 export function acceptCancellations(worker: CancellableWorker): void {
-  void relayCancellations(worker, backendOf(worker, "acceptCancellations"));
+  void relayCancellations(worker, requireJobBackend(worker, "acceptCancellations"));
 }
 
 async function relayCancellations(worker: CancellableWorker, source: JobBackend): Promise<void> {
@@ -134,7 +134,7 @@ async function relayCancellations(worker: CancellableWorker, source: JobBackend)
   }
 }
 
-function backendOf(owner: Backed, helper: string): JobBackend {
+function requireJobBackend(owner: Backed, helper: string): JobBackend {
   const found = owner.getBackend();
   if (found instanceof JobBackend) return found;
   throw new MufakatError("bad_request", `${helper} needs a Queue or a Worker that uses \`backend(cluster)\`.`);

@@ -14,7 +14,7 @@ export const MAX_COMMAND_BYTES: number = limits.maxJobRequestBytes - 2;
 
 const scratch = new ByteWriter();
 
-/** It spares each command the growing of a new writer. */
+/** All commands share one writer, so that none has to grow a new buffer. */
 function encodeCommand(command: JobCommand): Uint8Array {
   scratch.reset();
   jobCommand.write(scratch, command);
@@ -26,12 +26,12 @@ interface Pending {
   readonly reject: (error: unknown) => void;
   command: JobCommand;
   bytes: Uint8Array;
-  /** It shares no request, because a request that it shared was refused. */
+  /** The command gets a request of its own, because a node refused the batch that contained it. */
   isAlone: boolean;
 }
 
 /**
- * The way to the job queues of one prefix. Like a Redis connection, a link keeps the order of its calls, and here also
+ * Sends the calls for the job queues of one prefix. Like a Redis connection, a link keeps their order, even
  * across a fail-over: it has one request under way, and the commands that arrive meanwhile share the next.
  *
  * Every method rejects with a `MufakatError`.

@@ -97,11 +97,11 @@ function toItems(
 }
 
 /** @returns undefined for a list that has no jobs here, such as `paused` */
-export function stateOf(type: string): JobState | undefined {
+export function toJobState(type: string): JobState | undefined {
   return type === "wait" ? "waiting" : JOB_STATES.find((state) => state === type);
 }
 
-export function rangeOf(start = 0, end = -1, ascending = true): Ranks {
+export function toRanks(start = 0, end = -1, ascending = true): Ranks {
   const rank = (value: number): number => Math.max(-MAX_MS, Math.min(Math.trunc(value) || 0, MAX_MS));
   return { start: rank(start), end: rank(end), ascending };
 }

@@ -3,8 +3,8 @@
 import { MufakatError } from "../client/errors.ts";
 import { MAX_MS } from "../jobs/fields.ts";
 
-/** The nearest integer below in 0…`max`, and 0 for what is no number. */
-export function whole(value: unknown, max = MAX_MS): number {
+/** Rounds down to an integer in 0…`max`. A value that is not a number becomes 0. */
+export function toNonNegativeInteger(value: unknown, max = MAX_MS): number {
   return Math.min(Math.max(Math.floor(Number(value)) || 0, 0), max);
 }
 
@@ -15,24 +15,24 @@ export function toNumber(value: unknown): number | undefined {
   return typeof number === "number" && !Number.isNaN(number) ? number : undefined;
 }
 
-export function wholeIfSet(value: unknown): number | undefined {
-  return toNumber(value) === undefined ? undefined : whole(value);
+export function toIntegerIfSet(value: unknown): number | undefined {
+  return toNumber(value) === undefined ? undefined : toNonNegativeInteger(value);
 }
 
 /** A count for which a negative number means "no limit". */
 export function toCount(value: unknown): number | undefined {
-  return Number(value) < 0 ? undefined : wholeIfSet(value);
+  return Number(value) < 0 ? undefined : toIntegerIfSet(value);
 }
 
 /** The first count that reaches a limit. A limit of 2.5 admits three jobs, because two are still below it. */
 export function toThreshold(value: unknown): number | undefined {
-  return wholeIfSet(Math.ceil(toNumber(value) ?? NaN));
+  return toIntegerIfSet(Math.ceil(toNumber(value) ?? NaN));
 }
 
 /** @throws {MufakatError} unless the value is a number of at least `least` */
 export function requireAtLeast(least: number, name: string, value: unknown): number {
   if ((toNumber(value) ?? -Infinity) < least) throw badValue(name, `a number of at least ${least}`, value);
-  return whole(value);
+  return toNonNegativeInteger(value);
 }
 
 export function badValue(name: string, wanted: string, value: unknown): MufakatError {

@@ -1,10 +1,10 @@
 import { MufakatError } from "../client/errors.ts";
 import { forBullmq, isOutage } from "./errors.ts";
 
-/** An election or a restart is over sooner. */
+/** An outage counts as temporary for this long, which covers an election or a restart. */
 const PASSING_MS = 30_000;
 const REPORT_EVERY_MS = 10_000;
-/** A failing attempt ends sooner. A longer gap means that the cluster worked meanwhile, and a question waited there. */
+/** The longest gap between two failures of one outage. A longer gap means that the cluster worked meanwhile. */
 const MAX_GAP_MS = 15_000;
 
 /** The clients that have had an answer. */

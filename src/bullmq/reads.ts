@@ -6,10 +6,10 @@ import type { ListSubject } from "../jobs/listing-fields.ts";
 import type { AnswerOf } from "../jobs/questions.ts";
 import { limits } from "../kernel/limits.ts";
 import { readClientList } from "./client-list.ts";
-import { jobJsonOf, priorityOf, textOf } from "./convert.ts";
+import { toJobJson, toPriority, decodeText } from "./convert.ts";
 import { isOutage } from "./errors.ts";
-import { type Listed, rangeOf, stateOf } from "./listing.ts";
-import { toThreshold, whole, wholeIfSet } from "./numbers.ts";
+import { type Listed, toRanks, toJobState } from "./listing.ts";
+import { toThreshold, toNonNegativeInteger, toIntegerIfSet } from "./numbers.ts";
 import { parseJobKey, type RemoteQueue } from "./remote-queue.ts";
 import { pause, RETRY_MS } from "./session.ts";
 
@@ -41,7 +41,7 @@ export class Reads {
     if (Buffer.byteLength(id) > limits.maxJobIdBytes) return undefined;
     if (this.wanted === undefined) {
       const ids: string[] = [];
-      this.wanted = { ids, jobs: Promise.resolve().then(() => ((this.wanted = undefined), this.jobsOf(ids))) };
+      this.wanted = { ids, jobs: Promise.resolve().then(() => ((this.wanted = undefined), this.readJobs(ids))) };
     }
     const index = this.wanted.ids.push(id) - 1;
     return (await this.wanted.jobs)[index];
@@ -52,27 +52,27 @@ export class Reads {
   }
 
   async isJobInState(state: string, jobId: string): Promise<boolean> {
-    return (await this.getState(jobId)) === stateOf(state);
+    return (await this.getState(jobId)) === toJobState(state);
   }
 
   /** Only `waitUntilFinished` asks for the value. It does not handle a rejection, which would end the process. */
   async isFinished(jobId: string, returnValue = false): Promise<number | [number, string]> {
-    if (!returnValue) return (await this.outcomeOf(jobId))[0];
+    if (!returnValue) return (await this.readOutcome(jobId))[0];
     for (const { signal } = this.queue.session; ; await pause(RETRY_MS, signal)) {
       try {
-        return await this.outcomeOf(jobId);
+        return await this.readOutcome(jobId);
       } catch (error) {
         if (signal.aborted || !isOutage(error)) return [-1, messageOf(error)];
       }
     }
   }
 
-  private async outcomeOf(jobId: string): Promise<[status: number, value: string]> {
+  private async readOutcome(jobId: string): Promise<[status: number, value: string]> {
     const { state, value } = await this.queue.ask({ type: "state", queue: this.queue.name, id: String(jobId) });
     const status = state === undefined ? -1 : ["completed", "failed"].indexOf(state) + 1;
     return [
       status,
-      status < 0 ? `Missing key for job ${this.queue.toKey(jobId)}. isFinished` : (textOf(value) ?? "null"),
+      status < 0 ? `Missing key for job ${this.queue.toKey(jobId)}. isFinished` : (decodeText(value) ?? "null"),
     ];
   }
 
@@ -82,8 +82,8 @@ export class Reads {
     end: number,
     asc: boolean,
   ): Promise<{ logs: string[]; count: number }> {
-    const { items, total } = await this.queue.list({ type: "logs", id: String(jobId) }, rangeOf(start, end, asc));
-    return { logs: items.map(({ value }) => textOf(value)), count: total };
+    const { items, total } = await this.queue.list({ type: "logs", id: String(jobId) }, toRanks(start, end, asc));
+    return { logs: items.map(({ value }) => decodeText(value)), count: total };
   }
 
   async getDeduplicationJobId(id: string): Promise<string | null> {
@@ -91,29 +91,29 @@ export class Reads {
   }
 
   async getCounts(types: JobType[], delayedTimestamp?: number): Promise<number[]> {
-    const dueBeforeMs = wholeIfSet(delayedTimestamp);
+    const dueBeforeMs = toIntegerIfSet(delayedTimestamp);
     const { counts } = await this.queue.ask({ type: "counts", queue: this.queue.name, dueBeforeMs, priorities: [] });
     const schedulers = types.includes("repeat") ? await this.backend.getJobSchedulersCount() : 0;
     return types.map((type) => {
-      const state = stateOf(type);
+      const state = toJobState(type);
       return state === undefined ? (type === "repeat" ? schedulers : 0) : counts[state];
     });
   }
 
   async getCountsPerPriority(wanted: number[]): Promise<number[]> {
-    const priorities = wanted.map(priorityOf);
+    const priorities = wanted.map(toPriority);
     const answer = await this.queue.ask({ type: "counts", queue: this.queue.name, dueBeforeMs: undefined, priorities });
     // No job has a negative or fractional priority.
     return answer.priorities.map((count, at) => (priorities[at] === Number(wanted[at] || 0) ? count : 0));
   }
 
   async getRanges(types: JobType[], start = 0, end = 1, asc = false): Promise<[string][]> {
-    const range = rangeOf(start, end, asc);
-    const states = JOB_STATES.filter((state) => types.some((type) => stateOf(type) === state));
+    const range = toRanks(start, end, asc);
+    const states = JOB_STATES.filter((state) => types.some((type) => toJobState(type) === state));
     const lists = await this.queue.lists({ type: "jobs", states }, range);
     const idsOf = async (type: JobType): Promise<string[]> => {
       if (type === "repeat") return (await this.queue.list({ type: "schedulers" }, range)).items.map(({ id }) => id);
-      const state = stateOf(type);
+      const state = toJobState(type);
       if (state === undefined) return [];
       const ids = lists[states.indexOf(state)]?.items.map(({ id }) => id) ?? [];
       // BullMQ reverses these two, because they are lists in Redis.
@@ -128,7 +128,7 @@ export class Reads {
       queue: this.queue.name,
       state,
     });
-    const range = rangeOf(start, end);
+    const range = toRanks(start, end);
     const data = points.slice(range.start, range.end === -1 ? undefined : range.end + 1);
     return [[count, previousMs, previousCount].map(String), data.map(String), points.length];
   }
@@ -164,7 +164,7 @@ export class Reads {
   }
 
   async getDependencyCounts(jobId: string, types: string[]): Promise<number[]> {
-    const lists = await this.queue.lists(childrenOf(jobId, CHILD_KINDS), rangeOf(1, 0));
+    const lists = await this.queue.lists(childrenSubject(jobId, CHILD_KINDS), toRanks(1, 0));
     return types.map((kind) => lists[CHILD_KINDS.indexOf(kind as ChildKind)]?.total ?? 0);
   }
 
@@ -180,15 +180,17 @@ export class Reads {
   async getDependencies(jobId: string, opts: DependenciesOpts = {}): Promise<Dependencies> {
     const paged = CHILD_KINDS.filter((kind) => opts[kind]);
     if (paged.length === 0) {
-      const lists = await this.queue.lists(childrenOf(jobId, CHILD_KINDS), rangeOf());
-      return Object.fromEntries(CHILD_KINDS.map((kind, at) => [kind, shaped(kind, this.toChildren(lists[at]?.items))]));
+      const lists = await this.queue.lists(childrenSubject(jobId, CHILD_KINDS), toRanks());
+      return Object.fromEntries(
+        CHILD_KINDS.map((kind, at) => [kind, formatChildren(kind, this.toChildren(lists[at]?.items))]),
+      );
     }
     const entriesOf = async (kind: ChildKind): Promise<[string, unknown][]> => {
-      const after = whole(opts[kind]?.cursor);
-      const count = whole(opts[kind]?.count) || DEFAULT_CHILDREN;
-      const { items, total } = await this.queue.list(childrenOf(jobId, [kind], after), rangeOf(0, count - 1));
+      const after = toNonNegativeInteger(opts[kind]?.cursor);
+      const count = toNonNegativeInteger(opts[kind]?.count) || DEFAULT_CHILDREN;
+      const { items, total } = await this.queue.list(childrenSubject(jobId, [kind], after), toRanks(0, count - 1));
       return [
-        [kind, shaped(kind, this.toChildren(items))],
+        [kind, formatChildren(kind, this.toChildren(items))],
         [CURSOR_NAMES[kind], count < total ? (items.at(-1)?.sequence ?? 0) : 0],
       ];
     };
@@ -220,7 +222,7 @@ export class Reads {
   }
 
   private toChildren(items: Listed["items"] = []): Child[] {
-    return items.map(({ id, value }) => [`${this.queue.prefix}:${id}`, textOf(value)]);
+    return items.map(({ id, value }) => [`${this.queue.prefix}:${id}`, decodeText(value)]);
   }
 
   private async children(
@@ -229,26 +231,26 @@ export class Reads {
     start?: number,
     end?: number,
   ): Promise<{ items: Child[]; total: number }> {
-    const { items, total } = await this.queue.list(childrenOf(jobId, [kind]), rangeOf(start, end));
+    const { items, total } = await this.queue.list(childrenSubject(jobId, [kind]), toRanks(start, end));
     return { items: this.toChildren(items), total };
   }
 
-  private async jobsOf(wanted: readonly string[]): Promise<(JobJson | undefined)[]> {
+  private async readJobs(wanted: readonly string[]): Promise<(JobJson | undefined)[]> {
     const jobs: (JobJson | undefined)[] = [];
     while (jobs.length < wanted.length) {
       const ids = wanted.slice(jobs.length, jobs.length + limits.maxJobsPerStep);
       const answer = await this.queue.ask({ type: "jobs", queue: this.queue.name, ids });
-      jobs.push(...answer.jobs.map((view) => view && jobJsonOf(this.queue.prefix, view)));
+      jobs.push(...answer.jobs.map((view) => view && toJobJson(this.queue.prefix, view)));
     }
     return jobs;
   }
 }
 
-function childrenOf(jobId: string, kinds: readonly ChildKind[], after = 0): ListSubject {
+function childrenSubject(jobId: string, kinds: readonly ChildKind[], after = 0): ListSubject {
   return { type: "children", id: String(jobId), kinds, after };
 }
 
-function shaped(kind: ChildKind, children: readonly Child[]): unknown {
+function formatChildren(kind: ChildKind, children: readonly Child[]): unknown {
   if (kind === "ignored") return Object.fromEntries(children);
   if (kind === "processed") return Object.fromEntries(children.map(([key, value]) => [key, JSON.parse(value)]));
   return children.map(([key]) => key);

@@ -23,7 +23,7 @@ const REGISTERED = Symbol.for("mufakat.bullmq.registered");
 const knownConnections = new Set<new (...parameters: never[]) => object>();
 let cluster: Cluster | undefined;
 
-/** It runs late, because the application may first load its variables from a file. */
+/** The client connects on first use, because the application may first load its variables from a file. */
 function connectClient(): Cluster {
   const { urls, ...options } = readClientSettings();
   const file = libraryFile(import.meta.url, "client/node");

@@ -1,6 +1,6 @@
 import type { KeepJobs } from "bullmq";
 import type { CommandOf } from "../jobs/commands.ts";
-import { toCount, toNumber, whole } from "./numbers.ts";
+import { toCount, toNumber, toNonNegativeInteger } from "./numbers.ts";
 
 /** A value of `removeOnComplete` or `removeOnFail`. */
 export type Retention = boolean | number | KeepJobs | null | undefined;
@@ -15,7 +15,7 @@ export function chooseRetention(ofJob: Retention, ofWorker: Retention): Kept {
   const seconds = toNumber(rule.age);
   return {
     keepCount: toCount(rule.count),
-    keepMs: seconds === undefined ? undefined : whole(1000 * seconds),
+    keepMs: seconds === undefined ? undefined : toNonNegativeInteger(1000 * seconds),
     keepLimit: toCount(rule.limit),
   };
 }

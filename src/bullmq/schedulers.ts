@@ -2,11 +2,11 @@ import type { JobsOptions, RepeatableOptions } from "bullmq";
 import type { CommandOf } from "../jobs/commands.ts";
 import type { AnswerOf } from "../jobs/questions.ts";
 import { limits } from "../kernel/limits.ts";
-import { bytesOf, groupOf, jsonOf, priorityOf, textOf } from "./convert.ts";
+import { encodeText, toJobGroup, encodeJson, toPriority, decodeText } from "./convert.ts";
 import { overLimit } from "./errors.ts";
 import { checkPriority, checkSchedule, isOn, stringifyOptions } from "./job-options.ts";
-import { rangeOf } from "./listing.ts";
-import { whole, wholeIfSet } from "./numbers.ts";
+import { toRanks } from "./listing.ts";
+import { toNonNegativeInteger, toIntegerIfSet } from "./numbers.ts";
 import { expected, type RemoteQueue } from "./remote-queue.ts";
 
 type Iteration = Omit<CommandOf<"advanceScheduler">, "type" | "producer">;
@@ -26,9 +26,9 @@ export class Schedulers {
     checkSchedule(schedule);
     checkPriority(jobOpts.priority);
     const { name, every, offset, startDate, endDate, limit, pattern, tz } = schedule;
-    const iteration = this.iterationOf(id, nextMillis, jobOpts);
-    const data = bytesOf(templateData);
-    const details = jsonOf({ endDate, limit, pattern, tz, opts: unlessEmpty(stringifyOptions(templateOpts)) });
+    const iteration = this.toIteration(id, nextMillis, jobOpts);
+    const data = encodeText(templateData);
+    const details = encodeJson({ endDate, limit, pattern, tz, opts: unlessEmpty(stringifyOptions(templateOpts)) });
     if (data.length + details.length + iteration.options.length > limits.maxJobBytes) throw overLimit("maxJobBytes");
     const next = await this.queue.run(
       "scheduled",
@@ -38,9 +38,9 @@ export class Schedulers {
         name: String(name),
         data,
         details,
-        everyMs: every ? whole(every) || 1 : undefined,
-        offsetMs: wholeIfSet(offset),
-        startMs: wholeIfSet(startDate),
+        everyMs: every ? toNonNegativeInteger(every) || 1 : undefined,
+        offsetMs: toIntegerIfSet(offset),
+        startMs: toIntegerIfSet(startDate),
       },
       { command: "addJobScheduler" },
     );
@@ -54,7 +54,7 @@ export class Schedulers {
     jobOpts: JobsOptions,
     producer = "",
   ): Promise<string | null> {
-    const command = { type: "advanceScheduler", ...this.iterationOf(id, nextMillis, jobOpts), producer } as const;
+    const command = { type: "advanceScheduler", ...this.toIteration(id, nextMillis, jobOpts), producer } as const;
     const result = await this.queue.execute(command).catch(this.queue.endRetries);
     return result.type === "count" ? null : expected("scheduled", result, { command: "updateJobScheduler" }).id;
   }
@@ -67,11 +67,11 @@ export class Schedulers {
   /** @returns the names and values of the scheduler's fields in turn, and its next due time */
   async getJobScheduler(id: string): Promise<[string[] | null, string | null]> {
     const [found] = await this.find(String(id));
-    return found === undefined ? [null, null] : [fieldsOf(found).flat(), String(found.nextMs)];
+    return found === undefined ? [null, null] : [toRedisFields(found).flat(), String(found.nextMs)];
   }
 
   async getJobSchedulerData(id: string): Promise<Record<string, string>> {
-    return Object.fromEntries((await this.find(id)).flatMap(fieldsOf));
+    return Object.fromEntries((await this.find(id)).flatMap(toRedisFields));
   }
 
   async isJobScheduler(id: string): Promise<boolean> {
@@ -79,30 +79,30 @@ export class Schedulers {
   }
 
   async getJobSchedulersRange(start: number, end: number, asc: boolean): Promise<string[]> {
-    const { items } = await this.queue.list({ type: "schedulers" }, rangeOf(start, end, asc));
+    const { items } = await this.queue.list({ type: "schedulers" }, toRanks(start, end, asc));
     return items.flatMap(({ id, score: nextMs }) => [id, `${nextMs}`]);
   }
 
   async getJobSchedulersCount(): Promise<number> {
-    return (await this.queue.ask({ type: "schedulers", queue: this.queue.name, id: undefined, ...rangeOf(1, 0) }))
+    return (await this.queue.ask({ type: "schedulers", queue: this.queue.name, id: undefined, ...toRanks(1, 0) }))
       .total;
   }
 
   /** The list has the scheduler with this id, or is empty. */
   private async find(id: string): Promise<AnswerOf<"schedulers">["schedulers"]> {
-    return (await this.queue.ask({ type: "schedulers", queue: this.queue.name, id, ...rangeOf() })).schedulers;
+    return (await this.queue.ask({ type: "schedulers", queue: this.queue.name, id, ...toRanks() })).schedulers;
   }
 
-  private iterationOf(id: string, nextMillis: number, opts: JobsOptions): Iteration {
+  private toIteration(id: string, nextMillis: number, opts: JobsOptions): Iteration {
     return {
       queue: this.queue.name,
       id: String(id),
       wallMs: Date.now(),
-      nextMs: whole(nextMillis),
-      options: bytesOf(stringifyOptions(opts)),
-      priority: priorityOf(opts.priority),
+      nextMs: toNonNegativeInteger(nextMillis),
+      options: encodeText(stringifyOptions(opts)),
+      priority: toPriority(opts.priority),
       lifo: isOn(opts.lifo),
-      group: groupOf(opts),
+      group: toJobGroup(opts),
     };
   }
 }
@@ -112,11 +112,11 @@ function unlessEmpty(json: string): string | undefined {
 }
 
 /** The fields of the hash that Redis would have. */
-function fieldsOf(scheduler: AnswerOf<"schedulers">["schedulers"][number]): [string, string][] {
+function toRedisFields(scheduler: AnswerOf<"schedulers">["schedulers"][number]): [string, string][] {
   const fields: Record<string, string | number | null | undefined> = {
-    ...(JSON.parse(textOf(scheduler.details)) as object),
+    ...(JSON.parse(decodeText(scheduler.details)) as object),
     name: scheduler.name,
-    data: unlessEmpty(textOf(scheduler.data)),
+    data: unlessEmpty(decodeText(scheduler.data)),
     every: scheduler.everyMs,
     offset: scheduler.offsetMs,
     startDate: scheduler.startMs,

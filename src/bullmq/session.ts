@@ -10,7 +10,7 @@ import { closed, forBullmq } from "./errors.ts";
 import { JobLink } from "./link.ts";
 import { OutageWatch } from "./outages.ts";
 
-/** Read as the module loads, because the application's tests may replace them with fakes. */
+/** The module keeps the real timers, because the application's tests may replace the global ones with fakes. */
 const { setTimeout, clearTimeout } = globalThis;
 
 /** How long a closing backend waits for the results of its last commands. */

@@ -13,9 +13,9 @@ import type { JobCommand } from "../jobs/commands.ts";
 import type { FinishedState } from "../jobs/fields.ts";
 import type { ResultOf } from "../jobs/results.ts";
 import { limits } from "../kernel/limits.ts";
-import { failureOf, jobJsonOf, jsonOf, relativeOf } from "./convert.ts";
+import { encodeFailure, toJobJson, encodeJson, toRelatedKey } from "./convert.ts";
 import { closed } from "./errors.ts";
-import { requireAtLeast, toThreshold, whole } from "./numbers.ts";
+import { requireAtLeast, toThreshold, toNonNegativeInteger } from "./numbers.ts";
 import type { BackendOptions } from "./options.ts";
 import type { RemoteQueue } from "./remote-queue.ts";
 import { chooseRetention, type Retention } from "./retention.ts";
@@ -35,7 +35,7 @@ const NO_JOB: NextJob = [null, null, 0, 0];
  * share a burst and start jobs in the queue's order (rule J7).
  */
 export class Work {
-  /** The last wait has just ended without work, so the claim that follows can be spared. */
+  /** The last wait has just ended without work, so the next fetch can skip its claim. */
   private isIdle = false;
   /** When the next delayed job is due, or 0. Only a node of 0.3.0 says so; later ones wake one worker at that time. */
   private dueMs = 0;
@@ -111,7 +111,7 @@ export class Work {
     fetchNext: boolean,
     fields?: Record<string, unknown>,
   ): Finished {
-    const { failedReason = jsonOf(null), stacktrace } = failureOf({ ...fields, failedReason: reason });
+    const { failedReason = encodeJson(null), stacktrace } = encodeFailure({ ...fields, failedReason: reason });
     return this.finish(job, token, "failed", failedReason, stacktrace, keep, fetchNext);
   }
 
@@ -128,13 +128,13 @@ export class Work {
       queue: this.queue.name,
       id,
       token,
-      ...failureOf(opts.fieldsToUpdate),
-      wallMs: whole(timestamp),
-      delayMs: whole(delay),
+      ...encodeFailure(opts.fieldsToUpdate),
+      wallMs: toNonNegativeInteger(timestamp),
+      delayMs: toNonNegativeInteger(delay),
       countsAttempt: !opts.skipAttempt,
       next,
     });
-    const result = next && this.nextOf(claimed);
+    const result = next && this.toNextJob(claimed);
     return result?.[0] ? result : [];
   }
 
@@ -144,7 +144,7 @@ export class Work {
       queue: this.queue.name,
       id,
       token,
-      ...failureOf(opts.fieldsToUpdate),
+      ...encodeFailure(opts.fieldsToUpdate),
       wallMs: Date.now(),
       lifo: Boolean(lifo),
     });
@@ -156,7 +156,7 @@ export class Work {
   }
 
   async moveToWaitingChildren(id: string, token = "0", opts: MoveToWaitingChildrenOpts = {}): Promise<boolean> {
-    const child = opts.child && relativeOf(this.queue.prefix, opts.child.queue, opts.child.id);
+    const child = opts.child && toRelatedKey(this.queue.prefix, opts.child.queue, opts.child.id);
     const waits = await this.queue.count(
       { type: "awaitChildren", queue: this.queue.name, id, token, wallMs: Date.now(), child },
       { command: "moveToWaitingChildren", jobId: id },
@@ -213,7 +213,7 @@ export class Work {
         claim: toClaim(this.options, token),
       });
       const [job] = claimed.jobs;
-      if (!isAbandoned || job === undefined) return this.nextOf(claimed);
+      if (!isAbandoned || job === undefined) return this.toNextJob(claimed);
       // If this fails, the lock expires and the job counts as stalled.
       await this.queue.run("ids", { type: "unclaim", queue, locks: [{ id: job.id, token }] });
       return NO_JOB;
@@ -232,8 +232,8 @@ export class Work {
     });
   }
 
-  private nextOf({ jobs: [job], limitedMs }: ResultOf<"claimed">): NextJob {
-    return job === undefined ? [null, null, limitedMs, 0] : [jobJsonOf(this.queue.prefix, job), job.id, 0, 0];
+  private toNextJob({ jobs: [job], limitedMs }: ResultOf<"claimed">): NextJob {
+    return job === undefined ? [null, null, limitedMs, 0] : [toJobJson(this.queue.prefix, job), job.id, 0, 0];
   }
 
   private async finish(
@@ -262,10 +262,10 @@ export class Work {
       keepCount,
       keepMs,
       keepLimit,
-      metricsPoints: whole(this.options.metrics?.maxDataPoints),
+      metricsPoints: toNonNegativeInteger(this.options.metrics?.maxDataPoints),
       next,
     });
-    return { result: next && this.nextOf(claimed), finishedOn };
+    return { result: next && this.toNextJob(claimed), finishedOn };
   }
 
   /** Runs a command that ends an attempt. */

@@ -2,8 +2,8 @@
 import { warnOnce } from "../client/warnings.ts";
 import type { CommandOf } from "../jobs/commands.ts";
 import { type Claim, MAX_MS } from "../jobs/fields.ts";
-import { groupLimitsOf, rateOf } from "./convert.ts";
-import { badValue, requireAtLeast, toNumber, whole, wholeIfSet } from "./numbers.ts";
+import { toGroupLimits, toRateLimit } from "./convert.ts";
+import { badValue, requireAtLeast, toNumber, toNonNegativeInteger, toIntegerIfSet } from "./numbers.ts";
 import type { BackendOptions } from "./options.ts";
 
 export const DEFAULT_LOCK_MS = 30_000;
@@ -15,7 +15,7 @@ export function checkWorkerOptions({ lockDuration, stalledInterval, skipStalledC
   if (!skipStalledCheck && typeof stalledInterval === "number" && !Number.isFinite(stalledInterval)) {
     throw badValue("A worker's stalledInterval", "finite unless skipStalledCheck is set", stalledInterval);
   }
-  if (rateOf(limiter) !== undefined && toNumber(limiter?.duration) === undefined) {
+  if (toRateLimit(limiter) !== undefined && toNumber(limiter?.duration) === undefined) {
     warnOnce("A worker's limiter has no duration, so its max limits nothing. Set limiter.duration in milliseconds.");
   }
 }
@@ -26,13 +26,16 @@ export function toClaim(
 ): Claim {
   return {
     tokens: [token],
-    lockMs: whole(lockDuration),
+    lockMs: toNonNegativeInteger(lockDuration),
     worker: name || typeof name === "number" ? String(name) : undefined,
-    limiter: rateOf(limiter),
-    groups: groupLimitsOf(group),
+    limiter: toRateLimit(limiter),
+    groups: toGroupLimits(group),
   };
 }
 
 export function toStallCheck(options: BackendOptions): Pick<CommandOf<"recoverStalled">, "maxStalls" | "intervalMs"> {
-  return { maxStalls: wholeIfSet(options.maxStalledCount) ?? MAX_MS, intervalMs: whole(options.stalledInterval) };
+  return {
+    maxStalls: toIntegerIfSet(options.maxStalledCount) ?? MAX_MS,
+    intervalMs: toNonNegativeInteger(options.stalledInterval),
+  };
 }

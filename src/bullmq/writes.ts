@@ -4,13 +4,13 @@ import type { CommandOf, JobCommand } from "../jobs/commands.ts";
 import type { FinishedState, NewJob, SweepCursor } from "../jobs/fields.ts";
 import type { JobResult, ResultOf } from "../jobs/results.ts";
 import { limits } from "../kernel/limits.ts";
-import { bytesOf, jsonOf, keyOf, newJobOf, priorityOf, sizeOf } from "./convert.ts";
+import { encodeText, encodeJson, formatJobKey, toNewJob, toPriority, maxEncodedBytes } from "./convert.ts";
 import { acrossPrefixes, refusal } from "./errors.ts";
 import { checkJobOptions, checkPriority } from "./job-options.ts";
 import { addInParts } from "./large-flows.ts";
 import { MAX_COMMAND_BYTES } from "./link.ts";
-import { stateOf } from "./listing.ts";
-import { requireAtLeast, whole } from "./numbers.ts";
+import { toJobState } from "./listing.ts";
+import { requireAtLeast, toNonNegativeInteger } from "./numbers.ts";
 import { toMetaFields } from "./queue-meta.ts";
 import { expected, type RemoteQueue } from "./remote-queue.ts";
 
@@ -32,14 +32,14 @@ export class Writes {
 
   async addJob(job: JobJson): Promise<string> {
     checkJobOptions(job.opts);
-    const [outcome = ""] = await this.tryToAdd(this.queue.prefix, [newJobOf(this.queue.prefix, this.queue.name, job)]);
+    const [outcome = ""] = await this.tryToAdd(this.queue.prefix, [toNewJob(this.queue.prefix, this.queue.name, job)]);
     return idOrThrow(outcome);
   }
 
   /** It checks every job before it sends the first. A list that exceeds one command takes several. */
   async addJobs(entries: { job: JobJson }[], onJobAdded?: (index: number, id: string) => void): Promise<string[]> {
     for (const { job } of entries) checkJobOptions(job.opts);
-    const batches = batchesOf(entries.map(({ job }) => newJobOf(this.queue.prefix, this.queue.name, job)));
+    const batches = splitIntoBatches(entries.map(({ job }) => toNewJob(this.queue.prefix, this.queue.name, job)));
     const attempts = batches.map((batch) =>
       this.tryToAdd(this.queue.prefix, batch).catch((error: Error) => batch.map(() => error)),
     );
@@ -53,12 +53,12 @@ export class Writes {
     const prefix = String(entries[0]?.prefix ?? this.queue.prefix);
     const jobs = entries.map((entry) => {
       if (String(entry.prefix) !== prefix) throw acrossPrefixes(prefix, entry.prefix);
-      return newJobOf(prefix, entry.queueName, entry.jobData, entry.parentKeyOpts.addToWaitingChildren);
+      return toNewJob(prefix, entry.queueName, entry.jobData, entry.parentKeyOpts.addToWaitingChildren);
     });
     const execute = (command: JobCommand): Promise<JobResult> => this.queue.session.execute(prefix, command);
     const outcomes =
-      batchesOf(jobs).length > 1
-        ? toOutcomes(prefix, jobs, await addInParts(execute, batchesOf(jobs, MAX_PART_BYTES)))
+      splitIntoBatches(jobs).length > 1
+        ? toOutcomes(prefix, jobs, await addInParts(execute, splitIntoBatches(jobs, MAX_PART_BYTES)))
         : await this.tryToAdd(prefix, jobs);
     return outcomes.map((outcome) => (outcome instanceof Error ? [outcome, ""] : [null, outcome]));
   }
@@ -66,22 +66,22 @@ export class Writes {
   async updateData(job: MinimalJob, data: unknown): Promise<void> {
     const id = String(job.id);
     await this.queue.count(
-      { type: "setData", queue: this.queue.name, id, data: jsonOf(data) },
+      { type: "setData", queue: this.queue.name, id, data: encodeJson(data) },
       { command: "updateData", jobId: id },
     );
   }
 
   async updateProgress(jobId: string, progress: JobProgress): Promise<void> {
     await this.queue.count(
-      { type: "setProgress", queue: this.queue.name, id: String(jobId), progress: jsonOf(progress) },
+      { type: "setProgress", queue: this.queue.name, id: String(jobId), progress: encodeJson(progress) },
       { command: "updateProgress", jobId },
     );
   }
 
   async addLog(jobId: string, row: string, keepLogs?: number): Promise<number> {
-    const keep = whole(keepLogs) || undefined;
+    const keep = toNonNegativeInteger(keepLogs) || undefined;
     return this.queue.count(
-      { type: "log", queue: this.queue.name, id: String(jobId), row: bytesOf(String(row)), keep },
+      { type: "log", queue: this.queue.name, id: String(jobId), row: encodeText(String(row)), keep },
       { command: "addLog", jobId },
     );
   }
@@ -99,7 +99,7 @@ export class Writes {
 
   async changeDelay(id: string, delay: number): Promise<void> {
     await this.queue.count(
-      { type: "setDelay", queue: this.queue.name, id, wallMs: Date.now(), delayMs: whole(delay) },
+      { type: "setDelay", queue: this.queue.name, id, wallMs: Date.now(), delayMs: toNonNegativeInteger(delay) },
       { command: "changeDelay", jobId: id, state: "delayed" },
     );
   }
@@ -107,7 +107,7 @@ export class Writes {
   async changePriority(id: string, priority?: number, lifo?: boolean): Promise<void> {
     checkPriority(priority);
     await this.queue.count(
-      { type: "setPriority", queue: this.queue.name, id, priority: priorityOf(priority), lifo: Boolean(lifo) },
+      { type: "setPriority", queue: this.queue.name, id, priority: toPriority(priority), lifo: Boolean(lifo) },
       { command: "changePriority", jobId: id },
     );
   }
@@ -156,7 +156,7 @@ export class Writes {
 
   /** Does all steps, so BullMQ need not call again. */
   async retryFinishedJobs(state: FinishedState = "failed", _count?: number, timestamp = Date.now()): Promise<number> {
-    await this.sweep("retry", state, whole(timestamp));
+    await this.sweep("retry", state, toNonNegativeInteger(timestamp));
     return 0;
   }
 
@@ -171,7 +171,7 @@ export class Writes {
   }
 
   cleanJobsByState(state: string, timestamp: number, limit?: number): Promise<string[]> {
-    return this.sweep("clean", state, whole(timestamp), whole(limit) || undefined);
+    return this.sweep("clean", state, toNonNegativeInteger(timestamp), toNonNegativeInteger(limit) || undefined);
   }
 
   async obliterate({ force }: { force: boolean }): Promise<number> {
@@ -198,7 +198,11 @@ export class Writes {
   }
 
   async setRateLimit(expireTimeMs: number): Promise<void> {
-    await this.queue.count({ type: "throttle", queue: this.queue.name, forMs: whole(Math.ceil(expireTimeMs)) });
+    await this.queue.count({
+      type: "throttle",
+      queue: this.queue.name,
+      forMs: toNonNegativeInteger(Math.ceil(expireTimeMs)),
+    });
   }
 
   removeRateLimitKey(): Promise<number> {
@@ -235,7 +239,7 @@ export class Writes {
     untilMs?: number,
     limit?: number,
   ): Promise<string[]> {
-    const state = stateOf(type);
+    const state = toJobState(type);
     const ids: string[] = [];
     if (state === undefined) return ids;
     let cursor: SweepCursor | undefined;
@@ -261,7 +265,7 @@ function toOutcomes(prefix: string, jobs: readonly NewJob[], added: ResultOf<"ad
   return added.map((outcome, at) => {
     if (outcome.type === "job") return outcome.id;
     const parent = jobs[at]?.parent;
-    return refusal(outcome.reason, { command: "addJob", parentKey: parent && keyOf(prefix, parent) });
+    return refusal(outcome.reason, { command: "addJob", parentKey: parent && formatJobKey(prefix, parent) });
   });
 }
 
@@ -270,12 +274,12 @@ function idOrThrow(outcome: string | Error): string {
   return outcome;
 }
 
-function batchesOf(jobs: readonly NewJob[], maxBytes = MAX_ADDED_BYTES): NewJob[][] {
+function splitIntoBatches(jobs: readonly NewJob[], maxBytes = MAX_ADDED_BYTES): NewJob[][] {
   const batches: NewJob[][] = [];
   let batch: NewJob[] = [];
   let bytes = Infinity;
   for (const job of jobs) {
-    const size = sizeOf(job);
+    const size = maxEncodedBytes(job);
     if (bytes + size > maxBytes || batch.length === limits.maxFlowJobs) {
       batches.push((batch = []));
       bytes = 0;

@@ -12,16 +12,16 @@ export interface Loan {
   borrowers: number[];
   /** The recalls that are still open. While there is one, the line is not lent again. */
   awaited: number;
-  /** By then every copy has reached the end of its own TTL, on the clock of {@link Loans}. */
+  /** The time by which every copy has reached the end of its own TTL, on the clock of {@link Loans}. */
   lapsesAtMs: number;
-  /** Defined while a copy could outlast the value. */
+  /** The scheduled recall, if a client's copy could outlast the value's TTL. */
   earlyRecall: EarlyRecall | undefined;
 }
 
 /** A recall that begins in time to end before the value expires. */
 interface EarlyRecall extends HeapElement {
   readonly key: string;
-  /** On the node's monotonic clock. */
+  /** When the recall begins, on the node's monotonic clock. */
   readonly atMs: number;
 }
 
@@ -53,7 +53,7 @@ const POLL = 0.2;
 const SLOW = 0.25;
 /** A longer step of the node's clock is a pause or a jump. It counts as this much, which the drift margin covers. */
 const MAX_STEP = 0.1;
-/** A value's last stretch before it expires. A recall that begins with it ends in time, even after a late tick. */
+/** An early recall begins this long before the value expires, so that it ends in time even after a late tick. */
 const LAST_STRETCH = 1.25;
 /** Covers the time between reading a value's TTL and lending it. */
 const TTL_SLACK = 0.01;

@@ -18,7 +18,7 @@ export class Lender {
   acked = 0;
   /** The hits since the last poll. */
   hits = 0;
-  /** On the monotonic clock. */
+  /** The client asks this node for no loan before this time, on the monotonic clock. */
   barredUntilMs = Number.NEGATIVE_INFINITY;
 
   constructor(leaseMs = LEASE_MS) {
@@ -73,10 +73,10 @@ const MAX_WASTED = 8;
 export class NearCopies {
   readonly counts = { hits: 0, invalidations: 0, evictions: 0 };
   entries = 0;
-  /** Never more than `maxBytes`. */
+  /** The estimated memory of all copies and records. It never exceeds `maxBytes`. */
   bytes = 0;
   private readonly byKey = new Map<string, NearCopy>();
-  /** Coldest first. */
+  /** The copies and records in the order of eviction. */
   private readonly used = new LinkedList<NearCopy>();
   private readonly borrowings = new Map<string, Borrowing>();
 
@@ -163,7 +163,7 @@ export class NearCopies {
     if (reply.leaseMs > 0) lender.lease.renewed(sentAt.monotonicMs, sentAt.wallMs, reply.leaseMs);
   }
 
-  /** Keeps a record in the copy's place: a key that is written about as often as it is read gains nothing from a loan. */
+  /** Drops a recalled copy, and records whether it had a hit. Keys whose copies get no hits are borrowed less often. */
   private drop(key: string): void {
     const borrowing = this.borrowings.get(key);
     if (borrowing !== undefined) borrowing.isRecalled = true;

@@ -3,7 +3,7 @@ import { countId, insert } from "./add.ts";
 import { claimJobs, mayStart, NOTHING_CLAIMED, promoteDue } from "./claim.ts";
 import type { CommandOf } from "./commands.ts";
 import { passDeduplication } from "./deduplicate.ts";
-import { hasChildren, kindOf, tellParent } from "./flows.ts";
+import { hasChildren, findChildKind, tellParent } from "./flows.ts";
 import { uncountStart } from "./groups.ts";
 import { lockTimeMs } from "./lock-grace.ts";
 import { countFinished } from "./metrics.ts";
@@ -48,7 +48,7 @@ export function finish(queue: Queue, job: Job, command: CommandOf<"finish">): Jo
   if (state === "completed" && command.value.length > queue.limits.maxJobBytes) return beyond("maxJobBytes");
 
   assert(job.list === "active", "only an active job may finish");
-  const failure = state === "failed" ? failureOf(queue, job, command.value, command.stacktrace) : undefined;
+  const failure = state === "failed" ? failureChanges(queue, job, command.value, command.stacktrace) : undefined;
   const value = failure?.failedReason ?? command.value;
   const outcome = failure === undefined ? { returnValue: value } : { ...failure, deferredFailure: undefined };
   const attemptsMade = job.head.attemptsMade + 1;
@@ -81,14 +81,19 @@ function childrenFault(queue: Queue, job: Job): RefusalReason | undefined {
   return hasChildren(queue, job, "failed") ? "failedChildren" : undefined;
 }
 
-/** BullMQ says nothing if a claim was held back or has a time to wait for. */
+/** BullMQ emits no `drained` if a pause or a limit held the claim back, or if a job is due later. */
 function isDrained(queue: Queue, claimed: ResultOf<"claimed"> | undefined): boolean {
   if (claimed !== undefined && (claimed.limitedMs > 0 || claimed.nextDueMs > 0 || !mayStart(queue))) return false;
   return !queue.has("active") && !queue.has("waiting") && !queue.has("prioritized");
 }
 
 /** Failing must always be possible, so a long reason is cut. A stack is JSON, so a long one is left out. */
-function failureOf(queue: Queue, job: Job, reason: Uint8Array | undefined, stack: Uint8Array | undefined): Changes {
+function failureChanges(
+  queue: Queue,
+  job: Job,
+  reason: Uint8Array | undefined,
+  stack: Uint8Array | undefined,
+): Changes {
   const { maxJobNoteBytes } = queue.limits;
   return {
     failedReason: reason?.subarray(0, maxJobNoteBytes) ?? job.head.failedReason,
@@ -99,7 +104,7 @@ function failureOf(queue: Queue, job: Job, reason: Uint8Array | undefined, stack
 export function postpone(queue: Queue, job: Job, command: CommandOf<"postpone">): JobResult {
   const fault = lockFault(queue, job, command.token);
   if (fault !== undefined) return refuse(fault);
-  const failure = failureOf(queue, job, command.failedReason, command.stacktrace);
+  const failure = failureChanges(queue, job, command.failedReason, command.stacktrace);
   const attemptsMade = job.head.attemptsMade + (command.countsAttempt ? 1 : 0);
   delay(queue, job, command.wallMs, command.delayMs, { ...failure, attemptsMade });
   return command.next === undefined ? NOTHING_CLAIMED : claimJobs(queue, command.next, command.wallMs);
@@ -109,7 +114,7 @@ export function requeue(queue: Queue, job: Job, command: CommandOf<"requeue">): 
   const fault = lockFault(queue, job, command.token);
   if (fault !== undefined) return refuse(fault);
   promoteDue(queue, command.wallMs);
-  const failure = failureOf(queue, job, command.failedReason, command.stacktrace);
+  const failure = failureChanges(queue, job, command.failedReason, command.stacktrace);
   enqueue(queue, job, byOption(job, command.lifo), { ...failure, attemptsMade: job.head.attemptsMade + 1 });
   return counted(0);
 }
@@ -143,7 +148,7 @@ export function unclaim(queue: Queue, { locks }: CommandOf<"unclaim">): JobResul
 
 export function awaitChildren(queue: Queue, job: Job, { token, child, wallMs }: CommandOf<"awaitChildren">): JobResult {
   if (hasChildren(queue, job, "failed")) return refuse("failedChildren");
-  const waits = child ? kindOf({ queue, job }, child) === "unprocessed" : hasChildren(queue, job, "unprocessed");
+  const waits = child ? findChildKind({ queue, job }, child) === "unprocessed" : hasChildren(queue, job, "unprocessed");
   if (!waits) return counted(0);
   const fault = lockFault(queue, job, token);
   if (fault !== undefined) return refuse(fault);
@@ -180,13 +185,13 @@ export function cancel(queue: Queue, job: Job, { reason }: CommandOf<"cancel">):
   const { token } = job.head;
   if (token === undefined) return counted(0);
   assert(job.list === "active", "only an active job may be marked as cancelled");
-  // Unlike a serial, this number rises across a restore, after which a worker still asks for the later ones.
+  // Workers ask for numbers above the last that they saw. Event numbers rise even across a restore, unlike serials.
   const score = queue.tables.events.nextNumber();
   queue.tables.cancellations.put({ scope: queue.scope, id: job.id, list: "all", score, head: { token, reason } });
   return counted(1);
 }
 
-/** Otherwise a cancelled job whose holder never heard of that would run again as if nothing had happened. */
+/** Turns a pending cancellation into a failure. Otherwise the job would run again if its worker missed it. */
 function deferredFailureOf(queue: Queue, job: Job): string | undefined {
   const cancellation = queue.tables.cancellations.get(queue.scope, job.id)?.head;
   return cancellation === undefined ? job.head.deferredFailure : cancellation.reason || "job was cancelled";

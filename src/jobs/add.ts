@@ -38,7 +38,7 @@ export function add(queues: Queues, { jobs, wallMs }: CommandOf<"add">): JobResu
   return { type: "added", jobs: results };
 }
 
-export function sizeOf({ name, data, options }: Pick<NewJob, "name" | "data" | "options">): number {
+export function payloadBytes({ name, data, options }: Pick<NewJob, "name" | "data" | "options">): number {
   return utf8Length(name) + data.length + options.length;
 }
 
@@ -50,7 +50,7 @@ function checkLimits(queues: Queues, jobs: readonly NewJob[]): JobResult | undef
   let bytes = 0;
   let records = 0;
   for (const job of jobs) {
-    const size = sizeOf(job);
+    const size = payloadBytes(job);
     if (size > maxJobBytes) return beyond("maxJobBytes");
     bytes += size;
     records += countRecords(job);
@@ -77,7 +77,7 @@ export function addOne(queue: Queue, job: NewJob): Added {
   queue.create();
   countId(queue);
   const existing = job.id === "" ? undefined : queue.job(job.id);
-  if (existing !== undefined) return addAgain(queue, existing, job);
+  if (existing !== undefined) return addDuplicate(queue, existing, job);
   // BullMQ refuses an id that is a number, but another client might have used one.
   if (job.id === "") while (queue.job(String(queue.head.lastId)) !== undefined) countId(queue);
   const id = job.id === "" ? String(queue.head.lastId) : job.id;
@@ -92,7 +92,7 @@ export function countId(queue: Queue): void {
 }
 
 /** An id that exists adds nothing (rule J1), but its job may get a parent. */
-function addAgain(queue: Queue, existing: Job, job: NewJob): Added {
+function addDuplicate(queue: Queue, existing: Job, job: NewJob): Added {
   const parent = locate(queue, job.parent);
   if (parent !== undefined && job.parent !== undefined) {
     const { head, id, list } = existing;
@@ -109,7 +109,7 @@ function addAgain(queue: Queue, existing: Job, job: NewJob): Added {
 export function insert(queue: Queue, job: NewJob, id: string): void {
   scratch.reset();
   jobBody.write(scratch, job);
-  const added: Unplaced = { id, head: headOf(queue, job), body: scratch.written() };
+  const added: Unplaced = { id, head: newJobHead(queue, job), body: scratch.written() };
   const parent = locate(queue, job.parent);
   if (parent !== undefined) link(parent, { queue: queue.name, id }, "unprocessed");
   queue.countWork(added.body.length);
@@ -121,7 +121,7 @@ export function insert(queue: Queue, job: NewJob, id: string): void {
   else enqueue(queue, added, byOption(added, job.lifo));
 }
 
-function headOf(queue: Queue, job: NewJob): JobHead {
+function newJobHead(queue: Queue, job: NewJob): JobHead {
   return {
     serial: queue.table.store.nextSerial(),
     timestamp: job.timestamp,

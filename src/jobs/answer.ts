@@ -13,7 +13,7 @@ import { noteBytes, type Queue, Queues } from "./queue.ts";
 import type { Range, Row, Rows } from "./store/rows.ts";
 import type { JobTable } from "./table.ts";
 import { exportJob } from "./transfer.ts";
-import { viewBytes, viewOf } from "./views.ts";
+import { viewBytes, toJobView } from "./views.ts";
 import { limitedMs } from "./windows.ts";
 
 /** Redis's answer for the TTL of a key that does not exist. */
@@ -32,7 +32,7 @@ const readers: {
   failures(queue, { type, limit }) {
     const ranks = { start: 0, end: limit - 1, ascending: false };
     const { items } = page(queue, queue.tables.jobs, { scope: queue.scope, list: "failed" }, ranks, (job) => {
-      const view = viewOf(queue, job);
+      const view = toJobView(queue, job);
       const { id, attemptsMade, finishedOn = 0 } = view;
       const name = utf8Prefix(view.name, limits.maxReasonBytes);
       return [{ id, name, reason: startOfText(view.failedReason), attemptsMade, finishedOn }, viewBytes(view) / 16];
@@ -43,7 +43,7 @@ const readers: {
   counts(queue, { type, dueBeforeMs, priorities }) {
     const withScore = (list: JobState, score: number): number =>
       queue.tables.jobs.count({ scope: queue.scope, list, minScore: score, maxScore: score });
-    const counts = countsOf(queue);
+    const counts = countByState(queue);
     if (dueBeforeMs !== undefined) counts.delayed = queue.count("delayed", dueBeforeMs - 1);
     const withPriority = (priority: number): number =>
       priority === 0
@@ -66,7 +66,7 @@ const readers: {
   jobs(queue, { type, ids }) {
     const jobs = collect(queue, ids.length, (index) => {
       const job = queue.job(ids[index] ?? "");
-      const view = job && viewOf(queue, job);
+      const view = job && toJobView(queue, job);
       return [view, view === undefined ? 0 : viewBytes(view)];
     });
     return { type, jobs };
@@ -164,7 +164,7 @@ const readers: {
   },
 };
 
-/** An item, and the bytes that it counts as. */
+/** An item, and the bytes that it counts against `maxAnswerBytes`. */
 type Sized<Item> = readonly [item: Item, bytes: number];
 
 /** Up to `count` items, within the bounds of one answer. */
@@ -211,7 +211,7 @@ function liveClients(
   return rows.flatMap((row) => (row !== undefined && row.score > nowMs ? [{ id: row.id, name: row.head }] : []));
 }
 
-function countsOf(queue: Queue): Record<JobState, number> {
+function countByState(queue: Queue): Record<JobState, number> {
   return Object.fromEntries(JOB_STATES.map((state) => [state, queue.count(state)])) as Record<JobState, number>;
 }
 
@@ -225,13 +225,13 @@ function startOfText(bytes: Uint8Array = new Uint8Array()): string {
 function listQueues(table: JobTable, question: QuestionOf<"queues">, nowMs: number): JobAnswer {
   const queues = queueNames(table, question).map((name) => {
     const { prefix, queue } = splitQueueKey(name);
-    return summaryOf(new Queues(table, prefix, nowMs).open(queue), question.wallMs);
+    return summarizeQueue(new Queues(table, prefix, nowMs).open(queue), question.wallMs);
   });
   return { type: "queues", queues };
 }
 
 function queueNames({ tables: { queues } }: JobTable, { startsWith, after, limit }: QuestionOf<"queues">): string[] {
-  // Every FlowProducer asks for no name, and every scrape of the metrics for many single ones. Neither reads all queues.
+  // Two frequent questions avoid reading all queues: a FlowProducer asks for none, and the metrics ask for one by name.
   if (limit === 0) return [];
   if (limit === 1 && startsWith > after && queues.get(0, startsWith) !== undefined) return [startsWith];
   const all = queues.range({ scope: 0 }, { limit: Infinity }).map(({ id }) => id);
@@ -241,7 +241,7 @@ function queueNames({ tables: { queues } }: JobTable, { startsWith, after, limit
     .slice(0, limit);
 }
 
-function summaryOf(queue: Queue, wallMs: number): JobQueueSummary {
+function summarizeQueue(queue: Queue, wallMs: number): JobQueueSummary {
   const { scope, nowMs, tables } = queue;
   const { isPaused, completed, failed, stalled } = queue.head;
   const firsts = [
@@ -253,7 +253,7 @@ function summaryOf(queue: Queue, wallMs: number): JobQueueSummary {
   return {
     name: queue.key,
     paused: isPaused,
-    counts: countsOf(queue),
+    counts: countByState(queue),
     totals: { completed, failed, stalled },
     oldestWaitingMs: Math.max(0, overdueMs, ...firsts.map((job) => nowMs - (job?.head.sinceMs ?? nowMs))),
   };

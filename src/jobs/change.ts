@@ -1,5 +1,5 @@
 import { decode, encode } from "../machine/variants.ts";
-import { sizeOf } from "./add.ts";
+import { payloadBytes } from "./add.ts";
 import type { CommandOf } from "./commands.ts";
 import { relink } from "./flows.ts";
 import { byOption, type Changes, delay, enqueue, line, update } from "./moves.ts";
@@ -12,7 +12,7 @@ import { beyond, counted, type JobResult, refuse } from "./results.ts";
 export function setData(queue: Queue, job: Job, { data }: CommandOf<"setData">): JobResult {
   const old = decode(jobBody, queue.tables.jobs.body(job));
   const body = { ...old, data };
-  const bytes = sizeOf(body);
+  const bytes = payloadBytes(body);
   queue.countWork(bytes);
   if (bytes > queue.limits.maxJobBytes) return beyond("maxJobBytes");
   const refusal = lacksRoomToGrow(queue, old.data, data);

@@ -5,7 +5,7 @@ import { enqueue, GROUPED, place } from "./moves.ts";
 import type { Queue } from "./queue.ts";
 import type { Job } from "./records.ts";
 import type { ResultOf } from "./results.ts";
-import { viewBytes, viewOf } from "./views.ts";
+import { viewBytes, toJobView } from "./views.ts";
 import { limitedMs, withStart } from "./windows.ts";
 
 export const NOTHING_CLAIMED: ResultOf<"claimed"> = { type: "claimed", jobs: [], limitedMs: 0, nextDueMs: 0 };
@@ -57,7 +57,7 @@ function start(queue: Queue, job: Job, by: { claim: Claim; token: string; wallMs
     },
   );
   queue.emit({ event: "active", jobId: job.id, prev: "waiting" });
-  return viewOf(queue, { ...job, list: "active", head });
+  return toJobView(queue, { ...job, list: "active", head });
 }
 
 export function mayStart(queue: Queue): boolean {

@@ -54,7 +54,7 @@ const MAX = limits.maxJobsPerStep;
 const lockFields = { id, token: id };
 const locks = list(struct(lockFields), 0, MAX);
 
-/** Otherwise a writer could pause a queue, and the audit log would not show it. */
+/** `setMeta` must not set `paused`. Otherwise a writer could pause a queue without an entry in the audit log. */
 const metaName = checked(name, (field) => field !== "paused", "only the command `pause` changes the field `paused`");
 
 /** What a failed attempt leaves on its job. */
@@ -206,7 +206,7 @@ export const OPERATOR_COMMANDS: Types = new Set(["sweep", "obliterate", "pause",
 
 /**
  * Whether a request with these commands could undo a later one (rule Q5). The commands that end or renew a job's lock
- * cannot, because its token guards them. They are dropped only with a command that can, and whose sender has given up.
+ * cannot, because its token guards them. The shard drops them only if they share a late request with a command that can.
  */
 export function mayOverwrite(commands: readonly JobCommand[]): boolean {
   return commands.some(({ type }) => OVERWRITING.has(type));

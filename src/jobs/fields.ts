@@ -76,7 +76,7 @@ export const parentLink = struct({
 });
 export type ParentLink = ValueOf<typeof parentLink>;
 
-/** How a parent regards a child. */
+/** The lists in which a parent keeps its children, by their outcome. */
 export const CHILD_KINDS = ["processed", "ignored", "failed", "unprocessed"] as const;
 export const childKind = oneOf(CHILD_KINDS);
 export type ChildKind = ValueOf<typeof childKind>;

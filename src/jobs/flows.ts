@@ -36,8 +36,8 @@ export function keyOfLink(link: string): JobKey {
   return { queue: link.slice(0, colon), id: link.slice(colon + 1) };
 }
 
-/** How a parent regards a job. */
-export function kindOf({ queue, job }: Located, child: JobKey): ChildKind | undefined {
+/** The list in which the parent keeps its link to the child, or undefined if it has no link. */
+export function findChildKind({ queue, job }: Located, child: JobKey): ChildKind | undefined {
   return queue.tables.children.get(job.head.serial, linkId(child))?.list;
 }
 
@@ -71,7 +71,7 @@ export function tellParent(queue: Queue, job: Job, state: FinishedState, value: 
   const parent = locate(queue, job.head.parent);
   const child = { queue: queue.name, id: job.id };
   const effect = state === "completed" ? state : job.head.parent?.onFailure;
-  if (parent === undefined || effect === "wait" || kindOf(parent, child) !== "unprocessed") return;
+  if (parent === undefined || effect === "wait" || findChildKind(parent, child) !== "unprocessed") return;
   if (effect === "fail") {
     link(parent, child, "failed");
     return failParent(parent, `child ${queue.key}:${job.id} failed`, wallMs);
@@ -81,7 +81,7 @@ export function tellParent(queue: Queue, job: Job, state: FinishedState, value: 
   if (effect === "continue" ? parent.job.list === "waiting-children" : isReleasable(parent)) release(parent, wallMs);
 }
 
-/** A worker fails the parent when it takes it, and that tells the next ancestor. So no entry has a cascade to do. */
+/** Only marks the parent. The worker that takes it fails it, so one entry never fails a whole chain of ancestors. */
 function failParent(parent: Located, deferredFailure: string, wallMs: number): void {
   const { list } = parent.job;
   if (list === "waiting-children") release(parent, wallMs, { deferredFailure });
@@ -93,14 +93,14 @@ function failParent(parent: Located, deferredFailure: string, wallMs: number): v
 export function relink(queue: Queue, job: Job): void {
   const parent = locate(queue, job.head.parent);
   const child = { queue: queue.name, id: job.id };
-  if (parent !== undefined && kindOf(parent, child) !== undefined) link(parent, child, "unprocessed");
+  if (parent !== undefined && findChildKind(parent, child) !== undefined) link(parent, child, "unprocessed");
 }
 
 /** Ends a parent's wait for a job. @returns the parent, if it was waiting for the job */
 export function dropDependency(queue: Queue, job: Job, key: JobKey | undefined): Located | undefined {
   const parent = locate(queue, key);
   const child = { queue: queue.name, id: job.id };
-  if (parent === undefined || kindOf(parent, child) !== "unprocessed") return undefined;
+  if (parent === undefined || findChildKind(parent, child) !== "unprocessed") return undefined;
   unlink(parent, child);
   return parent;
 }

@@ -8,7 +8,7 @@ import { limitedMs, withoutStart, withStart } from "./windows.ts";
 // - `ready`, by the lease time from which it may deliver. It goes to the back after each job, which is the round-robin.
 // - `full`, until one of its active jobs ends.
 // - `idle` if its line is empty, until it has no active job and its window has ended.
-// The limits come with a claim, so it is a claim that finds a group full or limited, and moves it.
+// A worker sends its limits with each claim, so only a claim can find that a group is full or limited.
 
 /** Notes that a job of a group has entered its state (`+1`) or has left it (`-1`). */
 export function noteInGroup(queue: Queue, job: Placed, change: 1 | -1, front = false): void {

@@ -1,7 +1,7 @@
 import { assert } from "../kernel/assert.ts";
 import { list } from "../machine/fields.ts";
 import { decode, encode } from "../machine/variants.ts";
-import { addOne, countChildren, countRecords, sizeOf } from "./add.ts";
+import { addOne, countChildren, countRecords, payloadBytes } from "./add.ts";
 import type { CommandOf } from "./commands.ts";
 import { type JobKey, type NewJob, newJob } from "./fields.ts";
 import { isReleasable, keyOfLink, linkId, locate, release } from "./flows.ts";
@@ -11,7 +11,7 @@ import type { ChoreOf } from "./records.ts";
 import { beyond, counted, type JobResult, jobResult, refuse } from "./results.ts";
 import type { JobTable } from "./table.ts";
 
-// A flow that exceeds one command (rule J9). Its parts are stored out of sight, and the last one commits it. The shard
+// A flow that exceeds one command (rule J9). Its parts are stored apart from the jobs, and the last one commits it. The shard
 // then adds one part in each entry, and other job commands wait until it is done. So no command meets half a flow.
 
 type Flow = ChoreOf<"flow">;
@@ -30,7 +30,7 @@ export function stage(queue: Queue, command: CommandOf<"stage">): JobResult {
     isCommitted: isLast,
     jobs: before.jobs + jobs.length,
     records: jobs.reduce((sum, job) => sum + countRecords(job), before.records),
-    bytes: jobs.reduce((sum, job) => sum + sizeOf(job), before.bytes),
+    bytes: jobs.reduce((sum, job) => sum + payloadBytes(job), before.bytes),
   };
   const body = encode(partBody, jobs);
   table.work += jobs.length;
@@ -62,14 +62,14 @@ function awaitSender(table: JobTable, id: string, flow: Flow): void {
   table.putChore(id, flow, table.host.limits.maxJobStepGapMs);
 }
 
-/** @param bytes of the new part. The earlier parts are already stored, and so counted. */
+/** @param bytes the size of the new part. The store's size already includes the earlier parts. */
 function checkSizes(
   { table, limits }: Queue,
   flow: Flow,
   jobs: readonly NewJob[],
   bytes: number,
 ): JobResult | undefined {
-  if (jobs.some((job) => sizeOf(job) > limits.maxJobBytes)) return beyond("maxJobBytes");
+  if (jobs.some((job) => payloadBytes(job) > limits.maxJobBytes)) return beyond("maxJobBytes");
   if (flow.jobs > limits.maxLargeFlowJobs) return beyond("maxLargeFlowJobs");
   if (flow.bytes > limits.maxLargeFlowBytes) return beyond("maxLargeFlowBytes");
   return table.lacksRoom({ jobs: flow.jobs, records: flow.records + 1, bytes });

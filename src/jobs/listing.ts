@@ -27,7 +27,7 @@ export function readList(queue: Queue, question: QuestionOf<"list">): AnswerOf<"
     arrival: rows.sequence,
     serial: queue.table.store.lastSerial,
   };
-  const page = new Page(queue, question, source, from);
+  const page = new ListingPage(queue, question, source, from);
   const cursor = from.list < ranges.length ? page.readSettled() : page.catchUp();
   return { type: "list", items: page.items, totals: ranges.map((range) => rows.count(range)), cursor };
 }
@@ -61,7 +61,7 @@ function findSpan(rows: Source["rows"], range: Range, { start, end, ascending }:
 }
 
 /** One answer. Its two readers return the next cursor, or undefined at the end of the listing. */
-class Page {
+class ListingPage {
   readonly items: ListItem[] = [];
   private bytes = 0;
 

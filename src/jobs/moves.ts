@@ -11,7 +11,7 @@ import type { Job, JobHead } from "./records.ts";
 // - `active`: the lease time at which its lock ends
 // - the others: the wall time at which it entered the state
 
-/** It is above every priority, so a claim finds the jobs without a group by their score. */
+/** This offset exceeds every priority, so the waiting jobs without a group sort before those with one. */
 export const GROUPED = 2 ** 32;
 
 /** A job that is not stored yet. */
@@ -48,7 +48,7 @@ export function place(queue: Queue, job: Job | Unplaced, { list, score, front }:
 
 interface Entrance {
   readonly front?: boolean | undefined;
-  /** BullMQ lets some jobs wait as if they had no priority: those that stalled, and those that many move at once. */
+  /** BullMQ lets some jobs wait as if they had no priority: those that stalled, and those that a sweep retries. */
   readonly ignoresPriority?: boolean;
 }
 
@@ -65,7 +65,7 @@ export function enqueue(queue: Queue, job: Job | Unplaced, entrance: Entrance, c
   queue.emit({ event: "waiting", jobId: job.id, prev: job.list });
 }
 
-/** The entrance of a job with the option `lifo`, which BullMQ ignores beside a priority. */
+/** The option `lifo` puts a job at the front. BullMQ ignores it if the job has a priority. */
 export function byOption(job: Job | Unplaced, lifo: boolean): Entrance {
   return { front: lifo && job.head.priority === 0 };
 }

@@ -41,9 +41,9 @@ const rangeFields = { start: signed, end: signed, ascending: flag };
 const pageFields = { total: varint, next: optional(varint) };
 
 export const jobQuestion = union([
-  // Of all prefixes, by `PREFIX:QUEUE` in code-unit order.
+  // Lists the queues of all prefixes, by `PREFIX:QUEUE` in code-unit order.
   variant({ type: "queues", code: 0, fields: { startsWith: string, after: string, limit: upTo(MAX), wallMs: ms } }),
-  // The latest first.
+  // Lists the failed jobs, the latest first.
   onQueue(1, "failures", { limit: upTo(MAX) }),
   // With `dueBeforeMs`, `delayed` counts only the jobs that are due before it.
   onQueue(2, "counts", { dueBeforeMs: optional(ms), priorities: list(priority, 0, MAX) }),
@@ -58,7 +58,7 @@ export const jobQuestion = union([
   // The ranks apply to each list. Unlike the questions that page by rank, it omits nothing when rows move (rule J8).
   onQueue(32, "list", { of: listSubject, ...rangeFields, cursor: optional(listCursor) }),
   onQueue(9, "deduplication", { id }),
-  // By due time. With `id`, the list has only that scheduler.
+  // Lists the schedulers by due time. With `id`, the list has only that scheduler.
   onQueue(10, "schedulers", { id: optional(id), ...rangeFields }),
   onQueue(11, "metrics", { state: finishedState }),
   onQueue(12, "clients", {}),
@@ -92,7 +92,7 @@ const queueSummary = struct({
   name: string,
   paused: flag,
   counts: struct(countFields),
-  /** Since the queue was created, including the jobs that were removed. */
+  /** The totals since the queue was created, including the jobs that were removed. */
   totals: struct({ completed: varint, failed: varint, stalled: varint }),
   /** How long the first waiting, prioritized or overdue job has been ready to run, whichever is longest, or 0. */
   oldestWaitingMs: varint,

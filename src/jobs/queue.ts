@@ -55,7 +55,7 @@ export class Queues {
     return missing === 0 || this.table.tables.queues.size + missing <= this.table.host.limits.maxJobQueues;
   }
 
-  /** Ends a command. */
+  /** Writes the changed queue rows. Every command must call this at its end. */
   save(): void {
     for (const queue of this.opened.values()) queue.save();
   }
@@ -112,7 +112,7 @@ export class Queue {
     this.tables.chores.delete(0, this.clientsChoreId);
   }
 
-  /** Only the queue's clients are left. They stay listed, and a new queue of this name takes over their scope. */
+  /** Deletes an emptied queue. Its clients stay listed, and a new queue of this name takes over their scope. */
   destroy(): void {
     const { scope, nowMs } = this;
     assert(this.tables.jobs.count({ scope }) === 0, "a queue must outlast its jobs");
@@ -169,7 +169,7 @@ export class Queue {
     return this.exists ? this.tables.events.append(this.scope, event, Math.max(keep, MIN_EVENTS)) : 0;
   }
 
-  /** These rows have no deadline. Readers ignore the expired ones, and the commands that add such rows delete some. */
+  /** Deletes some expired deduplication ids, idle groups and clients. No timer does that, so readers ignore the rest. */
   deleteExpired(): void {
     const { scope, nowMs: maxScore, table } = this;
     const limit = this.limits.maxJobsPerStep;

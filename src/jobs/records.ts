@@ -5,7 +5,7 @@ import type { Row } from "./store/rows.ts";
 
 // The heads and bodies of the rows that `table.ts` lists. They are stored data: a change needs a new format.
 
-/** The score of what never expires. */
+/** The score of a row that never expires. */
 export const FOREVER = Number.MAX_SAFE_INTEGER;
 
 /** A rate limit's window, in lease time, and the jobs that have started in it. */
@@ -22,7 +22,7 @@ export const queueHead = struct({
   completed: varint,
   failed: varint,
   stalled: varint,
-  // These follow from the metadata.
+  // `setMeta` derives the remaining fields from the queue's metadata.
   isPaused: flag,
   concurrency: optional(varint),
   rateMax: optional(varint),

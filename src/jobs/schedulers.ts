@@ -1,4 +1,4 @@
-import { countId, insert, sizeOf } from "./add.ts";
+import { countId, insert, payloadBytes } from "./add.ts";
 import type { CommandOf } from "./commands.ts";
 import { MAX_MS, type NewJob } from "./fields.ts";
 import { erase } from "./moves.ts";
@@ -18,7 +18,7 @@ export function setScheduler(queue: Queue, command: CommandOf<"setScheduler">): 
   const { id, name, data, details, everyMs, startMs } = command;
   const { schedulers } = queue.tables;
   const old = schedulers.get(queue.scope, id);
-  const bytes = sizeOf(command) + details.length;
+  const bytes = payloadBytes(command) + details.length;
   if (bytes > queue.limits.maxJobBytes) return beyond("maxJobBytes");
   if (old === undefined && schedulers.count({ scope: queue.scope }) >= queue.limits.maxJobSchedulers) {
     return beyond("maxJobSchedulers");
@@ -83,7 +83,7 @@ export function advanceScheduler(queue: Queue, command: CommandOf<"advanceSchedu
     return counted(0);
   }
   const data = schedulers.body(scheduler);
-  const bytes = sizeOf({ name, data, options: command.options });
+  const bytes = payloadBytes({ name, data, options: command.options });
   // The options of a later job are a little longer than those of the first, which passed the exact limit.
   if (bytes > queue.limits.maxJobBytes + queue.limits.maxJobNoteBytes) return beyond("maxJobBytes");
   const refusal = queue.table.lacksRoom({ jobs: 1, bytes }, true);

@@ -23,16 +23,16 @@ export function setMeta(queue: Queue, { fields }: Pick<CommandOf<"setMeta">, "fi
     if (head === undefined) meta.delete(scope, id);
     else meta.put({ scope, id, list: "all", head });
   }
-  const numberOf = (name: string): number | undefined => {
+  const readNumberField = (name: string): number | undefined => {
     const value = Math.floor(Number(meta.get(scope, name)?.head));
     return Number.isNaN(value) ? undefined : Math.min(Math.max(0, value), MAX_MS);
   };
   queue.change({
     isPaused: meta.get(scope, "paused") !== undefined,
-    concurrency: numberOf("concurrency"),
-    rateMax: numberOf("max"),
-    rateMs: numberOf("duration"),
-    maxEvents: numberOf("opts.maxLenEvents"),
+    concurrency: readNumberField("concurrency"),
+    rateMax: readNumberField("max"),
+    rateMs: readNumberField("duration"),
+    maxEvents: readNumberField("opts.maxLenEvents"),
   });
   return counted(Math.abs(meta.size - before));
 }

@@ -27,8 +27,11 @@ export function sweep(queue: Queue, command: CommandOf<"sweep">): JobResult {
       return { type: "swept", ids, cursor: { key, order, lastOrder, count: Math.min(before + ids.length, MAX_MS) } };
     const job = queue.visit(jobs.first({ scope: queue.scope, list, minScore: key, minSequence: order, maxScore }));
     if (job === undefined) break;
-    // The jobs behind a later job are later too. Otherwise a sweep could follow a busy producer without end.
-    [key, order] = job.sequence > lastOrder ? [job.score + 1, BEFORE_ALL] : [job.score, job.sequence + 1];
+    // Jobs of one score are sorted by arrival, so the first job that is newer than the sweep ends that score.
+    // Otherwise a sweep could follow a busy producer indefinitely.
+    const isNewer = job.sequence > lastOrder;
+    key = isNewer ? job.score + 1 : job.score;
+    order = isNewer ? BEFORE_ALL : job.sequence + 1;
     if (Math.abs(job.sequence) > lastOrder) continue;
     if (action === "retry") retrySwept(queue, job);
     else if (isSpared(queue, job, isByScore ? Infinity : untilMs)) continue;

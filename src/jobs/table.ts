@@ -119,7 +119,7 @@ export class JobTable {
     this.putChore(`litter:${scope}`, { type: "litter", scope }, 0);
   }
 
-  /** The used share of the nearest of the shard's limits. */
+  /** The largest share that the shard uses of its limits on jobs, records and bytes. */
   get fill(): number {
     const { maxJobs, maxJobRecords, maxKeptJobBytes } = this.host.limits;
     return Math.max(this.tables.jobs.size / maxJobs, this.records / maxJobRecords, this.store.bytes / maxKeptJobBytes);

@@ -1,15 +1,15 @@
 import { encode } from "../machine/variants.ts";
-import { countId, sizeOf } from "./add.ts";
+import { countId, payloadBytes } from "./add.ts";
 import { log } from "./change.ts";
 import type { CommandOf } from "./commands.ts";
 import { findDeduplication, freeDeduplication } from "./deduplicate.ts";
-import { kindOf, link } from "./flows.ts";
+import { findChildKind, link } from "./flows.ts";
 import { erase, isLocked, line, place, type Unplaced } from "./moves.ts";
 import type { Queue } from "./queue.ts";
 import { FOREVER, type Job, jobBody } from "./records.ts";
 import { beyond, counted, type JobResult, refuse } from "./results.ts";
 import type { ExportedJob, TransferStep } from "./transfer-fields.ts";
-import { viewBytes, viewOf } from "./views.ts";
+import { viewBytes, toJobView } from "./views.ts";
 
 // A job that moves between stores keeps all its fields. No step emits an event or releases a parent, so the jobs of a
 // flow can move in any order.
@@ -19,7 +19,7 @@ type Step<Type extends TransferStep["type"]> = Extract<TransferStep, { type: Typ
 export function transfer(queue: Queue, { step }: CommandOf<"transfer">): JobResult {
   if (step.type === "dropScheduler") return counted(Number(queue.tables.schedulers.delete(queue.scope, step.id)));
   if (step.type === "dropJob") return dropJob(queue, step);
-  // Otherwise a late copy could bring back a job that has run here since.
+  // Only a paused queue takes copies. Otherwise a late copy could bring back a job that has run here since.
   if (!queue.head.isPaused) return refuse("notPaused");
   if (step.type === "job") return putJob(queue, step);
   if (step.type === "scheduler") return putScheduler(queue, step);
@@ -33,7 +33,7 @@ function putJob(queue: Queue, { job, group, atMs }: Step<"job">): JobResult {
   const { id, state, name, data, options, ...fields } = job;
   const { maxJobBytes, maxJobNoteBytes } = queue.limits;
   if (queue.job(id) !== undefined) return counted(0);
-  if (Math.max(sizeOf(job), job.returnValue?.length ?? 0) > maxJobBytes) return beyond("maxJobBytes");
+  if (Math.max(payloadBytes(job), job.returnValue?.length ?? 0) > maxJobBytes) return beyond("maxJobBytes");
   const notes = [job.progress, job.failedReason, job.stacktrace];
   if (notes.some((note) => (note?.length ?? 0) > maxJobNoteBytes)) return beyond("maxJobNoteBytes");
   const refusal = queue.table.lacksRoom({ jobs: 1, records: group === undefined ? 0 : 1, bytes: viewBytes(job) });
@@ -56,7 +56,7 @@ function putLogRow(queue: Queue, job: Job, { id, index, row }: Step<"log">): Job
 
 function putChild(queue: Queue, job: Job, { child, kind, value }: Step<"child">): JobResult {
   const { table, tables, limits } = queue;
-  if (kindOf({ queue, job }, child) !== undefined) return counted(0);
+  if (findChildKind({ queue, job }, child) !== undefined) return counted(0);
   if (value.length > limits.maxJobBytes) return beyond("maxJobBytes");
   if (tables.children.count({ scope: job.head.serial }) >= limits.maxJobChildren) return beyond("maxJobChildren");
   const refusal = table.lacksRoom({ records: 1, bytes: value.length });
@@ -68,7 +68,7 @@ function putHold(queue: Queue, job: Job, { ttlMs, successor }: Step<"hold">): Jo
   const { scope, table, tables } = queue;
   const id = job.head.deduplicationId;
   if (id === undefined || findDeduplication(queue, id) !== undefined) return counted(0);
-  const bytes = successor === undefined ? 0 : sizeOf(successor);
+  const bytes = successor === undefined ? 0 : payloadBytes(successor);
   if (bytes > queue.limits.maxJobBytes) return beyond("maxJobBytes");
   const refusal = table.lacksRoom({ records: 2, bytes });
   if (refusal !== undefined) return refusal;
@@ -81,7 +81,7 @@ function putHold(queue: Queue, job: Job, { ttlMs, successor }: Step<"hold">): Jo
 function putScheduler(queue: Queue, { type: _, id, nextMs, data, ...fields }: Step<"scheduler">): JobResult {
   const { scope, table, tables, limits } = queue;
   if (tables.schedulers.get(scope, id) !== undefined) return counted(0);
-  const bytes = sizeOf({ name: fields.name, data, options: fields.details });
+  const bytes = payloadBytes({ name: fields.name, data, options: fields.details });
   if (bytes > limits.maxJobBytes) return beyond("maxJobBytes");
   if (tables.schedulers.count({ scope }) >= limits.maxJobSchedulers) return beyond("maxJobSchedulers");
   const refusal = table.lacksRoom({ records: 1, bytes });
@@ -106,19 +106,19 @@ export function exportJob(queue: Queue, id: string): [ExportedJob | undefined, n
   if (job === undefined) return [undefined, 0];
   const { logs, children } = queue.tables;
   const own = { scope: job.head.serial };
-  const hold = holdOf(queue, job);
+  const hold = exportHold(queue, job);
   const exported = {
-    job: viewOf(queue, job),
+    job: toJobView(queue, job),
     isLocked: isLocked(queue, job),
     atMs: ["waiting", "prioritized", "active"].includes(job.list) ? 0 : job.score,
     logs: logs.count(own),
     children: children.count(own),
     hold,
   };
-  return [exported, viewBytes(exported.job) + (hold?.successor === undefined ? 0 : sizeOf(hold.successor))];
+  return [exported, viewBytes(exported.job) + (hold?.successor === undefined ? 0 : payloadBytes(hold.successor))];
 }
 
-function holdOf(queue: Queue, job: Job): ExportedJob["hold"] {
+function exportHold(queue: Queue, job: Job): ExportedJob["hold"] {
   const id = job.head.deduplicationId;
   if (id === undefined) return undefined;
   const held = findDeduplication(queue, id);

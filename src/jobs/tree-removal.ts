@@ -59,7 +59,7 @@ function step(root: Located, isWhole: boolean, waitMs: number): JobResult {
 
   const serial = stop?.at.job.head.serial;
   for (const { parent, child, isOwn } of walk.links) {
-    // Without the link, the removal of its last child does not let the bookmarked job run before the next step.
+    // Unlink first. Otherwise removing its last child would release the bookmarked job before the next step.
     if (parent.job.head.serial === serial) unlink(parent, child);
     if (isOwn) removeOne(queue, child);
     unlink(parent, child);

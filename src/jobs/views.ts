@@ -3,7 +3,7 @@ import type { JobView } from "./fields.ts";
 import { noteBytes, type Queue } from "./queue.ts";
 import { type Job, jobBody } from "./records.ts";
 
-export function viewOf(queue: Queue, job: Job): JobView {
+export function toJobView(queue: Queue, job: Job): JobView {
   const { name, data, options } = decode(jobBody, queue.tables.jobs.body(job));
   const { head } = job;
   return {

@@ -68,7 +68,7 @@ const modelCommand = buildCommand<ModelFlags, [], CliContext>({
     for (const { about, ...options } of configurations.filter((each) => each.about.includes(only))) {
       const startMs = performance.now();
       const result = explore(modelOf(options), states);
-      write(`${about}: ${textOf(result)}, ${((performance.now() - startMs) / 1_000).toFixed(1)} s`);
+      write(`${about}: ${formatExploration(result)}, ${((performance.now() - startMs) / 1_000).toFixed(1)} s`);
       isWhole &&= result.isComplete;
       if (result.violation === undefined) continue;
       write([result.violation.message, ...result.violation.trace].join("\n  "));
@@ -87,7 +87,7 @@ function isFound(name: string, states: number, write: (line: string) => void): b
   return violation?.message.startsWith(plant.promise) === true;
 }
 
-function textOf({ states, steps, depth, isComplete }: Exploration): string {
+function formatExploration({ states, steps, depth, isComplete }: Exploration): string {
   return `${states} states, ${steps} steps, ${depth} deep, ${isComplete ? "complete" : "incomplete"}`;
 }
 

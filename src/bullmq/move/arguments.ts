@@ -34,8 +34,8 @@ export function checkArguments(pairs: unknown, options: MoveOptions): void {
 
 export async function openRoutes(pairs: readonly QueuePair[], idPrefix: string | undefined): Promise<Route[]> {
   const routes = Array.from(pairs, (pair: QueuePair | undefined) => {
-    const from = storeOf(pair?.from, "from");
-    return new Route(from, storeOf(pair?.to, "to"), idPrefix ?? `${from.kind}-`);
+    const from = openStore(pair?.from, "from");
+    return new Route(from, openStore(pair?.to, "to"), idPrefix ?? `${from.kind}-`);
   });
   for (const side of ["from", "to"] as const) {
     const names = routes.map((route) => route[side].backend.qualifiedName);
@@ -54,7 +54,7 @@ export async function openRoutes(pairs: readonly QueuePair[], idPrefix: string |
   return routes;
 }
 
-function storeOf(queue: Partial<QueuePair["from"]> | undefined, side: string): Store {
+function openStore(queue: Partial<QueuePair["from"]> | undefined, side: string): Store {
   demand(
     typeof queue?.getBackend === "function" && typeof queue.getJobSchedulersCount === "function",
     `\`${side}\` must be a Queue of BullMQ 6, as in \`moveJobs([{ from, to }])\`.`,

@@ -7,10 +7,10 @@ import { limits } from "../../kernel/limits.ts";
 import { encode } from "../../machine/variants.ts";
 import type { JobBackend } from "../backend.ts";
 import { expected } from "../remote-queue.ts";
-import { bytesOf, failureOf, jobJsonOf, jsonOf, newJobOf, priorityOf, textOf } from "../convert.ts";
+import { encodeText, encodeFailure, toJobJson, encodeJson, toNewJob, toPriority, decodeText } from "../convert.ts";
 import { acrossPrefixes, isUnsupported, overLimit } from "../errors.ts";
 import { MAX_COMMAND_BYTES } from "../link.ts";
-import { whole, wholeIfSet } from "../numbers.ts";
+import { toNonNegativeInteger, toIntegerIfSet } from "../numbers.ts";
 import {
   type Drop,
   resumedEarly,
@@ -111,7 +111,7 @@ export class ClusterStore implements Store {
 
   private toStoredJob({ job, isLocked, atMs, logs, children, hold }: ExportedJob): StoredJob {
     return {
-      json: jobJsonOf(this.prefix, job),
+      json: toJobJson(this.prefix, job),
       state: job.state === "active" && !isLocked ? "waiting" : job.state,
       atMs,
       stamp: String(job.timestamp),
@@ -122,8 +122,8 @@ export class ClusterStore implements Store {
   }
 
   private jobStep({ json, state, atMs }: StoredJob): TransferStep {
-    const { id, name, data, options, timestamp, parent, scheduler, group } = newJobOf(this.prefix, this.queue, json);
-    const failure = failureOf(json);
+    const { id, name, data, options, timestamp, parent, scheduler, group } = toNewJob(this.prefix, this.queue, json);
+    const failure = encodeFailure(json);
     const job: JobView = {
       id,
       state,
@@ -133,33 +133,33 @@ export class ClusterStore implements Store {
       timestamp,
       parent,
       scheduler,
-      delayMs: whole(json.delay),
-      priority: priorityOf(json.priority),
-      attemptsStarted: whole(json.attemptsStarted),
-      attemptsMade: whole(json.attemptsMade),
-      stalls: whole(json.stalledCounter),
-      processedOn: wholeIfSet(json.processedOn),
-      finishedOn: wholeIfSet(json.finishedOn),
+      delayMs: toNonNegativeInteger(json.delay),
+      priority: toPriority(json.priority),
+      attemptsStarted: toNonNegativeInteger(json.attemptsStarted),
+      attemptsMade: toNonNegativeInteger(json.attemptsMade),
+      stalls: toNonNegativeInteger(json.stalledCounter),
+      processedOn: toIntegerIfSet(json.processedOn),
+      finishedOn: toIntegerIfSet(json.finishedOn),
       processedBy: json.processedBy,
       progress: json.progress === 0 ? undefined : toNote(JSON.stringify(json.progress)),
-      returnValue: json.returnvalue === undefined ? undefined : bytesOf(json.returnvalue),
+      returnValue: json.returnvalue === undefined ? undefined : encodeText(json.returnvalue),
       failedReason: json.failedReason === undefined ? undefined : failure.failedReason,
       stacktrace: failure.stacktrace,
       deferredFailure: json.deferredFailure,
       deduplicationId: json.deduplicationId,
     };
-    return { type: "job", job, group, atMs: whole(atMs) };
+    return { type: "job", job, group, atMs: toNonNegativeInteger(atMs) };
   }
 
   private partSteps({ json: { id }, logs, children, hold }: WholeJob): TransferStep[] {
     const steps = logs.map((row, index): TransferStep => ({ type: "log", id, index, row: toNote(row) }));
     for (const { key, kind, value } of children) {
-      steps.push({ type: "child", id, child: this.toJobKey(key), kind, value: bytesOf(value) });
+      steps.push({ type: "child", id, child: this.toJobKey(key), kind, value: encodeText(value) });
     }
     if (hold === undefined) return steps;
     const successor =
-      hold.successor && newJobOf(this.prefix, this.queue, { ...hold.successor, timestamp: 0 } as JobJson);
-    return [...steps, { type: "hold", id, ttlMs: whole(hold.ttlMs), successor }];
+      hold.successor && toNewJob(this.prefix, this.queue, { ...hold.successor, timestamp: 0 } as JobJson);
+    return [...steps, { type: "hold", id, ttlMs: toNonNegativeInteger(hold.ttlMs), successor }];
   }
 
   private toJobKey(key: string): JobKey {
@@ -171,11 +171,11 @@ export class ClusterStore implements Store {
 
 function toNote(text: string): Uint8Array {
   if (Buffer.byteLength(text) > limits.maxJobNoteBytes) throw overLimit("maxJobNoteBytes");
-  return bytesOf(text);
+  return encodeText(text);
 }
 
 function toSuccessor({ id, name, data, options }: NewJob): Successor {
-  return { id, name, data: textOf(data), opts: JSON.parse(textOf(options)) as JobsOptions };
+  return { id, name, data: decodeText(data), opts: JSON.parse(decodeText(options)) as JobsOptions };
 }
 
 function schedulerStep({ id, nextMs, fields }: StoredScheduler): TransferStep {
@@ -184,12 +184,12 @@ function schedulerStep({ id, nextMs, fields }: StoredScheduler): TransferStep {
     type: "scheduler",
     id,
     nextMs,
-    iterations: whole(ic),
+    iterations: toNonNegativeInteger(ic),
     name,
-    data: bytesOf(data),
-    details: jsonOf(details),
-    everyMs: whole(every) || undefined,
-    offsetMs: wholeIfSet(offset),
-    startMs: wholeIfSet(startDate),
+    data: encodeText(data),
+    details: encodeJson(details),
+    everyMs: toNonNegativeInteger(every) || undefined,
+    offsetMs: toIntegerIfSet(offset),
+    startMs: toIntegerIfSet(startDate),
   };
 }

@@ -19,9 +19,9 @@ export const JOURNAL_FIELDS: readonly string[] = [...MARK_FIELDS, SOURCE_WRITES]
  * run after an interruption could not otherwise tell a copy from another job.
  */
 export class CopyJournal {
-  /** The latest come first. */
+  /** The hashes of the listed originals, the latest first. */
   private marks = new Set<string>();
-  /** The writes that a Redis source has confirmed. It is infinite once that has lost some: any job may then be back. */
+  /** How many writes a Redis source has confirmed. Infinity means that it has lost some, so any job may be back. */
   private sourceWrites = 0;
 
   constructor(

@@ -26,13 +26,14 @@ export async function decideFlows(routes: readonly Route[], start: Route, jobs: 
       if (!finished.get(member.distance)?.push(member)) finished.set(member.distance, [member]);
     }
   }
-  // Only links lead to a finished job. The farthest go first, so that a run after an interruption finds the rest.
+  // A move finds a finished job only through its relatives. The most distant jobs move first, so that the rest stay
+  // reachable after an interruption.
   for (const [, members] of [...finished].toSorted(([a], [b]) => b - a)) {
     for (const route of routes) await moveIds(routes, route, idsIn(route, members));
   }
 }
 
-/** Moves the jobs of flows that were added behind the lists' readers. */
+/** Moves the remaining jobs of flows that have begun to move. The passes over the lists have missed them. */
 export async function moveOwed(routes: readonly Route[]): Promise<void> {
   while (routes.some(({ owed }) => owed.size > 0)) {
     for (const route of routes) {

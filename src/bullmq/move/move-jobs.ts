@@ -46,7 +46,7 @@ export async function moveJobs(pairs: readonly QueuePair[], options: MoveOptions
   checkBullmqVersion(bullmq.Queue);
   checkArguments(pairs, options);
   const { activeTimeoutMs = ACTIVE_TIMEOUT_MS, idPrefix, onProgress } = options;
-  const notify: Notify = async (route) => onProgress?.(await progressOf(route));
+  const notify: Notify = async (route) => onProgress?.(await readProgress(route));
   const routes = await openRoutes(pairs, idPrefix);
 
   await pauseAll(routes);
@@ -58,7 +58,7 @@ export async function moveJobs(pairs: readonly QueuePair[], options: MoveOptions
     // A loss of writes replaces any other error, which it may have caused in another queue.
     await checkWrites(routes);
   }
-  const reports = await Promise.all(routes.map(reportOf));
+  const reports = await Promise.all(routes.map(buildReport));
   await resumeAll(routes);
   return reports;
 }
@@ -165,14 +165,14 @@ async function moveListed(routes: readonly Route[], route: Route, ids: readonly 
   }
 }
 
-async function progressOf({ from, moved, schedulers, running }: Route): Promise<MoveProgress> {
+async function readProgress({ from, moved, schedulers, running }: Route): Promise<MoveProgress> {
   const remaining = await countJobs(from, SCHEDULERS_AND_JOBS);
   return { queue: from.backend.qualifiedName, moved, schedulers, remaining, running };
 }
 
 /** Lists what the source has now, so the report also covers jobs that the move never saw. */
-async function reportOf(route: Route): Promise<MoveReport> {
-  const progress = await progressOf(route);
+async function buildReport(route: Route): Promise<MoveReport> {
+  const progress = await readProgress(route);
   const wanted = Math.min(progress.remaining, limits.maxListedLeftJobs);
   const left: LeftJob[] = [];
   for (const list of SCHEDULERS_AND_JOBS) {

@@ -10,14 +10,14 @@ import type { Meta, Store } from "./store.ts";
 /** During a move: a hash of its arguments, and whether the queue stays paused afterwards. */
 const MOVE = "mufakat.move";
 const STAYS_PAUSED = "mufakat.staysPaused";
-/** These stay. A source and a target have the same random value once the settings were handed over. */
+/** These two fields outlast the move. They hold the same random value once the target has the source's settings. */
 const MOVED_TO = "mufakat.movedTo";
 const MOVED_FROM = "mufakat.movedFrom";
 
 const GLOBAL_LIMITS = ["concurrency", "max", "duration"];
 
 export async function pauseAll(routes: readonly Route[]): Promise<void> {
-  const move = hashOf(routes);
+  const move = hashRoutes(routes);
   const metas = await Promise.all(
     routes.map(async (route) => ({
       route,
@@ -44,7 +44,7 @@ export async function resumeAll(routes: readonly Route[]): Promise<void> {
   }
 }
 
-function hashOf(routes: readonly Route[]): string {
+function hashRoutes(routes: readonly Route[]): string {
   const lines = routes.map(({ from, to, idPrefix }) =>
     JSON.stringify([from.kind, from.backend.qualifiedName, to.kind, to.backend.qualifiedName, idPrefix]),
   );

@@ -1,6 +1,6 @@
 // Which queue goes where, and what a job is called there.
 import type { JobJson } from "bullmq";
-import { whole } from "../numbers.ts";
+import { toNonNegativeInteger } from "../numbers.ts";
 import { CopyJournal } from "./copy-journal.ts";
 import type { List, Store, WholeJob } from "./store.ts";
 import type { LeftJob } from "./types.ts";
@@ -14,7 +14,7 @@ export class Route {
   running = 0;
   /** Whether an earlier call has begun this move. */
   wasInterrupted = false;
-  /** By id: what this call leaves in the source. */
+  /** The jobs that this call leaves in the source, by id, each with its reason. */
   readonly leftJobs = new Map<string, Obstacle>();
   readonly leftSchedulers = new Map<string, Obstacle>();
   /** The ids of jobs whose flows have begun to move, and which must therefore follow. */
@@ -66,7 +66,11 @@ export function translate(routes: readonly Route[], route: Route, job: WholeJob)
     const found = locate(routes, key);
     return found === undefined ? key : found.route.to.backend.toKey(found.route.newId(found.id));
   };
-  const json: JobJson = { ...job.json, id: route.newId(job.json.id), timestamp: whole(job.json.timestamp) };
+  const json: JobJson = {
+    ...job.json,
+    id: route.newId(job.json.id),
+    timestamp: toNonNegativeInteger(job.json.timestamp),
+  };
   const parent = locate(routes, json.parentKey ?? "");
   if (parent !== undefined) {
     const id = parent.route.newId(parent.id);

@@ -17,7 +17,7 @@ export async function moveScheduler(routes: readonly Route[], route: Route, id: 
   // A worker that had just taken the job has advanced the scheduler. The next pass moves it.
   if ((await from.readScheduler(id))?.nextMs !== scheduler.nextMs) return;
 
-  // BullMQ too knows a scheduler from a repeatable job by its count of iterations.
+  // Only a scheduler has `ic`, its count of iterations. BullMQ tells it from a legacy repeatable job in the same way.
   let obstacle = "ic" in scheduler.fields ? undefined : LEGACY;
   if (job !== undefined && !isFinished(job)) {
     obstacle ??= (await inspect(routes, route, [job]))[0]?.obstacle ?? (await reservePlace(route, scheduler, job));

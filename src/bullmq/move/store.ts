@@ -82,11 +82,11 @@ export interface Store {
   readScheduler(id: string): Promise<StoredScheduler | undefined>;
   /** Stores the scheduler without a job, if its id is free. @returns the limit that refused it, if any */
   putScheduler(scheduler: StoredScheduler): Promise<Error | undefined>;
-  /** Leaves the scheduler's job. */
+  /** Removes the scheduler, but not its job. */
   dropScheduler(id: string): Promise<void>;
 }
 
-/** A page of ids, of which the first runs first. */
+/** Reads a page of ids, in the order in which their jobs run. */
 export async function listIds({ backend }: Store, list: List | "repeat", start: number): Promise<string[]> {
   const [ids = []] = await backend.getRanges([list as JobState], start, start + limits.maxMovedJobs - 1, true);
   return inRunningOrder(list, ids);
@@ -97,7 +97,7 @@ export interface ListedIds {
   readonly ids: readonly string[];
 }
 
-/** Reads the lists in one call, because a job that becomes due changes its list. No shard holds more jobs. */
+/** Reads the lists in one call, because a job that becomes due changes its list. Each list ends at `maxJobs`. */
 export async function listAllIds({ backend }: Store, lists: readonly (List | "repeat")[]): Promise<ListedIds[]> {
   const ranges = await backend.getRanges(lists as JobState[], 0, limits.maxJobs - 1, true);
   return lists.map((list, at) => ({ list, ids: inRunningOrder(list, ranges[at] ?? []) }));

@@ -51,7 +51,7 @@ function findRegister(entry: string | undefined): string | undefined {
   return undefined;
 }
 
-/** BullMQ reads the getter as it starts each process, which so gets the variables of that moment. */
+/** BullMQ reads the getter as it starts each process, so the process gets the current variables. */
 function extendForkOptions(given: StartOptions | undefined, file: string, handover: Handover): object {
   return {
     ...given,
@@ -62,7 +62,7 @@ function extendForkOptions(given: StartOptions | undefined, file: string, handov
   };
 }
 
-/** BullMQ reads the getter just before it starts each thread, which so gets the cluster of its own worker. */
+/** BullMQ reads the getter just before it starts each thread, so the thread gets the cluster of its own worker. */
 function extendThreadOptions(given: StartOptions | undefined, file: string, handover: Handover): object {
   return {
     ...("Bun" in globalThis ? withPreload(given, file) : given),

@@ -33,7 +33,7 @@ export class Events<Event> {
   /** No event has a higher number. */
   private total = 0;
   private readonly rows: Rows<Event, "ring">;
-  /** By scope. It spares most appends the searches. */
+  /** Caches each ring's extent by scope, so that most appends need not search the rows. */
   private readonly extents = new Map<number, Extent>();
 
   constructor(

@@ -20,7 +20,7 @@ export class Order {
   readonly sequences = new FloatColumn();
   /** A chunk is empty only if it is the only one. */
   private readonly chunks = [new Int32Array(CHUNK_SLOTS)];
-  /** They lie side by side, so that counting a million rows takes a few microseconds. */
+  /** The sizes of the chunks. They share one array, so that counting a million rows takes a few microseconds. */
   private readonly sizes = [0];
 
   /** The place of the first slot whose key is not less than this one. */

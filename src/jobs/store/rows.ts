@@ -7,7 +7,7 @@ import type { Field } from "../../machine/fields.ts";
 import { readCounter } from "../../machine/snapshot.ts";
 import type { StoreHost } from "./host.ts";
 import { type Cursor, Order } from "./order.ts";
-import { type Slot, Slots } from "./slots.ts";
+import { type Slot, RowSlots } from "./slots.ts";
 import { Values } from "./values.ts";
 
 /** A line is a scope times this, plus the index of a list. */
@@ -70,7 +70,7 @@ export interface Slice {
 export class Rows<Head, List extends string = string> {
   /** The latest arrival. */
   sequence = 0;
-  private readonly slots = new Slots();
+  private readonly slots = new RowSlots();
   private readonly order = new Order();
   /** Each is the row's id and then its head. */
   private readonly heads: Values;

@@ -8,7 +8,7 @@ export type Slot = number;
  * Hands out slots and finds them by the hash of a row's key. It is the linear hashing of `HashTable` without an object
  * for each element.
  */
-export class Slots {
+export class RowSlots {
   size = 0;
   private readonly hashes = new IntColumn();
   /** The next slot in the same bucket, or the next free one. */

@@ -46,7 +46,10 @@ export class JobStore {
     return ++this.serial;
   }
 
-  /** @param lists append only @param since the feature level below which the table stays empty */
+  /**
+   * @param lists may only grow at the end, because snapshots store their indexes
+   * @param since the feature level below which the table stays empty
+   */
   table<Head, const List extends string>(head: Field<Head>, lists: readonly List[], since = 0): Rows<Head, List> {
     const rows = new Rows(this.host, head, lists);
     this.parts.push(rows);

@@ -13,11 +13,11 @@ import {
 import { readPageContent, type SnapshotPiece } from "../../kernel/snapshot-pages.ts";
 import { FloatColumn, IntColumn } from "./columns.ts";
 import type { StoreHost } from "./host.ts";
-import type { Slot, Slots } from "./slots.ts";
+import type { Slot, RowSlots } from "./slots.ts";
 
 /** A position is a page's number times this, plus an offset. A value starts below `pageBytes`, so its offset fits. */
 const PAGE_SPAN = limits.pageBytes;
-/** A value follows the hash of its row's key, which leads a rewrite to the row, and its length: a u32 each. */
+/** A value's header has two u32: the hash of its row's key, by which a rewrite finds the row, and its length. */
 const HEADER_BYTES = 8;
 /** A page includes the value that fills it. */
 const MAX_PAGE_BYTES = limits.pageBytes + limits.maxJobValueBytes + HEADER_BYTES;
@@ -48,7 +48,7 @@ export class Values {
   private readonly positions = new FloatColumn();
   /** 0 for a row without a value. */
   private readonly sizes = new IntColumn();
-  /** By number, oldest first. */
+  /** The sealed pages by their numbers, oldest first. */
   private readonly sealed = new Map<number, Page>();
   private readonly emptiest = new Heap<Page>(isEmptier);
   private open = new Page(0);
@@ -57,7 +57,7 @@ export class Values {
 
   constructor(
     private readonly host: StoreHost,
-    private readonly slots: Slots,
+    private readonly slots: RowSlots,
     private readonly pageBytes: number,
   ) {
     assert(pageBytes <= PAGE_SPAN, "pages are too large");
@@ -110,7 +110,7 @@ export class Values {
     }
   }
 
-  /** @param ids of the pages that other tables have */
+  /** @param ids the ids of the pages that other tables have */
   *readPages(input: BlockReader, ids: Set<number>): Steps {
     if (input.isEmpty) yield;
     const openBytes = input.bytes.varint();
@@ -225,7 +225,7 @@ export class Values {
     const content = this.buffer.subarray(0, open.size);
     this.buffer = new Uint8Array(0);
     this.open = new Page(open.number + 1);
-    // Values that die young never reach the disk.
+    // A mostly dead page is compacted instead of stored, so short-lived values rarely cost a stored page.
     if (2 * open.liveBytes < content.length) return this.rewrite(open, content);
     open.id = this.host.store(content);
     this.sealed.set(open.number, open);

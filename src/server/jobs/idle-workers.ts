@@ -30,7 +30,7 @@ interface IdleWorker {
 }
 
 interface Line {
-  /** In the order of arrival, each with the function that ends its wait. */
+  /** The waiting workers in the order of arrival, each with the function that ends its wait. */
   readonly workers: Map<IdleWorker, (outcome: boolean | Error) => void>;
   /** Aborts when the last worker has left. */
   readonly emptied: Interrupt;
@@ -93,16 +93,16 @@ export class IdleWorkers {
   /**
    * Watches the queue for the whole line, so a change costs one look however many workers wait.
    *
-   * Only new jobs wake a worker each. An older job has woken one already, or a limit holds it back. So the older jobs
+   * Each new job wakes one worker. An older job has woken one already, or a limit holds it back. So the older jobs
    * together wake one worker, whose claim is the next change.
    */
   private async serve(line: Line, source: WorkSource, seen: AnswerOf<"work">): Promise<void> {
     const { workers, emptied } = line;
-    let known = await source.count(this.wallMsOf(line));
+    let known = await source.count(this.firstWorkerWallMs(line));
     for (let { isReady, nextDueMs } = seen; !emptied.aborted;) {
-      const dueInMs = nextDueMs === 0 ? Infinity : Math.max(1, nextDueMs - this.wallMsOf(line));
+      const dueInMs = nextDueMs === 0 ? Infinity : Math.max(1, nextDueMs - this.firstWorkerWallMs(line));
       await source.changed(Math.min(dueInMs, isReady ? HANDOVER_MS : Infinity), emptied);
-      const wallMs = this.wallMsOf(line);
+      const wallMs = this.firstWorkerWallMs(line);
       const wasReady = isReady;
       ({ isReady, nextDueMs } = await source.look(wallMs));
       if (!isReady && nextDueMs > 0) this.endOldWaits(line);
@@ -123,7 +123,7 @@ export class IdleWorkers {
   }
 
   /** The time of day of the first worker. */
-  private wallMsOf({ workers }: Line): number {
+  private firstWorkerWallMs({ workers }: Line): number {
     const [first] = workers.keys();
     return first === undefined
       ? 0

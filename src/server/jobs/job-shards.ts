@@ -81,7 +81,7 @@ export class JobShards {
     const untilMs = clock.monotonicMs() + waitMs;
     let answer = await this.ask(prefix, question);
     if (question.type === "work" && answer.type === "work" && !this.isClosed) {
-      const watched = this.workOf(prefix, question.queue);
+      const watched = this.workSource(prefix, question.queue);
       const worker = { wallMs: question.wallMs, sinceMs: untilMs - waitMs, untilMs, signal };
       const isReady = await this.idle.wait(queue, watched, worker, answer);
       return { type: "work", isReady, nextDueMs: 0, isSooner: false };
@@ -110,7 +110,7 @@ export class JobShards {
       : shard.machine.askJobs(prefix, question, shard.leaseTimeMs());
   }
 
-  private workOf(prefix: string, queue: string): WorkSource {
+  private workSource(prefix: string, queue: string): WorkSource {
     const shard = this.shard(prefix);
     const key = `${prefix}:${queue}`;
     return {

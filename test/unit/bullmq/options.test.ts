@@ -1,6 +1,6 @@
 /** What the comparison of odd values cannot show, because Redis has nothing like it. */
 import { expect, test } from "bun:test";
-import { groupLimitsOf } from "../../../src/bullmq/convert.ts";
+import { toGroupLimits } from "../../../src/bullmq/convert.ts";
 import { parseOptions } from "../../../src/bullmq/job-options.ts";
 import { memoryCluster } from "../../../src/testing/index.ts";
 import { BullmqApp, failure, jobs } from "../../support/jobs/bullmq-app.ts";
@@ -33,6 +33,6 @@ test.each<[unknown, number | undefined, number | undefined]>([
   ["2", 2, 2],
   [Infinity, 2 ** 50, 2 ** 50],
 ])("a group's limits of %p mean what they meant in 0.3.0", (value, concurrency, max) => {
-  const found = groupLimitsOf({ concurrency: value as number, limit: { max: value as number, duration: 5 } });
+  const found = toGroupLimits({ concurrency: value as number, limit: { max: value as number, duration: 5 } });
   expect([found?.concurrency, found?.rate?.max]).toEqual([concurrency, max]);
 });

@@ -10,6 +10,8 @@ export interface Poll {
   readonly intent: "reading" | "resting" | "leaving";
   /** The hits since the last poll. The node only counts them. */
   readonly hits: number;
+  /** The client's name. The node only reports it if the client is slow. */
+  readonly client?: string | undefined;
 }
 
 export interface PollReply {

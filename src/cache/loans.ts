@@ -36,6 +36,7 @@ interface Recall {
 /** A client's near cache. Its times are on the clock of {@link Loans}. */
 interface Borrower {
   readonly id: number;
+  client: string | undefined;
   round: number;
   polledAtMs: number;
   /** The id of the poll that waits for its reply, or 0. */
@@ -76,6 +77,8 @@ export class Loans {
   returned: Line[] = [];
   /** Copies that clients may hold. */
   copies = 0;
+  /** Called when a client is barred for delaying a recall. */
+  onSlow: ((client: string | undefined) => void) | undefined;
   private readonly borrowers = new Map<number, Borrower>();
   /** The borrowers that have a lease or a waiting poll. */
   private readonly active = new Set<Borrower>();
@@ -196,6 +199,7 @@ export class Loans {
     if (poll.round <= borrower.round) return this.answerEmpty(id, borrower);
     if (borrower.poll !== 0) this.answerEmpty(borrower.poll, borrower);
     borrower.round = poll.round;
+    borrower.client = poll.client;
     borrower.polledAtMs = this.nowMs;
     borrower.poll = 0;
     const acked = borrower.recalls.splice(0, known === undefined ? 0 : poll.acked - borrower.acked);
@@ -232,6 +236,7 @@ export class Loans {
       if (waitedMs >= SLOW * leaseMs && borrower.barredUntilMs <= nowMs) {
         borrower.barredUntilMs = nowMs + (limits.slowClientMs / LEASE_MS) * leaseMs;
         this.counts.slowClients++;
+        this.onSlow?.(borrower.client);
       }
       if (borrower.poll !== 0 && nowMs - borrower.polledAtMs >= POLL * leaseMs) this.due.add(borrower.id);
       if (borrower.leaseEndMs <= nowMs) this.endLease(borrower);
@@ -286,7 +291,7 @@ export class Loans {
 
   private admit(id: number): Borrower {
     const times = { polledAtMs: 0, leaseEndMs: 0, barredUntilMs: 0 };
-    const borrower = { id, round: 0, poll: 0, acked: 0, recalls: [], ...times };
+    const borrower = { id, client: undefined, round: 0, poll: 0, acked: 0, recalls: [], ...times };
     this.borrowers.set(id, borrower);
     return borrower;
   }

@@ -29,8 +29,8 @@ export interface WorkOptions<Data = unknown> {
 
 export interface StopOptions {
   /**
-   * After this long, `job.signal` aborts, and `stop` waits up to 250 ms more. If a handler ends in that time, its
-   * message returns to the queue without counting as a failure. Otherwise the message is left to time out.
+   * After this long, `job.signal` aborts, and `stop` waits up to 250 ms more for the handlers. When a handler ends, its
+   * message returns to the queue without counting as a failure. If it keeps running, the message is left to time out.
    */
   readonly timeoutMs?: number | undefined;
 }

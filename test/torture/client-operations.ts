@@ -166,7 +166,8 @@ function answerOf(request: TortureRequest): ClientAnswer | undefined {
     case "semaphores.inspect":
       return permitsShown(output);
     case "sessions.close": {
-      const [released, releasedSemaphores] = [output["released"], output["released_semaphores"]] as string[][];
+      const released = output["released"] as string[] | undefined;
+      const releasedSemaphores = output["released_semaphores"] as string[] | undefined;
       return { type: "closed", released, releasedSemaphores };
     }
     case "locks.release":

@@ -8,7 +8,8 @@ export const deadlocks: WorkloadKind = {
   weight: 2,
   async round(client) {
     const first = client.prng.int(pairs.length);
-    const [one = "", two = ""] = [pairs[first], pairs[(first + 1) % pairs.length]];
+    const one = pairs[first] ?? "";
+    const two = pairs[(first + 1) % pairs.length] ?? "";
     const both = [takeBoth(client.another(1), one, two), takeBoth(client.another(2), two, one)];
     await Promise.all([...both, look(client)]);
   },

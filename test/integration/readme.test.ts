@@ -1,6 +1,6 @@
 /** Follows README.md and docs/start.md like a new user: starts a cluster, installs the client and pastes each example. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
-import { cpSync, writeFileSync } from "node:fs";
+import { cpSync, lstatSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { buildLibrary } from "../../deploy/build/npm/library.ts";
 import { cleanEnvironment, defaultProgram } from "../support/cluster/process-cluster.ts";
@@ -19,9 +19,13 @@ const manifest = JSON.parse(readPage("package.json")) as { scripts: { start: str
 let up: Bun.Subprocess;
 
 // Stands for `npm ci && npm start`. The copy has no sources, and therefore no script that would build them again.
+// It lists no dependencies, so that it installs without a registry. The client needs none.
 beforeAll(async () => {
   cpSync(join(projectRoot, "deploy/npm"), join(checkout, "deploy/npm"), { recursive: true });
-  writeFileSync(join(checkout, "package.json"), JSON.stringify({ ...manifest, scripts: {} }));
+  writeFileSync(
+    join(checkout, "package.json"),
+    JSON.stringify({ ...manifest, scripts: {}, dependencies: {}, optionalDependencies: {} }),
+  );
   await buildLibrary(checkout);
   const command = [...defaultProgram(), "up", "--port", String(first)];
   up = Bun.spawn(command, { cwd: checkout, env: cleanEnvironment(), stdio: ["ignore", "ignore", "ignore"] });
@@ -41,6 +45,8 @@ async function install(terminal: Terminal, page: string) {
   expect(start?.code).toStartWith("npm ci && npm start");
   const offline = "export npm_config_offline=true npm_config_audit=false npm_config_update_notifier=false";
   await terminal.paste({ code: `${offline}\n${installation?.code}`, shown: [] });
+  // A link to the checkout would break when the application is deployed.
+  expect(lstatSync(join(folder.path, "my-app/node_modules/mufakat")).isDirectory()).toBe(true);
   expect(commands).not.toBeEmpty();
   return commands;
 }
@@ -66,6 +72,11 @@ test("docs/start.md runs a locked job, and a worker that outlives a node", async
   const commands = await install(terminal, page);
   for (const { code } of codeBlocks(page, "js")) save(/^\/\/ (\S+)/.exec(code)![1]!, code);
   for (const block of commands) await terminal.paste(block);
+});
+
+test("docs/install.md installs as the README does", () => {
+  const installation = codeBlocks(readPage("README.md"), "sh")[1]!.code;
+  expect(codeBlocks(readPage("docs/install.md"), "sh")[0]!.code).toBe(`npm ci\n${installation}`);
 });
 
 test("README.id.md has the same examples", () => {

@@ -16,9 +16,14 @@ function program(name: string, debianPackage: string = name): Check {
   return () => Bun.which(name) === null && `${name} is not on the PATH. Install it (on Debian: ${debianPackage}).`;
 }
 
+function condaProgram(name: string): Check {
+  return () => Bun.which(name) === null && `${name} is not on the PATH. Install it, for example from conda-forge.`;
+}
+
 const redisServer = program("redis-server");
 
 const checks = {
+  actionlint: condaProgram("actionlint"),
   btrfs: () => !CopyingDisk.available && "No btrfs can be mounted. Run as root on Linux, with btrfs-progs.",
   cc: program("cc", "gcc"),
   chromium: program("chromium"),
@@ -26,6 +31,7 @@ const checks = {
   docker: () => !hasDocker() && "No Docker daemon answers. Install Docker and start it.",
   "docker or redis-server": () =>
     redisServer() !== false && !hasDocker() && "No Redis can be started. Start Docker, or install redis-server.",
+  git: program("git"),
   haproxy: program("haproxy"),
   history: () => !hasHistory() && "The releases' commits are missing. Use a git clone, and `git fetch --unshallow`.",
   linux: () => process.platform !== "linux" && "This system is not Linux. Run the tests in a Linux container.",
@@ -48,7 +54,7 @@ const checks = {
   strace: program("strace"),
   "systemd-analyze": program("systemd-analyze", "systemd"),
   tmpfs: () => !SmallDisk.available && "No small disk can be mounted. Run as root on Linux.",
-  "valkey-server": program("valkey-server"),
+  "valkey-server": condaProgram("valkey-server"),
 } satisfies Record<string, Check>;
 
 /** Whether the machine meets all needs, as in `test.if(has("docker"))`. Prints a line for test/runner/report.ts if not. */

@@ -4,7 +4,9 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, 
 import { join } from "node:path";
 import { runInNewContext } from "node:vm";
 import { packClient, packExecutable, packLauncher } from "../../deploy/build/npm/packages.ts";
+import { tryInstallation } from "../../deploy/build/release/try-release.ts";
 import { ownTarget } from "../../deploy/build/targets.ts";
+import packageJson from "../../package.json" with { type: "json" };
 import { connect } from "../../src/client/index.ts";
 import { shardOf } from "../../src/ring/shard-of.ts";
 import { installShop, Shop } from "../support/bullmq/nest-shop.ts";
@@ -73,6 +75,12 @@ describe("the client package", () => {
     const files = [...new Bun.Glob("node_modules/**").scanSync({ cwd: project, absolute: true })];
     const bytes = files.reduce((sum, path) => sum + Bun.file(path).size, 0);
     expectSize("@mufakat/client, installed", bytes, MAX_INSTALLED_BYTES);
+  });
+
+  test("passes a release's trial under the name `mufakat`, unless the executable has another version", async () => {
+    const installation = { packages: ["--offline", `mufakat@file:${client}`], program: executableProgram[0]! };
+    await tryInstallation(installation, packageJson.version);
+    await expect(tryInstallation(installation, "0.0.1")).rejects.toThrow("instead of 0.0.1");
   });
 
   test("carries the licence of ws", () => {

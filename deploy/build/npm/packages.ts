@@ -10,8 +10,14 @@ import { allEntries, clientEntries, entryFields } from "./entries.ts";
 import { buildLibrary } from "./library.ts";
 
 const { version, description, license, engines, type } = packageJson;
-const common = { version, description, license };
+const common = { version, description, license, ...repositoryField(process.env) };
 const library = { ...common, engines, type };
+
+/** npm accepts provenance only if the package names the repository whose workflow has built it. */
+export function repositoryField(environment: Readonly<Record<string, string | undefined>>): object {
+  const { GITHUB_SERVER_URL: server, GITHUB_REPOSITORY: name } = environment;
+  return server && name ? { repository: { type: "git", url: `git+${server}/${name}.git` } } : {};
+}
 
 /** Packs `@mufakat/client`: the library without the in-memory cluster. @returns the tarball's path */
 export function packClient(destination: string): Promise<string> {

@@ -1,0 +1,46 @@
+/**
+ * `npm run release -- VERSION` commits the version, builds dist/release and tries the result in empty projects. It never
+ * tags, pushes or publishes. See docs/internals/releasing.md.
+ */
+import { join } from "node:path";
+import { output, root } from "../command.ts";
+import { ownTarget } from "../targets.ts";
+import { commitVersion, type Mode } from "./commit-version.ts";
+import { tryRelease } from "./try-release.ts";
+import { ReleaseRefusal } from "./version.ts";
+
+const USAGE = "Usage: npm run release -- VERSION [--begin | --tagged]";
+const MODES = new Map<string | undefined, Mode>([
+  [undefined, "release"],
+  ["--begin", "begin"],
+  ["--tagged", "tagged"],
+]);
+
+async function release([version, flag, ...rest]: readonly string[]): Promise<void> {
+  const mode = MODES.get(flag);
+  if (version === undefined || version.startsWith("-") || mode === undefined || rest.length > 0)
+    throw new ReleaseRefusal(USAGE);
+  const target = ownTarget();
+  if (target === undefined || target.os === "win32") {
+    throw new ReleaseRefusal("This machine cannot run the packages. Release on Linux or macOS.");
+  }
+  commitVersion(root, version, mode);
+  console.log(`The version is ${version}, in commit ${output("git", "log", "-1", "--format=%h (%s)").trim()}.`);
+  if (mode === "begin") return;
+
+  // The build has its own process, so that it imports the new package.json.
+  console.log("Building dist/release");
+  console.log(output(process.execPath, "deploy/build/build-all.ts"));
+  await tryRelease(join(root, "dist/release"), version, target);
+  console.log(`\nRelease ${version} works on ${target.name}. The other executables were built, but not run.`);
+  if (mode === "tagged") return;
+  console.log(`Nothing is published. To publish: git tag v${version} && git push --atomic origin HEAD v${version}`);
+}
+
+try {
+  await release(process.argv.slice(2));
+} catch (error) {
+  if (!(error instanceof ReleaseRefusal)) throw error;
+  console.error(error.message);
+  process.exit(64);
+}

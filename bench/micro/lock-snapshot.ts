@@ -52,7 +52,8 @@ class Steps {
     const sorted = this.durationsMs.toSorted((a, b) => b - a);
     const totalMs = sorted.reduce((sum, durationMs) => sum + durationMs, 0);
     const [longest = 0] = sorted;
-    const [median = 0, p99 = 0] = [sorted[sorted.length >> 1], sorted[Math.floor(sorted.length / 100)]];
+    const median = sorted[sorted.length >> 1] ?? 0;
+    const p99 = sorted[Math.floor(sorted.length / 100)] ?? 0;
     const each = `median ${median.toFixed(1)}, p99 ${p99.toFixed(1)}, longest ${longest.toFixed(1)} ms`;
     return `${totalMs.toFixed(0)} ms in ${sorted.length} steps: ${each}`;
   }
@@ -84,7 +85,8 @@ bench(`write ${LOCKS} locks, ${SESSIONS} sessions`, () => do_not_optimize(write(
 bench(`restore ${LOCKS} locks, ${SESSIONS} sessions`, () => do_not_optimize(restore(content, new Steps())));
 await run();
 
-const [writing, restoring] = [new Steps(), new Steps()];
+const writing = new Steps();
+const restoring = new Steps();
 write(machine, writing);
 restore(content, restoring);
 console.log(`${LOCKS} locks and ${SESSIONS} sessions are ${content.length} bytes`);

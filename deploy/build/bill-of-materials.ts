@@ -22,7 +22,7 @@ export function billOfMaterials(): string {
   };
   const component = { ...bill.metadata.component, type: "application", name: packageJson.name };
   const refs = new Set(libraries().map(({ name, version }) => `${name}@${version}`));
-  // npm marks what a development dependency brings as optional, although the executable contains it.
+  // npm marks development dependencies as optional, although the executable contains them.
   const components = bill.components
     .filter((library) => refs.has(library["bom-ref"]))
     .map((library) => ({ ...library, scope: "required", properties: [] }));

@@ -6,7 +6,7 @@ import type { Changes } from "../../bench/load/report/changes.ts";
 import type { Comparison } from "../../bench/load/report/comparison.ts";
 import type { Sizes } from "../../bench/load/report/sizes.ts";
 import { slowDisk } from "../../bench/load/servers/slow-disk.ts";
-import { groupsOf, WORKLOAD_NAMES } from "../../bench/load/workloads/list.ts";
+import { workloadGroups, WORKLOAD_NAMES } from "../../bench/load/workloads/list.ts";
 import { root } from "../../deploy/build/command.ts";
 import { has } from "../support/needs.ts";
 
@@ -38,7 +38,7 @@ test(
     const names = WORKLOAD_NAMES.filter((name) => ![...IDLE, ...ON_NODE, "ledger"].includes(name));
     const { rows, skipped, versions } = await smoke<Comparison>("compare", "--only", names.join());
     for (const line of skipped) console.warn(`SKIPPED in test/integration/bench-compare.test.ts: ${line}`);
-    for (const { title, contenders } of groupsOf(names).flat()) {
+    for (const { title, contenders } of workloadGroups(names).flat()) {
       const runnable = contenders.filter(({ needs }) => needs.every((peer) => peer in versions));
       const measured = rows.filter(({ workload }) => workload === title);
       expect(measured.map(({ system }) => system)).toEqual(runnable.map(({ name }) => name));

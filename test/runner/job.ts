@@ -36,7 +36,8 @@ const groups = new Set<number>();
  */
 export async function runJob({ name, inputs, deadlineMs, isBackground, environment }: Job): Promise<Outcome> {
   using folder = temporaryDirectory();
-  const [log, xml] = [join(folder.path, "log"), join(folder.path, "report.xml")];
+  const log = join(folder.path, "log");
+  const xml = join(folder.path, "report.xml");
   const command = [process.execPath, "test", "--only-failures", "--reporter=junit", `--reporter-outfile=${xml}`];
   if (isBackground) command.unshift("nice", "-n", BACKGROUND_NICENESS);
   const startMs = performance.now();

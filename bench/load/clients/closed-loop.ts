@@ -22,11 +22,11 @@ export async function repeat(
     }
   };
   await Promise.all(Array.from({ length: clients }, (_, id) => client(id)));
-  return rateOf(latencies, (performance.now() - start) / 1000);
+  return summarizeLatencies(latencies, (performance.now() - start) / 1000);
 }
 
 /** Summarizes latencies in ms, and sorts them in place. */
-export function rateOf(latencies: number[], seconds: number): Rate {
+export function summarizeLatencies(latencies: number[], seconds: number): Rate {
   latencies.sort((a, b) => a - b);
   const operations = latencies.length;
   return { value: operations / seconds, operations, p50Ms: quantile(latencies, 0.5), p99Ms: quantile(latencies, 0.99) };

@@ -18,7 +18,7 @@ export class HttpClients implements Disposable {
     return this.connections[client] as HttpConnection;
   }
 
-  /** Each client repeats the step with its own number. */
+  /** Each client repeats the step, which receives the client's index. */
   repeat(seconds: number, step: Step): Promise<Rate> {
     return repeat(this.connections.length, seconds, (client) => step(this.at(client), client));
   }

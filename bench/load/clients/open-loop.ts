@@ -1,4 +1,4 @@
-import { type Rate, rateOf } from "./closed-loop.ts";
+import { type Rate, summarizeLatencies } from "./closed-loop.ts";
 
 /** Further arrivals wait in the generator, and that wait counts as latency. */
 const MAX_IN_FLIGHT = 1_024;
@@ -38,5 +38,5 @@ export async function arrive(perSecond: number, seconds: number, step: (slot: nu
     started += 1;
     void launch(slot, plannedMs);
   }
-  return rateOf(latencies, Math.max(seconds, (performance.now() - start) / 1000));
+  return summarizeLatencies(latencies, Math.max(seconds, (performance.now() - start) / 1000));
 }

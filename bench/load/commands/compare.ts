@@ -1,14 +1,14 @@
 import { defaultProgram } from "../../../test/support/cluster/process-cluster.ts";
 import { findPeers } from "../peers/installed.ts";
-import { barsOf } from "../report/charts.ts";
-import { circumstancesOf, versionOfBuild } from "../report/circumstances.ts";
-import { type Comparison, comparisonPage, comparisonText, type Row, rowsOf } from "../report/comparison.ts";
+import { drawBars } from "../report/charts.ts";
+import { recordCircumstances, versionOfBuild } from "../report/circumstances.ts";
+import { type Comparison, comparisonPage, comparisonText, type Row, comparisonRows } from "../report/comparison.ts";
 import { writeJson, writeMeasured, writePicture } from "../report/files.ts";
 import { takeTurns } from "../rounds/rounds.ts";
 import { Stage } from "../rounds/stage.ts";
 import { slowDisk } from "../servers/slow-disk.ts";
 import { jobWorkloads } from "../workloads/jobs.ts";
-import { groupsOf, WORKLOAD_NAMES } from "../workloads/list.ts";
+import { workloadGroups, WORKLOAD_NAMES } from "../workloads/list.ts";
 import { readOptions } from "./options.ts";
 
 /** The workloads of the published table. */
@@ -30,11 +30,11 @@ const PUBLISHED = [
 export async function compare(flags: readonly string[]): Promise<void> {
   const comparison = await measure(flags, PUBLISHED);
   if (comparison === undefined) return;
-  writePicture("compare", barsOf(comparison.rows));
+  writePicture("compare", drawBars(comparison.rows));
   publish("compare", "benchmarks", comparison, comparisonPage(comparison));
 }
 
-/** Measures BullMQ's own classes on each store, for a table of its own. */
+/** Measures BullMQ's Queue and Worker on each store, for the separate table of jobs. */
 export async function jobs(flags: readonly string[]): Promise<void> {
   const comparison = await measure(
     flags,
@@ -60,11 +60,14 @@ async function measure(flags: readonly string[], only: readonly string[]): Promi
   });
   const program = defaultProgram();
   const disk = slowDisk(options.diskMs);
-  const groups = groupsOf(options.only);
+  const groups = workloadGroups(options.only);
   const wanted = groups.flat().flatMap(({ contenders }) => contenders.flatMap(({ needs }) => needs));
   const { versions, skipped } = findPeers(wanted, options.isQuick ? "working" : "current");
   for (const line of skipped) console.log(`SKIPPED, ${line}`);
-  const circumstances = circumstancesOf({ mufakat: versionOfBuild(program), bun: Bun.version, ...versions }, options);
+  const circumstances = recordCircumstances(
+    { mufakat: versionOfBuild(program), bun: Bun.version, ...versions },
+    options,
+  );
 
   const rows: Row[] = [];
   for (const group of groups) {
@@ -72,7 +75,7 @@ async function measure(flags: readonly string[], only: readonly string[]): Promi
     for (const workload of group) {
       const contenders = workload.contenders.filter(({ needs }) => needs.every((peer) => peer in versions));
       const entries = contenders.map((contender) => ({ contender, stage }));
-      rows.push(...rowsOf(workload, await takeTurns(workload, entries, options)));
+      rows.push(...comparisonRows(workload, await takeTurns(workload, entries, options)));
     }
   }
 

@@ -58,11 +58,11 @@ export function readOptions(args: readonly string[], defaults: Defaults): Option
   const effort = quick ? QUICK : defaults;
   return {
     only: values.only === undefined ? defaults.only : chosen(values.only, defaults.known),
-    rounds: numberOf("rounds", values.rounds, 1) ?? effort.rounds,
-    seconds: numberOf("seconds", values.seconds, 0.01) ?? effort.seconds,
-    warmSeconds: numberOf("warm", values.warm, 0) ?? effort.warmSeconds,
-    diskMs: numberOf("disk-ms", values["disk-ms"], 0) ?? 0,
-    megabytes: numberOf("mb", values.mb, 1) ?? (quick ? 100 : 5_000),
+    rounds: parseNumberFlag("rounds", values.rounds, 1) ?? effort.rounds,
+    seconds: parseNumberFlag("seconds", values.seconds, 0.01) ?? effort.seconds,
+    warmSeconds: parseNumberFlag("warm", values.warm, 0) ?? effort.warmSeconds,
+    diskMs: parseNumberFlag("disk-ms", values["disk-ms"], 0) ?? 0,
+    megabytes: parseNumberFlag("mb", values.mb, 1) ?? (quick ? 100 : 5_000),
     isBusy: values.busy === true,
     isQuick: quick,
     json: values.json,
@@ -101,7 +101,7 @@ function chosen(list: string, known: readonly string[]): readonly string[] {
   return names;
 }
 
-function numberOf(flag: string, text: string | undefined, min: number): number | undefined {
+function parseNumberFlag(flag: string, text: string | undefined, min: number): number | undefined {
   if (text === undefined) return undefined;
   const value = Number(text);
   if (Number.isFinite(value) && value >= min) return value;

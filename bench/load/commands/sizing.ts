@@ -1,6 +1,6 @@
 import { readFileSync } from "node:fs";
 import { defaultProgram } from "../../../test/support/cluster/process-cluster.ts";
-import { circumstancesOf, versionOfBuild } from "../report/circumstances.ts";
+import { recordCircumstances, versionOfBuild } from "../report/circumstances.ts";
 import { writeJson, writeMeasured, writePicture } from "../report/files.ts";
 import { joinedSizes, type Size, type Sizes, sizesText } from "../report/sizes.ts";
 import { Stage } from "../rounds/stage.ts";
@@ -33,7 +33,7 @@ const SIZERS: Readonly<Record<string, Sizer>> = {
 /** The published rows of each sizer. */
 const RESULTS = `${import.meta.dir}/../../results/sizing.json`;
 
-/** Measures what a node needs in each of several states. Each state has the machine to itself. */
+/** Measures a node's memory and disk use in several states. The states run one after another, so that none disturbs another. */
 export async function sizing(flags: readonly string[]): Promise<void> {
   const known = Object.keys(SIZERS);
   const options = readOptions(flags, {
@@ -47,7 +47,7 @@ export async function sizing(flags: readonly string[]): Promise<void> {
   });
   const program = defaultProgram();
   const disk = slowDisk(options.diskMs);
-  const circumstances = circumstancesOf({ mufakat: versionOfBuild(program) }, options);
+  const circumstances = recordCircumstances({ mufakat: versionOfBuild(program) }, options);
 
   const measured: Record<string, Sizes> = {};
   const pictures = new Map<string, string>();

@@ -2,14 +2,14 @@ import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { projectRoot } from "../../../test/support/source-files.ts";
 import { findPeers } from "../peers/installed.ts";
-import { type Change, changesOf, changesText } from "../report/changes.ts";
-import { circumstancesOf, versionOfBuild } from "../report/circumstances.ts";
+import { type Change, compareTurns, changesText } from "../report/changes.ts";
+import { recordCircumstances, versionOfBuild } from "../report/circumstances.ts";
 import { writeJson } from "../report/files.ts";
 import { takeTurns } from "../rounds/rounds.ts";
 import { Stage } from "../rounds/stage.ts";
 import type { Contender } from "../rounds/workload.ts";
 import { slowDisk } from "../servers/slow-disk.ts";
-import { groupsOf, WORKLOAD_NAMES } from "../workloads/list.ts";
+import { workloadGroups, WORKLOAD_NAMES } from "../workloads/list.ts";
 import { readOptions, UsageError } from "./options.ts";
 
 /** Measures this checkout's executable beside another one's. This checkout's clients drive both, except under Node. */
@@ -26,25 +26,25 @@ export async function versions(flags: readonly string[]): Promise<void> {
   const checkout = resolve(options.before);
   const programs = { before: [executableOf(checkout)], after: [executableOf(projectRoot)] };
   const builds = { before: versionOfBuild(programs.before, checkout), after: versionOfBuild(programs.after) };
-  const circumstances = circumstancesOf(builds, options);
+  const circumstances = recordCircumstances(builds, options);
   const disk = slowDisk(options.diskMs);
 
   const changes: Change[] = [];
   const skipped: string[] = [];
-  for (const group of groupsOf(options.only)) {
+  for (const group of workloadGroups(options.only)) {
     await using before = new Stage(programs.before, disk, options.isQuick, checkout);
     await using after = new Stage(programs.after, disk, options.isQuick);
     for (const workload of group) {
       for (const contender of workload.contenders.filter(({ isOurs }) => isOurs)) {
         const title = `${workload.title}; ${contender.name}`;
-        const obstacle = obstacleOf(contender, builds.before);
+        const obstacle = reasonToSkip(contender, builds.before);
         if (obstacle !== undefined) {
           skipped.push(`${title}: ${obstacle}`);
           continue;
         }
         const entries = [before, after].map((stage) => ({ contender, stage }));
         const [older, newer] = await takeTurns(workload, entries, options);
-        changes.push(...changesOf(title, workload.unit, older?.turns ?? [], newer?.turns ?? []));
+        changes.push(...compareTurns(title, workload.unit, older?.turns ?? [], newer?.turns ?? []));
       }
     }
   }
@@ -61,7 +61,7 @@ function executableOf(checkout: string): string {
 }
 
 /** The reason why the two versions cannot run the contender, if any. */
-export function obstacleOf({ since, needs }: Contender, olderBuild: string): string | undefined {
+export function reasonToSkip({ since, needs }: Contender, olderBuild: string): string | undefined {
   const [version = ""] = olderBuild.split(" ");
   if (since !== undefined && Bun.semver.order(version, since) < 0) return `it needs mufakat ${since}`;
   const missing = needs.find((peer) => !(peer in findPeers(needs, "working").versions));

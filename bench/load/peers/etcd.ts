@@ -7,7 +7,7 @@ import { HttpConnection } from "../clients/http-connection.ts";
 import { type ConnectLocks, type LockClient, repeatPairs } from "../clients/lock-client.ts";
 import type { Stage } from "../rounds/stage.ts";
 import type { Load } from "../rounds/workload.ts";
-import { Cluster, fetchStatus, HOST, type System, urlOf } from "../servers/cluster.ts";
+import { Cluster, fetchStatus, HOST, type System, loopbackUrl } from "../servers/cluster.ts";
 
 /** All keys share one long lease, so that a pair does not pay for creating one. */
 const LEASE_TTL_SECONDS = 86_400;
@@ -20,18 +20,18 @@ export interface Etcd {
 }
 
 /** Three nodes with etcd's defaults, including fsync, except for the given flags. */
-export function etcdOf(stage: Stage, flags: readonly string[] = []): Promise<Etcd> {
+export function sharedEtcd(stage: Stage, flags: readonly string[] = []): Promise<Etcd> {
   const system: System = {
     start: ({ name, directory, clientPort, peerPort }, all) =>
       stage.spawn([
         "etcd",
         `--name=${name}`,
         `--data-dir=${directory}`,
-        `--listen-client-urls=${urlOf(clientPort)}`,
-        `--advertise-client-urls=${urlOf(clientPort)}`,
-        `--listen-peer-urls=${urlOf(peerPort)}`,
-        `--initial-advertise-peer-urls=${urlOf(peerPort)}`,
-        `--initial-cluster=${all.map((member) => `${member.name}=${urlOf(member.peerPort)}`).join(",")}`,
+        `--listen-client-urls=${loopbackUrl(clientPort)}`,
+        `--advertise-client-urls=${loopbackUrl(clientPort)}`,
+        `--listen-peer-urls=${loopbackUrl(peerPort)}`,
+        `--initial-advertise-peer-urls=${loopbackUrl(peerPort)}`,
+        `--initial-cluster=${all.map((member) => `${member.name}=${loopbackUrl(member.peerPort)}`).join(",")}`,
         "--logger=zap",
         ...flags,
       ]),
@@ -52,7 +52,7 @@ export function etcdOf(stage: Stage, flags: readonly string[] = []): Promise<Etc
 
 export function gatewayPairs(outstanding: number): Load {
   return async (stage, seconds) => {
-    const { cluster, connect } = await etcdOf(stage);
+    const { cluster, connect } = await sharedEtcd(stage);
     return repeatPairs(connect, (await cluster.leader()).clientPort, outstanding, seconds);
   };
 }
@@ -60,7 +60,7 @@ export function gatewayPairs(outstanding: number): Load {
 /** Concurrent pairs share one channel to the leader. */
 export function grpcPairs(outstanding: number): Load {
   return async (stage, seconds) => {
-    const { cluster, lease } = await etcdOf(stage);
+    const { cluster, lease } = await sharedEtcd(stage);
     const { clientPort } = await cluster.leader();
     const client = await stage.once(`etcd's channel ${clientPort}`, async () =>
       stage.clients.adopt(connectGrpc(clientPort, lease), (opened) => opened.close()),

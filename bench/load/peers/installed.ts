@@ -1,7 +1,7 @@
 import { join } from "node:path";
 import manifest from "../../../package.json" with { type: "json" };
 import { postgresFolder } from "../../../test/support/postgres/postgres-server.ts";
-import { outputOf } from "../report/circumstances.ts";
+import { commandOutput } from "../report/circumstances.ts";
 
 /** Figures need the `current` version, since an old peer would flatter mufakat. A smoke test needs a `working` one. */
 const PEERS = [
@@ -50,5 +50,5 @@ export function findPeers(
 
 function installedVersion(program: string): string | undefined {
   const path = program === "postgres" ? join(postgresFolder() ?? "", program) : program;
-  return /\d+\.\d+(\.\d+)?/.exec(outputOf([path, "--version"]))?.[0];
+  return /\d+\.\d+(\.\d+)?/.exec(commandOutput([path, "--version"]))?.[0];
 }

@@ -18,7 +18,7 @@ export async function startPostgres(stage: Stage): Promise<string> {
     server.kill("SIGQUIT");
     await server.exited;
   });
-  const output = (): string => stage.outputOf(server);
+  const output = (): string => stage.commandOutput(server);
   await eventually(() => output().includes("ready to accept"), { what: () => `PostgreSQL to start\n${output()}` });
   return `postgres://test@${HOST}:${port}/postgres`;
 }

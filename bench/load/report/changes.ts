@@ -4,13 +4,13 @@ import type { Unit } from "../rounds/workload.ts";
 import { type Circumstances, circumstancesText } from "./circumstances.ts";
 import { notMeasured, range, table } from "./markdown.ts";
 
-/** One figure of two versions. */
+/** Compares one measured figure between two versions. */
 export interface Change {
   readonly workload: string;
   readonly figure: string;
   readonly before: Summary;
   readonly after: Summary;
-  /** After divided by before, round by round. */
+  /** The new version's figure divided by the old one's, for each round. */
   readonly ratio: Summary;
 }
 
@@ -19,7 +19,7 @@ export interface Changes extends Circumstances {
   readonly skipped: readonly string[];
 }
 
-export function changesOf(workload: string, unit: Unit, before: readonly Turn[], after: readonly Turn[]): Change[] {
+export function compareTurns(workload: string, unit: Unit, before: readonly Turn[], after: readonly Turn[]): Change[] {
   const figures: Record<string, (turn: Turn) => number | undefined> = {
     [unit === "/s" ? "per second" : unit]: ({ value }) => value,
     "p99 ms": ({ p99Ms }) => p99Ms,

@@ -5,7 +5,7 @@ const TITLE_PX = 44;
 const BAR_PX = 24;
 
 /** Draws a panel of bars, with its own scale, for each workload that several systems ran. */
-export function barsOf(rows: readonly Row[]): string {
+export function drawBars(rows: readonly Row[]): string {
   const groups = [...Map.groupBy(rows, (row) => row.workload)].filter(([, bars]) => bars.length > 1);
   let heightPx = 0;
   const panels = groups.map(([workload, bars]) => {
@@ -37,7 +37,7 @@ export function barsOf(rows: readonly Row[]): string {
 }
 
 /** Draws a line or bar chart, with one value of each named series for each label. */
-export function chartOf(
+export function drawChart(
   title: string,
   type: "line" | "bar",
   labels: readonly string[],

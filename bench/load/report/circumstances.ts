@@ -18,7 +18,10 @@ export interface Circumstances {
   };
 }
 
-export function circumstancesOf(versions: Circumstances["versions"], { diskMs }: { diskMs: number }): Circumstances {
+export function recordCircumstances(
+  versions: Circumstances["versions"],
+  { diskMs }: { diskMs: number },
+): Circumstances {
   const processors = cpus();
   const machine = {
     processors: processors.length,
@@ -29,7 +32,7 @@ export function circumstancesOf(versions: Circumstances["versions"], { diskMs }:
   return { at: new Date().toISOString(), loadBefore: loadavg()[0] ?? 0, diskMs, versions, machine };
 }
 
-/** The line above a table. */
+/** Formats the machine and the software versions for the line above a table. */
 export function circumstancesText({ versions, machine, diskMs }: Circumstances): string {
   const disk = diskMs === 0 ? "" : `, ${diskMs} ms added to each sync`;
   const named = Object.entries(versions).map(([name, version]) => `${name} ${version}`);
@@ -38,12 +41,12 @@ export function circumstancesText({ versions, machine, diskMs }: Circumstances):
 
 /** The program's version, its checkout's commit, and whether it is an executable. */
 export function versionOfBuild(program: Program, checkout: string = projectRoot): string {
-  const commit = outputOf(["git", "-C", checkout, "rev-parse", "--short", "HEAD"]) || "unknown commit";
-  return `${outputOf([...program, "--version"])} (${commit}, ${program.length === 1 ? "executable" : "sources"})`;
+  const commit = commandOutput(["git", "-C", checkout, "rev-parse", "--short", "HEAD"]) || "unknown commit";
+  return `${commandOutput([...program, "--version"])} (${commit}, ${program.length === 1 ? "executable" : "sources"})`;
 }
 
 /** A command's standard output, or nothing if its program is not installed. */
-export function outputOf(command: readonly string[]): string {
+export function commandOutput(command: readonly string[]): string {
   if (Bun.which(command[0] ?? "") === null) return "";
   return Bun.spawnSync([...command], { stderr: "ignore" })
     .stdout.toString()

@@ -12,10 +12,10 @@ export interface Row {
   readonly unit: Unit;
   readonly p50Ms?: number | undefined;
   readonly p99Ms?: number | undefined;
-  /** The totals of all rounds. */
+  /** This count and `staleReads` are sums over all rounds. */
   readonly operations?: number | undefined;
   readonly staleReads?: number | undefined;
-  /** How many times as fast mufakat is. Absent in mufakat's own rows, unless one names another. */
+  /** How many times as fast mufakat is. A row of mufakat has this only if its contender sets `against`. */
   readonly lead?: number | undefined;
 }
 
@@ -24,7 +24,7 @@ export interface Comparison extends Circumstances {
   readonly skipped: readonly string[];
 }
 
-export function rowsOf({ title, unit }: Workload, results: readonly Result[]): Row[] {
+export function comparisonRows({ title, unit }: Workload, results: readonly Result[]): Row[] {
   const valuesOf = (result: Result | undefined): number[] => result?.turns.map(({ value }) => value) ?? [];
   return results.map((result) => {
     const { contender, turns } = result;

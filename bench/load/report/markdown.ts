@@ -1,6 +1,6 @@
 import type { Summary } from "../rounds/summary.ts";
 
-/** A number with separators between thousands, or nothing. */
+/** Formats a number with separators between thousands. A missing number gives an empty cell. */
 export function figure(value: number | undefined, digits = 0): string {
   return value?.toLocaleString("en-US", { minimumFractionDigits: digits, maximumFractionDigits: digits }) ?? "";
 }

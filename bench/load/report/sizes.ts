@@ -1,7 +1,7 @@
 import { type Circumstances, circumstancesText } from "./circumstances.ts";
 import { figure, table } from "./markdown.ts";
 
-/** What one node needs in some state. */
+/** The resources that one node uses in a given state. */
 export interface Size {
   readonly state: string;
   readonly memoryMiB: number;

@@ -15,9 +15,9 @@ export interface Entry {
   readonly stage: Stage;
 }
 
-/** A sample, with what mufakat's nodes used for it. */
+/** A sample, with the processor time and memory that mufakat's nodes used to produce it. */
 export interface Turn extends Sample {
-  /** The total of all nodes. */
+  /** The processor time of all nodes together. */
   readonly cpuSeconds: number;
   /** The median node's memory after the turn. */
   readonly residentMiB: number;
@@ -25,7 +25,7 @@ export interface Turn extends Sample {
 
 export interface Result {
   readonly contender: Contender;
-  /** One for each round. */
+  /** The contender has one turn in each round. */
   readonly turns: readonly Turn[];
 }
 

@@ -71,7 +71,7 @@ export class Stage implements AsyncDisposable {
   }
 
   /** The end of a server's output, for error messages. */
-  outputOf(server: Bun.Subprocess): string {
+  commandOutput(server: Bun.Subprocess): string {
     return readFileSync(this.logs.get(server) ?? "", "utf8").slice(-1_000);
   }
 

@@ -10,13 +10,13 @@ export interface Workload {
   readonly name: string;
   readonly title: string;
   readonly unit: Unit;
-  /** A peer's figures are compared with those of the first, unless it names another. */
+  /** Each peer is compared with the first contender, unless it sets `against`. */
   readonly contenders: readonly Contender[];
 }
 
 /** The result of one turn. */
 export interface Sample {
-  /** In the workload's unit. */
+  /** The measured figure, in the workload's unit. */
   readonly value: number;
   readonly operations?: number;
   readonly p50Ms?: number;
@@ -32,7 +32,7 @@ export interface Contender {
   readonly name: string;
   readonly load: Load;
   readonly isOurs: boolean;
-  /** The programs without which it is skipped. */
+  /** The contender is skipped unless these programs are installed. */
   readonly needs: readonly PeerProgram[];
   /** The first release of mufakat that can take the load. */
   readonly since?: string;

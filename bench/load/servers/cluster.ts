@@ -4,7 +4,7 @@ import { isRunning, type Stage } from "../rounds/stage.ts";
 
 export const HOST = "127.0.0.1";
 
-export function urlOf(port: number): string {
+export function loopbackUrl(port: number): string {
   return `http://${HOST}:${port}`;
 }
 
@@ -12,7 +12,7 @@ export interface Member {
   readonly name: string;
   readonly clientPort: number;
   readonly peerPort: number;
-  /** For a system that reports its state on a port of its own. */
+  /** Only a system that reports its state on a separate port uses this one. */
   readonly statusPort: number;
   readonly directory: string;
 }
@@ -81,14 +81,14 @@ export class Cluster {
       if (views.some((view) => view.leader !== leader)) return undefined;
       return this.members[views.findIndex((view) => view.id === leader)];
     };
-    const outputs = (): string[] => [...this.processes.values()].map((node) => this.stage.outputOf(node));
+    const outputs = (): string[] => [...this.processes.values()].map((node) => this.stage.commandOutput(node));
     return eventually(agreed, { deadlineMs: 60_000, what: () => `an agreed leader\n${outputs().join("\n---\n")}` });
   }
 }
 
 /** Reads a node's JSON status. @throws if the node does not answer within a second */
 export async function fetchStatus<Status>(port: number, path: string, init: RequestInit = {}): Promise<Status> {
-  const response = await fetch(`${urlOf(port)}${path}`, { ...init, signal: AbortSignal.timeout(1_000) });
+  const response = await fetch(`${loopbackUrl(port)}${path}`, { ...init, signal: AbortSignal.timeout(1_000) });
   if (!response.ok) throw new Error(`${path}: ${response.status} ${await response.text()}`);
   return (await response.json()) as Status;
 }

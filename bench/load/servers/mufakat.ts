@@ -1,10 +1,10 @@
 import { type Cluster as Client, connect } from "../../../src/client/index.ts";
 import { eventually } from "../../../test/support/eventually.ts";
 import type { Stage } from "../rounds/stage.ts";
-import { Cluster, fetchStatus, HOST, type Member, type System, urlOf } from "./cluster.ts";
+import { Cluster, fetchStatus, HOST, type Member, type System, loopbackUrl } from "./cluster.ts";
 
 export const CLUSTER_NAME = "bench";
-/** The first release with the connection. */
+/** The first release that serves the client's WebSocket connection. */
 export const CONNECTION_SINCE = "0.2.0";
 
 /** Returns a node's further flags for `serve`. */
@@ -32,33 +32,34 @@ export async function startMufakat(stage: Stage, size: number, flags: Flags = ()
   };
   const cluster = await Cluster.start(stage, system, size);
   // Every group of a new cluster starts at feature level 1, and raises it in one step.
-  const isRaised = async (): Promise<boolean> => !/^mufakat_feature_level\{.*\} [01]$/m.test(await metricsOf(cluster));
+  const isRaised = async (): Promise<boolean> =>
+    !/^mufakat_feature_level\{.*\} [01]$/m.test(await scrapeMetrics(cluster));
   await eventually(isRaised, { intervalMs: 200, what: "every group to raise its feature level" });
   return cluster;
 }
 
-/** The stage's usual cluster. */
+/** Returns the cluster of three nodes that the stage's workloads share. */
 export function threeNodes(stage: Stage): Promise<Cluster> {
   return stage.once("mufakat", () => startMufakat(stage, 3));
 }
 
 /** The client library, over the connection to {@link threeNodes}. */
-export function clientOf(stage: Stage): Promise<Client> {
+export function sharedClient(stage: Stage): Promise<Client> {
   return stage.once("mufakat's client", async () => {
     const cluster = await threeNodes(stage);
     stage.clients.defer(() => reportRefusals(cluster));
-    return stage.clients.use(connect(cluster.ports.map(urlOf), { transport: "connection" }));
+    return stage.clients.use(connect(cluster.ports.map(loopbackUrl), { transport: "connection" }));
   });
 }
 
 /** The pages of `/metrics` of all nodes, joined. */
-export async function metricsOf({ ports }: Cluster): Promise<string> {
-  const pages = await Promise.all(ports.map(async (port) => (await fetch(`${urlOf(port)}/metrics`)).text()));
+export async function scrapeMetrics({ ports }: Cluster): Promise<string> {
+  const pages = await Promise.all(ports.map(async (port) => (await fetch(`${loopbackUrl(port)}/metrics`)).text()));
   return pages.join("");
 }
 
 /** The client retries refusals, so only the nodes' counters show them. 499 is a poll that a stopping worker ended. */
 async function reportRefusals(cluster: Cluster): Promise<void> {
   const refusals = /^mufakat_requests_total\{.*transport="connection".*status="(?!200|499).*$/gm;
-  for (const [line] of (await metricsOf(cluster)).matchAll(refusals)) console.log(`REFUSED AND RETRIED: ${line}`);
+  for (const [line] of (await scrapeMetrics(cluster)).matchAll(refusals)) console.log(`REFUSED AND RETRIED: ${line}`);
 }

@@ -2,11 +2,11 @@ import { eventually } from "../../../test/support/eventually.ts";
 import { HttpClients } from "../clients/http-clients.ts";
 import type { HttpConnection } from "../clients/http-connection.ts";
 import { figure } from "../report/markdown.ts";
-import { urlOf } from "../servers/cluster.ts";
+import { loopbackUrl } from "../servers/cluster.ts";
 import { startMufakat } from "../servers/mufakat.ts";
 import { peakMiBOf } from "../servers/usage.ts";
 import { QUEUE } from "../workloads/messages/pass.ts";
-import { restartAll, type Sizer, sizeOf } from "./sizer.ts";
+import { restartAll, type Sizer, measureSize } from "./sizer.ts";
 
 const MESSAGE_BYTES = 10_000;
 const BATCH = 50;
@@ -37,15 +37,15 @@ function sizerOf(kind: string, optionsOf: (typeof KINDS)[string]): Sizer {
     using publishers = await HttpClients.open(node.ports, CLIENTS);
     await publishers.share(batches, (connection, batch) => {
       const numbers = Array.from({ length: BATCH }, (_, i) => batch * BATCH + i);
-      const messages = numbers.map((number) => ({ data: dataOf(number), ...optionsOf(number, megabytes) }));
+      const messages = numbers.map((number) => ({ data: numberedBody(number), ...optionsOf(number, megabytes) }));
       const client = publishers.connections.indexOf(connection) + 1;
       return post(connection, `${PATH}/batch`, { messages, request_id: `${client}:${batch + 1}:${batch + 1}` });
     });
-    const size = sizeOf(`${figure(megabytes)} MB of ${kind} 10 kB messages, 1 node`, node);
+    const size = measureSize(`${figure(megabytes)} MB of ${kind} 10 kB messages, 1 node`, node);
     const fillMiB = peakMiBOf(node.pids);
     console.log(`${kind}: peak ${figure(fillMiB)} MiB while filling`);
 
-    const restartSeconds = await restartAll(node, (port) => fetch(`${urlOf(port)}${PATH}/stats`), PATIENCE_MS);
+    const restartSeconds = await restartAll(node, (port) => fetch(`${loopbackUrl(port)}${PATH}/stats`), PATIENCE_MS);
     if (kind === "dead") await redrive(node.ports, batches * BATCH);
     // The node would close connections that were idle during a long redrive.
     using consumers = await HttpClients.open(node.ports, CLIENTS);
@@ -65,7 +65,7 @@ async function post(connection: HttpConnection, path: string, fields: object): P
   }
 }
 
-function dataOf(number: number): string {
+function numberedBody(number: number): string {
   return `${number}`.padEnd(MESSAGE_BYTES - 2, ` ${number}`);
 }
 
@@ -92,7 +92,7 @@ async function consume(connection: HttpConnection, seen: Set<number>, count: num
     }
     for (const { data } of messages) {
       const number = Number.parseInt(data, 10);
-      if (data !== dataOf(number)) throw new Error(`the body of message ${number} has changed`);
+      if (data !== numberedBody(number)) throw new Error(`the body of message ${number} has changed`);
       seen.add(number);
     }
     const tokens = messages.map((message) => message.ack_token);

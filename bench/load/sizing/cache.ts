@@ -3,7 +3,7 @@ import { figure } from "../report/markdown.ts";
 import { startMufakat } from "../servers/mufakat.ts";
 import { MIB, residentMiBOf } from "../servers/usage.ts";
 import { untilCacheServes } from "../workloads/cache/workloads.ts";
-import { type Sizer, sizeOf } from "./sizer.ts";
+import { type Sizer, measureSize } from "./sizer.ts";
 
 const VALUES = 100_000;
 const VALUE = "x".repeat(1_024);
@@ -22,5 +22,5 @@ export const sizeCache: Sizer = async (stage, { warmSeconds, seconds }) => {
   const baselineMiB = await memoryAfterWrites(() => "one");
   const takenMiB = (await memoryAfterWrites((number) => `value-${number}`)) - baselineMiB;
   const note = `${figure((takenMiB * MIB) / (values * VALUE.length), 1)} B per stored byte`;
-  return [{ ...sizeOf(`${figure(values)} cached values of 1 kB, 1 node`, node), note }];
+  return [{ ...measureSize(`${figure(values)} cached values of 1 kB, 1 node`, node), note }];
 };

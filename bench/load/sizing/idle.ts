@@ -2,7 +2,7 @@ import { figure } from "../report/markdown.ts";
 import type { Size } from "../report/sizes.ts";
 import { threeNodes } from "../servers/mufakat.ts";
 import { IDLE_QUEUES, idleWith } from "../workloads/idle.ts";
-import { type Sizer, sizeOf } from "./sizer.ts";
+import { type Sizer, measureSize } from "./sizer.ts";
 
 export const sizeIdle: Sizer = async (stage, { seconds }) => {
   const sizes: Size[] = [];
@@ -12,7 +12,7 @@ export const sizeIdle: Sizer = async (stage, { seconds }) => {
     await watch(stage, seconds);
     const { value } = await watch(stage, seconds);
     const state = queues === 0 ? "idle" : `idle, ${figure(stage.sized(queues))} queues`;
-    sizes.push({ ...sizeOf(state, await threeNodes(stage)), note: `${figure(value, 1)} % of a core` });
+    sizes.push({ ...measureSize(state, await threeNodes(stage)), note: `${figure(value, 1)} % of a core` });
   }
   return sizes;
 };

@@ -3,31 +3,33 @@ import { Redis } from "ioredis";
 import { backend } from "../../../src/bullmq/index.ts";
 import { JobLink } from "../../../src/bullmq/link.ts";
 import { type Cluster as Client, connect } from "../../../src/client/index.ts";
-import { bodyOf } from "../clients/body.ts";
+import { jsonBodyOfSize } from "../clients/body.ts";
 import { Credits } from "../clients/credits.ts";
 import { startRedis } from "../peers/redis.ts";
 import { figure } from "../report/markdown.ts";
 import type { Stage } from "../rounds/stage.ts";
-import { type Cluster, HOST, urlOf } from "../servers/cluster.ts";
+import { type Cluster, HOST, loopbackUrl } from "../servers/cluster.ts";
 import { threeNodes } from "../servers/mufakat.ts";
 import { MIB, peakMiBOf, untilQuiet } from "../servers/usage.ts";
 import { OUTSTANDING, QUEUE, repeatPasses } from "../workloads/messages/pass.ts";
-import { restartAll, type Sizer, sizeOf } from "./sizer.ts";
+import { restartAll, type Sizer, measureSize } from "./sizer.ts";
 
 const JOBS = 1_000_000;
 const FEW_JOBS = 1_000;
-const DATA: unknown = JSON.parse(bodyOf(1_000));
+const DATA: unknown = JSON.parse(jsonBodyOfSize(1_000));
 const BULK = 500;
-/** They lie in different shards. */
-const [MANY, FEW] = ["bull", "shop"];
+/** These two prefixes map to different shards. */
+const MANY_PREFIX = "bull";
+const FEW_PREFIX = "shop";
 
-/** Keeps a million completed jobs. Compares the rate of new jobs with that beside a thousand, and the memory with Redis's. */
+/** Keeps a million completed jobs. Compares the rate with that of a queue that keeps a thousand, and the memory with Redis's. */
 export const sizeJobs: Sizer = async (stage, { seconds, warmSeconds }) => {
   const cluster = await threeNodes(stage);
-  const [few, jobs] = [stage.sized(FEW_JOBS), stage.sized(JOBS)];
-  await using client = connect(cluster.ports.map(urlOf), { timeoutMs: 300_000 });
+  const few = stage.sized(FEW_JOBS);
+  const jobs = stage.sized(JOBS);
+  await using client = connect(cluster.ports.map(loopbackUrl), { timeoutMs: 300_000 });
   const rateBeside = async (prefix: string, kept: number): Promise<number> => {
-    const queue = queueOf(client, prefix);
+    const queue = openJobQueue(client, prefix);
     await keep(queue, client, kept);
     await untilQuiet(cluster.pids, 60);
     await circulate(queue, client, kept, warmSeconds);
@@ -35,14 +37,16 @@ export const sizeJobs: Sizer = async (stage, { seconds, warmSeconds }) => {
     await queue.close();
     return rate;
   };
-  // The first rate has the smaller heap, and the last the warmer code. The better one counts.
-  const [first, many, last] = [await rateBeside(FEW, few), await rateBeside(MANY, jobs), await rateBeside(FEW, few)];
+  // The small queue runs twice: first with a smaller heap, then with warmer code. Its better rate is the baseline.
+  const first = await rateBeside(FEW_PREFIX, few);
+  const many = await rateBeside(MANY_PREFIX, jobs);
+  const last = await rateBeside(FEW_PREFIX, few);
   const slowdown = Math.max(first, last) / many;
-  const size = sizeOf(`${figure(jobs)} completed jobs of 1 kB`, cluster);
+  const size = measureSize(`${figure(jobs)} completed jobs of 1 kB`, cluster);
   const fillMiB = peakMiBOf(cluster.pids);
 
-  const restartSeconds = await restartAll(cluster, (port) => fetch(`${urlOf(port)}/jobs`));
-  const queue = queueOf(client, MANY);
+  const restartSeconds = await restartAll(cluster, (port) => fetch(`${loopbackUrl(port)}/jobs`));
+  const queue = openJobQueue(client, MANY_PREFIX);
   const count = await queue.getCompletedCount();
   if (count !== jobs) throw new Error(`${count} of ${jobs} jobs are kept`);
   await queue.close();
@@ -54,7 +58,7 @@ export const sizeJobs: Sizer = async (stage, { seconds, warmSeconds }) => {
   return [{ ...size, restartSeconds, note: notes.join("; ") }];
 };
 
-function queueOf(client: Client, prefix: string): Queue {
+function openJobQueue(client: Client, prefix: string): Queue {
   return new Queue(QUEUE, { connection: {}, prefix }, backend(client)) as Queue;
 }
 
@@ -101,7 +105,7 @@ async function circulate(queue: Queue, client: Client, kept: number, seconds: nu
   return value;
 }
 
-/** The jobs only wait in Redis, where they are smaller than completed ones. */
+/** Redis gets waiting jobs, which are smaller than completed ones, so the comparison favours Redis. */
 async function redisNote(stage: Stage, cluster: Cluster, jobs: number): Promise<string[]> {
   if (Bun.which("redis-server") === null) return [];
   await cluster.killAll();

@@ -1,11 +1,11 @@
-import { chartOf } from "../report/charts.ts";
+import { drawChart } from "../report/charts.ts";
 import { figure } from "../report/markdown.ts";
 import type { Size } from "../report/sizes.ts";
 import type { Cluster } from "../servers/cluster.ts";
 import { startMufakat } from "../servers/mufakat.ts";
 import { untilCacheServes } from "../workloads/cache/workloads.ts";
 import { crowd, type CrowdRate } from "../workloads/mixed/crowd.ts";
-import { type Sizer, sizeOf } from "./sizer.ts";
+import { type Sizer, measureSize } from "./sizer.ts";
 
 const CLUSTERS = { "1 node": 1, "3 nodes": 3, "5 nodes": 5 };
 /** The resolution of the fail-over chart. */
@@ -20,7 +20,7 @@ export const sizeMixed: Sizer = async (stage, { warmSeconds, seconds }, pictures
     await crowd(await untilCacheServes(cluster), warmSeconds);
     const rate = await crowd(cluster.ports, seconds);
     const failed = rate.failures === 0 ? "" : `, ${figure(rate.failures)} failed`;
-    sizes.push({ ...sizeOf(`mixed load, ${label}`, cluster), note: `${figure(rate.value)} requests/s${failed}` });
+    sizes.push({ ...measureSize(`mixed load, ${label}`, cluster), note: `${figure(rate.value)} requests/s${failed}` });
     rates.push(rate);
     if (nodes === 3) pictures.set("mixed-failover", await failoverChart(cluster, seconds));
     await cluster.killAll();
@@ -30,9 +30,9 @@ export const sizeMixed: Sizer = async (stage, { warmSeconds, seconds }, pictures
   const latency = { "p50, ms": rates.map(({ p50Ms }) => p50Ms), "p99, ms": rates.map(({ p99Ms }) => p99Ms) };
   pictures.set(
     "mixed-throughput",
-    chartOf("The cost of replication: the same machine, more copies", "bar", labels, throughput),
+    drawChart("The cost of replication: the same machine, more copies", "bar", labels, throughput),
   );
-  pictures.set("mixed-latency", chartOf("Latency under stress", "bar", labels, latency));
+  pictures.set("mixed-latency", drawChart("Latency under stress", "bar", labels, latency));
   return sizes;
 };
 
@@ -48,5 +48,5 @@ async function failoverChart(cluster: Cluster, killAfterSeconds: number): Promis
   const labels = steps.map((step) => `${(step * STEP_MS) / 1000} s`);
   const perSecond = steps.map((step) => ((replies.get(step)?.length ?? 0) * 1000) / STEP_MS);
   const title = `Three nodes, whose leader is killed after ${killAfterSeconds} s`;
-  return chartOf(title, "line", labels, { "requests/s": perSecond });
+  return drawChart(title, "line", labels, { "requests/s": perSecond });
 }

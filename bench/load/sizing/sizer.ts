@@ -3,7 +3,7 @@ import type { Size } from "../report/sizes.ts";
 import type { Effort } from "../rounds/rounds.ts";
 import type { Stage } from "../rounds/stage.ts";
 import { median } from "../rounds/summary.ts";
-import { type Cluster, urlOf } from "../servers/cluster.ts";
+import { type Cluster, loopbackUrl } from "../servers/cluster.ts";
 import { diskMiBOf, residentMiBOf } from "../servers/usage.ts";
 
 /** Brings nodes into some states and measures them. It may add SVG charts to `pictures`, by file name. */
@@ -14,7 +14,7 @@ export type Sizer = (
 ) => Promise<Size[]>;
 
 /** The memory and disk space of the cluster's median node. */
-export function sizeOf(state: string, { pids, members }: Cluster): Size {
+export function measureSize(state: string, { pids, members }: Cluster): Size {
   const diskMiB = median(members.map(({ directory }) => diskMiBOf(directory)));
   return { state, memoryMiB: residentMiBOf(pids), diskMiB };
 }
@@ -29,7 +29,8 @@ export async function restartAll(
   const startMs = performance.now();
   for (const member of cluster.members) cluster.startNode(member);
   for (const port of cluster.ports) {
-    const serves = async (): Promise<boolean> => (await fetch(`${urlOf(port)}/readyz`)).ok && (await request(port)).ok;
+    const serves = async (): Promise<boolean> =>
+      (await fetch(`${loopbackUrl(port)}/readyz`)).ok && (await request(port)).ok;
     await eventually(serves, { deadlineMs, what: "a restarted node serves" });
   }
   return (performance.now() - startMs) / 1000;

@@ -5,15 +5,15 @@ import { startMufakat } from "../servers/mufakat.ts";
 import { peakMiBOf } from "../servers/usage.ts";
 import { queueRoutes } from "../workloads/messages/http-pass.ts";
 import { createSqsQueue, sqsRoutes } from "../workloads/messages/sqs-pass.ts";
-import { type Sizer, sizeOf } from "./sizer.ts";
+import { type Sizer, measureSize } from "./sizer.ts";
 
 const MESSAGES = 2_000_000;
-/** It is not JSON, so SQS stores it in an envelope. */
+/** This body is not JSON, so the node stores it in an SQS envelope. */
 const TEXT = "x".repeat(200);
 const BATCH = 10;
 const CLIENTS = 64;
 
-/** The same backlog through both protocols, each on a new node. */
+/** Builds the same backlog through the native and the SQS protocol, each on a new node. */
 export const sizeSqs: Sizer = async (stage) => {
   const messages = stage.sized(MESSAGES);
   const sizes: Size[] = [];
@@ -23,7 +23,7 @@ export const sizeSqs: Sizer = async (stage) => {
     if (kind === "SQS") await createSqsQueue(clients.at(0));
     const routes = kind === "SQS" ? sqsRoutes(BATCH, TEXT) : queueRoutes(BATCH, JSON.stringify(TEXT));
     await clients.share(messages / BATCH, (connection) => routes.publish(connection));
-    const size = sizeOf(`${figure(messages)} ${kind} messages of ${TEXT.length} B, 1 node`, node);
+    const size = measureSize(`${figure(messages)} ${kind} messages of ${TEXT.length} B, 1 node`, node);
     sizes.push({ ...size, note: `peak ${figure(peakMiBOf(node.pids))} MiB` });
     await node.killAll();
   }

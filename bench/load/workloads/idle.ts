@@ -1,4 +1,4 @@
-import { bodyOf } from "../clients/body.ts";
+import { jsonBodyOfSize } from "../clients/body.ts";
 import { HttpClients } from "../clients/http-clients.ts";
 import { type Load, ours, type Workload } from "../rounds/workload.ts";
 import { threeNodes } from "../servers/mufakat.ts";
@@ -15,7 +15,7 @@ export function idleWith(queues: number): Load {
     await stage.once(`${queues} queues`, async () => {
       using clients = await HttpClients.open(ports, 64);
       await clients.share(stage.sized(queues), (connection, i) =>
-        connection.call("POST", `/queue/idle-${i}`, bodyOf(100)),
+        connection.call("POST", `/queue/idle-${i}`, jsonBodyOfSize(100)),
       );
     });
     await stage.once("the first minute", () => Bun.sleep(stage.sized(REST_MS)));

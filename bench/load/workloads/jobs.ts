@@ -8,7 +8,7 @@ import { startRedis } from "../peers/redis.ts";
 import type { Stage } from "../rounds/stage.ts";
 import { type Contender, type Load, ours, peer, type Sample, type Workload } from "../rounds/workload.ts";
 import { HOST } from "../servers/cluster.ts";
-import { clientOf } from "../servers/mufakat.ts";
+import { sharedClient } from "../servers/mufakat.ts";
 import { DATA, OUTSTANDING, QUEUE, repeatPasses } from "./messages/pass.ts";
 
 const BACKLOG = 5_000;
@@ -40,7 +40,7 @@ const drain: Drive = async (queue, work, stage) => {
   return { value: (1000 * operations) / (performance.now() - startMs), operations };
 };
 
-function loadOf(drive: Drive, storeOf: (stage: Stage) => Promise<Store>): Load {
+function jobLoad(drive: Drive, storeOf: (stage: Stage) => Promise<Store>): Load {
   return async (stage, seconds) => {
     const { connection, factory } = (await storeOf(stage)) as {
       connection: ConnectionOptions;
@@ -70,7 +70,7 @@ function loadOf(drive: Drive, storeOf: (stage: Stage) => Promise<Store>): Load {
 }
 
 async function onMufakat(stage: Stage): Promise<Store> {
-  return { connection: {}, factory: backend(await clientOf(stage)) };
+  return { connection: {}, factory: backend(await sharedClient(stage)) };
 }
 
 async function onRedis(stage: Stage): Promise<Store> {
@@ -84,9 +84,9 @@ async function onPostgres(stage: Stage): Promise<Store> {
 
 function contenders(drive: Drive): Contender[] {
   return [
-    ours("", loadOf(drive, onMufakat), { since: "0.3.0" }),
-    peer("Redis, appendfsync always", loadOf(drive, onRedis), { needs: ["redis-server"] }),
-    peer("PostgreSQL, synchronous_commit", loadOf(drive, onPostgres), { needs: ["postgres"] }),
+    ours("", jobLoad(drive, onMufakat), { since: "0.3.0" }),
+    peer("Redis, appendfsync always", jobLoad(drive, onRedis), { needs: ["redis-server"] }),
+    peer("PostgreSQL, synchronous_commit", jobLoad(drive, onPostgres), { needs: ["postgres"] }),
   ];
 }
 

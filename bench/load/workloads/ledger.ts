@@ -1,20 +1,20 @@
 import { join } from "node:path";
 import { GENESIS_FILE, secretsFile, writeGenesis } from "../../../src/server/ledger/genesis.ts";
 import { eventually } from "../../../test/support/eventually.ts";
-import { bodyOf } from "../clients/body.ts";
+import { jsonBodyOfSize } from "../clients/body.ts";
 import type { Rate } from "../clients/closed-loop.ts";
 import { HttpClients } from "../clients/http-clients.ts";
 import type { Stage } from "../rounds/stage.ts";
 import { ours, type Workload } from "../rounds/workload.ts";
-import { type Cluster, HOST, urlOf } from "../servers/cluster.ts";
+import { type Cluster, HOST, loopbackUrl } from "../servers/cluster.ts";
 import { CLUSTER_NAME, startMufakat } from "../servers/mufakat.ts";
 
 const OUTSTANDING = 256;
 const PATH = "/pbft/request";
-const BODY = bodyOf(128);
+const BODY = jsonBodyOfSize(128);
 
 /** Four nodes, the fewest that tolerate a faulty one. */
-export function validatorsOf(stage: Stage): Promise<Cluster> {
+export function sharedValidators(stage: Stage): Promise<Cluster> {
   return stage.once("validators", async () => {
     const keys = stage.newDirectory();
     const genesis = join(keys, GENESIS_FILE);
@@ -31,12 +31,12 @@ export function validatorsOf(stage: Stage): Promise<Cluster> {
 }
 
 export function appendAt(port: number): Promise<Response> {
-  return fetch(`${urlOf(port)}${PATH}`, { method: "POST", body: BODY });
+  return fetch(`${loopbackUrl(port)}${PATH}`, { method: "POST", body: BODY });
 }
 
 /** Appends entries of 128 B through all nodes, which sign them. */
 export async function appendEntries(stage: Stage, seconds: number): Promise<Rate> {
-  const cluster = await validatorsOf(stage);
+  const cluster = await sharedValidators(stage);
   using clients = await HttpClients.open(cluster.ports, OUTSTANDING);
   return await clients.repeat(seconds, (connection) => connection.call("POST", PATH, BODY));
 }

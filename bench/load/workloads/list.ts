@@ -25,6 +25,6 @@ const GROUPS: readonly (readonly Workload[])[] = [
 export const WORKLOAD_NAMES: readonly string[] = GROUPS.flat().map(({ name }) => name);
 
 /** The named workloads, in their groups. */
-export function groupsOf(names: readonly string[]): Workload[][] {
+export function workloadGroups(names: readonly string[]): Workload[][] {
   return GROUPS.map((group) => group.filter(({ name }) => names.includes(name))).filter((group) => group.length > 0);
 }

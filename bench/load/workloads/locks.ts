@@ -4,12 +4,12 @@ import { arrive } from "../clients/open-loop.ts";
 import { gatewayPairs, grpcPairs } from "../peers/etcd.ts";
 import { redlockPairs } from "../peers/redlock.ts";
 import { type Contender, halved, type Load, ours, peer, type Workload } from "../rounds/workload.ts";
-import { clientOf, CONNECTION_SINCE, threeNodes } from "../servers/mufakat.ts";
+import { sharedClient, CONNECTION_SINCE, threeNodes } from "../servers/mufakat.ts";
 
 const PEAK_OUTSTANDING = 64;
 
 function connectionPairs(outstanding: number): Load {
-  return async (stage, seconds) => libraryPairs(await clientOf(stage), outstanding, seconds);
+  return async (stage, seconds) => libraryPairs(await sharedClient(stage), outstanding, seconds);
 }
 
 function httpPairs(outstanding: number): Load {
@@ -21,13 +21,13 @@ function httpPairs(outstanding: number): Load {
 
 /** Each turn measures the peak rate first, because it depends on the machine and on how warm the nodes are. */
 const arrivingPairs: Load = async (stage, seconds) => {
-  const client = await clientOf(stage);
+  const client = await sharedClient(stage);
   const peak = await libraryPairs(client, PEAK_OUTSTANDING, seconds / 2);
   const sample = await arrive(peak.value / 2, seconds, (slot) => pair(client, slot));
   return { ...sample, operations: sample.operations + peak.operations };
 };
 
-const releasedInBackground: Load = async (stage, seconds) => backgroundPairs(await clientOf(stage), seconds);
+const releasedInBackground: Load = async (stage, seconds) => backgroundPairs(await sharedClient(stage), seconds);
 
 function syncedRedlock(outstanding: number): Contender {
   return peer("Redlock, appendfsync always", redlockPairs("always", outstanding), { needs: ["redis-server"] });

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { cleanEnvironment } from "../../../test/support/cluster/process-cluster.ts";
 import type { Stage } from "../rounds/stage.ts";
 import { type Load, ours, type Sample, type Workload } from "../rounds/workload.ts";
-import { urlOf } from "../servers/cluster.ts";
+import { loopbackUrl } from "../servers/cluster.ts";
 import { CONNECTION_SINCE, threeNodes } from "../servers/mufakat.ts";
 
 type Run = (name: string, size: number, seconds: number) => Promise<Sample>;
@@ -20,7 +20,7 @@ async function startClient(stage: Stage): Promise<Run> {
     import { createInterface } from "node:readline";
     import { connect } from "mufakat";
     import * as loads from ${JSON.stringify(outputs[0]?.path)};
-    const client = connect(${JSON.stringify((await threeNodes(stage)).ports.map(urlOf))}, ${options});
+    const client = connect(${JSON.stringify((await threeNodes(stage)).ports.map(loopbackUrl))}, ${options});
     for await (const line of createInterface(process.stdin)) {
       const [name, size, seconds] = JSON.parse(line);
       console.log(JSON.stringify(await loads[name](client, size, seconds)));

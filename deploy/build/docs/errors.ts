@@ -3,7 +3,7 @@ import { ownCodes } from "../../../src/cli/support/cli-error.ts";
 import { limits } from "../../../src/kernel/limits.ts";
 import { code, generatedFrom, table } from "./markdown.ts";
 
-/** What the default message does not say. */
+/** The reference adds these explanations to the errors' default messages. */
 const notes: Partial<Readonly<Record<ErrorCode, string>>> = {
   bad_request: "A field is invalid or unknown, or an `Idempotency-Key` was reused for another request. See `details`.",
   unauthorized: "See [refused tokens](#refused-tokens).",

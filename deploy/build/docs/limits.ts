@@ -5,7 +5,7 @@ import { code, generatedFrom, table } from "./markdown.ts";
 
 const values = { ...limits, handshakeTimeoutMs: peerTimings.handshakeTimeoutMs };
 type Name = keyof typeof values;
-/** What a limit applies to, what happens beyond it, and the series that counts that, unless it is the usual one. */
+/** A row says what a limit applies to and what happens beyond it. It names a metric only if the usual one does not apply. */
 type Row = readonly [what: string, beyond: string, metric?: string];
 type Rows = Partial<Readonly<Record<Name, Row>>>;
 

@@ -17,7 +17,7 @@ export function code(text: string): string {
   return `\`${text}\``;
 }
 
-/** Converts a help text. */
+/** Converts a command's help text to Markdown. */
 export function markdown(text: string): string {
   return text.replaceAll(CODE, (found, command?: string) => code(command ?? found));
 }

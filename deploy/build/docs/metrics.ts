@@ -72,7 +72,7 @@ failed survey the node reports no queues.
 /** Each subsystem declares its metrics while it is scraped, so this scrapes a node that has every feature in use. */
 async function scrapeEverything(): Promise<string> {
   await using collector = new MockCollector();
-  // An unreachable Redis has all its metrics.
+  // The node declares all metrics of Redis even if it cannot reach the server.
   const flags = ["--otlp-endpoint", collector.url, "--cache-store", "redis", "--redis", `127.0.0.1:${freePorts(1)[0]}`];
   await using nodes = await ProcessCluster.start({
     size: 1,

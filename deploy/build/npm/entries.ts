@@ -1,6 +1,6 @@
 /** The library's entry points. The builds and the manifests derive from this list, and a test compares package.json. */
 
-/** Relative to a package's root. It mirrors src/. */
+/** The library's folder, relative to a package's root. Its layout mirrors src/. */
 export const LIBRARY = "dist/npm/library";
 
 export interface Entry {
@@ -8,7 +8,7 @@ export interface Entry {
   readonly subpath: string;
   /** The source, relative to src/ and without its extension. */
   readonly module: string;
-  /** A source with the same exports that takes its place where `node:` modules exist. */
+  /** Where `node:` modules exist, this source replaces `module`. Both have the same exports. */
   readonly onNode?: string;
 }
 

@@ -32,7 +32,8 @@ export async function buildLibrary(folder: string, entries: readonly Entry[] = a
     plugins: [portable, bundledWs],
   });
   for (const { path } of outputs) {
-    // Bun numbers the exports that a chunk shares, and Node would then report an uncaught "MufakatError2".
+    // Bun 1.4 numbers the exports that a chunk shares, and Node would then report an uncaught "MufakatError2".
+    // This step can go once the pattern finds nothing in Bun's output.
     writeFileSync(path, readFileSync(path, "utf8").replace(NUMBERED_CLASS, "$1"));
     writeFileSync(path.replace(/\.js$/, ".cjs"), await asCommonJs(path));
   }
@@ -43,11 +44,11 @@ export async function buildLibrary(folder: string, entries: readonly Entry[] = a
 
 /** Bun splits only ES modules into chunks, so each of them is converted by itself. */
 async function asCommonJs(path: string): Promise<string> {
-  // Bun would otherwise write the path of the build in its place.
+  // Bun would otherwise replace `import.meta.url` with a path of the build machine.
   const define = { "import.meta.url": "module.filename" };
   const { outputs } = await Bun.build({ entrypoints: [path], define, format: "cjs", target: "node", external: ["*"] });
   const text = (await outputs[0]?.text()) ?? "";
   const head = `"use strict";\n${/\bText(En|De)coder\b/.test(text) ? TEXT_CODERS : ""}`;
-  // Bun's comment holds the path of the build.
+  // Bun's leading comment is removed, because it holds a path of the build machine.
   return `${head}${text.replace(/^\/\/ .*\.js\n/gm, "").replace(/(?<=require\("\.[^"]+)\.js(?="\))/g, ".cjs")}`;
 }

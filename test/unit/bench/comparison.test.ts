@@ -1,10 +1,15 @@
 import { describe, expect, test } from "bun:test";
 import { readdirSync } from "node:fs";
-import { obstacleOf } from "../../../bench/load/commands/versions.ts";
+import { reasonToSkip } from "../../../bench/load/commands/versions.ts";
 import { findPeers } from "../../../bench/load/peers/installed.ts";
-import { changesOf, changesText } from "../../../bench/load/report/changes.ts";
-import { barsOf } from "../../../bench/load/report/charts.ts";
-import { type Comparison, comparisonPage, comparisonText, rowsOf } from "../../../bench/load/report/comparison.ts";
+import { compareTurns, changesText } from "../../../bench/load/report/changes.ts";
+import { drawBars } from "../../../bench/load/report/charts.ts";
+import {
+  type Comparison,
+  comparisonPage,
+  comparisonText,
+  comparisonRows,
+} from "../../../bench/load/report/comparison.ts";
 import { withMeasured } from "../../../bench/load/report/files.ts";
 import { joinedSizes, type Sizes, sizesText } from "../../../bench/load/report/sizes.ts";
 import { takeTurns, type Turn } from "../../../bench/load/rounds/rounds.ts";
@@ -32,7 +37,7 @@ const results = [
   { contender: peer("gateway", load, { needs: [], against: "mufakat, HTTP" }), turns: turns(60, 120) },
   { contender: peer("Redlock", load, { needs: [] }), turns: turns(3_000, 6_000) },
 ];
-const rows = rowsOf(pairs, results);
+const rows = comparisonRows(pairs, results);
 
 describe("the gap between grants", () => {
   test("begins with the last success before the fault and ends with the first after it", () => {
@@ -69,7 +74,12 @@ test("contenders warm up once for each stage, then take turns in alternating ord
 
 test("a peer is compared round by round with our first contender, or with the one that it names", () => {
   expect(rows.map(({ lead }) => lead)).toEqual([undefined, undefined, 2, 0.1]);
-  expect(rowsOf({ ...pairs, unit: "ms" }, results).map(({ lead }) => lead)).toEqual([undefined, undefined, 0.5, 10]);
+  expect(comparisonRows({ ...pairs, unit: "ms" }, results).map(({ lead }) => lead)).toEqual([
+    undefined,
+    undefined,
+    0.5,
+    10,
+  ]);
 });
 
 test("a missing or old peer is skipped by name", () => {
@@ -86,8 +96,8 @@ test("a missing or old peer is skipped by name", () => {
 
 test("a contender is skipped beside a release that lacks its feature", () => {
   const contender = ours("connection", load, { since: "0.2.0" });
-  expect(obstacleOf(contender, "0.1.0 (cc42d79, executable)")).toBe("it needs mufakat 0.2.0");
-  expect(obstacleOf(contender, "0.2.0 (b810a136, executable)")).toBeUndefined();
+  expect(reasonToSkip(contender, "0.1.0 (cc42d79, executable)")).toBe("it needs mufakat 0.2.0");
+  expect(reasonToSkip(contender, "0.2.0 (b810a136, executable)")).toBeUndefined();
 });
 
 describe("the report", () => {
@@ -103,19 +113,19 @@ describe("the report", () => {
 
   test("counts the stale reads of all rounds", () => {
     const stale = turns(1_000, 2_000).map((turn) => ({ ...turn, staleReads: 4 }));
-    const counted = rowsOf(pairs, [{ contender: peer("Redis", load, { needs: [] }), turns: stale }]);
+    const counted = comparisonRows(pairs, [{ contender: peer("Redis", load, { needs: [] }), turns: stale }]);
     expect(comparisonText({ ...circumstances, rows: counted, skipped: [] })).toContain("| 8 in 3,000 |");
   });
 
   test("of two versions has the median and the range of the rounds' ratios", () => {
-    const changes = changesOf("pairs", "/s", turns(100, 200, 400), turns(110, 180, 400));
+    const changes = compareTurns("pairs", "/s", turns(100, 200, 400), turns(110, 180, 400));
     expect(changesText({ ...circumstances, changes, skipped: [] })).toContain(
       "| pairs | per second | 200 (100–400) | 180 (110–400) | 1.00 (0.90–1.10) |",
     );
   });
 
   test("has a picture with each system and its median", () => {
-    const picture = barsOf(rows);
+    const picture = drawBars(rows);
     for (const text of ["mufakat, connection", "450", "Redlock", "4,500"]) expect(picture).toContain(`>${text}</text>`);
   });
 

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { Hono } from "hono";
-import { bodyOf } from "../../../bench/load/clients/body.ts";
+import { jsonBodyOfSize } from "../../../bench/load/clients/body.ts";
 import { Credits } from "../../../bench/load/clients/credits.ts";
 import { HttpClients } from "../../../bench/load/clients/http-clients.ts";
 import { httpPass, queueRoutes } from "../../../bench/load/workloads/messages/http-pass.ts";
@@ -134,7 +134,7 @@ describe("credits", () => {
 
 test("a body has exactly the requested size", () => {
   for (const bytes of [26, 100, 10_000]) {
-    expect(Buffer.byteLength(JSON.stringify(JSON.parse(bodyOf(bytes))))).toBe(bytes);
+    expect(Buffer.byteLength(JSON.stringify(JSON.parse(jsonBodyOfSize(bytes))))).toBe(bytes);
   }
 });
 

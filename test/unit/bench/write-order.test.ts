@@ -28,7 +28,8 @@ test("a read is stale only if it began after a newer write of its key had return
 
 test("either of two overlapping writes may win", () => {
   const [one, other] = twoMappings("overlapping");
-  const [first, second] = [one.beginWrite(), other.beginWrite()];
+  const first = one.beginWrite();
+  const second = other.beginWrite();
   other.endWrite(0, second);
   expect(one.isStale(first, one.newestOf(0))).toBe(false);
   one.endWrite(0, first);

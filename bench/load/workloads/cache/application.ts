@@ -20,13 +20,13 @@ export interface Tally {
   operations: number;
   staleReads: number;
   seconds: number;
-  /** A sample. */
+  /** Only one operation in {@link TIME_EVERY} is timed. */
   readonly latenciesMs: number[];
 }
 
 /** A hit takes less than a microsecond, so the keys are drawn beforehand, and few operations read the clock. */
 const DRAWS = 1 << 20;
-/** A prime, so that the sample has its share of writes. */
+/** The interval is prime, so that the timed operations contain the same share of writes as all operations. */
 const TIME_EVERY = 17;
 
 const setup = JSON.parse(process.argv[2] ?? "") as Setup;

@@ -1,13 +1,13 @@
 import { join } from "node:path";
 import { cleanEnvironment } from "../../../../test/support/cluster/process-cluster.ts";
-import { rateOf } from "../../clients/closed-loop.ts";
+import { summarizeLatencies } from "../../clients/closed-loop.ts";
 import type { Stage } from "../../rounds/stage.ts";
 import type { Sample } from "../../rounds/workload.ts";
 import type { Order, Setup, Tally } from "./application.ts";
 import type { StoreName } from "./stores.ts";
 import { WriteOrder } from "./write-order.ts";
 
-/** The total of all processes. */
+/** The number of operations in flight, over all processes together. */
 export const OUTSTANDING = 64;
 export const PROCESSES = 3;
 
@@ -44,7 +44,11 @@ export class Applications {
     const longestSeconds = Math.max(...tallies.map((tally) => tally.seconds));
     const latenciesMs = tallies.flatMap((tally) => tally.latenciesMs);
     const operations = total("operations");
-    const sample = { ...rateOf(latenciesMs, longestSeconds), operations, value: operations / longestSeconds };
+    const sample = {
+      ...summarizeLatencies(latenciesMs, longestSeconds),
+      operations,
+      value: operations / longestSeconds,
+    };
     return writes.writeEvery === undefined ? sample : { ...sample, staleReads: total("staleReads") };
   }
 }

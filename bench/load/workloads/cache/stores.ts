@@ -1,6 +1,6 @@
 import { Redis } from "ioredis";
 import { connect } from "../../../../src/client/index.ts";
-import { HOST, urlOf } from "../../servers/cluster.ts";
+import { HOST, loopbackUrl } from "../../servers/cluster.ts";
 
 /** A cache as an application sees it. Each read returns its own parsed value. */
 export interface Store {
@@ -8,7 +8,7 @@ export interface Store {
   set(key: string, value: unknown): Promise<unknown>;
 }
 
-/** Room for every key. */
+/** The near cache is large enough for every key, so it evicts nothing. */
 const NEAR_CACHE = { maxBytes: 64 << 20 };
 /** A run of this many hits takes less than the 4 ms after which our near cache lets the event loop turn. */
 const HITS_PER_TURN = 1_000;
@@ -23,7 +23,7 @@ export const STORES = {
 export type StoreName = keyof typeof STORES;
 
 function mufakat(ports: readonly number[], options: { nearCache?: typeof NEAR_CACHE }): Store {
-  const cluster = connect(ports.map(urlOf), { transport: "connection", ...options });
+  const cluster = connect(ports.map(loopbackUrl), { transport: "connection", ...options });
   return { get: (key) => cluster.cache(key).get(), set: (key, value) => cluster.cache(key).set(value) };
 }
 

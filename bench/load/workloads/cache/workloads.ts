@@ -1,11 +1,11 @@
 import { eventually } from "../../../../test/support/eventually.ts";
-import { bodyOf } from "../../clients/body.ts";
+import { jsonBodyOfSize } from "../../clients/body.ts";
 import { HttpClients } from "../../clients/http-clients.ts";
 import { startRedis } from "../../peers/redis.ts";
 import { startRoutes } from "../../peers/routes.ts";
 import type { Stage } from "../../rounds/stage.ts";
 import { type Contender, halved, type Load, ours, peer, type Workload } from "../../rounds/workload.ts";
-import { type Cluster, urlOf } from "../../servers/cluster.ts";
+import { type Cluster, loopbackUrl } from "../../servers/cluster.ts";
 import { CONNECTION_SINCE, threeNodes } from "../../servers/mufakat.ts";
 import { Applications, type Mix, OUTSTANDING, PROCESSES } from "./applications.ts";
 import type { StoreName } from "./stores.ts";
@@ -15,9 +15,9 @@ const HOT_PATH = "/cache/hot";
 
 /** Writes one key through each node until all have joined the cache. Resolves with their ports. */
 export async function untilCacheServes({ ports }: Cluster): Promise<number[]> {
-  const write = { method: "POST", body: `{"data":${bodyOf(100)}}` };
+  const write = { method: "POST", body: `{"data":${jsonBodyOfSize(100)}}` };
   for (const port of ports) {
-    await eventually(async () => (await fetch(`${urlOf(port)}${HOT_PATH}`, write)).ok, { what: "a cache write" });
+    await eventually(async () => (await fetch(`${loopbackUrl(port)}${HOT_PATH}`, write)).ok, { what: "a cache write" });
   }
   return ports;
 }
@@ -30,7 +30,7 @@ function ourNodes(stage: Stage): Promise<number[]> {
 function constantRoutes(stage: Stage): Promise<number[]> {
   return stage.once("a constant route", async () => {
     const [port = 0] = await ourNodes(stage);
-    const reply = await (await fetch(`${urlOf(port)}${HOT_PATH}`)).text();
+    const reply = await (await fetch(`${loopbackUrl(port)}${HOT_PATH}`)).text();
     return [await startRoutes(stage, "constant-routes.ts", reply)];
   });
 }

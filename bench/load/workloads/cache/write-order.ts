@@ -1,6 +1,6 @@
 import { truncateSync, writeFileSync } from "node:fs";
 
-/** The ends of this many writes are kept. An older write takes on a later one's end, which can only hide a stale read. */
+/** The file records when each of this many recent writes ended. Reusing a slot can hide a stale read, but never invent one. */
 const KEPT_WRITES = 1 << 20;
 /** Every write's number has nine digits, so all values have the same size. */
 const FIRST_NUMBER = 100_000_000;

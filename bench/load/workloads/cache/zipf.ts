@@ -9,7 +9,8 @@ export function drawZipf(count: number, draws: number, seed: number): Uint16Arra
   const sums = Float64Array.from({ length: count }, (_, i) => (sum += 1 / (i + 1) ** SKEW));
   return new Uint16Array(draws).map(() => {
     const wanted = random.next() * sum;
-    let [low, high] = [0, count - 1];
+    let low = 0;
+    let high = count - 1;
     while (low < high) {
       const middle = (low + high) >>> 1;
       if ((sums[middle] ?? sum) < wanted) low = middle + 1;

@@ -1,5 +1,5 @@
 import { type ConnectLocks, connectHttpLocks } from "../../clients/lock-client.ts";
-import { etcdOf } from "../../peers/etcd.ts";
+import { sharedEtcd } from "../../peers/etcd.ts";
 import type { Stage } from "../../rounds/stage.ts";
 import { type Contender, type Load, ours, peer, type Workload } from "../../rounds/workload.ts";
 import type { Cluster, Member } from "../../servers/cluster.ts";
@@ -38,7 +38,7 @@ function failOver(start: Start, electionMs: number, fault: Fault): Load {
     const leader = await cluster.leader();
     const fromMs = performance.now();
     await fault.inject(cluster, leader);
-    // Long enough for an election without a split vote.
+    // This wait is long enough for an election without a split vote.
     await Bun.sleep(2 * electionMs + 300);
     // Two of three nodes answer.
     await probe.untilSteady(10, 250);
@@ -52,11 +52,11 @@ function failOver(start: Start, electionMs: number, fault: Fault): Load {
 
 function contenders(fault: Fault): Contender[] {
   const mufakat: Start = async (stage) => ({ cluster: await threeNodes(stage), connect: connectHttpLocks });
-  const hastyEtcd: Start = (stage) => etcdOf(stage, OUR_TIMEOUTS);
+  const hastyEtcd: Start = (stage) => sharedEtcd(stage, OUR_TIMEOUTS);
   return [
     ours("", failOver(mufakat, OUR_ELECTION_MS, fault)),
     peer("etcd, same timeouts", failOver(hastyEtcd, OUR_ELECTION_MS, fault), { needs: ["etcd"] }),
-    peer("etcd, its defaults", failOver(etcdOf, ETCD_ELECTION_MS, fault), { needs: ["etcd"] }),
+    peer("etcd, its defaults", failOver(sharedEtcd, ETCD_ELECTION_MS, fault), { needs: ["etcd"] }),
   ];
 }
 

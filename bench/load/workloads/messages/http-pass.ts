@@ -47,7 +47,7 @@ export async function httpPass(connection: HttpConnection, routes: QueueRoutes):
   await consumeBatch(connection, routes);
 }
 
-/** Receives and acks one batch's number of messages. */
+/** Receives and acks as many messages as one batch has. */
 export async function consumeBatch(connection: HttpConnection, routes: QueueRoutes): Promise<void> {
   let empty = 0;
   for (let left = routes.batch; left > 0;) {

@@ -1,10 +1,10 @@
-import { bodyOf } from "../../clients/body.ts";
+import { jsonBodyOfSize } from "../../clients/body.ts";
 import { type Rate, repeat } from "../../clients/closed-loop.ts";
 
 export const QUEUE = "bench";
 /** The number of clients, each with one batch in flight. */
 export const OUTSTANDING = 64;
-export const BODY = bodyOf(100);
+export const BODY = jsonBodyOfSize(100);
 export const DATA: unknown = JSON.parse(BODY);
 
 /**

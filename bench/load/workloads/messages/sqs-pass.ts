@@ -7,7 +7,7 @@ export const SQS_SINCE = "0.3.0";
 const QUEUE = "bench-sqs";
 const QueueUrl = `http://127.0.0.1/000000000000/${QUEUE}`;
 
-/** It needs no SDK, whose signature and middleware would take more processor time than the nodes do. */
+/** The benchmark uses no SDK, because signing and middleware would take more processor time than the nodes do. */
 function call(connection: HttpConnection, action: string, body: string): Promise<string> {
   const headers = `Content-Type: application/x-amz-json-1.0\r\nX-Amz-Target: AmazonSQS.${action}\r\n`;
   return connection.call("POST", "/", body, headers);

@@ -7,13 +7,13 @@ import { startRoutes } from "../../peers/routes.ts";
 import type { Stage } from "../../rounds/stage.ts";
 import { type Contender, type Load, ours, peer, type Workload } from "../../rounds/workload.ts";
 import { HOST } from "../../servers/cluster.ts";
-import { clientOf, CONNECTION_SINCE, startMufakat, threeNodes } from "../../servers/mufakat.ts";
+import { sharedClient, CONNECTION_SINCE, startMufakat, threeNodes } from "../../servers/mufakat.ts";
 import { httpPass, queueRoutes } from "./http-pass.ts";
 import { OUTSTANDING, repeatPasses } from "./pass.ts";
 import { createSqsQueue, SQS_SINCE, sqsRoutes } from "./sqs-pass.ts";
 
 function workerMessages(batch: number): Load {
-  return async (stage, seconds) => libraryMessages(await clientOf(stage), batch, seconds);
+  return async (stage, seconds) => libraryMessages(await sharedClient(stage), batch, seconds);
 }
 
 function httpMessages(batch: number, portsOf: (stage: Stage) => Promise<readonly number[]>): Load {

@@ -1,5 +1,5 @@
 import { Prng } from "../../../../src/kernel/prng.ts";
-import { type Rate, rateOf } from "../../clients/closed-loop.ts";
+import { type Rate, summarizeLatencies } from "../../clients/closed-loop.ts";
 import { HttpConnection } from "../../clients/http-connection.ts";
 import { type Load, ours, type Workload } from "../../rounds/workload.ts";
 import { HOST } from "../../servers/cluster.ts";
@@ -51,7 +51,7 @@ export async function crowd(ports: readonly number[], seconds: number): Promise<
   };
 
   await Promise.all(Array.from({ length: USERS }, (_, number) => user(number)));
-  return { ...rateOf(latencies, (performance.now() - startMs) / 1000), failures, repliesAtMs };
+  return { ...summarizeLatencies(latencies, (performance.now() - startMs) / 1000), failures, repliesAtMs };
 }
 
 const mixedRequests: Load = async (stage, seconds) => crowd((await threeNodes(stage)).ports, seconds);

@@ -33,7 +33,7 @@ const readLock: Task = (send, prng) => send("GET", `/lock/resource-${prng.int(LO
 
 const readMetrics: Task = (send) => send("GET", "/metrics");
 
-/** Each task stands here as often as its weight says. */
+/** The list repeats each task by its weight, so that a uniform draw gives the intended mix. */
 export const TASKS: readonly Task[] = [
   ...Array<Task>(3).fill(readCache),
   ...Array<Task>(2).fill(produce),

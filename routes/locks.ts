@@ -1,5 +1,5 @@
 import { acquireLock, acquireLocks, checkFence, inspectLock, listLocks, releaseLock } from "../src/api/locks.ts";
-import { acquirePermits, inspectSemaphore, releasePermits } from "../src/api/semaphores.ts";
+import { acquirePermits, inspectSemaphore, listSemaphores, releasePermits } from "../src/api/semaphores.ts";
 import { closeSession, listSessions, openSession, renewSession } from "../src/api/sessions.ts";
 import type { Front } from "./http/exchange.ts";
 import { type Route, route } from "./http/route.ts";
@@ -15,6 +15,7 @@ export const lockRoutes: readonly Route[] = [
   route("POST", "/semaphore/:name", acquirePermits, ["semaphore"]),
   route("GET", "/semaphore/:name", inspectSemaphore, ["semaphore"]),
   route("DELETE", "/semaphore/:name", releasePermits, ["semaphore"]),
+  route("GET", "/semaphores", listSemaphores),
 
   route("POST", "/session", openSession),
   route("PUT", "/session/:id", renewSession, ["session"]),

@@ -6,8 +6,10 @@ import {
   identity,
   leaseholder,
   Name,
+  NamePart,
   oneIdentity,
   oneLease,
+  PageLimit,
   PermitLimit,
   Permits,
   Wait,
@@ -110,35 +112,58 @@ export const releasePermits = operation({
   reserved: true,
 });
 
+const SemaphoreState = z.strictObject({
+  semaphore: z.string(),
+  /** Null without holders or waiters: the semaphore then does not exist, and the next acquire sets its limit. */
+  limit: z.int().nullable(),
+  /** The number of free permits. */
+  available: z.int().nullable(),
+  /** All holders, and the oldest 10,000 waiters. Ages are in lease time, which pauses while there is no leader. */
+  holders: z
+    .array(
+      z.strictObject({
+        owner: z.string(),
+        permits: z.int(),
+        slots: Slots,
+        fencing_token: z.int(),
+        /** Measured from the first grant; re-entry does not reset it. */
+        held_for_ms: z.int(),
+        expires_in_ms: z.int(),
+      }),
+    )
+    .readonly(),
+  queue: z.array(z.strictObject({ owner: z.string(), permits: z.int(), waiting_for_ms: z.int() })).readonly(),
+});
+
 export const inspectSemaphore = operation({
   name: "semaphores.inspect",
   summary: "Get a semaphore's holders and waiters.",
   input: z.strictObject({ semaphore: Name, consistency: Consistency.default("linearizable") }),
+  output: SemaphoreState.extend({ as_of_index: z.int() }),
+  errors: ["no_leader", "group_stopped", "disk_full"],
+  access: { role: "reader", scope: "locks", names: ({ semaphore }) => [semaphore] },
+  retry: "read",
+  audit: false,
+});
+
+export const listSemaphores = operation({
+  name: "semaphores.list",
+  summary: "List semaphores with their holders and waiters, by name, a page at a time.",
+  input: z.strictObject({
+    prefix: NamePart.default(""),
+    after: NamePart.default(""),
+    limit: PageLimit.default(1000),
+    consistency: Consistency.default("linearizable"),
+  }),
   output: z.strictObject({
-    semaphore: z.string(),
-    /** Null without holders or waiters: the semaphore then does not exist, and the next acquire sets its limit. */
-    limit: z.int().nullable(),
-    /** The number of free permits. */
-    available: z.int().nullable(),
-    /** The oldest 100 holders and waiters. Ages are in lease time, which pauses while there is no leader. */
-    holders: z
-      .array(
-        z.strictObject({
-          owner: z.string(),
-          permits: z.int(),
-          slots: Slots,
-          fencing_token: z.int(),
-          /** Measured from the first grant; re-entry does not reset it. */
-          held_for_ms: z.int(),
-          expires_in_ms: z.int(),
-        }),
-      )
-      .readonly(),
-    queue: z.array(z.strictObject({ owner: z.string(), permits: z.int(), waiting_for_ms: z.int() })).readonly(),
+    semaphores: z.array(SemaphoreState).readonly(),
+    /** The `after` of the next page, if there is one. A page with many holders and waiters ends before `limit`. */
+    next: z.string().optional(),
     as_of_index: z.int(),
   }),
   errors: ["no_leader", "group_stopped", "disk_full"],
-  access: { role: "reader", scope: "locks", names: ({ semaphore }) => [semaphore] },
+  // The reply is limited to the granted names instead.
+  access: { role: "reader", scope: "locks", names: () => [] },
   retry: "read",
   audit: false,
 });

@@ -34,6 +34,11 @@ export class LockReader {
     return viewSemaphore(this.state, name);
   }
 
+  /** The names of the semaphores in use, in code-unit order. Finish iterating before the next entry is applied. */
+  semaphoreNames(prefix: string, after: string): Iterable<string> {
+    return this.state.semaphores.namesFrom(prefix, after);
+  }
+
   /** Locks held or waited for, by name in code-unit order, after `after`, at most `limit`. */
   page(options: { readonly prefix: string; readonly after: string; readonly limit: number }): LockView[] {
     return this.state.locks.page(options).map((lock) => viewOf(this.state, lock));

@@ -2,6 +2,7 @@ import { assert } from "../kernel/assert.ts";
 import { type Hashed, HashTable, hashText } from "../kernel/hash-table.ts";
 import { type Linked, LinkedList } from "../kernel/linked-list.ts";
 import type { Timed } from "../machine/deadlines.ts";
+import { OrderedNames } from "./ordered-names.ts";
 import type { Claimant, LockOperation } from "./records.ts";
 import { changes, type Transitions } from "./transitions.ts";
 
@@ -118,6 +119,7 @@ export class PermitWaiter implements Timed, Linked<PermitWaiter> {
 /** Semaphores that are held or waited for, by name. Their namespace is separate from that of locks. */
 export class Semaphores {
   private readonly byName = new HashTable<Semaphore>();
+  private readonly names = new OrderedNames();
   /** The semaphores with waiters. */
   readonly contested = new LinkedList<Semaphore>();
 
@@ -134,6 +136,7 @@ export class Semaphores {
   add(name: string, limit: number): Semaphore {
     const semaphore = new Semaphore(name, hashText(name), limit);
     this.byName.add(semaphore);
+    this.names.add(name);
     this.transitions.note(changes.semaphoreAdded, semaphore.hash, limit);
     return semaphore;
   }
@@ -142,6 +145,12 @@ export class Semaphores {
     if (semaphore.holders.size > 0 || semaphore.queue.size > 0) return;
     this.transitions.note(changes.semaphoreDropped, semaphore.hash);
     this.byName.remove(semaphore);
+    this.names.remove(semaphore.name);
+  }
+
+  /** The names that have the prefix and sort after `after`, in code-unit order. */
+  namesFrom(prefix: string, after: string): Iterable<string> {
+    return this.names.from(prefix, after);
   }
 
   /** In unspecified order, which may differ between replicas. */

@@ -81,6 +81,7 @@ const cases: Readonly<Record<string, string | (() => Promise<string[]>)>> = {
   "session close": async () => [await field("session", "POST /session")],
   "session ls": "",
   "semaphore release": () => held("/semaphore/held?owner=a&limit=2"),
+  "semaphore ls": "",
   "semaphore show": "held",
   "queue publish": 'q {"own":1}',
   "queue peek": "q",

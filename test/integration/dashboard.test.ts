@@ -176,6 +176,20 @@ describe.if(has("chromium"))("the dashboard in Chromium", () => {
     await waiting;
   });
 
+  test("lists a semaphore with its holders and waiters, and releases one holder's permits", async () => {
+    const acquire = (owner: string, permits: number) =>
+      client.call("semaphores.acquire", { semaphore: ODD, limit: 3, permits, owner, ttl: 600, timeout: 60 });
+    await acquire("trainer", 2);
+    await acquire("encoder", 1);
+    const waiting = acquire("renderer", 1);
+    const row = card(page, "Semaphores").locator("tr", { hasText: visible(ODD) });
+    await shows(row.locator("[data-title=Waiters]"), "renderer1 permit");
+    await shows(card(page, "Wait-for graph"), `rendererwants ${visible(ODD)}`);
+    await act("Release", "Released the permits of trainer", row.locator("li", { hasText: "trainer2 permits" }));
+    await waiting;
+    await shows(row, "1 of 3");
+  });
+
   test("browses, redrives, pauses and purges a queue with an odd name, by keyboard", async () => {
     const stats = () => client.call("queues.stats", { queue: LONG });
     await client.call("queues.publishBatch", {

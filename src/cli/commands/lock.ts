@@ -1,6 +1,7 @@
 /** The `lock`, `session` and `semaphore` commands, except `lock run`. */
 import { buildRouteMap } from "@stricli/core";
 import { listLocks, releaseLock } from "../../api/locks.ts";
+import { listSemaphores } from "../../api/semaphores.ts";
 import type { Input, Output } from "../../client/operations.ts";
 import { CliError } from "../support/cli-error.ts";
 import { allPages, once } from "../support/cluster/cluster-client.ts";
@@ -147,10 +148,35 @@ const sessionCloseCommand = clientCommand({
   },
 });
 
+const semaphoreLsCommand = clientCommand({
+  brief: "List semaphores that have holders or waiters",
+  details: ['"mufakat semaphore show" lists all holders and waiters of one semaphore.'],
+  json: "{semaphores: [{semaphore, limit, available, holders, queue}]}",
+  flags: { prefix: fieldFlag(listSemaphores.input, "prefix", "List only names with this prefix", "PREFIX") },
+  async run(context) {
+    const { prefix = "" } = context.flags;
+    const pages = await allPages((after = "") => context.call("semaphores.list", { prefix, after, limit: PAGE }));
+    const semaphores = pages.flatMap((page) => page.semaphores);
+    context.print({ semaphores }, () => semaphoresText(context, semaphores));
+  },
+});
+
+function semaphoresText(context: CliContext, semaphores: Output<"semaphores.list">["semaphores"]): string {
+  if (semaphores.length === 0) return "no permits are held\n";
+  const rows = semaphores.map(({ semaphore, limit, available, holders, queue }) => [
+    semaphore,
+    `${available} of ${limit}`,
+    shownOwners(holders.map(({ owner }) => owner)),
+    shownOwners(queue.map(({ owner }) => owner)),
+    queue[0] === undefined ? "" : shortDuration(queue[0].waiting_for_ms),
+  ]);
+  return tableText(context, ["semaphore", "free", "held by", "waiting", "longest"], rows);
+}
+
 const semaphoreName = { brief: "Name of the semaphore", placeholder: "NAME" };
 
 const semaphoreShowCommand = clientCommand({
-  brief: "Show the holders of a semaphore",
+  brief: "Show the holders and waiters of a semaphore",
   details: ["Durations are in lease time, which stops while there is no leader."],
   json: "{semaphore, limit, available, holders, queue, as_of_index}",
   args: [semaphoreName],
@@ -175,7 +201,7 @@ const semaphoreReleaseCommand = clientCommand({
 });
 
 export const semaphoreRoutes = buildRouteMap({
-  routes: { show: semaphoreShowCommand, release: semaphoreReleaseCommand },
+  routes: { ls: semaphoreLsCommand, show: semaphoreShowCommand, release: semaphoreReleaseCommand },
   docs: { brief: "Inspect semaphores and release permits" },
 });
 
@@ -190,7 +216,9 @@ function semaphoreText(context: CliContext, semaphore: Output<"semaphores.inspec
     shortDuration(leftMs),
   ]);
   const table = tableText(context, ["held by", "permits", "token", "for", "expires in"], rows);
-  return `${table}${available} of ${limit} free, ${queue.length} waiting\n`;
+  const waiters = queue.map((each) => [each.owner, String(each.permits), shortDuration(each.waiting_for_ms)]);
+  const waiting = waiters.length === 0 ? "" : tableText(context, ["waiting", "permits", "for"], waiters);
+  return `${table}${waiting}${available} of ${limit} free, ${queue.length} waiting\n`;
 }
 
 export const lockRoutes = buildRouteMap({

@@ -14,6 +14,7 @@ export const inputShapes: Readonly<Record<string, Shape>> = {
   "semaphores.acquire": { semaphore: "text", permits: "number", limit: "number", timeout: "number", owner: "text", session: "text", ttl: "number" },
   "semaphores.inspect": { semaphore: "text", consistency: "text" },
   "semaphores.release": { semaphore: "text", owner: "text", session: "text", fencing_token: "number" },
+  "semaphores.list": { prefix: "text", after: "text", limit: "number", consistency: "text" },
   "sessions.open": { ttl: "number", name: "text" },
   "sessions.renew": { session: "text" },
   "sessions.close": { session: "text" },

@@ -213,6 +213,33 @@ export interface LockOperations {
       granted_to: readonly string[] | null;
     };
   };
+  /** List semaphores with their holders and waiters, by name, a page at a time. */
+  "semaphores.list": {
+    input: {
+      prefix?: string | undefined;
+      after?: string | undefined;
+      limit?: number | undefined;
+      consistency?: "linearizable" | "local" | undefined;
+    };
+    output: {
+      semaphores: readonly {
+        semaphore: string;
+        limit: number | null;
+        available: number | null;
+        holders: readonly {
+          owner: string;
+          permits: number;
+          slots: readonly number[];
+          fencing_token: number;
+          held_for_ms: number;
+          expires_in_ms: number;
+        }[];
+        queue: readonly { owner: string; permits: number; waiting_for_ms: number }[];
+      }[];
+      next?: string;
+      as_of_index: number;
+    };
+  };
   /** Open a session. Its id is a secret that no other operation reveals. */
   "sessions.open": {
     input: {
@@ -292,6 +319,7 @@ export const lockRoutes: Record<keyof LockOperations, Route> = {
   "semaphores.acquire": { method: "POST", path: "/semaphore/{semaphore}", wait: ["timeout", 10], takesKey: true },
   "semaphores.inspect": { method: "GET", path: "/semaphore/{semaphore}", isRead: true },
   "semaphores.release": { method: "DELETE", path: "/semaphore/{semaphore}", takesKey: true },
+  "semaphores.list": { method: "GET", path: "/semaphores", isRead: true },
   "sessions.open": { method: "POST", path: "/session", takesKey: true },
   "sessions.renew": { method: "PUT", path: "/session/{session}", takesKey: true },
   "sessions.close": { method: "DELETE", path: "/session/{session}", takesKey: true },

@@ -3,11 +3,12 @@ import { ApiError } from "../../api/errors.ts";
 import { listLocks } from "../../api/locks.ts";
 import { type Operation, waitMsOf } from "../../api/operation.ts";
 import { listQueues } from "../../api/queues/views.ts";
+import { listSemaphores } from "../../api/semaphores.ts";
 import { renewSession } from "../../api/sessions.ts";
 import { assert } from "../../kernel/assert.ts";
 import type { Requester, Run, RunContext } from "../dispatch/handler.ts";
 import { reportIfAdministrative } from "./acts.ts";
-import { grantedCycle, grantedLocks, grantedQueues } from "./listings.ts";
+import { grantedCycle, grantedLocks, grantedQueues, grantedSemaphores } from "./listings.ts";
 import { type Fields, ownInput, ownKey, predatesToken } from "./namespaces.ts";
 import type { AccessObserver } from "./observer.ts";
 import { overLimit, overRate } from "./refusals.ts";
@@ -68,6 +69,9 @@ async function runConfined(
 ): Promise<unknown> {
   const { rights } = context;
   if (rights.isRestricted && operation === listLocks) return grantedLocks(run, rights, input as never, context);
+  if (rights.isRestricted && operation === listSemaphores) {
+    return grantedSemaphores(run, rights, input as never, context);
+  }
   if (rights.isRestricted && (operation === listQueues || operation === listJobQueues)) {
     return grantedQueues(run, operation as typeof listQueues, rights, input as never, context);
   }

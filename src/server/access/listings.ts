@@ -2,6 +2,7 @@ import { ApiError } from "../../api/errors.ts";
 import { listLocks } from "../../api/locks.ts";
 import type { OperationInput, OperationOutput } from "../../api/operation.ts";
 import { listQueues } from "../../api/queues/views.ts";
+import { listSemaphores } from "../../api/semaphores.ts";
 import type { Run, RunContext } from "../dispatch/handler.ts";
 import { covers, type NameRange, type Rights } from "./rights.ts";
 import type { listJobQueues } from "../../api/jobs.ts";
@@ -26,6 +27,19 @@ export async function grantedLocks(
   );
   const locks = Object.fromEntries(items);
   return { ...reply, locks, lock_table: locks };
+}
+
+export async function grantedSemaphores(
+  run: Run,
+  rights: Rights,
+  input: OperationInput<typeof listSemaphores>,
+  context: RunContext,
+): Promise<OperationOutput<typeof listSemaphores>> {
+  const read = (page: Page) => run(listSemaphores, { ...input, ...page }, context);
+  const { reply, items } = await readRanges(rights.rangesOf("locks"), input, read, (page) =>
+    page.semaphores.map((each) => [each.semaphore, each] as const),
+  );
+  return { ...reply, semaphores: items.map(([, semaphore]) => semaphore) };
 }
 
 export async function grantedQueues(

@@ -1,12 +1,12 @@
 import { ApiError } from "../../api/errors.ts";
 import { acquireLock, acquireLocks, checkFence, inspectLock, listLocks, releaseLock } from "../../api/locks.ts";
 import { defaultTtlMs } from "../../api/names.ts";
-import { acquirePermits, inspectSemaphore, releasePermits } from "../../api/semaphores.ts";
+import { acquirePermits, inspectSemaphore, listSemaphores, releasePermits } from "../../api/semaphores.ts";
 import { closeSession, listSessions, openSession, renewSession } from "../../api/sessions.ts";
 import { WORKER_LEVEL } from "../../kernel/feature-level.ts";
 import { limits } from "../../kernel/limits.ts";
 import type { ControlCommand } from "../../control/types.ts";
-import type { LockView, Principal, WaitEdge } from "../../locks/types.ts";
+import type { LockView, Principal, SemaphoreView, WaitEdge } from "../../locks/types.ts";
 import type { ControlGroup, LockStateReader } from "../cluster/control-group.ts";
 import { stoppedError } from "../cluster/stopped-group.ts";
 import type { Register } from "../dispatch/handler.ts";
@@ -22,6 +22,7 @@ import {
   permitsReleasedOutput,
   releasedOutput,
   semaphoreOutput,
+  semaphoreState,
   sessionClosedOutput,
   since,
 } from "./replies.ts";
@@ -29,7 +30,7 @@ import { randomId } from "../random-id.ts";
 
 /**
  * Registers the handlers for locks, semaphores, sessions and fences. A handler decides nothing: it submits one command
- * to the control group, `ControlMachine` in `src/locks/` decides it when the entry is applied, and `lock-replies.ts` turns
+ * to the control group, `ControlMachine` in `src/locks/` decides it when the entry is applied, and `replies.ts` turns
  * the result into the reply.
  */
 export function lockOperations(register: Register, group: ControlGroup): void {
@@ -105,6 +106,31 @@ function semaphoreOperations(register: Register, group: ControlGroup): void {
     const index = await readIndex(group, consistency);
     return semaphoreOutput(group.state.locks.semaphore(semaphore), group.leaseTimeMs(), index);
   });
+
+  register(listSemaphores, async ({ prefix, after, limit, consistency }) => {
+    const index = await readIndex(group, consistency);
+    const { shown, next } = readSemaphores(group.state, prefix, after, limit);
+    const nowMs = group.leaseTimeMs();
+    return { semaphores: shown.map((view) => semaphoreState(view, nowMs)), next, as_of_index: index };
+  });
+}
+
+/** Reads up to `limit` semaphores, or fewer if they have many held slots and waiters (rule D10). */
+function readSemaphores(
+  { locks }: LockStateReader,
+  prefix: string,
+  after: string,
+  limit: number,
+): { readonly shown: readonly SemaphoreView[]; readonly next: string | undefined } {
+  const shown: SemaphoreView[] = [];
+  let listed = 0;
+  for (const name of locks.semaphoreNames(prefix, after)) {
+    if (shown.length === limit || listed >= limits.maxListedNames) return { shown, next: shown.at(-1)?.semaphore };
+    const view = locks.semaphore(name);
+    shown.push(view);
+    listed += view.holders.reduce((sum, { slots }) => sum + slots.length, view.waiters.length);
+  }
+  return { shown, next: undefined };
 }
 
 const SESSION = "ses_";

@@ -110,6 +110,10 @@ export function lockState(view: LockView, nowMs: number) {
 }
 
 export function semaphoreOutput(view: SemaphoreView, nowMs: number, index: number) {
+  return { ...semaphoreState(view, nowMs), as_of_index: index };
+}
+
+export function semaphoreState(view: SemaphoreView, nowMs: number) {
   return {
     semaphore: view.semaphore,
     limit: view.limit ?? null,
@@ -127,7 +131,6 @@ export function semaphoreOutput(view: SemaphoreView, nowMs: number, index: numbe
       permits,
       waiting_for_ms: since(enqueuedAtMs, nowMs),
     })),
-    as_of_index: index,
   };
 }
 

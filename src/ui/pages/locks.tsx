@@ -3,19 +3,21 @@ import { useState } from "preact/hooks";
 import type { Caller } from "../../client/caller.ts";
 import type { Output } from "../../client/operations.ts";
 import { limits } from "../../kernel/limits.ts";
+import type { Claims } from "../data/claims.ts";
 import { POLL } from "../data/feed.ts";
 import { useReading, useView } from "../data/hooks.ts";
 import { sum, total } from "../data/rates.ts";
 import { clientOf, count, duration, rate, visible } from "../format.ts";
 import { Action } from "../parts/actions.tsx";
+import { Few } from "../parts/few.tsx";
 import { Badge, Card, ClientName, Loaded, Name, Stats } from "../parts/layout.tsx";
+import { SEMAPHORE_COLUMNS } from "../parts/semaphores.tsx";
 import { type Column, Search, Table, usePaging } from "../parts/table.tsx";
 import { overNodes } from "../pictures/traffic.tsx";
 import { WaitGraph } from "../pictures/wait-graph.tsx";
 
 type Lock = Output<"locks.overview">["locks"][string] & { readonly name: string };
 
-const MAX_LISTED = 5;
 /** A named session is shown as `session-19@web-1:4711`. */
 const SESSION = /^session-\d+(@[\w.:-]+)?$/;
 const COLUMNS: readonly Column<Lock>[] = [
@@ -42,48 +44,35 @@ const COLUMNS: readonly Column<Lock>[] = [
 ];
 
 export function LocksPage(): VNode {
-  const { caller, token, history } = useView();
+  const { caller, token } = useView();
   const [prefix, setPrefix] = useState("");
   const { after, buttons } = usePaging(prefix);
+  const permitPaging = usePaging(prefix);
+  const page = { prefix, after, limit: limits.overviewRows };
+  const isFiltered = Boolean(prefix || after || token?.allow);
   const reading = useReading<Output<"locks.overview">>(
-    () =>
-      prefix || after || token?.allow
-        ? caller.call("locks.list", { prefix, after, limit: limits.overviewRows }, POLL)
-        : caller.call("locks.overview", {}, POLL),
+    () => (isFiltered ? caller.call("locks.list", page, POLL) : caller.call("locks.overview", {}, POLL)),
     [prefix, after],
   );
-  const locks = reading.value && Object.entries(reading.value.locks).map(([name, lock]) => ({ ...lock, name }));
-  const scope = prefix || after || token?.allow || reading.value?.next ? "of the locks listed below" : "of all locks";
+  const permits = useReading(
+    () => caller.call("semaphores.list", { ...page, after: permitPaging.after }, POLL),
+    [prefix, permitPaging.after],
+  );
+  const locks = Object.entries(reading.value?.locks ?? {}).map(([name, lock]) => ({ ...lock, name }));
+  const semaphores = permits.value?.semaphores ?? [];
+  const claims = [...locks, ...semaphores.map((each) => ({ ...each, name: each.semaphore }))];
+  const isPart = isFiltered || reading.value?.next || permitPaging.after || permits.value?.next || permits.error;
   return (
     <>
-      <Stats
-        items={[
-          ["Holders", count(locks && sum(locks, ({ holders }) => holders.length)), scope],
-          ["Waiters", count(locks && sum(locks, ({ queue }) => queue.length)), scope],
-          [
-            "Longest wait",
-            duration(locks && Math.max(...locks.flatMap(({ queue }) => queue.map((each) => each.waiting_for_ms)))),
-            scope,
-          ],
-          [
-            "Requests",
-            rate(
-              overNodes(history.at(-1), ({ requests }) =>
-                total(requests.filter(({ subsystem }) => subsystem === "locks")),
-              ),
-            ),
-            "on the nodes that answer",
-          ],
-        ]}
-      />
+      <Totals claims={reading.value && claims} scope={isPart ? "of those listed below" : "of locks and semaphores"} />
       <Card title="Wait-for graph" note="An arrow points from a waiter to the client that blocks it">
-        <Loaded from={reading}>{(page) => <WaitGraph {...page} />}</Loaded>
+        <Loaded from={reading}>{({ wait_for_graph: graph }) => <WaitGraph claims={claims} graph={graph} />}</Loaded>
       </Card>
       <Card title="Held locks" tools={<Search label="Name starts with" value={prefix} onChange={setPrefix} />}>
         <Loaded from={reading}>
           {() => (
             <Table
-              rows={locks ?? []}
+              rows={locks}
               columns={COLUMNS}
               keyOf={({ name }) => name}
               empty={prefix ? "No held lock has such a name." : "No lock is held. Try: mufakat bench locks"}
@@ -92,24 +81,40 @@ export function LocksPage(): VNode {
         </Loaded>
         {buttons(reading.value?.next)}
       </Card>
+      <Card title="Semaphores" note="The search above applies here too">
+        <Loaded from={permits}>
+          {() => (
+            <Table
+              rows={semaphores}
+              columns={SEMAPHORE_COLUMNS}
+              keyOf={({ semaphore }) => semaphore}
+              empty={prefix ? "No semaphore in use has such a name." : "No permits are held."}
+            />
+          )}
+        </Loaded>
+        {permitPaging.buttons(permits.value?.next)}
+      </Card>
     </>
   );
 }
 
-function Few<Item>({ items, show }: { items: readonly Item[]; show: (item: Item) => VNode }): VNode {
-  const [shown, setShown] = useState(MAX_LISTED);
-  if (items.length === 0) return <>–</>;
+function Totals({ claims, scope }: { claims: readonly Claims[] | undefined; scope: string }): VNode {
+  const requestRate = overNodes(useView().history.at(-1), ({ requests }) =>
+    total(requests.filter(({ subsystem }) => subsystem === "locks")),
+  );
   return (
-    <ul class="few">
-      {items.slice(0, shown).map((item, at) => (
-        <li key={at}>{show(item)}</li>
-      ))}
-      {items.length > shown && (
-        <li>
-          <button onClick={() => setShown(4 * shown)}>{count(items.length - shown)} more…</button>
-        </li>
-      )}
-    </ul>
+    <Stats
+      items={[
+        ["Holders", count(claims && sum(claims, ({ holders }) => holders.length)), scope],
+        ["Waiters", count(claims && sum(claims, ({ queue }) => queue.length)), scope],
+        [
+          "Longest wait",
+          duration(claims && Math.max(...claims.flatMap(({ queue }) => queue.map((each) => each.waiting_for_ms)))),
+          scope,
+        ],
+        ["Requests", rate(requestRate), "on the nodes that answer"],
+      ]}
+    />
   );
 }
 

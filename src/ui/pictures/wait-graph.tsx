@@ -1,5 +1,6 @@
 import type { VNode } from "preact";
 import type { Output } from "../../client/operations.ts";
+import type { Claims } from "../data/claims.ts";
 import { clientOf, plural, visible } from "../format.ts";
 import { Empty } from "../parts/layout.tsx";
 import { layOutWaits } from "./wait-layout.ts";
@@ -11,7 +12,12 @@ function widths(): readonly [box: number, column: number] {
   return innerWidth <= 760 ? [144, 176] : [216, 296];
 }
 
-export function WaitGraph({ locks, wait_for_graph: graph }: Output<"locks.overview">): VNode {
+interface WaitGraphProps {
+  readonly claims: readonly Claims[];
+  readonly graph: Output<"locks.overview">["wait_for_graph"];
+}
+
+export function WaitGraph({ claims, graph }: WaitGraphProps): VNode {
   const { places, edges, omittedEdges } = layOutWaits(graph);
   if (edges.length === 0) return <Empty>No client waits for another.</Empty>;
   const [boxWidth, columnWidth] = widths();
@@ -24,9 +30,9 @@ export function WaitGraph({ locks, wait_for_graph: graph }: Output<"locks.overvi
   const height = Math.max(...owners.map((owner) => corner(owner).y)) + HEIGHT + MARGIN;
   const box = (owner: string): VNode => {
     const waits = Object.hasOwn(graph, owner);
-    const names = Object.entries(locks)
-      .filter(([, lock]) => (waits ? lock.queue : lock.holders).some((each) => each.owner === owner))
-      .map(([name]) => name)
+    const names = claims
+      .filter(({ queue, holders }) => (waits ? queue : holders).some((each) => each.owner === owner))
+      .map(({ name }) => name)
       .join(", ");
     const doing = names === "" ? (waits ? "waits" : "blocks others") : `${waits ? "wants" : "holds"} ${names}`;
     return (

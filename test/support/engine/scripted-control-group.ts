@@ -180,6 +180,8 @@ export class ScriptedControlGroup implements ControlGroup {
           waiterTimes: [],
         },
       revision: (lock: string): number => this.views.find((view) => view.lock === lock)?.revision ?? 0,
+      semaphoreNames: (prefix: string, after: string): string[] =>
+        this.semaphores.map((view) => view.semaphore).filter((name) => name.startsWith(prefix) && name > after),
       semaphore: (name: string): SemaphoreView =>
         this.semaphores.find((view) => view.semaphore === name) ?? {
           semaphore: name,

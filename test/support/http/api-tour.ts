@@ -40,6 +40,7 @@ const stops: readonly (readonly [string, (earlier: Outputs) => Example["input"]]
   ["fences.check", () => ({ resource: "orders", token: 7 })],
   ["semaphores.acquire", () => ({ semaphore: "gpu", limit: 3, permits: 1, owner: "worker-1", ttl: 60 })],
   ["semaphores.inspect", () => ({ semaphore: "gpu" })],
+  ["semaphores.list", () => ({})],
   ["semaphores.release", () => ({ semaphore: "gpu", owner: "worker-1" })],
   ["sessions.open", () => ({ ttl: 30 })],
   ["sessions.renew", ({ "sessions.open": opened }) => ({ session: text(opened, "session") })],

@@ -34,6 +34,7 @@ describe("every command", () => {
       "lock release",
       "session ls",
       "session close",
+      "semaphore ls",
       "semaphore show",
       "semaphore release",
       "queue publish",

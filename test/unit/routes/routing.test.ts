@@ -45,7 +45,7 @@ describe("an unknown path returns 404 in the standard error format", () => {
     ["GET", "/locks/"],
     ["POST", "/semaphore"],
     ["POST", "/semaphore/a/b"],
-    ["GET", "/semaphores"],
+    ["GET", "/semaphores/a"],
     ["GET", "/v2/locks"],
     ["GET", "/v1/v1/locks"],
     ["GET", "/%6Cocks"],

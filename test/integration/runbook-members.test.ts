@@ -121,8 +121,11 @@ async function replaceNode(deployment: Deployment, section: Section): Promise<vo
   await node.loseDisk();
   const { stderr } = await deployment.operator.run(section.command("cluster replace"));
   expect(stderr).toMatch(/node3 .*validator.*mufakat ledger rotate node3/);
-  deployment.join(node, deployment.node("node1"));
-  await deployment.ready(node);
+  const join = section.quote("--join https://10.0.0.1:8001 --token-file admin.token", {
+    "https://10.0.0.1:8001": deployment.node("node1").url,
+    "admin.token": deployment.operator.path("keys/admin.token"),
+  });
+  await deployment.startNode(node, `mufakat serve ${join}`);
   await deployment.operator.runUntil(
     section.command("mufakat status"),
     (output) => !/only \d of \d replicas in sync/.test(output),

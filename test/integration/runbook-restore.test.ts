@@ -69,7 +69,18 @@ test("an operator restores a backup onto the same machines, and again with a flo
     for (const node of nodes) renameSync(node.data, node.path("old-data"));
     const { stdout } = await node1.run(restore);
     check.expectNewCluster(saved, adminTokenIn(stdout));
-    await startAsPrinted(deployment, node1, stdout);
+    await deployment.startNode(node1);
+    for (const node of nodes.slice(1)) {
+      const join = section.quote("--join https://10.0.0.1:8001 --token-file admin.token", {
+        "https://10.0.0.1:8001": node1.url,
+        "admin.token": operator.path(section.quote("keys/admin.token")),
+      });
+      await deployment.startNode(node, `mufakat serve ${join}`);
+    }
+    await operator.runUntil(
+      section.command("mufakat status"),
+      (output) => nodes.every(({ id }) => output.includes(id)) && !/only \d of \d replicas in sync/.test(output),
+    );
     const [lock, token] = Object.entries(saved.holds)[0]!;
     await operator.run(`${section.command("lock release")} ${lock} --token ${token}`);
     delete check.state.holds[lock];
@@ -177,7 +188,9 @@ test("an operator recovers from the better of two survivors", async () => {
     const [best] = surveys.toSorted((one, other) => other.term - one.term || other.index - one.index);
     expect(best?.node.id).toBe(ahead.id);
     const { stdout } = await ahead.run(`${recover(ahead)} ${section.quote("--accept-loss")}`);
-    expect(existsSync(section.quote("DIR.before-recovery", { DIR: ahead.data }))).toBe(true);
+    await follow("Where the old files go", async (files) => {
+      expect(existsSync(files.quote("DIR.before-recovery", { DIR: ahead.data }))).toBe(true);
+    });
 
     const lost = groups.filter(({ role }) => role === "none").map(({ group }) => group);
     for (const output of [best!.stdout, stdout])

@@ -40,7 +40,7 @@ export interface ConnectOptions {
   readonly discover?: boolean | undefined;
   /** False sends everything to the first node that works. */
   readonly followLeaders?: boolean | undefined;
-  /** Keeps cached values in this process's memory, where they are never stale. Browsers and the edge ignore it. */
+  /** Keeps cached values in this process's memory, until a write recalls them. Browsers and the edge ignore it. */
   readonly nearCache?: NearCacheOptions | undefined;
   /** Replaces `JSON.parse` for messages, cached values and ledger entries. */
   readonly parse?: ((text: string) => unknown) | undefined;

@@ -1,4 +1,4 @@
-# A five-node cluster. Two nodes may fail, and the ledger tolerates one Byzantine node.
+# A five-node cluster. Locks and the cache survive two failed nodes. Queues survive one, and so does the ledger, even if it lies.
 #
 #   dist/mufakat init keys-five --nodes node1=node1:9001,node2=node2:9001,node3=node3:9001,node4=node4:9001,node5=node5:9001
 #   sudo chown 65532 keys-five/node* keys-five/access.json keys-five/genesis.json

@@ -54,7 +54,7 @@ export class GarbageLimit {
   }
 }
 
-/** For a thread that may stand still. A full collection takes about half a second for a million records. */
+/** Collects while the calling thread waits. A full collection takes about half a second for a million records. */
 export const blockingCollector: Collector = {
   residentBytes: () => process.memoryUsage.rss(),
   heapBytes: () => process.memoryUsage().heapUsed,
@@ -66,7 +66,7 @@ export const blockingCollector: Collector = {
 const CLAIM_FACTOR = 3;
 const MAX_BUFFER_BYTES = 2 ** 31;
 
-/** For the loop, which keeps running while another thread collects. */
+/** Collects on another thread, so that the event loop keeps running. */
 export class BackgroundCollector implements Collector {
   /** The heap is at least this large until the last claim has been collected. */
   private claimedBytes = Number.POSITIVE_INFINITY;
@@ -103,7 +103,7 @@ export class BackgroundCollector implements Collector {
       this.claimedBytes = this.heapBytes() - bytes / 2;
       Bun.gc(false);
     } catch {
-      // The system can limit addresses too.
+      // The allocation fails if the system limits the process's address space.
       blockingCollector.collectAll();
     }
   }

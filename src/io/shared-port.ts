@@ -32,7 +32,8 @@ interface Row {
  */
 export function handOverPort(port: number, listen: () => () => void): () => void {
   if (process.platform !== "linux") throw new Error("only Linux can hand a port to a new listener");
-  const [before, rows] = [ownSockets(), listeners(port)];
+  const before = ownSockets();
+  const rows = listeners(port);
   const [own, ...more] = rows.filter(({ inode }) => before.has(inode));
   const first = before.get(own?.inode ?? "");
   if (first === undefined || more.length > 0) throw new Error(`/proc does not show which socket has port ${port}`);
@@ -46,7 +47,8 @@ export function handOverPort(port: number, listen: () => () => void): () => void
     const [second, ...others] = [...ownSockets()].filter(([inode]) => !before.has(inode));
     if (second === undefined || others.length > 0)
       throw new Error(`/proc does not show the new socket of port ${port}`);
-    // The last listener takes the place of one that closes. That is another program's, if one of this user has joined.
+    // The kernel moves the last listener to the index of one that closes. So the new listener moves to index 0, unless
+    // another program has bound the port after it.
     return () => steer(second[1], isShared(listeners(port)) ? 1 : 0);
   } catch (error) {
     undo();

@@ -191,7 +191,9 @@ export function joined<A extends object, B extends object, C extends object>(
   second: Field<B>,
   third: Field<C>,
 ): Field<A & B & C> {
-  const [a, b, c] = [storedForm(first), storedForm(second), storedForm(third)];
+  const a = storedForm(first);
+  const b = storedForm(second);
+  const c = storedForm(third);
   return {
     write(writer, value) {
       first.write(writer, value);

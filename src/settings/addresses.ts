@@ -49,7 +49,8 @@ export function parsePeers({ text, source }: Setting): Map<string, HostPort> {
     if (at < 0) {
       throw new StartError(`${source} must list ID=HOST:PEERPORT, such as node1=127.0.0.1:9001, not "${item}".`);
     }
-    const [id, address] = [item.slice(0, at).trim(), item.slice(at + 1).trim()];
+    const id = item.slice(0, at).trim();
+    const address = item.slice(at + 1).trim();
     addMember(members, checkName(id, source), parseHostPort(address, source), source);
   }
   if (members.size === 0) throw new StartError(`${source} lists no node: write it as node1=HOST:PEERPORT,….`);

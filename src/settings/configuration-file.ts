@@ -3,7 +3,7 @@ import { StartError } from "../kernel/start-error.ts";
 import { decodeText, TextError } from "../text/decode.ts";
 import { readFileWithin } from "../text/read-file.ts";
 import { kebabCase, type SettingDefinition, type SettingDefinitions } from "./setting.ts";
-import { didYouMean } from "./nearest.ts";
+import { didYouMean } from "./closest-spelling.ts";
 import { type ConfigurationFile, type Setting, settingOf } from "./settings.ts";
 
 export interface FileReader {

@@ -19,7 +19,8 @@ export function readLedger(
   nodeId: string,
   listens: readonly HostPort[],
 ): Pick<NodeConfiguration, "ledger" | "chaos"> {
-  const [genesis, secrets] = [settings.value("genesis") || undefined, settings.value("secrets") || undefined];
+  const genesis = settings.value("genesis") || undefined;
+  const secrets = settings.value("secrets") || undefined;
   if ((genesis === undefined) !== (secrets === undefined)) {
     const [given, missing] = genesis === undefined ? ["secrets", "genesis"] : ["genesis", "secrets"];
     throw new StartError(`--${given} requires --${missing}: give both files that "mufakat init" wrote, or neither.`);

@@ -16,7 +16,7 @@ import { variableName } from "./setting.ts";
 import { type LogFormat, type LogLevel, nodeSettings } from "./definitions.ts";
 import { genesisMembers, readLedger } from "./ledger.ts";
 import { loadSettings } from "./load-settings.ts";
-import { didYouMean } from "./nearest.ts";
+import { didYouMean } from "./closest-spelling.ts";
 import { readSecurity } from "./security.ts";
 import { type Environment, findVariable, type NodeSettings, type SettingFlags } from "./settings.ts";
 import { readCache, readQueueRedis } from "./stores.ts";

@@ -83,7 +83,8 @@ function unprotected(settings: NodeSettings, nodeId: string, { cause, nodes }: E
 }
 
 function readOutsideFiles(settings: NodeSettings): SecurityConfiguration["outsideFiles"] {
-  const [cert, key] = [pathOf(settings, "clientCert"), pathOf(settings, "clientKey")];
+  const cert = pathOf(settings, "clientCert");
+  const key = pathOf(settings, "clientKey");
   if (cert !== undefined && key !== undefined) return { cert, key };
   if (cert === key) return undefined;
   throw new StartError("--client-cert and --client-key belong together: give both, or neither.");

@@ -44,7 +44,8 @@ function readRedis(settings: StoreSettings, environment: Environment): NonNullab
   }
   if (key !== undefined && cert === undefined)
     throw new StartError(`${key.source} needs its certificate: set --redis-cert.`);
-  const [username, password] = [settings.find("redisSentinelUser")?.text, settings.find("redisSentinelPassword")?.text];
+  const username = settings.find("redisSentinelUser")?.text;
+  const password = settings.find("redisSentinelPassword")?.text;
   const credentials = { ...(username && { username }), ...(password && { password }) };
   return {
     ...address,
@@ -110,7 +111,8 @@ function readBackend(settings: StoreSettings, environment: Environment): CacheCo
   if (/^file:/i.test(origin.text)) return { type: "file", path: origin.text.slice("file:".length) };
   const url = URL.parse(origin.text);
   if (url?.protocol === "http:" || url?.protocol === "https:") {
-    const [staleMs, absentMs] = [settings.value("cacheStaleIfError") * 1000, settings.value("cacheAbsentTtl") * 1000];
+    const staleMs = settings.value("cacheStaleIfError") * 1000;
+    const absentMs = settings.value("cacheAbsentTtl") * 1000;
     return { type: "url", url: origin.text, ...(staleMs > 0 && { staleMs }), ...(absentMs > 0 && { absentMs }) };
   }
   // Do not echo the URL: it may contain an API key.

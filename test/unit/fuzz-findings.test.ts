@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { nearest } from "../../src/settings/nearest.ts";
+import { closestSpelling } from "../../src/settings/closest-spelling.ts";
 import { replyFailure } from "../../src/client/http-transport.ts";
 import { decodeRecord, encodeRecord } from "../../src/server/queues/redis/records.ts";
 import { ByteWriter, DecodeError } from "../../src/kernel/bytes.ts";
@@ -68,5 +68,5 @@ test("an error reply whose message is not text counts as a foreign reply", () =>
 
 // Comparing the name with each candidate exceeds the test's deadline.
 test("a huge unknown setting gets no suggestion", () => {
-  expect(nearest("a".repeat(1e6), new Array<string>(10_000).fill("election-timeout-ms"))).toBeUndefined();
+  expect(closestSpelling("a".repeat(1e6), new Array<string>(10_000).fill("election-timeout-ms"))).toBeUndefined();
 });

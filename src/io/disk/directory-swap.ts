@@ -27,7 +27,7 @@ const VERSION = "VERSION";
 const KEPT = "before-recovery";
 /** The suffix of a file that is being copied to another file system. */
 const PARTIAL = ".copying";
-/** These files belong to the place, or are moved separately. */
+/** `moveNodeFiles` skips these: the lock and pid files stay in place, and the other two are moved separately. */
 const STAYING = new Set(["lock", "lock-journal", "pid", VERSION, UNFINISHED_MARK]);
 
 /** Where the new files are built. */

@@ -30,11 +30,11 @@ export type RedisTopology =
     };
 
 export interface RedisAddress {
-  /** For the first server in the URL. */
+  /** The connection options for the first server in the URL. */
   readonly options: ServerOptions;
   /** The URL without credentials, for messages and logs. */
   readonly shown: string;
-  /** Absent for one server. */
+  /** Absent if the URL names a single server, without Sentinel or Cluster. */
   readonly topology?: RedisTopology;
   /** The name in every server's certificate, if it is not the server's host. */
   readonly tlsName?: string;

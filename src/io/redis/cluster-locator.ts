@@ -2,17 +2,23 @@ import { formatHostPort, type HostPort } from "../../text/addresses.ts";
 import { optionsFor, type RedisAddress } from "./address.ts";
 import { readSlots } from "./cluster-slots.ts";
 import { type Inspected, isSameAddress } from "./deployment.ts";
-import { type Informants, type Locator, messageOf, type RedisShard, type Trouble } from "./informants.ts";
+import {
+  type ProbeConnections,
+  type Locator,
+  messageOf,
+  type RedisShard,
+  type ServerProblem,
+} from "./probe-connections.ts";
 import type { Recognizer } from "./recognizer.ts";
 import { barredBy } from "./server-checks.ts";
 
 /** What one server says. */
 interface Answer {
   readonly layout?: Inspected;
-  readonly trouble?: Trouble | undefined;
+  readonly serverProblem?: ServerProblem | undefined;
 }
 
-const NO_HOST_NAME: Trouble = {
+const NO_HOST_NAME: ServerProblem = {
   text: "the Cluster prefers host names, but a server has none, so nodes use its IP address: set its cluster-announce-hostname",
   kind: "passing",
 };
@@ -28,12 +34,12 @@ export class ClusterLocator implements Locator {
   constructor(
     private readonly address: RedisAddress,
     private readonly seeds: readonly HostPort[],
-    private readonly informants: Informants,
+    private readonly probes: ProbeConnections,
     private readonly recognizer: Recognizer,
     private readonly onLayout: (shards: readonly RedisShard[]) => void,
   ) {}
 
-  async locate(): Promise<readonly Trouble[]> {
+  async locate(): Promise<readonly ServerProblem[]> {
     const { seeds, recognizer, hasLayout } = this;
     const others = recognizer.knownServers.filter((server) => !this.isSeed(server));
     // The seeds keep their turns, because all other addresses may change at once.
@@ -58,12 +64,12 @@ export class ClusterLocator implements Locator {
     if (accepted[0] !== undefined && accepted[0].verdict !== "own") this.follow(accepted[0]);
 
     const refused = layouts.filter((layout) => !accepted.includes(layout) && this.isSeed(layout.source));
-    const troubles = answers.slice(0, seeds.length).flatMap(({ layout, trouble }) =>
+    const serverProblems = answers.slice(0, seeds.length).flatMap(({ layout, serverProblem }) =>
       // Once there is a layout, the checks of primaries and replicas report a server that is down.
-      trouble && (layout === undefined ? !hasLayout : accepted.includes(layout)) ? trouble : [],
+      serverProblem && (layout === undefined ? !hasLayout : accepted.includes(layout)) ? serverProblem : [],
     );
-    troubles.push(...refused.map((layout) => this.conflictOf(layout, accepted.length > 0)));
-    return [...new Map(troubles.map((trouble) => [trouble.text, trouble])).values()];
+    serverProblems.push(...refused.map((layout) => this.conflictOf(layout, accepted.length > 0)));
+    return [...new Map(serverProblems.map((serverProblem) => [serverProblem.text, serverProblem])).values()];
   }
 
   private isSeed(server: HostPort): boolean {
@@ -80,19 +86,21 @@ export class ClusterLocator implements Locator {
     const shown = formatHostPort(server);
     try {
       const options = optionsFor(this.address, server);
-      const { shards, lacksEndpoints } = await this.informants.ask(options, (redis) => readSlots(redis, server));
-      const trouble = lacksEndpoints ? NO_HOST_NAME : undefined;
-      if (shards.length > 0) return { layout: await this.recognizer.inspect(server, shards), trouble };
-      return { trouble: trouble ?? { text: `${shown} knows no slots: create the Cluster`, kind: "passing" } };
+      const { shards, lacksEndpoints } = await this.probes.ask(options, (redis) => readSlots(redis, server));
+      const serverProblem = lacksEndpoints ? NO_HOST_NAME : undefined;
+      if (shards.length > 0) return { layout: await this.recognizer.inspect(server, shards), serverProblem };
+      return {
+        serverProblem: serverProblem ?? { text: `${shown} knows no slots: create the Cluster`, kind: "passing" },
+      };
     } catch (error) {
       const reason = messageOf(error);
       const refusal = this.refusalOf(shown, reason);
-      if (refusal !== undefined) return { trouble: { text: refusal, kind: "refusal" } };
-      return { trouble: { text: `${shown} is unreachable: ${reason}`, kind: "passing" } };
+      if (refusal !== undefined) return { serverProblem: { text: refusal, kind: "refusal" } };
+      return { serverProblem: { text: `${shown} is unreachable: ${reason}`, kind: "passing" } };
     }
   }
 
-  private conflictOf(layout: Inspected, hasOwn: boolean): Trouble {
+  private conflictOf(layout: Inspected, hasOwn: boolean): ServerProblem {
     if (!hasOwn) return { text: this.recognizer.refusalOf(layout), kind: "conflict" };
     const text = `${formatHostPort(layout.source)} belongs to another Redis Cluster, which this node does not use: remove it from --redis`;
     return { text, kind: "conflict" };

@@ -1,6 +1,6 @@
 import type { Redis } from "ioredis";
 import { formatHostPort, type HostPort } from "../../text/addresses.ts";
-import type { RedisShard, ServerPlace } from "./informants.ts";
+import type { RedisShard, ServerPlace } from "./probe-connections.ts";
 import { factsOfPairs } from "./server-checks.ts";
 
 export const SLOTS = 16_384;

@@ -7,7 +7,7 @@ import type { DeploymentMemory } from "./deployment.ts";
 import { failureOf, isForbidden, RedisError, type RedisFailure, unreachable, withRemedy } from "./failures.ts";
 import { barredBy, certificateRefusal, examine, type Fitness, type RedisDurability } from "./server-checks.ts";
 import { Heartbeat } from "./heartbeat.ts";
-import { messageOf } from "./informants.ts";
+import { messageOf } from "./probe-connections.ts";
 import { permitted, type RedisUse } from "./permissions.ts";
 import { answerHasSubscribers } from "./quiet-tracing.ts";
 import type { Recognizer } from "./recognizer.ts";

@@ -1,7 +1,7 @@
 /** Decides which layouts belong to the Redis deployment that a node has used (rule U7). */
 import { formatHostPort, type HostPort } from "../../text/addresses.ts";
 import type { RedisTopology } from "./address.ts";
-import type { RedisShard, ServerPlace } from "./informants.ts";
+import type { RedisShard, ServerPlace } from "./probe-connections.ts";
 
 /** What a node knows about its deployment. */
 export interface KnownDeployment {
@@ -15,7 +15,7 @@ export interface KnownDeployment {
 
 export const NO_DEPLOYMENT: KnownDeployment = { shards: [] };
 
-/** The queues and the cache's store of a node share one. */
+/** Holds what the node knows about its deployment. The queues and the cache's store share one instance. */
 export interface DeploymentMemory {
   known: KnownDeployment;
   /** Nothing is written to Redis. */

@@ -3,7 +3,7 @@ import { optionsFor } from "./address.ts";
 import { SLOTS } from "./cluster-slots.ts";
 import type { RedisConnection } from "./connection.ts";
 import type { KnownDeployment } from "./deployment.ts";
-import { messageOf, type Trouble } from "./informants.ts";
+import { messageOf, type ServerProblem } from "./probe-connections.ts";
 import { permitted, type RedisUse } from "./permissions.ts";
 import type { RedisRouter } from "./router.ts";
 import { barredBy, examine, type Fitness, type RedisDurability, weakest } from "./server-checks.ts";
@@ -18,7 +18,7 @@ export interface RedisReport {
   readonly primaries: readonly {
     readonly address: string;
     readonly isUsable: boolean;
-    /** Those that follow it now. Undefined if it does not tell. */
+    /** How many replicas are online and current. Undefined if the primary does not report them. */
     readonly replicas: number | undefined;
   }[];
   /** Whether every key has a usable primary. */
@@ -46,7 +46,9 @@ export class RedisHealth {
 
   constructor(private readonly router: RedisRouter) {}
 
-  /** Examines the replicas periodically, and logs each new finding. One server logs its own. */
+  /**
+   * Examines the replicas periodically, and logs each new finding. With a single server, its connection logs instead.
+   */
   watch(): void {
     const { address, log } = this.router.options;
     if (address.topology === undefined) return;
@@ -77,12 +79,12 @@ export class RedisHealth {
   }
 
   report(): RedisReport {
-    const { options, primaries, durability, replaced, reason, troubles } = this.router;
+    const { options, primaries, durability, replaced, reason, serverProblems } = this.router;
     const { shown, topology, wait = 0 } = options.address;
     const { problems, warnings } = this.findings();
     const own = primaries.flatMap(({ fitness, shortage }) => [...(fitness?.notices ?? []), fitness?.refusal, shortage]);
     const away = primaries.filter(({ isUsable, fitness }) => !isUsable && fitness?.refusal === undefined);
-    const conflicts = troubles.filter(({ kind }) => kind === "conflict").length;
+    const conflicts = serverProblems.filter(({ kind }) => kind === "conflict").length;
     const outageOf = (each: RedisConnection): string =>
       topology === undefined
         ? each.reason
@@ -109,15 +111,15 @@ export class RedisHealth {
 
   /** What the connections to the primaries do not log themselves. */
   private findings(): { problems: string[]; warnings: string[] } {
-    const { options, primaries, troubles, durability, recognizer } = this.router;
+    const { options, primaries, serverProblems, durability, recognizer } = this.router;
     const { shown } = options.address;
-    const sentenceOf = ({ text }: Trouble): string => `For ${shown}, ${text}.`;
-    const problems = troubles.filter(({ kind }) => kind === "conflict").map(sentenceOf);
+    const sentenceOf = ({ text }: ServerProblem): string => `For ${shown}, ${text}.`;
+    const problems = serverProblems.filter(({ kind }) => kind === "conflict").map(sentenceOf);
     const warnings: string[] = [];
     if (primaries.length === 0) return { problems, warnings };
     const uncovered = this.uncovered();
     if (uncovered > 0) problems.push(`${shown} has ${uncovered} slots without a primary: run redis-cli --cluster fix.`);
-    warnings.push(...troubles.filter(({ kind }) => kind !== "conflict").map(sentenceOf));
+    warnings.push(...serverProblems.filter(({ kind }) => kind !== "conflict").map(sentenceOf));
     if (recognizer.warning !== undefined) warnings.push(recognizer.warning);
     warnings.push(...primaries.flatMap(({ fitness }) => fitness?.warnings ?? []));
     for (const [replica, found] of this.replicas) {
@@ -142,11 +144,11 @@ export class RedisHealth {
   }
 
   private async examineReplica(replica: HostPort): Promise<readonly [string, Fitness | string]> {
-    const { informants, options } = this.router;
+    const { probes, options } = this.router;
     const { address } = options;
     const shown = `The Redis replica at ${formatHostPort(replica)}`;
     try {
-      const fitness = await informants.ask(optionsFor(address, replica), async (redis) => {
+      const fitness = await probes.ask(optionsFor(address, replica), async (redis) => {
         const found = await examine(redis, shown, address.topology?.type);
         // The temporary refusal only says that it is a replica.
         return permitted(

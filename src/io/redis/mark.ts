@@ -1,4 +1,7 @@
-/** The key by which nodes recognize their Redis deployment: a hash with a random `id`, and a field for each id that is at home there. */
+/**
+ * The mark is the key by which nodes recognize their Redis deployment. It is a hash with a random `id`, and one more
+ * field for each id that the deployment has adopted.
+ */
 import type { Redis } from "ioredis";
 import { limits } from "../../kernel/limits.ts";
 import { factsOfInfo, ifAllowed } from "./server-checks.ts";

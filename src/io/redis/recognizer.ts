@@ -14,7 +14,7 @@ import {
   serversOf,
   type Verdict,
 } from "./deployment.ts";
-import { type Informants, messageOf, type RedisShard } from "./informants.ts";
+import { type ProbeConnections, messageOf, type RedisShard } from "./probe-connections.ts";
 import { type FoundMark, markKey, readMark, writeMark } from "./mark.ts";
 import { factsOfPairs, ifAllowed } from "./server-checks.ts";
 
@@ -30,7 +30,7 @@ export class Recognizer {
 
   constructor(
     private readonly options: RedisOptions,
-    private readonly informants: Informants,
+    private readonly probes: ProbeConnections,
   ) {
     this.memory = options.memory ?? { known: NO_DEPLOYMENT, isReadOnly: false };
     this.key = markKey(options.clusterName);
@@ -52,7 +52,7 @@ export class Recognizer {
     try {
       const holder = this.holderOfMark(shards);
       if (holder === undefined) throw new Error(`the slot of ${this.key} has no primary`);
-      const [found, greeting = []] = await this.informants.ask(optionsFor(address, holder), (redis) =>
+      const [found, greeting = []] = await this.probes.ask(optionsFor(address, holder), (redis) =>
         Promise.all([this.read(redis), ifAllowed(redis.call("HELLO") as Promise<readonly unknown[]>)]),
       );
       const isReplica = factsOfPairs(greeting)["role"] === "replica";
@@ -70,7 +70,7 @@ export class Recognizer {
 
   /** Records the servers of an accepted layout. */
   remember({ shards, verdict }: Inspected, epoch?: number): void {
-    // A sentinel's word is not enough: the address would then pass for one of this deployment.
+    // An unchecked address from a sentinel is not recorded, because later checks would trust it as a known server.
     if (verdict === "unreadable" && this.options.address.topology?.type !== "cluster") return;
     this.memory.known = { ...this.memory.known, shards: shards.map(serversOf), epoch };
   }

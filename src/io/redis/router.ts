@@ -14,7 +14,7 @@ import {
   TIMINGS,
 } from "./connection.ts";
 import { detourOf, RedisError, unreachable } from "./failures.ts";
-import { Informants, type Locator, type RedisShard, type Trouble } from "./informants.ts";
+import { ProbeConnections, type Locator, type RedisShard, type ServerProblem } from "./probe-connections.ts";
 import type { LuaFunction } from "./lua-function.ts";
 import { Recognizer } from "./recognizer.ts";
 import { Sentinels } from "./sentinels.ts";
@@ -44,16 +44,16 @@ export class RedisRouter {
   /** The connections to the primaries of {@link shards}, in the same order. */
   primaries: readonly RedisConnection[] = [];
   /** What went wrong when the layout was last asked for. */
-  troubles: readonly Trouble[] = [];
+  serverProblems: readonly ServerProblem[] = [];
   /** How many primaries have left the layout. */
   replaced = 0;
   readonly isCluster: boolean;
-  readonly informants: Informants;
+  readonly probes: ProbeConnections;
   readonly recognizer: Recognizer;
   readonly timings: RedisTimings;
   private readonly locator: Locator | undefined;
   private readonly connections = new Map<string, RedisConnection>();
-  /** By slot. Without a Cluster, every key has slot 0. */
+  /** The connection to each slot's primary. Without a Cluster, every key has slot 0. */
   private readonly owners: (RedisConnection | undefined)[];
   /** The connections that redirections have named since the last layout, which may not list them yet. */
   private readonly named = new Set<RedisConnection>();
@@ -69,17 +69,17 @@ export class RedisRouter {
     const { topology } = address;
     const follow = (shards: readonly RedisShard[]): void => this.follow(shards);
     this.timings = { ...TIMINGS, ...options.timings };
-    this.informants = new Informants(name);
-    this.recognizer = new Recognizer(options, this.informants);
+    this.probes = new ProbeConnections(name);
+    this.recognizer = new Recognizer(options, this.probes);
     this.isCluster = topology?.type === "cluster";
     this.owners = Array.from({ length: this.isCluster ? SLOTS : 1 }, () => undefined);
     this.locator =
       topology?.type === "sentinel"
-        ? new Sentinels(address, topology, this.informants, this.recognizer, this.timings.lostPrimaryMs, follow)
-        : topology && new ClusterLocator(address, topology.seeds, this.informants, this.recognizer, follow);
+        ? new Sentinels(address, topology, this.probes, this.recognizer, this.timings.lostPrimaryMs, follow)
+        : topology && new ClusterLocator(address, topology.seeds, this.probes, this.recognizer, follow);
   }
 
-  /** That of the weakest usable primary, or the weakest level without one. */
+  /** The durability of the weakest usable primary, or `redis_memory` if none is usable. */
   get durability(): RedisDurability {
     let found: RedisDurability | undefined;
     for (const each of this.connections.values()) if (each.isUsable) found = weakest(each.durability, found);
@@ -93,7 +93,7 @@ export class RedisRouter {
 
   /** Why there is no layout. */
   get reason(): string {
-    return this.troubles.map(({ text }) => text).join("; ") || "it does not answer";
+    return this.serverProblems.map(({ text }) => text).join("; ") || "it does not answer";
   }
 
   /**
@@ -110,7 +110,8 @@ export class RedisRouter {
     }
     const deadlineMs = performance.now() + this.timings.startMs;
     while (this.primaries.some(({ isTried }) => !isTried) && performance.now() < deadlineMs) await this.changed();
-    const refused = this.primaries.length === 0 ? this.troubles.find(({ kind }) => kind === "refusal") : undefined;
+    const refused =
+      this.primaries.length === 0 ? this.serverProblems.find(({ kind }) => kind === "refusal") : undefined;
     if (refused !== undefined) throw new StartError(`${address.shown} is unusable, because ${refused.text}.`);
     for (const { misconfiguration } of this.primaries) if (misconfiguration) throw new StartError(misconfiguration);
     const away = this.primaries.filter(({ isUsable, fitness }) => !isUsable && fitness?.isForeign !== true);
@@ -172,7 +173,7 @@ export class RedisRouter {
   async close(): Promise<void> {
     this.isClosed = true;
     clearInterval(this.timer);
-    this.informants.close();
+    this.probes.close();
     await Promise.all([...this.connections.values()].map((each) => each.close(this.timings.drainMs)));
   }
 
@@ -228,9 +229,9 @@ export class RedisRouter {
   }
 
   private async locate(): Promise<void> {
-    // A Cluster redirects a command that goes to the wrong server. A primary that the sentinels have replaced runs it.
+    // Sentinels are polled more often: a Cluster redirects a misrouted command, but a replaced primary would run it.
     this.locateAtMs = performance.now() + (this.isCluster ? this.timings.examineMs : this.timings.beatMs);
-    this.troubles = (await this.locator?.locate()) ?? [];
+    this.serverProblems = (await this.locator?.locate()) ?? [];
   }
 
   private follow(shards: readonly RedisShard[]): void {

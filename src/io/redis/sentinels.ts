@@ -3,7 +3,13 @@ import { formatHostPort, type HostPort } from "../../text/addresses.ts";
 import { limits } from "../../kernel/limits.ts";
 import { optionsFor, type RedisAddress, type RedisTopology } from "./address.ts";
 import { type Inspected, isKnownServer, serversOf } from "./deployment.ts";
-import { type Informants, type Locator, messageOf, type RedisShard, type Trouble } from "./informants.ts";
+import {
+  type ProbeConnections,
+  type Locator,
+  messageOf,
+  type RedisShard,
+  type ServerProblem,
+} from "./probe-connections.ts";
 import type { Recognizer } from "./recognizer.ts";
 import { certificateRefusal, factsOfPairs } from "./server-checks.ts";
 
@@ -28,16 +34,16 @@ export class Sentinels implements Locator {
   constructor(
     private readonly address: RedisAddress,
     private readonly topology: Extract<RedisTopology, { type: "sentinel" }>,
-    private readonly informants: Informants,
+    private readonly probes: ProbeConnections,
     private readonly recognizer: Recognizer,
     private readonly lostPrimaryMs: number,
     private readonly onLayout: (shards: readonly RedisShard[]) => void,
   ) {}
 
-  async locate(): Promise<readonly Trouble[]> {
+  async locate(): Promise<readonly ServerProblem[]> {
     const atStart = this.followed;
     const answers: Answer[] = [];
-    const troubles: Trouble[] = [];
+    const serverProblems: ServerProblem[] = [];
     const asked = this.topology.seeds.map(async (sentinel) => {
       try {
         const answer = await this.ask(sentinel);
@@ -45,7 +51,7 @@ export class Sentinels implements Locator {
         // A failover must not wait for a silent sentinel.
         if (this.isFailover(answer)) this.follow(answer);
       } catch (error) {
-        troubles.push(this.troubleOf(formatHostPort(sentinel), messageOf(error)));
+        serverProblems.push(this.toServerProblem(formatHostPort(sentinel), messageOf(error)));
       }
     });
     await Promise.all(asked);
@@ -68,8 +74,8 @@ export class Sentinels implements Locator {
       if (best?.primary === before.primary) this.follow({ ...best, epoch: before.epoch });
       else if (atStart === undefined) this.follow(before);
     }
-    if (isCurrent) troubles.push(...this.conflictsOf(answers, accepted), ...(await this.secondPrimary()));
-    return troubles.toSorted((a, b) => a.text.localeCompare(b.text));
+    if (isCurrent) serverProblems.push(...this.conflictsOf(answers, accepted), ...(await this.secondPrimary()));
+    return serverProblems.toSorted((a, b) => a.text.localeCompare(b.text));
   }
 
   /** The primary that this node followed before it restarted, if it was named in a later epoch than that of `best`. */
@@ -99,7 +105,7 @@ export class Sentinels implements Locator {
     return (verdict === "own" || verdict === "new") && isReplica !== true;
   }
 
-  private async secondPrimary(): Promise<Trouble[]> {
+  private async secondPrimary(): Promise<ServerProblem[]> {
     const { abandoned } = this;
     if (abandoned === undefined) return [];
     const { source, shards, primary } = abandoned.answer;
@@ -171,7 +177,7 @@ export class Sentinels implements Locator {
     this.onLayout(answer.shards);
   }
 
-  private conflictsOf(answers: readonly Answer[], accepted: readonly Answer[]): Trouble[] {
+  private conflictsOf(answers: readonly Answer[], accepted: readonly Answer[]): ServerProblem[] {
     const { followed } = this;
     const naming = ({ source, primary }: Answer): string => `${formatHostPort(source)} names ${primary}`;
     const refused = answers.filter((answer) => !accepted.includes(answer));
@@ -197,9 +203,10 @@ export class Sentinels implements Locator {
   private async ask(sentinel: HostPort): Promise<Answer> {
     const { masterName, credentials } = this.topology;
     const { username: _user, password: _password, ...options } = optionsFor(this.address, sentinel);
-    // The epoch comes first: with a newer address it is harmless. The address in MASTER lags during a failover.
+    // The epoch is read before the address, so that a new epoch is never paired with an old address. The address needs
+    // its own command, because the one in MASTER lags during a failover.
     const questions = ["MASTER", "GET-MASTER-ADDR-BY-NAME", "REPLICAS"];
-    const [master, [host, port], listed] = (await this.informants.ask(
+    const [master, [host, port], listed] = (await this.probes.ask(
       { ...options, ...credentials, db: 0 },
       (redis) => Promise.all(questions.map((question) => redis.call("SENTINEL", question, masterName))),
       (redis) => this.listen(redis),
@@ -220,8 +227,8 @@ export class Sentinels implements Locator {
     redis.subscribe("+switch-master", "+promoted-slave").catch(() => {});
   }
 
-  private troubleOf(sentinel: string, reason: string): Trouble {
-    const refusal = (text: string): Trouble => ({ text: `the sentinel ${sentinel} ${text}`, kind: "refusal" });
+  private toServerProblem(sentinel: string, reason: string): ServerProblem {
+    const refusal = (text: string): ServerProblem => ({ text: `the sentinel ${sentinel} ${text}`, kind: "refusal" });
     if (reason.includes("No such master")) {
       return refusal(`knows no master named ${JSON.stringify(this.topology.masterName)}: see SENTINEL MASTERS`);
     }

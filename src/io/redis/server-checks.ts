@@ -24,7 +24,7 @@ export interface Fitness {
   readonly notices: readonly string[];
   /** Risks under Sentinel or in a Cluster that an operator may accept. */
   readonly warnings?: readonly string[] | undefined;
-  /** How many replicas follow it now. Undefined if it does not tell. */
+  /** How many replicas are online and current. Undefined if the server does not report them. */
   readonly replicas?: number | undefined;
   /** Bounds on how far its clock is ahead of this node's. */
   readonly aheadMs?: { readonly least: number; readonly most: number } | undefined;

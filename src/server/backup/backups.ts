@@ -22,7 +22,7 @@ export interface BackupsOptions extends GroupPorts {
   readonly dial?: DialMember;
   readonly cluster: () => { readonly clusterName: string; readonly clusterId: string };
   readonly wallMs: () => number;
-  /** Without them, backups have the first format. */
+  /** The sources of the ledger and the audit logs. Without them, backups have format 1, which holds only groups. */
   readonly parts?: PartSources;
 }
 
@@ -40,7 +40,7 @@ export interface BackupRequest {
 }
 
 export interface OpenBackup {
-  /** Is produced as fast as it is read. */
+  /** The backup's bytes, which are produced only as fast as the client reads them. */
   readonly stream: ReadableStream<Uint8Array>;
   readonly isOneMoment: boolean;
   /** The nodes whose audit logs it lacks. */

@@ -23,7 +23,7 @@ export async function awaitHandOver(sources: PartSources, group: ControlGroup, l
       : peers.some((peer) => peer.nodeId === leaving && peer.connected && sources.validators.has(peer.replica));
   if (!isValidator || peers.length === 0) return;
   const untilMs = performance.now() + limits.ledgerHandOverMs;
-  // The first answer counts, because a busy ledger would always be a little ahead on some node.
+  // The others need only reach the leaving node's first report. On a busy ledger they might never reach its latest.
   let held: HeldLedger | undefined;
   for (;;) {
     const answers = await sources.ask(peers.map(({ replica }) => replica));

@@ -76,11 +76,12 @@ export class HeldGroups {
     // A node that has just started may not have applied the cluster's level yet.
     await group.readBarrier();
     if (!hasMoments()) {
-      const held = await this.snapshots(await this.persistently(() => this.places()));
-      // A reader of the file tells by its level whether it is one moment.
+      const held = await this.snapshots(await this.withRetries(() => this.places()));
+      // Readers infer from a backup's feature level that it shows one moment. If the level has risen meanwhile, the
+      // snapshots must be taken again with a cut.
       if (!hasMoments()) return () => Promise.resolve(held);
     }
-    const places = await this.persistently(() => this.tryCut());
+    const places = await this.withRetries(() => this.tryCut());
     return () => this.snapshots(places);
   }
 
@@ -94,19 +95,19 @@ export class HeldGroups {
   }
 
   /** Repeats an attempt that a change of leader may have spoilt. */
-  private async persistently(attempt: () => Promise<Place[] | ApiError>): Promise<Place[]> {
+  private async withRetries(attempt: () => Promise<Place[] | ApiError>): Promise<Place[]> {
     const untilMs = performance.now() + (this.ports.attemptsMs ?? limits.maxBackupAttemptsMs);
     for (;;) {
       this.signal.throwIfAborted();
       const result = await attempt();
       if (!(result instanceof ApiError)) return result;
       if (performance.now() >= untilMs) throw result;
-      // Otherwise the cuts of two nodes could refuse each other in step.
+      // The delay is random, so that two nodes that take backups do not keep refusing each other's cuts.
       await Bun.sleep(RETRY_MS * (1 + Math.random()));
     }
   }
 
-  /** Also shows that every leader answers, so that a cut rarely pauses the others in vain. */
+  /** Finds a source for each group. Doing so before a cut avoids pausing all groups while one has no leader. */
   private async places(): Promise<Place[] | ApiError> {
     const found = await Promise.all(this.ports.sources.map((source) => this.placeOf(source)));
     const places = found.filter((place): place is Place => !(place instanceof ApiError));

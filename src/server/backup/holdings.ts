@@ -12,7 +12,7 @@ const HeldLedger = z.object({
   ends: z.array(z.int()),
   /** The ids in `chain` whose entries the node has not received. */
   missing: z.array(z.string()),
-  /** Those of them that no validator has. */
+  /** The ids in `missing` whose entries no validator has. */
   lost: z.array(z.string()),
   /** Whether a restore or recovery has closed the ledger, so that it cannot grow. */
   isClosed: z.boolean(),

@@ -35,7 +35,8 @@ export function readKeptLedger(directory: string, log: SegmentedLog): SurvivingL
   if (clusterId === undefined) return undefined;
   const changedAtMs = Math.ceil(statSync(ledgerPath(directory, clusterId), { throwIfNoEntry: false })?.mtimeMs ?? 0);
   const records = new RecordLog(log, LEDGER_GROUP).read(sha256);
-  let [batches, certified] = [0, 0];
+  let batches = 0;
+  let certified = 0;
   for (const record of records) {
     if (record.type !== "decided" && record.type !== "stable" && record.type !== "certified") continue;
     batches = Math.max(batches, record.certificate.batch);

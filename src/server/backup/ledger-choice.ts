@@ -105,7 +105,10 @@ function has({ chain, missing }: HeldLedger, id: string): boolean {
   return chain.includes(id) && !missing.includes(id);
 }
 
-/** Otherwise a night without validators would count as a success, and replace a backup that has the whole ledger. */
+/**
+ * The error for a backup that may lack an absent node's entries. If such a backup succeeded, it could replace one that
+ * has the whole ledger.
+ */
 function mayHaveMore({ nodeId, ledger }: LedgerReport): ApiError {
   const message =
     ledger === "locked"

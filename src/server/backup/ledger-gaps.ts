@@ -1,4 +1,5 @@
-// Apart from the other caveats, which the in-memory cluster imports. Its bundle must not reach the disk through `genesis.ts`.
+// This is separate from `backup-caveats.ts`, which the in-memory cluster imports. That bundle must not include
+// `genesis.ts`, which uses the disk.
 import { entriesOf, hasEntries, rangesText } from "../ledger/entry-range.ts";
 import { type LedgerGenesis, predecessorsOf } from "../ledger/genesis.ts";
 

@@ -160,7 +160,7 @@ export async function checkBackup(source: BackupInput, progress: Progress): Prom
 /** @param directory see {@link RestoredParts} */
 async function readBackup(source: BackupInput, progress: Progress, directory?: () => string): Promise<ReadBackup> {
   const { file, input, genesis, exported } = source;
-  // Otherwise a backlog would have to fit into memory.
+  // These machines keep message bodies out of memory, so that the backlog need not fit into it.
   const {
     machineFor = (group) => (directory === undefined ? checkingMachine() : machineOf(kindOf(group), directory())),
   } = source;

@@ -154,7 +154,9 @@ export class RestoredParts {
   }
 
   private takeAudit(reader: ByteReader): void {
-    const [node, number, content] = [reader.string(), reader.varint(), reader.blob()];
+    const node = reader.string();
+    const number = reader.varint();
+    const content = reader.blob();
     reader.finish();
     // The name becomes a path.
     demand(/^[^/\0]{1,255}$/.test(node) && !/^\.\.?$/.test(node), "an audit log has an invalid node name");

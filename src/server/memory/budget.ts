@@ -1,4 +1,4 @@
-/** Shares of the budget. The rest is for the work that goes on. */
+/** A shortage begins at the first share of the budget and ends below the second. The rest is left for running work. */
 const SHORT_SHARE = 0.8;
 const RECOVERED_SHARE = 0.7;
 /** Above this share, a node does not wait for a collection before its cache gives way or it refuses work. */

@@ -9,7 +9,7 @@ const UNSENT_SHARE = 1 / 32;
 /** A request at work takes this many times its size: as text, parsed, as a command, in the log and in peer frames. */
 const WORK_FACTOR = 6;
 
-/** A longer request waits without being parsed first, which would cost the memory that the wait is to save. */
+/** A request above this size waits unparsed, because parsing would use the memory that waiting is meant to save. */
 export const MAX_INSPECTED_BYTES: number = 256 * 1024;
 
 /** Called once: with true when there is room, or with false when the wait has run out. */
@@ -29,7 +29,7 @@ export class Intake {
   private workBytes = 0;
   private maxHeldBytes = 0;
   private maxWorkBytes = 0;
-  /** Oldest first. */
+  /** The waiting requests with their timeouts, oldest first. */
   private readonly waiting = new Map<Turn, ReturnType<typeof setTimeout>>();
   /** Those of {@link waiting} whose time has run out. */
   private readonly overdue = new Set<Turn>();
@@ -134,7 +134,7 @@ export class Intake {
     });
   }
 
-  /** Otherwise a few clients that stall in the middle of a body would keep all others out. */
+  /** Aborts the oldest upload if it is slow, so that a few stalled clients cannot keep all others out. */
   private abortSlowUpload(): void {
     const [oldest] = this.uploads;
     if (oldest === undefined || performance.now() - oldest[1] < limits.slowUploadMs) return;

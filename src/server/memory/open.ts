@@ -106,7 +106,7 @@ class MemoryWatch {
     this.cache = new CacheShare(host, () => context.clock.monotonicMs());
     // A node with too small a budget would otherwise do little but collect.
     const growthBytes = GROWTH_SHARE * Math.max(budgetBytes, limits.minMemoryBytes);
-    this.budget = new MemoryBudget(budgetBytes, promptly(this.collector), this.cache, growthBytes);
+    this.budget = new MemoryBudget(budgetBytes, toProcessMemory(this.collector), this.cache, growthBytes);
     this.intake = new Intake(context.configuration.nodeId, budgetBytes, this.received);
     context.engine.memory.received = this.received;
   }
@@ -202,7 +202,7 @@ class MemoryWatch {
 }
 
 /** Collects a small heap on the loop, because only that returns the memory to the system at once. */
-function promptly(collector: BackgroundCollector): ProcessMemory {
+function toProcessMemory(collector: BackgroundCollector): ProcessMemory {
   return {
     residentBytes: () => collector.residentBytes(),
     isCollecting: () => collector.isCollecting(),

@@ -20,8 +20,10 @@ export async function batch<Item>(
   prepare: (entry: Entry) => Item,
   execute: Execute<Item>,
 ): Promise<object> {
-  const [Successful, Failed]: [object[], object[]] = [[], []];
-  const [ids, items]: [string[], Item[]] = [[], []];
+  const Successful: object[] = [];
+  const Failed: object[] = [];
+  const ids: string[] = [];
+  const items: Item[] = [];
   const fail = (Id: string | undefined, error: ApiError): void =>
     void Failed.push({ Id, SenderFault: true, Code: inSqsTerms(error).code, Message: error.message });
   for (const entry of entries) {

@@ -7,7 +7,7 @@ import type { Register, TokenProof } from "../dispatch/handler.ts";
 import type { SqsKey } from "./key.ts";
 import { parseSignature, SignatureCheck, type SignedRequest, signatureFault } from "./signature.ts";
 
-/** A token starts with it, and so does a key id, which is the public part of its token. */
+/** The prefix of every token and of every access key id. A key id is the public part of its token. */
 const PREFIX = "mfk_";
 const NO_KEY = "This node has no SQS key: add one with `mufakat token sqs-key`, or use `mufakat token env --session`.";
 const MALFORMED = "The Authorization header must be an AWS Signature Version 4 for the service sqs.";

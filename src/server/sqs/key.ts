@@ -12,7 +12,7 @@ const KEY = /^[0-9a-f]{64}$/;
 const MAX_FILE_BYTES = 4096;
 
 export class SqsKey {
-  /** Public. Nodes compare it. */
+  /** Identifies the key without revealing it, so that nodes can compare their keys. */
   readonly fingerprint: string;
   readonly #key: string;
 

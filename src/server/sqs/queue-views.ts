@@ -64,7 +64,7 @@ async function grantedNames(queues: SqsQueues, listing: Listing, { requester }: 
     requester?.rights?.rangesOf("queues") ?? [{ start: "", isPrefix: true }],
     { prefix, after, limit },
     async (page) => {
-      // The further name shows that there is a next page.
+      // One extra name is requested, to learn whether there is a next page.
       const found = await queues.records.names({ ...page, limit: page.limit + 1, deadLetterQueue: queue });
       return { names: found.slice(0, page.limit), next: found[page.limit] };
     },

@@ -81,7 +81,8 @@ function systemAttributes(
     ApproximateFirstReceiveTimestamp: Math.floor(nowMs),
     // A native message without a group waits for no other, so it is a group of its own.
     MessageGroupId: groupKey ?? group ?? (isOrdered ? messageId : undefined),
-    // Its source still knows a dead letter's first id, and would drop the letter if a script sent it back under that.
+    // A dead letter gets a new deduplication id. Its source queue may remember the original one, and would drop the
+    // message if a script sent it back with that id.
     MessageDeduplicationId: isOrdered ? (moved ? messageId : (dedupe_id ?? hash("sha256", body, "hex"))) : dedupe_id,
     SequenceNumber: isOrdered ? sequenceNumberOf(id) : undefined,
     AWSTraceHeader: trace_header,

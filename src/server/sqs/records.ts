@@ -1,4 +1,4 @@
-/** The record that makes a queue exist for SQS, and a node's short memory of it. */
+/** Reads, writes and briefly caches the record that makes a queue exist for SQS. */
 import { isDeepStrictEqual } from "node:util";
 import type { JsonBytes } from "../../api/json-text.ts";
 import { invalidValue } from "../../api/sqs/errors.ts";
@@ -34,7 +34,7 @@ export interface SqsQueue extends Content {
   readonly statistics: QueueStatistics;
   /** If it is set, MessageIds derive from it instead of the cluster's id. */
   readonly firstClusterId: string | undefined;
-  /** Further attributes, for what keeps messages from receivers and has no name in SQS. Most are usually undefined. */
+  /** The `Mufakat…` attributes, which show native settings and states that keep messages from receivers. */
   readonly obstacles: Readonly<Record<string, number | boolean | undefined>>;
 }
 
@@ -101,7 +101,7 @@ export class SqsQueues {
   /** Like {@link existing}, but it may miss a change that another node made within the last second. */
   async recent(name: string): Promise<SqsQueue> {
     if (performance.now() >= this.cacheEndMs) this.forget();
-    // A read that a change overtakes fills only the map that the change has discarded.
+    // A change replaces `this.cache`. Holding the old map keeps a read that overlaps the change out of the new one.
     const { cache } = this;
     const known = cache.get(name);
     if (known !== undefined) return known;
@@ -117,7 +117,7 @@ export class SqsQueues {
     options: ChangeOptions,
   ): Promise<boolean> {
     const isNew = queue.version === 0 && !queue.isUsed;
-    // A native queue would drop nothing and give up after five deliveries. It keeps both when SQS adopts it.
+    // Only a new queue gets the defaults of SQS. An adopted native queue keeps its retention and delivery limit.
     const changes = isNew
       ? { MessageRetentionPeriod: DEFAULT_RETENTION_SECONDS, RedrivePolicy: null, ...given }
       : given;

@@ -30,7 +30,7 @@ interface Prepared {
 
 export function sendActions(register: Register, queues: SqsQueues, clusterId: string): void {
   const publish = async (queue: SqsQueue, all: readonly Prepared[]): Promise<object[]> => {
-    const messages = all.map((each) => messageOf(queue, each));
+    const messages = all.map((each) => toNewMessage(queue, each));
     checkTotal(all.map(({ size }) => size));
     checkTotal(
       messages.map(({ body }) => body.length),
@@ -111,7 +111,7 @@ function prepare(queue: SqsQueue, input: Input, traceHeader: string | undefined)
 }
 
 /** @throws {ApiError} if the fields do not suit a FIFO queue. As in SQS, that fails a whole batch. */
-function messageOf({ name, attributes }: SqsQueue, { input, body }: Prepared): NewMessage<JsonBytes> {
+function toNewMessage({ name, attributes }: SqsQueue, { input, body }: Prepared): NewMessage<JsonBytes> {
   const { MessageDeduplicationId: given, MessageGroupId: groupKey, DelaySeconds: delay } = input;
   const queueDelayMs = (attributes.DelaySeconds ?? 0) * 1000;
   if (!isFifo(name)) {

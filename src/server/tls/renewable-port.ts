@@ -4,7 +4,7 @@ import type { ClientTls, HttpServer, Listener } from "../http-server.ts";
 
 type Pem = ClientTls["pem"];
 
-/** By then, a connection that began before a renewal has been accepted. Bun defers that for a second without data. */
+/** The time within which the old listener accepts its pending connections. Bun defers a silent one for a second. */
 const SETTLE_MS = 3_000;
 const POLL_MS = 250;
 /** The time that requests get to finish if their listener must make room. */

@@ -3,7 +3,7 @@ import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { kebabCase } from "../../../src/settings/setting.ts";
 import { nodeSettings } from "../../../src/settings/definitions.ts";
-import { nearest } from "../../../src/settings/nearest.ts";
+import { closestSpelling } from "../../../src/settings/closest-spelling.ts";
 import { nodeConfiguration, type NodeFlags } from "../../../src/settings/node-configuration.ts";
 import { nodeUrls } from "../../../src/cli/support/cluster/node-url.ts";
 import { StartError } from "../../../src/kernel/start-error.ts";
@@ -314,10 +314,10 @@ describe("the nearest of several words", () => {
     ["heartbeat", "heartbeat-ms"],
     ["ids", "id"],
   ])("to %s is %s", (text, word) => {
-    expect(nearest(text, words)).toBe(word);
+    expect(closestSpelling(text, words)).toBe(word);
   });
 
   test.each(["xyzzy", "", "log", "heart"])("to %j is none", (text) => {
-    expect(nearest(text, words)).toBeUndefined();
+    expect(closestSpelling(text, words)).toBeUndefined();
   });
 });

@@ -17,7 +17,7 @@ export interface RedisShard {
 }
 
 /** Why a server gave no layout, or what is wrong with the one that it gave. */
-export interface Trouble {
+export interface ServerProblem {
   readonly text: string;
   /**
    * `refusal`: the settings are wrong, so waiting does not help. `conflict`: servers contradict each other, or one belongs to
@@ -29,19 +29,19 @@ export interface Trouble {
 /** Finds the primaries of a Sentinel set or a Cluster, and reports each layout to a callback. */
 export interface Locator {
   /** Asks once. Calls may overlap. */
-  locate(): Promise<readonly Trouble[]>;
+  locate(): Promise<readonly ServerProblem[]>;
 }
 
 const TIMEOUT_MS = 2_000;
 
-interface Informant {
+interface ProbeConnection {
   readonly redis: Redis;
   readonly ready: Promise<unknown>;
 }
 
 /** Connections for questions about servers. Each opens on demand, and closes at its first failure. */
-export class Informants {
-  private readonly open = new Map<string, Informant>();
+export class ProbeConnections {
+  private readonly open = new Map<string, ProbeConnection>();
   private isClosed = false;
 
   /** @param name shown in `CLIENT LIST` */
@@ -59,15 +59,15 @@ export class Informants {
     if (this.isClosed) throw new Error("this node is shutting down");
     const key = formatHostPort(options);
     const known = this.open.get(key);
-    const informant = known !== undefined && known.redis.status !== "end" ? known : this.connect(options, onOpen);
-    this.open.set(key, informant);
+    const probe = known !== undefined && known.redis.status !== "end" ? known : this.connect(options, onOpen);
+    this.open.set(key, probe);
     const silence = Promise.withResolvers<never>();
     const timer = setTimeout(() => silence.reject(new Error("it does not answer")), TIMEOUT_MS);
     try {
-      return await Promise.race([informant.ready.then(() => question(informant.redis)), silence.promise]);
+      return await Promise.race([probe.ready.then(() => question(probe.redis)), silence.promise]);
     } catch (error) {
-      informant.redis.disconnect();
-      if (this.open.get(key) === informant) this.open.delete(key);
+      probe.redis.disconnect();
+      if (this.open.get(key) === probe) this.open.delete(key);
       throw new Error(withRemedy(messageOf(error), options.tls !== undefined), { cause: error });
     } finally {
       clearTimeout(timer);
@@ -79,7 +79,7 @@ export class Informants {
     for (const { redis } of this.open.values()) redis.disconnect();
   }
 
-  private connect(options: ServerOptions, onOpen: ((redis: Redis) => void) | undefined): Informant {
+  private connect(options: ServerOptions, onOpen: ((redis: Redis) => void) | undefined): ProbeConnection {
     const redis = new Redis({
       ...options,
       connectionName: this.name,

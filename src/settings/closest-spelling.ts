@@ -1,5 +1,5 @@
 /** Finds the closest candidate within an edit distance of a third of its length, ignoring case, `_` and `-`. */
-export function nearest(text: string, candidates: readonly string[]): string | undefined {
+export function closestSpelling(text: string, candidates: readonly string[]): string | undefined {
   const plain = plainForm(text);
   let best: string | undefined;
   let bestDistance = Number.POSITIVE_INFINITY;
@@ -17,7 +17,7 @@ export function nearest(text: string, candidates: readonly string[]): string | u
 
 /** Returns ` (did you mean x?)`, or an empty string. */
 export function didYouMean(text: string, candidates: readonly string[]): string {
-  const meant = nearest(text, candidates);
+  const meant = closestSpelling(text, candidates);
   return meant === undefined ? "" : ` (did you mean ${meant}?)`;
 }
 

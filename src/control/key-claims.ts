@@ -15,7 +15,7 @@ export type KeyClaim = Values<typeof claim>;
 
 export const keyClaims: Field<readonly KeyClaim[]> = list(struct(claim), 0, limits.maxClaimedKeys);
 
-/** Names the directory that has the key, which may be another one than the claimant. */
+/** Names the data directory that claimed the key first, which may not be the one that sent this command. */
 export const keyClaimed = variant({ type: "keyClaimed", code: 16, fields: { incarnation: positive } });
 export type KeyClaimResult = VariantValue<typeof keyClaimed>;
 

@@ -18,7 +18,7 @@ export const recordBackupCommand = commandsOf<ControlContext>()({
   fields: { takenAtMs: wallMs, nowMs: wallMs },
   result: backupRecorded,
   execute(state, { takenAtMs, nowMs }) {
-    // A time in the future came from a wrong clock. Otherwise it would hide every failure until that day.
+    // A stored time in the future came from a wrong clock. It is discarded, or it would hide missed backups until then.
     const earlierMs = state.lastBackupAtMs > nowMs ? 0 : state.lastBackupAtMs;
     state.lastBackupAtMs = Math.max(earlierMs, takenAtMs);
     state.transitions.note(changes.backup, state.lastBackupAtMs);

@@ -1,4 +1,4 @@
-/** The roles of bearer tokens that include those before them. */
+/** The ranked roles of bearer tokens, weakest first. Each has all rights of the roles before it. */
 export const RANKED_ROLES = ["reader", "writer", "operator", "admin"] as const;
 export type RankedRole = (typeof RANKED_ROLES)[number];
 

@@ -11,7 +11,10 @@ interface PastWindow {
   readonly sequences: readonly number[];
 }
 
-/** The entries that have an identity. The caller compares their operations with the request's. */
+/**
+ * The sequence numbers of earlier entries with a request's client and timestamp. The caller compares their operations
+ * with the request's.
+ */
 export interface PastUse {
   /** The entry in the window that the request would use. No other operation may have its identity. */
   readonly own: number | undefined;

@@ -15,7 +15,7 @@ import { PendingRequests } from "./pending-requests.ts";
 import { Term } from "./term.ts";
 import { type Founders, keepsKey, keyOf, type ValidatorSet } from "./validator-sets.ts";
 
-/** What keeping a frame costs at least. */
+/** An early frame counts as at least this many bytes, so that the limit on bytes also bounds the number of frames. */
 const MIN_FRAME_BYTES = 256;
 
 export interface SuccessionSettings {
@@ -174,7 +174,10 @@ export class Succession<Ticket> {
     return replica.takeEffects();
   }
 
-  /** Silence and evidence belong to a key: they stay as long as it stays, and pass to no other. */
+  /**
+   * Starts the next validator set. A node that keeps its key also keeps the evidence against it, and any ban on
+   * signing. A new key inherits neither.
+   */
   private handOver(): void {
     const { ledger, ports, settings } = this;
     const { set: before, replica } = this.term;

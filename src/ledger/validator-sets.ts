@@ -11,7 +11,7 @@ export interface Members {
 
 /** What the genesis file says about the start of the ledger. */
 export interface Founders extends Members {
-  /** Without it, the validators never change. */
+  /** The public key that must sign each change of validators. Without it, the validators never change. */
   readonly operatorKey?: Uint8Array | undefined;
   /** The last entry under the previous genesis, if there is one. */
   readonly sequenceBefore?: number | undefined;
@@ -28,7 +28,7 @@ export interface ValidatorSet extends Members {
   readonly sinceMs: number;
 }
 
-/** It names the set that it replaces, so it can take effect only once. */
+/** A change of validators. It names the set that it replaces, so it can take effect only once. */
 export interface Change extends Members {
   readonly replaces: number;
 }

@@ -92,7 +92,7 @@ interface CommonFormat {
   readonly node: Field<string>;
 }
 
-/** Everything that follows from a subsystem's declarations. */
+/** The codec, fingerprint and dispatch that are derived from a subsystem's command declarations. */
 export interface CommandTable<Context extends CommandContext, Own extends { readonly type: string }, Result> {
   readonly traits: CommandTraits<Own>;
   /** @throws {InvariantError} if {@link decode} would reject the command, so that it never reaches the log */

@@ -29,7 +29,7 @@ export interface VariantOptions<Type extends string, Named extends Fields, Tag e
   /** Omitted if every level has it. */
   readonly since?: number;
   readonly fields: Named;
-  /** The format of `fields`, written by hand. It is for a hot variant, because named accesses are faster. */
+  /** A specialized codec for `fields`. Frequent variants use one, because it is faster than the generic `struct`. */
   readonly direct?: Field<NoInfer<Tagged<Type, Named, Tag>>>;
   /** A rule across fields, and its wording. */
   readonly check?: readonly [holds: (value: Values<Named>) => boolean, rule: string];

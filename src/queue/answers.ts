@@ -50,7 +50,7 @@ const viewWithSqs: Field<QueueView> = struct({
 const described = { record: optional(storedRecord), isUsed: flag };
 
 const scheduleTimes = struct({ schedule, setAtMs: varint, firedAtMs: varint });
-/** Only a schedule with `overlap` has a count, so that earlier releases can read the others. */
+/** `skipped` is written only for a schedule with `overlap`, so that earlier releases can read all other schedules. */
 const scheduleState: Field<ScheduleState> = {
   write(writer, state) {
     scheduleTimes.write(writer, state);

@@ -25,9 +25,9 @@ const LATER = ATTRIBUTES.filter(({ since }) => since > FIRST_FEATURE_LEVEL);
 /** Shared by all messages that have no attribute. */
 const NO_ATTRIBUTES = withAttributes({}, { groupKey: undefined });
 
-/** In commands and snapshots. */
+/** The format of attributes in commands and snapshots, which checks the length of each. */
 export const attributes: Field<MessageAttributes> = attributesField(true);
-/** In results and answers, whose readers trust the sender's bounds. */
+/** The format of attributes in results and answers. It checks lengths only when a result is part of a snapshot. */
 export const sentAttributes: Field<MessageAttributes> = storedAs(attributesField(false), attributes);
 
 function attributesField(isBounded: boolean): Field<MessageAttributes> {
@@ -78,7 +78,7 @@ export function haveSameAttributes(a: MessageAttributes, b: MessageAttributes): 
   return ATTRIBUTES.every(({ name }) => a[name] === b[name]);
 }
 
-/** Only the attributes of a message, for keeping. */
+/** Copies a message's attributes, so that the caller can keep them without keeping the message. */
 export function attributesOf(message: MessageAttributes): MessageAttributes {
   return attributeBits(message) === 0 ? NO_ATTRIBUTES : withAttributes({}, message);
 }

@@ -5,7 +5,10 @@ import type { Message } from "./records.ts";
 /** The part of a queue that a message counts towards. A purge drops a whole part. */
 type Part = "live" | "flight" | "dead";
 
-/** A body that is too short to be paged out gets a copy, if it would keep a larger buffer alive: its batch or page. */
+/**
+ * A body that is too short to be paged out is copied if its buffer exceeds this size. Otherwise it would keep its whole
+ * batch or page in memory.
+ */
 const MAX_SHARED_BYTES = 512;
 
 /** Bodies of one queue, end to end. The page is dropped when the last of them leaves. */
@@ -55,7 +58,7 @@ export class HotBody implements HeapElement {
  * nothing refers to them. This pages out the body of any message, and leaves the message where it is.
  */
 export class Bodies {
-  /** By id, in ascending order. */
+  /** The pages that hold this queue's bodies, in ascending order of their ids. */
   readonly pages = new Map<number, BodyPage>();
   /** The total size of the bodies in `hot`. */
   hotBytes = 0;
@@ -87,7 +90,7 @@ export class Bodies {
     return body.length;
   }
 
-  /** Forgets all bodies of a part, without visiting the paged ones. @returns the total size of those */
+  /** Forgets all bodies of a part, without visiting the paged ones. @returns the total size of the paged bodies */
   purge(part: Part): number {
     for (const { message } of Array.from(this.hot.values())) if (partOf(message) === part) this.removeHot(message);
     let bytes = 0;

@@ -73,7 +73,7 @@ function dropMessages(state: QueueState, queue: Queue): number {
 function dropEverything(state: QueueState, queue: Queue): number {
   state.moves.close(queue);
   const count = dropMessages(state, queue);
-  // This voids its dedupe ids. There may be a million, too many to remove in one entry (rule D10).
+  // Setting `deletedAt` invalidates the queue's dedupe ids. There may be too many to remove in one entry (rule D10).
   queue.deletedAt = state.nextSerial();
   state.transitions.note(changes.deleted, queue.serial, queue.deletedAt);
   changeSettings(state, queue, DEFAULT_SETTINGS);

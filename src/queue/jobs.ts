@@ -12,7 +12,7 @@ import { jobResults } from "./results.ts";
 
 const scratch = new ByteWriter(64 * 1024);
 
-/** Runs job commands in order, until they have done the work or made the results that an entry may (rule D10). */
+/** Runs job commands in order, and stops at one entry's limit on work or on the size of results (rule D10). */
 export const runJobs = command({
   type: "jobs",
   code: 64,

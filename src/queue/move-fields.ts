@@ -20,9 +20,9 @@ export const moveSlot = upTo(limits.maxOpenMoves - 1);
 export const movedNumbers = list(positive, 1, limits.maxMoveMessages);
 
 export const openMove = struct({
-  /** Rises within the source's shard. */
+  /** Each move of a source shard has a higher id than the one before it. */
   id: positive,
-  /** No two open moves of a shard have the same. */
+  /** The target stores its verdict under this number. Each open move of a shard has a different slot. */
   slot: moveSlot,
   target: name,
   /** The id of the task that it belongs to, or 0 if it moves the queue's dead letters. */
@@ -59,14 +59,17 @@ export const moveTasks = list(
     id: positive,
     /** Wall time. */
     startedAtMs: varint,
-    /** Later messages stay. Otherwise a message that keeps failing would circle for as long as the task runs. */
+    /**
+     * The number of the newest message that the task may move. Without this bound, a message that fails again would be
+     * moved repeatedly.
+     */
     lastMessage: varint,
     toMove: varint,
     moved: varint,
     /** The lease time at which the present second of its rate began, and the messages taken since. */
     secondMs: varint,
     takenInSecond: varint,
-    /** It ends with its open move. */
+    /** The task was cancelled, and ends as soon as its open move has finished. */
     isCancelling: flag,
     end: optional(taskEnd),
   }),

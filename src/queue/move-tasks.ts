@@ -9,13 +9,16 @@ import { counted } from "./results.ts";
 import type { QueueState } from "./state.ts";
 import { changes } from "./transitions.ts";
 
-// A task is only a standing order in its queue's state. The shard's leader carries it out through `moves.ts`.
+// The queue's state only records a task and its progress. The shard's leader moves the messages through `moves.ts`.
 
 const SECOND_MS = 1_000;
 /** The limit that refuses a second task. A refusal is not kept under the request's key, so a retry can succeed. */
 export const ONE_TASK = "runningMoveTasks";
 
-/** The count is the task's id, or 0 if the queue has no record. A queue runs one task at a time. */
+/**
+ * Starts a task, unless the queue already runs one. The result's `count` is the task's id, or 0 if the queue has no
+ * record.
+ */
 export const startMoveTask = command({
   type: "startMoveTask",
   code: 29,
@@ -47,7 +50,9 @@ export const startMoveTask = command({
   },
 });
 
-/** The count is 1 if the task was running. While it has an open move, it can only be cancelled. */
+/**
+ * Ends a task. A task with an open move can only be cancelled. The result's `count` is 1 if the command took effect.
+ */
 export const endMoveTask = command({
   type: "endMoveTask",
   code: 30,
@@ -111,7 +116,7 @@ function inPresentSecond(task: MoveTask, nowMs: number): MoveTask {
 }
 
 function ended(task: MoveTask, end: TaskEnd): MoveTask {
-  // A selective task knows only at its end how many of the queue's messages were meant.
+  // A selective task skips messages of other sources, so its total is known only when it completes.
   const toMove = task.isSelective && end === "completed" ? task.moved : task.toMove;
   // The list of sources may be long, and only a running task needs it.
   return { ...task, toMove, sources: [], isCancelling: false, end };

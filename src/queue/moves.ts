@@ -24,10 +24,10 @@ import { changes } from "./transitions.ts";
  * Any leader of the source may repeat the last two steps, after any delay.
  */
 
-/** A verdict raises the ids at most this far, which leaves room for further ones. */
+/** The highest value to which a verdict can raise the shard's move ids, so that later ids stay safe integers. */
 const MAX_ID = Number.MAX_SAFE_INTEGER - 2 ** 40;
 
-/** Takes those of the messages that can still be moved. The count is their number. */
+/** Opens a move with the listed messages that can still be moved. The result's `count` says how many it took. */
 export const beginMove = command({
   type: "beginMove",
   code: 26,
@@ -38,7 +38,7 @@ export const beginMove = command({
     wallMs: varint,
     target: name,
     task: varint,
-    /** The task has passed the messages up to this number. */
+    /** The task has skipped the messages up to this number, because it has no target for them. */
     after: varint,
     messages: movedNumbers,
   },
@@ -107,7 +107,8 @@ export const finishMove = command({
     const queue = state.queues.find(key);
     if (queue?.move?.id !== id) return { type: "counted", count: 0 };
     if (given.id !== id) {
-      // The target knows a later id, which this shard gave before it lost entries. The move is offered again above it.
+      // The target has seen a higher id, which this shard issued before it lost entries. The move gets an id above that
+      // one, and the leader offers it again.
       state.moves.lastId = Math.max(state.moves.lastId, Math.min(given.id, MAX_ID));
       queue.move = { ...queue.move, id: state.moves.nextId(0) };
       state.transitions.note(changes.moveBegun, queue.move.id);
@@ -133,7 +134,10 @@ export const finishMove = command({
 
 export const moveCommands = [beginMove, offerMove, finishMove];
 
-/** Makes some of the dead letters ready that were waiting for their move when the queue lost its dead-letter queue. */
+/**
+ * Makes a batch of stranded messages ready. They are the dead letters that were waiting to be moved when the queue lost
+ * its dead-letter queue.
+ */
 export function reinstateStranded(state: QueueState, queue: Queue): void {
   queue.stranded = Math.min(queue.stranded, queue.dead.size);
   for (let count = 0; count < limits.maxMoveMessages && queue.stranded > 0; count++) {
@@ -143,7 +147,7 @@ export function reinstateStranded(state: QueueState, queue: Queue): void {
   }
 }
 
-/** Takes the oldest dead letters, for as long as they are the named ones. */
+/** Takes dead letters from the oldest on, and stops at the first that does not match `numbers`. */
 function takeDead(queue: Queue, target: string, numbers: readonly number[]): Message[] {
   const taken: Message[] = [];
   if (queue.record?.deadLetterQueue !== target) return taken;

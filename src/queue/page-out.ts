@@ -6,7 +6,10 @@ const MAX_LIST_PAGES = 8;
 const MAX_BODY_PAGES = 16;
 /** Bodies are paged only this far above `maxHotBytes`. Otherwise a list would read back bodies to write its own page. */
 const BODY_SLACK = 1.25;
-/** At twice `maxHotBytes`, this share of a page is enough. Otherwise thousands of short queues would each keep a page. */
+/**
+ * Above twice `maxHotBytes`, a queue writes a page once it can fill this share of one. Otherwise thousands of short
+ * queues could each keep almost a page of bodies in memory.
+ */
 const SMALL_PAGE_SHARE = 1 / 8;
 
 /** While too many messages are in memory, moves those that this queue will not need soon into pages. */

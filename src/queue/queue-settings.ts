@@ -1,8 +1,7 @@
 import { limits } from "../kernel/limits.ts";
 
 /**
- * A queue's setting. Its state, formats, hash, API fields and CLI flag all derive from this declaration. It is in
- * `kernel` because both the state machine and the API read it.
+ * A queue's setting. Its state, formats, hash, API fields and CLI flag all derive from this declaration.
  */
 export interface QueueSetting<Name extends string = string, Unit extends "ms" | "count" = "ms" | "count"> {
   /** `dedupeWindow` gives `--dedupe-window` and `dedupe_window`; with its unit, `dedupeWindowMs` and `dedupe_window_ms`. */

@@ -8,7 +8,7 @@ import type { QueueState } from "./state.ts";
  * time, and a wall clock that is ahead must not drop any. So the queue notes now and then which number it has reached.
  */
 
-/** The marks within one period. A message is dropped late by at most the time between two of them. */
+/** The number of marks per retention period. A message is dropped late by at most the time between two marks. */
 const MARKS = 256;
 
 /** Every message up to `number` was published by the lease time `atMs`. */

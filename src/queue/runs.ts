@@ -39,7 +39,7 @@ export function waitsForRun(state: QueueState, group: Group, message: Message): 
   return isBehind || firstBefore(group, message) !== undefined;
 }
 
-/** Makes such a message wait, behind only the older ones that have returned too. */
+/** Puts a returned message back among its group's waiting ones, behind only older messages that have also returned. */
 export function waitInOrder(group: Group, message: Message): void {
   const front = [message];
   for (let next; (next = firstBefore(group, message)) !== undefined;) {

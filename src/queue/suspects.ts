@@ -24,7 +24,7 @@ export function isHeldBack(queue: Queue, subscriber: Subscriber | undefined): bo
   if (!holdsSeveral(subscriber)) return false;
   const { first, size } = subscriber.subscription.deliveries;
   if (first === undefined) return false;
-  // The order of several deliveries may differ between replicas.
+  // `first` is checked only if it is the sole delivery, because replicas may order several deliveries differently.
   return (size === 1 && first.isSuspect) || queue.ready.isSuspectNext;
 }
 

@@ -47,7 +47,7 @@ function parse(text: string, path: string): Readonly<Record<string, unknown>> {
   try {
     return parseToml(text);
   } catch (error) {
-    const fault = faultOf(error);
+    const fault = tomlErrorMessage(error);
     throw new StartError(`${path}${lineOfFault(text, fault)} is not TOML: ${fault}.`);
   }
 }
@@ -56,7 +56,7 @@ function parseToml(text: string): Readonly<Record<string, unknown>> {
   return Bun.TOML.parse(text) as Record<string, unknown>;
 }
 
-function faultOf(error: unknown): string {
+function tomlErrorMessage(error: unknown): string {
   return (error instanceof Error ? error.message : String(error)).replace(/^TOML Parse error: /, "");
 }
 
@@ -71,7 +71,7 @@ function lineOfFault(text: string, fault: string): string {
       parseToml(`${lines.slice(0, count).join("\n")}\n`);
       return false;
     } catch (error) {
-      return faultOf(error) === fault;
+      return tomlErrorMessage(error) === fault;
     }
   };
   let without = 0;
@@ -111,7 +111,7 @@ function refuseSettingsBelow(
   { text, path, table, members }: { text: string; path: string; table: string; members: unknown },
   { definitions, elsewhere }: FileReader,
 ): void {
-  if (kindOf(members) !== "a table") return;
+  if (describeTomlValue(members) !== "a table") return;
   const names = new Set([definitions, ...Object.values(elsewhere)].flatMap(Object.keys).map(kebabCase));
   const lines = text.split("\n");
   const head = lineNumber(lines, formsOf(table));
@@ -138,7 +138,7 @@ function unknownKey(key: string, place: string, { command, definitions, elsewher
  * Converts a TOML value to flag text, so that both are validated by the same code. Numbers and booleans may be quoted.
  */
 function asText(value: unknown, place: string, definition: SettingDefinition): string {
-  const wanted = (form: string) => new StartError(`${place} must be ${form}, not ${kindOf(value)}.`);
+  const wanted = (form: string) => new StartError(`${place} must be ${form}, not ${describeTomlValue(value)}.`);
   const isText = typeof value === "string";
   switch (definition.type) {
     case "text":
@@ -164,13 +164,13 @@ function asText(value: unknown, place: string, definition: SettingDefinition): s
 
 /** Rejects commas, which would split one member in two when the table is converted to the flag's list. */
 function isMembersTable(value: unknown): value is Readonly<Record<string, string>> {
-  if (kindOf(value) !== "a table") return false;
+  if (describeTomlValue(value) !== "a table") return false;
   return Object.entries(value as object).every(
     ([id, address]) => typeof address === "string" && !`${id}${address}`.includes(","),
   );
 }
 
-function kindOf(value: unknown): string {
+function describeTomlValue(value: unknown): string {
   if (Array.isArray(value)) return "a list";
   if (typeof value === "string") return "text";
   if (typeof value === "number") return "a number";

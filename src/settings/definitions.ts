@@ -302,7 +302,7 @@ export const nodeSettings = {
   holdLevel: {
     type: "integer",
     placeholder: "N",
-    // The first release has `LEDGER_LEVEL`.
+    // No hold can be lower than `LEDGER_LEVEL`, which is the level of release 0.1.0.
     range: [LEDGER_LEVEL, FEATURE_LEVEL],
     default: FEATURE_LEVEL,
     unset: "no hold",

@@ -19,7 +19,7 @@ export interface Exposure {
 }
 
 /**
- * Resolves the three steps and the paths of their files. It does not read the files.
+ * Resolves `--peer-tls`, `--client-tls` and `--tokens`, and the paths of their files. It does not read the files.
  *
  * @param exposure undefined if the node stays on loopback or has `--insecure`
  * @throws {StartError}

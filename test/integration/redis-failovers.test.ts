@@ -102,7 +102,7 @@ describe.if(has("redis-server")).concurrent("Redis under Sentinel", () => {
         await eventually(async () => (await producer.queues.statistics(queue)).receivers === 1, { what: "it waits" });
         if (isPaused) {
           for (const sentinel of set.sentinels) await sentinel.signal("SIGSTOP");
-          await eventually(() => producer.parts.router.troubles.length === 3, { what: "no sentinel answers" });
+          await eventually(() => producer.parts.router.serverProblems.length === 3, { what: "no sentinel answers" });
           await producer.queues.publish("meanwhile", [message("a")]);
         }
         await old.kill();

@@ -16,7 +16,7 @@ const ofShard = storedForm(
   }),
 );
 
-/** Only a queue with a record has it. */
+/** The state of a queue's moves. It is written only for a queue with a record. */
 const ofQueue = storedForm(struct({ moved: varint, stranded: varint, move: optional(openMove), tasks: moveTasks }));
 
 export function* writeShardMoves(out: BlockWriter, { firstClusterId, moves }: QueueState): Pieces {

@@ -35,13 +35,13 @@ export function wholeLedger(reports: readonly LedgerReport[]): WholeLedger | und
     if (absent !== undefined) throw mayHaveMore(absent);
     return undefined;
   }
-  const stranger = holders.find((holder) => !newest.chain.includes(idOf(holder)));
+  const stranger = holders.find((holder) => !newest.chain.includes(genesisIdOf(holder)));
   if (stranger !== undefined) {
     const message = `${newest.nodeId} and ${stranger.nodeId} run different ledgers, and a backup holds only one: start both with the same genesis file.`;
     throw new ApiError("backup_failed", { message, details: { reason: "ledger" } });
   }
-  const id = idOf(newest);
-  const current = holders.filter((holder) => idOf(holder) === id);
+  const id = genesisIdOf(newest);
+  const current = holders.filter((holder) => genesisIdOf(holder) === id);
   const predecessors = newest.chain.slice(0, -1).filter((each) => holders.some((holder) => has(holder, each)));
   if (absent === undefined) return { id, predecessors, batch: Math.max(...current.map(({ certified }) => certified)) };
   // A quorum has voted for each confirmed batch, so one of that quorum must be among those that answer. A validator
@@ -56,7 +56,7 @@ export function wholeLedger(reports: readonly LedgerReport[]): WholeLedger | und
 
 /** Whether the node runs the ledger and has its predecessors. It may still lack the last batches. */
 export function follows(ledger: HeldLedger, whole: WholeLedger): boolean {
-  return idOf(ledger) === whole.id && whole.predecessors.every((id) => has(ledger, id));
+  return genesisIdOf(ledger) === whole.id && whole.predecessors.every((id) => has(ledger, id));
 }
 
 export function isWhole(ledger: LedgerReport["ledger"], whole: WholeLedger): boolean {
@@ -68,7 +68,7 @@ export function mayExceed(peer: Holdings["ledger"], own: Holdings["ledger"]): bo
   if (typeof peer === "string") return peer === "locked";
   if (!peer.isClosed || typeof own === "string") return true;
   const predecessors = peer.chain.filter((id) => has(peer, id));
-  return !isWhole(own, { id: idOf(peer), predecessors, batch: peer.certified });
+  return !isWhole(own, { id: genesisIdOf(peer), predecessors, batch: peer.certified });
 }
 
 /** The entries that a node has and the others lack. One that is away or locked may have left the validators long ago. */
@@ -79,7 +79,8 @@ export function entriesOnlyOn(node: HeldLedger, others: readonly LedgerReport["l
     if (!has(node, id) || !hasEntries(all)) return [];
     const holders = running.filter((other) => has(other, id));
     const hasAll = (other: HeldLedger): boolean =>
-      idOf(other) !== id || (idOf(node) === id ? other.certified >= node.certified : (other.ends[i] ?? 0) >= all.to);
+      genesisIdOf(other) !== id ||
+      (genesisIdOf(node) === id ? other.certified >= node.certified : (other.ends[i] ?? 0) >= all.to);
     if (holders.some(hasAll)) return [];
     // A node that lists the last entry may still lack its proof.
     const next = holders.map(({ ends }) => Math.min((ends[i] ?? 0) + 1, all.to));
@@ -89,7 +90,7 @@ export function entriesOnlyOn(node: HeldLedger, others: readonly LedgerReport["l
 
 /** Explains why no node has the whole ledger. */
 export function withoutWholeLedger(reports: readonly LedgerReport[], whole: WholeLedger): ApiError {
-  const earlier = reports.find(({ ledger }) => typeof ledger !== "string" && idOf(ledger) !== whole.id);
+  const earlier = reports.find(({ ledger }) => typeof ledger !== "string" && genesisIdOf(ledger) !== whole.id);
   const absent = reports.find(({ ledger }) => ledger === "away" || ledger === "locked");
   if (earlier === undefined && absent !== undefined) return mayHaveMore(absent);
   const remedy = earlier === undefined ? "retry later" : `restart ${earlier.nodeId} with the newest genesis file`;
@@ -97,7 +98,7 @@ export function withoutWholeLedger(reports: readonly LedgerReport[], whole: Whol
   return new ApiError("backup_failed", { message, details: { reason: "ledger" } });
 }
 
-function idOf({ chain }: HeldLedger): string {
+function genesisIdOf({ chain }: HeldLedger): string {
   return chain.at(-1) ?? "";
 }
 

@@ -49,7 +49,7 @@ export class ExistingCluster {
     return this.look({ consistency: "local" }, LOOK_MS);
   }
 
-  /** Like {@link statusIfReachable}, but with all details, and with more patience. */
+  /** Like {@link statusIfReachable}, but asks for all details and has a longer timeout. */
   detailsIfReachable(): Promise<ClusterStatus | undefined> {
     return this.look({ consistency: "local", detail: "all" }, LAST_RETRY_MS);
   }

@@ -11,11 +11,17 @@ const SHORT_PAUSE_MS = 2 * TICK_MS;
 const LONG_PAUSE_MS = 750;
 /** A client's cancel or the end of its socket follows its request within this time and these polls for I/O. */
 const GRACE = { ms: 25, polls: 2 };
-/** By then a node has read what waited in its sockets. One poll accepts the backlog, or reads 1,024 sockets. */
+/**
+ * The time and the I/O polls that a resumed node needs to read what waited in its sockets. One poll accepts the
+ * backlog, or reads 1,024 sockets.
+ */
 const CATCH_UP = { ms: 100, polls: 8 };
-/** A younger request runs even if its client has left, because that client may never have meant to wait. */
+/** A request younger than this runs even if its client has left, because that client may never have meant to wait. */
 export const WAITED_MS = 50;
-/** How often a node without a leader doubts its sockets again. It is also the margin for the time before it noticed. */
+/**
+ * A node without a leader for this long counts as cut off, and treats its sockets as possibly holding old requests. It
+ * repeats that at this interval, and adds this margin to the length of each absence.
+ */
 const CUT_OFF_MS = 1_000;
 /** Linux's longest timeout before it sends a segment again (`TCP_RTO_MAX`). */
 const MAX_RETRANSMIT_MS = 120_000;
@@ -39,7 +45,7 @@ export interface Arrival {
  * - After a long pause or a time without a leader, TCP may still deliver old requests. Each socket is then doubted.
  */
 export class Absences {
-  /** Called when the sockets come into doubt. */
+  /** Called after a long pause or a time without a leader, when any socket may still deliver old requests. */
   readonly listeners = new Set<() => void>();
   /** Defined just after a pause. Resolves when the withdrawals that waited in the sockets have been read. */
   settling: Promise<void> | undefined;
@@ -51,7 +57,10 @@ export class Absences {
   private ledAtMs: number | undefined;
   private doubtedAtMs = Number.NEGATIVE_INFINITY;
   private doubtsUntilMs = Number.NEGATIVE_INFINITY;
-  /** The HTTP sockets that have had a write since the last doubt. Beyond its bound, every write is held. */
+  /**
+   * The HTTP sockets that have had a write since the last absence. If the set is full, every write on another socket is
+   * held.
+   */
   private readonly checked = new Set<string>();
 
   /** @param onPause is told the length of each long pause */
@@ -108,7 +117,10 @@ export class Absences {
     return true;
   }
 
-  /** A resumed process may read requests before its first tick. @returns the monotonic time */
+  /**
+   * Checks for a pause, because a resumed process may read requests before its first tick.
+   * @returns the monotonic time
+   */
   look(): number {
     const nowMs = this.clock.monotonicMs();
     const gapMs = nowMs - (this.tickedAtMs ?? nowMs);
@@ -130,7 +142,7 @@ export class Absences {
     });
     this.catchingUp = catchingUp;
     this.doubt(nowMs, gapMs);
-    // A pause is no time without a leader, and one doubt is enough for it.
+    // The pause must not also count as time without a leader, or `tick` would report the same absence again.
     if (this.ledAtMs !== undefined) this.ledAtMs = Math.min(nowMs, this.ledAtMs + gapMs);
     this.onPause(Math.round(gapMs));
   }

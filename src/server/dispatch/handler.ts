@@ -8,7 +8,7 @@ import type { Rights } from "../access/rights.ts";
 
 /** The sender of an HTTP request, or the client of a connection. */
 export interface Requester {
-  /** Undefined also if the request has only proven that its sender knows the token's secret. */
+  /** Undefined if the request has no token, or carries a signature instead of the token itself. */
   readonly token: string | undefined;
   /** Undefined without a token. */
   readonly rights: Rights | undefined;

@@ -65,7 +65,7 @@ export interface QueryOptions {
 export interface ChangeOptions extends QueryOptions {
   /** Requests repeated with the same key are executed once (rule Q1). */
   readonly idempotencyKey?: string | undefined;
-  /** The same for a client that numbers its requests. It excludes `idempotencyKey`. */
+  /** Deduplicates the retries of a client that numbers its requests. It cannot be combined with `idempotencyKey`. */
   readonly requestId?: RequestId | undefined;
   readonly sender?: Sender | undefined;
 }
@@ -114,7 +114,7 @@ export interface BrowseRequest {
 export interface QueueCapabilities {
   /** The store has the settings and message attributes of all feature levels up to this one. */
   readonly level: number;
-  /** Only the embedded store has them. */
+  /** Only the embedded store offers `commands` and `records`. */
   readonly commands?: QueueCommands;
   readonly records?: QueueRecords;
 }
@@ -151,7 +151,7 @@ export interface QueueRecords {
   }): Promise<string[]>;
   /** A publish that keeps each group's order. Needs `MOMENT_LEVEL`. @returns nothing if the queue has no record */
   send(queue: string, messages: readonly NewMessage[]): Promise<readonly Published[]>;
-  /** Tasks need `MOMENT_LEVEL`. @returns its id, or undefined if the queue has no record or already runs a task */
+  /** Needs `MOMENT_LEVEL`. @returns the task's id, or undefined if the queue has no record or already runs a task */
   startMoveTask(queue: string, terms: MoveTerms, options?: ChangeOptions): Promise<number | undefined>;
   /** @returns whether the task was running */
   cancelMoveTask(queue: string, task: number): Promise<boolean>;
@@ -161,7 +161,9 @@ export interface QueueRecords {
   purgeAll(queue: string, options?: ChangeOptions): Promise<number>;
   /** Drops the queue's messages, dedupe ids, settings, schedules and record. @returns the number of messages */
   delete(queue: string, options?: ChangeOptions): Promise<number>;
-  /** A receive that may take several messages of a group, in order. The later ones wait for those. */
+  /**
+   * A receive that may take several messages of a group, in order. The rest of the group waits until they are settled.
+   */
   receiveRuns(queue: string, request: ReceiveRequest, options?: QueryOptions): Promise<readonly Delivery[]>;
   /** An ack that also removes a message whose delivery has ended, unless a later one has begun (rule U1). */
   ackLate(queue: string, receipts: readonly Receipt[]): Promise<readonly SettlementResult[]>;

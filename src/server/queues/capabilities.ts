@@ -18,7 +18,7 @@ export function commandsFor(backend: { readonly capabilities: QueueCapabilities 
   return commands;
 }
 
-/** The same for what the SQS protocol needs. @throws {ApiError} `bad_request` on another store */
+/** Returns the store's methods for SQS. @throws {ApiError} `bad_request` unless the store is the embedded one */
 export function recordsFor(backend: { readonly capabilities: QueueCapabilities }, operation: string): QueueRecords {
   const { records } = backend.capabilities;
   if (records === undefined) throw lacking("operation", operation);

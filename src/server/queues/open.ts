@@ -13,7 +13,7 @@ import { queueApiError, type QueueStore, queueStore } from "./operations/store.t
 
 export interface QueueSubsystem extends Subsystem {
   readonly store: QueueStore;
-  /** They keep the jobs too. */
+  /** The shards store job queues as well as message queues. */
   readonly shards: readonly (HostedShard & ReportedShard)[];
 }
 

@@ -2,7 +2,7 @@ import type { DueMove } from "../../../queue/queue-machine.ts";
 import type { Logger } from "../../running-node.ts";
 import { type MovedShard, type MoveParts, MoveSteps } from "./move-steps.ts";
 
-/** The queues whose messages move at the same time. Each holds a page of a few MiB at most. */
+/** How many queues may move messages at the same time. Each holds a few MiB of messages at most. */
 const MAX_MOVES = 16;
 /** After a failure, a queue waits for this many ticks. */
 const PAUSE_TICKS = 20;

@@ -26,8 +26,8 @@ export interface MoveParts {
   readonly admit: () => void;
 }
 
-/** The messages that a task cannot move, and has passed. A new leader looks at them again. */
-interface Passed {
+/** How far a task has skipped messages that it cannot move. This is not replicated, so a new leader starts over. */
+interface SkippedMessages {
   readonly task: number;
   readonly last: number;
   readonly failure: TaskEnd;
@@ -38,7 +38,7 @@ const MOVE_BYTES = limits.maxBodyBytes / 2;
 
 /** The steps by which a shard's leader moves messages to other queues (rule U6). */
 export class MoveSteps {
-  private readonly passed = new Map<string, Passed>();
+  private readonly passed = new Map<string, SkippedMessages>();
 
   constructor(private readonly parts: MoveParts) {}
 
@@ -51,7 +51,7 @@ export class MoveSteps {
     return this.begin(shard, due.queue, due.target, 0, letters);
   }
 
-  /** Forgets what the tasks of all other queues have passed. */
+  /** Forgets the skipped messages of every queue that is not in `queues`. */
   keepOnly(queues: ReadonlySet<string>): void {
     for (const queue of this.passed.keys()) if (!queues.has(queue)) this.passed.delete(queue);
   }
@@ -95,7 +95,7 @@ export class MoveSteps {
     return true;
   }
 
-  /** Begins a move to the target of the oldest message, passes messages that have no target, or ends the task. */
+  /** Begins a move to the target of the oldest message, skips messages that have no target, or ends the task. */
   private async advance(shard: MovedShard, queue: string, task: MoveTask): Promise<boolean> {
     if (this.passed.get(queue)?.task !== task.id) this.passed.delete(queue);
     // This proves that the local state is current, and lets the node work between the pages of a long search.

@@ -18,11 +18,13 @@ export function asDeadLetter(source: string, id: string, letter: StoredMessageVi
   const wrapped = encodeEnvelope({ ...envelope, moved: { ...moved, ...more } });
   // A message that has no room for its history moves without it.
   const body = wrapped.length <= (isUpgraded ? limits.maxStoredBodyBytes : limits.maxBodyBytes) ? wrapped : letter.body;
-  // The dedupe id guards a move that began below `MOMENT_LEVEL`.
+  // The dedupe id prevents a second copy if the message was already published to the target below `MOMENT_LEVEL`.
   return newMessageOf(letter, body, `moved:${id}:${attempt}`);
 }
 
-/** As in SQS, it is a new message. It takes no dedupe id, because its target may still know the first one. */
+/**
+ * A redriven message is a new message, as in SQS. It has no dedupe id, because its target may remember the original.
+ */
 export function asRedriven(letter: StoredMessageView): NewMessage {
   const { moved, ...envelope } = decodeEnvelope(letter.body);
   if (moved === undefined) return newMessageOf(letter, letter.body, undefined);

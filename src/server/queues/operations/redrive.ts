@@ -34,7 +34,8 @@ async function redrive(
   const { sqs, dead } = await backend.statistics(queue);
   if (sqs === undefined) return redriveOwn();
 
-  // A queue in the middle of a chain counts as a source. Its own sources can still fetch their letters from it.
+  // If a dead-letter queue has a dead-letter queue of its own, a redrive fetches its messages back from there. To empty
+  // it instead, the caller redrives its source queues.
   const isSource = sqs.deadLetterQueue !== undefined;
   const from = sqs.deadLetterQueue ?? queue;
   const returnMoved = async (): Promise<Redriven> => {

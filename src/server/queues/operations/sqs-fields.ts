@@ -10,7 +10,7 @@ interface SqsFields {
   readonly dead_letter_queue?: string;
 }
 
-/** @returns undefined for any other queue, and for a command that would reject these fields */
+/** @returns undefined if the queue does not exist for SQS, or if the caller is an old CLI that rejects these fields */
 export function sqsFields({ queue, sqs }: QueueStatistics, { request }: RunContext): SqsFields | undefined {
   if (sqs === undefined || isOfSecondRelease(request)) return undefined;
   const { retentionMs, deadLetterQueue } = sqs;

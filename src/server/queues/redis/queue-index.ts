@@ -19,7 +19,7 @@ export class QueueIndex {
   /** The cursor of {@link sweep}. */
   private sweptUntil = "";
   private readonly usedQueues = new Set<string>();
-  /** Those whose entries are to be renewed. */
+  /** The queues whose index entries a failover may have lost. {@link renew} writes them again. */
   private readonly doubtful = new Set<string>();
   private isRenewing = false;
 

@@ -101,13 +101,13 @@ export class RedisSchedules implements FiredShard {
   }
 
   private async fire(command: QueueCommand): Promise<QueueResult> {
-    const count = await this.countOf(command);
+    const count = await this.runScheduleScript(command);
     // Reload, or the correction would repeat until the next periodic reload.
     if (command.type === "correctSchedule") await this.load();
     return { type: "counted", count: Number(count) };
   }
 
-  private countOf(command: QueueCommand): Promise<unknown> {
+  private runScheduleScript(command: QueueCommand): Promise<unknown> {
     switch (command.type) {
       case "fireSchedule":
         return this.calls.call("fireSchedule", command.queue, [command.id, command.instantMs]);
@@ -152,7 +152,7 @@ export class RedisSchedules implements FiredShard {
     for (const { queue, schedules, isRead } of hasSet ? all : []) {
       if (!isRead || listed.has(queue) === schedules.length > 0) continue;
       if (listed.has(queue)) await router.query(keys.scheduled, (redis, key) => redis.srem(key, queue));
-      // Also after unlisting, because a schedule may be set between the first check and the removal.
+      // This also runs after a removal from the set, because a schedule may have been added since the queue was read.
       await this.index.enterIfScheduled(queue);
     }
   }

@@ -90,19 +90,29 @@ export type PeerMessage =
     };
 
 export type CacheHostMessage = Extract<PeerMessage, { type: "cache" | "leaseRequest" | "leaseGrant" }>;
-type LedgerMessage = Extract<PeerMessage, { type: "ledger" | "pastLedger" | "validator" }>;
-type BackupMessage = Extract<PeerMessage, { type: "cut" | "holdings" }>;
+
+const componentTypes = [
+  "cache",
+  "leaseRequest",
+  "leaseGrant",
+  "ledger",
+  "pastLedger",
+  "validator",
+  "holdings",
+] as const;
+const componentTypeSet: ReadonlySet<PeerMessage["type"]> = new Set(componentTypes);
+
+/** The messages that a `LoopComponent` handles. */
+export type ComponentMessage = Extract<PeerMessage, { type: (typeof componentTypes)[number] }>;
 /** The messages that a `GroupHost` handles. */
 export type GroupMessage = Exclude<
   PeerMessage,
-  | CacheHostMessage
-  | { type: "disk" | "memoryShort" | "features" | "places" | "shardReport" | "inSync" | "remnant" }
-  | LedgerMessage
-  | BackupMessage
+  | ComponentMessage
+  | { type: "disk" | "memoryShort" | "features" | "places" | "shardReport" | "inSync" | "remnant" | "cut" }
 >;
 
-export function isForCache(message: PeerMessage): message is CacheHostMessage {
-  return message.type === "cache" || message.type === "leaseRequest" || message.type === "leaseGrant";
+export function isForComponent(message: PeerMessage): message is ComponentMessage {
+  return componentTypeSet.has(message.type);
 }
 
 /** Whether the message needs no full turn of the engine. An idle cluster sends no others. */

@@ -29,6 +29,8 @@ export class TurnWatch {
   readonly durationMs = new DurationHistogram(TURN_BOUNDS_MS);
   /** The longest turn since the start, in ms. */
   longestMs = 0;
+  /** Whether a turn has begun and not yet ended. */
+  isRunning = false;
   /** Turns over the budget, by their longest phase. */
   readonly overBudget: Record<TurnPhase, number> = { inbox: 0, pump: 0, send: 0, flush: 0, apply: 0 };
   private readonly spentMs: Record<TurnPhase, number> = { inbox: 0, pump: 0, send: 0, flush: 0, apply: 0 };
@@ -38,6 +40,7 @@ export class TurnWatch {
   constructor(private readonly nowMs: () => number) {}
 
   begin(nowMs: number): void {
+    this.isRunning = true;
     this.startMs = nowMs;
     this.lapMs = nowMs;
     for (const phase of turnPhases) this.spentMs[phase] = 0;
@@ -52,6 +55,7 @@ export class TurnWatch {
 
   /** Call after the last lap. @returns the turn, if it exceeded the budget */
   end(): Pick<LongTurn, "durationMs" | "phase" | "phaseMs"> | undefined {
+    this.isRunning = false;
     const durationMs = this.lapMs - this.startMs;
     this.durationMs.observe(durationMs);
     if (durationMs > this.longestMs) this.longestMs = durationMs;

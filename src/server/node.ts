@@ -1,5 +1,6 @@
 import type { GroupStop } from "../engine/consensus/group-stop.ts";
 import { Engine } from "../engine/engine.ts";
+import { watchValidators } from "../engine/ledger/announced-validators.ts";
 import { systemClock } from "../io/clocks.ts";
 import { type DataDirectory, explainFailure } from "../io/disk/data-directory.ts";
 import { SHARD_REPLICAS } from "../io/disk/directory-identity.ts";
@@ -138,6 +139,8 @@ class Node implements RunningNode {
 
     const chaos = keys && (await configuration.chaos?.());
     const sources = { engine, groups, peers: peers.network.statistics, log: storage.log, loop: this.turns };
+    const validators = watchValidators(engine);
+    const validatorParts = { engine, validators, groups, group, control: machine, log, onClose };
     const context = {
       ...stores,
       configuration,
@@ -145,13 +148,12 @@ class Node implements RunningNode {
       founders,
       clock: systemClock,
       engine,
+      validators,
       groups,
       group,
       log,
       directory: directory.path,
-      openValidator:
-        keys &&
-        (() => openValidator(directory, keys, chaos, { engine, groups, group, control: machine, log, onClose })),
+      openValidator: keys && (() => openValidator(directory, keys, chaos, validatorParts)),
       openPastLedgers,
       queueConflict: () => peers.stores.conflict(),
       gate: openGate(opening, group, files),

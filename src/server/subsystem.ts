@@ -1,4 +1,5 @@
 import type { Engine } from "../engine/engine.ts";
+import type { AnnouncedValidators } from "../engine/ledger/announced-validators.ts";
 import type { NodeClock } from "../io/clocks.ts";
 import type { DirectoryIdentity } from "../io/disk/directory-identity.ts";
 import type { RedisHealth } from "../io/redis/health.ts";
@@ -46,6 +47,7 @@ export interface NodeContext {
   readonly founders: Configuration;
   readonly clock: NodeClock;
   readonly engine: Engine;
+  readonly validators: AnnouncedValidators;
   readonly groups: HostedGroups;
   readonly group: EngineControlGroup;
   readonly log: Logger;

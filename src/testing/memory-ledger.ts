@@ -42,9 +42,17 @@ export function openMemoryLedger(
     bounds: limits,
     timing: ledgerTiming,
   };
-  const ports = { engine, nodes, clock, store: new MemoryLedgerStore(), checks, maySign: () => true };
+  const ports = {
+    engine,
+    validators: new Map(),
+    nodes,
+    clock,
+    store: new MemoryLedgerStore(),
+    checks,
+    maySign: () => true,
+  };
   const host = new LedgerHost(settings, ports);
-  engine.ledger = host;
+  engine.addComponent(host);
   return { ledger: new LedgerService(host, checks, undefined, { isClosed: false, reason: "" }), genesis };
 }
 

@@ -82,6 +82,7 @@ export function startMemoryNode(clock: MemoryClock): MemoryNode {
     clock,
     cacheLeaseMs: CACHE_LEASE_MS,
     engine,
+    validators: new Map(),
     groups,
     group,
     log: { debug: ignore, info: ignore, warn: ignore, error: ignore },

@@ -15,6 +15,7 @@ import type { ReplicaId } from "../../raft/types.ts";
 import { CACHE_VIRTUAL_NODES, HashRing } from "../../ring/hash-ring.ts";
 import { hash64 } from "../../ring/hash64.ts";
 import { DurationHistogram } from "../duration-histogram.ts";
+import type { LoopComponent } from "../loop-component.ts";
 import type { CacheHostMessage, PeerMessage } from "../peer-messages.ts";
 import type { Clock, Random } from "../ports.ts";
 import type { LeaseGrant, LeaseRequest } from "./cache-leases.ts";
@@ -110,7 +111,8 @@ const BOUNDS_MS = [0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 50, 100, 500, 2_500];
  * again under a new identity (rule C4). At shutdown its intent goes from `staying` through `leaving`, while it hands
  * off its lines, to `gone`.
  */
-export class CacheHost {
+export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
+  readonly messageTypes = ["cache", "leaseRequest", "leaseGrant"] as const;
   readonly node: CacheNode;
   readonly latenciesMs = {
     remoteFill: new DurationHistogram(BOUNDS_MS),
@@ -316,6 +318,11 @@ export class CacheHost {
     this.links.connected(peer);
   }
 
+  /** The leader grants a lease after a read barrier of the control group. */
+  needsControlGroup(message: PeerMessage): boolean {
+    return message.type === "leaseRequest";
+  }
+
   receive(peer: ReplicaId, message: CacheHostMessage): void {
     const nowMs = this.begin();
     if (message.type === "cache") this.links.receive(peer, message.parcel, nowMs, this.node);
@@ -332,7 +339,17 @@ export class CacheHost {
     if (nowMs >= this.askAtMs) this.renew(nowMs);
   }
 
-  /** Called in each turn after messages are received, and again after entries are applied. */
+  /** Any tick may leave messages in the links, which {@link turn} sends. */
+  isDue(): boolean {
+    return true;
+  }
+
+  /** The applied entries may have changed the roster. */
+  applied(): void {
+    this.turn();
+  }
+
+  /** Follows new rosters, continues the work that is done in steps, and sends the links' messages. */
   turn(): void {
     const nowMs = this.begin();
     const { rosters } = this;

@@ -87,7 +87,8 @@ interface Unwritten {
  * note in the store that this key has signed, and only then send messages and answer clients. On a full disk the ledger
  * waits at its current step while the rest of the node continues.
  */
-export class LedgerHost implements LoopComponent {
+export class LedgerHost implements LoopComponent<"ledger"> {
+  readonly messageTypes = ["ledger"] as const;
   readonly archive: Archive;
   /** This node's key signed messages that are missing from the log, so it never signs again (rule P5). */
   readonly hasForgotten: boolean;
@@ -259,13 +260,13 @@ export class LedgerHost implements LoopComponent {
     this.ports.engine.wakeComponents();
   }
 
-  receive(peer: ReplicaId, bytes: Uint8Array): void {
+  receive(peer: ReplicaId, { payload }: { readonly payload: Uint8Array }): void {
     const node = this.ports.nodes().get(peer)?.nodeId;
-    const frame = this.peers.frameFrom(peer, bytes);
+    const frame = this.peers.frameFrom(peer, payload);
     if (node !== undefined && frame !== undefined && this.isAdmitted) this.succession.receive(node, frame);
   }
 
-  takePart(flush: JoinedFlush, nowMs: number): void {
+  joinFlush(flush: JoinedFlush, nowMs: number): void {
     if (!this.isAdmitted && !this.admit()) return;
     if (nowMs - this.tickedAtMs >= TICK_MS) this.tick(nowMs);
     this.verifier.work();

@@ -4,6 +4,7 @@ import { keepsKey, type Members } from "../../ledger/validator-sets.ts";
 import type { ReplicaId as Validator } from "../../pbft/types.ts";
 import type { NodeFacts, ReplicaId } from "../../raft/types.ts";
 import type { GroupServices } from "../consensus/group-services.ts";
+import type { AnnouncedValidators } from "./announced-validators.ts";
 import { GenesisTag } from "./genesis-tag.ts";
 import type { LedgerSettings } from "./ledger-settings.ts";
 
@@ -11,10 +12,8 @@ import type { LedgerSettings } from "./ledger-settings.ts";
 const ANNOUNCE_MS = 1_000;
 
 export interface PeerPorts {
-  readonly engine: Pick<GroupServices, "features" | "send" | "isConnected"> & {
-    /** Whether each peer signs, if it has said so. */
-    readonly validators: ReadonlyMap<ReplicaId, boolean>;
-  };
+  readonly engine: Pick<GroupServices, "features" | "send" | "isConnected">;
+  readonly validators: AnnouncedValidators;
   /** The known nodes of the cluster. */
   readonly nodes: () => ReadonlyMap<ReplicaId, NodeFacts | undefined>;
 }
@@ -65,7 +64,8 @@ export class ValidatorPeers {
   }
 
   private signs(validator: Validator): boolean {
-    const { features, validators } = this.ports.engine;
+    const { validators } = this.ports;
+    const { features } = this.ports.engine;
     const peer = this.connected(this.nameOf(validator));
     if (peer === undefined || this.host.term.replica.evidence.has(validator)) return false;
     // Below this level, a validator cannot announce itself.
@@ -91,17 +91,17 @@ export class ValidatorPeers {
   }
 
   private runsLedger(node: string): boolean {
-    return this.ports.engine.validators.has(this.connected(node) ?? 0);
+    return this.ports.validators.has(this.connected(node) ?? 0);
   }
 
   /** The other validators that have said that they do not sign, or that were replaced and have not rejoined yet. */
   get silent(): Validator[] {
-    const { engine, nodes } = this.ports;
+    const { validators, nodes } = this.ports;
     return this.others.filter((validator) => {
       const peer = this.peerOf(this.nameOf(validator)) ?? 0;
       // The founders have the first replica ids, and also begin without an incarnation.
       const isAwaited = peer > this.host.settings.genesis.nodes.length && nodes().get(peer)?.incarnation === 0;
-      return !(engine.validators.get(peer) ?? !isAwaited);
+      return !(validators.get(peer) ?? !isAwaited);
     });
   }
 

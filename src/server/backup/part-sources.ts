@@ -39,7 +39,7 @@ export interface PartSources {
 }
 
 export function openPartSources(context: NodeContext, { service, past }: LedgerSubsystem): PartSources & Subsystem {
-  const { configuration, directory, engine, group, gate, log } = context;
+  const { configuration, directory, engine, group, gate, log, validators } = context;
   const genesis = configuration.ledger?.genesis;
   const source = service && genesis && { genesis, host: service.host, past };
   const idle = source === undefined && hasStoredEntries(context) ? "locked" : "none";
@@ -61,7 +61,10 @@ export function openPartSources(context: NodeContext, { service, past }: LedgerS
   };
   /** When each connected peer is asked next. */
   const surveyAtMs = new Map<ReplicaId, number>();
-  engine.holdings = exchange;
+  const detach = engine.addComponent({
+    messageTypes: ["holdings"],
+    receive: (peer, { payload }) => exchange.receive(peer, payload),
+  });
   const sources: PartSources & Subsystem = {
     areKnown: () => group.state.featureLevel >= CONTINUITY_LEVEL,
     async exist() {
@@ -74,15 +77,14 @@ export function openPartSources(context: NodeContext, { service, past }: LedgerS
     audit: auditFolder === undefined ? undefined : () => auditParts(configuration.nodeId, auditFolder),
     own,
     ask,
-    validators: engine.validators,
+    validators,
     beforeRemoval: (nodeId) => awaitHandOver(sources, group, nodeId),
     tick() {
       const nowMs = engine.nowMs();
       for (const peer of engine.peers()) {
         if (!engine.features.knows(peer, MOMENT_LEVEL)) {
           surveyAtMs.delete(peer);
-          if (engine.isConnected(peer) && engine.validators.has(peer) && service?.isClosed !== true)
-            peers.all.add(peer);
+          if (engine.isConnected(peer) && validators.has(peer) && service?.isClosed !== true) peers.all.add(peer);
         } else if (nowMs >= (surveyAtMs.get(peer) ?? 0)) {
           surveyAtMs.set(peer, nowMs + SURVEY_EVERY_MS);
           void ask([peer]);
@@ -90,7 +92,7 @@ export function openPartSources(context: NodeContext, { service, past }: LedgerS
       }
       if (group.state.featureLevel >= MOMENT_LEVEL) peers.save();
     },
-    close: () => void (engine.holdings = undefined),
+    close: detach,
   };
   return sources;
 }

@@ -45,7 +45,7 @@ export function openCache(context: NodeContext): CacheSubsystem {
     engine,
   );
   machine.roster.onChange = (roster) => host.rosterChanged(roster);
-  engine.addCache(host);
+  engine.addComponent(host);
   const backend =
     cacheStore?.store.servedBy === "origin"
       ? new OriginCache(host, { ...bounds, origin: cacheStore.store, nowMs: () => clock.monotonicMs() })

@@ -10,6 +10,7 @@ export function openPastLedgers(context: NodeContext, ledger: LedgerService): Pa
   if (genesis?.predecessor === undefined || directory === undefined) return undefined;
   return new PastLedgers(directory, genesis, {
     engine,
+    validators: context.validators,
     log,
     monotonicMs: () => engine.nowMs(),
     level: () => group.state.featureLevel,

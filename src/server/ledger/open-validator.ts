@@ -28,7 +28,7 @@ import type { NodeContext } from "../subsystem.ts";
 
 const SHARED = { sha256, program: appendProgram, bounds: limits, timing: ledgerTiming };
 
-interface ValidatorParts extends Pick<NodeContext, "engine" | "groups" | "group" | "log"> {
+interface ValidatorParts extends Pick<NodeContext, "engine" | "validators" | "groups" | "group" | "log"> {
   readonly control: ControlMachine;
   readonly onClose: OnClose;
 }
@@ -38,7 +38,7 @@ export function openValidator(
   { path: directory, identity: owner }: { readonly path: string; readonly identity: DirectoryIdentity },
   identity: LedgerIdentity,
   chaos: Adversaries | undefined,
-  { engine, groups, group, control, log, onClose }: ValidatorParts,
+  { engine, validators, groups, group, control, log, onClose }: ValidatorParts,
 ): LedgerService {
   const { genesis } = identity;
   const store = new SqliteLedger(ledgerPath(directory, genesis.clusterId), genesis.clusterId, sha256);
@@ -77,6 +77,7 @@ export function openValidator(
   const nodes = () => groups.control.followMembers().replicas;
   const host = new LedgerHost(settings, {
     engine,
+    validators,
     nodes,
     clock: systemClock,
     store,
@@ -85,13 +86,12 @@ export function openValidator(
     maySign,
     isClosed: () => silence.isClosed,
     mayUseNewKey,
-    changed: ({ number, nodes: validators }) =>
-      log.info({ set: number, validators }, "the ledger's validators changed"),
+    changed: (set) => log.info({ set: set.number, validators: set.nodes }, "the ledger's validators changed"),
     signing,
     silenced,
   });
   if (host.signs) signing();
-  engine.ledger = host;
+  engine.addComponent(host);
   return new LedgerService(host, checks, chaos, silence, ownKeys, claim);
 }
 
@@ -129,6 +129,14 @@ export function missingKeys(
 export function readArchive(genesis: LedgerGenesis, store: SqliteLedger, engine: Engine): Archive {
   const settings = { ...SHARED, genesis, node: "", signerOf: () => undefined };
   const checks = new Ed25519Checks();
-  const ports = { engine, nodes: () => new Map(), clock: systemClock, store, checks, maySign: () => false };
+  const ports = {
+    engine,
+    validators: new Map(),
+    nodes: () => new Map(),
+    clock: systemClock,
+    store,
+    checks,
+    maySign: () => false,
+  };
   return new LedgerHost(settings, ports).archive;
 }

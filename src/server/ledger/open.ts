@@ -12,22 +12,24 @@ export interface LedgerSubsystem extends Subsystem {
 }
 
 export function openLedger(context: NodeContext): LedgerSubsystem {
-  const { engine, group, dial, openValidator } = context;
+  const { engine, group, dial, validators, openValidator } = context;
   const ledger = openValidator?.();
   const past = ledger && context.openPastLedgers?.(context, ledger);
   if (ledger !== undefined) ledger.past = past;
-  engine.pastLedgers = past;
+  const detach =
+    past &&
+    engine.addComponent({ messageTypes: ["pastLedger"], receive: (peer, { payload }) => past.receive(peer, payload) });
   return {
     service: ledger,
     past,
-    handlers: (register) => ledgerOperations(register, { group, ledger, past, validators: engine.validators, dial }),
+    handlers: (register) => ledgerOperations(register, { group, ledger, past, validators, dial }),
     metrics: ledger && ledgerMetrics(ledger),
     tick() {
       ledger?.claim?.tick();
       past?.tick();
     },
     close() {
-      engine.pastLedgers = undefined;
+      detach?.();
       past?.close();
     },
   };

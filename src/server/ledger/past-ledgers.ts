@@ -1,6 +1,7 @@
 /** Serves the ledgers that the present genesis continues, and fetches those that this node lacks from the others. */
 import { messageOf } from "../../client/errors.ts";
 import type { Engine } from "../../engine/engine.ts";
+import type { AnnouncedValidators } from "../../engine/ledger/announced-validators.ts";
 import { Archive } from "../../engine/ledger/archive.ts";
 import { replayStored } from "../../engine/ledger/replay.ts";
 import { SqliteLedger } from "../../io/sqlite/ledger.ts";
@@ -45,9 +46,10 @@ interface Fetch {
 }
 
 interface PastLedgerPorts {
-  readonly engine: Pick<Engine, "send" | "wakeComponents" | "validators" | "isConnected"> & {
+  readonly engine: Pick<Engine, "send" | "wakeComponents" | "isConnected"> & {
     readonly features: Pick<Engine["features"], "knows">;
   };
+  readonly validators: AnnouncedValidators;
   readonly monotonicMs: () => number;
   readonly log: Pick<Logger, "info" | "warn">;
   /** The cluster's feature level. */
@@ -130,7 +132,7 @@ export class PastLedgers {
     const { engine, monotonicMs } = this.ports;
     if (this.wanted === undefined || monotonicMs() - this.asked.atMs < ANSWER_MS) return;
     this.noteLoss(this.wanted);
-    const peers = [...engine.validators.keys()]
+    const peers = [...this.ports.validators.keys()]
       .filter((peer) => engine.isConnected(peer) && engine.features.knows(peer, CONTINUITY_LEVEL))
       .toSorted((a, b) => a - b);
     const next = peers.find((peer) => peer > this.asked.peer) ?? peers[0];

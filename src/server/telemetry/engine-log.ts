@@ -1,5 +1,5 @@
 import type { DiskState } from "../../engine/disk-report.ts";
-import type { EngineEvents } from "../../engine/engine.ts";
+import type { EngineEvents } from "../../engine/engine-host.ts";
 import { systemClock } from "../../io/clocks.ts";
 import type { ReplicaId } from "../../raft/types.ts";
 import { CONTROL_GROUP } from "../cluster/group-kinds.ts";

@@ -55,6 +55,6 @@ export function hostSimCache(
   const options = { bounds, clock, loanMark, random, group, roster: () => locks.roster.current, leaseMs: SIM_LEASE_MS };
   const cache = new CacheHost(options, engine);
   locks.roster.onChange = (roster) => cache.rosterChanged(roster);
-  engine.addCache(cache);
+  engine.addComponent(cache);
   return cache;
 }

@@ -1,5 +1,5 @@
 import { Applier } from "../../../src/engine/consensus/applier.ts";
-import { Engine } from "../../../src/engine/engine.ts";
+import { Flushes } from "../../../src/engine/flushes.ts";
 import { RaftLog } from "../../../src/raft/log.ts";
 import { Outbox } from "../../../src/raft/outbox.ts";
 import { Raft } from "../../../src/raft/raft.ts";
@@ -98,8 +98,8 @@ export const durabilityPlants: Plants = {
     breaks: "a flush begins before the previous one is durable",
     check: "D1 a term is durable before it is sent",
     patches: [
-      patch(Engine.prototype, Engine.prototype["startFlush"], (original) => {
-        return function startFlush() {
+      patch(Flushes.prototype, Flushes.prototype["start"], (original) => {
+        return function start() {
           this["flushing"] = undefined;
           original.call(this);
         };

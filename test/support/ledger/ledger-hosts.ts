@@ -104,7 +104,7 @@ export class LedgerHosts {
     }
     // Two ticks let the nodes announce themselves and notice each other.
     for (const nowMs of options.runs === true ? [1, 100] : []) {
-      for (const { host } of this.nodes) host.takePart({ records: [], written: [] }, nowMs);
+      for (const { host } of this.nodes) host.joinFlush({ records: [], written: [] }, nowMs);
     }
   }
 
@@ -135,7 +135,6 @@ export class LedgerHosts {
         announced: FEATURE_LEVEL,
         policy: { controlLevel: () => this.level },
       },
-      validators: this.validators,
       isConnected: (peer: number) => this.isConnected(place, peer - 1),
       wakeComponents: () => this.wake(),
       send: (peer: number, message: PeerMessage) => {
@@ -163,6 +162,7 @@ export class LedgerHosts {
       log,
       host: new LedgerHost(settings, {
         engine,
+        validators: this.validators,
         store,
         checks: this.checks,
         clock,
@@ -214,12 +214,12 @@ export class LedgerHosts {
   round(): boolean {
     const arriving = this.arriving;
     this.arriving = [];
-    for (const { to, from, payload } of arriving) if (this.node(to).isUp) this.node(to).host.receive(from, payload);
+    for (const { to, from, payload } of arriving) if (this.node(to).isUp) this.node(to).host.receive(from, { payload });
     let isBusy = arriving.length > 0;
     for (const { host, log, isUp } of this.nodes) {
       if (!isUp) continue;
       const flush: JoinedFlush = { records: [], written: [] };
-      host.takePart(flush, this.time);
+      host.joinFlush(flush, this.time);
       if (flush.records.length === 0) continue;
       isBusy = true;
       log.flush(flush.records, () => flush.written.forEach((written) => written()));

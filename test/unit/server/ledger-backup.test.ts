@@ -99,7 +99,6 @@ async function expectServedAndSilent(data: string): Promise<void> {
     log,
     disk: { state: "ok", take: () => true },
     features: {},
-    validators: new Map(),
     wakeComponents() {},
   };
   let signatures = 0;
@@ -108,6 +107,7 @@ async function expectServedAndSilent(data: string): Promise<void> {
     { ...host.settings, signerOf },
     {
       engine: engine as unknown as LedgerPorts["engine"],
+      validators: new Map(),
       nodes: () => new Map(),
       clock: { monotonicMs: () => 0, wallMs: () => 0 },
       store,
@@ -116,7 +116,7 @@ async function expectServedAndSilent(data: string): Promise<void> {
     },
   );
   again.submit(requestOf('{"entry":"fork"}', 100), () => {});
-  again.takePart({ records: [], written: [] } satisfies JoinedFlush, 100);
+  again.joinFlush({ records: [], written: [] } satisfies JoinedFlush, 100);
   const flaws = Array.from({ length: LAST }, (_, i) => verifier.flawOf(again.archive.prove(i + 1)!));
   store.close();
   await volume.close();
@@ -224,15 +224,12 @@ test("a node fetches an earlier ledger past a peer that lies, and proves its ent
     const engine = {
       send: (to: number, message: PeerMessage) => void (message.type === "pastLedger" && sent.push({ to, ...message })),
       wakeComponents() {},
-      validators: new Map([
-        [1, true],
-        [2, true],
-      ]),
       isConnected: () => true,
       features: { knows: () => true },
     };
     const log = { info() {}, warn: (_fields: unknown, text: string) => void warnings.push(text) };
-    return new PastLedgers(directory, successor, { engine, log, monotonicMs: () => (nowMs += 1_000) });
+    const validators = new Map([1, 2].map((peer) => [peer, true]));
+    return new PastLedgers(directory, successor, { engine, validators, log, monotonicMs: () => (nowMs += 1_000) });
   };
   const [full, directory] = [open(await restored(fileWith(whole))), newPath()];
   const empty = open(directory);

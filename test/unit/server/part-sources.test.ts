@@ -1,6 +1,7 @@
 /** Whether a backup for a command of 0.1.0, which cannot carry the ledger, must be marked as partial. */
 import { expect, test } from "bun:test";
-import type { HeldLedger, Holdings, HoldingsExchange } from "../../../src/server/backup/holdings.ts";
+import { Components } from "../../../src/engine/components.ts";
+import type { HeldLedger, Holdings } from "../../../src/server/backup/holdings.ts";
 import { openPartSources } from "../../../src/server/backup/part-sources.ts";
 
 const PEER = 2;
@@ -21,19 +22,19 @@ const ledgerWith = (prepared: number): HeldLedger => ({
 /** A node that holds nothing itself, and has not asked its one peer yet. */
 function nodeBeside(ledger: Holdings["ledger"]) {
   const peer = { isConnected: true };
+  const components = new Components();
   const engine = {
-    holdings: undefined as HoldingsExchange | undefined,
-    validators: new Map(),
+    addComponent: components.add.bind(components),
     features: { knows: () => true },
     peers: () => [PEER],
     isConnected: () => peer.isConnected,
     wake() {},
     send(_: number, { payload }: { payload: Buffer }) {
       const answer = { ...JSON.parse(payload.toString()), holdings: { hasAudit: false, ledger, ledgerPeers: [] } };
-      engine.holdings!.receive(PEER, Buffer.from(JSON.stringify(answer)));
+      components.receive(PEER, { type: "holdings", payload: Buffer.from(JSON.stringify(answer)) });
     },
   };
-  return { peer, parts: openPartSources({ configuration: {}, engine } as never, {} as never) };
+  return { peer, parts: openPartSources({ configuration: {}, engine, validators: new Map() } as never, {} as never) };
 }
 
 test.each([

@@ -107,11 +107,11 @@ class Nodes implements Disposable {
       send: (to: number, message: PeerMessage) =>
         void (message.type === "pastLedger" && this.inFlight.push({ from, to, payload: message.payload })),
       wakeComponents() {},
-      validators: new Map(others.map((id) => [id, true])),
       isConnected: (peer: number) => !this.down.has(peer),
       features: { knows: () => true },
     };
-    const ports = { monotonicMs: () => this.nowMs, level: () => this.level, otherValidators: () => others };
+    const validators = new Map(others.map((id) => [id, true]));
+    const ports = { validators, monotonicMs: () => this.nowMs, level: () => this.level, otherValidators: () => others };
     return new PastLedgers(this.directories[from]!, genesis, { ...ports, engine, log: { info() {}, warn() {} } });
   }
 }

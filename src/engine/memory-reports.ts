@@ -6,11 +6,11 @@ const STALE_MS = 2_000;
 
 /** Tracks which nodes are short of memory. Every node refuses new work while one is, because each stores a copy. */
 export class MemoryReports {
-  /** Set by the host. */
+  /** Whether this node is short of memory. The host sets it. */
   isShort = false;
-  /** Set by the host while it is short: what holds this node's memory, in words. */
+  /** Describes what holds this node's memory. The host sets it while the node is short. */
   holders = "";
-  /** Set by the host, to learn the size of each frame from a peer. A follower grows with those, and not with requests. */
+  /** Tells the host the size of each frame from a peer, because a follower's memory grows with frames, not requests. */
   received: (bytes: number) => void = () => {};
   private readonly heardHolders = new Map<ReplicaId, string>();
   private readonly heardAtMs = new Map<ReplicaId, number>();

@@ -1,6 +1,6 @@
 /** The interval between ticks while work waits for one. */
 export const BUSY_TICK_MS = 16;
-/** The interval between ticks otherwise, unless a third of the heartbeat interval is longer. */
+/** The interval between an idle node's ticks, unless a third of the heartbeat interval is longer. */
 export const IDLE_TICK_MS = 50;
 /** Timers have this resolution. */
 const TIMER_MS = 1;
@@ -8,7 +8,7 @@ const TIMER_MS = 1;
 const BEAT_NEAR = 0.9;
 /** The control group's leader beats at this share of the interval, so its frames arrive before its peers' timers fire. */
 const PACE = 0.96;
-/** The intervals of housekeeping: after any work, and otherwise. */
+/** Housekeeping runs at the first interval on a node that has worked, and at the second on an idle one. */
 const TIDY_MS = 100;
 const IDLE_TIDY_MS = 500;
 /** Housekeeping moves replicas step by step, so it stays frequent for this long after a change to the cluster. */

@@ -62,7 +62,7 @@ export interface NodeContext {
   /** Returns the reason if the nodes disagree about their queue store. */
   readonly queueConflict?: () => string | undefined;
   readonly cacheStore?: OpenStore | undefined;
-  /** One for each store in Redis. */
+  /** The health of each store that is kept in Redis. */
   readonly redisHealth?: readonly RedisHealth[];
   /** Replaces the duration of the cache's lease. */
   readonly cacheLeaseMs?: number;

@@ -22,7 +22,7 @@ export interface OpenSubsystems {
 
 /** The subsystems of a node, real or in memory. */
 export class Subsystems {
-  /** In the order in which they were opened. After a failed start it holds those that need closing. */
+  /** The subsystems in the order of opening. After a failed start, the list holds those that need closing. */
   readonly all: Subsystem[] = [];
 
   /** Pauses while it loads the queues' shards. */

@@ -7,7 +7,7 @@ interface Running {
   readonly queue: string;
   /** Resolves when the handler has returned, or its signal has aborted. */
   readonly ended: Promise<void>;
-  /** The clock has waited for it once, in vain. */
+  /** Whether the handler has outlasted one wait of the clock, which then does not wait for it again. */
   isSlow: boolean;
 }
 
@@ -33,7 +33,7 @@ export class RunningHandlers {
   }
 
   private track<Data>(queue: string, handler: (data: Data, job: Job) => unknown): (data: Data, job: Job) => unknown {
-    // The worker refuses it.
+    // Pass an invalid handler on unwrapped, so that the worker refuses it with its usual error.
     if (typeof handler !== "function") return handler;
     refuseGenerator(handler, "The handler");
     return async (data, job) => {

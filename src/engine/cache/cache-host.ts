@@ -586,7 +586,8 @@ export function homeRing(): CacheOptions["place"] {
     rings.set(nodes, ring);
     return ring;
   };
-  let [lastKey, lastHash] = ["", hash64("")];
+  let lastKey = "";
+  let lastHash = hash64("");
   return (key, nodes) => {
     if (key !== lastKey) [lastKey, lastHash] = [key, hash64(key)];
     return Number((rings.get(nodes) ?? ringOf(nodes)).ownerOf(lastHash));

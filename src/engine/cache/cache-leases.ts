@@ -42,7 +42,10 @@ export function writeLeaseRequest(writer: ByteWriter, request: LeaseRequest): vo
 
 /** @throws {DecodeError} if the request is malformed */
 export function readLeaseRequest(reader: ByteReader): LeaseRequest {
-  const [id, identity, member, epoch] = [reader.varint(), reader.varint(), reader.varint(), reader.varint()];
+  const id = reader.varint();
+  const identity = reader.varint();
+  const member = reader.varint();
+  const epoch = reader.varint();
   const intent = intents[reader.u8()];
   const count = reader.varint();
   if (intent === undefined || count > MAX_HEARD) throw new DecodeError("invalid lease request");

@@ -27,7 +27,7 @@ export class Recalls {
     this.forwarded.push(forwarded);
   }
 
-  /** A leader that is only slow still sends heartbeats, and keeps its connection. */
+  /** Resets the connections to silent leaders. A leader that is only slow still sends heartbeats, so it is spared. */
   sweep(nowMs: number): void {
     if (this.forwarded.length === 0) return;
     this.forwarded = this.forwarded.filter(({ sequence }) => this.isOutstanding(sequence));

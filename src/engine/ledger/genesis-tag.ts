@@ -4,7 +4,7 @@
  */
 import type { LedgerSettings } from "./ledger-settings.ts";
 
-/** An untagged frame that began like this would belong to validator set 0, which does not exist. */
+/** A tag begins with this many zero bytes. No untagged frame does, because there is no validator set 0. */
 const MARK_BYTES = 2;
 const ID_BYTES = 8;
 

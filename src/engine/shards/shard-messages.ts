@@ -129,7 +129,10 @@ export function readShardMessage(type: number, reader: ByteReader): ShardMessage
     case IN_SYNC:
       return { type: "inSync", group: reader.varint(), term: reader.varint(), inSync: readReplicas(reader) };
     case REMNANT: {
-      const [group, term, lastIndex, lastTerm] = [reader.varint(), reader.varint(), reader.varint(), reader.varint()];
+      const group = reader.varint();
+      const term = reader.varint();
+      const lastIndex = reader.varint();
+      const lastTerm = reader.varint();
       const floor = reader.u8() === 1 ? { index: reader.varint(), term: reader.varint() } : undefined;
       const configuration = reader.u8() === 1 ? readConfiguration(reader) : { voters: [], learners: [] };
       return { type: "remnant", group, term, lastIndex, lastTerm, floor, configuration };

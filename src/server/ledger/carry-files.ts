@@ -1,4 +1,4 @@
-/** Makes a successor's directory a whole key directory. A node finds its other files beside its secrets file. */
+/** Copies the other key files to a successor's directory, because a node looks for them beside its secrets file. */
 import { existsSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { errorCode, writeFileDurably } from "../../io/disk/durable-file.ts";
@@ -7,7 +7,7 @@ import { CA_FILE, CA_KEY_FILE, certifiedNodes } from "../tls/key-directory.ts";
 
 export interface CarriedFiles {
   readonly copied: readonly string[];
-  /** Each name comes with its system error. A file may belong to the user of a container, for example. */
+  /** The files that could not be copied, each with its system error. A container's user may own one, for example. */
   readonly failed: readonly string[];
 }
 

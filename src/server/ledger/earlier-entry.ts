@@ -22,7 +22,7 @@ export async function earlierEntry(
 ): Promise<EntryProof | undefined> {
   const { client, timestamp, operation } = wanted;
   if (client === undefined || timestamp === undefined || service.isClosed) return undefined;
-  if (past.awaited !== undefined) await fetched(past);
+  if (past.awaited !== undefined) await awaitPastLedgers(past);
   let refusal: ApiError | undefined;
   for (const { archive, identities } of past.all) {
     if (archive === undefined || identities === undefined) continue;
@@ -43,8 +43,11 @@ export async function earlierEntry(
   throw refusal;
 }
 
-/** Only the first submits wait. If every retry did, the client's time would run out during one, and hide the cause. */
-async function fetched(past: PastLedgers): Promise<void> {
+/**
+ * Waits for the past ledgers. All submits share one deadline: if every retry waited again, the client would time out
+ * and never see the cause.
+ */
+async function awaitPastLedgers(past: PastLedgers): Promise<void> {
   const untilMs = (past.submitsWaitUntilMs ??= performance.now() + limits.pastLedgerWaitMs);
   for (let awaited = past.awaited; awaited !== undefined; awaited = past.awaited) {
     if (performance.now() >= untilMs) {

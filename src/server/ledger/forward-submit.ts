@@ -16,7 +16,7 @@ import { askMember, type MemberError } from "../cluster/member-requests.ts";
 
 type Submitted = z.input<typeof submitEntry.output>;
 
-/** Exceeds the validator's own timeout. */
+/** The timeout of a forwarded submit. It exceeds the validator's own timeout, so that its answer arrives first. */
 const FORWARD_MS = 21_000;
 
 export class SubmitForwarder {
@@ -48,21 +48,21 @@ export class SubmitForwarder {
     };
     this.pending++;
     const answer = await askMember(this.dial, { nodeId, url: `http://${address}` }, post)
-      .catch((error: MemberError) => Promise.reject(failure(error)))
+      .catch((error: MemberError) => Promise.reject(toForwardingError(error)))
       .finally(() => this.pending--);
-    return replyOf(nodeId, answer);
+    return parseSubmitReply(nodeId, answer);
   }
 }
 
 /** Only a refused connection or certificate proves that the request was not sent. */
-function failure({ message: what, cause }: MemberError): ApiError {
+function toForwardingError({ message: what, cause }: MemberError): ApiError {
   const code = errorCode(cause) ?? "";
   const message = `This node cannot sign, and tried to pass the request on: ${what}`;
   if (code === "ECONNREFUSED") return new ApiError("no_quorum", { message });
   return new ApiError(/CERT|^UNABLE_TO_/.test(code) ? "cannot_sign" : "outcome_unknown", { message });
 }
 
-function replyOf(nodeId: string, { status, body }: HttpAnswer): Submitted {
+function parseSubmitReply(nodeId: string, { status, body }: HttpAnswer): Submitted {
   const { error, result, ...rest } = (body ?? {}) as Partial<ErrorBody> & Submitted;
   if (status === 200 && result !== undefined) {
     return { ...rest, result: toJsonText(result) };

@@ -78,7 +78,7 @@ export class KeyFiles {
     return retired;
   }
 
-  /** The name comes from the key, so the copy can replace no other. */
+  /** Copies a key to a file that is named after it, so that the copy cannot overwrite another key. */
   private copyAside(path: string): string | undefined {
     const secrets = this.read(path);
     if (secrets === undefined) return undefined;
@@ -88,7 +88,7 @@ export class KeyFiles {
     return retired;
   }
 
-  /** A run that was killed before it wrote its key has left an empty file. */
+  /** Treats an empty file as missing, because a run that is killed before it writes its key leaves one. */
   private read(path: string): Secrets | undefined {
     if (!existsSync(path) || isEmpty(path)) return undefined;
     const secrets = readSecrets(path);

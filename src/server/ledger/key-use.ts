@@ -6,9 +6,9 @@ import { errorCode, readFileIfThere, writeFileDurably } from "../../io/disk/dura
 import { isStoredFile } from "../../text/read-file.ts";
 import type { LedgerIdentity } from "./genesis.ts";
 
-/** Beside a secrets file: each public key that has signed. */
+/** The suffix of the file, beside a secrets file, that lists each public key that has signed. */
 export const USED = ".used";
-/** Beside a genesis file: its cluster id and when its keys were generated. */
+/** The suffix of the file, beside a genesis file, that holds its cluster id and when its keys were generated. */
 export const CREATED = ".created";
 
 export function noteCreation(genesisPath: string, clusterId: string, wallMs: number): void {
@@ -17,19 +17,19 @@ export function noteCreation(genesisPath: string, clusterId: string, wallMs: num
 
 /** Whether the keys are known to be younger than `wallMs`, so that no cluster can have used them before then. */
 export function isCreatedAfter({ genesis, genesisPath }: LedgerIdentity, wallMs: number): boolean {
-  const [clusterId, time = ""] = wordsOf(genesisPath + CREATED);
+  const [clusterId, time = ""] = readWords(genesisPath + CREATED);
   return clusterId === genesis.clusterId && Date.parse(time) > wallMs;
 }
 
 export function isMarkedUsed(secretsPath: string, key: Uint8Array): boolean {
-  return wordsOf(secretsPath + USED).includes(key.toHex());
+  return readWords(secretsPath + USED).includes(key.toHex());
 }
 
 /** @returns the system error code if the mark could not be written, for example on a read-only mount */
 export function markUsed(secretsPath: string, key: Uint8Array): string | undefined {
   try {
     if (!isStoredFile(secretsPath)) return "ESPIPE";
-    const marked = wordsOf(secretsPath + USED).filter((word) => word !== "");
+    const marked = readWords(secretsPath + USED).filter((word) => word !== "");
     if (!marked.includes(key.toHex()))
       writeFileDurably(secretsPath + USED, `${[...marked, key.toHex()].join("\n")}\n`, 0o644);
     return undefined;
@@ -39,7 +39,7 @@ export function markUsed(secretsPath: string, key: Uint8Array): string | undefin
 }
 
 /** A file that cannot be read has no words. */
-function wordsOf(path: string): string[] {
+function readWords(path: string): string[] {
   try {
     return (readFileIfThere(path) ?? "").trim().split(/\s+/);
   } catch {

@@ -37,7 +37,8 @@ export function encodeLoggedBatch(batch: LoggedBatch): Uint8Array {
 /** @param bytes never overwritten, because the batch keeps views of them @throws {DecodeError} */
 export function decodeLoggedBatch(bytes: Uint8Array): LoggedBatch {
   const reader = new ByteReader(bytes);
-  const [content, executed] = [reader.blob(), reader.blob()];
+  const content = reader.blob();
+  const executed = reader.blob();
   reader.finish();
   return {
     ...decodeContent(content, sha256),

@@ -19,7 +19,8 @@ export interface PresentLedger {
 
 /** The path of a ledger's database, which need not exist. */
 export function ledgerPath(directory: string, clusterId: string): string {
-  const [first, own] = [join(directory, LEDGER_FILE), join(directory, `${LEDGER_FILE}.${clusterId}`)];
+  const first = join(directory, LEDGER_FILE);
+  const own = join(directory, `${LEDGER_FILE}.${clusterId}`);
   if (existsSync(own)) return own;
   return !existsSync(first) || (ownerOfLedger(first) ?? clusterId) === clusterId ? first : own;
 }
@@ -31,7 +32,7 @@ export function presentLedger(directory: string): PresentLedger | undefined {
   return clusterId === undefined ? undefined : { clusterId, closedAtMs: Number(closedAtMs ?? 0) };
 }
 
-/** Durable on return. */
+/** Records which ledger is the present one. The record is durable when this returns. */
 export function notePresentLedger(directory: string, { clusterId, closedAtMs }: PresentLedger): void {
   writeFileDurably(join(directory, PRESENT_FILE), `${clusterId} ${closedAtMs}\n`);
 }

@@ -190,7 +190,8 @@ export class LedgerService {
     const absent = change.nodes.find((node) => {
       return !keepsKey(term.set, change, node) && node !== settings.node && peers.connected(node) === undefined;
     });
-    const [needed, reachable] = [new Validators(change.nodes.length).quorum, peers.signingIn(change)];
+    const needed = new Validators(change.nodes.length).quorum;
+    const reachable = peers.signingIn(change);
     if (absent === undefined && reachable >= needed) return;
     const why =
       absent === undefined
@@ -233,7 +234,8 @@ export class LedgerService {
   private refuseWithoutQuorum(): void {
     const { whySilent, host } = this;
     if (whySilent !== undefined) throw new ApiError("cannot_sign", { message: whySilent });
-    const [needed, reachable] = [this.validators.quorum, host.reachable];
+    const needed = this.validators.quorum;
+    const reachable = host.reachable;
     if (reachable >= needed && host.signs) return;
     const message = `The ledger needs ${needed} validators that sign but can reach only ${reachable}. The request had no effect.`;
     throw new ApiError("no_quorum", { message, details: { needed, reachable } });

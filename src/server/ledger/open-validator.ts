@@ -66,11 +66,12 @@ export function openValidator(
     if (isGenesisKey) mark(identity.keys.publicKey);
   };
   const { maySign } = silence;
-  // A directory that is older than a key has seen all that the key signed here. A copy of a directory looks younger.
+  // A directory that is older than a key holds every vote that the key signed on this node. A copied directory gets a
+  // new file time, so it does not pass as old.
   const createdAtMs = statSync(join(directory, IDENTITY_FILE)).mtimeMs;
   const mayUseNewKey = (set: ValidatorSet): boolean => {
     const key = keyOf(set, owner.nodeId);
-    // The mark holds whatever the clocks say, but a read-only key has none.
+    // The mark of a used key does not depend on clocks. A read-only key has no mark, so the times are compared too.
     const isUsed = key === undefined || isMarkedUsed(identity.secretsPath, key);
     return !isUsed && !silence.isClosed && createdAtMs < set.sinceMs;
   };

@@ -75,7 +75,7 @@ export function ledgerOperations(register: Register, parts: LedgerParts): void {
   register(readEntry, async ({ sequence }) => {
     const source = readable(served(), past?.of(sequence));
     const proof = prove(served(), source, sequence);
-    return { ...certified(source, proof), operation: shown(proof.request.operation) };
+    return { ...certifiedEntry(source, proof), operation: toJsonOrHex(proof.request.operation) };
   });
 
   register(proveEntry, async ({ sequence }) => {
@@ -92,7 +92,7 @@ export function ledgerOperations(register: Register, parts: LedgerParts): void {
     entriesFrom(readable(served(), past?.of(from)), served().host.sequence, from, limit),
   );
   register(listBatches, async ({ from, limit, ledger: id }) =>
-    batchesFrom(readable(served(), named(parts, id)), from, limit),
+    batchesFrom(readable(served(), findPastLedger(parts, id)), from, limit),
   );
   register(ledgerStatus, async () => statusOf(served()));
 
@@ -151,7 +151,7 @@ async function append(service: LedgerService, input: OperationInput<typeof submi
     "pbft.commit",
     service.submit({ operation: bytes, client: clientOf(client, key, signature), timestamp }),
   );
-  return { status: "executed" as const, ...certified(service, proof) };
+  return { status: "executed" as const, ...certifiedEntry(service, proof) };
 }
 
 /**
@@ -227,27 +227,27 @@ function readable({ host, texts }: LedgerService, past: PastLedger | undefined):
 }
 
 /** @returns undefined for the present ledger */
-function named({ ledger, past }: LedgerParts, clusterId: string | undefined): PastLedger | undefined {
+function findPastLedger({ ledger, past }: LedgerParts, clusterId: string | undefined): PastLedger | undefined {
   if (clusterId === undefined || clusterId === ledger?.host.settings.realm.clusterId) return undefined;
   const found = past?.all.find(({ genesis }) => genesis.clusterId === clusterId);
   if (found !== undefined) return found;
   throw new ApiError("no_ledger", { message: "This node has no ledger of that genesis." });
 }
 
-function certified({ texts }: Pick<Readable, "texts">, proof: EntryProof) {
+function certifiedEntry({ texts }: Pick<Readable, "texts">, proof: EntryProof) {
   const { sequence, result, commit } = proof;
   const { view, digest } = commit;
-  return { sequence, view, digest, result: shown(result), certificate: texts.certificate(proof) };
+  return { sequence, view, digest, result: toJsonOrHex(result), certificate: texts.certificate(proof) };
 }
 
-/** @param by proves the entry if it covers it */
+/** @param by the certificate to prove the entry with, if it covers the entry */
 function prove({ host }: LedgerService, { archive, cut }: Readable, sequence: number, by = cut): EntryProof {
   const proof = archive.prove(sequence, by, cut !== undefined);
   if (proof !== undefined) return proof;
   throw new ApiError("unknown_entry", { details: { last: host.sequence } });
 }
 
-/** A page ends with its ledger. */
+/** Lists one page of entries. A page never spans two ledgers. */
 function entriesFrom({ archive, texts }: Readable, last: number, from: number, limit: number) {
   const entries = [];
   let next = from;
@@ -260,7 +260,12 @@ function entriesFrom({ archive, texts }: Readable, last: number, from: number, l
       const request = bundle?.requests[at];
       if (bundle === undefined || request === undefined || entries.length >= limit) break;
       const about = { sequence, batch, node: texts.nameOf(bundle.replica, batch), time_ms: body.header.timeMs };
-      entries.push({ ...about, ...clientText(request), operation: shown(request.operation), result: shown(result) });
+      entries.push({
+        ...about,
+        ...clientText(request),
+        operation: toJsonOrHex(request.operation),
+        result: toJsonOrHex(result),
+      });
       next = sequence + 1;
     }
   }
@@ -281,6 +286,6 @@ function batchesFrom({ archive, texts }: Readable, from: number, limit: number) 
 }
 
 /** Validators may have committed arbitrary bytes. Bytes that are not JSON are shown as a hex string. */
-function shown(bytes: Uint8Array): JsonText {
+function toJsonOrHex(bytes: Uint8Array): JsonText {
   return jsonText(bytes) ?? toJsonText(bytes.toHex());
 }

@@ -65,12 +65,12 @@ interface PastLedgerPorts {
 export class PastLedgers {
   /** Oldest first. */
   readonly all: readonly PastLedger[];
-  /** Set by the first submit that waits for one of them. */
+  /** When submits stop waiting for a missing ledger. The first submit that waits sets it. */
   submitsWaitUntilMs: number | undefined;
   private readonly stores = new Map<PastLedger, SqliteLedger>();
   /** The peers that have said that they lack a ledger. */
   private readonly lacking = new Map<PastLedger, Set<ReplicaId>>();
-  /** Set from the first batch that arrives. */
+  /** The fetch in progress. It begins when the first batch arrives. */
   private fetch: Fetch | undefined;
   private lastPieceAtMs = 0;
   private asked = { peer: 0, atMs: Number.NEGATIVE_INFINITY };
@@ -123,7 +123,7 @@ export class PastLedgers {
     return this.all.findLast(({ archive, isLost }) => archive === undefined && !isLost);
   }
 
-  /** The newest comes first, because an older one is more likely to be lost everywhere. */
+  /** The ledger to fetch next. The newest comes first, because an older one is more likely to be lost everywhere. */
   private get wanted(): PastLedger | undefined {
     return this.fetch?.past ?? this.awaited ?? this.all.findLast(({ archive }) => archive === undefined);
   }
@@ -142,7 +142,8 @@ export class PastLedgers {
   receive(peer: ReplicaId, bytes: Uint8Array): void {
     try {
       const reader = new ByteReader(bytes);
-      const [clusterId, from] = [readDigest(reader), reader.varint()];
+      const clusterId = readDigest(reader);
+      const from = reader.varint();
       const past = this.all.find(({ genesis }) => genesis.clusterId === clusterId);
       if (past === undefined) return;
       if (from === LACKING) this.heardLacking(peer, past);
@@ -166,7 +167,10 @@ export class PastLedgers {
     this.lacking.getOrInsertComputed(past, () => new Set()).add(peer);
   }
 
-  /** The note is durable. Otherwise every restart would refuse requests until all validators were up. */
+  /**
+   * Marks the ledger as lost once every other validator lacks it. The mark is durable, because every restart would
+   * otherwise refuse requests until all validators were up.
+   */
   private noteLoss(past: PastLedger): void {
     const { otherValidators, log } = this.ports;
     const lacking = this.lacking.get(past);
@@ -263,7 +267,7 @@ function serve(past: PastLedger, store: SqliteLedger, state: Ledger): void {
   past.archive = new Archive(sha256, store, () => sets);
 }
 
-/** Runs a write that only saves work later. */
+/** Runs a write and ignores a full disk. Use it only for writes that merely save work later. */
 function unlessFull(write: () => void): void {
   try {
     write();

@@ -41,12 +41,13 @@ export class NodeFiles {
   /** Reads the certificate files again, even if they look unchanged. */
   reload(): Reloaded {
     const loaded = this.refresh(true, Date.now());
-    const [own, { outside }] = [this.tls?.status(), this.clientPort.status()];
+    const own = this.tls?.status();
+    const { outside } = this.clientPort.status();
     const { caProblem } = this.clientPort;
     return {
-      reloaded: namesOf({ tls: loaded.own, "client-cert": loaded.outside, ca: loaded.trusted && this.hasCaFile }),
-      needsRestart: namesOf({ tls: own?.needsRestart, "client-cert": outside?.needsRestart }),
-      failed: namesOf({ tls: own?.problem, "client-cert": outside?.problem, ca: caProblem }),
+      reloaded: truthyKeys({ tls: loaded.own, "client-cert": loaded.outside, ca: loaded.trusted && this.hasCaFile }),
+      needsRestart: truthyKeys({ tls: own?.needsRestart, "client-cert": outside?.needsRestart }),
+      failed: truthyKeys({ tls: own?.problem, "client-cert": outside?.problem, ca: caProblem }),
     };
   }
 
@@ -73,6 +74,6 @@ export class NodeFiles {
   }
 }
 
-function namesOf(facts: Readonly<Record<string, string | boolean | undefined>>): string[] {
+function truthyKeys(facts: Readonly<Record<string, string | boolean | undefined>>): string[] {
   return Object.keys(facts).filter((name) => Boolean(facts[name]));
 }

@@ -65,7 +65,7 @@ export class NodePeers {
     });
   }
 
-  /** With the actual port if 0 was requested. */
+  /** The address that the node listens on, with the actual port if port 0 was requested. */
   get address(): HostPort {
     return this.listensAt ?? this.configuration.peerListen;
   }

@@ -73,7 +73,7 @@ export async function openStorage(opening: Opening): Promise<Storage> {
   return { snapshots, log, syncTimes };
 }
 
-/** The subsystems add their own groups later. */
+/** Adds the control group to the engine. The subsystems add their own groups later. */
 export function hostControlGroup(opening: Opening, engine: Engine): { groups: HostedGroups; machine: ControlMachine } {
   const { nodeId, electionTimeoutMs, heartbeatIntervalMs, holdLevel, numbersFrom } = opening.configuration;
   const control = controlDefinition(nodeId, opening.founders);

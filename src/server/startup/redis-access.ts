@@ -48,7 +48,7 @@ export async function openRedisAccess(
   return { address, memory: isReadOnly ? { known, isReadOnly } : new StoredMemory(path, address.shown, known, log) };
 }
 
-function knownOf({ mark, shards }: z.output<typeof RedisIdentity>): KnownDeployment {
+function toKnownDeployment({ mark, shards }: z.output<typeof RedisIdentity>): KnownDeployment {
   return {
     markId: mark,
     shards: shards.map((servers) => servers.map(({ host, port, node_id: nodeId }) => ({ host, port, nodeId }))),
@@ -71,7 +71,8 @@ function readKnown(path: string, address: RedisAddress, log: Logger): KnownDeplo
     if (text === undefined) return undefined;
     const stored = Stored.parse(JSON.parse(text));
     const former = parseRedisUrl(stored.url);
-    if (former !== undefined && isSamePlace(former, address)) return { ...knownOf(stored), epoch: stored.epoch };
+    if (former !== undefined && namesSameDeployment(former, address))
+      return { ...toKnownDeployment(stored), epoch: stored.epoch };
     log.info({ former: stored.url, redis: address.shown }, "--redis names other servers now, so this node moves there");
     return NO_DEPLOYMENT;
   } catch {
@@ -80,8 +81,8 @@ function readKnown(path: string, address: RedisAddress, log: Logger): KnownDeplo
   }
 }
 
-/** An operator who adds or removes some of the URL's servers does not move. One who replaces them all does. */
-function isSamePlace(former: RedisAddress, present: RedisAddress): boolean {
+/** Whether two URLs name the same deployment. They must agree in topology and database, and share a server. */
+function namesSameDeployment(former: RedisAddress, present: RedisAddress): boolean {
   const kindOf = ({ topology, options }: RedisAddress): string =>
     JSON.stringify([topology?.type, topology?.type === "sentinel" && topology.masterName, options.db]);
   const seedsOf = ({ topology, options }: RedisAddress): readonly HostPort[] => topology?.seeds ?? [options];
@@ -96,7 +97,7 @@ async function askCluster(configuration: NodeConfiguration, log: Logger): Promis
     joinCredentials(configuration),
   );
   const identity = (await cluster.detailsIfReachable())?.redis_identity;
-  return identity === undefined ? NO_DEPLOYMENT : knownOf(identity);
+  return identity === undefined ? NO_DEPLOYMENT : toKnownDeployment(identity);
 }
 
 /** Keeps a node's knowledge of its deployment in the data directory. */

@@ -8,7 +8,7 @@ import {
   writeEntry,
 } from "../src/api/cache/entries.ts";
 import { beginFill, cancelFill, completeFill, extendFill } from "../src/api/cache/fills.ts";
-import { borrowEntry, pollLoans } from "../src/api/cache/loans.ts";
+import { borrowEntry, keepEntry, loanStatistics, pollLoans } from "../src/api/cache/loans.ts";
 import { cacheStatistics } from "../src/api/cache/statistics.ts";
 import type { OperationInput } from "../src/api/operation.ts";
 import type { CacheApi } from "../src/server/cache/cache-api.ts";
@@ -43,7 +43,9 @@ export const cacheRoutes: readonly Route[] = [
   route("DELETE", "/cache-fill/:key", cancelFill, ["key"]),
 
   route("GET", "/cache-loan/:key", borrowEntry, ["key"]),
+  route("GET", "/cache-loan/:key/keep", keepEntry, ["key"]),
   route("POST", "/cache-loan", pollLoans),
+  route("GET", "/cache-loans", loanStatistics),
 ];
 
 export function cacheRouter(front: Front, cache: CacheApi): Router {

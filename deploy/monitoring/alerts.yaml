@@ -94,7 +94,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} failed to take a snapshot."
       - alert: MufakatServerErrors
-        expr: sum by (job) (rate(mufakat_requests_total{status=~"5..",operation!~"node.*"}[5m])) / sum by (job) (rate(mufakat_requests_total{operation!~"node.*"}[5m])) > 0.05
+        expr: sum by (job) (rate(mufakat_requests_total{status=~"5..",operation!~"node.*|cache.(poll|keep)"}[5m])) / sum by (job) (rate(mufakat_requests_total{operation!~"node.*|cache.(poll|keep)"}[5m])) > 0.05
         for: 5m
         labels: { severity: critical }
         annotations:
@@ -105,7 +105,7 @@ groups:
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: "Slow clients of the near cache keep delaying writes."
+          summary: "Slow clients of the near cache keep delaying writes. `mufakat cache stats` names them."
       - alert: MufakatQueueStalled
         expr: max by (job, queue) (mufakat_queue_oldest_ready_age_seconds unless mufakat_queue_paused == 1) > 900
         for: 5m

@@ -53,6 +53,8 @@ export class NearCache {
   private readonly lenders: Lenders;
   /** The request under way for each key. */
   private readonly requests = new ChurnMap<string, Promise<LentValue | undefined>>();
+  /** Each read counts once, when it begins. `copies` also counts the copy that a read finds after it has missed. */
+  private hits = 0;
   private misses = 0;
   /** The present run of hits. It ends when the event loop turns. */
   private run: { readonly sinceMs: number; readonly ended: Promise<void> } | undefined;
@@ -71,7 +73,7 @@ export class NearCache {
 
   stats(): NearCacheStats {
     const { counts, entries, bytes } = this.copies;
-    return { ...counts, misses: this.misses, slowPeriods: this.lenders.slowPeriods, entries, bytes };
+    return { ...counts, hits: this.hits, misses: this.misses, slowPeriods: this.lenders.slowPeriods, entries, bytes };
   }
 
   handle(key: string): CacheKey<unknown> {
@@ -105,12 +107,19 @@ export class NearCache {
     if (hit !== undefined && this.pause !== undefined) await this.pause;
     if (hit !== undefined) return this.caller.parse(hit);
     const value = await this.plain(key).getOrLoad(loader, options);
+    this.keep(key, value);
+    return value;
+  }
+
+  /** A fill lends nothing, so the copy of a loaded value takes a request of its own, for which no caller waits. */
+  private keep(key: string, value: unknown): void {
     const now = momentOf(this.caller.clock);
     const isLeased = this.lenders.choose(key, now)?.lease.isAlive(now.monotonicMs, now.wallMs);
-    // A fill lends nothing, so the copy takes a request of its own, for which the caller does not wait. Without a lease
-    // the cache may be down, and such requests would pile up.
-    if (value !== undefined && isLeased === true) this.borrow(key)?.catch(() => {});
-    return value;
+    // Without a lease the cache may be down, and such requests would pile up.
+    if (value === undefined || isLeased !== true) return;
+    const node = this.caller.nodes.choose("cache.keep", undefined, key, now.wallMs);
+    // A node of 0.3.0 has only `cache.borrow`, which it counts as a second read.
+    this.borrow(node?.offers("cache.keep") === true ? "cache.keep" : "cache.borrow", key)?.catch(() => {});
   }
 
   private find(key: string, options: RequestOptions | undefined): NearCopy | undefined {
@@ -118,8 +127,12 @@ export class NearCache {
     const nowMs = clock.monotonicMs();
     // The request reports an abort.
     const copy = options?.signal?.aborted === true ? undefined : this.copies.find(key, nowMs, clock.wallMs());
-    if (copy === undefined) this.misses++;
-    else if (this.run === undefined) this.beginRun(nowMs);
+    if (copy === undefined) {
+      this.misses++;
+      return undefined;
+    }
+    this.hits++;
+    if (this.run === undefined) this.beginRun(nowMs);
     else if (nowMs - this.run.sinceMs >= YIELD_MS) this.pause = this.run.ended;
     return copy;
   }
@@ -173,19 +186,23 @@ export class NearCache {
   }
 
   private async request(key: string, options: RequestOptions | undefined): Promise<LentValue | undefined> {
-    const reply = await (this.borrow(key, options) ?? this.caller.call("cache.read", { key }, options)).catch(
-      unlessMiss,
-    );
+    const reply = await (
+      this.borrow("cache.borrow", key, options) ?? this.caller.call("cache.read", { key }, options)
+    ).catch(unlessMiss);
     return reply && { text: jsonOf(reply).text, version: reply.version, expiresInMs: reply.expires_in_ms };
   }
 
   /** @returns undefined if no loan is to be had */
-  private borrow(key: string, options?: RequestOptions): Promise<Output<"cache.borrow">> | undefined {
+  private borrow(
+    operation: "cache.borrow" | "cache.keep",
+    key: string,
+    options?: RequestOptions,
+  ): Promise<Output<"cache.borrow">> | undefined {
     const { caller, copies } = this;
     const now = momentOf(caller.clock);
     const lender = this.lenders.choose(key, now);
     if (lender === undefined || !copies.borrow(key, lender, now)) return undefined;
-    return caller.call("cache.borrow", { key, borrower: lender.borrower }, options).then(
+    return caller.call(operation, { key, borrower: lender.borrower }, options).then(
       (reply) => {
         const { data, lent, version, expires_in_ms: expiresInMs } = reply;
         copies.borrowed(key, lent && data ? { text: data.text, version, expiresInMs } : undefined);

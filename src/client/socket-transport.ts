@@ -102,6 +102,10 @@ class SocketLink implements Link {
     this.offered = new Set(view.abilities);
   }
 
+  offers(name: string): boolean {
+    return this.offered.has(name);
+  }
+
   send(attempt: Attempt): () => void {
     const { name, route, input, idempotencyKey, traceparent } = attempt;
     const { url } = this;

@@ -63,6 +63,8 @@ export interface Link {
    * @throws {MufakatError} if the input cannot be sent
    */
   send(attempt: Attempt): () => void;
+  /** Whether the node has the operation. Only a connection knows that. */
+  offers?(name: string): boolean;
   /** Asks for a new view. Only a link that gets no announcements has it. */
   refresh?(): void;
   /** @param willRetry the client will repeat its requests elsewhere, so its waiters should keep their places */

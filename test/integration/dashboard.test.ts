@@ -346,7 +346,7 @@ describe.if(has("chromium"))("the dashboard in Chromium", () => {
       followLeaders: false,
     });
     const delaysWrite = async (): Promise<boolean> => {
-      const poll = { borrower: 0, round: 1, acked: 0, intent: "reading", hits: 0 } as const;
+      const poll = { borrower: 0, round: 1, acked: 0, intent: "reading", hits: 0, client: "web-7:<b>" } as const;
       const { borrower } = await silent.call("cache.poll", poll);
       await silent.call("cache.borrow", { key: "flags", borrower });
       await client.cache("flags").set(2);
@@ -355,6 +355,7 @@ describe.if(has("chromium"))("the dashboard in Chromium", () => {
     // On a busy machine, the lease can end before the write arrives.
     await eventually(delaysWrite, { what: "a slow client" });
     await shows(tile("Slow clients"), /^[1-9]/);
+    await shows(card(page, "Near cache").locator("tr"), "web-7:<b>node1");
   });
 
   test("verifies an entry with the cluster's genesis, and not with another", async () => {

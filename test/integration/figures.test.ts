@@ -70,3 +70,98 @@ describe("semaphores", () => {
     expect((await client.call("semaphores.list", { prefix: "wide/" })).next).toBe("wide/19");
   });
 });
+
+/** The dashboard's request counts by route, from a sample that was taken after this call began. */
+async function chartedRequests(): Promise<Record<string, number>> {
+  const { uptime_ms: sinceMs } = await client.call("node.history", {});
+  const { requests } = await eventually(
+    async () => {
+      const figures = await client.call("node.figures", {});
+      return figures.uptime_ms > sinceMs && figures;
+    },
+    { what: "a new sample" },
+  );
+  return Object.fromEntries(requests.map(({ route, counts }) => [route, counts.reduce((sum, each) => sum + each, 0)]));
+}
+
+describe("the cache", () => {
+  const nearCache = { maxBytes: 1 << 20 };
+
+  async function untilHit(near: Cluster, key: string): Promise<void> {
+    const { hits } = near.nearCacheStats()!;
+    await eventually(
+      () =>
+        near
+          .cache(key)
+          .getOrLoad(() => 1)
+          .then(() => near.nearCacheStats()!.hits > hits),
+      { what: "a hit" },
+    );
+  }
+
+  async function countedDuring(work: () => Promise<void>): Promise<{ hits: number; misses: number }> {
+    const before = await client.call("cache.statistics", {});
+    await work();
+    const after = await client.call("cache.statistics", {});
+    return { hits: after.hits - before.hits, misses: after.misses - before.misses };
+  }
+
+  test("counts a load through a near cache as one miss", async () => {
+    await using near = open({ nearCache });
+    await untilHit(near, "warm");
+    const counted = await countedDuring(async () => {
+      for (let at = 0; at < 40; at++) await near.cache(`load/${at}`).getOrLoad(() => at);
+    });
+    expect(counted).toEqual({ hits: 0, misses: 40 });
+  });
+
+  test("counts a wait for another client's load as one miss", async () => {
+    const key = "awaited";
+    const { fill_token } = (await client.call("cache.beginFill", { key, lease: 60 })) as { fill_token: string };
+    const counted = await countedDuring(async () => {
+      const { fill_id } = (await client.call("cache.beginFill", { key })) as { fill_id: string };
+      await client.call("cache.beginFill", { key, fill_id, wait: 0.001 });
+      await client.call("cache.completeFill", { key, fill_token, data: 1 });
+      await client.call("cache.beginFill", { key, fill_id, wait: 0.001 });
+    });
+    expect(counted).toEqual({ hits: 0, misses: 1 });
+  });
+
+  test("counts readers that miss a near cache together as misses only", async () => {
+    await using near = open({ nearCache });
+    await client.cache("hot").set(1);
+    await untilHit(near, "warm");
+    const { hits, misses } = near.nearCacheStats()!;
+    await Promise.all(Array.from({ length: 40 }, () => near.cache("hot").get()));
+    expect(near.nearCacheStats()).toMatchObject({ hits, misses: misses + 40 });
+  });
+
+  test("leaves a near cache's own requests out of the throughput", async () => {
+    const routes = Object.keys(await chartedRequests());
+    expect(routes).toContain("cache.beginFill");
+    expect(routes.filter((route) => /poll|keep/.test(route))).toEqual([]);
+  });
+
+  test("includes the hits of near caches in the command's ratio", async () => {
+    await client.call("cache.poll", { intent: "resting", hits: 1e9 });
+    expect(await printed("cache stats")).toContain("100.0 %");
+  });
+
+  test("names a client that has delayed a write, but not to a token with grants", async () => {
+    const request = JSON.stringify({ method: "DELETE", headers: { authorization: `Bearer ${nodes.adminToken}` } });
+    // On a busy machine, the client's lease can end before the write arrives.
+    await eventually(
+      async () => {
+        await using near = open({ nearCache, name: "web-7:4711" });
+        await untilHit(near, "flag");
+        // The synchronous child blocks the client's event loop during the write.
+        Bun.spawnSync([process.execPath, "-e", `await fetch("${nodes.url("node1")}/cache/flag", ${request})`]);
+        return (await printed("cache stats")).includes("web-7:4711");
+      },
+      { what: "the slow client's name", deadlineMs: 90_000 },
+    );
+    await eventually(() => nodes.outputs().includes("web-7:4711"), { what: "the name in the log" });
+    await using reader = await openReader("other", ["cache:other/*"]);
+    expect((await reader.call("cache.loans", {})).slow_clients).toEqual([]);
+  }, 120_000);
+});

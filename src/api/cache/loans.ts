@@ -1,5 +1,6 @@
 import { z } from "zod";
-import { integer } from "../names.ts";
+import { limits } from "../../kernel/limits.ts";
+import { integer, text } from "../names.ts";
 import { operation } from "../operation.ts";
 import { absences, CacheKey, entryFields } from "./fields.ts";
 
@@ -21,6 +22,18 @@ export const borrowEntry = operation({
   returnsPayload: true,
 });
 
+export const keepEntry = operation({
+  name: "cache.keep",
+  summary: "Borrow a value that the client has just read or loaded, if this node has it. It does not count as a read.",
+  input: borrowEntry.input,
+  output: borrowEntry.output,
+  errors: ["absent"],
+  access: { role: "reader", scope: "cache", names: ({ key }) => [key] },
+  retry: "read",
+  audit: false,
+  returnsPayload: true,
+});
+
 export const pollLoans = operation({
   name: "cache.poll",
   summary: "Renew a near cache's lease, acknowledge its recalls, and wait up to 200 ms for more.",
@@ -33,8 +46,10 @@ export const pollLoans = operation({
     acked: Count.default(0),
     /** `resting` gives up the lease, and `leaving` the loans too. */
     intent: z.enum(["reading", "resting", "leaving"], { error: "must be reading, resting or leaving" }),
-    /** Since the last poll, for the metrics. */
+    /** The reads that the client has served since the last poll. The node only counts them. */
     hits: integer(0, 2 ** 32).default(0),
+    /** The name under which the node reports this client if it is slow. Nodes without `cache.keep` refuse it. */
+    client: text(limits.maxClientNameBytes).optional(),
   }),
   output: z.strictObject({
     /** If it is not the request's, the client must drop all copies from this node. */
@@ -53,4 +68,19 @@ export const pollLoans = operation({
   retry: "unsafe",
   audit: false,
   reserved: true,
+});
+
+export const loanStatistics = operation({
+  name: "cache.loans",
+  summary: "Get the hits of the near caches that borrow from this node, and the latest clients that delayed a write.",
+  input: z.strictObject({}),
+  output: z.strictObject({
+    hits: z.number(),
+    /** Latest first. The list is empty for a token with grants, because the clients may belong to other teams. */
+    slow_clients: z.array(z.strictObject({ client: z.string(), times: z.int(), age_ms: z.int() })).readonly(),
+  }),
+  errors: [],
+  access: { role: "reader", scope: "status" },
+  retry: "read",
+  audit: false,
 });

@@ -10,9 +10,10 @@ import { memberTarget } from "../support/cluster/cluster-client.ts";
 import { exitCode } from "../support/exit-code.ts";
 import { defaultedFlag, fieldFlag, numberFlag, secondsBetween, textFlag } from "../support/definition/flags.ts";
 import { jsonOf, readAll } from "../support/streams/input.ts";
-import { jsonLine, plain, printExactly, tableText } from "../support/streams/output.ts";
+import { jsonLine, plain, printExactly, shortDuration, tableText } from "../support/streams/output.ts";
 import { validKey } from "../support/definition/names.ts";
 import { pause } from "../support/pause.ts";
+import type { CliContext } from "../context.ts";
 import { clientCommand, type ClientContext } from "../support/definition/client-command.ts";
 import type { CommandContext } from "../support/definition/command.ts";
 
@@ -164,13 +165,18 @@ function printValue(context: CommandContext, { value, line }: ReadValue): void {
   printExactly(context, context.json ? `${line}\n` : typeof value === "string" ? `${value}\n` : value);
 }
 
-type Statistics = Output<"cache.statistics">;
+/** Nodes before 0.4.0 report no `near_cache`. */
+type Statistics = Output<"cache.statistics"> & { readonly near_cache: Output<"cache.loans"> | undefined };
 
 const TIMEOUT_MS = 2_000;
 
 const statsCommand = clientCommand({
   brief: "Show each node's cache statistics",
-  details: ["Counters reset when a node restarts. M, E and S count modified, exclusive and shared lines."],
+  details: [
+    "Counters reset when a node restarts. M, E and S count modified, exclusive and shared lines.",
+    "Clients serve the near hits from their own memory, and the hit ratio includes them. Clients whose near caches " +
+      "have delayed a write are named below the table.",
+  ],
   async run(context) {
     const { node: first, status: cluster } = await firstNode(context.target());
     const asked = cluster.members.map(async (member) => {
@@ -181,24 +187,63 @@ const statsCommand = clientCommand({
     });
     const nodes = await Promise.all(asked);
     const shown = nodes.map(({ node, statistics }) => statistics ?? { node, reachable: false });
-    const head = ["node", "entries", "MiB", "M", "E", "S", "hits", "misses", "hit ratio", "invalidated", "evicted"];
+    const head = [
+      "node",
+      "entries",
+      "MiB",
+      "M",
+      "E",
+      "S",
+      "hits",
+      "misses",
+      "near hits",
+      "hit ratio",
+      "invalidated",
+      "evicted",
+    ];
     const rows = () =>
       nodes.map(({ node, statistics }) => [node, ...(statistics ? cells(statistics) : ["unreachable"])]);
-    context.print({ nodes: shown }, () => tableText(context, head, rows()));
+    context.print(
+      { nodes: shown },
+      () =>
+        tableText(context, head, rows()) +
+        slowClientsText(
+          context,
+          nodes.flatMap(({ statistics }) => statistics ?? []),
+        ),
+    );
   },
 });
 
-function statisticsOf(node: NodeTarget): Promise<Statistics | undefined> {
-  return callNode(node, "cache.statistics", {}, { timeoutMs: TIMEOUT_MS }).catch(() => undefined);
+async function statisticsOf(node: NodeTarget): Promise<Statistics | undefined> {
+  const [own, near] = await Promise.all([
+    callNode(node, "cache.statistics", {}, { timeoutMs: TIMEOUT_MS }).catch(() => undefined),
+    callNode(node, "cache.loans", {}, { timeoutMs: TIMEOUT_MS }).catch(() => undefined),
+  ]);
+  return own && { ...own, near_cache: near };
 }
 
-function cells({ entries, bytes, states, hits, misses, invalidations, evictions, has_lease }: Statistics): string[] {
-  const reads = hits + misses;
+function slowClientsText(context: CliContext, nodes: readonly Statistics[]): string {
+  const rows = nodes.flatMap(({ node, near_cache: near }) =>
+    (near?.slow_clients ?? []).map((slow) => [
+      slow.client,
+      node,
+      String(slow.times),
+      `${shortDuration(slow.age_ms)} ago`,
+    ]),
+  );
+  return rows.length === 0 ? "" : `\n${tableText(context, ["slow client", "on", "times", "last"], rows)}`;
+}
+
+function cells(statistics: Statistics): string[] {
+  const { entries, bytes, states, hits, misses, invalidations, evictions, has_lease, near_cache: near } = statistics;
+  const allHits = hits + (near?.hits ?? 0);
+  const reads = allHits + misses;
   return [
     String(entries),
     (bytes / 2 ** 20).toFixed(1),
-    ...[states.M, states.E, states.S, hits, misses].map(String),
-    reads === 0 ? "" : `${((100 * hits) / reads).toFixed(1)} %`,
+    ...[states.M, states.E, states.S, hits, misses, near?.hits ?? ""].map(String),
+    reads === 0 ? "" : `${((100 * allHits) / reads).toFixed(1)} %`,
     String(invalidations),
     has_lease ? String(evictions) : `${evictions}  (no lease: every read asks another node)`,
   ];

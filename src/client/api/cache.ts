@@ -231,6 +231,17 @@ export interface CacheOperations {
       lent: boolean;
     };
   };
+  /** Borrow a value that the client has just read or loaded, if this node has it. It does not count as a read. */
+  "cache.keep": {
+    input: { key: string; borrower: number };
+    output: {
+      data?: RawJson;
+      content?: { type: string; base64: string };
+      version: string;
+      expires_in_ms?: number;
+      lent: boolean;
+    };
+  };
   /** Renew a near cache's lease, acknowledge its recalls, and wait up to 200 ms for more. */
   "cache.poll": {
     input: {
@@ -239,8 +250,14 @@ export interface CacheOperations {
       acked?: number | undefined;
       intent: "reading" | "resting" | "leaving";
       hits?: number | undefined;
+      client?: string | undefined;
     };
     output: { borrower: number; recalled: readonly string[]; recalls: number; lease_ms: number; barred_ms: number };
+  };
+  /** Get the hits of the near caches that borrow from this node, and the latest clients that delayed a write. */
+  "cache.loans": {
+    input: Record<string, never>;
+    output: { hits: number; slow_clients: readonly { client: string; times: number; age_ms: number }[] };
   };
   /** Get a key's state on this node, without fetching the value or counting as a use. */
   "cache.line": {
@@ -271,6 +288,8 @@ export const cacheRoutes: Record<keyof CacheOperations, Route> = {
   "cache.extendFill": { method: "POST", path: "/cache-fill/{key}/extend" },
   "cache.cancelFill": { method: "DELETE", path: "/cache-fill/{key}" },
   "cache.borrow": { method: "GET", path: "/cache-loan/{key}", isRead: true, returns: { data: true } },
+  "cache.keep": { method: "GET", path: "/cache-loan/{key}/keep", isRead: true, returns: { data: true } },
   "cache.poll": { method: "POST", path: "/cache-loan" },
+  "cache.loans": { method: "GET", path: "/cache-loans", isRead: true },
   "cache.line": { method: "GET", path: "/monitor/cache/{key}", isRead: true },
 };

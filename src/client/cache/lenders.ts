@@ -92,7 +92,9 @@ export class Lenders {
   ): Promise<Output<"cache.poll">> {
     const poll = this.copies.poll(lender, intent);
     const sentAt = momentOf(this.caller.clock);
-    const request = { name: "cache.poll", route: routes["cache.poll"], input: { ...poll } };
+    // Nodes of 0.3.0 lack that operation, and refuse a poll with a name.
+    const input = node.offers("cache.keep") ? { ...poll, client: this.caller.name } : { ...poll };
+    const request = { name: "cache.poll", route: routes["cache.poll"], input };
     const reply = (await node.send(request, timeoutMs)) as Output<"cache.poll">;
     const { borrower, recalled, recalls, lease_ms: leaseMs, barred_ms: barredMs } = reply;
     this.copies.polled(lender, poll, sentAt, { borrower, recalled, recalls, leaseMs, barredMs });

@@ -1,7 +1,12 @@
 import type { CancelSignal } from "../../kernel/interrupt.ts";
 import type { Durability, QueueBackend } from "../queues/backend.ts";
 import { ApiError } from "../../api/errors.ts";
-import { type CacheBackend, CacheError, type CacheHit } from "../../engine/cache/cache-backend.ts";
+import {
+  type CacheBackend,
+  CacheError,
+  type CacheHit,
+  type CacheStatistics,
+} from "../../engine/cache/cache-backend.ts";
 import type { CacheRing } from "../../engine/cache/cache-host.ts";
 import { DurationHistogram } from "../../engine/duration-histogram.ts";
 import { type NodeClock, systemClock } from "../../io/clocks.ts";
@@ -34,6 +39,7 @@ export class CacheApi {
   readonly fills: Fills;
   readonly namesFills: () => boolean;
   readonly ring: CacheApiOptions["ring"];
+  private readonly filter: PlaceholderFilter;
 
   constructor(
     backend: CacheBackend,
@@ -47,10 +53,10 @@ export class CacheApi {
       ring,
     }: CacheApiOptions = {},
   ) {
-    const filter = new PlaceholderFilter(backend);
+    this.filter = new PlaceholderFilter(backend);
     // The filter reads before it deletes, which would send a request to the origin.
-    this.backend = isReadOnly ? backend : filter;
-    this.fills = new Fills(filter, mayFill, clock);
+    this.backend = isReadOnly ? backend : this.filter;
+    this.fills = new Fills(this.filter, mayFill, clock);
     this.namesFills = namesFills;
     this.ring = ring;
   }
@@ -65,6 +71,16 @@ export class CacheApi {
   /** Returns a local hit. On undefined, call {@link read}. */
   peek(key: string): CacheHit | undefined {
     return this.backend.peek(key);
+  }
+
+  /** Like {@link peek}, for a request that follows up a read which has already been counted. */
+  peekUncounted(key: string): CacheHit | undefined {
+    return this.filter.peekUncounted(key);
+  }
+
+  /** The backend's figures, without the reads that no application made. */
+  statistics(): CacheStatistics {
+    return this.filter.statistics();
   }
 
   /** @throws {ApiError} on failure, and on a miss: `absent`, `lost` or `unreachable` */

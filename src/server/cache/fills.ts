@@ -56,7 +56,10 @@ export class Fills {
   async begin(key: string, { newToken, leaseMs, waitMs, fillId, signal }: FillRequest): Promise<FillStart> {
     const untilMs = this.clock.monotonicMs() + waitMs;
     const isAborted = (): boolean => signal?.aborted === true;
-    let found = await this.cache.readUnfiltered(key, { signal });
+    // A request with a `fillId` continues a read that has already counted as a miss.
+    let found = await (fillId === undefined
+      ? this.cache.readUnfiltered(key, { signal })
+      : this.cache.inspect(key, { signal }));
     for (let attempt = 0; !isAborted(); attempt++) {
       if (found === "unreachable") throw new CacheError(found);
       const held = tokenIn(found);

@@ -33,8 +33,8 @@ function addLoans(page: Exposition, { counts, clients, copies }: LoanFigures): v
   ]);
 }
 
-function addCache(page: Exposition, { backend, localHits }: CacheApi): void {
-  const statistics = backend.statistics();
+function addCache(page: Exposition, cache: CacheApi): void {
+  const statistics = cache.statistics();
   page.addAll([
     ["mufakat_cache_hits_total", "counter", "Reads served from this node's memory.", statistics.hits],
     [
@@ -85,7 +85,7 @@ function addCache(page: Exposition, { backend, localHits }: CacheApi): void {
     "mufakat_cache_seconds",
     "Latency of local cache hits and of cache requests to other nodes, in seconds.",
     seriesBy("step", [
-      ["local_hit", localHits],
+      ["local_hit", cache.localHits],
       ["remote_fill", remoteFill],
       ["ownership_transfer", ownershipTransfer],
       ["invalidation_round", invalidationRound],
@@ -94,9 +94,9 @@ function addCache(page: Exposition, { backend, localHits }: CacheApi): void {
 }
 
 /** The cache's part of the JSON metrics. That format has no state E, which is reported as S. */
-function cacheJson({ backend }: CacheApi, mayShow: (key: string) => boolean): Record<string, unknown> {
-  const { hits, misses, invalidations, evictions, entries, maxEntries, bytes, states } = backend.statistics();
-  const lines = backend.lines(limits.maxShownLines).filter(({ key }) => mayShow(key));
+function cacheJson(cache: CacheApi, mayShow: (key: string) => boolean): Record<string, unknown> {
+  const { hits, misses, invalidations, evictions, entries, maxEntries, bytes, states } = cache.statistics();
+  const lines = cache.backend.lines(limits.maxShownLines).filter(({ key }) => mayShow(key));
   return {
     cache_hits: hits,
     cache_misses: misses,

@@ -11,6 +11,7 @@ import { loanMarkIn } from "./loan-mark.ts";
 import { loanOperations } from "./loan-operations.ts";
 import { cacheMetrics } from "./metrics.ts";
 import { cacheOperations } from "./operations.ts";
+import { SlowClients } from "./slow-clients.ts";
 
 /** How long a stopping node waits for the near caches, and then for its write-backs. */
 const LEAVE_MS = 1_000;
@@ -18,6 +19,8 @@ const POLL_MS = 5;
 
 const EXCLUDED =
   "this node was unresponsive for too long and was excluded from the cache: values held only here are lost";
+const SLOW_CLIENT =
+  "a near cache has delayed a write: unblock the client's event loop, or call close() before it exits";
 
 export interface CacheSubsystem extends Subsystem {
   readonly api: CacheApi;
@@ -57,12 +60,17 @@ export function openCache(context: NodeContext): CacheSubsystem {
     mayFill: () => machine.featureLevel >= CLIENT_LEVEL,
     namesFills: () => machine.featureLevel >= WORKER_LEVEL,
   });
+  const slowClients = new SlowClients(clock);
+  host.node.loans.onSlow = (client = "unnamed") => {
+    slowClients.add(client);
+    log.warn({ client }, SLOW_CLIENT);
+  };
   return {
     api,
     host,
     handlers(register) {
       cacheOperations(register, api, configuration.nodeId);
-      loanOperations(register, api, host);
+      loanOperations(register, api, host, host.node.loans.counts, slowClients);
     },
     metrics: cacheMetrics(api, host.node.loans),
     refuse: () => stopLending(host),

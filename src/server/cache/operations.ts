@@ -66,7 +66,7 @@ function cacheFillOperations(register: Register, cache: CacheApi): void {
   const { fills } = cache;
 
   register(beginFill, async ({ key, lease: leaseMs, wait: waitMs, fill_id: fillId }, context) => {
-    const hit = cache.peek(key);
+    const hit = fillId === undefined ? cache.peek(key) : cache.peekUncounted(key);
     if (hit !== undefined) return { status: "found" as const, ...entryOutput(key, hit) };
     const start = await cache.explained(
       fills.begin(key, { newToken: randomId, leaseMs, waitMs, fillId, signal: context.signal }),
@@ -181,7 +181,7 @@ class Batch {
 
 function cacheStatisticsOperations(register: Register, cache: CacheApi, nodeId: string): void {
   register(cacheStatistics, async () => {
-    const counted = cache.backend.statistics();
+    const counted = cache.statistics();
     const { hits, misses, invalidations, evictions, entries, bytes, states, epoch, latenciesMs } = counted;
     return {
       node: nodeId,

@@ -62,6 +62,13 @@ export class PlaceholderFilter implements CacheBackend {
     return undefined;
   }
 
+  /** An internal {@link peek}, which does not count as a hit. */
+  peekUncounted(key: string): CacheHit | undefined {
+    const hit = this.peek(key);
+    if (hit !== undefined) this.hits--;
+    return hit;
+  }
+
   recall(key: string): object | undefined {
     return this.inner.recall(key);
   }
@@ -86,10 +93,10 @@ export class PlaceholderFilter implements CacheBackend {
   }
 
   /** An internal read that may return a placeholder. It counts as neither a hit nor a miss. */
-  async inspect(key: string): Promise<CacheHit | Absence> {
+  async inspect(key: string, options?: ReadOptions): Promise<CacheHit | Absence> {
     let found: CacheHit | Absence = "unreachable";
     try {
-      found = await this.inner.read(key);
+      found = await this.inner.read(key, options);
       return found;
     } finally {
       if (isLocal(found)) this.hits--;

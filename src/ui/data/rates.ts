@@ -1,5 +1,5 @@
 import type { Output } from "../../client/operations.ts";
-import type { Durations, RouteCounts } from "../../kernel/rates.ts";
+import type { Durations, Rates, RouteCounts } from "../../kernel/rates.ts";
 
 export type Figures = Output<"node.figures">;
 
@@ -32,4 +32,11 @@ export function withoutLongPolls(requests: readonly RouteCounts[]): RouteCounts[
   return requests.filter(
     ({ route }) => !/subscribe|receive|locks\.inspect|cache\.poll|^GET \/(queue|lock)\/[^/]+$/.test(route),
   );
+}
+
+/** The share of reads that a near cache or the node that was asked served from memory. Null without reads. */
+export function hitRatio(nodes: readonly Pick<Rates, "hits" | "near_hits" | "misses">[]): number | null {
+  const hits = sum(nodes, (node) => node.hits + node.near_hits);
+  const reads = hits + sum(nodes, ({ misses }) => misses);
+  return reads === 0 ? null : hits / reads;
 }

@@ -1,11 +1,12 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
+import type { Output } from "../../client/operations.ts";
 import { type Feed, POLL } from "../data/feed.ts";
 import { useReading, useView } from "../data/hooks.ts";
 import type { Member } from "../data/live.ts";
-import { type Figures, sum } from "../data/rates.ts";
+import { type Figures, hitRatio, sum } from "../data/rates.ts";
 import { bytes, count, duration, percent, rate } from "../format.ts";
-import { Badge, Card, Empty, Loaded, MemberName, Stats } from "../parts/layout.tsx";
+import { Badge, Card, Empty, Loaded, MemberName, Name, Stats } from "../parts/layout.tsx";
 import { type Column, Search, Table } from "../parts/table.tsx";
 import { Ring } from "../pictures/ring.tsx";
 import { ChartByNode, Latency, overNodes } from "../pictures/traffic.tsx";
@@ -36,9 +37,20 @@ const COLUMNS: readonly Column<Member>[] = [
   ["Size", ({ feed }) => bytes(feed?.figures?.cache.bytes), "end"],
 ];
 
+type SlowClient = Output<"cache.loans">["slow_clients"][number] & { readonly node: string };
+
+const SLOW_COLUMNS: readonly Column<SlowClient>[] = [
+  ["Slow client", ({ client }) => <Name text={client} />],
+  ["Delayed a write on", ({ node }) => node],
+  ["Times", ({ times }) => count(times), "end"],
+  ["Last", (slow) => `${duration(slow.age_ms)} ago`, "end"],
+];
+
 export function CachePage(): VNode {
   const { members, history } = useView();
-  const caches = members.flatMap(({ feed }) => feed?.figures?.cache ?? []);
+  const caches = members
+    .flatMap(({ feed }) => feed?.figures ?? [])
+    .map(({ cache, near_cache: near }) => ({ ...cache, near_hits: near?.hits ?? 0 }));
   const now = history.at(-1);
   return (
     <>
@@ -49,7 +61,11 @@ export function CachePage(): VNode {
             percent(hitRatio([...(now?.nodes.values() ?? [])])),
             `${percent(hitRatio(caches))} since the nodes started`,
           ],
-          ["Reads", rate(overNodes(now, ({ hits, misses }) => hits + misses)), "on the nodes that answer"],
+          [
+            "Reads",
+            rate(overNodes(now, ({ hits, near_hits, misses }) => hits + near_hits + misses)),
+            "on nodes and in near caches",
+          ],
           ["Invalidations", rate(overNodes(now, (rates) => rates.invalidations)), "by other nodes' writes"],
           [
             "Copies",
@@ -62,7 +78,7 @@ export function CachePage(): VNode {
       <KeyExplorer />
       <ChartByNode
         title="Hit ratio"
-        note="Reads that a node served from its own memory"
+        note="Reads served from the memory of a node or of its clients"
         read={(rates) => hitRatio([rates])}
         format={percent}
       />
@@ -107,7 +123,30 @@ function NearCache(): VNode {
           ["Slow clients", count(sum(lenders, (each) => each.slow_clients)), "times since the nodes started"],
         ]}
       />
+      {lenders.some((each) => each.slow_clients > 0) && <SlowClients />}
     </Card>
+  );
+}
+
+function SlowClients(): VNode {
+  const { members } = useView();
+  const read = async ({ id, feed }: Member): Promise<SlowClient[]> => {
+    if (!feed?.figures?.near_cache?.slow_clients) return [];
+    // A node of 0.3.0 keeps no names, which must not hide those of the other nodes.
+    const loans = await feed.caller.call("cache.loans", {}, POLL).catch(() => undefined);
+    return loans?.slow_clients.map((slow) => ({ ...slow, node: id })) ?? [];
+  };
+  return (
+    <Loaded from={useReading(() => Promise.all(members.map(read)), [])}>
+      {(lists) => (
+        <Table
+          rows={lists.flat().sort((a, b) => a.age_ms - b.age_ms)}
+          columns={SLOW_COLUMNS}
+          keyOf={({ node, client }) => `${node} ${client}`}
+          empty="The names of slow clients need a token without grants, and nodes of 0.4.0 or later."
+        />
+      )}
+    </Loaded>
   );
 }
 
@@ -142,11 +181,6 @@ function KeyExplorer(): VNode {
       </Card>
     </>
   );
-}
-
-function hitRatio(counters: readonly { hits: number; misses: number }[]): number | null {
-  const reads = sum(counters, ({ hits, misses }) => hits + misses);
-  return reads === 0 ? null : sum(counters, ({ hits }) => hits) / reads;
 }
 
 function stateBar({ cache }: Figures): VNode {

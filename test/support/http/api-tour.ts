@@ -103,6 +103,8 @@ const stops: readonly (readonly [string, (earlier: Outputs) => Example["input"]]
   ["cache.read", () => ({ key: "user:7" })],
   ["cache.poll", () => ({ intent: "reading" })],
   ["cache.borrow", ({ "cache.poll": polled }) => ({ key: "user:7", borrower: Number(text(polled, "borrower")) })],
+  ["cache.keep", ({ "cache.poll": polled }) => ({ key: "user:7", borrower: Number(text(polled, "borrower")) })],
+  ["cache.loans", () => ({})],
   ["cache.invalidate", () => ({ key: "user:7" })],
   ["cache.writeContent", () => ({ key: "greeting", content: "hello" })],
   [

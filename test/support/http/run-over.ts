@@ -17,6 +17,7 @@ import { monitorOperations } from "../../../src/server/telemetry/monitor/operati
 import { lockMetrics } from "../../../src/server/locks/metrics.ts";
 import { queueMetrics } from "../../../src/server/queues/metrics/queue-metrics.ts";
 import { loanOperations } from "../../../src/server/cache/loan-operations.ts";
+import { SlowClients } from "../../../src/server/cache/slow-clients.ts";
 import { cacheMetrics } from "../../../src/server/cache/metrics.ts";
 import { ledgerMetrics } from "../../../src/server/ledger/metrics.ts";
 import { accessMetrics } from "../../../src/server/access/metrics.ts";
@@ -42,7 +43,7 @@ const lendsNothing: Parameters<typeof loanOperations>[2] = {
   poll: (_, done) => done({ borrower: 0, recalled: [], recalls: 0, leaseMs: 0, barredMs: 1_000 }),
 };
 
-/** The metrics of every subsystem over such backends. The lock observers are always 9. */
+/** Builds the metrics of every subsystem over the backends of a test. The number of lock observers is fixed at 9. */
 export function metricsOver({ group, cache, ledger }: Backends, http: HttpStatistics, gate?: AccessGate): Metrics {
   const unlabelledRequests = () => gate?.unlabelledRequests ?? 0;
   const subsystems = [
@@ -71,7 +72,7 @@ export function runOver({ group, queues, cache, ledger, tokens }: Backends, ...m
       queueOperations(register, { nodeId, queues });
       jobOperations(register, { shards, admit() {}, wallMs: Date.now });
       if (cache !== undefined) cacheOperations(register, cache, nodeId);
-      if (cache !== undefined) loanOperations(register, cache, lendsNothing);
+      if (cache !== undefined) loanOperations(register, cache, lendsNothing, { hits: 0 }, new SlowClients(systemClock));
       ledgerOperations(register, { group, ledger });
       tokenOperations(register, tokens);
       monitorOperations(register, run, nodeId, undefined);

@@ -116,7 +116,7 @@ describe("cache stats", () => {
     const { stdout, code } = await cache("stats");
     expect(code).toBe(0);
     expect(stdout).toMatch(/node +entries +MiB +M +E +S +hits/);
-    expect(stdout).toMatch(/node1 +1 +0\.0 +1 +0 +0 +1 +0 +100\.0 % +0 +0/);
+    expect(stdout).toMatch(/node1 +1 +0\.0 +1 +0 +0 +1 +0 +0 +100\.0 % +0 +0/);
     expect(stdout).toMatch(/node2 +unreachable/);
     const { nodes } = JSON.parse((await cache("stats", "--json")).stdout) as { nodes: object[] };
     expect(nodes).toMatchObject([

@@ -3,7 +3,7 @@ import { limits } from "../../../src/kernel/limits.ts";
 import { ratesBetween, type RouteCounts } from "../../../src/kernel/rates.ts";
 import { SharedSample } from "../../../src/server/telemetry/monitor/shared-sample.ts";
 import { type Observation, Timeline } from "../../../src/server/telemetry/monitor/timeline.ts";
-import { type Figures, quantile, withoutLongPolls } from "../../../src/ui/data/rates.ts";
+import { type Figures, hitRatio, quantile, withoutLongPolls } from "../../../src/ui/data/rates.ts";
 import { clientOf, duration, exact, visible } from "../../../src/ui/format.ts";
 import { layOutWaits, MAX_DRAWN_OWNERS } from "../../../src/ui/pictures/wait-layout.ts";
 
@@ -59,6 +59,11 @@ test("rates use the node's clock, and do not span a restart", () => {
     requests: [{ failed: 200, counts: [200] }],
   });
   expect(ratesBetween(figures(1, 1_000, 100), figures(2, 3_000, 5))).toBeUndefined();
+});
+
+test("the hit ratio includes the hits of near caches", () => {
+  expect(hitRatio([{ hits: 1, near_hits: 98, misses: 1 }])).toBe(0.99);
+  expect(hitRatio([{ hits: 0, near_hits: 0, misses: 0 }])).toBeNull();
 });
 
 test("the polls of near caches do not count as latency", () => {

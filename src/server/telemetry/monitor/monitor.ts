@@ -32,7 +32,9 @@ const SUBSYSTEMS = [
   ["ledger", /^(\/pbft|ledger)/],
 ] as const;
 /** The dashboard polls these, and would otherwise chart itself. */
-const INSPECTION = /\.(overview|history|line|list|stats|settings|workers|browse|entries|evidence)$/;
+const INSPECTION = /\.(overview|history|line|list|stats|settings|workers|browse|entries|evidence|loans)$/;
+/** A near cache sends these by itself, so they are not part of an application's throughput. */
+const UPKEEP: ReadonlySet<string> = new Set(["cache.poll", "cache.keep"]);
 
 /** Reads a running node for the dashboard. Only the timeline and the recorder cost anything while no page is open. */
 export class Monitor {
@@ -73,7 +75,7 @@ export class Monitor {
     const { cache, ledger } = this.sources;
     return {
       ...this.processCounters(),
-      cache: cache.api.backend.statistics(),
+      cache: cache.api.statistics(),
       ledger: ledger ? statusOf(ledger) : null,
     };
   }
@@ -145,7 +147,7 @@ export class Monitor {
 
 function requestFigures(route: RouteStatistics): Figures["requests"] {
   const { method, pattern } = route;
-  if (route.count === 0 || INSPECTION.test(pattern)) return [];
+  if (route.count === 0 || INSPECTION.test(pattern) || UPKEEP.has(route.operation)) return [];
   const subsystem = SUBSYSTEMS.find(([, routes]) => routes.test(pattern))?.[0];
   if (subsystem === undefined) return [];
   const failed = route

@@ -43,7 +43,7 @@ groups:
         for: 30m
         labels: { severity: warning }
         annotations:
-          summary: "Nodes keep starting elections."
+          summary: "Nodes keep starting elections. The dashboard's timeline shows which groups and nodes."
       - alert: MufakatShardLost
         expr: max by (job, group) (mufakat_shard_lost) > 0
         for: 1m
@@ -98,7 +98,7 @@ groups:
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: "More than 5% of requests fail."
+          summary: "More than 5% of requests fail. The dashboard's Performance page names the operations."
       # A single killed client is not worth an alert.
       - alert: MufakatNearCacheSlowClients
         expr: sum by (job) (increase(mufakat_near_cache_slow_clients_total[5m])) > 0
@@ -124,6 +124,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Job queue {{ $labels.queue }} has a job that has waited for more than 15 minutes."
+      - alert: MufakatJobsWithoutWorker
+        expr: max by (job, queue) (mufakat_job_queue_no_worker) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Job queue {{ $labels.queue }} has jobs to run and no worker."
       - alert: MufakatJobsFailing
         expr: max by (job, queue) (increase(mufakat_job_queue_failed_total[5m])) > 0
         for: 15m
@@ -135,13 +141,13 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "A shard has used more than 80 % of its room for jobs."
+          summary: "A shard has used more than 80 % of its room for jobs. `mufakat jobs ls` shows which queues keep them."
       - alert: MufakatQueuesOmitted
         expr: max by (job) (mufakat_queues_omitted + mufakat_job_queues_omitted or mufakat_queues_omitted) > 0
         for: 1h
         labels: { severity: info }
         annotations:
-          summary: "Some queues have no metrics."
+          summary: "Some queues have no metrics, because of --metrics-queues."
       - alert: MufakatQueuesUnreadable
         expr: mufakat_queue_survey_success == 0
         for: 5m
@@ -177,7 +183,7 @@ groups:
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: "The ledger has no quorum."
+          summary: "The ledger has no quorum. `mufakat status` shows which nodes are unreachable."
       - alert: MufakatLedgerClosed
         expr: max by (job) (mufakat_ledger_closed) > 0
         labels: { severity: warning }
@@ -187,7 +193,7 @@ groups:
         expr: max by (job) (mufakat_ledger_liars) > 0
         labels: { severity: critical }
         annotations:
-          summary: "A validator signed conflicting messages."
+          summary: "A validator signed conflicting messages. The dashboard's Ledger page names it."
       - alert: MufakatLedgerNotSigning
         expr: mufakat_ledger_signs == 0 unless mufakat_ledger_closed == 1
         for: 10m
@@ -199,7 +205,7 @@ groups:
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: "The ledger keeps changing its primary."
+          summary: "The ledger keeps changing its primary. The dashboard's timeline names each one."
       # Nodes of 0.2.0 report no time for renewal.
       - alert: MufakatCertificateExpiring
         expr: time() > (mufakat_certificate_renewal_timestamp_seconds or mufakat_certificate_expiry_timestamp_seconds - 30 * 86400)
@@ -227,7 +233,7 @@ groups:
         for: 1h
         labels: { severity: warning }
         annotations:
-          summary: "A token expires soon."
+          summary: "A token expires soon. `mufakat token ls` shows which."
       # Backups are expected while a backup token exists, or if there were two in the last week. The time runs from the
       # last backup, or else from the creation of that token. 26 hours suit a daily backup.
       - alert: MufakatBackupOverdue

@@ -43,6 +43,7 @@ export class Call implements Exchange<Call> {
   status = 0;
   body: unknown;
   isAbandoned = false;
+  isWaiting = false;
   readonly isOld: boolean;
   sender: Sender | undefined;
   /** What a call that stores data counts towards the node's intake. */
@@ -107,6 +108,7 @@ export class Call implements Exchange<Call> {
 
   get onWaiting(): () => void {
     return () => {
+      this.isWaiting = true;
       if (this.status === 0) this.host.reply(this);
     };
   }

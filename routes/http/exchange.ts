@@ -87,6 +87,7 @@ export class HttpExchange implements Exchange<Response> {
   token: string | undefined;
   requester: Requester | undefined;
   sender: Sender | undefined;
+  isWaiting = false;
   /** Ends a waiting request when its token stops being valid. Only a request that waits and has a token gets one. */
   private controller: AbortController | undefined;
   /** Counts the body towards the node's memory for requests. Only a body that may be large is counted. */
@@ -140,6 +141,11 @@ export class HttpExchange implements Exchange<Response> {
 
   get signal(): AbortSignal {
     return this.controller?.signal ?? this.request.signal;
+  }
+
+  /** Only acquires get it. A subscription would take it as the promise of an interim reply, which HTTP lacks. */
+  get onWaiting(): (() => void) | undefined {
+    return this.endpoint.operation.keepsPlace && (() => void (this.isWaiting = true));
   }
 
   get handler(): Run | undefined {

@@ -127,6 +127,8 @@ export const listJobQueues = operation({
           failed: z.int(),
           /** How long the oldest waiting job has been ready to run, or 0. */
           oldest_waiting_ms: z.int(),
+          /** Present if the queue has jobs to run, is not paused, and lists no worker. */
+          no_worker: z.literal(true).optional(),
           /** Since the queue was created, including the jobs that were removed. */
           totals: z.strictObject({ completed: z.int(), failed: z.int(), stalled: z.int() }),
         }),

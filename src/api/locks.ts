@@ -174,6 +174,11 @@ export const inspectLock = operation({
   audit: false,
 });
 
+const ListedLock = LockState.extend({
+  /** Present if the holder has published a value, as the leader of an election does. The waiters are then standbys. */
+  election: z.literal(true).optional(),
+});
+
 export const listLocks = operation({
   name: "locks.list",
   summary: "List locks with holders or waiters, by name, a page at a time.",
@@ -189,9 +194,9 @@ export const listLocks = operation({
     leader: z.string().nullable(),
     current_leader: z.string().nullable(),
     is_leader: z.boolean(),
-    locks: z.record(z.string(), LockState),
+    locks: z.record(z.string(), ListedLock),
     /** An alias of `locks` for legacy clients. */
-    lock_table: z.record(z.string(), LockState),
+    lock_table: z.record(z.string(), ListedLock),
     /** Maps each owner to the owners that it waits for. At most 1,000 edges. */
     wait_for_graph: z.record(z.string(), Owners),
     /** The `after` of the next page, if there is one. */

@@ -32,6 +32,7 @@ export const nodeFigures = operation({
     published: z.record(z.string(), z.string()),
     requests: z.array(
       Durations.extend({
+        /** Long polls and requests that queued for a lock have a row of their own, whose name ends in ` (waiting)`. */
         route: z.string(),
         subsystem: Subsystem,
         /** Replies with status 429 or 5xx. */

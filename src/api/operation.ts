@@ -129,3 +129,13 @@ export function waitMsOf(input: unknown): number {
   const { timeout, wait } = input as { readonly timeout?: number; readonly wait?: number };
   return timeout ?? wait ?? 0;
 }
+
+/**
+ * Whether a request asks the node to hold its reply until a message or a change arrives. The two named operations may do
+ * so without a `wait`: a poll always does, and an SQS queue has a default.
+ */
+export function isLongPoll({ name }: Operation, input: unknown): boolean {
+  return (
+    ((input as { readonly wait?: number }).wait ?? 0) > 0 || name === "cache.poll" || name === "sqs.ReceiveMessage"
+  );
+}

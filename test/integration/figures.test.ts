@@ -4,6 +4,7 @@ import { type Cluster, connect, type ConnectOptions } from "../../src/client/ind
 import { cli } from "../support/cli/cli-context.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 import { eventually } from "../support/eventually.ts";
+import { add, commands } from "../support/jobs/sample-jobs.ts";
 
 let nodes: ProcessCluster;
 let client: Cluster;
@@ -164,4 +165,58 @@ describe("the cache", () => {
     await using reader = await openReader("other", ["cache:other/*"]);
     expect((await reader.call("cache.loans", {})).slow_clients).toEqual([]);
   }, 120_000);
+});
+
+async function fetchText(path: string, headers: Record<string, string>): Promise<string> {
+  const init = { headers: { ...headers, authorization: `Bearer ${nodes.adminToken}` } };
+  return (await fetch(nodes.url("node1") + path, init)).text();
+}
+
+const scrape = () => fetchText("/metrics", { accept: "text/plain" });
+
+describe("waiting", () => {
+  test("for a lock or a message is not latency, on either transport", async () => {
+    await using http = open({ transport: "http" });
+    for (const each of [client, http]) {
+      const lock = { lock_name: "contended", ttl: 600, timeout: 0.05 };
+      await each.call("locks.acquire", { ...lock, owner: "a" });
+      await expect(each.call("locks.acquire", { ...lock, owner: "b" })).rejects.toMatchObject({ code: "lock_held" });
+      await each.call("queues.receive", { queue: "empty", wait: 0.05 });
+    }
+    expect(await chartedRequests()).toMatchObject({
+      "locks.acquire": 1,
+      "locks.acquire (waiting)": 1,
+      "POST /lock/:name": 1,
+      "POST /lock/:name (waiting)": 1,
+    });
+    const metrics = await scrape();
+    expect(metrics).toContain('mufakat_request_latency_seconds_count{operation="locks.acquire"} 2\n');
+    expect(metrics).not.toMatch(/latency_seconds_count{operation="(queues.receive|cache.poll)"/);
+    expect(metrics).toContain('mufakat_request_duration_seconds_count{operation="locks.acquire",transport="http"} 2\n');
+  });
+
+  test("as an election's standby is marked, except for the commands of 0.2.0", async () => {
+    await using standby = open();
+    await client.election("scheduler").campaign("first");
+    void standby
+      .election("scheduler")
+      .campaign("second")
+      .catch(() => {});
+    await eventually(async () => (await client.call("locks.inspect", { lock_name: "scheduler" })).queue.length > 0, {
+      what: "a standby",
+    });
+    expect(await printed("lock ls")).toMatch(/^scheduler .* 1 .*standby$/m);
+    expect(await fetchText("/v1/locks", {})).toContain("election");
+    expect(await fetchText("/v1/locks", { "user-agent": "mufakat/0.2.0" })).not.toContain("election");
+  });
+});
+
+test("a job queue without a worker is flagged in the command and the metrics", async () => {
+  const worker = { type: "announce", queue: "served", id: "1", name: `bull:${btoa("served")}`, forMs: 60_000 } as const;
+  await client.call("jobs.execute", commands(add("forgotten"), add("served"), worker));
+  expect((await printed("jobs ls")).match(/^\S+(?= .*no worker$)/gm)).toEqual(["bull:forgotten"]);
+  const flags = await eventually(async () => (await scrape()).match(/no_worker{.*/g) ?? false, {
+    what: "the job queues' metrics",
+  });
+  expect(flags.sort()).toEqual(['no_worker{queue="bull:forgotten"} 1', 'no_worker{queue="bull:served"} 0']);
 });

@@ -45,7 +45,7 @@ function queuesText(context: CliContext, queues: Output<"jobs.list">["queues"]):
     each.queue,
     ...counts.map((state) => String(each[state])),
     each.oldest_waiting_ms === 0 ? "" : shortDuration(each.oldest_waiting_ms),
-    each.paused ? "paused" : "",
+    each.paused ? "paused" : each.no_worker ? "no worker" : "",
   ]);
   return tableText(context, ["queue", ...counts.map((state) => state.replace("_", " ")), "oldest", ""], rows);
 }

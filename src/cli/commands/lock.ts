@@ -38,7 +38,7 @@ const lockLsCommand = clientCommand({
 function locksText(context: CliContext, locks: ReadonlyMap<string, LockState>): string {
   if (locks.size === 0) return "no lock is held\n";
   const head = ["lock", "mode", "token", "held by", "for", "expires in", "waiting", "longest"];
-  const rows = [...locks].map(([name, { type, fencing_token: token, owners, waiters, holders, queue }]) => {
+  const rows = [...locks].map(([name, { type, fencing_token: token, owners, waiters, holders, queue, election }]) => {
     const [oldest] = holders;
     const [first] = queue;
     return [
@@ -49,7 +49,7 @@ function locksText(context: CliContext, locks: ReadonlyMap<string, LockState>): 
       oldest === undefined ? "" : shortDuration(oldest.held_for_ms),
       oldest === undefined ? "" : shortDuration(Math.max(...holders.map((holder) => holder.expires_in_ms))),
       String(waiters.length),
-      first === undefined ? "" : shortDuration(first.waiting_for_ms),
+      first === undefined ? "" : election ? "standby" : shortDuration(first.waiting_for_ms),
     ];
   });
   return tableText(context, head, rows);

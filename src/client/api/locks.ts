@@ -101,6 +101,7 @@ export interface LockOperations {
           }[];
           queue: readonly { owner: string; lock_type: "exclusive" | "shared"; waiting_for_ms: number }[];
           revision: number;
+          election?: true;
         }
       >;
       lock_table: Record<
@@ -119,6 +120,7 @@ export interface LockOperations {
           }[];
           queue: readonly { owner: string; lock_type: "exclusive" | "shared"; waiting_for_ms: number }[];
           revision: number;
+          election?: true;
         }
       >;
       wait_for_graph: Record<string, readonly string[]>;
@@ -302,6 +304,7 @@ export interface LockOperations {
           }[];
           queue: readonly { owner: string; lock_type: "exclusive" | "shared"; waiting_for_ms: number }[];
           revision: number;
+          election?: true;
         }
       >;
       wait_for_graph: Record<string, readonly string[]>;

@@ -623,6 +623,7 @@ export interface QueueOperations {
         completed: number;
         failed: number;
         oldest_waiting_ms: number;
+        no_worker?: true;
         totals: { completed: number; failed: number; stalled: number };
       }[];
       next?: string;

@@ -1,5 +1,5 @@
 import { ApiError } from "../../api/errors.ts";
-import type { Operation } from "../../api/operation.ts";
+import { isLongPoll, type Operation } from "../../api/operation.ts";
 import { limits } from "../../kernel/limits.ts";
 import type { AccessGate } from "../access/gate.ts";
 import { overLimit } from "../access/refusals.ts";
@@ -94,6 +94,7 @@ export class Dispatcher {
       const fields = read instanceof Promise ? await read : read;
       trace ??= this.startSpan(exchange);
       const input = exchange.validInput ?? validated(operation.input, fields);
+      exchange.isWaiting = isLongPoll(operation, input);
       const held = this.hold(exchange, input);
       if (held !== undefined) {
         await held;
@@ -111,7 +112,7 @@ export class Dispatcher {
       exchange.end();
     }
     const status = reply.status === 504 && exchange.isAbandoned ? CLIENT_CLOSED_REQUEST : reply.status;
-    counters.observe(status, performance.now() - exchange.startMs);
+    counters.observe(status, performance.now() - exchange.startMs, exchange.isWaiting);
     trace?.end(status, error?.code);
     return reply;
   }

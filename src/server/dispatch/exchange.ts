@@ -37,6 +37,8 @@ export interface Exchange<Reply extends { readonly status: number }> extends Run
   requester: Requester | undefined;
   /** Whether the client has stopped waiting for the reply. */
   readonly isAbandoned: boolean;
+  /** The duration is not latency. The dispatcher sets this for a long poll, and `onWaiting` for a request that queues. */
+  isWaiting: boolean;
   /** The transport knows that the request may have been sent before the node's last absence ended. */
   readonly isOld?: boolean;
   /** The dispatcher sets it. */

@@ -6,6 +6,7 @@ import type { ReportedShard } from "../queues/metrics/queue-sources.ts";
 import { type QueueSource, QueueSurvey } from "../queues/metrics/queue-survey.ts";
 import { labels, seriesBy } from "../telemetry/exposition.ts";
 import type { SubsystemMetrics } from "../telemetry/metrics.ts";
+import { hasWorker, needsWorker } from "./missing-workers.ts";
 import { figuresOf, type JobQueueFigures } from "./operations.ts";
 
 type TimedShard = ReportedShard & Pick<HostedShard, "leaseTimeMs">;
@@ -21,6 +22,12 @@ const figures: readonly (readonly [string, "counter" | "gauge", string, (queue: 
     (queue) => queue.oldest_waiting_ms / 1000,
   ],
   ["mufakat_job_queue_paused", "gauge", "1 if the job queue is paused, else 0.", (queue) => Number(queue.paused)],
+  [
+    "mufakat_job_queue_no_worker",
+    "gauge",
+    "1 if the job queue has jobs to run, is not paused and has no worker, else 0.",
+    (queue) => Number(queue.no_worker === true),
+  ],
   ["mufakat_job_queue_completed_total", "counter", "Jobs that completed.", ({ totals }) => totals.completed],
   ["mufakat_job_queue_failed_total", "counter", "Jobs that failed their last attempt.", ({ totals }) => totals.failed],
   ["mufakat_job_queue_stalled_total", "counter", "Jobs whose worker lost their lock.", ({ totals }) => totals.stalled],
@@ -89,8 +96,12 @@ function sourceOf(shards: readonly TimedShard[], wallMs: () => number): QueueSou
       }
     },
     statistics({ queue }) {
-      const shard = shards[shardOf(splitQueueKey(queue).prefix, shards.length)];
-      return shard && read(shard, queue, "", 1).find((each) => each.queue === queue);
+      const { prefix, queue: name } = splitQueueKey(queue);
+      const shard = shards[shardOf(prefix, shards.length)];
+      const found = shard && read(shard, queue, "", 1).find((each) => each.queue === queue);
+      if (shard === undefined || found === undefined || !needsWorker(found)) return found;
+      const { names } = shard.machine.askJobs(prefix, { type: "clients", queue: name }, shard.leaseTimeMs());
+      return hasWorker(prefix, names) ? found : { ...found, no_worker: true };
     },
   };
 }

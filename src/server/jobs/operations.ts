@@ -12,6 +12,7 @@ import type { Register } from "../dispatch/handler.ts";
 import { QueueError } from "../queues/backend.ts";
 import { changeOptions } from "../queues/operations/store.ts";
 import type { JobShards } from "./job-shards.ts";
+import { flagMissingWorkers } from "./missing-workers.ts";
 
 export interface JobParts {
   /** Throws if the cluster keeps no jobs. */
@@ -24,7 +25,7 @@ export interface JobParts {
 export function jobOperations(register: Register, { shards, admit, wallMs }: JobParts): void {
   register(executeJobs, async ({ prefix, commands, request_id }, context) => {
     if (context.isBusy === true && !isReservedBatch({ commands })) throw new QueueError("limit");
-    // Schedulers pass. An application sets them as it starts, before its workers can free memory.
+    // A scheduler needs no admission, because an application sets it at startup, before its workers can free memory.
     if (commands.some((each) => "jobs" in each || (each.type === "transfer" && !isDrop(each.step)))) admit();
     try {
       return { results: base64Of(await shards().execute({ prefix, commands }, changeOptions(request_id, context))) };
@@ -51,8 +52,9 @@ export function jobOperations(register: Register, { shards, admit, wallMs }: Job
 
   register(listJobQueues, async ({ prefix, after, limit }) => {
     const answers = await shards().askAll({ type: "queues", startsWith: prefix, after, limit, wallMs: wallMs() });
-    const found = answers.flatMap(({ queues }) => queues).sort((a, b) => (a.name < b.name ? -1 : 1));
-    return { queues: found.slice(0, limit).map(figuresOf), next: found[limit - 1]?.name };
+    const found = answers.flatMap((answer) => answer.queues).sort((a, b) => (a.name < b.name ? -1 : 1));
+    const queues = await flagMissingWorkers(shards(), found.slice(0, limit).map(figuresOf));
+    return { queues, next: found[limit - 1]?.name };
   });
 
   register(listJobFailures, async ({ queue, limit }) => {

@@ -1,4 +1,5 @@
 import { ApiError } from "../../api/errors.ts";
+import { isOfSecondRelease } from "../../api/first-release.ts";
 import { acquireLock, acquireLocks, checkFence, inspectLock, listLocks, releaseLock } from "../../api/locks.ts";
 import { defaultTtlMs } from "../../api/names.ts";
 import { acquirePermits, inspectSemaphore, listSemaphores, releasePermits } from "../../api/semaphores.ts";
@@ -16,6 +17,7 @@ import {
   expectResult,
   grantOutput,
   grantsOutput,
+  listedLock,
   lockOutput,
   lockState,
   permitsOutput,
@@ -198,11 +200,12 @@ function lockReadOperations(register: Register, group: ControlGroup): void {
     return lockOutput(group.state.locks.view(lock), group.leaseTimeMs(), index);
   });
 
-  register(listLocks, async ({ prefix, after, limit, consistency }, { requester }) => {
+  register(listLocks, async ({ prefix, after, limit, consistency }, { requester, request }) => {
     const index = await readIndex(group, consistency);
     const { shown, last } = readPage(group.state, prefix, after, limit);
     const nowMs = group.leaseTimeMs();
-    const locks = Object.fromEntries(shown.map((view) => [view.lock, lockState(view, nowMs)]));
+    const describe = isOfSecondRelease(request) ? lockState : listedLock;
+    const locks = Object.fromEntries(shown.map((view) => [view.lock, describe(view, nowMs)]));
     const isGranted = ({ lock }: WaitEdge): boolean => requester?.rights?.allows("locks", lock) !== false;
     const { nodeId, role, leader } = group.status();
     return {

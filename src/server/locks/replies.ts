@@ -85,6 +85,10 @@ export function lockOutput(view: LockView, nowMs: number, index: number) {
   };
 }
 
+export function listedLock(view: LockView, nowMs: number) {
+  return { ...lockState(view, nowMs), ...(view.value !== undefined && { election: true as const }) };
+}
+
 /** Omits the value, which can be long and would multiply the size of a page of locks. */
 export function lockState(view: LockView, nowMs: number) {
   const { mode, holders, waiters, fencingToken, revision, holderTimes, waiterTimes } = view;

@@ -28,11 +28,34 @@ export type ClientLimit = (typeof CLIENT_LIMITS)[number];
 /** Bucket bounds in ms, ranging from a local read to the longest wait. */
 const BOUNDS_MS = [0.5, 1, 2.5, 5, 10, 25, 50, 100, 250, 500, 1000, 2500, 5000, 10_000, 30_000, 60_000] as const;
 
+export class RequestDurations {
+  private readonly buckets = new Float64Array(BOUNDS_MS.length + 1);
+  private sumMs = 0;
+  count = 0;
+  /** The replies with status 429 or 5xx. */
+  failed = 0;
+
+  observe(status: number, durationMs: number): void {
+    let bucket = 0;
+    while (bucket < BOUNDS_MS.length && durationMs > (BOUNDS_MS[bucket] ?? 0)) bucket++;
+    this.buckets[bucket] = (this.buckets[bucket] ?? 0) + 1;
+    this.sumMs += durationMs;
+    this.count++;
+    if (status >= 500 || status === 429) this.failed++;
+  }
+
+  histogramMs(): Histogram {
+    return { bounds: BOUNDS_MS, buckets: [...this.buckets], count: this.count, sum: this.sumMs };
+  }
+}
+
 /** Request counters of one route. They are plain numbers, which get their labels only in a scrape. */
 export class RouteStatistics {
   private readonly byStatus = new Float64Array(600);
-  private readonly buckets = new Float64Array(BOUNDS_MS.length + 1);
-  private sumMs = 0;
+  /** The requests whose duration is latency. */
+  readonly prompt: RequestDurations = new RequestDurations();
+  /** The requests that queued for a lock or permits, or asked to wait for a message or a change. */
+  readonly waiting: RequestDurations = new RequestDurations();
   count = 0;
 
   constructor(
@@ -42,12 +65,9 @@ export class RouteStatistics {
     readonly operation: string,
   ) {}
 
-  observe(status: number, durationMs: number): void {
+  observe(status: number, durationMs: number, isWaiting: boolean = false): void {
     this.byStatus[status] = (this.byStatus[status] ?? 0) + 1;
-    let bucket = 0;
-    while (bucket < BOUNDS_MS.length && durationMs > (BOUNDS_MS[bucket] ?? 0)) bucket++;
-    this.buckets[bucket] = (this.buckets[bucket] ?? 0) + 1;
-    this.sumMs += durationMs;
+    (isWaiting ? this.waiting : this.prompt).observe(status, durationMs);
     this.count++;
   }
 
@@ -60,11 +80,6 @@ export class RouteStatistics {
       if (count > 0) found.push([status, count]);
     }
     return found;
-  }
-
-  durationsMs(): Histogram {
-    const buckets = [...this.buckets];
-    return { bounds: BOUNDS_MS, buckets, count: this.count, sum: this.sumMs };
   }
 }
 

@@ -14,6 +14,8 @@ export function addRequests(page: Exposition, http: HttpStatistics): void {
   }));
   page.add("mufakat_requests_total", "counter", "Requests answered, by operation and status.", operations.counts);
   page.histogram("mufakat_request_duration_seconds", duration, operations.durations);
+  const latency = "Time from request to reply in seconds, without long polls and requests that queued for a lock.";
+  page.histogram("mufakat_request_latency_seconds", latency, latencies(used));
   const overHttp = used.filter(({ method }) => method !== "WS");
   const routes = summed(overHttp, ({ method, pattern }) => ({ method, route: pattern }));
   page.add("mufakat_http_requests_total", "counter", "HTTP requests answered, by route and status.", routes.counts);
@@ -49,13 +51,22 @@ function summed(
   for (const route of all) {
     const pairs = pairsOf(route);
     const key = labels(pairs);
-    durations.set(key, merged(route.durationsMs(), durations.get(key)));
+    const own = merged(route.prompt.histogramMs(), route.waiting.histogramMs());
+    durations.set(key, merged(own, durations.get(key)));
     for (const [status, count] of route.statuses()) {
       const withStatus = labels({ ...pairs, status });
       counts.set(withStatus, count + (counts.get(withStatus) ?? 0));
     }
   }
   return { counts: [...counts], durations: [...durations] };
+}
+
+function latencies(routes: readonly RouteStatistics[]): Series<Histogram>[] {
+  const byOperation = new Map<string, Histogram>();
+  for (const { operation, prompt } of routes) {
+    if (prompt.count > 0) byOperation.set(operation, merged(prompt.histogramMs(), byOperation.get(operation)));
+  }
+  return seriesBy("operation", byOperation);
 }
 
 function merged(one: Histogram, other: Histogram | undefined): Histogram {

@@ -5,6 +5,14 @@ export type Semaphore = Output<"semaphores.list">["semaphores"][number];
 /** The holders and waiters of a lock or a semaphore. */
 export interface Claims {
   readonly name: string;
+  readonly election?: true | undefined;
   readonly holders: readonly { readonly owner: string }[];
   readonly queue: readonly { readonly owner: string; readonly waiting_for_ms: number }[];
+}
+
+/** Leaves out the standbys of elections, which are meant to wait for as long as their leader lives. */
+export function longestWait(claims: readonly Claims[]): { readonly name: string; readonly ms: number } | undefined {
+  return claims
+    .flatMap(({ name, election, queue }) => (election ? [] : queue.map((each) => ({ name, ms: each.waiting_for_ms }))))
+    .sort((a, b) => b.ms - a.ms)[0];
 }

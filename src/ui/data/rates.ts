@@ -27,11 +27,12 @@ export function quantile(histograms: readonly Durations[], part: number): number
   return low;
 }
 
-/** Leaves out the routes whose duration is mostly a wait for a message or a change. */
-export function withoutLongPolls(requests: readonly RouteCounts[]): RouteCounts[] {
-  return requests.filter(
-    ({ route }) => !/subscribe|receive|locks\.inspect|cache\.poll|^GET \/(queue|lock)\/[^/]+$/.test(route),
-  );
+/** Nodes before 0.4.0 do not mark their waiting requests, so the routes that mostly wait are matched by name too. */
+const WAITS = / \(waiting\)$|subscribe|receive|locks\.inspect|cache\.poll|^GET \/(queue|lock)\/[^/]+$/i;
+
+/** Leaves out the requests whose duration is mostly a wait for a lock, a message or a change. */
+export function withoutWaits(requests: readonly RouteCounts[]): RouteCounts[] {
+  return requests.filter(({ route }) => !WAITS.test(route));
 }
 
 /** The share of reads that a near cache or the node that was asked served from memory. Null without reads. */

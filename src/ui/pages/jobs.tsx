@@ -11,12 +11,13 @@ import { type Column, Search, Table, usePaging } from "../parts/table.tsx";
 const QUEUE_COLUMNS: readonly Column<Output<"jobs.list">["queues"][number]>[] = [
   [
     "Queue",
-    ({ queue, paused }) => (
+    ({ queue, paused, no_worker }) => (
       <>
         <a href={linkTo("jobs", queue)}>
           <Name text={queue} />
         </a>{" "}
         {paused && <Badge tone="warn">Paused</Badge>}
+        {no_worker && <Badge tone="warn">No worker</Badge>}
       </>
     ),
   ],

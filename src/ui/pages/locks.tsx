@@ -3,7 +3,7 @@ import { useState } from "preact/hooks";
 import type { Caller } from "../../client/caller.ts";
 import type { Output } from "../../client/operations.ts";
 import { limits } from "../../kernel/limits.ts";
-import type { Claims } from "../data/claims.ts";
+import { type Claims, longestWait } from "../data/claims.ts";
 import { POLL } from "../data/feed.ts";
 import { useReading, useView } from "../data/hooks.ts";
 import { sum, total } from "../data/rates.ts";
@@ -27,14 +27,14 @@ const COLUMNS: readonly Column<Lock>[] = [
   ["Holders", (lock) => <Few items={lock.holders} show={(holder) => <Holder lock={lock} {...holder} />} />],
   [
     "Waiters",
-    ({ queue }) => (
+    ({ queue, election }) => (
       <Few
         items={queue}
         show={({ owner, lock_type: type, waiting_for_ms: ms }) => (
           <div>
             <ClientName text={owner} />
             <p class="muted">
-              {type}, for {duration(ms)}
+              {election ? "standby" : type}, for {duration(ms)}
             </p>
           </div>
         )}
@@ -99,6 +99,7 @@ export function LocksPage(): VNode {
 }
 
 function Totals({ claims, scope }: { claims: readonly Claims[] | undefined; scope: string }): VNode {
+  const longest = longestWait(claims ?? []);
   const requestRate = overNodes(useView().history.at(-1), ({ requests }) =>
     total(requests.filter(({ subsystem }) => subsystem === "locks")),
   );
@@ -107,11 +108,7 @@ function Totals({ claims, scope }: { claims: readonly Claims[] | undefined; scop
       items={[
         ["Holders", count(claims && sum(claims, ({ holders }) => holders.length)), scope],
         ["Waiters", count(claims && sum(claims, ({ queue }) => queue.length)), scope],
-        [
-          "Longest wait",
-          duration(claims && Math.max(...claims.flatMap(({ queue }) => queue.map((each) => each.waiting_for_ms)))),
-          scope,
-        ],
+        ["Longest wait", duration(longest?.ms), longest ? `for ${visible(longest.name, 24)}` : "standbys do not count"],
         ["Requests", rate(requestRate), "on the nodes that answer"],
       ]}
     />

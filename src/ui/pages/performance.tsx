@@ -48,7 +48,10 @@ export function PerformancePage(): VNode {
         read={(rates) => rates.resident_bytes / 2 ** 20}
         format={count}
       />
-      <Card title="Operations" note="About the last ten seconds. Durations include any wait that a request asked for.">
+      <Card
+        title="Operations"
+        note="About the last ten seconds. Long polls and requests that queued for a lock are marked as waiting."
+      >
         <Table
           rows={routes}
           keyOf={([route]) => route}

@@ -1,6 +1,5 @@
 import type { VNode } from "preact";
 import type { Member, View } from "../data/live.ts";
-import { plural } from "../format.ts";
 import { Badge, Notice } from "./layout.tsx";
 
 export function HealthBadge({ view }: { view: View }): VNode {
@@ -33,10 +32,12 @@ export function Faults({ view }: { view: View }): VNode {
 }
 
 function faultsOf({ members, groups }: View): string[] {
-  const leaderless = groups.filter(({ leader }) => leader === null).length;
+  const leaderless = groups
+    .filter(({ leader }) => leader === null)
+    .map(({ group }) => (group === 0 ? "the control group" : `shard ${group}`));
   return [
     ...members.flatMap((member) => [...memberFaults(member, members)]),
-    ...(leaderless > 0 ? [`No leader in ${plural(leaderless, "group")}.`] : []),
+    ...(leaderless.length > 0 ? [`No leader in ${leaderless.join(", ")}.`] : []),
   ];
 }
 

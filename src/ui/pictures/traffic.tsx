@@ -1,7 +1,7 @@
 import type { VNode } from "preact";
 import type { Rates, RouteCounts } from "../../kernel/rates.ts";
 import { useView } from "../data/hooks.ts";
-import { quantile, sum, total, withoutLongPolls } from "../data/rates.ts";
+import { quantile, sum, total, withoutWaits } from "../data/rates.ts";
 import type { Moment } from "../data/track.ts";
 import { duration, rate } from "../format.ts";
 import { Chart, type ChartProps, type Series } from "./chart.tsx";
@@ -17,7 +17,7 @@ export function overNodes(moment: Moment | undefined, read: (rates: Rates) => nu
 
 export function latencyOf(moment: Moment | undefined, part: number, only?: string): number | null {
   return quantile(
-    withoutLongPolls(requestsOf(moment)).filter(({ subsystem }) => subsystem === (only ?? subsystem)),
+    withoutWaits(requestsOf(moment)).filter(({ subsystem }) => subsystem === (only ?? subsystem)),
     part,
   );
 }
@@ -41,7 +41,7 @@ export function Latency({ subsystem }: { subsystem?: string }): VNode {
   return (
     <ChartOfAllNodes
       title="Latency"
-      note="Inside the nodes, on a logarithmic scale"
+      note="Inside the nodes, without waits; logarithmic scale"
       series={series}
       format={duration}
       isLogarithmic

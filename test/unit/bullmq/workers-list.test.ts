@@ -57,3 +57,18 @@ test("a worker notices that its entry is missing, as after an outage or a restor
   await eventually(async () => (await queue.getWorkersCount()) === 2, { what: "both entries" });
   expect(checks).toBeGreaterThan(0);
 }, 60_000);
+
+test("a queue with jobs is flagged while it has no worker and is not paused", async () => {
+  await using app = new BullmqApp(memoryCluster());
+  const flag = async () => (await app.cluster.call("jobs.list", {})).queues[0]!.no_worker;
+  const listener = { type: "announce", queue: "mail", id: "1", name: "bull:bWFpbA==:qe", forMs: 600_000 } as const;
+  await new JobLink(app.cluster, "bull").execute(listener);
+  const queue = app.queue();
+  await queue.add("", {});
+  expect(await flag()).toBe(true);
+  await queue.pause();
+  expect(await flag()).toBeUndefined();
+  await queue.resume();
+  await app.worker(null, { name: "night:qe" }).waitUntilReady();
+  expect(await flag()).toBeUndefined();
+});

@@ -3,7 +3,8 @@ import { limits } from "../../../src/kernel/limits.ts";
 import { ratesBetween, type RouteCounts } from "../../../src/kernel/rates.ts";
 import { SharedSample } from "../../../src/server/telemetry/monitor/shared-sample.ts";
 import { type Observation, Timeline } from "../../../src/server/telemetry/monitor/timeline.ts";
-import { type Figures, hitRatio, quantile, withoutLongPolls } from "../../../src/ui/data/rates.ts";
+import { longestWait } from "../../../src/ui/data/claims.ts";
+import { type Figures, hitRatio, quantile, withoutWaits } from "../../../src/ui/data/rates.ts";
 import { clientOf, duration, exact, visible } from "../../../src/ui/format.ts";
 import { layOutWaits, MAX_DRAWN_OWNERS } from "../../../src/ui/pictures/wait-layout.ts";
 
@@ -66,9 +67,18 @@ test("the hit ratio includes the hits of near caches", () => {
   expect(hitRatio([{ hits: 0, near_hits: 0, misses: 0 }])).toBeNull();
 });
 
-test("the polls of near caches do not count as latency", () => {
-  const requests = ["cache.poll", "cache.borrow"].map((route) => ({ route }) as RouteCounts);
-  expect(withoutLongPolls(requests).map(({ route }) => route)).toEqual(["cache.borrow"]);
+test("the longest wait names its lock, and is never that of a standby", () => {
+  const waitedFor = (name: string, ms: number) => ({ name, holders: [], queue: [{ owner: "a", waiting_for_ms: ms }] });
+  const election = { ...waitedFor("leader", 9_000), election: true } as const;
+  expect(longestWait([waitedFor("a", 1), election, waitedFor("b", 2)])).toEqual({ name: "b", ms: 2 });
+  expect(longestWait([election])).toBeUndefined();
+});
+
+test("waits and long polls do not count as latency", () => {
+  const requests = ["locks.acquire (waiting)", "sqs.ReceiveMessage", "cache.poll", "cache.borrow"].map(
+    (route) => ({ route }) as RouteCounts,
+  );
+  expect(withoutWaits(requests).map(({ route }) => route)).toEqual(["cache.borrow"]);
 });
 
 test("a quantile spans the nodes' histograms, and is unknown without requests", () => {

@@ -5,7 +5,7 @@ import { formatHostPort, type HostPort } from "../../../text/addresses.ts";
 import type { Counters } from "../../../kernel/rates.ts";
 import type { CacheSubsystem } from "../../cache/open.ts";
 import type { Histogram, NodeStatistics, NodeStatus } from "../../cluster/control-group.ts";
-import type { HttpStatistics, RouteStatistics } from "../http-statistics.ts";
+import type { HttpStatistics, RequestDurations, RouteStatistics } from "../http-statistics.ts";
 import type { LedgerService } from "../../ledger/ledger-service.ts";
 import { statusOf } from "../../ledger/status.ts";
 import { Recorder } from "./recorder.ts";
@@ -150,12 +150,12 @@ function requestFigures(route: RouteStatistics): Figures["requests"] {
   if (route.count === 0 || INSPECTION.test(pattern) || UPKEEP.has(route.operation)) return [];
   const subsystem = SUBSYSTEMS.find(([, routes]) => routes.test(pattern))?.[0];
   if (subsystem === undefined) return [];
-  const failed = route
-    .statuses()
-    .reduce((sum, [status, count]) => sum + (status >= 500 || status === 429 ? count : 0), 0);
-  return [
-    { route: method === "WS" ? pattern : `${method} ${pattern}`, subsystem, failed, ...durations(route.durationsMs()) },
-  ];
+  const name = method === "WS" ? pattern : `${method} ${pattern}`;
+  const row = (label: string, requests: RequestDurations): Figures["requests"] =>
+    requests.count === 0
+      ? []
+      : [{ route: label, subsystem, failed: requests.failed, ...durations(requests.histogramMs()) }];
+  return [...row(name, route.prompt), ...row(`${name} (waiting)`, route.waiting)];
 }
 
 function durations({ bounds, buckets }: Histogram): Figures["fsync"] {

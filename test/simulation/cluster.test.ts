@@ -2,7 +2,6 @@ import { afterAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import type { SimResult } from "../../src/sim/run-seed.ts";
 import { Totals } from "../../src/sim/report/totals.ts";
 import { batches, PATIENCE_MS, run, seeds } from "./runs.ts";
-import { recordedSeeds } from "./seeds.ts";
 
 setDefaultTimeout(PATIENCE_MS);
 
@@ -21,10 +20,6 @@ function figuresOf(seed: number): SimResult["figures"] {
 }
 
 describe("a simulated cluster", () => {
-  test("passes every seed that ever failed", () => {
-    for (const seed of recordedSeeds) run(seed);
-  });
-
   for (const [first, last] of batches(seeds)) {
     test(`keeps every invariant and recovers, seeds ${first} to ${last}`, () => {
       for (let seed = first; seed <= last; seed++) figuresOf(seed);

@@ -90,6 +90,8 @@ export type PeerMessage =
     };
 
 export type CacheHostMessage = Extract<PeerMessage, { type: "cache" | "leaseRequest" | "leaseGrant" }>;
+type LedgerMessage = Extract<PeerMessage, { type: "ledger" | "pastLedger" | "validator" }>;
+type BackupMessage = Extract<PeerMessage, { type: "cut" | "holdings" }>;
 
 const componentTypes = [
   "cache",

@@ -268,7 +268,7 @@ export class LedgerHost implements LoopComponent<"ledger"> {
 
   joinFlush(flush: JoinedFlush, nowMs: number): void {
     if (!this.isAdmitted && !this.admit()) return;
-    if (nowMs - this.tickedAtMs >= TICK_MS) this.tick(nowMs);
+    if (nowMs - this.tickedAtMs >= TICK_MS) this.advanceTimers(nowMs);
     this.verifier.work();
     if (this.isFlushing || !this.sendWritten(nowMs)) return;
     this.unwritten ??= this.collect(nowMs);
@@ -340,7 +340,7 @@ export class LedgerHost implements LoopComponent<"ledger"> {
     this.adversary = sign && make?.({ self, validators, realm, sha256, sign, random: new Prng(self + 1) });
   }
 
-  private tick(nowMs: number): void {
+  private advanceTimers(nowMs: number): void {
     const { replica, term } = this;
     this.tickedAtMs = nowMs;
     this.succession.tick(nowMs, this.ports.clock.wallMs());

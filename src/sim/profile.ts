@@ -49,8 +49,8 @@ export interface Profile {
   readonly powerShare: number;
   /** Tiny, so that lagging followers need snapshots. */
   readonly snapshotLimits: SnapshotLimits & SnapshotPace;
-  /** A restarted node runs a program that supports one more feature level (rule R7). */
-  readonly upgrades: boolean;
+  /** A rolling upgrade restarts the leader first instead of last. */
+  readonly upgradesLeaderFirst: boolean;
   /** Overwrites need free space too, as on btrfs or ZFS. */
   readonly copiesOnWrite: boolean;
 }
@@ -139,7 +139,7 @@ export function drawProfile(random: Prng, nodes: number | undefined): Profile {
     partitionMs: random.pick([300, 1500, 1500, 9000]),
     powerShare: random.pick([0, 0.3, 0.7, 1]),
     snapshotLimits: drawSnapshotLimits(random),
-    upgrades: random.chance(0.5),
+    upgradesLeaderFirst: random.chance(0.5),
     // Draw new parameters last, so that existing seeds keep their other values.
     copiesOnWrite: random.chance(0.25),
   };

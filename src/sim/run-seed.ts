@@ -4,26 +4,16 @@ import type { SimHooks } from "./faults/hooks.ts";
 import type { FaultKind } from "./profile.ts";
 import type { SimNode } from "./nodes/sim-node.ts";
 import { relevantEvents } from "./report/relevant-events.ts";
-import { Simulation } from "./simulation.ts";
+import { type SimParts, Simulation } from "./simulation.ts";
 import { lineText } from "./report/trace.ts";
 import { Violation } from "./checks/violation.ts";
 
-export interface SimOptions {
+export interface SimOptions extends SimParts {
   readonly seed: number;
   /** By default the seed chooses three or five. */
   readonly nodes?: number | undefined;
   /** The number of events before all faults are healed. */
   readonly events?: number | undefined;
-  /** Adds a queue shard and its clients. */
-  readonly queues?: boolean | undefined;
-  /** Like `queues`, but most clients use request ids and subscriptions. */
-  readonly workers?: boolean | undefined;
-  /** Like `queues`, but most clients add and run jobs. */
-  readonly jobs?: boolean | undefined;
-  /** Adds the coherent cache and its clients. */
-  readonly cache?: boolean | undefined;
-  /** With `queues`: finally destroys a majority of the shard's replicas and accepts the loss. */
-  readonly losses?: boolean | undefined;
 }
 
 /** The statistics of a run. `sim --json` prints these field names in snake case. */
@@ -100,12 +90,17 @@ const DEFAULT_EVENTS = 5_000;
 /** Long enough for cache leases to expire, excluded nodes to rejoin and workers to resume. */
 const LONG_EVENTS = 12_000;
 
+/** An upgrade doubles the length of a run, because the run needs load before and after it. */
+export function defaultEvents({ cache, workers, jobs, upgradeFrom }: SimParts): number {
+  const events = cache === true || workers === true || jobs === true ? LONG_EVENTS : DEFAULT_EVENTS;
+  return upgradeFrom === undefined ? events : 2 * events;
+}
+
 export function runSeed(options: SimOptions, hooks?: SimHooks): SimResult {
   const simulation = new Simulation(options.seed, options.nodes, hooks, options);
   let failure: SimFailure | undefined;
   try {
-    const isLong = options.cache === true || options.workers === true || options.jobs === true;
-    simulation.run(options.events ?? (isLong ? LONG_EVENTS : DEFAULT_EVENTS));
+    simulation.run(options.events ?? defaultEvents(options));
   } catch (error) {
     failure = describe(error, options, simulation);
   }
@@ -125,6 +120,7 @@ function describe(error: unknown, options: SimOptions, simulation: Simulation): 
   if (options.jobs === true) flags.push("--jobs");
   if (options.cache === true) flags.push("--cache");
   if (options.losses === true) flags.push("--losses");
+  if (options.upgradeFrom !== undefined) flags.push(`--upgrade-from ${options.upgradeFrom}`);
   const lines = simulation.trace.all();
   return {
     rule: error instanceof Violation ? error.rule : `a node stops: ${name}`,

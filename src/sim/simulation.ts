@@ -3,7 +3,6 @@ import { groupOf, readPeerMessages, writePeerMessage } from "../engine/peer-mess
 import { firstShardConfiguration } from "../engine/shards/desired-placement.ts";
 import { assert } from "../kernel/assert.ts";
 import { ByteWriter } from "../kernel/bytes.ts";
-import { CORRECTIONS_LEVEL, FEATURE_LEVEL, MOMENT_LEVEL, NEAR_CACHE_LEVEL } from "../kernel/feature-level.ts";
 import { Hash } from "../kernel/hash.ts";
 import { Prng } from "../kernel/prng.ts";
 import type { GroupId, ReplicaId } from "../raft/types.ts";
@@ -27,6 +26,8 @@ import { factsOf, firstConfiguration, type NodeOrigin } from "./nodes/node-origi
 import { drawProfile, type Profile, SIM_SHARD } from "./profile.ts";
 import { QueueWorkload } from "./workloads/queue-workload.ts";
 import { Recovery } from "./checks/recovery.ts";
+import { releaseLevels } from "./release-levels.ts";
+import { RollingUpgrade } from "./workloads/rolling-upgrade.ts";
 import { Scheduler } from "./scheduler.ts";
 import { profileWithCache } from "./nodes/sim-cache.ts";
 import { SimNode } from "./nodes/sim-node.ts";
@@ -36,6 +37,8 @@ import { Workload } from "./workloads/lock-workload.ts";
 import type { Checks, ShardChecks, World } from "./world.ts";
 
 const TRACE_LINES = 4_000;
+/** The share of a run's events that precede its upgrade. */
+const BEFORE_UPGRADE = 0.4;
 /** In some runs the keys do not all fit into one node's cache. */
 const CACHE_BOUNDS = [
   { maxEntries: 100, maxBytes: 1_000_000 },
@@ -47,14 +50,17 @@ const CACHE_BOUNDS = [
 export interface SimParts {
   /** A shard of queues. */
   readonly queues?: boolean | undefined;
-  /** A shard of queues at the current feature level, with request ids and subscriptions. */
+  /** A shard of queues, with request ids, subscriptions and the commands of SQS. */
   readonly workers?: boolean | undefined;
-  /** A shard at the current feature level, with job queues. */
+  /** A shard with job queues. */
   readonly jobs?: boolean | undefined;
   readonly cache?: boolean | undefined;
   /** Finally destroys a majority of the shard's replicas. */
   readonly losses?: boolean | undefined;
+  /** The version of the release that the nodes run at first. By default they all run this version. */
+  readonly upgradeFrom?: string | undefined;
 }
+
 /**
  * Keeps identities far apart, like random ones, since a process numbers requests upward from its identity. Otherwise a
  * restarted node could reuse a request's number, and take the old request's answer for the new one's.
@@ -90,7 +96,7 @@ export class Simulation implements World {
   /** Undefined in runs without queues. */
   readonly queues: QueueWorkload | undefined;
   readonly shardJudge = new ShardJudge();
-  readonly firstLevel: number;
+  readonly rollingUpgrade: RollingUpgrade | undefined;
   readonly losesShard: boolean;
   readonly cacheBounds: CacheBounds | undefined;
   /** Undefined in runs without the cache. */
@@ -111,19 +117,27 @@ export class Simulation implements World {
     readonly seed: number,
     nodes: number | undefined,
     readonly hooks: SimHooks = {},
-    { queues = false, workers = false, jobs = false, cache: withCache = false, losses = false }: SimParts = {},
+    {
+      queues = false,
+      workers = false,
+      jobs = false,
+      cache: withCache = false,
+      losses = false,
+      upgradeFrom,
+    }: SimParts = {},
   ) {
-    const awaited = jobs ? "jobs" : workers ? "workers" : undefined;
-    const withQueues = queues || awaited !== undefined;
+    const withQueues = queues || workers || jobs;
     this.losesShard = losses;
     // Separate streams keep one component's draws from shifting another's.
     const stream = (number: number): Prng => new Prng(seed * 8 + number);
-    const drawn = drawProfile(stream(0), nodes);
-    const profile = losses || awaited !== undefined ? { ...drawn, upgrades: false } : drawn;
+    const profile = drawProfile(stream(0), nodes);
     this.profile = withCache ? profileWithCache(profile, stream(7)) : profile;
     this.random = stream(1);
-    this.firstLevel =
-      awaited !== undefined ? FEATURE_LEVEL : firstLevelOf({ queues, cache: withCache, losses }, profile);
+    if (upgradeFrom !== undefined) {
+      const level = releaseLevels.get(upgradeFrom);
+      assert(level !== undefined, "an upgrade starts from a release");
+      this.rollingUpgrade = new RollingUpgrade(level, this, this.nodes, new Prng(stream(5).uint32()));
+    }
     if (withCache) this.cacheBounds = stream(7).pick(CACHE_BOUNDS);
     this.network = new SimNetwork(this.scheduler, stream(2), this.profile, this.tap);
     const first = firstConfiguration(this.profile.nodes);
@@ -154,7 +168,7 @@ export class Simulation implements World {
     this.nemesis = new Nemesis(this, this.nodes, this.administrator, stream(3));
     this.workload = new Workload(this, this.nodes, stream(4));
     if (this.shardChecks !== undefined) {
-      this.queues = new QueueWorkload(this, this.shardChecks.applied, this.nodes, stream(6), awaited);
+      this.queues = new QueueWorkload(this, this.shardChecks.applied, this.nodes, stream(6), { workers, jobs });
     }
     if (withCache) {
       this.caches = new CacheWorkload(this, this.nodes, stream(7));
@@ -229,6 +243,8 @@ export class Simulation implements World {
    * @throws {Violation} or a node's own invariant error
    */
   run(events: number): void {
+    while (this.events < events * BEFORE_UPGRADE) this.step();
+    this.rollingUpgrade?.begin();
     while (this.events < events) this.step();
     this.healedMs = this.scheduler.nowMs;
     new Recovery(this).demand();
@@ -251,7 +267,7 @@ export class Simulation implements World {
     event.run();
     this.nearCaches?.check();
     if (this.shardChecks === undefined) return;
-    if (this.shardJudge.level >= MOMENT_LEVEL) this.queues?.admitWorkers();
+    this.queues?.followLevel(this.shardJudge.level);
     this.departures?.observe(this.checks.raft.members.committed, this.shardChecks.raft.members.committed);
   }
 
@@ -281,14 +297,4 @@ export class Simulation implements World {
     }
     return bytes;
   };
-}
-
-/** Runs with upgrades begin at the level of the first release, and rise by one. */
-function firstLevelOf({ queues = false, cache = false, losses = false }: SimParts, profile: Profile): number {
-  const { upgrades, copiesOnWrite } = profile;
-  // Few runs begin below the near cache's level, because they lend nothing until every node has restarted.
-  if (cache && !queues && upgrades && copiesOnWrite) return NEAR_CACHE_LEVEL - 1;
-  // Only workers need a higher level, whose longer snapshots would change the course of the recorded seeds.
-  if (cache || losses || !upgrades) return queues ? CORRECTIONS_LEVEL : FEATURE_LEVEL;
-  return CORRECTIONS_LEVEL - 1;
 }

@@ -21,6 +21,13 @@ export interface Checks extends GroupChecks<ControlResult, ControlMachine> {
 
 export type ShardChecks = GroupChecks<QueueResult, QueueMachine>;
 
+/** The progress of an upgrade from an earlier release. */
+export interface Upgrade {
+  readonly fromLevel: number;
+  /** While the upgrade is rolling, every restart upgrades its node, but a node may still join with the old release. */
+  readonly stage: "planned" | "rolling" | "finished";
+}
+
 /** The state shared by all parts of a run. */
 export interface World {
   readonly profile: Profile;
@@ -37,9 +44,9 @@ export interface World {
   /** Undefined in runs without the cache. */
   readonly cacheBounds: CacheBounds | undefined;
   readonly hooks: SimHooks;
-  /** The feature level that the initial program version supports. */
-  readonly firstLevel: number;
-  /** Nodes that start from now on run a newer program version. */
+  /** Undefined if all nodes run this version from the start. */
+  readonly rollingUpgrade: Upgrade | undefined;
+  /** Nodes that start from now on run a program in which the poison entry is fixed. */
   readonly upgraded: boolean;
   readonly trace: Trace;
   /** Returns a small, unused identity. */

@@ -9,20 +9,22 @@ function eachJobCommand(rewrite: (command: JobCommand) => JobCommand): RewriteQu
   };
 }
 
+/** The fields of a command that ends an active job and leaves no trace of it. */
+export const COMPLETE_AND_DELETE = {
+  type: "finish",
+  state: "completed",
+  value: Uint8Array.of(48),
+  attempts: 1,
+  keepCount: 0,
+  keepMs: undefined,
+  keepLimit: undefined,
+  metricsPoints: 0,
+} as const;
+
 /** Deletes a job that should be tried again after a back-off. */
-export const dropPostponedJobs = eachJobCommand((command) => {
-  if (command.type !== "postpone") return command;
-  const keep = { keepCount: 0, keepMs: undefined, keepLimit: undefined };
-  return {
-    ...command,
-    ...keep,
-    type: "finish",
-    state: "completed",
-    value: Uint8Array.of(48),
-    attempts: 1,
-    metricsPoints: 0,
-  };
-});
+export const dropPostponedJobs = eachJobCommand((command) =>
+  command.type === "postpone" ? { ...command, ...COMPLETE_AND_DELETE } : command,
+);
 
 /** Confirms some completions, but lets their jobs wait again. */
 export const forgetCompletions = eachJobCommand((command) => {

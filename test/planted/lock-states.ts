@@ -58,7 +58,7 @@ export function overtakesMultiLocks(state: LockState): void {
 export function forgetsPlaces({ semaphores }: LockState): void {
   for (let semaphore = semaphores.contested.first; semaphore !== undefined; semaphore = semaphore.next) {
     const { queue } = semaphore;
-    const [first, last] = [queue.first, queue.last];
+    const { first, last } = queue;
     if (first === undefined || first === last) continue;
     queue.remove(first);
     queue.push(first);

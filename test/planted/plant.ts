@@ -3,11 +3,12 @@ import type { LedgerOverrides } from "../../src/sim/ledger/ledger-profile.ts";
 import type { LedgerHooks } from "../../src/sim/ledger/ledger-world.ts";
 import { type LedgerRunOptions, type LedgerRunResult, runLedgerSeed } from "../../src/sim/ledger/run-ledger-seed.ts";
 import { runSeed, type SimOptions, type SimResult } from "../../src/sim/run-seed.ts";
+import type { SimParts } from "../../src/sim/simulation.ts";
 import type { Classic } from "./coverage.ts";
 import { type Patch, withPatches } from "./patch.ts";
 
 /** A planted fault: a deliberate bug that the simulator's checks must find. */
-export interface Plant extends SimHooks {
+export interface Plant extends SimHooks, SimParts {
   /** The ids of the broken rules in docs/internals/rules.md, main rule first. */
   readonly rules: readonly [string, ...string[]];
   /** How it breaks the rule. */
@@ -18,16 +19,6 @@ export interface Plant extends SimHooks {
   readonly classic?: Classic;
   /** Methods of production classes that it replaces. */
   readonly patches?: readonly Patch[];
-  /** Runs with a queue shard. */
-  readonly queues?: boolean;
-  /** Runs with a queue shard, request ids and subscriptions. */
-  readonly workers?: boolean;
-  /** Runs with a queue shard and jobs. */
-  readonly jobs?: boolean;
-  /** Finally destroys a majority of the shard's replicas. */
-  readonly losses?: boolean;
-  /** Runs with the cache. */
-  readonly cache?: boolean;
   /** Runs the ledger simulation instead, with these options. */
   readonly ledger?: LedgerOverrides & LedgerHooks;
   /** Looks like a bug but breaks no guarantee. No check may fail. */
@@ -40,7 +31,8 @@ export type Plants = Readonly<Record<string, Plant>>;
 /** Runs one seed with the fault planted. */
 export function runPlanted(options: SimOptions, name: string, plant: Plant): SimResult {
   const { queues, workers, jobs, cache, losses } = plant;
-  const run = (): SimResult => runSeed({ ...options, queues, workers, jobs, cache, losses }, plant);
+  const upgradeFrom = options.upgradeFrom ?? plant.upgradeFrom;
+  const run = (): SimResult => runSeed({ ...options, queues, workers, jobs, cache, losses, upgradeFrom }, plant);
   const result = withPatches(plant.patches ?? [], run);
   const { failure } = result;
   if (failure === undefined) return result;

@@ -11,7 +11,7 @@ export interface FoundLine {
   readonly rules: string;
   readonly breaks: string;
   readonly check: string;
-  /** The first seed that found the fault, if any. */
+  /** A seed that finds the fault, if any. */
   readonly seeds: number | undefined;
 }
 

@@ -1,10 +1,11 @@
 import { afterAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { Simulation } from "../../src/sim/simulation.ts";
 import { Totals } from "../../src/sim/report/totals.ts";
-import { batches, PATIENCE_MS, run, seeds } from "./runs.ts";
+import { PATIENCE_MS, run, seeds } from "./runs.ts";
 
 setDefaultTimeout(PATIENCE_MS);
 
+const QUEUE_SEEDS = 30;
 const WORKER_SEEDS = 10;
 const JOB_SEEDS = 5;
 const WORKER_EVENTS = 12_000;
@@ -13,12 +14,6 @@ const totals = new Totals();
 afterAll(() => console.log(totals.text()));
 
 describe("a simulated cluster with queues", () => {
-  for (const [first, last] of batches(Math.ceil(seeds / 10))) {
-    test(`loses nothing, delivers nothing too often and keeps its order, seeds ${first} to ${last}`, () => {
-      for (let seed = first; seed <= last; seed++) totals.add(run({ seed, queues: true }));
-    });
-  }
-
   test("executes each request id once, resumes return exactly the lost deliveries, and SQS queues lose nothing (rules Q1, U4–U6)", () => {
     const covered = new Set<string>();
     for (let seed = 1; seed <= Math.max(WORKER_SEEDS, seeds / 20); seed++) {
@@ -73,13 +68,13 @@ describe("a simulated cluster with queues", () => {
     for (let seed = 1; seed <= Math.ceil(seeds / 50); seed++) totals.add(run({ seed, queues: true, losses: true }));
   });
 
-  test("covers acks, redeliveries, abandoned requests, lost replies and shard moves", () => {
+  test("loses nothing and keeps its order through acks, redeliveries, abandoned requests, lost replies and shard moves", () => {
     const messages = { published: 0, delivered: 0, acked: 0 };
     const ends = new Map<string, number>();
     let changes = 0;
-    for (let seed = 1; seed <= 30; seed++) {
+    for (let seed = 1; seed <= Math.max(QUEUE_SEEDS, seeds / 10); seed++) {
       const simulation = new Simulation(seed, undefined, {}, { queues: true });
-      simulation.run(5_000);
+      expect(() => simulation.run(5_000), `npm run sim -- --seed ${seed} --queues`).not.toThrow();
       messages.published += simulation.shardJudge.published;
       messages.delivered += simulation.shardJudge.deliveries;
       messages.acked += simulation.shardJudge.acked;

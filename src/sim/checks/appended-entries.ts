@@ -49,7 +49,8 @@ export class AppendedEntries {
         check(!sameTerm || !ends || entry.kind !== "command", "T2 a turn's commands precede its time entry", () => {
           return `entry ${entry.index} is proposed after a time entry of the same turn`;
         });
-        ends ||= entry.kind === "time";
+        // The time entry with a payload only gives a new cluster its wall time.
+        ends ||= entry.kind === "time" && entry.payload.length === 0;
       }
       next += entries.length;
     }

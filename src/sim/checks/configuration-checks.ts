@@ -53,7 +53,8 @@ export class ConfigurationChecks {
     const before = this.committed.at(-1);
     if (next === undefined || before === undefined) return;
     this.committed.push(next);
-    const [one, other] = [before.configuration, next.configuration];
+    const one = before.configuration;
+    const other = next.configuration;
     const isRevived = generationOf(next.term) > generationOf(before.term);
     check(isRevived || haveCommonMajorities(one, other), "R5 majorities of successive configurations overlap", () => {
       return `${one.voters.join(", ")} is followed by ${other.voters.join(", ")} at ${term}/${index}`;

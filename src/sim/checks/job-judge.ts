@@ -11,7 +11,7 @@ export const SIM_PREFIX = "sim";
 interface Job {
   readonly added: NewJob;
   readonly children: Job[];
-  /** Of its latest claim. */
+  /** The token of the job's latest claim. */
   token: string | undefined;
   end: FinishedState | undefined;
   isKept: boolean;
@@ -26,7 +26,7 @@ export function executedJobCommands(commands: readonly JobCommand[], results: Ui
 /** Checks rules J1–J3 and J9 from the commands and results in the log. It assumes that no id is used twice. */
 export class JobJudge {
   readonly counts = { added: 0, flowsInParts: 0, parentsStarted: 0, startedAgain: 0, finished: 0, lateFinishes: 0 };
-  /** By id. */
+  /** Every job that was added, by id. */
   private readonly jobs = new Map<string, Job>();
   /** By flow: the jobs of the parts that have arrived. */
   private readonly staged = new Map<string, NewJob[]>();

@@ -1,7 +1,7 @@
 import type { ControlResult } from "../../control/types.ts";
 import { decodeAnswer, type QueueAnswer } from "../../queue/answers.ts";
 import { encodeQuestion } from "../../queue/questions.ts";
-import { NEAR_CACHE_LEVEL } from "../../kernel/feature-level.ts";
+import { FEATURE_LEVEL } from "../../kernel/feature-level.ts";
 import { roleIn } from "../../raft/configuration.ts";
 import type { GroupId, ReplicaId } from "../../raft/types.ts";
 import { placeShards } from "../../ring/placement.ts";
@@ -20,6 +20,8 @@ const WITHIN_EVENTS = 400_000;
 const DRAINED_WITHIN_MS = 120_000;
 /** Faults injected before healing take effect within this time. */
 const STRUCK_WITHIN_MS = 100;
+/** How long the clients go on after a shard has risen during recovery. */
+const LOAD_AFTER_UPGRADE_MS = 500;
 
 /** Attempts per probe request. */
 const PROBE_TRIES = 4;
@@ -48,10 +50,11 @@ export class Recovery {
   demand(): void {
     const { simulation } = this;
     simulation.workload.stop();
-    simulation.queues?.stop();
     simulation.caches?.stop();
     simulation.nearCaches?.stop();
     simulation.nemesis.heal();
+    this.finishUpgrade();
+    simulation.queues?.stop();
     // A resumed node may still hit a crash or disk error that was injected during its pause.
     const struckMs = simulation.scheduler.nowMs + STRUCK_WITHIN_MS;
     this.until("pending faults have taken effect", () => simulation.scheduler.nowMs >= struckMs);
@@ -84,7 +87,7 @@ export class Recovery {
       this.processes().every(({ groups }) => groups.every(({ host }) => host.ingress.outstandingCount === 0)),
     );
     this.until("all nodes have applied the same index", () =>
-      [...simulation.groupChecks.keys()].every((group) => this.isLevel(group)),
+      [...simulation.groupChecks.keys()].every((group) => this.isCaughtUp(group)),
     );
     simulation.workload.checkLeft((operation) => simulation.judge.isCleared(operation));
     for (const group of simulation.groupChecks.keys()) {
@@ -106,7 +109,7 @@ export class Recovery {
     }
     const committed = (): readonly ReplicaId[] => shardChecks?.raft.members.committed.voters ?? [];
     // Entries that the survivor lacks would be lost legitimately, but the checks would report that.
-    const isWhole = (): boolean => committed().length === SIM_REPLICAS && this.isLevel(SIM_SHARD);
+    const isWhole = (): boolean => committed().length === SIM_REPLICAS && this.isCaughtUp(SIM_SHARD);
     this.until("the shard has three equal replicas", isWhole);
     const voters = committed();
     const doomed = nodes.filter(({ id }) => voters.includes(id)).slice(1);
@@ -130,17 +133,22 @@ export class Recovery {
     this.drain();
   }
 
+  /** If the faults have kept the shard from rising, it rises now, while its clients still run. */
+  private finishUpgrade(): void {
+    const { rollingUpgrade, queues, shardJudge, scheduler } = this.simulation;
+    if (rollingUpgrade === undefined) return;
+    rollingUpgrade.finish();
+    if (queues === undefined || shardJudge.level === FEATURE_LEVEL) return;
+    this.until("the shard is upgraded", () => shardJudge.level === FEATURE_LEVEL);
+    const endMs = scheduler.nowMs + LOAD_AFTER_UPGRADE_MS;
+    this.until("the clients have used the new level", () => scheduler.nowMs >= endMs);
+  }
+
   private untilLevel(): void {
-    const { nodes, groupChecks } = this.simulation;
-    this.until("the feature level is the highest that all nodes support", () => {
-      return [...groupChecks.keys()].every((group) => {
-        const members = this.members(group);
-        // A shard's level depends only on the nodes that replicate it.
-        const hosting = nodes.filter(({ id }) => group === 0 || members.some(({ host }) => host.raft.self === id));
-        const known = Math.min(...hosting.map(({ knownLevel }) => knownLevel));
-        return members.every(({ machine }) => machine.featureLevel === known);
-      });
-    });
+    const groups = [...this.simulation.groupChecks.keys()];
+    this.until("every group has the current feature level", () =>
+      groups.every((group) => this.members(group).every(({ machine }) => machine.featureLevel === FEATURE_LEVEL)),
+    );
   }
 
   /** Checks that every confirmed message is eventually acked or dead-lettered, and that every job finishes. */
@@ -203,7 +211,6 @@ export class Recovery {
   }
 
   private probeNearCache(key: string, node: SimNode): void {
-    if ((node.process?.locks.featureLevel ?? 0) < NEAR_CACHE_LEVEL) return;
     let isHit = false;
     this.simulation.nearCaches?.probe(key, node, () => (isHit = true));
     this.until(`a near cache has a copy from ${node.name}`, () => isHit);
@@ -287,7 +294,7 @@ export class Recovery {
     return nodes.filter(({ name }) => replicas.includes(name)).map(({ id }) => id);
   }
 
-  private isLevel(group: GroupId): boolean {
+  private isCaughtUp(group: GroupId): boolean {
     const lastIndex = this.simulation.groupChecks.get(group)?.applied.lastIndex;
     const members = this.members(group);
     const isWhole = this.processes().length === this.simulation.nodes.length;

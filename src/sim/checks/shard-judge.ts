@@ -36,6 +36,8 @@ interface LiveMessage {
   hasTimedOut: boolean;
   /** The deliveries that ended in a nack or a timeout. */
   failures: number;
+  /** The latest delivery began below `MOMENT_LEVEL`, where the judge cannot count the failures. */
+  isUncounted: boolean;
   /** Its next delivery to a worker must be the only one there (rule U5). */
   isSuspect: boolean;
   /** Lease time. */
@@ -299,6 +301,7 @@ export class ShardJudge {
         redriven: false,
         hasTimedOut: false,
         failures: 0,
+        isUncounted: false,
         isSuspect: false,
         publishedMs: nowMs,
       };
@@ -329,7 +332,8 @@ export class ShardJudge {
     });
     this.inTurn(message, operation, machine);
     // A redrive resets the count, and lower levels do not count every timeout.
-    if (message.redriven || this.level < MOMENT_LEVEL) message.failures = taken.history?.failures ?? 0;
+    if (message.redriven || message.isUncounted) message.failures = taken.history?.failures ?? 0;
+    message.isUncounted = machine.featureLevel < MOMENT_LEVEL;
     message.attempt = taken.attempt;
     message.nonce = taken.nonce;
     message.inFlight = { operation, untilMs };
@@ -441,7 +445,7 @@ export class ShardJudge {
       message.hasTimedOut = true;
       const hadCompany = workers[i] !== undefined && workers.some((other, k) => k !== i && other === workers[i]);
       if (hadCompany) this.subscriptions.timesOutInCompany(message.queue, message.number, machine);
-      if (machine.featureLevel >= MOMENT_LEVEL) this.countsTimeout(message, hadCompany, machine);
+      if (!message.isUncounted) this.countsTimeout(message, hadCompany, machine);
     }
   }
 

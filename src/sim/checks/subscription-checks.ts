@@ -1,4 +1,4 @@
-import { MOMENT_LEVEL } from "../../kernel/feature-level.ts";
+import { MOMENT_LEVEL, WORKER_LEVEL } from "../../kernel/feature-level.ts";
 import type { DeliveryId } from "../../queue/fields.ts";
 import type { Subscribe } from "../../queue/subscribe.ts";
 import type { QueueMachine } from "../../queue/queue-machine.ts";
@@ -50,10 +50,10 @@ export class SubscriptionChecks {
     if (messages > 0) this.checkCurrent(request);
   }
 
-  /** Checks the timeout of a delivery whose worker held others too. Below `MOMENT_LEVEL` it makes no dead letter. */
+  /** Checks the timeout of a delivery whose worker held others too. In 0.3.0 it makes no dead letter. */
   timesOutInCompany(queue: string, message: number, machine: QueueMachine): void {
     this.counts.timedOutInCompany++;
-    if (machine.featureLevel >= MOMENT_LEVEL) return;
+    if (machine.featureLevel < WORKER_LEVEL || machine.featureLevel >= MOMENT_LEVEL) return;
     const isKilled = machine.message(queue, message)?.deadReason === "deliveries";
     check(!isKilled, "U5 a timeout in company makes no dead letter", () => `message ${message} of ${queue}`);
   }

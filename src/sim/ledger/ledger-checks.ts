@@ -178,7 +178,8 @@ export class LedgerChecks {
     const statement = statementOf(self, message, set.nodes.length);
     const statements = this.statements[replica];
     if (statement === undefined || statements === undefined) return;
-    const [key, digest] = [`set ${set.number} ${statement.key}`, statement.digest];
+    const key = `set ${set.number} ${statement.key}`;
+    const { digest } = statement;
     check(
       statements.written.has(`${key} ${digest}`),
       "D3 statements are durable before they are sent",

@@ -9,6 +9,7 @@ import { queueProtocol } from "../../engine/shards/queue-protocol.ts";
 import { firstShardConfiguration } from "../../engine/shards/desired-placement.ts";
 import type { SnapshotEvent } from "../../engine/snapshots/group-snapshots.ts";
 import { SyncTimes } from "../../engine/sync-times.ts";
+import { CLIENT_LEVEL, FEATURE_LEVEL, FIRST_FEATURE_LEVEL } from "../../kernel/feature-level.ts";
 import type { Prng } from "../../kernel/prng.ts";
 import type { GroupId, ReplicaId } from "../../raft/types.ts";
 import { AmnesiaError, LogCorruptError, UnwrittenError } from "../../wal/errors.ts";
@@ -107,9 +108,9 @@ export class SimNode {
     this.clock = new SimClock(scheduler, 1 + profile.clockSkew * (2 * random.next() - 1), random.int(1_000_000));
     this.machines = new SimMachines(world, id, () => this.clock.monotonicMs());
     this.disk = this.newDisk();
-    this.featureLevel = world.firstLevel;
+    this.featureLevel = world.rollingUpgrade?.fromLevel ?? FEATURE_LEVEL;
     // In runs with upgrades, a joining node may already have the newer program.
-    if (scheduler.nowMs > 0 && random.chance(0.6)) this.upgrade();
+    if (world.rollingUpgrade?.stage === "finished" || (scheduler.nowMs > 0 && random.chance(0.6))) this.upgrade();
   }
 
   /** Whether the node still has everything that it acknowledged. */
@@ -386,6 +387,17 @@ export class SimNode {
     const control = { group: 0, configuration, machine: new ObservedMachine(id, program, locks, checks.applied) };
     const host = createGroup({ ...common, ...control, protocol: controlProtocol(name) }, engine, log, source);
     engine.addGroup(host);
+    // Since 0.2.0, a shard waits for the control group to rise.
+    if (world.rollingUpgrade !== undefined && this.featureLevel >= CLIENT_LEVEL) {
+      engine.features.policy = {
+        hold: undefined,
+        controlLevel: () => locks.featureLevel,
+        isFirstLevelDue: () =>
+          locks.featureLevel === FIRST_FEATURE_LEVEL &&
+          engine.features.common(host.raft.configuration, id) !== undefined,
+        wallMs: () => 0,
+      };
+    }
     const groups: SimGroup[] = [{ host, machine: locks, checks }];
     const cache = hostSimCache(world, this, engine, host, locks);
     if (shardChecks === undefined) return { engine, host, locks, groups, cache, shard: undefined };
@@ -428,7 +440,7 @@ export class SimNode {
   }
 
   private upgrade(): void {
-    if (this.world.profile.upgrades) this.featureLevel = this.world.firstLevel + 1;
+    if (this.world.rollingUpgrade?.stage !== "planned") this.featureLevel = FEATURE_LEVEL;
   }
 
   private setTimer(tickAtMs: number): void {

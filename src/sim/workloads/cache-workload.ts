@@ -18,6 +18,8 @@ interface CacheAttempt {
 
 export const simKeys = ["tea", "rice", "salt", "fish"] as const;
 const CLIENTS = 8;
+/** A cache request waits for no disk, so more clients would leave few of a run's events to the shard. */
+const CLIENTS_BESIDE_QUEUES = 1;
 const ABANDONS = 0.04;
 /** The share of writes with a TTL. */
 const EXPIRING = 0.1;
@@ -43,7 +45,8 @@ export class CacheWorkload {
     private readonly random: Prng,
   ) {
     this.judge = new CacheJudge((world.cacheBounds?.maxEntries ?? 0) > 2 * simKeys.length);
-    for (let client = 0; client < CLIENTS; client++) this.think();
+    const clients = world.shardChecks === undefined ? CLIENTS : CLIENTS_BESIDE_QUEUES;
+    for (let client = 0; client < clients; client++) this.think();
   }
 
   get pending(): number {

@@ -1,5 +1,6 @@
 import type { JobCommand } from "../../jobs/commands.ts";
 import type { Claim, JobKey, NewJob } from "../../jobs/fields.ts";
+import { MOMENT_LEVEL } from "../../kernel/feature-level.ts";
 import type { Prng } from "../../kernel/prng.ts";
 import type { QueueCommand } from "../../queue/commands.ts";
 import type { QueueResult } from "../../queue/results.ts";
@@ -31,6 +32,7 @@ export class JobClient implements CommandSource {
   constructor(
     readonly id: number,
     private readonly random: Prng,
+    private readonly level: () => number,
     private readonly wallMs: () => number,
   ) {
     this.numbers = new RequestNumbers(id, random);
@@ -81,12 +83,13 @@ export class JobClient implements CommandSource {
     if (dice < 0.7) return this.claim(random.pick(QUEUES), random.pick(LOCKS_MS));
     if (dice < 0.82) return recoverStalled(random.pick(QUEUES));
     const jobs = this.flow(undefined, random.pick([0, 0, 1, 2]));
-    return jobs.length > 1 && dice < 0.9 ? this.inParts(jobs) : { type: "add", wallMs: this.wallMs(), jobs };
+    const isStaged = jobs.length > 1 && dice < 0.9 && this.level() >= MOMENT_LEVEL;
+    return isStaged ? this.inParts(jobs) : { type: "add", wallMs: this.wallMs(), jobs };
   }
 
-  /** @returns the first of two parts, which has the root and its first child if there are more */
+  /** @returns the first of two parts, which holds at most two jobs; the second part is sent next */
   private inParts(jobs: NewJob[]): JobCommand {
-    const key = { queue: QUEUES[0], flow: this.fresh() };
+    const key = { queue: QUEUES[0], flow: this.uniqueName() };
     const part = { type: "stage", ...key, wallMs: this.wallMs() } as const;
     const rest = jobs.splice(Math.min(2, jobs.length - 1));
     this.parts = [
@@ -107,6 +110,7 @@ export class JobClient implements CommandSource {
     }
     this.past = [lock, ...this.past].slice(0, PAST_LOCKS);
     const attempt = { ...lock, ...NO_FAILURE, wallMs: this.wallMs() };
+    if (dice < 0.3 && this.level() < MOMENT_LEVEL) return { type: "giveBack", ...lock };
     if (dice < 0.3) return { type: "unclaim", queue, locks: [{ id, token }] };
     if (dice < 0.35) return { type: "requeue", ...attempt, lifo: random.chance(0.5) };
     if (dice < 0.45) return { type: "postpone", ...attempt, delayMs: 50, countsAttempt: true, next: undefined };
@@ -114,11 +118,11 @@ export class JobClient implements CommandSource {
   }
 
   private claim(queue: string, lockMs: number): JobCommand {
-    return { type: "claim", queue, wallMs: this.wallMs(), claim: this.wish(lockMs) };
+    return { type: "claim", queue, wallMs: this.wallMs(), claim: this.drawClaim(lockMs) };
   }
 
-  private wish(lockMs: number): Claim {
-    const tokens = Array.from({ length: 1 + this.random.int(3) }, () => this.fresh());
+  private drawClaim(lockMs: number): Claim {
+    const tokens = Array.from({ length: 1 + this.random.int(3) }, () => this.uniqueName());
     return { tokens, lockMs, worker: undefined, limiter: undefined, groups: undefined };
   }
 
@@ -136,14 +140,14 @@ export class JobClient implements CommandSource {
       keepMs: undefined,
       keepLimit: undefined,
       metricsPoints: 0,
-      next: random.chance(0.3) ? this.wish(1_500) : undefined,
+      next: random.chance(0.3) ? this.drawClaim(1_500) : undefined,
     };
   }
 
   /** A job, followed by `depth` levels of descendants. A child that fails releases its parent too. */
   private flow(parent: JobKey | undefined, depth: number): NewJob[] {
     const { random } = this;
-    const key = { queue: random.pick(QUEUES), id: this.fresh() };
+    const key = { queue: random.pick(QUEUES), id: this.uniqueName() };
     const job: NewJob = {
       ...key,
       name: "",
@@ -164,7 +168,7 @@ export class JobClient implements CommandSource {
   }
 
   /** An id or a token that no client has used before. */
-  private fresh(): string {
+  private uniqueName(): string {
     return `${this.id}-${++this.names}`;
   }
 }

@@ -1,5 +1,6 @@
 import type { OperationFailure } from "../../engine/consensus/ingress.ts";
 import { queueOperationOptions } from "../../engine/shards/queue-protocol.ts";
+import { CLIENT_LEVEL, JOBS_LEVEL, SQS_LEVEL } from "../../kernel/feature-level.ts";
 import { Hash } from "../../kernel/hash.ts";
 import type { Prng } from "../../kernel/prng.ts";
 import type { QueueCommand } from "../../queue/commands.ts";
@@ -52,30 +53,36 @@ export class QueueWorkload {
   private readonly hash = new Hash();
   private mode: "asking" | "stopped" | "draining" = "asking";
   private readonly clients: CommandSource[] = [];
+  /** The shard's committed feature level. Like a real node, the workload sends no command above it. */
+  private level = 0;
 
   constructor(
     private readonly world: World,
     private readonly applied: AppliedLog<QueueResult, QueueMachine>,
     private readonly nodes: readonly SimNode[],
     private readonly random: Prng,
-    private awaited: "workers" | "jobs" | undefined,
+    private readonly parts: { readonly workers: boolean; readonly jobs: boolean },
   ) {
-    const clients = awaited === undefined ? CLIENTS : CLIENTS_BESIDE_WORKERS;
+    const clients = parts.workers || parts.jobs ? CLIENTS_BESIDE_WORKERS : CLIENTS;
     for (let id = 1; id <= clients; id++) this.add(new QueueClient(id, random), 1);
   }
 
-  /** Starts the workers of jobs, or those of messages and the SQS client. The shard must have `MOMENT_LEVEL`. */
-  admitWorkers(): void {
-    const { awaited, clients, random, world } = this;
-    if (awaited === undefined) return;
-    this.awaited = undefined;
+  /** Starts each kind of client when the shard reaches the feature level that the client needs. */
+  followLevel(newLevel: number): void {
+    const { parts, clients, random, world, level: oldLevel } = this;
+    if (newLevel <= oldLevel) return;
+    this.level = newLevel;
+    const level = (): number => this.level;
     const wallMs = (): number => Math.floor(world.scheduler.nowMs);
-    for (let i = 0; i < WORKERS; i++) {
-      const id = clients.length + 1;
-      const client = awaited === "jobs" ? new JobClient(id, random, wallMs) : new WorkerClient(id, random);
-      this.add(client, REQUESTS_PER_WORKER);
+    const start = (since: number, count: number, create: (id: number) => CommandSource): void => {
+      if (since <= oldLevel || since > newLevel) return;
+      for (let i = 0; i < count; i++) this.add(create(clients.length + 1), REQUESTS_PER_WORKER);
+    };
+    if (parts.workers) {
+      start(CLIENT_LEVEL, WORKERS, (id) => new WorkerClient(id, random, level));
+      start(SQS_LEVEL, 1, (id) => new SqsClient(id, random, level));
     }
-    if (awaited === "workers") this.add(new SqsClient(clients.length + 1, random), REQUESTS_PER_WORKER);
+    if (parts.jobs) start(JOBS_LEVEL, WORKERS, (id) => new JobClient(id, random, level, wallMs));
   }
 
   /** Number of requests in flight. */

@@ -1,3 +1,4 @@
+import { MOMENT_LEVEL } from "../../kernel/feature-level.ts";
 import type { Prng } from "../../kernel/prng.ts";
 import type { QueueCommand } from "../../queue/commands.ts";
 import type { DeliveryId } from "../../queue/fields.ts";
@@ -9,7 +10,7 @@ const queue = "tasks.fifo";
 const RECORD = { content: "{}", retentionMs: 2_000, deadLetterQueue: "dead.fifo" } as const;
 /** How many receipts the client keeps, whether or not it has used them. */
 const RECEIPTS = 100;
-/** It settles some of the latest ones. */
+/** The client settles only receipts among this many latest ones. */
 const LATEST = 8;
 
 /** Generates the commands that the SQS protocol and the dead-letter mover send, on a queue of its own. */
@@ -20,6 +21,7 @@ export class SqsClient implements CommandSource {
   constructor(
     readonly id: number,
     private readonly random: Prng,
+    private readonly level: () => number,
   ) {
     this.plain = new QueueClient(id, random);
   }
@@ -35,7 +37,7 @@ export class SqsClient implements CommandSource {
       return { type: "setRecord", queue, version: 0, record: RECORD, changes: { maxDeliveries: 1 + random.int(2) } };
     }
     if (dice < 0.1) return { type: random.pick(["purgeAll", "deleteQueue"] as const), queue };
-    if (dice < 0.25) return { ...plain.publish(queue, true), type: "send" };
+    if (dice < 0.25 && this.level() >= MOMENT_LEVEL) return { ...plain.publish(queue, true), type: "send" };
     if (dice < 0.35) return plain.publish(queue, true);
     const receipts = this.receipts.slice(-LATEST).filter(() => random.chance(0.5));
     if (dice < 0.6 || receipts.length === 0) return this.drain();

@@ -1,3 +1,4 @@
+import { WORKER_LEVEL } from "../../kernel/feature-level.ts";
 import type { Prng } from "../../kernel/prng.ts";
 import type { QueueCommand } from "../../queue/commands.ts";
 import type { DeliveryId } from "../../queue/fields.ts";
@@ -30,6 +31,7 @@ export class WorkerClient implements CommandSource {
   constructor(
     readonly id: number,
     private readonly random: Prng,
+    private readonly level: () => number,
   ) {
     this.plain = new QueueClient(id, random);
     this.numbers = new RequestNumbers(id, random);
@@ -47,9 +49,10 @@ export class WorkerClient implements CommandSource {
     const dice = random.next();
     if (dice < 0.45) return this.subscribe(random.int(running.length + 1), random.pick([0, 30, 400]));
     if (dice < 0.55 && running.length > 0) {
-      const settlement: Settlement = random.chance(DEAD_LETTERS)
-        ? { type: "deadLetter", reason: "" }
-        : plain.settlement();
+      const settlement: Settlement =
+        this.level() >= WORKER_LEVEL && random.chance(DEAD_LETTERS)
+          ? { type: "deadLetter", reason: "" }
+          : plain.settlement();
       const receipts = settlement.type === "extend" ? [...running] : running.splice(0, 1);
       return this.numbers.number({ type: "settle", queue, receipts, settlement });
     }
@@ -67,7 +70,7 @@ export class WorkerClient implements CommandSource {
     for (const receipt of command.acks) this.unconfirmedAcks.delete(receipt);
     if (command.epoch < this.epoch) return;
     this.mustResume = false;
-    this.isKnown = true;
+    this.isKnown ||= command.report !== undefined;
     for (const { message, attempt, nonce } of result.messages) this.running.push({ message, attempt, nonce });
   }
 
@@ -96,7 +99,7 @@ export class WorkerClient implements CommandSource {
       max,
       acks,
       held: undefined,
-      report: !this.isKnown || random.chance(REPORTS) ? report : undefined,
+      report: this.level() >= WORKER_LEVEL && (!this.isKnown || random.chance(REPORTS)) ? report : undefined,
     };
     if (!this.mustResume) return request;
     return { ...request, acks: [...this.unconfirmedAcks], held: [...running], max: random.pick([0, max]) };

@@ -139,6 +139,7 @@ export const configurationPlants: Plants = {
     ],
   },
   "raises-without-learners": {
+    upgradeFrom: "0.3.0",
     rules: ["R7"],
     breaks: "the feature level rises without considering learners",
     check: "R7 a feature level needs every member's support",
@@ -151,6 +152,7 @@ export const configurationPlants: Plants = {
     ],
   },
   "promotes-outdated-learner": {
+    upgradeFrom: "0.3.0",
     rules: ["R7"],
     breaks: "a learner is promoted although it does not support the feature level",
     check: "R7 every voter supports the feature level",

@@ -1,4 +1,11 @@
-import { dropPostponedJobs, forgetCompletions, releaseParents } from "../job-commands.ts";
+import type { StateMachine } from "../../../src/engine/consensus/state-machine.ts";
+import { execute } from "../../../src/jobs/execute.ts";
+import { NEAR_CACHE_LEVEL } from "../../../src/kernel/feature-level.ts";
+import type { QueueMachine } from "../../../src/queue/queue-machine.ts";
+import type { QueueResult } from "../../../src/queue/results.ts";
+import { SIM_PREFIX } from "../../../src/sim/checks/job-judge.ts";
+import { withApply } from "../machines.ts";
+import { COMPLETE_AND_DELETE, dropPostponedJobs, forgetCompletions, releaseParents } from "../job-commands.ts";
 import type { Plants } from "../plant.ts";
 import { rewriting } from "./queues.ts";
 
@@ -25,4 +32,37 @@ export const jobPlants: Plants = {
     check: "J3 a parent starts after its children",
     queueMachine: (machine) => rewriting(machine, releaseParents),
   },
+  "upgrade-drops-running-jobs": {
+    upgradeFrom: "0.3.0",
+    workers: true,
+    jobs: true,
+    cache: true,
+    rules: ["J1", "R7"],
+    breaks: "the entry that raises a shard from the level of 0.3.0 deletes the jobs that are running",
+    check: "J1 confirmed jobs are never lost",
+    queueMachine: droppingJobsAtUpgrade,
+  },
 };
+
+function droppingJobsAtUpgrade(machine: QueueMachine): StateMachine<QueueResult> {
+  return withApply<QueueResult>(machine, (entry, emit) => {
+    const previousLevel = machine.featureLevel;
+    machine.apply(entry, emit);
+    if (previousLevel !== NEAR_CACHE_LEVEL || machine.featureLevel === previousLevel) return;
+    const { jobs } = machine["state"];
+    for (const row of jobs.tables.queues.range({ scope: 0 }, { limit: Infinity })) {
+      const queue = row.id.slice(`${SIM_PREFIX}:`.length);
+      for (const { id } of jobs.tables.jobs.range({ scope: row.head.serial, list: "active" }, { limit: Infinity })) {
+        // The token "0" overrides any lock.
+        const lock = { queue, id, token: "0" };
+        execute(jobs, SIM_PREFIX, {
+          ...lock,
+          ...COMPLETE_AND_DELETE,
+          wallMs: 0,
+          stacktrace: undefined,
+          next: undefined,
+        });
+      }
+    }
+  });
+}

@@ -34,6 +34,7 @@ export const replicaPlants: Plants = {
     machine: (machine, { node }) => (node === 2 ? unordered(machine) : machine),
   },
   "raises-for-itself": {
+    upgradeFrom: "0.3.0",
     rules: ["R7"],
     breaks: "a leader raises the feature level without considering its followers",
     check: "R7 a feature level needs every member's support",

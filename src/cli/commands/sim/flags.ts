@@ -22,6 +22,9 @@ export const adversaryNames: readonly string[] = [
   "flooder",
 ];
 
+/** Duplicates the versions in `releaseLevels`, for the same reason. */
+export const releaseVersions: readonly string[] = ["0.1.0", "0.2.0", "0.3.0"];
+
 /** Shared by `mufakat sim` and `npm run sim`. */
 export const simFlags = {
   seed: defaultedFlag("First seed", "SEED", parseCount, "0"),
@@ -33,6 +36,11 @@ export const simFlags = {
   jobs: switchFlag("Like --queues, with jobs and flows"),
   cache: switchFlag("Add the cache and its clients"),
   losses: switchFlag("With --queues: finally destroy a majority of the shard's replicas"),
+  upgradeFrom: optionalFlag(
+    "Start at the feature level of this release, and upgrade under load",
+    "VERSION",
+    parseRelease,
+  ),
   pbft: switchFlag("Simulate the ledger instead, with Byzantine replicas"),
   adversary: optionalFlag("With --pbft: the Byzantine behaviour (default: chosen by the seed)", "NAME", parseAdversary),
   changes: switchFlag("With --pbft: rotate, add and remove validators during the run"),
@@ -53,6 +61,11 @@ function parseNodes(input: string): number {
   const value = Number(input);
   if (/^\d+$/.test(input) && value >= 1 && value <= limits.maxValidators) return value;
   throw new StartError(`A simulated cluster has 1 to ${limits.maxValidators} nodes, not "${input}".`);
+}
+
+function parseRelease(input: string): string {
+  if (releaseVersions.includes(input)) return input;
+  throw new StartError(`--upgrade-from must be one of ${releaseVersions.join(", ")}, not "${input}".`);
 }
 
 function parseAdversary(input: string): string {

@@ -5,6 +5,7 @@ import type { LedgerRunOptions, LedgerRunResult } from "../../../sim/ledger/run-
 import type { SimFailure, SimOptions, SimResult } from "../../../sim/run-seed.ts";
 import { Totals } from "../../../sim/report/totals.ts";
 import { kebabCase } from "../../../settings/setting.ts";
+import { CliError } from "../../support/cli-error.ts";
 import { requireOdd, type SimFlags } from "./flags.ts";
 import { historyLines } from "./history-lines.ts";
 
@@ -66,7 +67,7 @@ function save(path: string, text: string): void {
 }
 
 function* runAsText(
-  { seed: first, seeds = 1, nodes, events, queues, workers, jobs, cache, losses }: SimFlags,
+  { seed: first, seeds = 1, nodes, events, queues, workers, jobs, cache, losses, upgradeFrom }: SimFlags,
   { run, command, write }: SimHost,
 ): SeedSteps {
   const startMs = performance.now();
@@ -74,7 +75,7 @@ function* runAsText(
   const totals = new Totals();
   let total = 0;
   for (let seed = first; seed < first + seeds; seed++) {
-    const result = run({ seed, nodes, events, queues, workers, jobs, cache, losses });
+    const result = run({ seed, nodes, events, queues, workers, jobs, cache, losses, upgradeFrom });
     total += result.figures.events;
     totals.add(result);
     hash.text(result.fingerprint);
@@ -97,11 +98,21 @@ function* runAsText(
 
 /** Prints each run as it ends, so that memory does not grow with the number of seeds. */
 function* runAsJson(
-  { seed: first, seeds = 1, nodes, events, queues, workers, jobs, cache, losses }: SimFlags,
+  { seed: first, seeds = 1, nodes, events, queues, workers, jobs, cache, losses, upgradeFrom }: SimFlags,
   { run, write }: SimHost,
 ): SeedSteps {
   for (let seed = first; seed < first + seeds; seed++) {
-    const { figures, fingerprint, failure } = run({ seed, nodes, events, queues, workers, jobs, cache, losses });
+    const { figures, fingerprint, failure } = run({
+      seed,
+      nodes,
+      events,
+      queues,
+      workers,
+      jobs,
+      cache,
+      losses,
+      upgradeFrom,
+    });
     const { faults, ends, ...counts } = figures;
     const shown = Object.entries(counts).map(([name, count]) => [kebabCase(name).replaceAll("-", "_"), count]);
     const line = { seed, hash: fingerprint, ...Object.fromEntries(shown), faults, ends: Object.fromEntries(ends) };
@@ -140,9 +151,10 @@ export function runLedgerSeeds(flags: SimFlags, host: LedgerSimHost): boolean {
 
 /** Like {@link runLedgerSeeds}, but yields after each seed. */
 export function* ledgerSeedSteps(
-  { seed: first, seeds = 1, nodes, events, adversary, changes, json }: SimFlags,
+  { seed: first, seeds = 1, nodes, events, adversary, changes, json, upgradeFrom }: SimFlags,
   { run, command, write }: LedgerSimHost,
 ): SeedSteps {
+  if (upgradeFrom !== undefined) throw new CliError("usage", "--pbft simulates no upgrade: omit --upgrade-from.");
   const startMs = performance.now();
   const hash = new Hash();
   let total = 0;

@@ -32,7 +32,8 @@ export function schedule<Op extends ModelOperation<unknown, unknown>>(
   const arrivals: number[][] = [];
   const observers: number[][] = [];
   const unknownBefore: number[] = [];
-  const [invoked, begun] = [{ next: 0 }, { next: 0 }];
+  const invoked = { next: 0 };
+  const begun = { next: 0 };
   let open: number[] = [];
   for (const [event, { returnedUs }] of answered.entries()) {
     const arrived: number[] = [];

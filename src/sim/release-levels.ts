@@ -1,0 +1,6 @@
+/** The highest feature level of each earlier release, by version. */
+export const releaseLevels: ReadonlyMap<string, number> = new Map([
+  ["0.1.0", 5],
+  ["0.2.0", 7],
+  ["0.3.0", 13],
+]);

@@ -1,0 +1,48 @@
+import type { Prng } from "../../kernel/prng.ts";
+import type { SimNode } from "../nodes/sim-node.ts";
+import type { Upgrade, World } from "../world.ts";
+
+/** The longest pause between two restarts. It lets upgraded nodes lead old ones. */
+const PAUSE_MS = 1_500;
+/** A run with queues covers less time, and its shard should rise while faults still strike. */
+const PAUSE_WITH_QUEUES_MS = 200;
+
+/**
+ * The operator who takes a cluster from an earlier release to this version (rule R7). A node of the earlier release is
+ * today's code, limited to that release's feature level.
+ */
+export class RollingUpgrade implements Upgrade {
+  stage: Upgrade["stage"] = "planned";
+
+  constructor(
+    readonly fromLevel: number,
+    private readonly world: World,
+    private readonly nodes: readonly SimNode[],
+    private readonly random: Prng,
+  ) {}
+
+  /** Restarts the present nodes one after another, regardless of other faults. */
+  begin(): void {
+    this.stage = "rolling";
+    const leaders = this.nodes.filter(({ process }) => process?.host.raft.role === "leader");
+    const others = this.nodes.filter((node) => !leaders.includes(node));
+    const pauseMs = this.world.shardChecks === undefined ? PAUSE_MS : PAUSE_WITH_QUEUES_MS;
+    let delayMs = 0;
+    for (const node of this.world.profile.upgradesLeaderFirst ? [...leaders, ...others] : [...others, ...leaders]) {
+      this.world.scheduler.after(delayMs, 0, () => this.restart(node));
+      delayMs += pauseMs * this.random.next();
+    }
+  }
+
+  /** Restarts all nodes that still run the old release. */
+  finish(): void {
+    this.stage = "finished";
+    for (const node of this.nodes) this.restart(node);
+  }
+
+  private restart(node: SimNode): void {
+    if (node.knownLevel !== this.fromLevel) return;
+    node.crash("process");
+    node.start();
+  }
+}

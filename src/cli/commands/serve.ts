@@ -164,6 +164,10 @@ function checkText({ configuration, configurationFile, plan, probes }: CheckRepo
       return `${index === 0 ? "members " : "        "}  ${id} ${formatHostPort(address)}${self}`;
     }),
     `quorum    ${needed} of ${members.size}: ${survives(members.size - needed)}`,
+    // Up to four nodes, all subsystems survive the same failures.
+    ...(members.size > 4
+      ? ["          That holds for locks and the cache. Queues and the ledger may survive fewer: see `mufakat status`."]
+      : []),
   ];
   return `${lines.join("\n")}\n`;
 }

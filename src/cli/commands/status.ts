@@ -11,6 +11,7 @@ import { backupText } from "./status/backup.ts";
 import { validatorsText } from "./status/ledger.ts";
 import { featureLevelOf, modesText, type NodeModes } from "./status/modes.ts";
 import { redisText } from "./status/redis.ts";
+import { countSpareNodes, type SpareNodes, spareNodesText } from "./status/spare-nodes.ts";
 import { type OutsideReport, type TlsReport, tlsText } from "./status/tls.ts";
 import { clientCommand } from "../support/definition/client-command.ts";
 
@@ -54,9 +55,11 @@ export const statusCommand = clientCommand({
       "its peer port minus 1000. A learner does not vote yet; a leaving node's removal is not yet committed; a " +
       "stopped node serves nothing. Below the table it shows why a node has stopped or is unreachable, the " +
       "feature level, the ledger's validators, the modes of TLS and tokens, the certificates, Redis, and the last backup.",
+    "It also says how many further nodes may fail for locks, queues and the ledger. The weakest shard decides for " +
+      "the queues, which include jobs and SQS. In JSON, a negative count is the number of nodes that a quorum lacks.",
   ],
   json:
-    "{cluster_name, cluster_id, leader, feature_level, last_backup_at_ms, shards, nodes: [{node_id, address, peer_address, membership, " +
+    "{cluster_name, cluster_id, leader, feature_level, last_backup_at_ms, spare_nodes: {locks, cache, queues, ledger}, shards, nodes: [{node_id, address, peer_address, membership, " +
     "reachable, error: {code, message}, role, term, commit_index, applied_index, disk, memory_short, version, repairing, " +
     "damaged_snapshots, stopped, unreached, security: {peer_tls, client_tls, tokens}, feature_level: {current, supported, hold}, " +
     "tls, client_certificate, redis}]}, with null for unknown values",
@@ -70,11 +73,16 @@ export const statusCommand = clientCommand({
     const answering = asked.members.flatMap((member, at) =>
       answers[at]?.status === undefined ? [] : (memberTarget(first, asked, member) ?? []),
     );
+    const spare = await countSpareNodes(
+      answers.flatMap(({ status }) => status ?? []),
+      answering,
+    );
     const colour = usesColour(context.process.stdout, context.environment);
     context.process.stdout.write(
       context.json
-        ? statusJson(asked, leader, nodes, shards)
+        ? statusJson(asked, leader, nodes, shards, spare)
         : statusText(asked, leader, nodes, colour) +
+            spareNodesText(spare) +
             modesText(nodes) +
             (await validatorsText(answering)) +
             tlsText(nodes, Date.now()) +
@@ -169,6 +177,7 @@ function statusJson(
   leader: string | null,
   nodes: readonly NodeRow[],
   shards: readonly ShardRow[],
+  spare: SpareNodes,
 ): string {
   return jsonText({
     cluster_name,
@@ -176,6 +185,7 @@ function statusJson(
     leader,
     feature_level: featureLevelOf(nodes),
     last_backup_at_ms,
+    spare_nodes: spare,
     nodes,
     ...(shards.length > 0 && { shards }),
   });
@@ -226,7 +236,8 @@ function partitionText(nodes: readonly NodeRow[]): string {
   for (const [i, one] of nodes.entries()) {
     for (const other of nodes.slice(i + 1)) {
       if (!one.reachable || !other.reachable) continue;
-      const [out, back] = [one.unreached.includes(other.node_id), other.unreached.includes(one.node_id)];
+      const out = one.unreached.includes(other.node_id);
+      const back = other.unreached.includes(one.node_id);
       const [from, to] = out ? [one, other] : [other, one];
       if (out && back) lines.push(plain`${one.node_id} and ${other.node_id} cannot reach each other`);
       else if (out || back) lines.push(plain`${from.node_id} cannot reach ${to.node_id}`);

@@ -1,6 +1,6 @@
 import type { JobCommand } from "../../jobs/commands.ts";
 import type { Claim, JobKey, NewJob } from "../../jobs/fields.ts";
-import { MOMENT_LEVEL } from "../../kernel/feature-level.ts";
+import { FEATURE_LEVEL, MOMENT_LEVEL } from "../../kernel/feature-level.ts";
 import type { Prng } from "../../kernel/prng.ts";
 import type { QueueCommand } from "../../queue/commands.ts";
 import type { QueueResult } from "../../queue/results.ts";
@@ -32,8 +32,8 @@ export class JobClient implements CommandSource {
   constructor(
     readonly id: number,
     private readonly random: Prng,
-    private readonly level: () => number,
     private readonly wallMs: () => number,
+    private readonly level: () => number = () => FEATURE_LEVEL,
   ) {
     this.numbers = new RequestNumbers(id, random);
   }

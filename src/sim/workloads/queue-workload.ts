@@ -82,7 +82,7 @@ export class QueueWorkload {
       start(CLIENT_LEVEL, WORKERS, (id) => new WorkerClient(id, random, level));
       start(SQS_LEVEL, 1, (id) => new SqsClient(id, random, level));
     }
-    if (parts.jobs) start(JOBS_LEVEL, WORKERS, (id) => new JobClient(id, random, level, wallMs));
+    if (parts.jobs) start(JOBS_LEVEL, WORKERS, (id) => new JobClient(id, random, wallMs, level));
   }
 
   /** Number of requests in flight. */

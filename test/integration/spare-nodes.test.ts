@@ -32,7 +32,7 @@ test.each([
     const victims = [...new Set([...(await shards())[0]!.in_sync!, ...nodes.ids])].filter((id) => id !== "node1");
     const uses = {
       locks: () => client.call("locks.acquire", { lock_name: crypto.randomUUID(), owner: "test" }),
-      cache: () => client.cache().set(crypto.randomUUID(), 1),
+      cache: () => client.cache(crypto.randomUUID()).set(1),
       queues: () => Promise.all(Array.from({ length: 8 }, (_, at) => client.queue(queueOn(at + 1)).publish(1))),
       ledger: () => client.ledger.submit({}),
     };

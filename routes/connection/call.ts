@@ -6,7 +6,7 @@ import type { Requester, Run } from "../../src/server/dispatch/handler.ts";
 import type { Dispatcher } from "../../src/server/dispatch/dispatcher.ts";
 import type { Endpoint, Exchange } from "../../src/server/dispatch/exchange.ts";
 import { isObject, type RawInput, validated } from "../../src/server/dispatch/validate.ts";
-import type { Doubt } from "./doubt.ts";
+import type { OldFrameDetector } from "./old-frame-detector.ts";
 import type { RequestFrame } from "./frames.ts";
 
 /** An operation as connections offer it. */
@@ -26,7 +26,7 @@ export interface CallHost {
   readonly token: string | undefined;
   readonly requester: Requester | undefined;
   readonly hasTls: boolean;
-  readonly doubt: Doubt | undefined;
+  readonly doubt: OldFrameDetector | undefined;
   /** @throws {ApiError} if the connection refuses the call */
   check(call: Call, name: string): void;
   /** Sends the final reply, or the interim one if the call has no status yet. */

@@ -13,7 +13,7 @@ import type { Dispatcher } from "../../src/server/dispatch/dispatcher.ts";
 import type { ClientLimit } from "../../src/server/telemetry/http-statistics.ts";
 import { Call, type CallEndpoint, type CallHost, errorReply } from "./call.ts";
 import { CallTable } from "./call-table.ts";
-import { Doubt } from "./doubt.ts";
+import { OldFrameDetector } from "./old-frame-detector.ts";
 import { ProtocolError, readHello, RequestFrame } from "./frames.ts";
 import { Outbox } from "./outbox.ts";
 import { type FrameTarget, Throttle } from "./throttle.ts";
@@ -54,7 +54,7 @@ export class Connection implements SocketHandler, CallHost, FrameTarget {
   readonly dispatcher: Dispatcher;
   token: string | undefined;
   requester: Requester | undefined;
-  readonly doubt: Doubt | undefined;
+  readonly doubt: OldFrameDetector | undefined;
   private state: "greeting" | "verifying" | "open" | "stopping" | "closed" = "greeting";
   /** The calls whose final reply has not been written. */
   private readonly calls = new CallTable();
@@ -77,7 +77,7 @@ export class Connection implements SocketHandler, CallHost, FrameTarget {
   ) {
     this.dispatcher = host.dispatcher;
     const { absences } = this.dispatcher;
-    this.doubt = absences && new Doubt(absences, socket, (isProbing) => this.throttle?.readAhead(isProbing));
+    this.doubt = absences && new OldFrameDetector(absences, socket, (isProbing) => this.throttle?.readAhead(isProbing));
     this.throttle = this.dispatcher.intake && new Throttle(this.dispatcher.intake, socket, this);
     const slowReader = (): void => this.reject(closeCodes.limit, "the client does not read its replies", "maxStallMs");
     this.outbox = new Outbox(

@@ -1,7 +1,7 @@
 import * as bullmq from "bullmq";
 import { backendAccessOf } from "../client/backend-access.ts";
 import type { Cluster } from "../client/cluster.ts";
-import { detached } from "../client/context.ts";
+import { deferCallback } from "../client/context.ts";
 import type { MufakatError } from "../client/errors.ts";
 import type { JobCommand } from "../jobs/commands.ts";
 import type { AnswerOf, JobQuestion } from "../jobs/questions.ts";
@@ -138,7 +138,7 @@ export class Session {
   private readonly onAttemptFailed = (cause: MufakatError, prefix: string): void => {
     if (this.signal.aborted || this.pending === 0 || !this.prefixes.has(prefix)) return;
     const error = this.outages.failed(cause, performance.now());
-    if (error !== undefined) detached(this.onOutage)(error);
+    if (error !== undefined) deferCallback(this.onOutage)(error);
   };
 
   private linkTo(prefix: string): JobLink {

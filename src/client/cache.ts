@@ -2,7 +2,7 @@ import { cacheRoutes } from "./api/cache.ts";
 import { limits } from "./api/limits.ts";
 import type { Loader } from "./cache/fill.ts";
 import { type LoadOptions, Loads } from "./cache/loads.ts";
-import { jsonOf, unlessMiss } from "./cache/replies.ts";
+import { requireJsonValue, unlessMiss } from "./cache/replies.ts";
 import type { Caller, RequestOptions } from "./caller.ts";
 import { inRange, type MufakatError } from "./errors.ts";
 import { RawJson } from "./json.ts";
@@ -161,7 +161,7 @@ function cacheKey<T>(caller: Caller, loads: Loads, key: string): CacheKey<T> {
       const options = readOptions("cache.read", given, requestOptions);
       const found = await caller.call("cache.read", { key }, options).catch(unlessMiss);
       if (found === undefined) return undefined;
-      const json = jsonOf(found);
+      const json = requireJsonValue(found);
       const value = caller.parse(json) as T;
       return { value, text: json.text, version: found.version, expiresInMs: found.expires_in_ms };
     },
@@ -171,7 +171,7 @@ function cacheKey<T>(caller: Caller, loads: Loads, key: string): CacheKey<T> {
         const route = caller.hasParser ? undefined : parsedRead;
         const found = await caller.call("cache.read", { key }, { ...options, route });
         // The short form answers a miss with neither data nor content.
-        const data: unknown = found.content ? jsonOf(found) : found.data;
+        const data: unknown = found.content ? requireJsonValue(found) : found.data;
         return (data instanceof RawJson ? caller.parse(data) : data) as T;
       } catch (error) {
         return unlessMiss(error as MufakatError);
@@ -193,7 +193,7 @@ function cacheKey<T>(caller: Caller, loads: Loads, key: string): CacheKey<T> {
       const options = readOptions("cache.getOrLoad", given, loadOptions);
       const found = await loads.getOrLoad(key, loader, ttlOf(options), options);
       // The loader's caller also gets the parsed JSON, so that a Date has the same type on a miss as on a hit.
-      return (found && caller.parse(jsonOf(found))) as T;
+      return (found && caller.parse(requireJsonValue(found))) as T;
     },
   };
 }

@@ -1,7 +1,7 @@
 import { type CacheMethods, cacheMethods } from "./cache.ts";
 import type { Caller, CallOptions, CloseOptions, RequestOptions } from "./caller.ts";
 import type { ConnectionState } from "./connection-watch.ts";
-import { bindContext, detached } from "./context.ts";
+import { bindContext, deferCallback } from "./context.ts";
 import { asyncDispose } from "./dispose.ts";
 import { readInput } from "./inputs.ts";
 import { type LedgerMethods, ledgerMethods } from "./ledger.ts";
@@ -90,7 +90,7 @@ export function clusterOver(caller: Caller, nearCache?: NearCacheOptions): Clust
         const name = readText(operation, "The operation") as typeof operation;
         const options = readOptions("call", given, callOptions);
         const onSend = bindContext(options.onSend);
-        const onWaiting = options.onWaiting && detached(options.onWaiting);
+        const onWaiting = options.onWaiting && deferCallback(options.onWaiting);
         return caller.callUntilClosing(name, readInput(name, input) as typeof input, { ...options, onSend, onWaiting });
       } catch (error) {
         return Promise.reject(error);

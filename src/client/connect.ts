@@ -4,7 +4,7 @@ import { Caller, type TraceHook } from "./caller.ts";
 import { type Clock, systemClock } from "./clock.ts";
 import { type Cluster, clusterOver } from "./cluster.ts";
 import type { ConnectionState } from "./connection-watch.ts";
-import { bindContext, detached } from "./context.ts";
+import { bindContext, deferCallback } from "./context.ts";
 import { inRange, MufakatError } from "./errors.ts";
 import { type FileContents, isFileContents, readFileText, readPem } from "./file-contents.ts";
 import { httpTransport } from "./http-transport.ts";
@@ -122,9 +122,9 @@ export function connect(
       transport: transportOf(isShared ? { ...options, transport: options.transport ?? "http" } : options, clock),
       // A span needs the context of its call, but what the hook enters must not stay in that context.
       trace: trace && ((operation, call) => bindContext(trace)(operation, call)),
-      onConnectionChange: options.onConnectionChange && detached(options.onConnectionChange),
+      onConnectionChange: options.onConnectionChange && deferCallback(options.onConnectionChange),
     });
-    caller.on("replaced", detached(onClusterReplaced));
+    caller.on("replaced", deferCallback(onClusterReplaced));
     return caller;
   };
   if (isWorkerd) return perRequest(create);

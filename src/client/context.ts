@@ -14,7 +14,7 @@ export function bindContext<Handler extends ((...args: never[]) => unknown) | un
 }
 
 /** Calls the application's callback in a microtask, so that it cannot disturb the client by throwing or calling back. */
-export function detached<Args extends unknown[]>(callback: (...args: Args) => unknown): (...args: Args) => void {
+export function deferCallback<Args extends unknown[]>(callback: (...args: Args) => unknown): (...args: Args) => void {
   const bound = bindContext(callback);
   return (...args) => {
     Promise.resolve()

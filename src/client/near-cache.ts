@@ -4,7 +4,7 @@ import { limits } from "./api/limits.ts";
 import type { CacheEntry, CacheKey } from "./cache.ts";
 import type { Loader } from "./cache/fill.ts";
 import type { LoadOptions } from "./cache/loads.ts";
-import { jsonOf, unlessMiss } from "./cache/replies.ts";
+import { requireJsonValue, unlessMiss } from "./cache/replies.ts";
 import { Lenders, momentOf } from "./cache/lenders.ts";
 import type { Caller, RequestOptions } from "./caller.ts";
 import { inRange, type MufakatError } from "./errors.ts";
@@ -189,7 +189,7 @@ export class NearCache {
     const reply = await (
       this.borrow("cache.borrow", key, options) ?? this.caller.call("cache.read", { key }, options)
     ).catch(unlessMiss);
-    return reply && { text: jsonOf(reply).text, version: reply.version, expiresInMs: reply.expires_in_ms };
+    return reply && { text: requireJsonValue(reply).text, version: reply.version, expiresInMs: reply.expires_in_ms };
   }
 
   /** @returns undefined if no loan is to be had */

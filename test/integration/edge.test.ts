@@ -6,7 +6,7 @@ import { connect } from "../../src/client/index.ts";
 import { eventually } from "../support/eventually.ts";
 import { freePorts } from "../support/free-ports.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";
-import { type Ask, send, token, works } from "../support/runtimes/gateway-tour.ts";
+import { type Ask, send, token, expectGatewayWorks } from "../support/runtimes/gateway-tour.ts";
 
 let cluster: ProcessCluster;
 
@@ -19,7 +19,7 @@ afterAll(() => cluster[Symbol.asyncDispose]());
 describe("the edge gateway", () => {
   test("forwards requests to the cluster", async () => {
     const gateway = createGateway({ nodes: cluster.ids.map((id) => cluster.url(id)), token, hosts: [] });
-    await works((path, init) => gateway.request(path, init), "by-request");
+    await expectGatewayWorks((path, init) => gateway.request(path, init), "by-request");
   });
 
   test("reads a token and challenges a client as a node does", async () => {
@@ -60,7 +60,7 @@ describe("the edge gateway", () => {
   test("retries the request on the next node when a node does not answer", async () => {
     const [port = 0] = freePorts(1);
     const gateway = createGateway({ nodes: [`http://127.0.0.1:${port}`, cluster.url("node2")], token, hosts: [] });
-    await works((path, init) => gateway.request(path, init), "by-next");
+    await expectGatewayWorks((path, init) => gateway.request(path, init), "by-next");
     const alone = createGateway({ nodes: [`http://127.0.0.1:${port}`], token, hosts: [] });
     const ask: Ask = (path, init) => alone.request(path, init);
     expect((await send(ask, "GET", "/locks"))[0]).toBe(503);

@@ -5,7 +5,7 @@ import { eventually } from "../support/eventually.ts";
 import { defaultProgram, ProcessCluster, type Program } from "../support/cluster/process-cluster.ts";
 import { RedisServer } from "../support/redis/redis-server.ts";
 import { executableOf, releases } from "../support/releases/releases.ts";
-import { caller } from "../support/releases/upgrade/handles.ts";
+import { retryingCaller } from "../support/releases/upgrade/handles.ts";
 import { has } from "../support/needs.ts";
 
 const first = releases[0]!;
@@ -21,7 +21,7 @@ async function restart(cluster: ProcessCluster, program: Program, flags: Record<
 // Rule R7.
 test("a held level refuses newer features until the hold is lifted, and a late hold is logged", async () => {
   await using cluster = await ProcessCluster.start({ size: 1, startOnly: [] });
-  const call = caller(cluster.client("node1"));
+  const call = retryingCaller(cluster.client("node1"));
   await restart(cluster, defaultProgram(), HOLD);
   const refused = await cluster.client("node1").call("POST", "/queue/q?request_id=1:1:1", { body: "refused" });
   expect(JSON.stringify(refused.body)).toMatch(/feature_level.*--hold-level/);
@@ -36,7 +36,7 @@ test("a held level refuses newer features until the hold is lifted, and a late h
 test("below its feature level a worker is served without its name and its failures, and gains both later", async () => {
   await using cluster = await ProcessCluster.start({ size: 1, startOnly: [] });
   const client = cluster.client("node1");
-  const call = caller(client);
+  const call = retryingCaller(client);
   const worker = { name: "web-1", capacity: 2 };
   const subscribe = async () => {
     await call("POST", "/queue/q", "x");
@@ -63,7 +63,7 @@ test.if(has("history", "redis-server"))(
     await using redis = await RedisServer.start();
     const [program, flags] = [[executableOf(first)], ["--queue-store", "redis", "--redis", redis.url]];
     await using cluster = await ProcessCluster.start({ size: 1, program, flags });
-    const call = caller(cluster.client("node1"));
+    const call = retryingCaller(cluster.client("node1"));
     await cluster.featureLevelRaised();
     await restart(cluster, defaultProgram(), HOLD);
     for (const number of [1, 2]) await call("POST", `/queue/q?request_id=1:${number}:1`, number);

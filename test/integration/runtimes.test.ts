@@ -10,7 +10,7 @@ import { ProcessCluster, SLOW_HEARTBEATS } from "../support/cluster/process-clus
 import { codeBlocks, readPage } from "../support/docs/manual.ts";
 import { eventually } from "../support/eventually.ts";
 import { freePorts } from "../support/free-ports.ts";
-import { send, token, works } from "../support/runtimes/gateway-tour.ts";
+import { send, token, expectGatewayWorks } from "../support/runtimes/gateway-tour.ts";
 import { LossyRelay } from "../support/runtimes/lossy-relay.ts";
 import { buildPackage, bundle, DENO, installedNodes, Server } from "../support/runtimes/runtimes.ts";
 import type { scenarios } from "../support/runtimes/scenarios.ts";
@@ -177,9 +177,9 @@ describe.each(["Bun", "Deno", "workerd"])("the gateway under %s", (runtime) => {
 
   test("forwards requests, also while its first node is down", async () => {
     await relay.start();
-    await works(gateway.fetch, crypto.randomUUID());
+    await expectGatewayWorks(gateway.fetch, crypto.randomUUID());
     relay.stop();
-    await works(gateway.fetch, crypto.randomUUID());
+    await expectGatewayWorks(gateway.fetch, crypto.randomUUID());
   });
 
   test.each([false, true])("answers 504 to a write whose reply is lost (port refuses: %p)", async (thenRefuses) => {

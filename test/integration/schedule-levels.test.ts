@@ -4,7 +4,7 @@ import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 import { has } from "../support/needs.ts";
 import { RedisServer } from "../support/redis/redis-server.ts";
 import { executableOf, releases } from "../support/releases/releases.ts";
-import { caller } from "../support/releases/upgrade/handles.ts";
+import { retryingCaller } from "../support/releases/upgrade/handles.ts";
 
 const release = releases.find(({ version }) => version === "0.2.0")!;
 const NEWER = [{ every: 3_600 }, { cron: "@yearly", overlap: "skip" }];
@@ -17,7 +17,7 @@ test.if(has("history", "redis-server")).each(["embedded", "redis"])(
     const flags = redis ? ["--queue-store", "redis", "--redis", redis.url] : [];
     await using cluster = await ProcessCluster.start({ size: 1, startOnly: [], flags });
     const client = cluster.client("node1");
-    const call = caller(client);
+    const call = retryingCaller(client);
     cluster.startNode("node1", { "--hold-level": String(release.level) });
     await cluster.ready("node1");
     for (const timing of NEWER) {

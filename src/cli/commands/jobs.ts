@@ -6,7 +6,7 @@ import { allPages } from "../support/cluster/cluster-client.ts";
 import { clientCommand } from "../support/definition/client-command.ts";
 import { fieldFlag, numberFlag } from "../support/definition/flags.ts";
 import { plain, shortDuration, tableText } from "../support/streams/output.ts";
-import { cut, onOneLine } from "./queue/inspect.ts";
+import { truncateCell, onOneLine } from "./queue/inspect.ts";
 
 const PAGE = 500;
 
@@ -54,10 +54,10 @@ function failuresText(context: CliContext, { queue, failures }: Output<"jobs.fai
   if (failures.length === 0) return plain`${queue} has no failed jobs\n`;
   const rows = failures.map(({ id, name, attempts, failed_at_ms: atMs, reason }) => [
     id,
-    cut(name),
+    truncateCell(name),
     String(attempts),
     new Date(atMs).toISOString(),
-    cut(onOneLine(reason)),
+    truncateCell(onOneLine(reason)),
   ]);
   return tableText(context, ["id", "name", "attempts", "failed at", "reason"], rows);
 }

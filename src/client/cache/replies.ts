@@ -6,7 +6,7 @@ export function unlessMiss(error: MufakatError): undefined {
   if (error.code !== "absent" && error.code !== "lost") throw error;
 }
 
-export function jsonOf({ data, content }: Pick<Output<"cache.read">, "data" | "content">): RawJson {
+export function requireJsonValue({ data, content }: Pick<Output<"cache.read">, "data" | "content">): RawJson {
   if (data !== undefined) return data;
   throw new MufakatError("bad_reply", `The value is ${content?.type}, not JSON: use cluster.call("cache.read").`);
 }

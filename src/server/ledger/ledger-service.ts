@@ -21,7 +21,7 @@ import type { OwnKeyClaim } from "./key-claim.ts";
 import type { OwnKeys } from "./own-keys.ts";
 import type { PastLedgers } from "./past-ledgers.ts";
 import { refusalError } from "./refusals.ts";
-import type { Silence } from "./silence.ts";
+import type { SigningPolicy } from "./silence.ts";
 import { LedgerTexts } from "./texts.ts";
 
 /** A client's request to append an entry. */
@@ -58,7 +58,7 @@ export class LedgerService {
     private readonly checks: SignatureChecks,
     /** Undefined unless the node runs with `--chaos`. */
     readonly adversaries: Adversaries | undefined,
-    private readonly silence: Pick<Silence, "isClosed" | "reason">,
+    private readonly silence: Pick<SigningPolicy, "isClosed" | "reason">,
     private readonly ownKeys?: Pick<OwnKeys, "present">,
     readonly claim?: Pick<OwnKeyClaim, "tick">,
   ) {}

@@ -22,7 +22,7 @@ import { type Adversaries, LedgerService } from "./ledger-service.ts";
 import { OwnKeys } from "./own-keys.ts";
 import { ledgerPath } from "./ledger-files.ts";
 import { sha256 } from "./sha256.ts";
-import { Silence } from "./silence.ts";
+import { SigningPolicy } from "./silence.ts";
 import { systemClock } from "../../io/clocks.ts";
 import type { NodeContext } from "../subsystem.ts";
 
@@ -57,7 +57,7 @@ export function openValidator(
   const isGenesisKey = genesis.keys.some((key) => key.toHex() === own.key);
   const mayFollowOthers = hasJoined || genesis.predecessor !== undefined;
   const claim = isGenesisKey ? new OwnKeyClaim(own, mayFollowOthers, { group, control, log }) : undefined;
-  const silence = new Silence(identity, control, isReplacement, owner.clusterId, claim);
+  const silence = new SigningPolicy(identity, control, isReplacement, owner.clusterId, claim);
   const mark = marker(identity.secretsPath, log);
   const signing = (): void => mark(ownKeys.present.publicKey);
   const silenced = (): void => {

@@ -7,7 +7,7 @@ import { isCreatedAfter, isMarkedUsed, USED } from "./key-use.ts";
 /** Begins the notice of a closed ledger. */
 export const CLOSED = "The ledger is closed";
 
-export class Silence {
+export class SigningPolicy {
   private readonly wasUsed: boolean;
   private closure = { restoredAtMs: 0, isClosed: false };
 

@@ -13,7 +13,7 @@ export async function send(ask: Ask, method: string, path: string, body?: string
 }
 
 /** Uses a lock, a queue and a key of this name through a gateway. */
-export async function works(ask: Ask, name: string): Promise<void> {
+export async function expectGatewayWorks(ask: Ask, name: string): Promise<void> {
   expect((await ask("/locks")).status).toBe(401);
   const [granted, grant] = await send(ask, "POST", `/lock/${name}?owner=a&ttl=60`);
   expect([granted, JSON.parse(grant)]).toEqual([200, expect.objectContaining({ status: "acquired", owner: "a" })]);

@@ -1,6 +1,6 @@
 /** Rule Q5, with a manual clock. */
 import { describe, expect, test } from "bun:test";
-import { Doubt } from "../../../routes/connection/doubt.ts";
+import { OldFrameDetector } from "../../../routes/connection/old-frame-detector.ts";
 import { limits } from "../../../src/kernel/limits.ts";
 import { Absences, TICK_MS } from "../../../src/server/dispatch/absences.ts";
 
@@ -33,7 +33,11 @@ function node() {
     return { request, sender: absences.senderOf(request) };
   };
   const pings: string[] = [];
-  const doubt = new Doubt(absences, { send: () => 1, close() {}, ping: (payload) => void pings.push(payload) });
+  const doubt = new OldFrameDetector(absences, {
+    send: () => 1,
+    close() {},
+    ping: (payload) => void pings.push(payload),
+  });
   const isFrameOld = (): boolean => {
     doubt.frameReceived();
     doubt.frameStarted();

@@ -17,7 +17,7 @@ import {
   writeGenesis,
 } from "../../../src/server/ledger/genesis.ts";
 import { markUsed } from "../../../src/server/ledger/key-use.ts";
-import { CLOSED, Silence } from "../../../src/server/ledger/silence.ts";
+import { CLOSED, SigningPolicy } from "../../../src/server/ledger/silence.ts";
 
 const root = mkdtempSync(join(tmpdir(), "mufakat-successor-"));
 afterAll(() => rmSync(root, { recursive: true }));
@@ -66,7 +66,7 @@ test("a node with a used key falls silent only once it can tell whether its ledg
   const identity = readLedgerIdentity(join(root, "first/genesis.json"), join(root, "first/a.secrets.json"), "a");
   markUsed(identity.secretsPath, identity.keys.publicKey);
   const control = { appliedIndex: 0, restoredAtMs: 0 };
-  const silence = new Silence(identity, control, false, "cluster");
+  const silence = new SigningPolicy(identity, control, false, "cluster");
   expect(silence.maySign()).toBeUndefined();
   control.appliedIndex = 1;
   expect([silence.maySign(), silence.reason]).toEqual([false, expect.stringContaining("ledger rotate")]);

@@ -42,8 +42,8 @@ export const peekCommand = clientCommand({
       String(message.priority),
       message.due_in_ms === 0 ? "" : shortDuration(message.due_in_ms),
       message.dead_reason ?? "",
-      ...(hasReasons ? [cut(onOneLine(message.reason ?? ""))] : []),
-      cut(jsonLine(message.data)),
+      ...(hasReasons ? [truncateCell(onOneLine(message.reason ?? ""))] : []),
+      truncateCell(jsonLine(message.data)),
     ]);
     const head = [
       "id",
@@ -183,6 +183,6 @@ export function onOneLine(text: string): string {
   return text.replaceAll(/\s+/g, " ").trim();
 }
 
-export function cut(data: string): string {
+export function truncateCell(data: string): string {
   return data.length > SHOWN_CHARACTERS ? `${data.slice(0, SHOWN_CHARACTERS)}…` : data;
 }

@@ -23,7 +23,7 @@ interface Message {
 const HOUR = 3_600;
 
 /** Repeats a request that had no effect because a group was electing its leader. */
-export function caller(node: NodeClient) {
+export function retryingCaller(node: NodeClient) {
   return async <Body>(method: string, path: string, body?: unknown, headers: Record<string, string> = {}) => {
     for (let tries = 1; ; tries++) {
       const reply = await node.call<Body>(method, path, { body, headers });
@@ -35,7 +35,7 @@ export function caller(node: NodeClient) {
 
 /** A session with a lock, a grant under an idempotency key, a delivery, dedupe ids, a delay and a schedule. */
 export async function basicHandles(node: NodeClient, name: string): Promise<Handles> {
-  const call = caller(node);
+  const call = retryingCaller(node);
   const queue = `/queue/${name}`;
   const { session } = await call<{ session: string }>("POST", `/session?ttl=${HOUR}`);
   const { fencing_token } = await call<{ fencing_token: number }>("POST", `/lock/${name}`, { session });
@@ -70,7 +70,7 @@ export async function basicHandles(node: NodeClient, name: string): Promise<Hand
 
 /** A request id, and a subscription with one delivery that its worker holds and one that it missed. */
 export async function workerHandles(node: NodeClient, name: string, client: number): Promise<Handles> {
-  const call = caller(node);
+  const call = retryingCaller(node);
   const queue = `/queue/${name}-work`;
   const publish = (number: number) => call<Message>("POST", `${queue}?request_id=${client}:${number}:1`, number);
   const subscribe = (fields: object) =>
@@ -92,7 +92,7 @@ export async function workerHandles(node: NodeClient, name: string, client: numb
 
 /** A token with grants, and a revoked one. */
 export async function tokenHandles(cluster: ProcessCluster, name: string): Promise<Handles> {
-  const call = caller(cluster.client("node1"));
+  const call = retryingCaller(cluster.client("node1"));
   const create = () =>
     call<{ id: string; token: string }>("POST", "/tokens", { role: "writer", allow: [`locks:${name}`], expires: HOUR });
   const kept = await create();
@@ -101,7 +101,7 @@ export async function tokenHandles(cluster: ProcessCluster, name: string): Promi
   return {
     async check() {
       for (const id of cluster.runningIds) {
-        await caller(cluster.client(id, kept.token))("GET", `/lock/${name}`);
+        await retryingCaller(cluster.client(id, kept.token))("GET", `/lock/${name}`);
         expect((await cluster.client(id, kept.token).inspect("other")).status).toBe(403);
         expect((await cluster.client(id, revoked.token).inspect(name)).status).toBe(401);
       }

@@ -22,7 +22,15 @@ import {
 } from "../../cluster/process-cluster.ts";
 import { adoptKeys } from "../recorded-data.ts";
 import { executableOf, isAfterFirst, isAfterSecond, type Release } from "../releases.ts";
-import { basicHandles, caller, type Handles, jobHandles, sqsHandles, tokenHandles, workerHandles } from "./handles.ts";
+import {
+  basicHandles,
+  retryingCaller,
+  type Handles,
+  jobHandles,
+  sqsHandles,
+  tokenHandles,
+  workerHandles,
+} from "./handles.ts";
 import { DEADLINE_MS, jobLoad, type Load, sqsLoad, startLoads } from "./load.ts";
 
 /**
@@ -110,7 +118,7 @@ async function continueLedger(cluster: ProcessCluster, commands: Commands): Prom
   await until("every node votes", votes);
   const check = async () => {
     for (const id of cluster.runningIds) {
-      expect(await caller(cluster.client(id))("GET", `/pbft/log/${sequence}`)).toMatchObject({ digest });
+      expect(await retryingCaller(cluster.client(id))("GET", `/pbft/log/${sequence}`)).toMatchObject({ digest });
     }
   };
   return { check, spend: check };

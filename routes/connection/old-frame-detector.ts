@@ -26,7 +26,7 @@ interface Probe extends PromiseWithResolvers<void> {
  * The node also stops reading a socket when it lacks memory. A write's cancel may then be stuck behind megabytes of
  * other frames. Refusing such writes would starve a throttled producer, so they wait for a pong instead.
  */
-export class Doubt {
+export class OldFrameDetector {
   /** Whether the frame that started last may have been sent before the node's pause or isolation ended. */
   isOld = false;
   private pings = 0;

@@ -1,5 +1,6 @@
 // Moves a batch of jobs: it copies them, reads the copies back, and only then removes the originals.
 import { MufakatError } from "../../client/errors.ts";
+import { noteTargetWrites } from "./lost-writes.ts";
 import { locate, type Obstacle, relativesOf, type Route, translate } from "./routes.ts";
 import { readJobs, readParts, resumedEarly, type Store, type StoredJob, type WholeJob } from "./store.ts";
 
@@ -66,6 +67,7 @@ export async function moveBatch(routes: readonly Route[], route: Route, jobs: re
     }),
   );
   const arrived = outcomes.filter(({ obstacle }) => obstacle === undefined).map(({ original }) => original);
+  await noteTargetWrites(route);
   await dropOriginals(route, arrived);
   route.journal.forget(originals);
   route.moved += arrived.filter((job) => !isFinished(job)).length;

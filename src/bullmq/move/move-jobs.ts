@@ -5,6 +5,7 @@ import { checkBullmqVersion } from "../version.ts";
 import { checkArguments, openRoutes } from "./arguments.ts";
 import { isFinished, moveBatch } from "./copy.ts";
 import { decideFlows, isUndecided, moveOwed } from "./flows.ts";
+import { checkWrites } from "./lost-writes.ts";
 import { pauseAll, resumeAll } from "./pauses.ts";
 import type { Obstacle, Route } from "./routes.ts";
 import { moveScheduler } from "./schedulers.ts";
@@ -61,10 +62,6 @@ export async function moveJobs(pairs: readonly QueuePair[], options: MoveOptions
   const reports = await Promise.all(routes.map(buildReport));
   await resumeAll(routes);
   return reports;
-}
-
-async function checkWrites(routes: readonly Route[]): Promise<void> {
-  for (const store of routes.flatMap(({ from, to }) => [from, to])) await store.checkWrites?.();
 }
 
 async function moveAll(routes: readonly Route[], notify: Notify): Promise<void> {

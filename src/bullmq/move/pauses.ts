@@ -3,6 +3,7 @@
 import { createHash, randomUUID } from "node:crypto";
 import { MufakatError } from "../../client/errors.ts";
 import { JOURNAL_FIELDS } from "./copy-journal.ts";
+import { expectTargetWrites, forgetTargetWrites } from "./lost-writes.ts";
 import { WRITE_COUNT } from "./redis-scripts.ts";
 import type { Route } from "./routes.ts";
 import type { Meta, Store } from "./store.ts";
@@ -27,6 +28,7 @@ export async function pauseAll(routes: readonly Route[]): Promise<void> {
   );
   for (const { route, source, target } of metas) {
     route.wasInterrupted = MOVE in source || MOVE in target;
+    expectTargetWrites(route, source);
     await route.journal.load(source, target);
     const mark = source[MOVED_TO] || randomUUID();
     await route.from.backend.setQueueMeta({ [MOVE]: move, [STAYS_PAUSED]: Number(isPaused(source)), [MOVED_TO]: mark });
@@ -38,6 +40,7 @@ export async function pauseAll(routes: readonly Route[]): Promise<void> {
 }
 
 export async function resumeAll(routes: readonly Route[]): Promise<void> {
+  await forgetTargetWrites(routes);
   for (const { backend } of [...routes.map(({ to }) => to), ...routes.map(({ from }) => from)]) {
     if ((await backend.getQueueMetaField(STAYS_PAUSED)) === "0") await backend.pause(false);
     await backend.removeQueueMetaFields([MOVE, STAYS_PAUSED, WRITE_COUNT, ...JOURNAL_FIELDS]);

@@ -1,5 +1,6 @@
 // A scheduler moves as it is stored, so it keeps its count and its rhythm. Its next job then moves like any other.
 import { inspect, isFinished, refused } from "./copy.ts";
+import { noteTargetWrites } from "./lost-writes.ts";
 import type { Obstacle, Route } from "./routes.ts";
 import type { Store, StoredJob, StoredScheduler } from "./store.ts";
 
@@ -32,6 +33,7 @@ export async function moveScheduler(routes: readonly Route[], route: Route, id: 
 
   // An application that has started on the target has set the scheduler there, with a next job of its own.
   const isSuperseded = (await to.readScheduler(id))?.nextMs !== scheduler.nextMs;
+  await noteTargetWrites(route);
   if (isSuperseded && job?.state === "delayed" && job.json.attemptsStarted === 0 && job.atMs > Date.now()) {
     await from.drop([{ id: jobId, stamp: job.stamp, maxPending: 0 }]);
   }

@@ -62,7 +62,7 @@ export interface Store {
   readonly kind: "redis" | "mufakat";
   readonly backend: IQueueBackend;
   /** Only Redis counts the move's writes. */
-  readonly writeCount?: number;
+  writeCount?: number;
   /** @throws if the store cannot take part in a move */
   prepare(): Promise<void>;
   /** @throws if the store has lost a confirmed write of this move. A cluster cannot. */

@@ -438,6 +438,35 @@ describeMoves("a Redis that returns to a snapshot", DIRECTIONS, () => {
       ["parent"],
     ]);
   });
+
+  test.each(["job", "scheduler"])("while the move is dead never loses a %s unreported", async (kind) => {
+    for (let last = 1, isWhole = false; !isWhole; last++) {
+      if (kind === "job") await source.a.add("only", {});
+      else await source.a.upsertJobScheduler("only", { pattern: "0 9 1 1 *" });
+      const restore = await snapshot();
+      await moveUntil(source.pairsTo(target), (writes) => {
+        isWhole = DROP.test(writes.at(-1)!);
+        return isWhole || writes.length === last;
+      });
+      await restore();
+      const refusal = await refusalOf(move());
+      expect((await move()).left).toEqual([]);
+      const counts = [await target.a.count(), await target.a.getJobSchedulersCount()];
+      if (target.kind !== "redis" || !refusal.includes("Redis has lost writes"))
+        expect([last, ...counts]).toEqual([last, 1, kind === "job" ? 0 : 1]);
+      await target.a.removeJobScheduler("only");
+      await target.a.drain(true);
+    }
+  });
+
+  test("after the move has ended is told that its job was probably copied", async () => {
+    await source.a.add("only", {});
+    const restore = await snapshot();
+    await move();
+    await restore();
+    const copied = { reason: "id_taken", message: expect.stringContaining("probably a copy") };
+    expect((await move()).left).toMatchObject(source.kind === "redis" ? [copied] : []);
+  });
 });
 
 describeMoves("queues", DIRECTIONS, () => {

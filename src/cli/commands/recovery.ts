@@ -46,6 +46,11 @@ function parseToken(input: string): number {
   throw new StartError(`--tokens-above must be a whole number up to ${MAX_EARLIER_TOKEN}, not "${input}".`);
 }
 
+function parseReplicas(input: string): number {
+  if (input === "3" || input === "5") return Number(input);
+  throw new StartError(`--queue-replicas must be 3 or 5, not "${input}".`);
+}
+
 interface NewNode {
   readonly nodeId: string;
   readonly dataDirectory: string;
@@ -178,11 +183,24 @@ export const restoreCommand = command({
     ledger: textFlag('Output of "mufakat ledger export", for a backup without a ledger; needs --genesis', "FILE"),
     ...dataFlags,
     cluster: nameFlag("--cluster", "Name of the new cluster (default: unchanged)", "NAME"),
+    queueReplicas: optionalFlag(
+      "Replicas per queue: 3 or 5 (default: 5 if the backup's queues were on five nodes, else 3)",
+      "N",
+      parseReplicas,
+    ),
     tokensAbove: tokensAboveFlag,
     keepAccessTokens: keepAccessTokensFlag,
   },
   async run(context, file) {
-    const { check, cluster: clusterName, tokensAbove, keepAccessTokens, genesis, ledger } = context.flags;
+    const {
+      check,
+      cluster: clusterName,
+      queueReplicas,
+      tokensAbove,
+      keepAccessTokens,
+      genesis,
+      ledger,
+    } = context.flags;
     if (ledger !== undefined && genesis === undefined) throw new CliError("usage", "--ledger needs --genesis.");
     const source: BackupInput = {
       file,
@@ -199,7 +217,7 @@ export const restoreCommand = command({
       }
       const { nodeId, dataDirectory, listen } = nodeAndData(context.flags, context.environment);
       const restored = await restoreBackup(
-        { ...source, dataDirectory, nodeId, clusterName, tokensAbove, keepAccessTokens },
+        { ...source, dataDirectory, nodeId, clusterName, queueReplicas, tokensAbove, keepAccessTokens },
         bar.update,
       );
       bar.end();

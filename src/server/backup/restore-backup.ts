@@ -52,6 +52,8 @@ export interface RestoreOptions extends BackupInput {
   readonly nodeId: string;
   /** Defaults to the name in the backup. */
   readonly clusterName: string | undefined;
+  /** Defaults to the number that the backup's shards had. */
+  readonly queueReplicas?: number | undefined;
   /** The largest fencing token that resources are known to have seen. All new tokens will be larger. */
   readonly tokensAbove?: number | undefined;
   /** Keeps the bearer tokens instead of voiding them. */
@@ -68,6 +70,8 @@ export interface Restored extends Founded, Pick<ReadBackup, "backlog" | "audited
 
 /** The suffix of the file that records the token floor: see {@link notedToken}. */
 const NOTE = ".tokens";
+/** A backup does not record `--queue-replicas`. A shard of three replicas has four voters during a move, but not five. */
+const MORE_REPLICAS = 5;
 
 /** The contents of a verified backup. */
 export interface ReadBackup {
@@ -77,6 +81,8 @@ export interface ReadBackup {
   readonly machine: ControlMachine;
   /** Groups 1, 2, … */
   readonly shards: readonly InheritedGroup[];
+  /** Undefined if the shards had the default number of replicas. */
+  readonly shardReplicas: number | undefined;
   /** What the shards hold, including dead letters and finished jobs. */
   readonly backlog: { readonly messages: number; readonly jobs: number };
   readonly ledger: RestoredLedger | undefined;
@@ -124,6 +130,7 @@ export async function restoreBackup(options: RestoreOptions, progress: Progress)
       nodeId,
       configuration: snapshot.configuration,
       clusterName: clusterName ?? head.clusterName,
+      shardReplicas: options.queueReplicas ?? backup.shardReplicas,
       ledger,
     };
     const founded = await foundCluster(opened(), inherited, progress);
@@ -231,6 +238,7 @@ class BackupContents {
   private readonly machine = new ControlMachine();
   private known: { head?: BackupHead; snapshot?: Snapshot } = {};
   private readonly shards: InheritedGroup[] = [];
+  private shardReplicas: number | undefined;
   /** The restoration of the group being read. */
   private restoration: StateRestoration | undefined;
   /** Reported only after the whole file is read, because only the checksum tells corruption from an unknown format. */
@@ -254,6 +262,7 @@ class BackupContents {
       // Groups must be consecutive. A missing one is an error, not an empty shard.
       else if (this.shards.push(inheritedFrom(machine, snapshot)) !== group)
         throw new DecodeError(`no group before ${group}`);
+      if (!isControl && snapshot.configuration.voters.length >= MORE_REPLICAS) this.shardReplicas = MORE_REPLICAS;
       this.restoration = machine.restore();
     });
   }
@@ -272,10 +281,10 @@ class BackupContents {
 
   /** @throws {BackupError} if the backup is intact but this release cannot decode it */
   read(): Omit<ReadBackup, "ledger" | "backlog" | "audited" | "warnings"> {
-    const { machine, shards } = this;
+    const { machine, shards, shardReplicas } = this;
     const { head, snapshot } = this.known;
     assert(head !== undefined, "a backup that was read has a head");
-    if (this.refusal === undefined && snapshot !== undefined) return { head, snapshot, machine, shards };
+    if (this.refusal === undefined && snapshot !== undefined) return { head, snapshot, machine, shards, shardReplicas };
     throw new BackupError(
       "other_format",
       `holds a state that this release cannot read (${this.refusal?.message ?? "it has no locks"}): restore it with release ${head.version}`,

@@ -148,6 +148,21 @@ describe("restoring a backup", () => {
     expect([tokenFloor > tokensAbove, unnoted]).toEqual([true, "it is not a regular file"]);
   });
 
+  test.each([
+    [3, undefined, 3],
+    [4, undefined, 3],
+    [5, undefined, 5],
+    [4, 5, 5],
+    [5, 3, 3],
+  ])("with %d voters in a shard and %p as the wish keeps %d replicas", async (count, queueReplicas, kept) => {
+    const shard = Buffer.concat([...snapshotBytes(new Harness().machine.snapshot())]);
+    const configuration = { voters: Array.from({ length: count }, (_, at) => at + 1), learners: [] };
+    const file = fileOf(backupFile([contentOf(machineWithLocks()), shard], { ...place, configuration }));
+    const options = { file, dataDirectory: join(folder, "data"), nodeId: "node1", clusterName: undefined };
+    const { path } = await restoreBackup({ ...options, queueReplicas }, () => {});
+    expect(readBack(path).identity.shardReplicas ?? 3).toBe(kept);
+  });
+
   test("starts message numbers above the backup's and those of an earlier restore, even if the clock is set back", async () => {
     const takenAtMs = Date.UTC(2027, 5, 1);
     const shard = new Harness();

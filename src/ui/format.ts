@@ -1,6 +1,6 @@
 export type Format = (value: number | null | undefined) => string;
 
-const whole = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
+const integerFormat = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
 const short = new Intl.NumberFormat("en", { maximumSignificantDigits: 3 });
 const compact = new Intl.NumberFormat("en", { maximumSignificantDigits: 3, notation: "compact" });
 const time = new Intl.DateTimeFormat("en-GB", { timeStyle: "medium" });
@@ -19,13 +19,14 @@ function scaled(units: Readonly<Record<string, number>>): Format {
   });
 }
 
-export const count: Format = known((value) => whole.format(value));
+export const count: Format = known((value) => integerFormat.format(value));
 export const amount: Format = known((value) => compact.format(Math.round(value * 100) / 100));
 export const rate: Format = known((value) => `${amount(value)}/s`);
 export const percent: Format = known((value) => `${short.format(Math.round(value * 1000) / 10)}%`);
 export const duration: Format = known((ms) => {
   if (ms < 120_000) return scaled({ ms: 1, s: 1_000 })(ms);
-  const [minutes, hours] = [Math.floor(ms / 60_000), Math.floor(ms / 3_600_000)];
+  const minutes = Math.floor(ms / 60_000);
+  const hours = Math.floor(ms / 3_600_000);
   if (hours === 0) return `${minutes} min`;
   return hours < 24 ? `${hours} h ${minutes % 60} min` : `${Math.floor(hours / 24)} d ${hours % 24} h`;
 });
@@ -33,7 +34,7 @@ export const duration: Format = known((ms) => {
 export const exact: Format = known((ms) => {
   const units = Object.entries({ d: 86_400_000, h: 3_600_000, min: 60_000, s: 1_000 });
   const [unit, size] = units.find(([, each]) => ms > 0 && ms % each === 0) ?? ["ms", 1];
-  return `${whole.format(ms / size)} ${unit}`;
+  return `${integerFormat.format(ms / size)} ${unit}`;
 });
 export const bytes: Format = scaled({ B: 1, KiB: 2 ** 10, MiB: 2 ** 20, GiB: 2 ** 30 });
 export const clockTime: Format = known((atMs) =>

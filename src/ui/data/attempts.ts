@@ -1,7 +1,7 @@
 import { MufakatError } from "../../client/errors.ts";
 import { limits } from "../../kernel/limits.ts";
 
-/** The attempts of one confirmed action. It runs one at a time, and none after a success. */
+/** Tracks the attempts at an action that the user has confirmed. Only one runs at a time, and none after a success. */
 export class Attempts {
   key: string = newKey();
   private isUnderWay = false;
@@ -20,7 +20,7 @@ export class Attempts {
   failed(error: unknown): void {
     this.isUnderWay = false;
     this.isUncertain ||= !(error instanceof MufakatError && error.outcome === "definite");
-    // The cluster may have stored the refusal under the key.
+    // The cluster may have stored the refusal under the old key, and would answer the next attempt with it.
     if (!this.isUncertain) this.key = newKey();
   }
 

@@ -36,7 +36,8 @@ export function useReading<Value>(
   latest.current = { read, revision, isPaused };
   const wake = useRef<() => void>(undefined);
   useEffect(() => {
-    let [isWanted, isBusy] = [true, false];
+    let isWanted = true;
+    let isBusy = false;
     let known: typeof revision;
     const poll = async (): Promise<void> => {
       const wanted = latest.current.revision;

@@ -14,7 +14,7 @@ export type Queue = Output<"queues.list">["queues"][number];
 /** A queue's first sample has no rates. */
 export type RatedQueue = Queue & { readonly rates?: QueueRates };
 type Totals = Omit<Output<"queues.history">["points"][number], "age_ms">;
-/** Totals over the shown queues. A failed read has none. */
+/** The totals over the shown queues at one time. The point for a failed read has only its time. */
 export type QueuePoint = Partial<Totals> & { readonly atMs: number };
 
 export interface QueueSample {
@@ -63,14 +63,14 @@ async function readHistories(
   );
   const histories = replies.flatMap((reply) => (reply.status === "fulfilled" ? reply.value : []));
   const failure = replies.find((reply) => reply.status === "rejected" && !isUnsupported(reply.reason));
-  // The failure makes the page ask again.
+  // Throwing makes `useReading` try again, whereas it would keep an empty result.
   if (histories.length === 0 && failure?.status === "rejected") throw failure.reason;
   const longestFirst = histories.map(({ points }): QueuePoint[] => points).sort((a, b) => b.length - a.length);
-  return { points: longestFirst.reduce(filled, []), isBeyondLimit: histories.some((each) => each.beyond_limit) };
+  return { points: longestFirst.reduce(fillGaps, []), isBeyondLimit: histories.some((each) => each.beyond_limit) };
 }
 
 /** Adds the other points that lie before, after or in a gap of `own`. Both lists are in order of time. */
-function filled(own: readonly QueuePoint[], other: readonly QueuePoint[]): QueuePoint[] {
+function fillGaps(own: readonly QueuePoint[], other: readonly QueuePoint[]): QueuePoint[] {
   const isMissing = ({ atMs }: QueuePoint): boolean => {
     const beforeMs = own.findLast((point) => point.atMs <= atMs)?.atMs ?? -Infinity;
     const afterMs = own.find((point) => point.atMs >= atMs)?.atMs ?? Infinity;
@@ -80,48 +80,48 @@ function filled(own: readonly QueuePoint[], other: readonly QueuePoint[]): Queue
   return [...own, ...other.filter(isMissing)].sort((a, b) => a.atMs - b.atMs);
 }
 
-/** The points of a chart: one per step as in the nodes' history, and then the latest sample. */
+/** Turns the page's samples into the points of a chart: one per `historyStepMs`, and one for the latest sample. */
 export class SeenQueues {
-  /** How often the samples have started: at first, and after each time in which the page had none. */
+  /** Counts the first sample, and each sample that follows a gap. The page reads the nodes' history when this rises. */
   breaks = 0;
   private steps: readonly QueuePoint[] = [];
-  private tip: QueuePoint | undefined;
+  private latestPoint: QueuePoint | undefined;
   private lastStep: QueueSample | undefined;
   private last: QueueSample | undefined;
   private filledFrom: readonly QueuePoint[] | undefined;
 
   get points(): readonly QueuePoint[] {
-    const { steps, tip } = this;
-    return tip === undefined ? steps : [...steps.filter(({ atMs }) => atMs < tip.atMs), tip];
+    const { steps, latestPoint } = this;
+    return latestPoint === undefined ? steps : [...steps.filter(({ atMs }) => atMs < latestPoint.atMs), latestPoint];
   }
 
   /** @param sample undefined if the read failed */
   add(sample: QueueSample | undefined): RatedQueue[] | undefined {
     const { last, lastStep } = this;
     this.last = sample;
-    this.tip = undefined;
+    this.latestPoint = undefined;
     if (sample === undefined) return undefined;
     const isBreak = last === undefined || lastStep === undefined || sample.atMs - lastStep.atMs > maxHistorySpanMs;
-    const queues = rated(isBreak ? undefined : last, sample);
-    this.tip = pointOf(queues, sample.atMs, !isBreak);
+    const queues = withRates(isBreak ? undefined : last, sample);
+    this.latestPoint = toChartPoint(queues, sample.atMs, !isBreak);
     if (isBreak) {
       this.breaks++;
       this.lastStep = sample;
     } else if (sample.atMs - lastStep.atMs >= historyStepMs - sampleMs) {
       const kept = this.steps.filter(({ atMs }) => atMs > sample.atMs - historyMs);
-      this.steps = filled(kept, [pointOf(rated(lastStep, sample), sample.atMs, true)]);
+      this.steps = fillGaps(kept, [toChartPoint(withRates(lastStep, sample), sample.atMs, true)]);
       this.lastStep = sample;
     }
     return queues;
   }
 
   fill(recorded: readonly QueuePoint[]): void {
-    if (recorded !== this.filledFrom) this.steps = filled(recorded, this.steps);
+    if (recorded !== this.filledFrom) this.steps = fillGaps(recorded, this.steps);
     this.filledFrom = recorded;
   }
 }
 
-function rated(before: QueueSample | undefined, { queues, atMs }: QueueSample): RatedQueue[] {
+function withRates(before: QueueSample | undefined, { queues, atMs }: QueueSample): RatedQueue[] {
   return queues.map((queue) => {
     const old = before?.queues.find((each) => each.queue === queue.queue);
     if (before === undefined || old === undefined) return queue;
@@ -129,7 +129,7 @@ function rated(before: QueueSample | undefined, { queues, atMs }: QueueSample): 
   });
 }
 
-function pointOf(queues: readonly RatedQueue[], atMs: number, hasRates: boolean): QueuePoint {
+function toChartPoint(queues: readonly RatedQueue[], atMs: number, hasRates: boolean): QueuePoint {
   const level = (field: "ready" | "in_flight" | "delayed" | "dead"): number => sum(queues, (queue) => queue[field]);
   const flow = (field: keyof QueueRates): number => sum(queues, ({ rates }) => rates?.[field] ?? 0);
   return {

@@ -5,7 +5,7 @@ import { type Counters, type Rates, ratesBetween } from "../../kernel/rates.ts";
 
 const { historyMs, historyStepMs, maxHistorySpanMs, sampleMs } = limits;
 
-/** The times are this browser's, so the nodes' clocks need not agree with it. */
+/** A node's rates over a period. The times come from the browser's clock, so the nodes' clocks may differ from it. */
 interface Span {
   readonly fromMs: number;
   readonly toMs: number;
@@ -19,8 +19,8 @@ export interface Moment {
 }
 
 /**
- * One node's past. It begins with the node's own history, and continues with the figures that the page polls. After a
- * break in those, it reads the history again.
+ * One node's rates over time. The track begins with the history that the node has recorded, and continues with the
+ * figures that the page polls. After a gap in the polls, it reads the node's history again.
  */
 export class Track {
   private spans: readonly Span[] = [];
@@ -48,12 +48,12 @@ export class Track {
     if (this.history === "wanted") void this.readHistory();
   }
 
-  /** The node has stopped answering, and may come back as another process. */
+  /** Call when the node stops answering. It may come back as a new process, whose counters start from zero. */
   interrupt(): void {
     this.last = undefined;
   }
 
-  /** A load balancer has led the page to another node. */
+  /** Call when a load balancer has led the page to another node, to which the stored rates do not apply. */
   clear(): void {
     this.spans = [];
     this.interrupt();
@@ -72,7 +72,7 @@ export class Track {
     this.history = "reading";
     try {
       const recorded = spansOf(await this.read(), this.nowMs());
-      // What the page saw of an earlier process stays.
+      // A restart erases the node's history, so keep the older spans that the page has collected.
       const startMs = recorded[0]?.fromMs ?? Infinity;
       this.spans = [...this.spans.filter(({ toMs }) => toMs <= startMs), ...recorded];
       this.history = "known";
@@ -83,7 +83,7 @@ export class Track {
   }
 }
 
-/** The node's release or the cluster's feature level lacks the operation. A node of 0.2.0 keeps no history. */
+/** Whether the node's release or the cluster's feature level lacks the operation, as 0.2.0 lacks `node.history`. */
 export function isUnsupported(error: unknown): boolean {
   return (error as MufakatError).code === "feature_level";
 }
@@ -107,7 +107,10 @@ export interface Tracked {
   readonly rates: Rates | undefined;
 }
 
-/** One moment per step, from the first for which a node has figures. The last one is now, with the live rates. */
+/**
+ * Returns one moment per `historyStepMs`, starting when any node first has figures. The last moment is at `nowMs`, and
+ * has the live rates.
+ */
 export function momentsOf(nodes: readonly Tracked[], nowMs: number): Moment[] {
   const moments: Moment[] = [];
   const add = (atMs: number): void => {

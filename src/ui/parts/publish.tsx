@@ -62,7 +62,8 @@ async function publish(caller: Caller, queue: string, { form, idempotencyKey }: 
   try {
     return `Published message ${(await caller.call("queues.publish", input, { idempotencyKey })).id}.`;
   } catch (error) {
-    // The cluster knows the key, so the attempt without a reply took effect.
+    // The cluster has seen this key with different input, so an earlier attempt took effect although its reply was
+    // lost.
     if ((error as MufakatError).details?.["header"] !== "Idempotency-Key") throw error;
     return "The message was published at an earlier attempt, without your later changes.";
   }

@@ -17,9 +17,9 @@ type Fact = readonly [label: string, value: string | VNode];
 
 const FIRST_WORKERS = 6;
 const SHOWN_SOURCES = 10;
-/** A healthy worker reports every `workerReportMs`. */
+/** A worker is marked as silent after this long without a report. A healthy one reports every `workerReportMs`. */
 const SILENT_MS = 1.25 * limits.workerReportMs;
-/** Settings rarely change, and the data of schedules can be large. */
+/** Settings and schedules are polled slowly, because settings rarely change and a schedule's data can be large. */
 const SLOW_POLL_MS = 5_000;
 
 const WORKER_COLUMNS: readonly Column<Worker>[] = [
@@ -36,7 +36,7 @@ const WORKER_COLUMNS: readonly Column<Worker>[] = [
   ["Last seen", ({ last_seen_ms: ageMs }) => `${Math.floor(ageMs / 1000)} s ago`, "end"],
 ];
 
-/** @param receivers the requests that wait for a message, also those of unlisted receivers */
+/** @param receivers the number of requests that wait for a message, including those of clients that are not listed */
 export function Workers({ queue, receivers }: { queue: string; receivers: number | undefined }): VNode {
   const { caller } = useView();
   const [shown, setShown] = useState(FIRST_WORKERS);
@@ -95,12 +95,14 @@ export function Settings({ queue, sources }: { queue: string; sources: readonly 
       <Loaded from={reading}>
         {(settings) => (
           <dl class="facts">
-            {[...factsOf(settings), ...linksOf(settings.dead_letter_queue, sources)].map(([label, value]) => (
-              <div key={label}>
-                <dt>{label}</dt>
-                <dd>{value}</dd>
-              </div>
-            ))}
+            {[...describeSettings(settings), ...deadLetterLinks(settings.dead_letter_queue, sources)].map(
+              ([label, value]) => (
+                <div key={label}>
+                  <dt>{label}</dt>
+                  <dd>{value}</dd>
+                </div>
+              ),
+            )}
           </dl>
         )}
       </Loaded>
@@ -108,7 +110,7 @@ export function Settings({ queue, sources }: { queue: string; sources: readonly 
   );
 }
 
-function factsOf(settings: Output<"queues.settings">): Fact[] {
+function describeSettings(settings: Output<"queues.settings">): Fact[] {
   const { max_deliveries: deliveries, max_in_flight: inFlight, rate_limit: rate, expires_ms: expiresMs } = settings;
   const firstDelayMs = Math.min(settings.backoff_ms, settings.max_backoff_ms);
   return [
@@ -131,7 +133,7 @@ function describeExpiry(expiresMs: number, retentionMs: number): string {
   return expiresMs === 0 ? "Never" : `After ${exact(expiresMs)}`;
 }
 
-function linksOf(target: string | undefined, sources: readonly string[]): Fact[] {
+function deadLetterLinks(target: string | undefined, sources: readonly string[]): Fact[] {
   const facts: Fact[] = [];
   if (target !== undefined) facts.push(["Dead-letter queue", <QueueLink queue={target} />]);
   if (sources.length === 0) return facts;
@@ -190,7 +192,7 @@ export function Schedules({ queue }: { queue: string }): VNode {
   );
 }
 
-/** Stands still while the view is frozen. */
+/** Returns a number that rises every `SLOW_POLL_MS` to trigger a new read, except while the view is frozen. */
 function useSlowRevision(): number {
   return Math.floor((useView().history.at(-1)?.atMs ?? 0) / SLOW_POLL_MS);
 }

@@ -5,7 +5,9 @@ import { clientOf, plural, visible } from "../format.ts";
 import { Empty } from "../parts/layout.tsx";
 import { layOutWaits } from "./wait-layout.ts";
 
-const [HEIGHT, ROW, MARGIN] = [52, 76, 16];
+const HEIGHT = 52;
+const ROW = 76;
+const MARGIN = 16;
 
 /** Two columns fit a phone. */
 function widths(): readonly [box: number, column: number] {
@@ -82,7 +84,9 @@ function CutInMiddle({ text }: { text: string }): VNode {
 function arrow(from: { x: number; y: number }, to: { x: number; y: number }): string {
   const [boxWidth, columnWidth] = widths();
   const gap = columnWidth - boxWidth;
-  const [start, end, lane] = [from.y + HEIGHT / 2, to.y + HEIGHT / 2, from.y - (ROW - HEIGHT) / 2];
+  const start = from.y + HEIGHT / 2;
+  const end = to.y + HEIGHT / 2;
+  const lane = from.y - (ROW - HEIGHT) / 2;
   const bend = (rise: number): string => `c${-gap / 2} 0 ${-gap / 2} ${rise} ${3 - gap} ${rise}`;
   const way =
     from.x - to.x === columnWidth

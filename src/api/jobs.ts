@@ -23,7 +23,7 @@ const DEFAULT_FAILURES = 20;
 const KeyPrefix = z.union([Name, z.literal("")]);
 const Base64 = z.string({ error: "must be base64" }).max(Math.ceil(limits.maxJobRequestBytes / 3) * 4);
 
-function encoded<Value>(field: Field<Value>) {
+function base64Encoded<Value>(field: Field<Value>) {
   return Base64.transform((base64, context) => {
     try {
       return decode(field, Buffer.from(base64, "base64"));
@@ -40,16 +40,16 @@ export const executeJobs = operation({
   summary:
     "Run commands of `mufakat/bullmq` in order. The reply has the results of those that ran; send the others again.",
   input: z
-    .strictObject({ key_prefix: KeyPrefix, commands: encoded(jobCommands), ...numbered })
+    .strictObject({ key_prefix: KeyPrefix, commands: base64Encoded(jobCommands), ...numbered })
     .transform(({ key_prefix: prefix, commands, request_id }) => ({
       prefix,
       commands,
       request_id,
       queues: [...new Set(commands.flatMap(queuesOf))].map((queue) => `${prefix}:${queue}`),
-      /** What only an operator may do. */
+      /** The names of the commands in this batch that need the operator role. */
       acts: commands
         .filter(({ type }) => OPERATOR_COMMANDS.has(type))
-        .map((act) => (act.type === "sweep" ? `${act.action} ${act.state}` : actName(act))),
+        .map((act) => (act.type === "sweep" ? `${act.action} ${act.state}` : commandName(act))),
     })),
   output: z.strictObject({ results: z.string() }),
   errors: numberedErrors,
@@ -72,7 +72,7 @@ export const executeJobs = operation({
   stores: true,
 });
 
-function actName(act: { readonly type: string; readonly paused?: boolean }): string {
+function commandName(act: { readonly type: string; readonly paused?: boolean }): string {
   return act.paused === false ? "resume" : act.type;
 }
 
@@ -81,8 +81,9 @@ export const askJobs = operation({
   summary: "Answer a question of `mufakat/bullmq`. With `wait`, wait until there is work, an event or a cancellation.",
   input: z.strictObject({
     key_prefix: KeyPrefix,
-    // Without a queue, no grant could be checked. An empty page only shows that the shard serves jobs.
-    question: encoded(jobQuestion).refine((question) => question.type !== "queues" || question.limit === 0, {
+    // The question `queues` names no queue, so no grant can be checked for it. It is allowed only with a limit of 0,
+    // which reveals no more than that the shard serves jobs.
+    question: base64Encoded(jobQuestion).refine((question) => question.type !== "queues" || question.limit === 0, {
       error: "must name a queue: use jobs.list",
     }),
     wait: duration(0, limits.maxWaitMs).default(0),
@@ -103,7 +104,7 @@ export const listJobQueues = operation({
   name: "jobs.list",
   summary: "List job queues by `PREFIX:NAME`, with their counts, a page at a time.",
   input: z.strictObject({
-    /** The start of the names. */
+    /** Only the queues whose `PREFIX:NAME` starts with this text are listed. */
     prefix: NamePart.default(""),
     /** The last name of the previous page. */
     after: z
@@ -129,7 +130,7 @@ export const listJobQueues = operation({
           oldest_waiting_ms: z.int(),
           /** Present if the queue has jobs to run, is not paused, and lists no worker. */
           no_worker: z.literal(true).optional(),
-          /** Since the queue was created, including the jobs that were removed. */
+          /** The counts since the queue was created. They include the jobs that have been removed. */
           totals: z.strictObject({ completed: z.int(), failed: z.int(), stalled: z.int() }),
         }),
       )
@@ -138,7 +139,7 @@ export const listJobQueues = operation({
     next: z.string().optional(),
   }),
   errors: [...readErrors, "feature_level"],
-  // The reply is limited to the granted names instead.
+  // The request names no queue to check. Instead, the reply leaves out the queues that the token may not see.
   access: { role: "reader", scope: "jobs", names: () => [] },
   retry: "read",
   audit: false,

@@ -11,7 +11,7 @@ export function parseReply<Reply>(schema: z.ZodType<Reply>, reply: unknown): z.Z
 /** Drops the fields that the schema lacks, and leaves the others as they are, valid or not. */
 export function knownFields<Reply>(schema: z.ZodType, reply: Reply): Reply {
   const unknown = unknownFields(schema.safeParse(reply).error?.issues ?? []);
-  return unknown.length === 0 ? reply : (without(reply, unknown) as Reply);
+  return unknown.length === 0 ? reply : (omitPaths(reply, unknown) as Reply);
 }
 
 type Path = readonly PropertyKey[];
@@ -25,13 +25,13 @@ function unknownFields(issues: readonly z.core.$ZodIssue[]): Path[] {
   });
 }
 
-/** Copies only the objects and arrays along the paths. */
-function without(value: unknown, paths: readonly Path[]): unknown {
+/** Returns the value without the fields at `paths`. It copies only the objects and arrays along those paths. */
+function omitPaths(value: unknown, paths: readonly Path[]): unknown {
   const below = Map.groupBy(paths, ([name]) => String(name));
   const kept = Object.entries(value as object).flatMap(([name, field]: [string, unknown]): [string, unknown][] => {
     const rest = below.get(name)?.map((path) => path.slice(1));
     if (rest === undefined) return [[name, field]];
-    return rest.some((path) => path.length === 0) ? [] : [[name, without(field, rest)]];
+    return rest.some((path) => path.length === 0) ? [] : [[name, omitPaths(field, rest)]];
   });
   return Array.isArray(value) ? kept.map(([, item]) => item) : Object.fromEntries(kept);
 }

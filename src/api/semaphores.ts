@@ -18,7 +18,7 @@ import { operation } from "./operation.ts";
 import { forcedRelease, mayFreeLaterHold } from "./sessions.ts";
 
 /** Permit slots, numbered from 0. A slot has one holder at a time, and its fencing tokens increase (rule L2). */
-const Slots = z.array(z.int()).readonly();
+const PermitSlots = z.array(z.int()).readonly();
 
 export const acquirePermits = operation({
   name: "semaphores.acquire",
@@ -43,7 +43,7 @@ export const acquirePermits = operation({
     semaphore: z.string(),
     permits: z.int(),
     limit: z.int(),
-    slots: Slots,
+    slots: PermitSlots,
     owner: z.string(),
     /** Larger than the token of every earlier grant of any of these slots. */
     fencing_token: z.int(),
@@ -124,7 +124,7 @@ const SemaphoreState = z.strictObject({
       z.strictObject({
         owner: z.string(),
         permits: z.int(),
-        slots: Slots,
+        slots: PermitSlots,
         fencing_token: z.int(),
         /** Measured from the first grant; re-entry does not reset it. */
         held_for_ms: z.int(),

@@ -1,6 +1,6 @@
 import type { LockState } from "./state.ts";
 
-/** Locks and semaphores have separate names. */
+/** Locks and semaphores have separate fields here, because a lock and a semaphore may have the same name. */
 export interface ClaimTarget {
   readonly locks: readonly string[];
   readonly semaphore: string | undefined;

@@ -59,7 +59,8 @@ export const lockCommands = [
     result: results.sessionOpened,
     execute: (state, open) => openSession(state, open.session, open.ttlMs),
   }),
-  // Renews many sessions at once, so that one entry per loop turn is enough (rule T2). A batch has no single key.
+  // Renews many sessions at once, so that one entry per loop turn is enough (rule T2). It takes no idempotency key,
+  // because it combines several requests.
   command({
     type: "keepalive",
     code: 2,
@@ -188,7 +189,7 @@ export const lockCommands = [
   }),
 ];
 
-/** The two codes of `acquire` are one command to its callers. */
+/** `acquire` has two codes in the log, with and without a value. Callers see one command with an optional value. */
 export type LockCommand =
   | Exclude<VariantValue<(typeof lockCommands)[number]>, { readonly type: "acquire" }>
   | (Acquire & { readonly type: "acquire" });

@@ -11,10 +11,10 @@ export const id: Field<string> = text(0, limits.maxNameBytes + 16);
 export const mode: Field<LockMode> = oneOf(["shared", "exclusive"]);
 export const shownMode: Field<ShownMode> = oneOf(["shared", "exclusive", "semaphore"]);
 
-/** The index is the code in the log: append only. */
+/** The log stores a kind as its index in this list, so add new kinds only at the end. */
 const holderKind: Field<Holder["kind"]> = oneOf(["session", "owner", "once", "anonymous", "onceId"]);
 
-/** Written by hand rather than as a union, because nearly every command has one. */
+/** This codec avoids the generic `union` for speed, because nearly every command contains a holder. */
 export const holder: Field<Holder> = {
   write(writer, value) {
     holderKind.write(writer, value.kind);

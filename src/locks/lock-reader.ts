@@ -39,7 +39,9 @@ export class LockReader {
     return this.state.semaphores.namesFrom(prefix, after);
   }
 
-  /** Locks held or waited for, by name in code-unit order, after `after`, at most `limit`. */
+  /**
+   * Returns up to `limit` locks that have holders or waiters and whose names sort after `after`, in code-unit order.
+   */
   page(options: { readonly prefix: string; readonly after: string; readonly limit: number }): LockView[] {
     return this.state.locks.page(options).map((lock) => viewOf(this.state, lock));
   }

@@ -38,9 +38,9 @@ export const sessionClosed = variant({
   fields: { released: names, releasedSemaphores: names },
 });
 
-const terms = {
+const grantFields = {
   owner: string,
-  /** For permits, one token covers all slots, and is larger than the token of any earlier grant of each. */
+  /** A grant of permits has one token for all its slots. It exceeds the token of every earlier grant of those slots. */
   fencingToken: varint,
   /** Identifies the holder: the session id, `owner:NAME`, or the once-id. */
   principalId: string,
@@ -48,7 +48,7 @@ const terms = {
 };
 
 /** `mode` is the mode held. It stays `exclusive` if an exclusive holder requests shared. */
-export const granted = variant({ type: "granted", code: 5, fields: { lock: string, mode, ...terms } });
+export const granted = variant({ type: "granted", code: 5, fields: { lock: string, mode, ...grantFields } });
 export type LockGrant = VariantValue<typeof granted>;
 
 /** The grants are in the order of the request that first queued. */
@@ -58,7 +58,7 @@ const slotGrant = variant({
   type: "permitsGranted",
   code: 7,
   // The slots are numbers from 0 to `limit` − 1, in ascending order.
-  fields: { semaphore: string, limit: varint, ...terms, slots: list(varint) },
+  fields: { semaphore: string, limit: varint, ...grantFields, slots: list(varint) },
 });
 
 export type PermitGrant = VariantValue<typeof slotGrant> & { readonly permits: number };
@@ -124,7 +124,7 @@ const errors = [
   error(7, "session_expired", {}),
   // `highest` is the fence's highest token, or the hold's actual token.
   error(8, "stale_token", { highest: varint }),
-  // Every machine can return the rest: see `Refusal`.
+  // The remaining errors are common to all state machines: see `Refusal`.
   error(9, "cancelled", {}),
   error(10, "stale_operation", {}),
   error(11, "idempotency_key_reused", {}),
@@ -161,7 +161,10 @@ export type LockResult = VariantValue<(typeof lockResults)[number]>;
 /** The result of a command that succeeds with this type, or an error. */
 export type ResultOf<Type extends LockResult["type"]> = Extract<LockResult, { type: Type }> | LockError;
 
-/** What an ingress's window or a key can hold. The control machine's other parts store their results there too. */
+/**
+ * A result that is stored to answer retries, in an ingress's window or under an idempotency key. The control machine's
+ * other parts store their results in the same places.
+ */
 export type StoredResult =
   | LockResult
   | { readonly type: "accessChanged"; readonly revision: number }

@@ -38,13 +38,13 @@ export const pollLoans = operation({
   name: "cache.poll",
   summary: "Renew a near cache's lease, acknowledge its recalls, and wait up to 200 ms for more.",
   input: z.strictObject({
-    /** The id from the last reply, or 0. */
+    /** The borrower id from the last reply, or 0 to ask for one. */
     borrower: Count.default(0),
-    /** Must rise with each poll. */
+    /** The number of this poll. It must rise with each poll, so that the node can ignore a delayed one. */
     round: integer(1, Number.MAX_SAFE_INTEGER).default(1),
-    /** The `recalls` of the last reply. */
+    /** The `recalls` of the last reply. It confirms that the client has dropped those keys. */
     acked: Count.default(0),
-    /** `resting` gives up the lease, and `leaving` the loans too. */
+    /** `resting` gives up the lease and keeps the loans. `leaving` gives up both. */
     intent: z.enum(["reading", "resting", "leaving"], { error: "must be reading, resting or leaving" }),
     /** The reads that the client has served since the last poll. The node only counts them. */
     hits: integer(0, 2 ** 32).default(0),
@@ -52,19 +52,22 @@ export const pollLoans = operation({
     client: text(limits.maxClientNameBytes).optional(),
   }),
   output: z.strictObject({
-    /** If it is not the request's, the client must drop all copies from this node. */
+    /** The client's borrower id. If it differs from the request's, the client must drop all copies from this node. */
     borrower: z.int(),
     /** The client must drop these keys before it uses the lease. */
     recalled: z.array(z.string()).readonly(),
     recalls: z.int(),
-    /** Counts from when the request was sent. 0 leaves the present lease as it is. */
+    /** The length of the lease, counted from when the request was sent. 0 leaves the current lease unchanged. */
     lease_ms: z.int(),
-    /** If positive, the client must rest for this long: it was slow, the node stops, or the feature level is below 13. */
+    /**
+     * If positive, the client gets neither a loan nor a lease for this long. That happens if the client was slow, the
+     * node is stopping, or the feature level is below 13.
+     */
     barred_ms: z.int(),
   }),
   errors: [],
   access: { role: "reader", scope: "cache", names: () => [], spared: true },
-  // A repeated round gets an empty reply.
+  // A poll cannot be retried, because the node gives an empty reply to a round that it has already seen.
   retry: "unsafe",
   audit: false,
   reserved: true,

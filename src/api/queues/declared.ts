@@ -1,4 +1,4 @@
-/** The API's fields for the queue settings and message attributes that `kernel` declares. */
+/** The API's fields for the queue settings and message attributes that `src/queue` declares. */
 import { z } from "zod";
 import { FIRST_FEATURE_LEVEL } from "../../kernel/feature-level.ts";
 import { type DeclaredAttribute, MESSAGE_ATTRIBUTES, type MessageAttributes } from "../../queue/message-attributes.ts";
@@ -48,7 +48,10 @@ export function settingsOf(fields: { readonly [Field in SettingField]?: number |
   );
 }
 
-/** Leaves out a later setting while it has its default, because released commands refuse a field that they do not know. */
+/**
+ * A setting that was added after the first feature level is left out while it has its default, because the CLI of an
+ * earlier release refuses a reply with an unknown field.
+ */
 export function settingFields(settings: QueueSettings): Record<SnakeCase<SettingKey>, number> {
   const shown = SETTINGS.filter((setting) => !setting.isLater || settings[setting.key] !== setting.default);
   return Object.fromEntries(shown.map(({ key, output }) => [output, settings[key]])) as ReturnType<

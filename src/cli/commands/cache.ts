@@ -181,7 +181,7 @@ const statsCommand = clientCommand({
     const { node: first, status: cluster } = await firstNode(context.target());
     const asked = cluster.members.map(async (member) => {
       const at = memberTarget(first, cluster, member);
-      const statistics = at === undefined ? undefined : await statisticsOf(at);
+      const statistics = at === undefined ? undefined : await fetchStatistics(at);
       // A guessed address may belong to a different node.
       return { node: member.node_id, statistics: statistics?.node === member.node_id ? statistics : undefined };
     });
@@ -202,7 +202,7 @@ const statsCommand = clientCommand({
       "evicted",
     ];
     const rows = () =>
-      nodes.map(({ node, statistics }) => [node, ...(statistics ? cells(statistics) : ["unreachable"])]);
+      nodes.map(({ node, statistics }) => [node, ...(statistics ? statisticsCells(statistics) : ["unreachable"])]);
     context.print(
       { nodes: shown },
       () =>
@@ -215,7 +215,7 @@ const statsCommand = clientCommand({
   },
 });
 
-async function statisticsOf(node: NodeTarget): Promise<Statistics | undefined> {
+async function fetchStatistics(node: NodeTarget): Promise<Statistics | undefined> {
   const [own, near] = await Promise.all([
     callNode(node, "cache.statistics", {}, { timeoutMs: TIMEOUT_MS }).catch(() => undefined),
     callNode(node, "cache.loans", {}, { timeoutMs: TIMEOUT_MS }).catch(() => undefined),
@@ -235,7 +235,7 @@ function slowClientsText(context: CliContext, nodes: readonly Statistics[]): str
   return rows.length === 0 ? "" : `\n${tableText(context, ["slow client", "on", "times", "last"], rows)}`;
 }
 
-function cells(statistics: Statistics): string[] {
+function statisticsCells(statistics: Statistics): string[] {
   const { entries, bytes, states, hits, misses, invalidations, evictions, has_lease, near_cache: near } = statistics;
   const allHits = hits + (near?.hits ?? 0);
   const reads = allHits + misses;

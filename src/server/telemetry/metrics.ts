@@ -12,11 +12,11 @@ export type MayShow = (name: string, scope?: "jobs") => boolean;
 
 /** A subsystem's part of a scrape. */
 export interface SubsystemMetrics {
-  /** These appear in the text and in JSON. */
+  /** The metrics that appear in both the text format and the JSON format. */
   figures?(): readonly Figure[];
-  /** Adds the series that only the text has. */
+  /** Adds the series that appear only in the text format. */
   text?(page: Exposition, mayShow: MayShow): void | Promise<void>;
-  /** The members that only JSON has. */
+  /** Returns the fields that appear only in the JSON format. */
   json?(mayShow: MayShow): Record<string, unknown>;
 }
 
@@ -27,7 +27,7 @@ export interface MetricsSources {
   readonly http: HttpStatistics;
   /** Absent if tracing is off. */
   readonly spans?: SpanCounts | undefined;
-  /** Counts the requests for a hold without the label of their token. */
+  /** Counts the requests with a token that continue a hold, a wait or a retry which began without one. */
   readonly unlabelledRequests?: () => number;
 }
 

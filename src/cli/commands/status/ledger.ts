@@ -3,10 +3,12 @@ import { plain } from "../../support/streams/output.ts";
 
 const TIMEOUT_MS = 2_000;
 
-/** The line of `mufakat status` about the validators. It is empty if none of the nodes can tell. */
+/** The line of `mufakat status` about the validators. It is empty if no node reports a validator set. */
 export async function validatorsText(nodes: readonly NodeTarget[]): Promise<string> {
   const asked = nodes.map((node) => callNode(node, "ledger.validators", {}, { timeoutMs: TIMEOUT_MS }));
-  const replies = (await Promise.allSettled(asked)).flatMap((end) => (end.status === "fulfilled" ? [end.value] : []));
+  const replies = (await Promise.allSettled(asked)).flatMap((result) =>
+    result.status === "fulfilled" ? [result.value] : [],
+  );
   const [newest] = replies
     .filter(({ validators }) => Array.isArray(validators))
     .toSorted((a, b) => b.validator_set - a.validator_set);

@@ -10,7 +10,7 @@ export interface NodeModes {
   readonly feature_level: NonNullable<ClusterStatus["feature_level"]> | null;
 }
 
-const RISES = "it rises once all members are up, support a higher one and hold no lower one";
+const LEVEL_RISE_HINT = "it rises once all members are up, support a higher one and hold no lower one";
 
 /** The highest level that any node has applied, or null if none reports one. */
 export function featureLevelOf(nodes: readonly NodeModes[]): number | null {
@@ -24,7 +24,7 @@ export function modesText(nodes: readonly NodeModes[]): string {
   const supported = Math.max(...nodes.map(({ feature_level: level }) => level?.supported ?? current));
   const answering = nodes.filter(({ reachable }) => reachable);
   const lines = [
-    `feature level ${current}${supported > current ? ` of ${supported}: ${RISES}` : ""}`,
+    `feature level ${current}${supported > current ? ` of ${supported}: ${LEVEL_RISE_HINT}` : ""}`,
     ...nodes.flatMap((node) => holdLine(node, current) ?? []),
     ...Map.groupBy(answering, securityText)
       .entries()

@@ -3,7 +3,7 @@ import { plain } from "../../support/streams/output.ts";
 
 type RedisView = NonNullable<ClusterStatus["redis"]>[number];
 
-/** Such as `primary 10.0.0.1:6379 with 2 replicas`. */
+/** Describes the primaries, for example as `primary 10.0.0.1:6379 with 2 replicas; --redis-wait 1`. */
 export function primariesText({ primaries, wait }: Pick<RedisView, "primaries" | "wait">): string {
   const each = primaries.map(({ address, usable, replicas }) => {
     if (!usable) return `${address} (unusable)`;
@@ -13,19 +13,24 @@ export function primariesText({ primaries, wait }: Pick<RedisView, "primaries" |
   return `${listed}; --redis-wait ${wait}`;
 }
 
-/** The lines of `mufakat status` about Redis. Nodes that see the same share a line. */
+/** The lines of `mufakat status` about Redis. A line that several nodes report is printed once. */
 export function redisText(nodes: readonly { node_id: string; redis: readonly RedisView[] | undefined }[]): string {
-  const seen = nodes.flatMap(({ node_id: id, redis = [] }) => redis.flatMap(linesOf).map((line) => ({ id, line })));
+  const seen = nodes.flatMap(({ node_id: id, redis = [] }) =>
+    redis.flatMap(describeStore).map((line) => ({ id, line })),
+  );
   const reporting = new Set(seen.map(({ id }) => id)).size;
   const lines = [...Map.groupBy(seen, ({ line }) => line)].map(([line, own]) => {
     const ids = new Set(own.map(({ id }) => id));
     return ids.size === reporting ? plain`${line}\n` : plain`${line} (seen by ${[...ids].join(", ")})\n`;
   });
-  return lines.join("") + splitText(nodes.flatMap(({ redis = [] }) => redis));
+  return lines.join("") + primaryConflictText(nodes.flatMap(({ redis = [] }) => redis));
 }
 
-/** Nodes that reach different sentinels can use different primaries, and none of them sees a disagreement. */
-function splitText(views: readonly RedisView[]): string {
+/**
+ * Warns if the nodes use different primaries, which can happen when they reach different sentinels. No single node can
+ * detect that, so this command compares their views.
+ */
+function primaryConflictText(views: readonly RedisView[]): string {
   const primaries = views.flatMap((view) => (view.topology === "sentinel" ? view.primaries : []));
   const used = [...new Set(primaries.filter(({ usable }) => usable).map(({ address }) => address))];
   if (used.length < 2) return "";
@@ -33,7 +38,7 @@ function splitText(views: readonly RedisView[]): string {
   return plain`Redis problem: The nodes use different primaries (${used.toSorted().join(", ")}): ${remedy}.\n`;
 }
 
-function linesOf(view: RedisView): string[] {
+function describeStore(view: RedisView): string[] {
   const { store, address, durability, problems, warnings } = view;
   return [
     `${store} in ${address}: ${durability}; ${primariesText(view)}`,

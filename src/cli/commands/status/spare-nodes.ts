@@ -1,4 +1,4 @@
-// How many further failures each subsystem survives. They differ, because each has its own replicas and quorum.
+// Counts how many more node failures each subsystem survives. Each has its own replicas and quorum.
 import { callNode, type NodeTarget } from "../../../server/outgoing/node-client.ts";
 import type { ClusterStatus } from "../../support/cluster/cluster-client.ts";
 
@@ -45,11 +45,11 @@ function countSpareVoters(statuses: readonly ClusterStatus[], id: number): numbe
 }
 
 async function countSpareValidators(nodes: readonly NodeTarget[]): Promise<number | null> {
-  const ends = await Promise.allSettled(
+  const results = await Promise.allSettled(
     nodes.map((node) => callNode(node, "ledger.status", {}, { timeoutMs: TIMEOUT_MS })),
   );
-  const counts = ends.flatMap((end) =>
-    end.status === "fulfilled" && end.value.signs ? [end.value.reachable - end.value.quorum_size] : [],
+  const counts = results.flatMap((result) =>
+    result.status === "fulfilled" && result.value.signs ? [result.value.reachable - result.value.quorum_size] : [],
   );
   return counts.length === 0 ? null : Math.max(...counts);
 }

@@ -6,7 +6,7 @@ import { type Counters, ratesBetween } from "../../../kernel/rates.ts";
 type Reply = OperationOutput<typeof nodeHistory>;
 type Span = Reply["spans"][number];
 
-/** Rates over a shorter time would jump. */
+/** A span shorter than this is left out, because its rates would be too noisy. */
 const MIN_SPAN_MS = 250;
 
 /** This node's rates over the last `historyMs`. */
@@ -33,7 +33,7 @@ export class NodeHistory {
     if (this.previous === undefined) return [];
     const spanMs = now.uptime_ms - this.previous.uptime_ms;
     const rates = ratesBetween(this.previous, now);
-    // A late sample means that the process was paused. An average would hide that, so it leaves a gap.
+    // A late sample means that the process was paused. An average would hide the pause, so the history gets a gap.
     if (rates === undefined || spanMs < MIN_SPAN_MS || spanMs > limits.maxHistorySpanMs) return [];
     return [
       {

@@ -21,7 +21,7 @@ import type { Register, Run } from "../../dispatch/handler.ts";
 
 const FIRST_PAGE = { prefix: "", after: "", limit: limits.overviewRows };
 
-/** @param live undefined unless the node is a process of its own */
+/** @param live undefined if the node has no counters, because it does not run as a process of its own */
 export function monitorOperations(register: Register, run: Run, nodeId: string, live: Monitor | undefined): void {
   const monitor = (): Monitor => {
     if (live === undefined) throw new ApiError("not_found", { message: "Only a real node has these figures." });

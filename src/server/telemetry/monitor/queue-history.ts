@@ -10,13 +10,15 @@ type Reply = OperationOutput<typeof queueHistory>;
 
 const FIELDS = ["ready", "in_flight", "delayed", "dead", "published", "acked", "failed"] as const;
 
-/** It shares `names` and `values` with the previous sample if they are equal, so idle queues take no memory. */
+/**
+ * A sample reuses the previous sample's `names` and `values` if they are equal, to save memory while queues are idle.
+ */
 interface Sample {
   readonly atMs: number;
   readonly names: readonly string[];
-  /** The `FIELDS` of each name in turn. */
+  /** One row of `FIELDS` for each queue, in the order of `names`. */
   readonly values: Float32Array;
-  /** The last name, if more queues follow it. */
+  /** The name of the last recorded queue, if the cluster has more queues than the history covers. */
   readonly cutAt: string | undefined;
 }
 
@@ -35,7 +37,8 @@ export class QueueHistory {
     const known = new Map(previous.queues.map((queue) => [queue.queue, queue]));
     const values = new Float32Array(queues.length * FIELDS.length);
     for (const [at, queue] of queues.entries()) {
-      // A queue that moves up from beyond the limit is not new, and its totals are not this span's work.
+      // A queue that the previous listing cut off is not new. Compare it with itself, so that its lifetime totals do
+      // not count as work done in this span.
       const wasBeyond = previous.next !== undefined && queue.queue > previous.next;
       const rates = queueRatesBetween(wasBeyond ? queue : known.get(queue.queue), queue, atMs - previous.atMs);
       const { ready, in_flight, delayed, dead } = queue;
@@ -43,7 +46,12 @@ export class QueueHistory {
     }
     const last = samples.at(-1);
     const names = queues.map(({ queue }) => queue);
-    samples.push({ atMs, names: shared(last?.names, names), values: shared(last?.values, values), cutAt: next });
+    samples.push({
+      atMs,
+      names: reuseIfEqual(last?.names, names),
+      values: reuseIfEqual(last?.values, values),
+      cutAt: next,
+    });
     while ((samples[0]?.atMs ?? Infinity) <= atMs - limits.historyMs) samples.shift();
   }
 
@@ -69,6 +77,6 @@ export class QueueHistory {
   }
 }
 
-function shared<List extends readonly string[] | Float32Array>(old: List | undefined, list: List): List {
+function reuseIfEqual<List extends readonly string[] | Float32Array>(old: List | undefined, list: List): List {
   return old?.length === list.length && old.every((each, at) => each === list[at]) ? old : list;
 }

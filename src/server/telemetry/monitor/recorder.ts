@@ -7,7 +7,7 @@ import { QueueHistory } from "./queue-history.ts";
 
 const KEPT_QUEUES = { prefix: "", after: "", limit: limits.maxHistoryQueues };
 
-/** Samples the node and the queues while no page is open, so that the charts can show what happened before. */
+/** Samples the node and the queues even while no dashboard is open, so that a newly opened chart can show the past. */
 export class Recorder {
   readonly node: NodeHistory = new NodeHistory();
   readonly queues: QueueHistory = new QueueHistory();
@@ -31,7 +31,7 @@ export class Recorder {
   /** The listing is linearizable, so a node that is cut off or catching up records no outdated backlog. */
   private async listQueues(run: Run): Promise<void> {
     this.isListing = true;
-    // A failure leaves a gap. The store reports its own outage.
+    // A failed listing only leaves a gap in the history. It is not logged, because the store reports its own outage.
     const listing = await run(listQueues, KEPT_QUEUES, {}).catch(() => undefined);
     this.isListing = false;
     if (listing !== undefined) this.queues.record(listing, performance.now());

@@ -32,19 +32,26 @@ export interface NearCacheStats {
   readonly bytes: number;
 }
 
-type HandleOf = (key: string) => CacheKey<unknown>;
+type HandleFactory = (key: string) => CacheKey<unknown>;
 
-/** A run of hits lets the event loop turn after this long. Otherwise a loop of reads would never hear a recall. */
+/**
+ * After this long, consecutive hits yield to the event loop. Otherwise a loop of reads would keep the client from
+ * receiving recalls.
+ */
 const YIELD_MS = 4;
 
 /**
  * Browsers and the edge get no near cache. A hidden tab would delay writes, and on Workers the clocks stand still
  * between I/O.
  */
-export function nearCache(caller: Caller, plain: HandleOf, options?: NearCacheOptions): NearCache | undefined {
+export function nearCache(
+  caller: Caller,
+  remoteHandle: HandleFactory,
+  options?: NearCacheOptions,
+): NearCache | undefined {
   if (!options || !isServerRuntime) return undefined;
   const { maxBytes } = readOptions("nearCache", options, { maxBytes: readNumber });
-  return new NearCache(caller, plain, inRange("nearCache.maxBytes", maxBytes, 1, limits.maxNearCacheBytes));
+  return new NearCache(caller, remoteHandle, inRange("nearCache.maxBytes", maxBytes, 1, limits.maxNearCacheBytes));
 }
 
 /** Answers a client's cache reads from its own memory, and borrows the values that it misses (rule C8). */
@@ -53,18 +60,21 @@ export class NearCache {
   private readonly lenders: Lenders;
   /** The request under way for each key. */
   private readonly requests = new ChurnMap<string, Promise<LentValue | undefined>>();
-  /** Each read counts once, when it begins. `copies` also counts the copy that a read finds after it has missed. */
+  /**
+   * Each read counts once, when it begins. The counters of `copies` cannot be used, because a read that has missed may
+   * look there a second time.
+   */
   private hits = 0;
   private misses = 0;
-  /** The present run of hits. It ends when the event loop turns. */
+  /** The current run of consecutive hits. It ends when the event loop turns. */
   private run: { readonly sinceMs: number; readonly ended: Promise<void> } | undefined;
-  /** What hits must wait for, because their run has lasted too long. */
+  /** Set once a run of hits has lasted `YIELD_MS`. Further hits await it, so that the event loop can turn. */
   private pause: Promise<void> | undefined;
 
-  /** @param plain makes a handle that asks the cluster */
+  /** @param remoteHandle makes a handle that asks the cluster */
   constructor(
     private readonly caller: Caller,
-    private readonly plain: HandleOf,
+    private readonly remoteHandle: HandleFactory,
     maxBytes: number,
   ) {
     this.copies = new NearCopies(maxBytes);
@@ -80,8 +90,8 @@ export class NearCache {
     return {
       get: (options) => this.get(key, options),
       read: (options) => this.read(key, options),
-      set: (value, options) => this.plain(key).set(value, options),
-      delete: (options) => this.plain(key).delete(options),
+      set: (value, options) => this.remoteHandle(key).set(value, options),
+      delete: (options) => this.remoteHandle(key).delete(options),
       getOrLoad: (loader, options) => this.getOrLoad(key, loader, options),
     };
   }
@@ -89,14 +99,14 @@ export class NearCache {
   private async get(key: string, given?: RequestOptions): Promise<unknown> {
     const options = given ? readOptions("cache.get", given, requestOptions) : undefined;
     const hit = this.find(key, options)?.value;
-    // A function that contains an `await` costs more, even on a path without one.
+    // This hot path uses `then`, because an `await` slows a function down even when it is not reached.
     if (hit === undefined) return this.fetch(key, options).then((found) => found && this.caller.parse(found));
     return this.pause?.then(() => this.caller.parse(hit)) ?? this.caller.parse(hit);
   }
 
   private async read(key: string, given?: RequestOptions): Promise<CacheEntry<unknown> | undefined> {
     const options = given ? readOptions("cache.read", given, requestOptions) : undefined;
-    const hit = this.aged(this.find(key, options));
+    const hit = this.withRemainingTtl(this.find(key, options));
     if (hit !== undefined && this.pause !== undefined) await this.pause;
     const found = hit ?? (await this.fetch(key, options));
     return found && { value: this.caller.parse(found), ...found };
@@ -106,12 +116,15 @@ export class NearCache {
     const hit = this.find(key, options)?.value;
     if (hit !== undefined && this.pause !== undefined) await this.pause;
     if (hit !== undefined) return this.caller.parse(hit);
-    const value = await this.plain(key).getOrLoad(loader, options);
+    const value = await this.remoteHandle(key).getOrLoad(loader, options);
     this.keep(key, value);
     return value;
   }
 
-  /** A fill lends nothing, so the copy of a loaded value takes a request of its own, for which no caller waits. */
+  /**
+   * Borrows a value that `getOrLoad` has returned, in the background. That takes an extra request, because the node
+   * lends no copy during a fill.
+   */
   private keep(key: string, value: unknown): void {
     const now = momentOf(this.caller.clock);
     const isLeased = this.lenders.choose(key, now)?.lease.isAlive(now.monotonicMs, now.wallMs);
@@ -125,7 +138,7 @@ export class NearCache {
   private find(key: string, options: RequestOptions | undefined): NearCopy | undefined {
     const { clock } = this.caller;
     const nowMs = clock.monotonicMs();
-    // The request reports an abort.
+    // An aborted read counts as a miss, so that the request to the cluster throws the abort error.
     const copy = options?.signal?.aborted === true ? undefined : this.copies.find(key, nowMs, clock.wallMs());
     if (copy === undefined) {
       this.misses++;
@@ -148,38 +161,39 @@ export class NearCache {
   }
 
   /** The copy's value, with what is left of its TTL. */
-  private aged(copy: NearCopy | undefined): LentValue | undefined {
+  private withRemainingTtl(copy: NearCopy | undefined): LentValue | undefined {
     if (copy?.value?.expiresInMs === undefined) return copy?.value;
     const { monotonicMs, wallMs } = momentOf(this.caller.clock);
     return { ...copy.value, expiresInMs: Math.max(1, Math.ceil(leftMs(copy, monotonicMs, wallMs))) };
   }
 
   /**
-   * Reads a key that the near cache has missed. After a write, all readers of a hot key miss at once, so those without
-   * options wait for the request that is under way. They may take its copy, but not its reply, which can be older than
-   * they are (rule C1). Without a copy they share one more request.
+   * Reads a key that the near cache has missed. After a write, all readers of a hot key miss at once, so reads without
+   * options wait for the request that is under way. They may use the copy that it borrows. They must not use its reply,
+   * which the node may have sent before they began (rule C1). If it leaves no copy, they share a second request.
    */
   private async fetch(key: string, options: RequestOptions | undefined): Promise<LentValue | undefined> {
     if (options !== undefined) return this.request(key, options);
     const { caller, requests } = this;
     const earlier = requests.get(key);
-    if (earlier === undefined) return this.share(key, undefined);
+    if (earlier === undefined) return this.startSharedRequest(key, undefined);
     const dueMs = caller.clock.monotonicMs() + caller.timeoutMs;
-    const rest = (): RequestOptions => ({ timeoutMs: Math.max(1, dueMs - caller.clock.monotonicMs()) });
+    const remainingTimeout = (): RequestOptions => ({ timeoutMs: Math.max(1, dueMs - caller.clock.monotonicMs()) });
     await earlier.catch(() => {});
     const { monotonicMs, wallMs } = momentOf(caller.clock);
-    const hit = this.aged(this.copies.find(key, monotonicMs, wallMs));
+    const hit = this.withRemainingTtl(this.copies.find(key, monotonicMs, wallMs));
     if (hit !== undefined) return hit;
     const later = requests.get(key);
-    if (later === undefined) return this.share(key, rest());
+    if (later === undefined) return this.startSharedRequest(key, remainingTimeout());
     return later.catch((error: MufakatError) => {
-      // That request had the time limit of a reader that came earlier.
-      if (error.retryable && caller.clock.monotonicMs() < dueMs) return this.request(key, rest());
+      // The shared request had an earlier reader's deadline, so this reader may still have time for a request of its
+      // own.
+      if (error.retryable && caller.clock.monotonicMs() < dueMs) return this.request(key, remainingTimeout());
       throw error;
     });
   }
 
-  private share(key: string, options: RequestOptions | undefined): Promise<LentValue | undefined> {
+  private startSharedRequest(key: string, options: RequestOptions | undefined): Promise<LentValue | undefined> {
     const request = this.request(key, options).finally(() => this.requests.delete(key));
     this.requests.set(key, request);
     return request;
@@ -192,7 +206,7 @@ export class NearCache {
     return reply && { text: requireJsonValue(reply).text, version: reply.version, expiresInMs: reply.expires_in_ms };
   }
 
-  /** @returns undefined if no loan is to be had */
+  /** @returns undefined, without sending a request, if the client cannot borrow the key now */
   private borrow(
     operation: "cache.borrow" | "cache.keep",
     key: string,

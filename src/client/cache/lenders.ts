@@ -92,7 +92,7 @@ export class Lenders {
   ): Promise<Output<"cache.poll">> {
     const poll = this.copies.poll(lender, intent);
     const sentAt = momentOf(this.caller.clock);
-    // Nodes of 0.3.0 lack that operation, and refuse a poll with a name.
+    // Nodes of 0.3.0 refuse a poll with a client name. They can be recognized by their lack of `cache.keep`.
     const input = node.offers("cache.keep") ? { ...poll, client: this.caller.name } : { ...poll };
     const request = { name: "cache.poll", route: routes["cache.poll"], input };
     const reply = (await node.send(request, timeoutMs)) as Output<"cache.poll">;

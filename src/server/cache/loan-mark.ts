@@ -6,7 +6,7 @@ import type { Logger } from "../running-node.ts";
 
 const FILE = "has-lent";
 
-/** The mark is an empty file in the data directory. */
+/** Records that a near cache has used this node, as an empty file in the data directory (rule C8). */
 export function loanMarkIn(directory: string, log: Logger): LoanMark {
   const path = join(directory, FILE);
   let hasWarned = false;

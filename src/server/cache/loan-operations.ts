@@ -44,7 +44,7 @@ export function loanOperations(
   }));
 
   register(pollLoans, async (poll, context) => {
-    checkRight(context);
+    requireNearCacheRight(context);
     const client = poll.client ?? describeUnnamed(context);
     const reply = await new Promise<PollReply>((resolve) => host.poll({ ...poll, client }, resolve));
     const { borrower, recalled, recalls, leaseMs, barredMs } = reply;
@@ -57,7 +57,7 @@ function describeUnnamed({ requester }: RunContext): string | undefined {
   return requester && `${requester.rights?.token.label ?? "unnamed"} at ${requester.address() ?? "an unknown address"}`;
 }
 
-function checkRight({ requester }: RunContext): void {
+function requireNearCacheRight({ requester }: RunContext): void {
   const rights = requester?.rights;
   if (rights === undefined || rights.hasRole("writer") || rights.token.allow.includes(NEAR_CACHE_GRANT)) return;
   const message = `A near cache can delay writes, so it needs the role writer or the grant ${NEAR_CACHE_GRANT}.`;

@@ -78,7 +78,10 @@ export function openCache(context: NodeContext): CacheSubsystem {
   };
 }
 
-/** Clients can give up their leases only while their connections are open. Otherwise writes would wait for those. */
+/**
+ * Call before the connections close, because clients need them to give up their leases. Otherwise writes would wait for
+ * those leases to expire.
+ */
 async function stopLending(host: CacheHost): Promise<void> {
   host.stopLending();
   await waitUntil(() => host.node.loans.clients === 0);

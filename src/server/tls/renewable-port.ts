@@ -4,7 +4,10 @@ import type { ClientTls, HttpServer, Listener } from "../http-server.ts";
 
 type Pem = ClientTls["pem"];
 
-/** The time within which the old listener accepts its pending connections. Bun defers a silent one for a second. */
+/**
+ * The time within which the former listener accepts its pending connections. Bun 1.4.5 waits a second before it accepts
+ * a connection that has sent nothing.
+ */
 const SETTLE_MS = 3_000;
 const POLL_MS = 250;
 /** The time that requests get to finish if their listener must make room. */
@@ -19,8 +22,12 @@ interface Former {
 }
 
 /**
- * A port whose certificate can change. `Bun.serve` ignores TLS options on reload, so a new listener takes the new
- * connections, and the former one serves those that it has until they end.
+ * A port whose certificate can change. In Bun 1.4.5, `server.reload()` ignores TLS options. So a new listener takes the
+ * new connections, and the former listener serves its open connections until they end.
+ *
+ * To see whether a later Bun still needs this, call `reload({ fetch, tls })` with a second certificate on a server from
+ * `Bun.serve`. If a new connection gets that certificate and the open ones survive, this class and `handOverPort` can
+ * go.
  */
 export class RenewablePort implements HttpServer {
   private former: Former | undefined;

@@ -17,7 +17,7 @@ interface Job {
   isKept: boolean;
 }
 
-/** Pairs the commands of a batch with their results. The shard may have stopped before the last. */
+/** Pairs the commands of a batch with their results. It omits the commands at the end that the shard did not run. */
 export function executedJobCommands(commands: readonly JobCommand[], results: Uint8Array): [JobCommand, JobResult][] {
   const reader = new ByteReader(results);
   return commands.flatMap((command) => (reader.remaining > 0 ? [[command, jobResult.read(reader)]] : []));
@@ -28,9 +28,12 @@ export class JobJudge {
   readonly counts = { added: 0, flowsInParts: 0, parentsStarted: 0, startedAgain: 0, finished: 0, lateFinishes: 0 };
   /** Every job that was added, by id. */
   private readonly jobs = new Map<string, Job>();
-  /** By flow: the jobs of the parts that have arrived. */
+  /** For each flow that is sent in parts, the jobs that have arrived so far. */
   private readonly staged = new Map<string, NewJob[]>();
-  /** The jobs of the flow that the last command has committed. The shard adds them before it runs another. */
+  /**
+   * The jobs of the flow that the last command has committed. The shard may not hold them yet, but it adds them before
+   * it runs another command.
+   */
   private committed: readonly NewJob[] = [];
 
   get unfinished(): number {
@@ -41,13 +44,13 @@ export class JobJudge {
   executed(commands: readonly JobCommand[], results: Uint8Array): void {
     for (const [command, result] of executedJobCommands(commands, results)) {
       if (command.type !== "extend") this.committed = [];
-      if (command.type === "stage" && result.type === "count") this.stages(command);
-      if (command.type === "add" && result.type === "added") for (const job of command.jobs) this.adds(job);
+      if (command.type === "stage" && result.type === "count") this.recordPart(command);
+      if (command.type === "add" && result.type === "added") for (const job of command.jobs) this.recordAdd(job);
       if (command.type === "finish" && result.type === "refused") this.counts.lateFinishes++;
       if (result.type !== "claimed") continue;
-      if (command.type === "finish") this.finishes(command);
+      if (command.type === "finish") this.recordFinish(command);
       const claim = "claim" in command ? command.claim : "next" in command ? command.next : undefined;
-      for (const [at, job] of result.jobs.entries()) this.starts(job, claim?.tokens[at]);
+      for (const [at, job] of result.jobs.entries()) this.recordStart(job, claim?.tokens[at]);
     }
   }
 
@@ -66,24 +69,24 @@ export class JobJudge {
     }
   }
 
-  private stages({ flow, jobs, isLast }: CommandOf<"stage">): void {
+  private recordPart({ flow, jobs, isLast }: CommandOf<"stage">): void {
     const all = [...(this.staged.get(flow) ?? []), ...jobs];
     this.staged.set(flow, all);
     if (!isLast) return;
-    for (const job of all) this.adds(job);
+    for (const job of all) this.recordAdd(job);
     this.committed = all;
     this.counts.flowsInParts++;
   }
 
-  private adds(added: NewJob): void {
+  private recordAdd(added: NewJob): void {
     const job: Job = { added, children: [], token: undefined, end: undefined, isKept: true };
     this.jobs.set(added.id, job);
-    if (added.parent !== undefined) this.known(added.parent.id).children.push(job);
+    if (added.parent !== undefined) this.requireJob(added.parent.id).children.push(job);
     this.counts.added++;
   }
 
-  private starts({ id }: JobView, token: string | undefined): void {
-    const job = this.known(id);
+  private recordStart({ id }: JobView, token: string | undefined): void {
+    const job = this.requireJob(id);
     check(job.end === undefined, "J2 a job completes once", () => `job ${id} starts after it has ${job.end}`);
     const child = job.children.find(({ end }) => end === undefined);
     check(child === undefined, "J3 a parent starts after its children", () => {
@@ -94,8 +97,8 @@ export class JobJudge {
     job.token = token;
   }
 
-  private finishes({ id, token, state, keepCount }: CommandOf<"finish">): void {
-    const job = this.known(id);
+  private recordFinish({ id, token, state, keepCount }: CommandOf<"finish">): void {
+    const job = this.requireJob(id);
     check(job.end === undefined && job.token === token, "J2 a job completes once", () => {
       return `job ${id} is finished with token ${token}, but ${job.end ?? `locked with ${job.token}`}`;
     });
@@ -104,7 +107,7 @@ export class JobJudge {
     this.counts.finished++;
   }
 
-  private known(id: string): Job {
+  private requireJob(id: string): Job {
     const job = this.jobs.get(id);
     check(job !== undefined, "J1 only added jobs run", () => `job ${id} was never added`);
     return job;

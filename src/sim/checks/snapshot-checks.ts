@@ -27,7 +27,7 @@ export class DurableSnapshots {
 
   /** 0 if there is no snapshot. */
   get newestIndex(): number {
-    return Math.max(0, ...this.whole().map(({ index }) => index));
+    return Math.max(0, ...this.wholeSnapshots().map(({ index }) => index));
   }
 
   /** Checks that compacted entries are covered by two snapshots, in case one is damaged. An install needs only one. */
@@ -37,7 +37,7 @@ export class DurableSnapshots {
       const { point, keepsRest } = record;
       // A replica that has left the group needs no snapshot.
       if (point.index === 0) continue;
-      const holding = this.whole().filter(({ index }) => index >= point.index);
+      const holding = this.wholeSnapshots().filter(({ index }) => index >= point.index);
       const indexes = (): string => holding.map(({ index }) => index).join(", ");
       check(holding.length >= (keepsRest ? 2 : 1), "D8 durable snapshots cover compacted entries", () => {
         return `${this.name} compacts entries up to ${point.index}, covered only by snapshots [${indexes()}]`;
@@ -45,7 +45,7 @@ export class DurableSnapshots {
     }
   }
 
-  private whole(): Snapshot[] {
+  private wholeSnapshots(): Snapshot[] {
     return [...this.wholeFiles(), ...this.wholeCheckpoints()];
   }
 

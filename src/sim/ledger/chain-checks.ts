@@ -1,4 +1,4 @@
-/** Checks what a verifier with only the genesis file makes of changes of validators (rule P6). */
+/** Checks that a verifier with only the genesis file accepts exactly the operator's changes of validators (rule P6). */
 import { type BatchExecution, Ledger } from "../../ledger/ledger.ts";
 import { LogVerifier } from "../../ledger/log-verifier.ts";
 import { type EntryProof, proveEntry } from "../../ledger/proof.ts";
@@ -35,15 +35,15 @@ export function checkChain(world: LedgerWorld, settled: readonly SettledBatch[])
   const foreign = signedChange(world, keys.newClientKey(), 1, change);
   const unsigned = { ...foreign, client: { ...foreign.client, publicKey: genesis.operatorKey } };
   const accepted = [right, foreign, unsigned].map(
-    (request) => verifier.after([colluded(world, request)]) !== undefined,
+    (request) => verifier.after([proveByCollusion(world, request)]) !== undefined,
   );
   check(accepted.join() === "true,false,false", "P6 validators cannot change themselves", () => accepted.join());
 }
 
 const FOLLOWS = "P6 a verifier follows every change";
 
-/** The proof of a change that all validators of the first set sign, whichever client made it. */
-function colluded({ genesis, keys }: LedgerWorld, request: PbftRequest): EntryProof {
+/** Builds a proof that all validators of the first set sign, even if the operator did not request the change. */
+function proveByCollusion({ genesis, keys }: LedgerWorld, request: PbftRequest): EntryProof {
   const executions: BatchExecution[] = [];
   const founders = { ...genesis, operatorKey: request.client.type === "signed" ? request.client.publicKey : undefined };
   const ledger = new Ledger({

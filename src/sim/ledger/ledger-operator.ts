@@ -29,7 +29,7 @@ export function signedChange(
  * also replays changes, submits some with another key, delivers keys late and wipes machines outside the set.
  */
 export class LedgerOperator {
-  private readonly made: PbftRequest[] = [];
+  private readonly requested: PbftRequest[] = [];
   private isStopped = false;
 
   constructor(
@@ -37,27 +37,27 @@ export class LedgerOperator {
     private readonly nodes: readonly LedgerNode[],
     private readonly random: Prng,
   ) {
-    this.think();
+    this.scheduleStep();
   }
 
-  /** Whether there was a change, and each has taken effect. */
+  /** Whether the operator has requested at least one change, and all its changes have taken effect. */
   get isDone(): boolean {
-    return this.made.length > 0 && this.world.checks.sets.length > this.made.length;
+    return this.requested.length > 0 && this.world.checks.sets.length > this.requested.length;
   }
 
   stop(): void {
     this.isStopped = true;
   }
 
-  private think(): void {
+  private scheduleStep(): void {
     this.world.scheduler.after(THINK_MS * this.random.next(), 0, () => {
-      const { made, random } = this;
-      if (this.isDone && (this.isStopped || made.length === MAX_CHANGES)) return;
-      if (made.length === 0 || this.isDone) this.change();
-      // An open change is repeated, at times to several nodes at once.
-      if (random.chance(0.5)) this.submit(made.at(-1));
-      if (random.chance(0.1)) this.submit(random.pick(made));
-      this.think();
+      const { requested, random } = this;
+      if (this.isDone && (this.isStopped || requested.length === MAX_CHANGES)) return;
+      if (requested.length === 0 || this.isDone) this.change();
+      // Submit the pending change again, so that several nodes sometimes hold it at once.
+      if (random.chance(0.5)) this.submit(requested.at(-1));
+      if (random.chance(0.1)) this.submit(random.pick(requested));
+      this.scheduleStep();
     });
   }
 
@@ -74,7 +74,7 @@ export class LedgerOperator {
     world.trace.add(world.scheduler.nowMs, 0, `changes set ${replaces}`, change.nodes);
     const request = signedChange(world, world.genesis.operatorKey, replaces, change);
     world.checks.asks(request);
-    this.made.push(request);
+    this.requested.push(request);
     if (random.chance(0.3)) {
       const alone = { replaces, nodes: present.nodes.slice(0, 1), keys: present.keys.slice(0, 1) };
       const forged = signedChange(world, world.keys.newClientKey(), replaces, alone);
@@ -91,7 +91,8 @@ export class LedgerOperator {
       const place = present.nodes.indexOf(node.name);
       const key = world.keys.validatorKey(node.index, generation);
       const isRemoved = place >= 0 && random.chance(0.5);
-      const [at, dropped] = place < 0 ? [random.int(present.nodes.length + 1), 0] : [place, 1];
+      const at = place < 0 ? random.int(present.nodes.length + 1) : place;
+      const dropped = place < 0 ? 0 : 1;
       const nodes = isRemoved ? present.nodes.toSpliced(at, 1) : present.nodes.toSpliced(at, dropped, node.name);
       const keys = isRemoved ? present.keys.toSpliced(at, 1) : present.keys.toSpliced(at, dropped, key);
       const liars = this.nodes.filter(({ name, isHonest }) => !isHonest && nodes.includes(name));
@@ -103,7 +104,10 @@ export class LedgerOperator {
     }
   }
 
-  /** Waits until the present set has started everywhere: until then, the previous one may need the machine. */
+  /**
+   * Wipes a random machine if it is outside the current set. It does nothing until that set has started on all its
+   * honest members, because the previous set may still need the machine.
+   */
   private wipeOutsider(present: Members, number: number): void {
     const node = this.random.pick(this.nodes);
     const hasStarted = this.nodes.every(({ name, isHonest, process, disk }) => {

@@ -8,7 +8,7 @@ import { DISK_CORRUPTION, type Profile } from "../profile.ts";
 import type { SimClock } from "../fakes/sim-clock.ts";
 import type { World } from "../world.ts";
 
-/** Short, so that a run spans many leases. */
+/** The simulated cache lease is short, so that a run spans many leases. */
 export const SIM_LEASE_MS = 250;
 
 /** Faults that empty a node's cache. */

@@ -14,7 +14,7 @@ interface Lock extends JobKey {
 
 const QUEUES = ["a", "b"] as const;
 const LOCKS_MS = [50, 300, 1_500] as const;
-/** How many used locks a client keeps to try again. */
+/** How many former locks a client remembers, so that it can try to finish a job with a stale token. */
 const PAST_LOCKS = 6;
 const NO_FAILURE = { failedReason: undefined, stacktrace: undefined } as const;
 
@@ -79,7 +79,7 @@ export class JobClient implements CommandSource {
     const dice = random.next();
     if (dice < 0.05 && this.past.length > 0) return this.finish(random.pick(this.past), "completed");
     const [lock] = dice < 0.5 ? this.held.splice(random.int(this.held.length + 1), 1) : [];
-    if (lock !== undefined) return this.use(lock);
+    if (lock !== undefined) return this.commandForHeldJob(lock);
     if (dice < 0.7) return this.claim(random.pick(QUEUES), random.pick(LOCKS_MS));
     if (dice < 0.82) return recoverStalled(random.pick(QUEUES));
     const jobs = this.flow(undefined, random.pick([0, 0, 1, 2]));
@@ -99,7 +99,7 @@ export class JobClient implements CommandSource {
     return { ...part, index: 0, isLast: false, jobs };
   }
 
-  private use(lock: Lock): JobCommand {
+  private commandForHeldJob(lock: Lock): JobCommand {
     const { random } = this;
     const { queue, id, token } = lock;
     const dice = random.next();
@@ -173,7 +173,7 @@ export class JobClient implements CommandSource {
   }
 }
 
-/** No job stalls often enough to fail. */
+/** `maxStalls` is so high that no job fails because it has stalled. */
 function recoverStalled(queue: string): JobCommand {
   return { type: "recoverStalled", queue, maxStalls: 1_000, intervalMs: 20 };
 }

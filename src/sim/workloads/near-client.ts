@@ -19,16 +19,16 @@ interface Source {
   isPolling: boolean;
 }
 
-/** Room for one, two or all of the keys. */
+/** The sizes that a client's near cache may have. They hold one key, two keys or all keys. */
 const MAX_BYTES = [700, 1_300, 100_000];
 const text = new TextDecoder();
 
 /**
  * An application process that runs the production `NearCopies` on its own clock (rule C8). It polls as the real client
- * does, but its path is harsher: messages overtake each other, and a failed request does not end the lease.
+ * does, but under harsher conditions: messages overtake each other, and a failed request does not end the lease.
  */
 export class NearClient {
-  /** The path loses everything. */
+  /** While this is set, the network drops all messages to and from this client. */
   isCutOff = false;
   private state: "reading" | "resting" | "dead" = "reading";
   private readonly clock: SimClock;
@@ -50,7 +50,7 @@ export class NearClient {
     this.copies = new NearCopies(this.maxBytes);
   }
 
-  /** Checks what the client would serve now. A paused one counts too, because it could resume at any time. */
+  /** Checks the copies that the client would serve now, even if it is paused, because it could resume at any time. */
   check(keys: readonly string[]): void {
     const { copies, judge, name } = this;
     check(copies.bytes <= this.maxBytes, "a near cache stays in its bounds", () => `${name} ${copies.bytes}`);
@@ -91,7 +91,7 @@ export class NearClient {
     if (isSuspended) this.clock.suspend();
   }
 
-  /** Ends a pause and mends the path. */
+  /** Ends a pause, and reconnects a client that was cut off. */
   resume(): void {
     const { backlog = [] } = this;
     this.backlog = undefined;
@@ -100,7 +100,7 @@ export class NearClient {
     for (const work of backlog) this.later(0, work);
   }
 
-  /** Ends the process, with or without a goodbye. */
+  /** Ends the process. With `saysGoodbye`, it tells its lenders that it is leaving, as `close()` does. */
   end(saysGoodbye: boolean): void {
     this.state = "dead";
     if (saysGoodbye) for (const source of this.sources.values()) this.poll(source, "leaving");
@@ -111,7 +111,7 @@ export class NearClient {
     const poll = this.copies.poll(lender, intent);
     const sentAt = this.now();
     source.isPolling = true;
-    const take = (reply: PollReply | undefined): void => {
+    const onReply = (reply: PollReply | undefined): void => {
       this.note(node, "has a reply to its poll", { poll, reply });
       source.isPolling = false;
       if (reply === undefined) return;
@@ -119,7 +119,7 @@ export class NearClient {
       if (intent !== "reading" || lender.borrower === 0) return;
       this.poll(source, reply.barredMs === 0 && this.state === "reading" ? "reading" : "resting");
     };
-    this.ask<PollReply>(node, (cache, reply) => cache.poll(poll, reply), take);
+    this.ask<PollReply>(node, (cache, reply) => cache.poll(poll, reply), onReply);
   }
 
   private borrow(key: string, { node, lender: { borrower } }: Source): void {
@@ -141,17 +141,17 @@ export class NearClient {
     });
   }
 
-  /** Calls `take` once, with undefined after a timeout. The request can still reach the node after that. */
+  /** Calls `onReply` once, with undefined after a timeout. The request can still reach the node after that. */
   private ask<Reply>(
     node: SimNode,
     serve: (cache: CacheHost, reply: (reply: Reply) => void) => void,
-    take: (reply: Reply | undefined) => void,
+    onReply: (reply: Reply | undefined) => void,
   ): void {
     let isOver = false;
     const end = (reply?: Reply): void => {
       if (isOver) return;
       isOver = true;
-      take(reply);
+      onReply(reply);
     };
     this.later(SIM_LEASE_MS, end);
     if (this.isLost()) return;

@@ -6,7 +6,10 @@ import type { World } from "../world.ts";
 import { simKeys } from "./cache-workload.ts";
 import { NearClient } from "./near-client.ts";
 
-/** A faulty client holds writes up, so some runs have none and explore the protocol between nodes more deeply. */
+/**
+ * The numbers of clients that a run may have. A faulty client delays writes, so some runs have no client and explore
+ * the protocol between nodes more deeply.
+ */
 const CLIENTS = [0, 1, 2, 3];
 const THINK_MS = 8;
 /** The share of hits after which the lending node fails. Random faults seldom meet a node with a loan. */
@@ -69,17 +72,17 @@ export class NearWorkload {
     const { random, nodes, world } = this;
     const faultAtMs = world.scheduler.nowMs + 4 * SIM_LEASE_MS * random.next();
     const read = (): void => {
-      if (world.scheduler.nowMs >= faultAtMs) return this.strike(client, () => this.run(client, offset));
+      if (world.scheduler.nowMs >= faultAtMs) return this.injectClientFault(client, () => this.run(client, offset));
       const index = random.int(simKeys.length);
       const node = random.chance(0.05) ? random.pick(nodes) : (nodes[(index + offset) % nodes.length] as SimNode);
       const isHit = client.read(simKeys[index] as string, node);
-      if (isHit && random.chance(LENDER_FAULTS)) this.strikeLender(node, client);
+      if (isHit && random.chance(LENDER_FAULTS)) this.injectLenderFault(node, client);
       this.after(2 * THINK_MS * random.next(), read);
     };
     read();
   }
 
-  private strike(client: NearClient, proceed: () => void): void {
+  private injectClientFault(client: NearClient, proceed: () => void): void {
     const { random, world } = this;
     const fault = random.pick(faults);
     world.trace.add(world.scheduler.nowMs, 0, `${client.name} ${fault}`);
@@ -98,7 +101,7 @@ export class NearWorkload {
   }
 
   /** Restarts the node at once, cuts it off from its peers, or shuts it down while the client cannot hear the recalls. */
-  private strikeLender(node: SimNode, client: NearClient): void {
+  private injectLenderFault(node: SimNode, client: NearClient): void {
     const { network, trace, scheduler } = this.world;
     const fault = this.random.pick(["restart", "partition", "shutdown"]);
     trace.add(scheduler.nowMs, node.id, `has lent to ${client.name}, and suffers a ${fault}`);

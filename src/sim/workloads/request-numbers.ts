@@ -1,8 +1,11 @@
 import type { Prng } from "../../kernel/prng.ts";
 import type { NumberedCommand } from "../../queue/request-ids.ts";
 
-/** The share of unanswered requests that are repeated. The floor passes the others while copies may still arrive. */
-const RETRIES = 0.85;
+/**
+ * The share of unanswered requests that the client repeats. It abandons the others, so its floor rises above them while
+ * delayed copies may still reach the shard.
+ */
+const RETRY_SHARE = 0.85;
 
 /** The request ids of one client (rule Q1). */
 export class RequestNumbers {
@@ -31,7 +34,7 @@ export class RequestNumbers {
   }
 
   unanswered(request: NumberedCommand): void {
-    if (this.random.chance(RETRIES)) this.retries.push(request);
+    if (this.random.chance(RETRY_SHARE)) this.retries.push(request);
     else this.answered(request);
   }
 }

@@ -4,7 +4,7 @@ import type { Upgrade, World } from "../world.ts";
 
 /** The longest pause between two restarts. It lets upgraded nodes lead old ones. */
 const PAUSE_MS = 1_500;
-/** A run with queues covers less time, and its shard should rise while faults still strike. */
+/** A run with queues is shorter. It pauses less, so that its shard's feature level rises while faults still occur. */
 const PAUSE_WITH_QUEUES_MS = 200;
 
 /**

@@ -64,7 +64,7 @@ export class SnapshotBuild {
     } catch (error) {
       this.ended = true;
       this.writer?.abandon();
-      this.done(failureOf(error), undefined);
+      this.done(toSnapshotFailure(error), undefined);
     }
     return !this.ended;
   }
@@ -133,7 +133,7 @@ export class SnapshotBuild {
   }
 }
 
-function failureOf(error: unknown): SnapshotFailure {
+function toSnapshotFailure(error: unknown): SnapshotFailure {
   if (error instanceof BuildError) return { reason: error.reason, message: error.message };
   if (error instanceof DecodeError || error instanceof LogCorruptError || error instanceof DatabaseDamagedError) {
     return { reason: "damaged", message: error.message };

@@ -15,7 +15,7 @@ const CURVE = { kty: "OKP", crv: "Ed25519" } as const;
 
 export function newEd25519KeyPair(): Ed25519KeyPair {
   const { x = "", d = "" } = generateKeyPairSync("ed25519").privateKey.export({ format: "jwk" });
-  return { publicKey: bytesOf(x), seed: bytesOf(d) };
+  return { publicKey: fromBase64Url(x), seed: fromBase64Url(d) };
 }
 
 /** @param seed the private key */
@@ -23,12 +23,12 @@ export function publicKeyOf(seed: Uint8Array): Uint8Array {
   // The PKCS #8 form is a fixed prefix followed by the seed (RFC 8410 §7), so it needs no public key.
   const der = Buffer.concat([Buffer.from("302e020100300506032b657004220420", "hex"), seed]);
   const key = createPublicKey(createPrivateKey({ key: der, format: "der", type: "pkcs8" }));
-  return bytesOf(key.export({ format: "jwk" }).x ?? "");
+  return fromBase64Url(key.export({ format: "jwk" }).x ?? "");
 }
 
 /** Returns a function that makes deterministic 64-byte signatures (RFC 8032). */
 export function ed25519Signer({ publicKey, seed }: Ed25519KeyPair): (bytes: Uint8Array) => Uint8Array {
-  const key = createPrivateKey({ format: "jwk", key: { ...CURVE, x: textOf(publicKey), d: textOf(seed) } });
+  const key = createPrivateKey({ format: "jwk", key: { ...CURVE, x: toBase64Url(publicKey), d: toBase64Url(seed) } });
   return (bytes) => new Uint8Array(sign(null, bytes, key));
 }
 
@@ -82,17 +82,17 @@ function hasSmallOrder(publicKey: Uint8Array): boolean {
 function importKey(publicKey: Uint8Array): KeyObject | undefined {
   if (hasSmallOrder(publicKey)) return undefined;
   try {
-    return createPublicKey({ format: "jwk", key: { ...CURVE, x: textOf(publicKey) } });
+    return createPublicKey({ format: "jwk", key: { ...CURVE, x: toBase64Url(publicKey) } });
   } catch {
     return undefined;
   }
 }
 
-function textOf(bytes: Uint8Array): string {
+function toBase64Url(bytes: Uint8Array): string {
   return Buffer.from(bytes).toString("base64url");
 }
 
-function bytesOf(text: string): Uint8Array {
+function fromBase64Url(text: string): Uint8Array {
   return new Uint8Array(Buffer.from(text, "base64url"));
 }
 

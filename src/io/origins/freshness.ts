@@ -21,10 +21,10 @@ const UNUSABLE: Freshness = { lifeMs: 0, staleMs: 0 };
  * @param tookMs the response delay, which adds to the reply's age
  */
 export function freshnessOf(headers: ReplyHeaders, nowMs: number, tookMs: number): Freshness {
-  const directives = cacheDirectives(textOf(headers, "cache-control"));
-  if (isForbidden(directives) || listOf(headers, "vary").includes("*")) return UNUSABLE;
+  const directives = cacheDirectives(headerText(headers, "cache-control"));
+  if (isForbidden(directives) || headerList(headers, "vary").includes("*")) return UNUSABLE;
   const lifetimeMs = lifetimeOf(directives, headers, nowMs);
-  const ageSeconds = (deltaSeconds(listOf(headers, "age")[0]) ?? 0) + Math.floor(tookMs / 1000);
+  const ageSeconds = (deltaSeconds(headerList(headers, "age")[0]) ?? 0) + Math.floor(tookMs / 1000);
   const leftMs = lifetimeMs && Math.max(0, lifetimeMs - ageSeconds * 1000);
   const lifeMs = leftMs && Math.min(leftMs, limits.maxCacheTtlMs);
   return { lifeMs, staleMs: staleOf(directives) };
@@ -51,9 +51,10 @@ function lifetimeOf(directives: Directives, headers: ReplyHeaders, nowMs: number
     if (directives.has(name)) return (deltaSeconds(directives.get(name)) ?? 0) * 1000;
   }
   // An HTTP/1.0 origin may send only `Pragma: no-cache`. Its reply would otherwise be cached until it is deleted.
-  if (headers["expires"] === undefined) return textOf(headers, "pragma").toLowerCase() === "no-cache" ? 0 : undefined;
-  const expiresAtMs = httpDate(textOf(headers, "expires"));
-  return expiresAtMs === undefined ? 0 : expiresAtMs - (httpDate(textOf(headers, "date")) ?? nowMs);
+  if (headers["expires"] === undefined)
+    return headerText(headers, "pragma").toLowerCase() === "no-cache" ? 0 : undefined;
+  const expiresAtMs = httpDate(headerText(headers, "expires"));
+  return expiresAtMs === undefined ? 0 : expiresAtMs - (httpDate(headerText(headers, "date")) ?? nowMs);
 }
 
 function staleOf(directives: Directives): number | undefined {
@@ -93,13 +94,13 @@ function fullYear(digits: string): number {
   return year > thisYear + 50 ? year - 100 : year;
 }
 
-function textOf(headers: ReplyHeaders, name: string): string {
+function headerText(headers: ReplyHeaders, name: string): string {
   const value = headers[name];
   return typeof value === "string" ? value : (value ?? []).join(", ");
 }
 
-function listOf(headers: ReplyHeaders, name: string): string[] {
-  return textOf(headers, name)
+function headerList(headers: ReplyHeaders, name: string): string[] {
+  return headerText(headers, name)
     .split(",")
     .map((item) => item.trim());
 }

@@ -4,7 +4,7 @@ import { limits } from "../../kernel/limits.ts";
 import type { PeerLogger } from "../peer/options.ts";
 import { optionsFor, type RedisAddress } from "./address.ts";
 import type { DeploymentMemory } from "./deployment.ts";
-import { failureOf, isForbidden, RedisError, type RedisFailure, unreachable, withRemedy } from "./failures.ts";
+import { isForbidden, RedisError, type RedisFailure, toRedisError, unreachable, withRemedy } from "./failures.ts";
 import { barredBy, certificateRefusal, examine, type Fitness, type RedisDurability } from "./server-checks.ts";
 import { Heartbeat } from "./heartbeat.ts";
 import { messageOf } from "./probe-connections.ts";
@@ -236,7 +236,7 @@ export class RedisConnection {
   /** Turns a failure of Redis into a {@link RedisError}. */
   explained(error: unknown, effect: Effect): unknown {
     if (error instanceof RedisError) return error;
-    const failure = failureOf(error, effect !== "read", this.shown);
+    const failure = toRedisError(error, effect !== "read", this.shown);
     if (failure === undefined) return error;
     const message = messageOf(error);
     // Reconnect: after a failover the host name may resolve to the new primary.

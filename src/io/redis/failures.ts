@@ -54,7 +54,7 @@ const UNSENT = "Stream isn't writeable";
  * @param isChange whether the command has effects, which may have been applied if there was no reply
  * @returns undefined if the error comes from the command itself rather than from a Redis failure
  */
-export function failureOf(error: unknown, isChange: boolean, shown: string): RedisError | undefined {
+export function toRedisError(error: unknown, isChange: boolean, shown: string): RedisError | undefined {
   if (!(error instanceof Error)) return undefined;
   const { message, name } = error;
   if (name === "ReplyError") {

@@ -73,8 +73,8 @@ export class LedgerTexts {
       node: this.nameOf(node, commit.batch),
       bundle,
       ...clientText(request),
-      operation: textOf(request.operation),
-      result: textOf(result),
+      operation: toTextOrHex(request.operation),
+      result: toTextOrHex(result),
       time_ms: timeMs,
       in_bundle: placeText(proof.inBundle),
       in_batch: placeText(proof.inBatch),
@@ -111,10 +111,10 @@ export class LedgerTexts {
         node: this.nameOf(replica, batch),
         number,
         signature: signature.toHex(),
-        requests: requests.map((request) => ({ ...clientText(request), operation: textOf(request.operation) })),
+        requests: requests.map((request) => ({ ...clientText(request), operation: toTextOrHex(request.operation) })),
       })),
       results: results.map(({ sequence, bundle, request, result }) => {
-        return { sequence, bundle, request, result: textOf(result) };
+        return { sequence, bundle, request, result: toTextOrHex(result) };
       }),
       ...(executed && { executed: this.executed(executed) }),
     };
@@ -241,7 +241,7 @@ function readPlace({ index, size, path }: { index: number; size: number; path: r
 
 const utf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
-function textOf(bytes: Uint8Array): { text: string } | { hex: string } {
+function toTextOrHex(bytes: Uint8Array): { text: string } | { hex: string } {
   try {
     return { text: utf8.decode(bytes) };
   } catch {

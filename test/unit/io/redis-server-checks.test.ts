@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, test } from "bun:test";
-import { failureOf, withRemedy } from "../../../src/io/redis/failures.ts";
+import { toRedisError, withRemedy } from "../../../src/io/redis/failures.ts";
 import { barredBy, durabilityOf, fitnessOf, refusalOf } from "../../../src/io/redis/server-checks.ts";
 import { queueCommands } from "../../../src/io/redis/permissions.ts";
 import { projectRoot } from "../../support/source-files.ts";
@@ -110,7 +110,7 @@ describe("a connection error", () => {
 
 describe("a Redis failure (rule Q2)", () => {
   const reply = (message: string): Error => Object.assign(new Error(message), { name: "ReplyError" });
-  const codeOf = (error: unknown, isChange = true) => failureOf(error, isChange, HERE)?.code;
+  const codeOf = (error: unknown, isChange = true) => toRedisError(error, isChange, HERE)?.code;
 
   test.each([
     "READONLY",

@@ -101,7 +101,7 @@ async function settleAll(
   const settling = [...places].map(async ([name, own]) => {
     const theirs = own.flatMap((place) => receipts[place] ?? []);
     // Omit the key or request id, which cannot cover several commands. A retry finds the receipts stale.
-    const got = await backend.settle(name, theirs, settlement, {}).catch(failureOf);
+    const got = await backend.settle(name, theirs, settlement, {}).catch(toTokenResult);
     for (const [index, place] of own.entries()) {
       const outcome = typeof got === "string" ? got : got[index];
       assert(outcome !== undefined, "each receipt has an outcome");
@@ -112,7 +112,7 @@ async function settleAll(
   return outcomes;
 }
 
-function failureOf(error: unknown): TokenResult {
+function toTokenResult(error: unknown): TokenResult {
   if (!(error instanceof QueueError)) throw error;
   // Neither code is expected, since settlements use reserved capacity and have no signal. Assume an unknown outcome.
   return error.code === "aborted" || error.code === "limit" ? "outcome_unknown" : error.code;

@@ -16,7 +16,7 @@ export class Lender {
   readonly lease: Lease;
   round = 0;
   acked = 0;
-  /** The hits since the last poll. */
+  /** The hits since the last poll. The host counts them, because it may look one read up twice. */
   hits = 0;
   /** The client asks this node for no loan before this time, on the monotonic clock. */
   barredUntilMs = Number.NEGATIVE_INFINITY;
@@ -71,7 +71,7 @@ const MAX_WASTED = 8;
  * them. The class is pure. Its host sends the polls and the requests for loans, and feeds it the replies and the time.
  */
 export class NearCopies {
-  readonly counts = { hits: 0, invalidations: 0, evictions: 0 };
+  readonly counts = { invalidations: 0, evictions: 0 };
   entries = 0;
   /** The estimated memory of all copies and records. It never exceeds `maxBytes`. */
   bytes = 0;
@@ -90,8 +90,6 @@ export class NearCopies {
     if (!lender.lease.isAlive(monotonicMs, wallMs)) return undefined;
     if (copy.value.expiresInMs !== undefined && leftMs(copy, monotonicMs, wallMs) <= 0) return undefined;
     copy.isUsed = copy.hasServed = true;
-    lender.hits++;
-    this.counts.hits++;
     return copy;
   }
 

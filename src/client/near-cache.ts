@@ -60,10 +60,7 @@ export class NearCache {
   private readonly lenders: Lenders;
   /** The request under way for each key. */
   private readonly requests = new ChurnMap<string, Promise<LentValue | undefined>>();
-  /**
-   * Each read counts once, when it begins. The counters of `copies` cannot be used, because a read that has missed may
-   * look there a second time.
-   */
+  /** Each read counts once, when it begins. A read that has missed may still use a copy that arrives later. */
   private hits = 0;
   private misses = 0;
   /** The current run of consecutive hits. It ends when the event loop turns. */
@@ -145,6 +142,7 @@ export class NearCache {
       return undefined;
     }
     this.hits++;
+    copy.lender.hits++;
     if (this.run === undefined) this.beginRun(nowMs);
     else if (nowMs - this.run.sinceMs >= YIELD_MS) this.pause = this.run.ended;
     return copy;

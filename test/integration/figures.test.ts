@@ -129,12 +129,16 @@ describe("the cache", () => {
   });
 
   test("counts readers that miss a near cache together as misses only", async () => {
+    const nearHits = async () => (await client.call("cache.loans", {})).hits;
+    const before = await nearHits();
     await using near = open({ nearCache });
     await client.cache("hot").set(1);
     await untilHit(near, "warm");
     const { hits, misses } = near.nearCacheStats()!;
     await Promise.all(Array.from({ length: 40 }, () => near.cache("hot").get()));
     expect(near.nearCacheStats()).toMatchObject({ hits, misses: misses + 40 });
+    await near.close();
+    expect((await nearHits()) - before).toBeLessThan(20);
   });
 
   test("leaves a near cache's own requests out of the throughput", async () => {

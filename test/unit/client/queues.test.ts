@@ -68,7 +68,7 @@ async function runSeed(seed: number, faults: readonly Fate[], visibilityMs: numb
 }
 
 describe("under seeded faults", () => {
-  const seeds = range(Number(process.env["MUFAKAT_SIM_SEEDS"] ?? 40));
+  const seeds = range(Math.ceil(Number(process.env["MUFAKAT_SIM_SEEDS"] ?? 200) / 5));
 
   test("lost requests, lost replies and late copies repeat no publish and no started message (rule U4)", async () => {
     let returned = 0;

@@ -261,7 +261,7 @@ function contentsUnderFaults(seed: number): { made: number; failed: number } {
 
 // Rule M3.
 test("a cut that contains a write contains every write that had returned before it, in any group", () => {
-  const runs = Array.from({ length: Number(process.env["MUFAKAT_SIM_SEEDS"] ?? 6) }, (_, seed) =>
+  const runs = Array.from({ length: Math.ceil(Number(process.env["MUFAKAT_SIM_SEEDS"] ?? 200) / 34) }, (_, seed) =>
     contentsUnderFaults(seed),
   );
   expect(runs.reduce((sum, { made }) => sum + made, 0)).toBeGreaterThan(50);

@@ -48,8 +48,9 @@ jobs:
     steps:
       - uses: actions/setup-node@v5
         with:
-          # Trusted publishing needs npm 11.5.1 or later.
+          # Staged publishing needs npm 11.15 or later.
           node-version: 24
+          check-latest: true
       - uses: actions/download-artifact@v5
         with:
           name: release
@@ -62,7 +63,7 @@ jobs:
           NPM_TOKEN: ${{ secrets.NPM_TOKEN }}
         run: |
           version=${GITHUB_REF_NAME#v}
-          # npm prefers trusted publishing. The token serves packages that have no trusted publisher yet.
+          # A package that does not exist yet can have no trusted publisher. A token stages it, and a maintainer approves it.
           if [ -n "$NPM_TOKEN" ]; then
             registry=$(npm config get registry)
             echo "${registry#*:}:_authToken=\${NPM_TOKEN}" >>~/.npmrc
@@ -71,8 +72,12 @@ jobs:
             name=$(tar -xzOf "$file" package/package.json | node -p 'JSON.parse(fs.readFileSync(0)).name')
             integrity=sha512-$(openssl dgst -sha512 -binary "$file" | openssl base64 -A)
             # A version can be published only once, so a repeated job skips the files that have already arrived.
-            if [ "$(npm view "$name@$version" dist.integrity 2>/dev/null)" != "$integrity" ]; then
+            if [ "$(npm view "$name@$version" dist.integrity 2>/dev/null)" = "$integrity" ]; then
+              continue
+            elif [ -z "$NPM_TOKEN" ]; then
               npm publish "$file" --provenance --access public
+            elif [[ $(npm stage list "$name" --json) != *"$(sha1sum "$file" | cut -c1-40)"* ]]; then
+              npm stage publish "$file" --provenance --access public
             fi
           done
       - name: Publish the executables

@@ -1,4 +1,4 @@
-/** A cluster on its way from `--insecure` to tokens and TLS. */
+/** Tests a cluster while it moves from `--insecure` to tokens and TLS. */
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { eventually } from "../../support/eventually.ts";
 import { GuardedApp } from "../../support/http/guarded-app.ts";

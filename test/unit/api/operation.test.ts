@@ -11,7 +11,7 @@ const shape = {
   errors: [],
 };
 const access = { role: "writer", scope: "queues", names: ({ queue }: { queue: string }) => [queue] } as const;
-const whole = { ...shape, access, retry: "unsafe", audit: ["queue", "count"] } as const;
+const validDeclaration = { ...shape, access, retry: "unsafe", audit: ["queue", "count"] } as const;
 
 // `npm run typecheck` fails if one of these compiles.
 test("a declaration that is missing, or does not fit the schemas, does not compile", () => {
@@ -22,14 +22,14 @@ test("a declaration that is missing, or does not fit the schemas, does not compi
   // @ts-expect-error no audit
   operation({ ...shape, access, retry: "read" });
   // @ts-expect-error a subsystem with names needs them
-  operation({ ...whole, access: { role: "writer", scope: "queues" } });
+  operation({ ...validDeclaration, access: { role: "writer", scope: "queues" } });
   // @ts-expect-error the input has no such field
-  operation({ ...whole, access: { ...access, names: ({ key }: { key: string }) => [key] } });
+  operation({ ...validDeclaration, access: { ...access, names: ({ key }: { key: string }) => [key] } });
   // @ts-expect-error neither the input nor the reply has this field
-  operation({ ...whole, audit: ["data"] });
+  operation({ ...validDeclaration, audit: ["data"] });
   // @ts-expect-error the input has no request_id
-  operation({ ...whole, retry: "request_id" });
-  expect(operation(whole).audit).toEqual(["queue", "count"]);
+  operation({ ...validDeclaration, retry: "request_id" });
+  expect(operation(validDeclaration).audit).toEqual(["queue", "count"]);
 });
 
 test("an operation declares retries by request id exactly if its input has one", () => {

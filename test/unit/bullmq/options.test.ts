@@ -1,4 +1,7 @@
-/** What the comparison of odd values cannot show, because Redis has nothing like it. */
+/**
+ * Tests the handling of options that has no counterpart on Redis, and that test/conformance/bullmq/odd-values therefore
+ * cannot compare.
+ */
 import { expect, test } from "bun:test";
 import { toGroupLimits } from "../../../src/bullmq/convert.ts";
 import { parseOptions } from "../../../src/bullmq/job-options.ts";

@@ -6,13 +6,13 @@ import { tlsFailure } from "../../../src/client/tls.ts";
 const refused = connectionError("http://node1:8001", "ECONNREFUSED", "definite");
 const noLeader = new MufakatError("no_leader", "There is no leader.", { retryable: true });
 
-/** Fails an attempt every second. @returns the seconds that have a report */
+/** Fails an attempt every second. @returns the seconds at which the watch reports the outage */
 function reports(watch: OutageWatch, cause: MufakatError, first: number, last: number): number[] {
   const seconds = Array.from({ length: last - first + 1 }, (_, at) => first + at);
   return seconds.filter((second) => watch.failed(cause, second * 1000));
 }
 
-/** Another of BullMQ's objects has had an answer through the same client. */
+/** Returns a new watch whose client has already received an answer for another BullMQ object. */
 function afterAnswer(): OutageWatch {
   const client = {};
   new OutageWatch(client).answered();

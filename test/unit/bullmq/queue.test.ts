@@ -31,7 +31,8 @@ describe("events", () => {
     const queue = app.queue();
     await queue.addBulk(jobs(2));
     const heard = (lastEventId: string) => {
-      const [events, seen] = [app.events(lastEventId), new Map<string, string>()];
+      const events = app.events(lastEventId);
+      const seen = new Map<string, string>();
       events.on("added", ({ jobId }, id) => seen.set(jobId, id));
       return { events, seen };
     };
@@ -76,7 +77,8 @@ describe("an error names its remedy, and nothing is added, for", () => {
 
   test("a flow that spans prefixes", async () => {
     await using app = new BullmqApp(memoryCluster());
-    const [queue, flows] = [app.queue(), app.flows()];
+    const queue = app.queue();
+    const flows = app.flows();
     const child: FlowJob = { name: "child", queueName: "mail" };
     const refusalOf = async (...children: FlowJob[]): Promise<string> =>
       (await failure(flows.add({ name: "parent", queueName: "mail", children }))).message;
@@ -91,7 +93,8 @@ describe("an error names its remedy, and nothing is added, for", () => {
     restore.adopt(limits.maxJobs, (maxJobs) => void Object.assign(limits, { maxJobs }));
     Object.assign(limits, { maxJobs: 2 });
     await using app = new BullmqApp(memoryCluster());
-    const [queue, events] = [app.queue(), app.events()];
+    const queue = app.queue();
+    const events = app.events();
     const job = await queue.add("", {});
     const error = await failure(queue.addBulk(jobs(2)));
     expect([error.code, error.message]).toEqual(["limit", expect.stringContaining("`queue.clean`")]);
@@ -118,7 +121,8 @@ describe("an error names its remedy, and nothing is added, for", () => {
 
 test("a job with an oversized result or error fails, and says why", async () => {
   await using app = new BullmqApp(memoryCluster());
-  const [queue, events] = [app.queue(), app.events()];
+  const queue = app.queue();
+  const events = app.events();
   app.worker(async ({ name }) => (name === "returns" ? oversized : Promise.reject(new Error(oversized))));
   expect((await failure((await queue.add("returns", {})).waitUntilFinished(events))).message).toContain("too large");
   expect((await failure((await queue.add("throws", {})).waitUntilFinished(events))).message).toContain("xxx");
@@ -136,7 +140,8 @@ test("a refusal has BullMQ's message and code", async () => {
 
 test("an unknown outcome is a connection error, so a worker repeats its result instead of failing the job", async () => {
   await using app = new BullmqApp(memoryCluster());
-  const [queue, events] = [app.queue(), app.events()];
+  const queue = app.queue();
+  const events = app.events();
   const lose = (type: string): void => {
     app.beforeSending = (commands) => {
       if (!commands.some((command) => command.type === type)) return;

@@ -1,4 +1,4 @@
-// Rule J7, and the rest of what a Worker needs of its backend.
+// Tests how idle workers are woken (rule J7), and the other services that a Worker needs from its backend.
 import { describe, expect, setSystemTime, test } from "bun:test";
 import { once } from "node:events";
 import { DelayedError, type Job, type Processor, UnrecoverableError, type Worker } from "bullmq";
@@ -121,7 +121,9 @@ describe("a worker", () => {
     "does not let a slow claim hold up `%s`, and returns its job",
     async (stop) => {
       await using app = new BullmqApp(memoryCluster());
-      const [queue, held, gate] = [app.queue(), new HeldJobs(), Promise.withResolvers<void>()];
+      const queue = app.queue();
+      const held = new HeldJobs();
+      const gate = Promise.withResolvers<void>();
       await queue.addBulk(jobs(4));
       app.beforeSending = (commands) => commands.some(({ type }) => type === "claim") && gate.promise;
       const worker = app.worker(held.processor, { concurrency: 4 });
@@ -137,7 +139,8 @@ describe("a worker", () => {
 
   test("goes on if it resumes before its pause is complete", async () => {
     await using app = new BullmqApp(memoryCluster());
-    const [queue, held] = [app.queue(), new HeldJobs()];
+    const queue = app.queue();
+    const held = new HeldJobs();
     await queue.add("", {});
     const worker = app.worker(held.processor, { concurrency: 2 });
     await until("the first job", () => held.started.length === 1);
@@ -164,7 +167,8 @@ describe("a worker", () => {
 
   test("is listed by name until it closes", async () => {
     await using app = new BullmqApp(memoryCluster());
-    const [queue, worker] = [app.queue(), app.worker(null, { name: "night shift" })];
+    const queue = app.queue();
+    const worker = app.worker(null, { name: "night shift" });
     await worker.waitUntilReady();
     expect((await queue.getWorkers()).map(({ rawname }) => rawname)).toEqual(["bull:bWFpbA==:w:night_shift"]);
     await worker.close();
@@ -175,7 +179,8 @@ describe("a worker", () => {
 describe("groups", () => {
   test("take turns, within the worker's concurrency for a group or the job's own", async () => {
     await using app = new BullmqApp(memoryCluster());
-    const [queue, held] = [app.queue(), new HeldJobs()];
+    const queue = app.queue();
+    const held = new HeldJobs();
     for (const jobId of ["a1", "a2", "a3"]) await queue.add("", {}, { jobId, group: { id: "a" } });
     for (const jobId of ["b1", "b2", "b3"]) await queue.add("", {}, { jobId, group: { id: 2, concurrency: 2 } });
     for (let i = 0; i < 2; i++) app.worker(held.processor, { concurrency: 8, group: { concurrency: 1 } });
@@ -202,7 +207,8 @@ describe("cancelJob", () => {
   test("aborts the signal of a job that runs on another client, and no other", async () => {
     await using app = new BullmqApp(memoryCluster());
     await using other = new BullmqApp((app.cluster as ReturnType<typeof memoryCluster>).connect());
-    const [queue, events] = [app.queue(), app.events()];
+    const queue = app.queue();
+    const events = app.events();
     const [first] = await queue.addBulk(jobs(3, { attempts: 2 }));
     const run = (_job: Job, _token?: string, signal?: AbortSignal): Promise<never> =>
       new Promise((_, reject) =>

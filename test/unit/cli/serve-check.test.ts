@@ -92,7 +92,7 @@ describe.if(has("openssl"))("a file from openssl", () => {
   let root: string;
   let intermediate: string;
 
-  /** @returns the path of the output */
+  /** Runs `openssl`, and returns the path of the file that it has written. */
   function openssl(...words: string[]): string {
     const path = fileOf("");
     const { exitCode, stderr } = Bun.spawnSync(["openssl", ...words, "-out", path]);

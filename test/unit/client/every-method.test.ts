@@ -1,4 +1,4 @@
-/** The promises that hold for every public method. A new method does not compile until it has a row here. */
+/** Tests the guarantees that every public method gives. A new method does not compile until it has a row here. */
 import { afterEach, describe, expect, mock, spyOn, test } from "bun:test";
 import { Hono } from "hono";
 import { cached, requireFence, withLock } from "../../../src/client/hono.ts";
@@ -9,7 +9,7 @@ import { scripted } from "../../support/client/scripted-nodes.ts";
 /** `handler` is the application's function, for a method that takes one. */
 type Call = (cluster: Cluster, options: object, handler: () => unknown) => unknown;
 type MethodOf<Api> = { [Name in keyof Api]: Api[Name] extends (...args: never[]) => unknown ? Name : never }[keyof Api];
-/** A method without options has `undefined`. */
+/** One sample call for each method of an API, or `undefined` if the method takes no options. */
 type Calls<Api> = Record<MethodOf<Api> & string, Call | undefined>;
 
 const first = (items: AsyncIterable<unknown>): unknown => items[Symbol.asyncIterator]().next();

@@ -20,7 +20,7 @@ afterEach(async () => {
   jest.useRealTimers();
 });
 
-/** Starts a worker. @returns the times of its runs, from now */
+/** Starts a worker. @returns a list that collects the time of each run, in ms since this call */
 function runsOf(queue: string, handler: () => unknown = () => {}): number[] {
   const startMs = cluster.now();
   const runs: number[] = [];

@@ -14,7 +14,8 @@ test("an action gets a new key after a refusal, and keeps it once an attempt may
     attempts.failed(error);
     return attempts.key;
   };
-  const [first, second] = [attempts.key, keyAfter(refused)];
+  const first = attempts.key;
+  const second = keyAfter(refused);
   expect([second === first, attempts.advice(true)]).toEqual([false, "Nothing was changed."]);
   expect([keyAfter(lost), keyAfter(refused)]).toEqual([second, second]);
   expect(attempts.advice(true)).toContain("happens only once");

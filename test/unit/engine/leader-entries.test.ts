@@ -23,7 +23,7 @@ test("the leader of a new group raises the level and logs the time", () => {
   expect(leaderAt(9).kinds).toEqual(["feature", "time"]);
 });
 
-// A second time would move the tokens of a cluster that was founded with `--numbers-from 1`.
+// A second time entry would change the fencing tokens of a cluster that was founded with `--numbers-from 1`.
 test("a restarted leader that still replays its log does not take its group for a new one", () => {
   expect(leaderAt(0).kinds).toEqual([]);
 });

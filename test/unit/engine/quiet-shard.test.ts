@@ -1,4 +1,4 @@
-/** Time goes on in a shard that no client uses. */
+/** Tests that lease time advances in a shard that no client uses. */
 import { expect, test } from "bun:test";
 import { LeaderEntries } from "../../../src/engine/consensus/leader-entries.ts";
 import type { JobCommand } from "../../../src/jobs/commands.ts";
@@ -14,7 +14,10 @@ function run(shard: Harness, command: JobCommand): void {
   shard.ask({ type: "jobs", prefix: "bull", commands: [command] });
 }
 
-/** Leads the shard without requests. It then has the time of its last entry, as after a restart of all nodes. */
+/**
+ * Runs the shard's leader for `ms` without requests. Then sets the clock back to the time of the last entry, as a
+ * restart of all nodes does.
+ */
 function idleThenRestart(shard: Harness, ms: number): void {
   const propose = () => (shard.pass(0), "accepted");
   const raft = { established: true, transferee: 0, log: { appliedIndex: 0, lastIndex: 0 }, leaseTime: shard, propose };

@@ -40,7 +40,7 @@ class Cluster extends LedgerHosts {
     return this.newKeys.at(-1)!;
   }
 
-  /** Submits through each place at once, and waits until the nodes agree. */
+  /** Submits all requests at once, each to the node at its `place`, and waits until the nodes agree. */
   order(...requests: [place: number, request?: PbftRequest][]): End[] {
     const ends: End[] = [];
     for (const [place, request = requestOf(`{"entry":${++this.timestamp}}`, this.timestamp)] of requests) {

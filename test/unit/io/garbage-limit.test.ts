@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 
-// It fails if a new runtime no longer reacts to the claim that starts a collection.
+// This test fails if the large buffers of `BackgroundCollector.collectAll` no longer make Bun start a full collection.
 test("a heap of 200 MiB stays under 300 MiB while 400 MiB of its old buffers become garbage", async () => {
   const { stdout } = Bun.spawn([process.execPath, `${import.meta.dir}/../../support/programs/old-garbage.ts`]);
   expect(Number.parseInt(await new Response(stdout).text(), 10)).toBeWithin(200, 300);

@@ -13,7 +13,7 @@ import { claimOf, finishOf, many, newJob, TestTable, under, WALL_MS } from "../.
 const KEY = { queue: "q", flow: "f" };
 const FAMILY = [newJob("p", { waitsForChildren: true }), ...many(7, under("p"))];
 
-/** Two jobs make a part. */
+/** Splits a flow into `stage` commands of up to two jobs each. */
 function partsOf(flow: readonly NewJob[]): CommandOf<"stage">[] {
   const length = Math.ceil(flow.length / 2);
   return Array.from({ length }, (_, index) => {

@@ -1,4 +1,4 @@
-/** The link and the node's side of it, on the in-memory cluster. */
+/** Tests `JobLink` and the node's handlers for it, on the in-memory cluster. */
 import { afterEach, beforeEach, expect, test } from "bun:test";
 import { JobLink } from "../../../src/bullmq/link.ts";
 import type { Cluster } from "../../../src/client/cluster.ts";
@@ -14,7 +14,7 @@ let cluster: MemoryCluster;
 beforeEach(() => void (cluster = memoryCluster()));
 afterEach(() => cluster.close());
 
-/** A link whose requests of commands are recorded, and may be refused. */
+/** Creates a link that records its `jobs.execute` requests, and lets `refuse` fail them. */
 function watchedLink(refuse: (sent: readonly JobCommand[]) => string | undefined = () => undefined) {
   const requests: string[] = [];
   const call = async (name: "jobs.execute", input: ReturnType<typeof commands>) => {

@@ -13,7 +13,7 @@ import { TestTable } from "../../support/jobs/test-table.ts";
 
 const FIRST_SEED = Number(process.env["MUFAKAT_JOBS_SEED"] ?? 0);
 const SEEDS = Number(process.env["MUFAKAT_JOBS_RUNS"] ?? 9);
-/** The levels of a run's two halves: 0.3.0, the upgrade from it, and today. */
+/** The feature levels in the first and second half of a run: 0.3.0 throughout, an upgrade, or the current level. */
 const LEVELS = [
   [MOMENT_LEVEL - 1, MOMENT_LEVEL - 1],
   [MOMENT_LEVEL - 1, FEATURE_LEVEL],
@@ -113,7 +113,7 @@ test.each(RUNS)(
         jobs.host.featureLevel = copy.host.featureLevel = lastLevel;
       }
       jobs.host.nowMs += prng.int(prng.chance(0.02) ? 500 : 10);
-      // Only one of the two is asked, so a question that changed something would show.
+      // `copy` gets no questions, so the two tables would diverge if a question changed the state.
       jobs.ask(random.question());
       const command = random.command();
       const isEarly = completesEarly(jobs, command);

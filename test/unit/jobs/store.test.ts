@@ -66,8 +66,11 @@ type Kept = Row<string, List> & { body: Uint8Array };
 
 /** Makes one random change to each subject and to the model. */
 function change(prng: Prng, model: Map<string, Kept>, subjects: readonly Subject[], ids: number, grows: boolean): void {
-  const [scope, id] = [prng.int(2), `job-${prng.int(ids)}`];
-  const [list, score, front] = [prng.pick(LISTS), prng.int(4), prng.chance(0.2)];
+  const scope = prng.int(2);
+  const id = `job-${prng.int(ids)}`;
+  const list = prng.pick(LISTS);
+  const score = prng.int(4);
+  const front = prng.chance(0.2);
   const head = "h".repeat(prng.int(30));
   const body = prng.chance(0.5) ? new Uint8Array(prng.int(60)).fill(prng.int(256)) : undefined;
   const key = `${scope}/${id}`;
@@ -97,7 +100,9 @@ function compare(prng: Prng, model: Map<string, Kept>, { rows }: Subject): void 
     .filter(({ score }) => score >= minScore && score <= maxScore)
     .sort((a, b) => LISTS.indexOf(a.list) - LISTS.indexOf(b.list) || a.score - b.score || a.sequence - b.sequence);
   expect([rows.size, rows.count(range), rows.firstScore(range)]).toEqual([model.size, all.length, all[0]?.score]);
-  const [offset, limit, reverse] = [prng.int(all.length + 2), prng.int(300), prng.chance(0.5)];
+  const offset = prng.int(all.length + 2);
+  const limit = prng.int(300);
+  const reverse = prng.chance(0.5);
   const found = rows.range(range, { offset, limit, reverse }).map((row) => ({ ...row, body: rows.body(row) }));
   expect(found).toEqual((reverse ? all.toReversed() : all).slice(offset, offset + limit));
 }
@@ -120,7 +125,8 @@ describe("a table", () => {
   });
 
   test("tells apart ids with one hash", () => {
-    const [a, b] = ["costarring", "liquid"];
+    const a = "costarring";
+    const b = "liquid";
     expect(hashText(a)).toBe(hashText(b));
     const subject = new Subject();
     for (const id of [a, b]) subject.rows.put({ scope: 0, id, list: "waiting", head: id });

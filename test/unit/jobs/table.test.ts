@@ -484,7 +484,8 @@ test("a listener misses no event of a queue that was obliterated and used again"
 test("a scheduler that is replaced while its promoted job runs keeps that job, and its next one is due in time", () => {
   const jobs = new TestTable();
   const set = { type: "setScheduler", ...ITERATION, ...TEMPLATE, everyMs: undefined } as const;
-  const [first, second] = [`repeat:s:${WALL_MS + 10}`, `repeat:s:${WALL_MS + 11}`];
+  const first = `repeat:s:${WALL_MS + 10}`;
+  const second = `repeat:s:${WALL_MS + 11}`;
   jobs.run(set);
   jobs.run({ type: "promote", queue, id: first });
   jobs.claim(1);

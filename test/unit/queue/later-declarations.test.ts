@@ -12,7 +12,8 @@ function run(...inputs: string[]) {
 
 // Rule R7.
 describe("a setting and a message attribute of a later level", () => {
-  const [today, later] = [run(), run("declared")];
+  const today = run();
+  const later = run("declared");
 
   test("change no snapshot, hash or reply until a client uses them", () => {
     expect(today.at.unused.settings.visibility_ms).toBe(9_000);

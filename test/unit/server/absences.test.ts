@@ -1,4 +1,4 @@
-/** Rule Q5, with a manual clock. */
+/** Tests how a node treats writes that a pause or a wait for memory has delayed (rule Q5), with a manual clock. */
 import { describe, expect, test } from "bun:test";
 import { OldFrameDetector } from "../../../routes/connection/old-frame-detector.ts";
 import { limits } from "../../../src/kernel/limits.ts";

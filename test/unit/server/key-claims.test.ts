@@ -95,7 +95,8 @@ test.each([true, false])(
 );
 
 test("claims need the level, survive a snapshot, and keep the newest keys", () => {
-  const [held, raised] = [new Cluster(MOMENT_LEVEL - 1), new Cluster(MOMENT_LEVEL)];
+  const held = new Cluster(MOMENT_LEVEL - 1);
+  const raised = new Cluster(MOMENT_LEVEL);
   held.submit({ type: "claimLedgerKey", key: keyOf(1), incarnation: 1 });
   expect([held.control.undecodable, Buffer.concat([...held.control.snapshot()]).readUInt32LE(8)]).toEqual([1, 4]);
   const all = Array.from({ length: limits.maxClaimedKeys + 1 }, (_, i) => ({ key: keyOf(i), incarnation: i + 1 }));

@@ -1,4 +1,4 @@
-/** Rule Q5: which requests it covers, and that a wait for memory does not get around it. */
+/** Tests which requests the check for late writes covers, and that a wait for memory does not bypass it (rule Q5). */
 import { afterEach, describe, expect, spyOn, test } from "bun:test";
 import { Connection, type ConnectionHost } from "../../../routes/connection/connection.ts";
 import { runCacheBatch } from "../../../src/api/cache/batch.ts";

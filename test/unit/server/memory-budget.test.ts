@@ -7,11 +7,11 @@ class Process {
   garbage = 0;
   copy = { bytes: 0, isLoaded: false };
   collections = 0;
-  /** 0 collects on the loop. */
+  /** How long a collection takes. With 0, it frees the garbage at once, as a blocking collection does. */
   collectionMs = 1;
   requests = 0;
   cacheLimit = 40;
-  /** Evicts 10 bytes between two checks, which become garbage. */
+  /** The bytes in the cache. Above `cacheLimit`, up to 10 of them become garbage before each check. */
   cached = 0;
   private nowMs = 0;
   private collectedAtMs = Number.POSITIVE_INFINITY;
@@ -30,7 +30,7 @@ class Process {
     4,
   );
 
-  /** @returns whether it was short at each check */
+  /** @returns for each check, whether the process was short of memory */
   checks(count: number): boolean[] {
     return Array.from({ length: count }, () => {
       this.nowMs += 250;

@@ -12,7 +12,7 @@ import { eventually } from "../../support/eventually.ts";
 const MIB = 2 ** 20;
 const REFUSAL = { code: "limit", details: { limit: "memoryBudget", nodes: ["node1"] } };
 
-/** It holds 8 MiB, and works on one large request at a time. */
+/** Creates an intake that holds 8 MiB, and works on one large request at a time. */
 const smallIntake = (): Intake => new Intake("node1", 64 * MIB, () => {});
 
 let clock: { mockRestore(): void } | undefined;
@@ -23,7 +23,7 @@ function passTime(ms: number): void {
   clock = spyOn(performance, "now").mockReturnValue(nowMs + ms);
 }
 
-/** A body of 1 MiB. @param stalls it never arrives */
+/** Uploads a body of 1 MiB. With `stalls`, the body never arrives. */
 function upload(intake: Intake, options: { operation?: Operation; stalls?: true; signal?: AbortSignal } = {}) {
   const { operation = writeEntry, stalls, signal = null } = options;
   const body = stalls ? new ReadableStream() : new Uint8Array(MIB);

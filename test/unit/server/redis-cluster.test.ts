@@ -22,7 +22,7 @@ const check = (url: string, more: Partial<RedisAddress> = {}) =>
   probeRedis({ ...parseRedisUrl(url)!, ...more }, "test", "queues");
 const refusal = (text: string) => ({ code: "store_unavailable", message: expect.stringContaining(text) });
 
-/** The first name with this prefix whose key is on `primary`, or with `isOn` false is not. */
+/** Finds a name with this prefix whose key is on `primary`, or on another primary if `isOn` is false. */
 async function nameOn(cluster: RedisCluster, primary: RedisServer, prefix: string, isOn = true): Promise<string> {
   for (let n = 0; ; n++) {
     if (((await cluster.placeOf(`${prefix}${n}`)).primary === primary) === isOn) return `${prefix}${n}`;
@@ -162,7 +162,8 @@ describe.if(has("redis-server"))("a Redis Cluster", () => {
     }
     await using node = await openRedisQueues(cluster.url, { clusterName, timings: { patienceMs: 500 } });
     const { queues, parts } = node;
-    const [known, fresh] = [await nameOn(cluster, victim, "known", false), await nameOn(cluster, victim, "new", false)];
+    const known = await nameOn(cluster, victim, "known", false);
+    const fresh = await nameOn(cluster, victim, "new", false);
     await queues.setSchedule(known, TICK);
     await eventually(() => [...parts.schedules.machine.allSchedules()].length === 1, { what: "it is loaded" });
     await victim.kill();
@@ -187,7 +188,8 @@ describe.if(has("redis-server"))("a Redis Cluster", () => {
     const { queues, parts } = node;
     const needed = await Promise.all(["dead:queues", "dead:scheduled"].map((key) => cluster.placeOf(key)));
     const victim = cluster.servers.find((server) => needed.every(({ primary }) => primary !== server))!;
-    const [down, up] = [await nameOn(cluster, victim, "a"), await nameOn(cluster, victim, "b", false)];
+    const down = await nameOn(cluster, victim, "a");
+    const up = await nameOn(cluster, victim, "b", false);
     await queues.setSchedule(down, { ...TICK, cron: "0 0 1 1 *" });
     await queues.publish(down, [message("a")]);
     await victim.kill();
@@ -217,7 +219,8 @@ test.if(has("redis-server") && has("openssl"))(
     const address = { options: { ...parseRedisUrl(url)!.options, tls: { ca: tls.certificate } } };
     await using node = await openRedisQueues(url, { address: address as Partial<RedisAddress> });
     const { queues } = node;
-    const [work, ticks] = [await nameOn(cluster, victim, "work"), await nameOn(cluster, victim, "ticks")];
+    const work = await nameOn(cluster, victim, "work");
+    const ticks = await nameOn(cluster, victim, "ticks");
     await queues.setSchedule(ticks, TICK);
     const waiting = queues.receive(work, LONG);
     await eventually(async () => (await queues.statistics(work)).receivers === 1, { what: "it waits" });

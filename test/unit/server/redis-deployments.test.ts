@@ -173,7 +173,7 @@ describe.if(has("redis-server"))("a node with a Redis Cluster", () => {
     await using cluster = await RedisCluster.start(CALM);
     const [heir, , reused] = cluster.servers as [RedisServer, RedisServer, RedisServer];
     await using node = await openRedisQueues(cluster.url, QUICK);
-    // It has not asked for the slots since its start, so its connections must notice.
+    // This node reads the slots only at its start, so it can detect the reused server only when it reconnects.
     await using unaware = await openRedisQueues(cluster.url, { timings: { examineMs: 600_000 } });
     await cluster.remove(reused, heir);
     await takeAllSlots(reused);
@@ -184,7 +184,7 @@ describe.if(has("redis-server"))("a node with a Redis Cluster", () => {
     expect(await reused.ask("DBSIZE")).toBe(0);
     for (const queue of QUEUES) expect(await node.queues.statistics(queue)).toMatchObject({ ready: 2 });
 
-    // One of its own servers still has the old address on record, and redirects there.
+    // A server of the node's own Redis Cluster still has the old address on record, and redirects there.
     const { primary } = await cluster.placeOf("q0");
     const redirect = `return redis.error_reply('MOVED 1 127.0.0.1:${reused.port}')`;
     const ports = new Set<number | undefined>();

@@ -97,7 +97,7 @@ describe.if(has("redis-server"))("Redis under Sentinel", () => {
 
       if (others > 0) {
         await promoted.ask("CLIENT", "PAUSE", 3_000, "ALL");
-        // The answer to this comes after the pause.
+        // Wait for the end of the pause: Redis answers the PING only then.
         await promoted.ask("PING");
         expect(isOn(promoted)).toBe(true);
       }
@@ -134,7 +134,8 @@ describe.if(has("redis-server"))("Redis under Sentinel", () => {
       const forget = (sentinel: RedisServer, ...lines: string[]) =>
         sentinel.startFresh(`sentinel monitor main 127.0.0.1 ${old.port} 1`, ...lines);
       const forgetBoth = async (...lines: string[]) => {
-        // Otherwise the second could remind the first of the failover, or the node could decide in between.
+        // Stop the second sentinel first. Otherwise it could tell the restarted one about the failover, or the node
+        // could choose a primary between the two restarts.
         await second.kill();
         for (const sentinel of [first, second]) await forget(sentinel, ...lines);
       };

@@ -30,12 +30,20 @@ const workloads: readonly { name: string; since: number; count: (run: Simulation
   { name: "near cache", since: NEAR_CACHE_LEVEL, count: (run) => run.caches!.judge.nearHits },
 ];
 
-/** Records how much work was done before the shard reached the current level. */
+/** Records how much work was done when the shard reached the current level, and when the faults ended. */
 class WatchedUpgrade extends Simulation {
   before: number[] | undefined;
+  underFaults: number[] = [];
+  private faultyEvents = 0;
+
+  override run(events: number): void {
+    this.faultyEvents = events;
+    super.run(events);
+  }
 
   override step(): void {
     super.step();
+    if (this.events === this.faultyEvents) this.underFaults = workloads.map(({ count }) => count(this));
     if (this.shardJudge.level === FEATURE_LEVEL) this.before ??= workloads.map(({ count }) => count(this));
   }
 }
@@ -54,10 +62,10 @@ test.each([...releaseLevels])("an upgrade from %s keeps every invariant under al
     const run = new WatchedUpgrade(seed, undefined, {}, parts);
     const replay = `npm run sim -- --seed ${seed} --workers --jobs --cache --upgrade-from ${version}`;
     expect(() => run.run(defaultEvents(parts)), replay).not.toThrow();
-    for (const [i, { name, count }] of workloads.entries()) {
+    for (const [i, { name }] of workloads.entries()) {
       const before = run.before![i]!;
       if (before > 0) unseen.delete(`${name} before`);
-      if (count(run) > before) unseen.delete(`${name} after`);
+      if (run.underFaults[i]! > before) unseen.delete(`${name} after`);
     }
   }
   expect([...unseen]).toEqual([]);

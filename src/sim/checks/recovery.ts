@@ -49,11 +49,11 @@ export class Recovery {
   /** @throws {Violation} if a step exceeds its budget */
   demand(): void {
     const { simulation } = this;
+    simulation.nemesis.heal();
+    this.finishUpgrade();
     simulation.workload.stop();
     simulation.caches?.stop();
     simulation.nearCaches?.stop();
-    simulation.nemesis.heal();
-    this.finishUpgrade();
     simulation.queues?.stop();
     // A resumed node may still hit a crash or disk error that was injected during its pause.
     const struckMs = simulation.scheduler.nowMs + STRUCK_WITHIN_MS;
@@ -107,6 +107,11 @@ export class Recovery {
     for (const group of simulation.groupChecks.keys()) {
       this.until("all new nodes are voters", () => this.isSettled(group));
     }
+    // While only the leader knows of the last promotion, two losses would also take the cluster's majority.
+    this.until(
+      "all nodes have applied the promotions",
+      () => simulation.checks.raft.members.committed.learners.length === 0 && this.isCaughtUp(0),
+    );
     const committed = (): readonly ReplicaId[] => shardChecks?.raft.members.committed.voters ?? [];
     // Entries that the survivor lacks would be lost legitimately, but the checks would report that.
     const isWhole = (): boolean => committed().length === SIM_REPLICAS && this.isCaughtUp(SIM_SHARD);
@@ -133,7 +138,7 @@ export class Recovery {
     this.drain();
   }
 
-  /** If the faults have kept the shard from rising, it rises now, while its clients still run. */
+  /** If the faults have kept the shard from rising, it rises now, while the clients still run. */
   private finishUpgrade(): void {
     const { rollingUpgrade, queues, shardJudge, scheduler } = this.simulation;
     if (rollingUpgrade === undefined) return;

@@ -40,6 +40,8 @@ import type { World } from "../world.ts";
 
 /** Entries between two state hash comparisons by the nodes. */
 const STATE_HASH_EVERY = 4;
+/** A new cluster's fencing tokens and message numbers start from this time, so they are as large as real ones. */
+const FOUNDED_AT_MS = 1_800_000_000_000;
 /** Short, so that nodes drop and regain shards within a run. */
 const FORGET_AFTER_MS = 200;
 /** A timer fires up to this late. */
@@ -388,14 +390,14 @@ export class SimNode {
     const host = createGroup({ ...common, ...control, protocol: controlProtocol(name) }, engine, log, source);
     engine.addGroup(host);
     // Since 0.2.0, a shard waits for the control group to rise.
-    if (world.rollingUpgrade !== undefined && this.featureLevel >= CLIENT_LEVEL) {
+    if (this.featureLevel >= CLIENT_LEVEL) {
       engine.features.policy = {
         hold: undefined,
         controlLevel: () => locks.featureLevel,
         isFirstLevelDue: () =>
           locks.featureLevel === FIRST_FEATURE_LEVEL &&
-          engine.features.common(host.raft.configuration, id) !== undefined,
-        wallMs: () => 0,
+          engine.features.lagging(host.raft.configuration, id, FIRST_FEATURE_LEVEL + 1) === 0,
+        wallMs: () => FOUNDED_AT_MS + Math.floor(world.scheduler.nowMs),
       };
     }
     const groups: SimGroup[] = [{ host, machine: locks, checks }];

@@ -110,7 +110,7 @@ export class JobClient implements CommandSource {
     }
     this.past = [lock, ...this.past].slice(0, PAST_LOCKS);
     const attempt = { ...lock, ...NO_FAILURE, wallMs: this.wallMs() };
-    if (dice < 0.3 && this.level() < MOMENT_LEVEL) return { type: "giveBack", ...lock };
+    if (dice < 0.275) return { type: "giveBack", ...lock };
     if (dice < 0.3) return { type: "unclaim", queue, locks: [{ id, token }] };
     if (dice < 0.35) return { type: "requeue", ...attempt, lifo: random.chance(0.5) };
     if (dice < 0.45) return { type: "postpone", ...attempt, delayMs: 50, countsAttempt: true, next: undefined };

@@ -346,7 +346,10 @@ export const recoverCommand = command({
       const { index, term } = point;
       const text =
         `recovered ${countsText(counts)}, as of entry ${index} of term ${term}\n` +
-        shards.filter(isLost).map(shardText).join("") +
+        shards
+          .filter(({ isMember }) => !isMember)
+          .map(shardText)
+          .join("") +
         plain`old data  ${keptAt}\n`;
       const asJson = { recovered: true, ...foundedJson(recovered), old_data: keptAt };
       context.print(asJson, text + foundedText(recovered, listen, programName(context.selfCommand)) + LOSS);
@@ -389,7 +392,7 @@ function shardText(shard: Survey["shards"][number]): string {
   const { group, last, missing, isMember } = shard;
   if (isLost(shard)) return `group ${group}   lost: this node has no replica, so its queues start empty\n`;
   const lacks = missing === undefined ? "" : `; it lacks entries that it had acknowledged${untilText(missing.index)}`;
-  const where = isMember ? "" : "; this node is not a current replica, so its copy may be outdated";
+  const where = isMember ? "" : "; the shard has moved or was moving to other nodes, so this copy may be outdated";
   return `group ${group}   as of entry ${last.index} of term ${last.term}${lacks}${where}\n`;
 }
 

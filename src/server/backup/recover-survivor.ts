@@ -1,8 +1,9 @@
 import { existsSync, readdirSync, renameSync, statfsSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
+import { DesiredPlacement } from "../../engine/shards/desired-placement.ts";
 import { systemClock } from "../../io/clocks.ts";
 import { cutShort, RECOVERING, refuseDirectory, UNFINISHED_MARK } from "../../io/disk/data-directory.ts";
-import { checkVersion } from "../../io/disk/directory-identity.ts";
+import { checkVersion, SHARD_REPLICAS } from "../../io/disk/directory-identity.ts";
 import { lockDirectory } from "../../io/disk/directory-lock.ts";
 import { settleSwap, stagingOf, swapIn } from "../../io/disk/directory-swap.ts";
 import { syncDirectory } from "../../io/disk/durable-file.ts";
@@ -54,7 +55,7 @@ export interface ShardSurvey {
   readonly group: GroupId;
   readonly last: LogPoint;
   readonly missing: Floor | undefined;
-  /** False if this node is not a replica, in which case its data is stale or empty. */
+  /** False if this node is not a replica, or the shard was moving away. Its data may then be stale or empty. */
   readonly isMember: boolean;
 }
 
@@ -193,8 +194,16 @@ function inheritedFrom({
   return { ...inherited, shards: shards.map((shard) => ({ ...shard, point: shard.last })) };
 }
 
-function shardSurveys({ shards, identity }: Survivor): ShardSurvey[] {
-  return shards.map((shard, i) => shardSurvey(CONTROL_GROUP + 1 + i, shard, identity.replica ?? 0));
+function shardSurveys({ shards, identity, configuration }: Survivor): ShardSurvey[] {
+  if (shards.length === 0) return [];
+  const { replica = 0, shardReplicas = SHARD_REPLICAS } = identity;
+  const placement = new DesiredPlacement(shardReplicas);
+  placement.update(configuration, shards.length);
+  return shards.map((shard, i) => {
+    const survey = shardSurvey(CONTROL_GROUP + 1 + i, shard, replica);
+    // A replica need not receive the entry that removes it, so its own log can still list it as a member.
+    return placement.replicasOf(survey.group).includes(replica) ? survey : { ...survey, isMember: false };
+  });
 }
 
 function shardSurvey(

@@ -13,6 +13,7 @@ import { recoverSurvivor, surveySurvivor } from "../../../src/server/backup/reco
 import { readSurvivor } from "../../../src/server/backup/survivor.ts";
 import { encodeConfiguration } from "../../../src/raft/configuration.ts";
 import type { Entry } from "../../../src/raft/types.ts";
+import { placeShards } from "../../../src/ring/placement.ts";
 import { CheckpointWriter } from "../../../src/wal/checkpoint-writer.ts";
 import type { LogRecord } from "../../../src/wal/records.ts";
 import { cli } from "../../support/cli/cli-context.ts";
@@ -162,6 +163,23 @@ describe("recovering a node with several groups", () => {
     machine.inheritFrom(readSurvivor(path, silent).identity.clusterId);
     machine.skipNumbersTo((await recoverSurvivor(path, silent, { wallMs: 0 })).tokenFloor);
     expect(readSurvivor(path, silent).shards[0]?.machine.digest()).toBe(machine.digest());
+  });
+
+  test("warns of each shard that belongs on other nodes, although the node has not heard that it left", async () => {
+    const voters = [1, 2, 3, 4, 5];
+    const nodes = new Map(voters.map((id) => [id, { ...threeNodes.facts!.nodes.get(1)!, nodeId: `node${id}` }]));
+    const payload = encodeConfiguration({ voters, learners: [], facts: { nextReplica: 9, nodes } });
+    const first = { index: 1, term: 3, leaseTimeMs: 0 };
+    const { shards } = placeShards({ nodes: voters.map((id) => `node${id}`), shards: 8, replicas: 3 });
+    const records = [hardState(0, 6, 1), entries(0, { ...first, kind: "configuration", payload })];
+    for (let group = 1; group <= 8; group++)
+      records.push(hardState(group, 3, 1), entries(group, { ...first, kind: "noop", payload: new Uint8Array() }));
+    await writeNodeData({ path, shards: 8, records });
+    const elsewhere = shards.flatMap(({ replicas }, at) => (replicas.includes("node2") ? [] : `group ${at + 1}`));
+    for (const more of [[], ["--accept-loss"]]) {
+      const { stdout } = await cli(["recover", "--from-survivor", "--data", path, ...more]);
+      expect<unknown>(stdout.match(/^group \d(?=.*may be outdated)/gm)).toEqual(elsewhere);
+    }
   });
 
   test("surveys each group, including those replicated elsewhere", async () => {

@@ -29,6 +29,8 @@ export interface SimFigures {
   readonly acknowledged: number;
   /** Zero in runs without queues. */
   readonly messages: { readonly published: number; readonly delivered: number; readonly acked: number };
+  /** The jobs that have finished. */
+  readonly jobs: number;
   /** Zero in runs without the cache. `hits` includes `nearHits`, which near caches have answered. */
   readonly cached: {
     readonly hits: number;
@@ -145,6 +147,7 @@ function figures(simulation: Simulation): SimFigures {
     reads: checks.clients.reads,
     acknowledged: checks.clients.acknowledged,
     messages: { published: shardJudge.published, delivered: shardJudge.deliveries, acked: shardJudge.acked },
+    jobs: shardJudge.jobs.counts.finished,
     cached: cachedFigures(simulation),
     undecided: simulation.undecided,
     states: new Set(checks.applied.states).size,

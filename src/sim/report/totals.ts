@@ -35,6 +35,7 @@ export class Totals {
     this.count("misdirected reads", misreads);
     if (messages.published > 0) this.count("messages", messages.published);
     if (messages.delivered > 0) this.count("deliveries", messages.delivered);
+    if (figures.jobs > 0) this.count("finished jobs", figures.jobs);
     if (cached.changes > 0) this.count("cached reads", cached.hits);
     if (cached.changes > 0) this.count("near hits", cached.nearHits);
     if (cached.changes > 0) this.count("misses", cached.misses);

@@ -15,7 +15,7 @@ import {
 import { STANDARD_STREAM } from "../../text/read-file.ts";
 import { chooseNode } from "../support/cluster/choose-node.ts";
 import { CliError } from "../support/cli-error.ts";
-import { isApiCode } from "../support/cluster/cluster-client.ts";
+import { isApiCode, withLeaderAdvice } from "../support/cluster/cluster-client.ts";
 import { exitCode } from "../support/exit-code.ts";
 import { integerBetween, optionalFlag, switchFlag } from "../support/definition/flags.ts";
 import { openOutputStream, type OutputStream } from "../support/streams/output-stream.ts";
@@ -201,7 +201,7 @@ function toBackupCliError(error: unknown, file: string, isStored: boolean): unkn
     return new CliError("unreachable", `${message}.`);
   const { details } = refusal;
   const isUnavailable = details?.["reason"] === "peer";
-  return new CliError(refusal.code, refusal.message, {
+  return new CliError(refusal.code, withLeaderAdvice(refusal.message), {
     details,
     ...(isUnavailable && { exitCode: exitCode.unavailable }),
   });

@@ -11,7 +11,7 @@ import { backupText } from "./status/backup.ts";
 import { validatorsText } from "./status/ledger.ts";
 import { featureLevelOf, modesText, type NodeModes } from "./status/modes.ts";
 import { redisText } from "./status/redis.ts";
-import { countSpareNodes, type SpareNodes, spareNodesText } from "./status/spare-nodes.ts";
+import { countSpareNodes, queryLedgers, type SpareNodes, spareNodesText } from "./status/spare-nodes.ts";
 import { type OutsideReport, type TlsReport, tlsText } from "./status/tls.ts";
 import { clientCommand } from "../support/definition/client-command.ts";
 
@@ -56,7 +56,7 @@ export const statusCommand = clientCommand({
       "stopped node serves nothing. Below the table it shows why a node has stopped or is unreachable, the " +
       "feature level, the ledger's validators, the modes of TLS and tokens, the certificates, Redis, and the last backup.",
     "It also says how many further nodes may fail for locks, queues and the ledger. The weakest shard decides for " +
-      "the queues, which include jobs and SQS. In JSON, a negative count is the number of nodes that a quorum lacks.",
+      "the queues, which include jobs and SQS. Queues in Redis have no count. In JSON, a negative count is the number of nodes that a quorum lacks.",
   ],
   json:
     "{cluster_name, cluster_id, leader, feature_level, last_backup_at_ms, spare_nodes: {locks, cache, queues, ledger}, shards, nodes: [{node_id, address, peer_address, membership, " +
@@ -73,16 +73,17 @@ export const statusCommand = clientCommand({
     const answering = asked.members.flatMap((member, at) =>
       answers[at]?.status === undefined ? [] : (memberTarget(first, asked, member) ?? []),
     );
-    const spare = await countSpareNodes(
+    const ledgers = await queryLedgers(answering);
+    const spare = countSpareNodes(
       answers.flatMap(({ status }) => status ?? []),
-      answering,
+      ledgers,
     );
     const colour = usesColour(context.process.stdout, context.environment);
     context.process.stdout.write(
       context.json
         ? statusJson(asked, leader, nodes, shards, spare)
         : statusText(asked, leader, nodes, colour) +
-            spareNodesText(spare) +
+            spareNodesText(spare, ledgers) +
             modesText(nodes) +
             (await validatorsText(answering)) +
             tlsText(nodes, Date.now()) +

@@ -44,6 +44,16 @@ const call = (client: Caller, retryMs = 0) =>
   callCluster(client, "sessions.close", { session: "x" }, { retryMs, idempotencyKey: "k" });
 
 describe("the client of the commands", () => {
+  test("says where to look when a leader is missing, which may be that of one shard", async () => {
+    const client = clusterClient({ urls: [fake("node1", { answer: () => refusal("no_leader") }).url] });
+    await expect(call(client)).rejects.toThrow('"mufakat status" shows');
+  });
+
+  test("says that a node is too old to list semaphores", async () => {
+    const { url } = fake("node1", { answer: () => refusal("not_found") });
+    expect((await cli(["semaphore", "ls", "--url", url])).stderr).toContain("upgrade it to 0.4.0");
+  });
+
   test("stays with the node that answers", async () => {
     const [one, two] = [fake("node1"), fake("node2")];
     const client = clusterClient({ urls: [one.url, two.url] });

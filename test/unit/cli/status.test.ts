@@ -72,6 +72,37 @@ describe("status", () => {
     expect(stdout).not.toContain("\x1b[");
   });
 
+  test.each([
+    [{ reachable: 3 }, "ledger: no quorum until 1 more node is back\n"],
+    [
+      { signs: false, notices: ["The ledger is closed by a restore."] },
+      'ledger: closed until "mufakat ledger continue"',
+    ],
+    [
+      { reachable: 3, notices: ["node4 has stopped signing.", "node5 has stopped signing."] },
+      'ledger: only 3 validators can sign, and it needs 4; run "mufakat ledger continue"',
+    ],
+  ])("says what a stopped ledger waits for: %j", async (changes, line) => {
+    const ports = { node1: freePort() };
+    const validators = ["node1", "node2", "node3", "node4", "node5"];
+    const ledger = { node_id: "node1", validators, quorum_size: 4, signs: true, byzantine_nodes: [], notices: [] };
+    const url = serve(ports.node1, (path) =>
+      Response.json(path.endsWith("/pbft/status") ? { ...ledger, ...changes } : cluster("node1", "node1", ports)),
+    );
+    expect((await cli(["status", "--url", url])).stdout).toContain(line);
+  });
+
+  test("counts no spare nodes for queues in Redis", async () => {
+    const ports = { node1: freePort() };
+    const status = cluster("node1", "node1", ports);
+    const groups = [0, 1].map((group) => ({ ...status.groups[0], group, voters: ["node1"] }));
+    const store = { store: "queues", address: "redis://cache:6379", topology: "server", durability: "redis_always" };
+    const redis = [{ ...store, wait: 0, primaries: [], problems: [], warnings: [] }];
+    const url = serve(ports.node1, () => Response.json({ ...status, groups, redis }));
+    const { stdout } = await cli(["status", "--json", "--url", url]);
+    expect(JSON.parse(stdout).spare_nodes).toMatchObject({ locks: 0, queues: null });
+  });
+
   test("starts from the next address if the first is down", async () => {
     const ports = { node1: freePort(), node2: freePort() };
     const url = serve(ports.node2, () => Response.json(cluster("node2", "node2", ports)));

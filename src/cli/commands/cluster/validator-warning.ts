@@ -1,8 +1,7 @@
 /** Tells an operator what replacing or removing a node costs the ledger. */
-import type { Output } from "../../../client/operations.ts";
-import { CLOSED } from "../../../server/ledger/silence.ts";
 import type { NodeTarget } from "../../../server/outgoing/node-client.ts";
 import { clusterClient } from "../../support/cluster/cluster-client.ts";
+import { isClosed, type LedgerStatus, listSigners } from "../../support/cluster/ledger-signers.ts";
 import { plain } from "../../support/streams/output.ts";
 
 const SHORT_TIMEOUTS = { attemptMs: 4_000, retryMs: 0, timeoutMs: 8_000 };
@@ -37,22 +36,17 @@ export async function validatorWarning(
 }
 
 function describeToleranceAfter(
-  ledger: Output<"ledger.status">,
+  ledger: LedgerStatus,
   node: string,
   isConnected: boolean,
   change: "replace" | "remove",
 ): string {
-  const { validators, notices, quorum_size: quorum } = ledger;
-  if (notices.some((notice) => notice.startsWith(CLOSED)))
+  const { quorum_size: quorum } = ledger;
+  if (isClosed(ledger))
     return 'The ledger is closed, and "mufakat ledger continue --nodes" chooses its next validators.';
-  const signs = (id: string): boolean =>
-    !ledger.byzantine_nodes.includes(id) &&
-    (id !== ledger.node_id || ledger.signs) &&
-    // The status has no field for other validators that have stopped signing. Only its notices name them.
-    !notices.some((notice) => notice.startsWith(`${id} has stopped signing`));
-  const lost = signs(node) ? 1 : 0;
-  const signers = validators.filter((id) => id !== node && signs(id)).length;
-  const spare = Math.min(ledger.tolerated_silent - lost, signers - quorum);
+  const signers = listSigners(ledger);
+  const lost = signers.includes(node) ? 1 : 0;
+  const spare = Math.min(ledger.tolerated_silent - lost, signers.length - lost - quorum);
   if (spare < 0)
     return `The ledger is left without a quorum: it needs ${quorum} validators that sign, and accepts no more entries until "mufakat ledger continue".`;
   const reachable = ledger.reachable - (isConnected ? lost : 0);

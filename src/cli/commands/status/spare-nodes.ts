@@ -1,31 +1,54 @@
 // Counts how many more node failures each subsystem survives. Each has its own replicas and quorum.
 import { callNode, type NodeTarget } from "../../../server/outgoing/node-client.ts";
 import type { ClusterStatus } from "../../support/cluster/cluster-client.ts";
+import { isClosed, type LedgerStatus, listSigners } from "../../support/cluster/ledger-signers.ts";
 
 const TIMEOUT_MS = 2_000;
 
 /** A negative count is the number of nodes that a quorum lacks. A count is null if it is unknown or does not apply. */
 export type SpareNodes = Readonly<Record<"locks" | "cache" | "queues" | "ledger", number | null>>;
 
-export async function countSpareNodes(
-  statuses: readonly ClusterStatus[],
-  nodes: readonly NodeTarget[],
-): Promise<SpareNodes> {
+/** Nodes that do not answer, or have no ledger, are left out. */
+export async function queryLedgers(nodes: readonly NodeTarget[]): Promise<LedgerStatus[]> {
+  const results = await Promise.allSettled(
+    nodes.map((node) => callNode(node, "ledger.status", {}, { timeoutMs: TIMEOUT_MS })),
+  );
+  return results.flatMap((result) =>
+    result.status === "fulfilled" && Array.isArray(result.value.notices) ? [result.value] : [],
+  );
+}
+
+export function countSpareNodes(statuses: readonly ClusterStatus[], ledgers: readonly LedgerStatus[]): SpareNodes {
   const [control = null, ...shards] = (statuses[0]?.groups ?? []).map(({ group }) => countSpareVoters(statuses, group));
-  const queues = shards.length > 0 && shards.every((count) => count !== null) ? Math.min(...shards) : null;
-  return { locks: control, cache: control, queues, ledger: await countSpareValidators(nodes) };
+  const isInRedis = statuses.some(({ redis = [] }) => redis.some(({ store }) => store === "queues"));
+  const queues =
+    !isInRedis && shards.length > 0 && shards.every((count) => count !== null) ? Math.min(...shards) : null;
+  const validators = ledgers.filter(({ signs }) => signs).map((each) => each.reachable - each.quorum_size);
+  return { locks: control, cache: control, queues, ledger: validators.length === 0 ? null : Math.max(...validators) };
 }
 
-export function spareNodesText({ locks, queues, ledger }: SpareNodes): string {
+export function spareNodesText({ locks, queues, ledger }: SpareNodes, ledgers: readonly LedgerStatus[]): string {
   const lines = [
-    ["locks and cache", locks],
-    [queues !== null && queues < 0 ? "some or all queues" : "queues", queues],
-    ["ledger", ledger],
+    ["locks and cache", describeSpare(locks)],
+    [queues !== null && queues < 0 ? "some or all queues" : "queues", describeSpare(queues)],
+    ["ledger", describeEndedLedger(ledgers) ?? describeSpare(ledger)],
   ] as const;
-  return lines.map(([name, count]) => (count === null ? "" : `${name}: ${describeSpare(count)}\n`)).join("");
+  return lines.map(([name, text]) => (text === undefined ? "" : `${name}: ${text}\n`)).join("");
 }
 
-function describeSpare(count: number): string {
+/** @returns undefined unless all nodes agree that no returning node would give the ledger a quorum */
+function describeEndedLedger(ledgers: readonly LedgerStatus[]): string | undefined {
+  const [first] = ledgers;
+  if (first === undefined) return undefined;
+  if (ledgers.every(isClosed)) return 'closed until "mufakat ledger continue"';
+  const signers = Math.max(...ledgers.map((each) => listSigners(each).length));
+  if (signers >= first.quorum_size) return undefined;
+  const subject = signers === 1 ? "1 validator" : `${signers} validators`;
+  return `only ${subject} can sign, and it needs ${first.quorum_size}; run "mufakat ledger continue" if "mufakat ledger status" names no other remedy`;
+}
+
+function describeSpare(count: number | null): string | undefined {
+  if (count === null) return undefined;
   if (count < 0) return `no quorum until ${-count} more ${count === -1 ? "node is" : "nodes are"} back`;
   return count === 0 ? "no further node may fail" : `${count} further ${count === 1 ? "node" : "nodes"} may fail`;
 }
@@ -42,14 +65,4 @@ function countSpareVoters(statuses: readonly ClusterStatus[], id: number): numbe
     ({ members }) => members.filter((member) => member.connected && usable.includes(member.node_id)).length,
   );
   return Math.max(...reached) - (Math.floor(voters.length / 2) + 1);
-}
-
-async function countSpareValidators(nodes: readonly NodeTarget[]): Promise<number | null> {
-  const results = await Promise.allSettled(
-    nodes.map((node) => callNode(node, "ledger.status", {}, { timeoutMs: TIMEOUT_MS })),
-  );
-  const counts = results.flatMap((result) =>
-    result.status === "fulfilled" && result.value.signs ? [result.value.reachable - result.value.quorum_size] : [],
-  );
-  return counts.length === 0 ? null : Math.max(...counts);
 }

@@ -108,9 +108,15 @@ export function isApiCode(code: string): code is ErrorCode {
   return Object.hasOwn(errorCodes, code);
 }
 
+/** Says where to look if a leader is missing. A node that knows the cause sends a message of its own, which stays. */
+export function withLeaderAdvice(message: string): string {
+  if (message !== errorCodes.no_leader.message) return message;
+  return `${message} "mufakat status" shows whether the cluster or only a shard of its queues lacks a leader.`;
+}
+
 /** Describes a failure, starting with the node's address. */
 export function failureText({ url, status, message }: MufakatError): string {
-  return status === undefined ? message : `${url} answered ${status}: ${message}`;
+  return status === undefined ? message : `${url} answered ${status}: ${withLeaderAdvice(message)}`;
 }
 
 /** Explains why a node did not identify itself: it may be down, still be starting, or reject the Host header. */

@@ -61,10 +61,12 @@ export function LocksPage(): VNode {
   const locks = Object.entries(reading.value?.locks ?? {}).map(([name, lock]) => ({ ...lock, name }));
   const semaphores = permits.value?.semaphores ?? [];
   const claims = [...locks, ...semaphores.map((each) => ({ ...each, name: each.semaphore }))];
-  const isPart = isFiltered || reading.value?.next || permitPaging.after || permits.value?.next || permits.error;
+  const isPart = Boolean(
+    isFiltered || reading.value?.next || permitPaging.after || permits.value?.next || permits.error,
+  );
   return (
     <>
-      <Totals claims={reading.value && claims} scope={isPart ? "of those listed below" : "of locks and semaphores"} />
+      <Totals claims={reading.value && claims} isPart={isPart} />
       <Card title="Wait-for graph" note="An arrow points from a waiter to the client that blocks it">
         <Loaded from={reading}>{({ wait_for_graph: graph }) => <WaitGraph claims={claims} graph={graph} />}</Loaded>
       </Card>
@@ -98,8 +100,10 @@ export function LocksPage(): VNode {
   );
 }
 
-function Totals({ claims, scope }: { claims: readonly Claims[] | undefined; scope: string }): VNode {
+function Totals({ claims, isPart }: { claims: readonly Claims[] | undefined; isPart: boolean }): VNode {
   const longest = longestWait(claims ?? []);
+  const scope = isPart ? "of those listed below" : "of locks and semaphores";
+  const waited = longest ? `for ${visible(longest.name, 24)}` : "without standbys";
   const requestRate = overNodes(useView().history.at(-1), ({ requests }) =>
     total(requests.filter(({ subsystem }) => subsystem === "locks")),
   );
@@ -108,7 +112,7 @@ function Totals({ claims, scope }: { claims: readonly Claims[] | undefined; scop
       items={[
         ["Holders", count(claims && sum(claims, ({ holders }) => holders.length)), scope],
         ["Waiters", count(claims && sum(claims, ({ queue }) => queue.length)), scope],
-        ["Longest wait", duration(longest?.ms), longest ? `for ${visible(longest.name, 24)}` : "standbys do not count"],
+        ["Longest wait", duration(longest?.ms), isPart ? `${waited}, ${scope}` : waited],
         ["Requests", rate(requestRate), "on the nodes that answer"],
       ]}
     />

@@ -11,7 +11,7 @@ import {
   MAX_WAIT_SECONDS,
 } from "./fields.ts";
 
-function whole(min: number, max: number) {
+function integerAttribute(min: number, max: number) {
   const error = `must be an integer from ${min} to ${max}`;
   const digits = z
     .string()
@@ -51,15 +51,15 @@ const UNENFORCED = "is not supported: mufakat has no IAM or KMS, and does not en
 
 const Settable = z
   .object({
-    DelaySeconds: whole(0, MAX_DELAY_SECONDS),
-    MaximumMessageSize: whole(1024, limits.maxBodyBytes),
-    MessageRetentionPeriod: whole(60, 1_209_600),
-    ReceiveMessageWaitTimeSeconds: whole(0, MAX_WAIT_SECONDS),
-    VisibilityTimeout: whole(0, MAX_VISIBILITY_SECONDS),
+    DelaySeconds: integerAttribute(0, MAX_DELAY_SECONDS),
+    MaximumMessageSize: integerAttribute(1024, limits.maxBodyBytes),
+    MessageRetentionPeriod: integerAttribute(60, 1_209_600),
+    ReceiveMessageWaitTimeSeconds: integerAttribute(0, MAX_WAIT_SECONDS),
+    VisibilityTimeout: integerAttribute(0, MAX_VISIBILITY_SECONDS),
     RedrivePolicy: policy(
       z.strictObject({
         deadLetterTargetArn: Arn,
-        maxReceiveCount: whole(1, limits.maxDeliveries).default(DEFAULT_RECEIVE_COUNT),
+        maxReceiveCount: integerAttribute(1, limits.maxDeliveries).default(DEFAULT_RECEIVE_COUNT),
       }),
     ),
     RedriveAllowPolicy: policy(
@@ -82,7 +82,7 @@ const Settable = z
     FifoThroughputLimit: oneOf("perQueue", "perMessageGroupId"),
     Policy: z.literal("", { error: UNENFORCED }),
     KmsMasterKeyId: z.literal("", { error: UNENFORCED }),
-    KmsDataKeyReusePeriodSeconds: whole(60, 86_400),
+    KmsDataKeyReusePeriodSeconds: integerAttribute(60, 86_400),
     SqsManagedSseEnabled: Truth,
   })
   .partial();

@@ -2,7 +2,7 @@
 // loss is also noticed if the move died together with Redis.
 import { MufakatError } from "../../client/errors.ts";
 import type { Route } from "./routes.ts";
-import type { Meta } from "./store.ts";
+import type { Meta, Store } from "./store.ts";
 
 const TARGET_WRITES = "mufakat.targetWrites";
 
@@ -16,19 +16,24 @@ export function expectTargetWrites({ to }: Route, sourceMeta: Meta): void {
   if (to.writeCount !== undefined) to.writeCount = Number(sourceMeta[TARGET_WRITES] ?? 0);
 }
 
-/** Call this before the targets' own counts are removed, which would look like a loss. */
 export async function forgetTargetWrites(routes: readonly Route[]): Promise<void> {
   for (const { from, to } of routes)
     if (to.writeCount !== undefined) await from.backend.removeQueueMetaFields([TARGET_WRITES]);
 }
 
 /** @throws if a store has lost writes. Each loss is reported once, so that the next call can finish the move. */
-export async function checkWrites(routes: readonly Route[]): Promise<void> {
-  try {
-    for (const store of routes.flatMap(({ from, to }) => [from, to])) await store.checkWrites?.();
-  } catch (error) {
-    // Any other error comes from the connection to Redis, and says nothing about a loss.
-    if (error instanceof MufakatError) await forgetTargetWrites(routes);
-    throw error;
-  }
+export async function checkWrites(routes: readonly Route[], sides: readonly ("from" | "to")[]): Promise<void> {
+  const damaged: Store[] = [];
+  for (const store of routes.flatMap((route) => sides.map((side) => route[side])))
+    if ((await store.hasLostWrites?.()) === true) damaged.push(store);
+  if (damaged.length === 0) return;
+  // No other error may hide the loss. If the counts stay, the next call reports it again.
+  await forgetTargetWrites(routes).catch(() => {});
+  throw writesLost(damaged);
+}
+
+export function writesLost(stores: readonly Store[]): MufakatError {
+  const names = stores.map(({ backend }) => backend.qualifiedName).join(", ");
+  const message = `Redis has lost writes to ${names} during the move, probably in a restart or fail-over. Jobs that had moved to it may be gone, and jobs that had left it may be in both stores. Keep its workers stopped, set appendonly yes and appendfsync always, and call moveJobs again.`;
+  return new MufakatError("no_connection", message);
 }

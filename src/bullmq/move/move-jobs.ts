@@ -5,7 +5,7 @@ import { checkBullmqVersion } from "../version.ts";
 import { checkArguments, openRoutes } from "./arguments.ts";
 import { isFinished, moveBatch } from "./copy.ts";
 import { decideFlows, isUndecided, moveOwed } from "./flows.ts";
-import { checkWrites } from "./lost-writes.ts";
+import { checkWrites, forgetTargetWrites } from "./lost-writes.ts";
 import { pauseAll, resumeAll } from "./pauses.ts";
 import type { Obstacle, Route } from "./routes.ts";
 import { moveScheduler } from "./schedulers.ts";
@@ -57,10 +57,13 @@ export async function moveJobs(pairs: readonly QueuePair[], options: MoveOptions
     await moveAll(routes, notify);
   } finally {
     // A loss of writes replaces any other error, which it may have caused in another queue.
-    await checkWrites(routes);
+    await checkWrites(routes, ["from", "to"]);
   }
   const reports = await Promise.all(routes.map(buildReport));
   await resumeAll(routes);
+  // The copies may be running by now, so a source that gets jobs back must not be told to move them again.
+  await checkWrites(routes, ["to"]);
+  await forgetTargetWrites(routes);
   return reports;
 }
 

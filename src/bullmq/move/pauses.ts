@@ -3,8 +3,7 @@
 import { createHash, randomUUID } from "node:crypto";
 import { MufakatError } from "../../client/errors.ts";
 import { JOURNAL_FIELDS } from "./copy-journal.ts";
-import { expectTargetWrites, forgetTargetWrites } from "./lost-writes.ts";
-import { WRITE_COUNT } from "./redis-scripts.ts";
+import { expectTargetWrites } from "./lost-writes.ts";
 import type { Route } from "./routes.ts";
 import type { Meta, Store } from "./store.ts";
 
@@ -40,10 +39,9 @@ export async function pauseAll(routes: readonly Route[]): Promise<void> {
 }
 
 export async function resumeAll(routes: readonly Route[]): Promise<void> {
-  await forgetTargetWrites(routes);
   for (const { backend } of [...routes.map(({ to }) => to), ...routes.map(({ from }) => from)]) {
     if ((await backend.getQueueMetaField(STAYS_PAUSED)) === "0") await backend.pause(false);
-    await backend.removeQueueMetaFields([MOVE, STAYS_PAUSED, WRITE_COUNT, ...JOURNAL_FIELDS]);
+    await backend.removeQueueMetaFields([MOVE, STAYS_PAUSED, ...JOURNAL_FIELDS]);
   }
 }
 

@@ -2,7 +2,7 @@
 // the queue. ARGV[1] is JSON in which times are text, because Lua would round large numbers. ARGV[2] is the latest
 // count of writes that a script has returned.
 
-/** The field of the queue's metadata that counts a move's writes. If it falls, Redis has lost some. */
+/** The field of the queue's metadata that counts the writes of all moves. If it falls, Redis has lost some. */
 export const WRITE_COUNT = "mufakat.writes";
 export const NOT_PAUSED = 0;
 export const WRITES_LOST = -1;

@@ -1,7 +1,7 @@
 import * as bullmq from "bullmq";
 import type { JobJson, JobsOptions, RedisQueueBackend } from "bullmq";
-import { MufakatError } from "../../client/errors.ts";
 import { limits } from "../../kernel/limits.ts";
+import { writesLost } from "./lost-writes.ts";
 import { NOT_PAUSED, SCRIPTS, WRITES_LOST } from "./redis-scripts.ts";
 import { type Drop, resumedEarly, type Store, type StoredJob, type StoredScheduler, type WholeJob } from "./store.ts";
 
@@ -28,8 +28,8 @@ export class RedisStore implements Store {
       client.defineCommand(`mufakat:${name}`, { numberOfKeys: 1, lua });
   }
 
-  async checkWrites(): Promise<void> {
-    await this.run("read", { ids: [] });
+  async hasLostWrites(): Promise<boolean> {
+    return (await this.send("read", { ids: [] })) === WRITES_LOST;
   }
 
   async wasUsed(): Promise<boolean> {
@@ -97,22 +97,18 @@ export class RedisStore implements Store {
   }
 
   private async run(script: keyof typeof SCRIPTS, input: unknown): Promise<unknown> {
-    const client = await this.backend.client;
-    const reply: unknown = await client.runCommand(`mufakat:${script}`, [
-      this.backend.toKey(""),
-      JSON.stringify(input),
-      this.writeCount,
-    ]);
-    if (reply === WRITES_LOST) throw writesLost(this);
+    const reply = await this.send(script, input);
+    if (reply === WRITES_LOST) throw writesLost([this]);
     if (reply === NOT_PAUSED) throw resumedEarly(this);
-    if (typeof reply === "number") this.writeCount = Math.max(this.writeCount, reply);
+    // Every write raises the expected count. Otherwise the writes that were under way during a loss would make up for it.
+    if (typeof reply === "number") this.writeCount = Math.max(this.writeCount + 1, reply);
     return reply;
   }
-}
 
-function writesLost({ backend }: Store): MufakatError {
-  const message = `Redis has lost writes to ${backend.qualifiedName} during the move, probably in a restart or fail-over. Jobs that had moved to it may be gone, and jobs that had left it may be in both stores. Keep its workers stopped, set appendonly yes and appendfsync always, and call moveJobs again.`;
-  return new MufakatError("no_connection", message);
+  private async send(script: keyof typeof SCRIPTS, input: unknown): Promise<unknown> {
+    const client = await this.backend.client;
+    return client.runCommand(`mufakat:${script}`, [this.backend.toKey(""), JSON.stringify(input), this.writeCount]);
+  }
 }
 
 function jobFields(job: JobJson): string[] {

@@ -65,8 +65,8 @@ export interface Store {
   writeCount?: number;
   /** @throws if the store cannot take part in a move */
   prepare(): Promise<void>;
-  /** @throws if the store has lost a confirmed write of this move. A cluster cannot. */
-  checkWrites?(): Promise<void>;
+  /** Whether the store has lost a confirmed write of this move. A cluster cannot. */
+  hasLostWrites?(): Promise<boolean>;
   /** Whether the queue has ever had a job. */
   wasUsed(): Promise<boolean>;
   /** Reads the first of the jobs, and as many more as fit into an answer. */

@@ -1,8 +1,10 @@
 /** `moveJobs` between a Redis process and the in-memory cluster. */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, setSystemTime, spyOn, test } from "bun:test";
-import type { Job } from "bullmq";
+import type { Job, RedisQueueBackend } from "bullmq";
 import type { JobBackend } from "../../../src/bullmq/backend.ts";
 import { moveJobs } from "../../../src/bullmq/move/move-jobs.ts";
+import { WRITE_COUNT } from "../../../src/bullmq/move/redis-scripts.ts";
+import { RedisStore } from "../../../src/bullmq/move/redis-store.ts";
 import type { MoveOptions, MoveReport } from "../../../src/bullmq/move/types.ts";
 import { limits } from "../../../src/kernel/limits.ts";
 import { Prng } from "../../../src/kernel/prng.ts";
@@ -457,6 +459,33 @@ describeMoves("a Redis that returns to a snapshot", DIRECTIONS, () => {
       await target.a.removeJobScheduler("only");
       await target.a.drain(true);
     }
+  });
+
+  test("is named with each queue that has lost writes", async () => {
+    await Promise.all([source.a.add("one", {}), source.b.add("two", {})]);
+    const restore = await snapshot();
+    const onProgress: MoveOptions["onProgress"] = async ({ queue }) => (queue.endsWith(":b") ? restore() : undefined);
+    expect(await refusalOf(move({ onProgress }))).toMatch(/lost writes to \S+:a, \S+:b /);
+  });
+
+  test("while the queues are resumed is noticed if it is the target", async () => {
+    await source.a.add("only", {});
+    const restore = await snapshot();
+    await moveUntil(source.pairsTo(target), (writes) => writes.at(-1) === "to pause false");
+    await restore();
+    expect(await refusalOf(move())).toContain(target.kind === "redis" ? "Redis has lost writes" : "no refusal");
+  });
+
+  test("is noticed although writes that were under way refill its count", async () => {
+    const { a } = source.kind === "redis" ? source : target;
+    const store = new RedisStore(a.getBackend() as RedisQueueBackend);
+    await store.prepare();
+    const client = await store.backend.client;
+    // One connection sends these in order, so Redis forgets the first write before it gets the second.
+    const forget = async () => (await store.backend.client).hdel(a.toKey("meta"), WRITE_COUNT);
+    await Promise.all([store.dropScheduler("lost"), forget(), store.dropScheduler("kept")]);
+    expect(await client.hget(a.toKey("meta"), WRITE_COUNT)).toBe("1");
+    expect(await refusalOf(store.read(["any"]))).toContain("Redis has lost writes");
   });
 
   test("after the move has ended is told that its job was probably copied", async () => {

@@ -46,11 +46,6 @@ function parseToken(input: string): number {
   throw new StartError(`--tokens-above must be a whole number up to ${MAX_EARLIER_TOKEN}, not "${input}".`);
 }
 
-function parseReplicas(input: string): number {
-  if (input === "3" || input === "5") return Number(input);
-  throw new StartError(`--queue-replicas must be 3 or 5, not "${input}".`);
-}
-
 interface NewNode {
   readonly nodeId: string;
   readonly dataDirectory: string;
@@ -66,9 +61,15 @@ function nodeAndData(flags: FlagValues<typeof dataFlags>, environment: Environme
   return { nodeId, dataDirectory: resolve(data), listen: listenAddress(settings.find("listen")) };
 }
 
+/** Reads the flag, or else the variable or the configuration file, as `serve` would. @throws {StartError} */
+function chosenReplicas(queueReplicas: string | undefined, environment: Environment): number | undefined {
+  const chosen = loadSettings("serve", { queueReplicas }, environment).settings.value("queueReplicas");
+  return chosen === undefined ? undefined : Number(chosen);
+}
+
 /** Describes a new cluster and the commands that start its nodes. @param program see {@link programName} */
 function foundedText(
-  { path, identity, generation, tokenFloor, unnoted, adminToken, ledger }: Founded,
+  { path, identity, generation, tokenFloor, unnoted, adminToken, ledger, queueReplicas }: Founded,
   listen: HostPort,
   program: string,
 ): string {
@@ -84,6 +85,7 @@ function foundedText(
       ? []
       : ["access    all client tokens are void. This new admin token is not shown again:", `          ${adminToken}`]),
     ...ledgerLines(ledger),
+    `replicas  ${queueReplicas} of each queue, once that many nodes have joined`,
     `data      ${path}`,
     "",
     "If the nodes had settings for TLS, tokens or the ledger, add them to the commands below.",
@@ -183,24 +185,15 @@ export const restoreCommand = command({
     ledger: textFlag('Output of "mufakat ledger export", for a backup without a ledger; needs --genesis', "FILE"),
     ...dataFlags,
     cluster: nameFlag("--cluster", "Name of the new cluster (default: unchanged)", "NAME"),
-    queueReplicas: optionalFlag(
+    queueReplicas: textFlag(
       "Replicas per queue: 3 or 5 (default: 5 if the backup's queues were on five nodes, else 3)",
       "N",
-      parseReplicas,
     ),
     tokensAbove: tokensAboveFlag,
     keepAccessTokens: keepAccessTokensFlag,
   },
   async run(context, file) {
-    const {
-      check,
-      cluster: clusterName,
-      queueReplicas,
-      tokensAbove,
-      keepAccessTokens,
-      genesis,
-      ledger,
-    } = context.flags;
+    const { check, cluster: clusterName, tokensAbove, keepAccessTokens, genesis, ledger } = context.flags;
     if (ledger !== undefined && genesis === undefined) throw new CliError("usage", "--ledger needs --genesis.");
     const source: BackupInput = {
       file,
@@ -216,6 +209,7 @@ export const restoreCommand = command({
         return context.print(checkedJson(checked), checkedText(checked));
       }
       const { nodeId, dataDirectory, listen } = nodeAndData(context.flags, context.environment);
+      const queueReplicas = chosenReplicas(context.flags.queueReplicas, context.environment);
       const restored = await restoreBackup(
         { ...source, dataDirectory, nodeId, clusterName, queueReplicas, tokensAbove, keepAccessTokens },
         bar.update,
@@ -346,10 +340,7 @@ export const recoverCommand = command({
       const { index, term } = point;
       const text =
         `recovered ${countsText(counts)}, as of entry ${index} of term ${term}\n` +
-        shards
-          .filter(({ isMember }) => !isMember)
-          .map(shardText)
-          .join("") +
+        shards.filter(mayBeOutdated).map(shardText).join("") +
         plain`old data  ${keptAt}\n`;
       const asJson = { recovered: true, ...foundedJson(recovered), old_data: keptAt };
       context.print(asJson, text + foundedText(recovered, listen, programName(context.selfCommand)) + LOSS);
@@ -388,11 +379,17 @@ function isLost({ last, isMember }: Survey["shards"][number]): boolean {
   return last.index === 0 && !isMember;
 }
 
+function mayBeOutdated({ isMember, belongsElsewhere }: Survey["shards"][number]): boolean {
+  return !isMember || belongsElsewhere === true;
+}
+
 function shardText(shard: Survey["shards"][number]): string {
-  const { group, last, missing, isMember } = shard;
+  const { group, last, missing } = shard;
   if (isLost(shard)) return `group ${group}   lost: this node has no replica, so its queues start empty\n`;
   const lacks = missing === undefined ? "" : `; it lacks entries that it had acknowledged${untilText(missing.index)}`;
-  const where = isMember ? "" : "; the shard has moved or was moving to other nodes, so this copy may be outdated";
+  const where = mayBeOutdated(shard)
+    ? "; the shard has moved or was moving to other nodes, so this copy may be outdated"
+    : "";
   return `group ${group}   as of entry ${last.index} of term ${last.term}${lacks}${where}\n`;
 }
 
@@ -416,7 +413,15 @@ function surveyJson({ path, nodeId, clusterName, clusterId, last, missing, count
   };
 }
 
-function shardJson({ group, last, missing, isMember }: Survey["shards"][number]): object {
+function shardJson(shard: Survey["shards"][number]): object {
+  const { group, last, missing, isMember } = shard;
   const { index: last_index, term: last_term } = last;
-  return { group, last_index, last_term, is_damaged: missing !== undefined, is_member: isMember };
+  return {
+    group,
+    last_index,
+    last_term,
+    is_damaged: missing !== undefined,
+    is_member: isMember,
+    may_be_outdated: mayBeOutdated(shard),
+  };
 }

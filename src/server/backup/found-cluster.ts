@@ -1,7 +1,7 @@
 import { randomBytes } from "node:crypto";
 import type { StateMachine } from "../../engine/consensus/state-machine.ts";
 import { refuseDirectory } from "../../io/disk/data-directory.ts";
-import type { DirectoryIdentity } from "../../io/disk/directory-identity.ts";
+import { type DirectoryIdentity, SHARD_REPLICAS } from "../../io/disk/directory-identity.ts";
 import { errorCode, readFileIfThere, writeFileDurably } from "../../io/disk/durable-file.ts";
 import { FileVolume } from "../../io/disk/file-volume.ts";
 import type { NewDataDirectory } from "../../io/disk/new-data-directory.ts";
@@ -65,6 +65,7 @@ export interface Founded {
   readonly identity: DirectoryIdentity;
   readonly point: LogPoint;
   readonly generation: number;
+  readonly queueReplicas: number;
   /** All tokens of the new cluster are above this value, and none of the old cluster's are. */
   readonly tokenFloor: number;
   /** Why the token floor could not be recorded for the next restore from the same source. */
@@ -171,7 +172,15 @@ export async function foundCluster(
 function foundedOf(path: string, identity: DirectoryIdentity, point: LogPoint, machine: ControlMachine): Founded {
   const { generation, lastToken: tokenFloor } = machine;
   const { counts } = machine.locks;
-  return { path, identity, point, generation, tokenFloor, counts };
+  return {
+    path,
+    identity,
+    point,
+    generation,
+    tokenFloor,
+    counts,
+    queueReplicas: identity.shardReplicas ?? SHARD_REPLICAS,
+  };
 }
 
 /** A placeholder until the node announces its address. No other node reads it. */

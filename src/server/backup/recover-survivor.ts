@@ -55,8 +55,10 @@ export interface ShardSurvey {
   readonly group: GroupId;
   readonly last: LogPoint;
   readonly missing: Floor | undefined;
-  /** False if this node is not a replica, or the shard was moving away. Its data may then be stale or empty. */
+  /** False if this node is not a replica, in which case its data is stale or empty. */
   readonly isMember: boolean;
+  /** Set if the ring places the shard on other nodes, so that it has moved or was moving. */
+  readonly belongsElsewhere?: true;
 }
 
 export interface RecoverOptions {
@@ -202,7 +204,7 @@ function shardSurveys({ shards, identity, configuration }: Survivor): ShardSurve
   return shards.map((shard, i) => {
     const survey = shardSurvey(CONTROL_GROUP + 1 + i, shard, replica);
     // A replica need not receive the entry that removes it, so its own log can still list it as a member.
-    return placement.replicasOf(survey.group).includes(replica) ? survey : { ...survey, isMember: false };
+    return placement.replicasOf(survey.group).includes(replica) ? survey : { ...survey, belongsElsewhere: true };
   });
 }
 

@@ -41,6 +41,14 @@ describe("mufakat restore", () => {
     expect(stdout).toMatch(/\n {2}mufakat serve --id node2 .*--join http:\/\/127\.0\.0\.1:8001\n$/);
   });
 
+  test.each([
+    [["--queue-replicas", "5"], {}],
+    [[], { MUFAKAT_QUEUE_REPLICAS: "5" }],
+  ])("takes the number of replicas as a node would, and prints it (%j)", async (flags, environment) => {
+    const { stdout } = await cli(["restore", writeBackup(), "--data", data, ...flags], { environment });
+    expect(stdout).toContain("\nreplicas  5 of each queue");
+  });
+
   test("quotes the printed commands for a shell and uses the configured address", async () => {
     const spaced = join(folder, "it's data");
     const parts = { environment: { MUFAKAT_LISTEN: "10.0.0.1:8101" }, selfCommand: ["/opt/my tools/mufakat"] };

@@ -78,6 +78,9 @@ export class ShardLosses {
 
   /** Whether an election could succeed. A silent member is assumed to hold the whole log and to grant any vote. */
   private mayBeLed(cluster: Configuration, { remnants, configurations }: Evidence): boolean {
+    // After a restart, `cluster` can be older than the shard's log. A voter that it has not yet admitted has not left.
+    const nextReplica = cluster.facts?.nextReplica ?? Infinity;
+    if (configurations.some(({ voters }) => voters.some((voter) => voter >= nextReplica))) return true;
     const isSilent = (replica: ReplicaId): boolean => isMember(cluster, replica) && !remnants.has(replica);
     const hasMajority = ({ voters }: Configuration, votes: (voter: ReplicaId) => boolean): boolean =>
       voters.filter(votes).length >= majority(voters.length);

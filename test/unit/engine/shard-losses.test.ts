@@ -1,5 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import type { MembershipChange, MembershipResult } from "../../../src/engine/consensus/membership-change.ts";
+import { ShardLosses } from "../../../src/engine/shards/shard-losses.ts";
 import { CORRECTIONS_LEVEL } from "../../../src/kernel/feature-level.ts";
 import { generationOf } from "../../../src/raft/group-generation.ts";
 import { FakeNodes, nodeFactsOf } from "../../support/engine/engine-fakes.ts";
@@ -66,6 +67,20 @@ describe("a shard that has permanently lost its majority", () => {
     for (const replica of lost) change(nodes, { type: "remove", replica, isLost: true }, others);
     nodes.pass(1_000);
     expect([...(shards.remnantsOf(SHARD)?.keys() ?? [])]).toEqual([survivor]);
+  });
+
+  test("is not presumed by a node that has yet to learn that the missing nodes joined", () => {
+    const { nodes, survivor } = withLoss();
+    const { engine, nowMs } = nodes.node(survivor);
+    const losses = new ShardLosses(engine, engine.shards.reports, engine.shards.health);
+    // After a restart, a node's view of the cluster is that of its last snapshot.
+    const isLostIf = (nextReplica: number): boolean =>
+      losses.isLost(
+        { voters: [survivor], learners: [], facts: { nextReplica, nodes: new Map() } },
+        engine.group(SHARD)!,
+        nowMs,
+      );
+    expect([isLostIf(survivor + 1), isLostIf(allNodes.length + 1)]).toEqual([false, true]);
   });
 
   test("blocks the removal of the node with the surviving copy", () => {

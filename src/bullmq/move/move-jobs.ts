@@ -51,6 +51,7 @@ export async function moveJobs(pairs: readonly QueuePair[], options: MoveOptions
   const routes = await openRoutes(pairs, idPrefix);
 
   await pauseAll(routes);
+  await checkWrites(routes, ["to"]);
   const deadlineMs = performance.now() + activeTimeoutMs;
   for (const route of routes) await awaitWorkers(route, deadlineMs, notify);
   try {

@@ -468,6 +468,15 @@ describeMoves("a Redis that returns to a snapshot", DIRECTIONS, () => {
     expect(await refusalOf(move({ onProgress }))).toMatch(/lost writes to \S+:a, \S+:b /);
   });
 
+  test("gets no further job before its loss is reported", async () => {
+    await Promise.all([source.a.add("one", {}), source.b.add("two", {})]);
+    const restore = await snapshot();
+    await moveUntil(source.pairsTo(target), (writes) => DROP.test(writes.at(-1)!));
+    await restore();
+    await refusalOf(move());
+    expect(await namesIn(source.b)).toEqual(target.kind === "redis" ? ["two"] : []);
+  });
+
   test("while the queues are resumed is noticed if it is the target", async () => {
     await source.a.add("only", {});
     const restore = await snapshot();

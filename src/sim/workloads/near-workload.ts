@@ -76,7 +76,8 @@ export class NearWorkload {
       const index = random.int(simKeys.length);
       const node = random.chance(0.05) ? random.pick(nodes) : (nodes[(index + offset) % nodes.length] as SimNode);
       const isHit = client.read(simKeys[index] as string, node);
-      if (isHit && random.chance(LENDER_FAULTS)) this.injectLenderFault(node, client);
+      // Clients outlast the healing if an upgrade ends late. Nothing would end a partition that began then.
+      if (isHit && world.network.isBad && random.chance(LENDER_FAULTS)) this.injectLenderFault(node, client);
       this.after(2 * THINK_MS * random.next(), read);
     };
     read();

@@ -344,7 +344,7 @@ export class ShardJudge {
   /** Checks that no suspect shares the worker that has just got this message. */
   private isolates(delivered: LiveMessage): void {
     const worker = this.workerOf(delivered);
-    if (worker === undefined) return;
+    if (!this.subscriptions.hasReported(worker)) return;
     const held = [...this.live.values()].filter((message) => this.workerOf(message) === worker);
     const suspect = held.find(({ isSuspect }) => isSuspect);
     if (suspect !== undefined) this.subscriptions.holdsSuspect(suspect.number, held.length);
@@ -443,7 +443,8 @@ export class ShardJudge {
       if (message.inFlight === undefined || message.inFlight.untilMs > nowMs) continue;
       message.inFlight = undefined;
       message.hasTimedOut = true;
-      const hadCompany = workers[i] !== undefined && workers.some((other, k) => k !== i && other === workers[i]);
+      const hadCompany =
+        this.subscriptions.hasReported(workers[i]) && workers.some((other, k) => k !== i && other === workers[i]);
       if (hadCompany) this.subscriptions.timesOutInCompany(message.queue, message.number, machine);
       if (!message.isUncounted) this.countsTimeout(message, hadCompany, machine);
     }

@@ -6,7 +6,7 @@ import { check } from "./violation.ts";
 
 /**
  * Checks the epochs, waits and resumes of workers (rule U4), and their timeouts (rule U5).
- * Assumes that subscription ids differ across queues, and that every worker reports a capacity above 1.
+ * Assumes that subscription ids differ across queues, and that every report names a capacity above 1.
  */
 export class SubscriptionChecks {
   readonly counts = { kept: 0, returned: 0, late: 0, timedOutInCompany: 0, isolated: 0 };
@@ -14,6 +14,12 @@ export class SubscriptionChecks {
   private readonly epochs = new Map<number, number>();
   /** The applied requests without a result, by operation. */
   private readonly waiting = new Map<number, Subscribe>();
+  private readonly reported = new Set<number>();
+
+  /** Rule U5 covers only such workers. After an upgrade from 0.2.0, a running worker has yet to send its first report. */
+  hasReported(subscription: number | undefined): boolean {
+    return subscription !== undefined && this.reported.has(subscription);
+  }
 
   isWaiting(operation: number): boolean {
     return this.waiting.has(operation);
@@ -23,6 +29,7 @@ export class SubscriptionChecks {
     this.waiting.set(operation, request);
     if (this.isLate(request)) this.counts.late++;
     else if (request.held !== undefined) this.epochs.set(request.subscription, request.epoch);
+    if (request.report !== undefined && !this.isLate(request)) this.reported.add(request.subscription);
   }
 
   /**

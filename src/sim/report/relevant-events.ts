@@ -59,7 +59,7 @@ function touches({ node, what, detail }: TraceLine, subjects: Subjects): boolean
     if (told === undefined) return terms.has(detail.term) && isAmong(nodes, detail);
     return [...indexes].some((index) => told.first <= index && index <= told.last) && isAmong(nodes, detail);
   }
-  if (names.length === 0 && messages.size === 0) return false;
+  if (detail === undefined || (names.length === 0 && messages.size === 0)) return false;
   const text = JSON.stringify(detail);
   if ([...messages].some((number) => text.includes(`"message":${number},`))) return true;
   return names.some((name) => text.includes(`"${name}"`));

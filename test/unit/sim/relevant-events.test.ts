@@ -59,6 +59,11 @@ describe("the events relevant to a violation", () => {
     expect(found).toEqual([own, ...noise]);
   });
 
+  test("skip a client's event that has no detail", () => {
+    const bare = { ...crash, what: "client gives up", detail: undefined };
+    expect(relevantEvents([bare, ...noise], "U1: message 1 is lost")).toEqual(noise);
+  });
+
   test("always include the last events and are limited in number", () => {
     expect(relevantEvents(all, "liveness: no leader").slice(-4)).toEqual(noise);
     const many = Array.from({ length: 1_000 }, () => partition);

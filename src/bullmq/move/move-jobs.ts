@@ -5,7 +5,7 @@ import { checkBullmqVersion } from "../version.ts";
 import { checkArguments, openRoutes } from "./arguments.ts";
 import { isFinished, moveBatch } from "./copy.ts";
 import { decideFlows, isUndecided, moveOwed } from "./flows.ts";
-import { checkWrites, forgetTargetWrites } from "./lost-writes.ts";
+import { checkWrites } from "./lost-writes.ts";
 import { pauseAll, resumeAll } from "./pauses.ts";
 import type { Obstacle, Route } from "./routes.ts";
 import { moveScheduler } from "./schedulers.ts";
@@ -51,7 +51,7 @@ export async function moveJobs(pairs: readonly QueuePair[], options: MoveOptions
   const routes = await openRoutes(pairs, idPrefix);
 
   await pauseAll(routes);
-  await checkWrites(routes, ["to"]);
+  await checkWrites(routes, ["from", "to"]);
   const deadlineMs = performance.now() + activeTimeoutMs;
   for (const route of routes) await awaitWorkers(route, deadlineMs, notify);
   try {
@@ -62,9 +62,6 @@ export async function moveJobs(pairs: readonly QueuePair[], options: MoveOptions
   }
   const reports = await Promise.all(routes.map(buildReport));
   await resumeAll(routes);
-  // The copies may be running by now, so a source that gets jobs back must not be told to move them again.
-  await checkWrites(routes, ["to"]);
-  await forgetTargetWrites(routes);
   return reports;
 }
 

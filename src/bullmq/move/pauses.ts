@@ -3,7 +3,7 @@
 import { createHash, randomUUID } from "node:crypto";
 import { MufakatError } from "../../client/errors.ts";
 import { JOURNAL_FIELDS } from "./copy-journal.ts";
-import { expectTargetWrites } from "./lost-writes.ts";
+import { checkWrites, expectTargetWrites, forgetTargetWrites } from "./lost-writes.ts";
 import type { Route } from "./routes.ts";
 import type { Meta, Store } from "./store.ts";
 
@@ -25,24 +25,42 @@ export async function pauseAll(routes: readonly Route[]): Promise<void> {
       target: await readMeta(route.to, move),
     })),
   );
+  const staysPaused = new Map<Store, number>();
   for (const { route, source, target } of metas) {
     route.wasInterrupted = MOVE in source || MOVE in target;
     expectTargetWrites(route, source);
     await route.journal.load(source, target);
+    for (const store of [route.from, route.to]) await store.countWrite?.();
     const mark = source[MOVED_TO] || randomUUID();
     await route.from.backend.setQueueMeta({ [MOVE]: move, [STAYS_PAUSED]: Number(isPaused(source)), [MOVED_TO]: mark });
     const settings = await settingsFor(route.to, source, target);
     await route.to.backend.setQueueMeta({ ...settings, [MOVE]: move, [MOVED_FROM]: mark, [MOVED_TO]: "" });
+    staysPaused.set(route.from, Number(isPaused(source))).set(route.to, Number(settings[STAYS_PAUSED]));
   }
   for (const { to } of routes) await to.backend.pause(true);
   for (const { from } of routes) await from.backend.pause(true);
+  // If Redis has kept the pause and lost these fields, the next call would take the pause for the application's.
+  for (const [store, stays] of staysPaused)
+    if ((await store.hasLostWrites?.()) === true)
+      await store.backend.setQueueMeta({ [MOVE]: move, [STAYS_PAUSED]: stays });
 }
 
+/** The sources come first: if one gets jobs back meanwhile, their copies have not run, and the journal still lists them. */
 export async function resumeAll(routes: readonly Route[]): Promise<void> {
-  for (const { backend } of [...routes.map(({ to }) => to), ...routes.map(({ from }) => from)]) {
-    if ((await backend.getQueueMetaField(STAYS_PAUSED)) === "0") await backend.pause(false);
-    await backend.removeQueueMetaFields([MOVE, STAYS_PAUSED, ...JOURNAL_FIELDS]);
+  for (const side of ["from", "to"] as const) {
+    for (const route of routes) await resume(route[side]);
+    await checkWrites(routes, [side]);
   }
+  await forgetTargetWrites(routes);
+}
+
+async function resume(store: Store): Promise<void> {
+  const { backend } = store;
+  await store.countWrite?.();
+  // A queue that has lost writes stays paused until the next call.
+  if ((await store.hasLostWrites?.()) === true) return;
+  if ((await backend.getQueueMetaField(STAYS_PAUSED)) === "0") await backend.pause(false);
+  await backend.removeQueueMetaFields([MOVE, STAYS_PAUSED, ...JOURNAL_FIELDS]);
 }
 
 function hashRoutes(routes: readonly Route[]): string {

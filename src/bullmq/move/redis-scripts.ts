@@ -23,6 +23,9 @@ if redis.call("HEXISTS", base .. "meta", "paused") == 0 then return ${NOT_PAUSED
 `;
 
 export const SCRIPTS = {
+  count: `${START}
+return ${COUNT_WRITE}`,
+
   read: `${START}
 local found, bytes = {}, 0
 for at, id in ipairs(input.ids) do

@@ -28,6 +28,10 @@ export class RedisStore implements Store {
       client.defineCommand(`mufakat:${name}`, { numberOfKeys: 1, lua });
   }
 
+  async countWrite(): Promise<void> {
+    await this.send("count", {});
+  }
+
   async hasLostWrites(): Promise<boolean> {
     return (await this.send("read", { ids: [] })) === WRITES_LOST;
   }
@@ -100,14 +104,16 @@ export class RedisStore implements Store {
     const reply = await this.send(script, input);
     if (reply === WRITES_LOST) throw writesLost([this]);
     if (reply === NOT_PAUSED) throw resumedEarly(this);
-    // Every write raises the expected count. Otherwise the writes that were under way during a loss would make up for it.
-    if (typeof reply === "number") this.writeCount = Math.max(this.writeCount + 1, reply);
     return reply;
   }
 
   private async send(script: keyof typeof SCRIPTS, input: unknown): Promise<unknown> {
     const client = await this.backend.client;
-    return client.runCommand(`mufakat:${script}`, [this.backend.toKey(""), JSON.stringify(input), this.writeCount]);
+    const inputs = [this.backend.toKey(""), JSON.stringify(input), this.writeCount];
+    const reply: unknown = await client.runCommand(`mufakat:${script}`, inputs);
+    // Every write raises the expected count. Otherwise the writes that were under way during a loss would make up for it.
+    if (typeof reply === "number" && reply > 0) this.writeCount = Math.max(this.writeCount + 1, reply);
+    return reply;
   }
 }
 

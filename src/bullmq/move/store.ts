@@ -65,6 +65,8 @@ export interface Store {
   writeCount?: number;
   /** @throws if the store cannot take part in a move */
   prepare(): Promise<void>;
+  /** Call this before writes through `backend`, which are not counted. A loss of those then takes this one with it. */
+  countWrite?(): Promise<void>;
   /** Whether the store has lost a confirmed write of this move. A cluster cannot. */
   hasLostWrites?(): Promise<boolean>;
   /** Whether the queue has ever had a job. */

@@ -468,6 +468,26 @@ describeMoves("a Redis that returns to a snapshot", DIRECTIONS, () => {
     expect(await refusalOf(move({ onProgress }))).toMatch(/lost writes to \S+:a, \S+:b /);
   });
 
+  test.each([true, false])(
+    "when its queue gets pause(%p) is reported, and the next call ends the move",
+    async (when) => {
+      await Promise.all([source.a.add("only", {}), source.a.setGlobalConcurrency(2)]);
+      const restore = await snapshot();
+      const backend = (source.kind === "redis" ? source : target).a.getBackend();
+      const pause = backend.pause.bind(backend);
+      const spy = spyOn(backend, "pause").mockImplementation(async (isPaused) => {
+        if (isPaused === when) await restore();
+        return pause(isPaused);
+      });
+      expect(await refusalOf(move())).toContain("Redis has lost writes");
+      spy.mockRestore();
+      expect((await move()).left).toEqual([]);
+      expect([await source.a.isPaused(), await target.a.getGlobalConcurrency()]).toEqual([false, 2]);
+      expect(await target.a.isPaused()).toBe(false);
+      expect(await namesIn(target.a)).toEqual(target.kind === "redis" && !when ? [] : ["only"]);
+    },
+  );
+
   test("gets no further job before its loss is reported", async () => {
     await Promise.all([source.a.add("one", {}), source.b.add("two", {})]);
     const restore = await snapshot();

@@ -185,9 +185,10 @@ export const restoreCommand = command({
     ledger: textFlag('Output of "mufakat ledger export", for a backup without a ledger; needs --genesis', "FILE"),
     ...dataFlags,
     cluster: nameFlag("--cluster", "Name of the new cluster (default: unchanged)", "NAME"),
-    queueReplicas: textFlag(
+    queueReplicas: optionalFlag(
       "Replicas per queue: 3 or 5 (default: 5 if the backup's queues were on five nodes, else 3)",
       "N",
+      (input) => chosenReplicas(input, {}),
     ),
     tokensAbove: tokensAboveFlag,
     keepAccessTokens: keepAccessTokensFlag,
@@ -209,7 +210,7 @@ export const restoreCommand = command({
         return context.print(checkedJson(checked), checkedText(checked));
       }
       const { nodeId, dataDirectory, listen } = nodeAndData(context.flags, context.environment);
-      const queueReplicas = chosenReplicas(context.flags.queueReplicas, context.environment);
+      const queueReplicas = context.flags.queueReplicas ?? chosenReplicas(undefined, context.environment);
       const restored = await restoreBackup(
         { ...source, dataDirectory, nodeId, clusterName, queueReplicas, tokensAbove, keepAccessTokens },
         bar.update,

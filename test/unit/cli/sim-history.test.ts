@@ -35,18 +35,20 @@ const flags = {
 
 describe("the history of a simulated run", () => {
   test("passes the torture checker's linearizability and API checks", () => {
+    const operations = ["locks.acquire", "locks.acquireAll", "locks.inspect", "locks.release"];
+    const permits = ["semaphores.acquire", "semaphores.inspect", "semaphores.release"];
+    const others = ["fences.check", "sessions.close", "sessions.open", "sessions.renew"];
+    const expected = ["end", "fault", "run", ...operations, ...permits, ...others];
     const kinds = new Set<string>();
-    for (let seed = 0; seed < SEEDS; seed++) {
+    // Short runs seldom renew or close a session, so the test adds runs until it has seen every kind.
+    for (let seed = 0; seed < SEEDS || (kinds.size < expected.length && seed < 10 * SEEDS); seed++) {
       const records = historyOf(seed);
       const odd = checkAnswers(evidenceOf(records));
       expect([seed, verdictOn(records), odd]).toEqual([seed, [], []]);
       expect(records.map(({ n }) => n)).toEqual(records.map((_, i) => i + 1));
       for (const record of records) kinds.add(record.type === "operation" ? record.operation : record.type);
     }
-    const operations = ["locks.acquire", "locks.acquireAll", "locks.inspect", "locks.release"];
-    const permits = ["semaphores.acquire", "semaphores.inspect", "semaphores.release"];
-    const others = ["fences.check", "sessions.close", "sessions.open", "sessions.renew"];
-    expect([...kinds].toSorted()).toEqual(["end", "fault", "run", ...operations, ...permits, ...others].toSorted());
+    expect([...kinds].toSorted()).toEqual(expected.toSorted());
   });
 
   test("contains enough for the checker to detect a wrong reply", () => {

@@ -7,6 +7,8 @@ setDefaultTimeout(PATIENCE_MS);
 
 const QUEUE_SEEDS = 30;
 const WORKER_SEEDS = 10;
+/** The test adds runs, up to this many, until it has seen the rare cases too. */
+const MAX_WORKER_SEEDS = 100;
 const JOB_SEEDS = 5;
 const WORKER_EVENTS = 12_000;
 
@@ -16,17 +18,6 @@ afterAll(() => console.log(totals.text()));
 describe("a simulated cluster with queues", () => {
   test("executes each request id once, resumes return exactly the lost deliveries, and SQS queues lose nothing (rules Q1, U4–U6)", () => {
     const covered = new Set<string>();
-    for (let seed = 1; seed <= Math.max(WORKER_SEEDS, seeds / 20); seed++) {
-      const simulation = new Simulation(seed, undefined, {}, { workers: true });
-      const replay = `npm run sim -- --seed ${seed} --events ${WORKER_EVENTS} --workers`;
-      expect(() => simulation.run(WORKER_EVENTS), replay).not.toThrow();
-      const { requestIds, subscriptions, sqs } = simulation.shardJudge;
-      const counts = [
-        ...Object.entries({ ...requestIds.counts, ...subscriptions.counts, ...sqs }),
-        ...simulation.queues!.ends,
-      ];
-      for (const [name, count] of counts) if (count > 0) covered.add(name);
-    }
     const wanted = [
       "repeats",
       "belowFloor",
@@ -43,6 +34,22 @@ describe("a simulated cluster with queues", () => {
       "moved",
       "emptied",
     ];
+    const isCovered = () => wanted.every((name) => covered.has(name));
+    for (
+      let seed = 1;
+      seed <= Math.max(WORKER_SEEDS, seeds / 20) || (!isCovered() && seed <= MAX_WORKER_SEEDS);
+      seed++
+    ) {
+      const simulation = new Simulation(seed, undefined, {}, { workers: true });
+      const replay = `npm run sim -- --seed ${seed} --events ${WORKER_EVENTS} --workers`;
+      expect(() => simulation.run(WORKER_EVENTS), replay).not.toThrow();
+      const { requestIds, subscriptions, sqs } = simulation.shardJudge;
+      const counts = [
+        ...Object.entries({ ...requestIds.counts, ...subscriptions.counts, ...sqs }),
+        ...simulation.queues!.ends,
+      ];
+      for (const [name, count] of counts) if (count > 0) covered.add(name);
+    }
     expect(wanted.filter((name) => !covered.has(name))).toEqual([]);
   });
 

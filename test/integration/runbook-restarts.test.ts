@@ -46,6 +46,7 @@ test("an operator stops, kills and starts nodes, moves the leader, and answers a
     }
     await nodes[0]!.run(section.command("audit verify"));
     expect((await operator.run(section.command("token ls"))).stdout).toContain("reader");
+    expect((await operator.run(section.command("cache stats"))).stdout).toContain("near hits");
     await check.everything();
   });
 

@@ -161,7 +161,9 @@ test.if(has("redis-server"))("Redis queues are reported up to the limit, and van
     flags: ["--queue-store", "redis", "--redis", redis.url, "--metrics-queues", "2"],
   });
   await using cluster = connect(alone.url("node1"));
-  for (const queue of [HOSTILE, "small", "large", "large"]) await cluster.queue(queue).publish(1);
+  for (const queue of [HOSTILE, "large", "large"]) await cluster.queue(queue).publish(1);
+  // Redis reports each queue's age at another moment, so a ready message here could pass for the oldest.
+  await cluster.queue("small").publish(1, { delayMs: 3_600_000 });
   const samples = await scrapeWith(2, alone);
   expect(valuesOf(samples, READY, { queue: "large" })).toEqual([2]);
   expect(valuesOf(samples, AGE, { queue: HOSTILE })[0]).toBeWithin(0.001, 600);

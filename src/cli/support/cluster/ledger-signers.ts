@@ -1,5 +1,5 @@
-// Reads from a node's ledger status who can still sign. Released commands refuse new fields in that reply, so only its
-// notices say that the ledger is closed, or that another validator has stopped signing.
+// Reads from a node's ledger status which validators can still sign. Released commands refuse new fields in that reply,
+// so only its notices say that the ledger is closed, or that another validator has stopped signing.
 import type { Output } from "../../../client/operations.ts";
 import { CLOSED } from "../../../server/ledger/silence.ts";
 

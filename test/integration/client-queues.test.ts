@@ -71,11 +71,12 @@ function orderService(...words: string[]) {
   });
 }
 
-function workerProcess(queue: string, options: WorkOptions, order: readonly string[] = nodes.ids) {
+function workerProcess(queue: string, options: WorkOptions, order: readonly string[] = nodes.ids, onStart = () => {}) {
   const file = join(import.meta.dir, "../support/programs/queue-worker.ts");
   return Bun.spawn([process.execPath, file, queue, JSON.stringify(options)], {
     env: { ...process.env, MUFAKAT_URL: order.map((id) => nodes.url(id)).join() },
     stderr: "pipe",
+    ipc: onStart,
   });
 }
 
@@ -109,10 +110,17 @@ async function stopWithPausedNode(pausesLeader: boolean): Promise<number> {
   const queue = cluster.queue(uniqueName());
   const leader = await leaderOf(cluster, queue.name);
   const paused = pausesLeader ? leader : nodes.others(leader)[0]!;
-  await using worker = workerProcess(queue.name, { concurrency: 3 }, [paused, ...nodes.others(paused)]);
+  let started = 0;
+  await using worker = workerProcess(
+    queue.name,
+    { concurrency: 3 },
+    [paused, ...nodes.others(paused)],
+    () => started++,
+  );
   await eventually(async () => (await queue.stats()).receivers > 0, { what: "a worker" });
   await queue.publishBatch([{ data: 500 }, { data: 600 }]);
-  await eventually(async () => (await queue.stats()).delivered === 2, { what: "two deliveries" });
+  // A worker that stops returns the messages that it has not started.
+  await eventually(() => started === 2, { what: "two running handlers" });
   nodes.signal(paused, "SIGSTOP");
   worker.kill("SIGTERM");
   const code = await worker.exited;

@@ -6,6 +6,7 @@ const [queue = "", options = "{}"] = process.argv.slice(2);
 const cluster = connect(process.env["MUFAKAT_URL"]);
 
 async function handle(data: number | "poison"): Promise<void> {
+  process.send?.("started");
   // The poison message waits briefly, so that the messages delivered with it start before the process dies.
   await sleep(data === "poison" ? 20 : data);
   if (data === "poison") process.kill(process.pid, "SIGKILL");

@@ -46,7 +46,7 @@ describe.if(has("redis-server")).each(VERSIONS)("with the %s BullMQ, an interrup
       for (let seed = FIRST_SEED; seed < FIRST_SEED + RUNS; seed++) {
         const prng = new Prng(seed);
         const writes = await moveInRuns([from, to], seed, [Infinity]);
-        expect(new Set(writes).size, "kinds of writes").toBe(from === "redis" ? 16 : 14);
+        expect(new Set(writes).size, "kinds of writes").toBe(from === "redis" ? 12 : 10);
         for (const at of writes.keys()) {
           await moveInRuns([from, to], seed, [at + 1, 1 + prng.int(writes.length - at + 10)]);
         }

@@ -13,6 +13,7 @@ import { MAX_COMMAND_BYTES } from "../link.ts";
 import { toNonNegativeInteger, toIntegerIfSet } from "../numbers.ts";
 import {
   type Drop,
+  type MetaChange,
   resumedEarly,
   type Store,
   type StoredJob,
@@ -40,6 +41,12 @@ export class ClusterStore implements Store {
       const message = "moveJobs needs mufakat 0.4.0 on every node, and feature level 14. Finish the upgrade first.";
       throw new MufakatError("feature_level", message, { cause });
     }
+  }
+
+  async changeMeta({ set, isPaused, remove }: MetaChange): Promise<void> {
+    if (set !== undefined) await this.backend.setQueueMeta(set);
+    if (isPaused !== undefined) await this.backend.pause(isPaused);
+    if (remove !== undefined) await this.backend.removeQueueMetaFields([...remove]);
   }
 
   async wasUsed(): Promise<boolean> {

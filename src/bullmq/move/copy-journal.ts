@@ -34,7 +34,7 @@ export class CopyJournal {
     this.sourceWrites = Number(targetMeta[SOURCE_WRITES] ?? 0);
     if (Number(sourceMeta[WRITE_COUNT] ?? 0) >= this.sourceWrites) return;
     this.sourceWrites = Infinity;
-    await this.target.backend.setQueueMeta({ [SOURCE_WRITES]: String(Infinity) });
+    await this.target.changeMeta({ set: { [SOURCE_WRITES]: String(Infinity) } });
   }
 
   has(original: StoredJob): boolean {
@@ -48,9 +48,8 @@ export class CopyJournal {
     const unwritten = [...this.marks];
     const fields = MARK_FIELDS.map((name) => [name, unwritten.splice(0, MARKS_PER_FIELD).join(" ")] as const);
     this.sourceWrites = Math.max(this.sourceWrites, this.source.writeCount ?? 0);
-    await this.target.backend.setQueueMeta({
-      ...Object.fromEntries(fields),
-      [SOURCE_WRITES]: String(this.sourceWrites),
+    await this.target.changeMeta({
+      set: { ...Object.fromEntries(fields), [SOURCE_WRITES]: String(this.sourceWrites) },
     });
   }
 

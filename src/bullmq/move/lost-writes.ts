@@ -1,28 +1,47 @@
 // Notices that Redis has lost confirmed writes of a move. The source's metadata keeps the target's count of writes, so a
 // loss is also noticed if the move died together with Redis.
 import { MufakatError } from "../../client/errors.ts";
+import { WRITE_COUNT } from "./redis-scripts.ts";
 import type { Route } from "./routes.ts";
 import type { Meta, Store } from "./store.ts";
+
+type Side = "from" | "to";
 
 const TARGET_WRITES = "mufakat.targetWrites";
 
 /** Call this before an original is removed. */
 export async function noteTargetWrites({ from, to }: Route): Promise<void> {
-  if (to.writeCount !== undefined) await from.backend.setQueueMeta({ [TARGET_WRITES]: String(to.writeCount) });
+  if (to.writeCount !== undefined) await from.changeMeta({ set: { [TARGET_WRITES]: String(to.writeCount) } });
 }
 
-/** Makes the target's next call fail if it lacks a write that an interrupted move has noted. */
-export function expectTargetWrites({ to }: Route, sourceMeta: Meta): void {
-  if (to.writeCount !== undefined) to.writeCount = Number(sourceMeta[TARGET_WRITES] ?? 0);
+/** Makes a store's calls fail if it lacks a write that its metadata counts, or that an interrupted move has noted. */
+export function expectWrites({ from, to }: Route, source: Meta, target: Meta): void {
+  if (from.writeCount !== undefined) from.writeCount = Number(source[WRITE_COUNT] ?? 0);
+  if (to.writeCount !== undefined)
+    to.writeCount = Math.max(Number(target[WRITE_COUNT] ?? 0), Number(source[TARGET_WRITES] ?? 0));
 }
 
+/** This write is not counted, because it must also work after a loss. */
 export async function forgetTargetWrites(routes: readonly Route[]): Promise<void> {
   for (const { from, to } of routes)
     if (to.writeCount !== undefined) await from.backend.removeQueueMetaFields([TARGET_WRITES]);
 }
 
+/** Runs a step of the move. A loss of writes replaces the step's error, which it may have caused in another queue. */
+export async function withWritesChecked<Result>(
+  routes: readonly Route[],
+  sides: readonly Side[],
+  step: () => Promise<Result>,
+): Promise<Result> {
+  try {
+    return await step();
+  } finally {
+    await checkWrites(routes, sides);
+  }
+}
+
 /** @throws if a store has lost writes. Each loss is reported once, so that the next call can finish the move. */
-export async function checkWrites(routes: readonly Route[], sides: readonly ("from" | "to")[]): Promise<void> {
+async function checkWrites(routes: readonly Route[], sides: readonly Side[]): Promise<void> {
   const damaged: Store[] = [];
   for (const store of routes.flatMap((route) => sides.map((side) => route[side])))
     if ((await store.hasLostWrites?.()) === true) damaged.push(store);

@@ -5,7 +5,7 @@ import { checkBullmqVersion } from "../version.ts";
 import { checkArguments, openRoutes } from "./arguments.ts";
 import { isFinished, moveBatch } from "./copy.ts";
 import { decideFlows, isUndecided, moveOwed } from "./flows.ts";
-import { checkWrites } from "./lost-writes.ts";
+import { withWritesChecked } from "./lost-writes.ts";
 import { pauseAll, resumeAll } from "./pauses.ts";
 import type { Obstacle, Route } from "./routes.ts";
 import { moveScheduler } from "./schedulers.ts";
@@ -50,17 +50,13 @@ export async function moveJobs(pairs: readonly QueuePair[], options: MoveOptions
   const notify: Notify = async (route) => onProgress?.(await readProgress(route));
   const routes = await openRoutes(pairs, idPrefix);
 
-  await pauseAll(routes);
-  await checkWrites(routes, ["from", "to"]);
-  const deadlineMs = performance.now() + activeTimeoutMs;
-  for (const route of routes) await awaitWorkers(route, deadlineMs, notify);
-  try {
+  const reports = await withWritesChecked(routes, ["from", "to"], async () => {
+    await pauseAll(routes);
+    const deadlineMs = performance.now() + activeTimeoutMs;
+    for (const route of routes) await awaitWorkers(route, deadlineMs, notify);
     await moveAll(routes, notify);
-  } finally {
-    // A loss of writes replaces any other error, which it may have caused in another queue.
-    await checkWrites(routes, ["from", "to"]);
-  }
-  const reports = await Promise.all(routes.map(buildReport));
+    return Promise.all(routes.map(buildReport));
+  });
   await resumeAll(routes);
   return reports;
 }

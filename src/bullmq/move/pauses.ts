@@ -3,7 +3,7 @@
 import { createHash, randomUUID } from "node:crypto";
 import { MufakatError } from "../../client/errors.ts";
 import { JOURNAL_FIELDS } from "./copy-journal.ts";
-import { checkWrites, expectTargetWrites, forgetTargetWrites } from "./lost-writes.ts";
+import { expectWrites, forgetTargetWrites, withWritesChecked } from "./lost-writes.ts";
 import type { Route } from "./routes.ts";
 import type { Meta, Store } from "./store.ts";
 
@@ -25,42 +25,33 @@ export async function pauseAll(routes: readonly Route[]): Promise<void> {
       target: await readMeta(route.to, move),
     })),
   );
-  const staysPaused = new Map<Store, number>();
+  for (const { route, source, target } of metas) expectWrites(route, source, target);
   for (const { route, source, target } of metas) {
     route.wasInterrupted = MOVE in source || MOVE in target;
-    expectTargetWrites(route, source);
     await route.journal.load(source, target);
-    for (const store of [route.from, route.to]) await store.countWrite?.();
     const mark = source[MOVED_TO] || randomUUID();
-    await route.from.backend.setQueueMeta({ [MOVE]: move, [STAYS_PAUSED]: Number(isPaused(source)), [MOVED_TO]: mark });
+    await route.from.changeMeta({ set: { [MOVE]: move, [STAYS_PAUSED]: toFlag(isPaused(source)), [MOVED_TO]: mark } });
     const settings = await settingsFor(route.to, source, target);
-    await route.to.backend.setQueueMeta({ ...settings, [MOVE]: move, [MOVED_FROM]: mark, [MOVED_TO]: "" });
-    staysPaused.set(route.from, Number(isPaused(source))).set(route.to, Number(settings[STAYS_PAUSED]));
+    await route.to.changeMeta({ set: { ...settings, [MOVE]: move, [MOVED_FROM]: mark, [MOVED_TO]: "" } });
   }
-  for (const { to } of routes) await to.backend.pause(true);
-  for (const { from } of routes) await from.backend.pause(true);
-  // If Redis has kept the pause and lost these fields, the next call would take the pause for the application's.
-  for (const [store, stays] of staysPaused)
-    if ((await store.hasLostWrites?.()) === true)
-      await store.backend.setQueueMeta({ [MOVE]: move, [STAYS_PAUSED]: stays });
+  for (const { to } of routes) await to.changeMeta({ isPaused: true });
+  for (const { from } of routes) await from.changeMeta({ isPaused: true });
 }
 
 /** The sources come first: if one gets jobs back meanwhile, their copies have not run, and the journal still lists them. */
 export async function resumeAll(routes: readonly Route[]): Promise<void> {
   for (const side of ["from", "to"] as const) {
-    for (const route of routes) await resume(route[side]);
-    await checkWrites(routes, [side]);
+    await withWritesChecked(routes, [side], async () => {
+      for (const route of routes) await resume(route[side]);
+    });
   }
   await forgetTargetWrites(routes);
 }
 
 async function resume(store: Store): Promise<void> {
-  const { backend } = store;
-  await store.countWrite?.();
-  // A queue that has lost writes stays paused until the next call.
-  if ((await store.hasLostWrites?.()) === true) return;
-  if ((await backend.getQueueMetaField(STAYS_PAUSED)) === "0") await backend.pause(false);
-  await backend.removeQueueMetaFields([MOVE, STAYS_PAUSED, ...JOURNAL_FIELDS]);
+  const remove = [MOVE, STAYS_PAUSED, ...JOURNAL_FIELDS];
+  const wasRunning = (await store.backend.getQueueMetaField(STAYS_PAUSED)) === "0";
+  await store.changeMeta(wasRunning ? { isPaused: false, remove } : { remove });
 }
 
 function hashRoutes(routes: readonly Route[]): string {
@@ -83,13 +74,17 @@ function isPaused(meta: Meta): boolean {
   return MOVE in meta ? meta[STAYS_PAUSED] === "1" : "paused" in meta;
 }
 
+function toFlag(isSet: boolean): string {
+  return isSet ? "1" : "0";
+}
+
 /** The target's own settings win, except on a move back, where they date from before the first move. */
-async function settingsFor(to: Store, source: Meta, target: Meta): Promise<Record<string, string | number>> {
+async function settingsFor(to: Store, source: Meta, target: Meta): Promise<Meta> {
   const wereHandedOver = Boolean(source[MOVED_TO]) && source[MOVED_TO] === target[MOVED_FROM];
-  if (wereHandedOver) return { [STAYS_PAUSED]: Number(isPaused(target)) };
+  if (wereHandedOver) return { [STAYS_PAUSED]: toFlag(isPaused(target)) };
   const isBack = Boolean(target[MOVED_TO]) && target[MOVED_TO] === source[MOVED_FROM];
-  if (isBack) await to.backend.removeQueueMetaFields(GLOBAL_LIMITS);
+  if (isBack) await to.changeMeta({ remove: GLOBAL_LIMITS });
   const own = isBack ? {} : target;
   const taken = Object.entries(source).filter(([name]) => GLOBAL_LIMITS.includes(name) && !(name in own));
-  return { ...Object.fromEntries(taken), [STAYS_PAUSED]: Number(isPaused(source) || isPaused(own)) };
+  return { ...Object.fromEntries(taken), [STAYS_PAUSED]: toFlag(isPaused(source) || isPaused(own)) };
 }

@@ -23,7 +23,21 @@ if redis.call("HEXISTS", base .. "meta", "paused") == 0 then return ${NOT_PAUSED
 `;
 
 export const SCRIPTS = {
-  count: `${START}
+  // The marker wakes a worker. BullMQ 5 adds its jobs to the list `paused` while the queue is paused.
+  changeMeta: `${START}
+local meta = base .. "meta"
+for name, value in pairs(input.set) do redis.call("HSET", meta, name, value) end
+if input.isPaused == true then
+  redis.call("HSET", meta, "paused", 1)
+  redis.call("DEL", base .. "marker")
+  redis.call("XADD", base .. "events", "*", "event", "paused")
+elseif input.isPaused == false then
+  redis.call("HDEL", meta, "paused")
+  while redis.call("RPOPLPUSH", base .. "paused", base .. "wait") do end
+  redis.call("ZADD", base .. "marker", 0, "0")
+  redis.call("XADD", base .. "events", "*", "event", "resumed")
+end
+for _, name in ipairs(input.remove) do redis.call("HDEL", meta, name) end
 return ${COUNT_WRITE}`,
 
   read: `${START}

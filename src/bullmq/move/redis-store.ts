@@ -3,7 +3,15 @@ import type { JobJson, JobsOptions, RedisQueueBackend } from "bullmq";
 import { limits } from "../../kernel/limits.ts";
 import { writesLost } from "./lost-writes.ts";
 import { NOT_PAUSED, SCRIPTS, WRITES_LOST } from "./redis-scripts.ts";
-import { type Drop, resumedEarly, type Store, type StoredJob, type StoredScheduler, type WholeJob } from "./store.ts";
+import {
+  type Drop,
+  type MetaChange,
+  resumedEarly,
+  type Store,
+  type StoredJob,
+  type StoredScheduler,
+  type WholeJob,
+} from "./store.ts";
 
 /** What the script `read` says about a job. */
 interface Placement extends Pick<StoredJob, "stamp" | "state" | "hasLogs" | "hasChildren"> {
@@ -28,8 +36,8 @@ export class RedisStore implements Store {
       client.defineCommand(`mufakat:${name}`, { numberOfKeys: 1, lua });
   }
 
-  async countWrite(): Promise<void> {
-    await this.send("count", {});
+  async changeMeta({ set = {}, isPaused, remove = [] }: MetaChange): Promise<void> {
+    await this.run("changeMeta", { set, isPaused, remove });
   }
 
   async hasLostWrites(): Promise<boolean> {

@@ -11,6 +11,12 @@ export type List = (typeof LISTS)[number];
 
 export type Meta = Readonly<Record<string, string>>;
 
+export interface MetaChange {
+  readonly set?: Meta;
+  readonly isPaused?: boolean;
+  readonly remove?: readonly string[];
+}
+
 export interface StoredJob {
   readonly json: JobJson;
   /** A job whose lock has ended is `waiting`. */
@@ -57,7 +63,7 @@ export interface StoredScheduler {
   readonly fields: Readonly<Record<string, string>>;
 }
 
-/** Every write can be repeated, and none emits an event or releases a parent. Only a paused queue takes a `put`. */
+/** Every write can be repeated, and none emits a job's event or releases a parent. Only a paused queue takes a `put`. */
 export interface Store {
   readonly kind: "redis" | "mufakat";
   readonly backend: IQueueBackend;
@@ -65,8 +71,8 @@ export interface Store {
   writeCount?: number;
   /** @throws if the store cannot take part in a move */
   prepare(): Promise<void>;
-  /** Call this before writes through `backend`, which are not counted. A loss of those then takes this one with it. */
-  countWrite?(): Promise<void>;
+  /** Sets fields, pauses or resumes the queue, and then removes fields. Redis does all of that or nothing. */
+  changeMeta(change: MetaChange): Promise<void>;
   /** Whether the store has lost a confirmed write of this move. A cluster cannot. */
   hasLostWrites?(): Promise<boolean>;
   /** Whether the queue has ever had a job. */

@@ -408,7 +408,7 @@ describeMoves("a Redis that returns to a snapshot", DIRECTIONS, () => {
     const keys = () => redis.keys(`${(source.kind === "redis" ? source : target).options.prefix}:*`);
     const dumps = await Promise.all((await keys()).map(async (key) => [key, await redis.dumpBuffer(key)] as const));
     return async () => {
-      await redis.del(await keys());
+      await redis.del("none", ...(await keys()));
       await Promise.all(dumps.map(([key, dump]) => redis.restore(key, 0, dump)));
     };
   }
@@ -468,23 +468,29 @@ describeMoves("a Redis that returns to a snapshot", DIRECTIONS, () => {
     expect(await refusalOf(move({ onProgress }))).toMatch(/lost writes to \S+:a, \S+:b /);
   });
 
-  test.each([true, false])(
-    "when its queue gets pause(%p) is reported, and the next call ends the move",
-    async (when) => {
-      await Promise.all([source.a.add("only", {}), source.a.setGlobalConcurrency(2)]);
-      const restore = await snapshot();
-      const backend = (source.kind === "redis" ? source : target).a.getBackend();
-      const pause = backend.pause.bind(backend);
-      const spy = spyOn(backend, "pause").mockImplementation(async (isPaused) => {
-        if (isPaused === when) await restore();
-        return pause(isPaused);
-      });
-      expect(await refusalOf(move())).toContain("Redis has lost writes");
-      spy.mockRestore();
-      expect((await move()).left).toEqual([]);
-      expect([await source.a.isPaused(), await target.a.getGlobalConcurrency()]).toEqual([false, 2]);
-      expect(await target.a.isPaused()).toBe(false);
-      expect(await namesIn(target.a)).toEqual(target.kind === "redis" && !when ? [] : ["only"]);
+  test.each([1, 2, 3, Infinity])(
+    "%d writes old, before any write, leaves no queue paused and no loss unreported",
+    async (age) => {
+      const side = source.kind === "redis" ? "from" : "to";
+      for (let lostAt = 1, wasReached = true; wasReached; lostAt++) {
+        await Promise.all([source.a.add("only", {}), source.a.setGlobalConcurrency(2)]);
+        const pairs = [{ from: source.a, to: target.a }];
+        let restore = await snapshot();
+        let count = 0;
+        const loseWrites = async (writes: string[]) => {
+          if (!writes.at(-1)!.startsWith(side)) return;
+          if (++count === lostAt - age) restore = await snapshot();
+          if (count === lostAt) await restore();
+        };
+        const refusal = await refusalOf(moveUntil(pairs, () => false, loseWrites));
+        wasReached = count >= lostAt;
+        expect(refusal).toMatch(/no refusal|Redis has lost writes/);
+        if (refusal !== "no refusal") await moveJobs(pairs);
+        const found = [source.a.isPaused(), target.a.isPaused(), source.a.count(), target.a.getGlobalConcurrency()];
+        expect([lostAt, ...(await Promise.all(found))]).toEqual([lostAt, false, false, 0, 2]);
+        if (side === "from" || refusal === "no refusal") expect(await namesIn(target.a)).toEqual(["only"]);
+        await Promise.all([source.a.obliterate(), target.a.obliterate()]);
+      }
     },
   );
 
@@ -500,7 +506,9 @@ describeMoves("a Redis that returns to a snapshot", DIRECTIONS, () => {
   test("while the queues are resumed is noticed if it is the target", async () => {
     await source.a.add("only", {});
     const restore = await snapshot();
-    await moveUntil(source.pairsTo(target), (writes) => writes.at(-1) === "to pause false");
+    const resumesTarget = (writes: string[]) =>
+      writes.some((kind) => DROP.test(kind)) && /^to .*(pause|changeMeta)/.test(writes.at(-1)!);
+    await moveUntil(source.pairsTo(target), resumesTarget);
     await restore();
     expect(await refusalOf(move())).toContain(target.kind === "redis" ? "Redis has lost writes" : "no refusal");
   });
@@ -640,6 +648,13 @@ describeMoves("odd data", [["redis", "mufakat"]], () => {
     const left = ["scheduler", "job"].map((type) => ({ type, reason: "legacy_repeat" }));
     expect(await move()).toMatchObject({ moved: 3, remaining: 2, left });
     expect(await namesIn(target.a)).toEqual(["one", "two", "three"]);
+  });
+
+  test("that BullMQ 5 adds during the move, and that stays, can run afterwards", async () => {
+    await source.a.addBulk(["one", "two"].map((name) => ({ name, data: "x".repeat(limits.maxJobBytes) })));
+    await sites.redis.rename(source.a.toKey("wait"), source.a.toKey("paused"));
+    await move();
+    expect([(await source.take()).name, (await source.take()).name]).toEqual(["one", "two"]);
   });
 
   test("in the arguments is refused before any effect", async () => {

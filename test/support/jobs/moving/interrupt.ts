@@ -7,9 +7,14 @@ const KILLED = new Error("killed");
 
 /**
  * @param isLast gets the kinds of the writes so far, and says whether the latest is the last one to arrive
+ * @param beforeLatest gets the same list, and delays the latest write
  * @returns the kinds of the writes that arrived
  */
-export async function moveUntil(pairs: readonly QueuePair[], isLast: (writes: string[]) => boolean): Promise<string[]> {
+export async function moveUntil(
+  pairs: readonly QueuePair[],
+  isLast: (writes: string[]) => boolean,
+  beforeLatest?: (writes: string[]) => Promise<void>,
+): Promise<string[]> {
   const writes: string[] = [];
   const sent: unknown[] = [];
   let isKilled = false;
@@ -26,6 +31,7 @@ export async function moveUntil(pairs: readonly QueuePair[], isLast: (writes: st
           if (first !== "mufakat:read") {
             writes.push(`${side} ${name} ${typeof first === "object" ? (first.type ?? "") : first}`.trim());
             isKilled = isLast(writes);
+            if (beforeLatest) await beforeLatest(writes);
           }
           sent.push(value.call(target, first, ...rest));
           return sent.at(-1);

@@ -40,11 +40,12 @@ export async function pauseAll(routes: readonly Route[]): Promise<void> {
 
 /** The sources come first: if one gets jobs back meanwhile, their copies have not run, and the journal still lists them. */
 export async function resumeAll(routes: readonly Route[]): Promise<void> {
-  for (const side of ["from", "to"] as const) {
-    await withWritesChecked(routes, [side], async () => {
-      for (const route of routes) await resume(route[side]);
-    });
-  }
+  await withWritesChecked(routes, ["from", "to"], async () => {
+    for (const { from } of routes) await resume(from);
+  });
+  await withWritesChecked(routes, ["to"], async () => {
+    for (const { to } of routes) await resume(to);
+  });
   await forgetTargetWrites(routes);
 }
 

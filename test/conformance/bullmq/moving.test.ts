@@ -650,11 +650,13 @@ describeMoves("odd data", [["redis", "mufakat"]], () => {
     expect(await namesIn(target.a)).toEqual(["one", "two", "three"]);
   });
 
-  test("that BullMQ 5 adds during the move, and that stays, can run afterwards", async () => {
-    await source.a.addBulk(["one", "two"].map((name) => ({ name, data: "x".repeat(limits.maxJobBytes) })));
+  test("that stays in BullMQ 5's list of paused jobs runs first afterwards", async () => {
+    const data = "x".repeat(limits.maxJobBytes);
+    await source.a.addBulk(["one", "two"].map((name) => ({ name, data })));
     await sites.redis.rename(source.a.toKey("wait"), source.a.toKey("paused"));
+    await source.a.add("three", data);
     await move();
-    expect([(await source.take()).name, (await source.take()).name]).toEqual(["one", "two"]);
+    for (const name of ["one", "two", "three"]) expect((await source.take()).name).toBe(name);
   });
 
   test("in the arguments is refused before any effect", async () => {
@@ -685,5 +687,17 @@ describeMoves("a job", [["mufakat", "redis"]], () => {
   test("stays if its id names one of the queue's keys", async () => {
     for (const jobId of ["wait", "meta", "fine"]) await source.a.add(jobId, {}, { jobId });
     expect(await move()).toMatchObject({ moved: 1, left: [{ reason: "refused" }, { reason: "refused" }] });
+  });
+});
+
+describeMoves("a loss in both stores", [["redis", "redis"]], () => {
+  test("while the sources are resumed names the target too", async () => {
+    await source.a.add("only", {});
+    const loseWrites = async (writes: string[]) => {
+      if (!DROP.test(writes.at(-2) ?? "")) return;
+      for (const { a } of [source, target]) await sites.redis.hdel(a.toKey("meta"), WRITE_COUNT);
+    };
+    const refusal = await refusalOf(moveUntil(source.pairsTo(target), () => false, loseWrites));
+    expect(refusal).toContain(`${source.a.qualifiedName}, ${target.a.qualifiedName}`);
   });
 });

@@ -9,9 +9,11 @@ type Side = "from" | "to";
 
 const TARGET_WRITES = "mufakat.targetWrites";
 
-/** Call this before an original is removed. */
+/** Call this before an original is removed. @throws if the target has lost writes, which BullMQ's own reads do not notice */
 export async function noteTargetWrites({ from, to }: Route): Promise<void> {
-  if (to.writeCount !== undefined) await from.changeMeta({ set: { [TARGET_WRITES]: String(to.writeCount) } });
+  if (to.writeCount === undefined) return;
+  if ((await to.hasLostWrites?.()) === true) throw writesLost([to]);
+  await from.changeMeta({ set: { [TARGET_WRITES]: String(to.writeCount) } });
 }
 
 /** Makes a store's calls fail if it lacks a write that its metadata counts, or that an interrupted move has noted. */

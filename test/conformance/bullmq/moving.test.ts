@@ -401,18 +401,35 @@ describeMoves("schedulers", DIRECTIONS, () => {
   });
 });
 
-describeMoves("a Redis that returns to a snapshot", DIRECTIONS, () => {
-  /** @returns a function that puts the queues' keys back as they are now */
-  async function snapshot(): Promise<() => Promise<void>> {
-    const { redis } = sites;
-    const keys = () => redis.keys(`${(source.kind === "redis" ? source : target).options.prefix}:*`);
-    const dumps = await Promise.all((await keys()).map(async (key) => [key, await redis.dumpBuffer(key)] as const));
-    return async () => {
-      await redis.del("none", ...(await keys()));
-      await Promise.all(dumps.map(([key, dump]) => redis.restore(key, 0, dump)));
-    };
-  }
+/** @returns a function that puts the queues' keys back as they are now */
+async function snapshot(): Promise<() => Promise<void>> {
+  const { redis } = sites;
+  const keys = () => redis.keys(`${(source.kind === "redis" ? source : target).options.prefix}:*`);
+  const dumps = await Promise.all((await keys()).map(async (key) => [key, await redis.dumpBuffer(key)] as const));
+  return async () => {
+    await redis.del("none", ...(await keys()));
+    await Promise.all(dumps.map(([key, dump]) => redis.restore(key, 0, dump)));
+  };
+}
 
+describeMoves("a target that returns to a snapshot", [["mufakat", "redis"]], () => {
+  test("before a scheduler is read back leaves the original", async () => {
+    await source.a.upsertJobScheduler("only", { pattern: "0 9 1 1 *" });
+    const restore = await snapshot();
+    const backend = target.a.getBackend();
+    const read = backend.getJobScheduler.bind(backend);
+    const spy = spyOn(backend, "getJobScheduler").mockImplementation(async (id) => {
+      if ((await target.a.getJobSchedulersCount()) > 0) await restore();
+      return read(id);
+    });
+    expect(await refusalOf(move())).toContain("Redis has lost writes");
+    spy.mockRestore();
+    await move();
+    expect([await target.a.getJobSchedulersCount(), await namesIn(target.a, "delayed")]).toEqual([1, ["only"]]);
+  });
+});
+
+describeMoves("a Redis that returns to a snapshot", DIRECTIONS, () => {
   test.each([
     [0, 1],
     [0, 2],

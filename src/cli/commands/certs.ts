@@ -2,6 +2,7 @@ import { isIP } from "node:net";
 import { buildRouteMap } from "@stricli/core";
 import { shownName } from "../../api/names.ts";
 import { isWildcard } from "../../text/addresses.ts";
+import { shellWord } from "../../text/shell-word.ts";
 import { StartError } from "../../kernel/start-error.ts";
 import { APPLE_MAX_DAYS } from "../../server/tls/client-objections.ts";
 import { type CertificateDescription, describeCertificates } from "../../server/tls/describe-files.ts";
@@ -10,9 +11,11 @@ import { CA_DAYS, issueCertificate, renewCertificates } from "../../server/tls/k
 import { checkName, splitList } from "../../settings/addresses.ts";
 import type { CliContext } from "../context.ts";
 import { exitCode } from "../support/exit-code.ts";
-import { optionalFlag, switchFlag, textFlag } from "../support/definition/flags.ts";
+import { optionalFlag, switchFlag } from "../support/definition/flags.ts";
 import { printable, tableText } from "../support/streams/output.ts";
 import { command, type CommandContext } from "../support/definition/command.ts";
+import { keyDirectoryFlag, secretCommand } from "./certs/secret.ts";
+import { chosenStatefulSet, kubernetesFlags, podDnsNames } from "./certs/stateful-set.ts";
 
 /** The flags of every command that creates certificates. */
 export const certificateFlags = {
@@ -20,26 +23,31 @@ export const certificateFlags = {
   days: optionalFlag(`Days until node certificates expire, 1 to ${CA_DAYS} (default 730)`, "N", parseDays),
 } as const;
 
-const issueFlags = {
-  dir: textFlag('Directory that "mufakat init" wrote (default: the working directory)', "DIR"),
-  ...certificateFlags,
-} as const;
+const issueFlags = { dir: keyDirectoryFlag, ...certificateFlags } as const;
 
 const nodeParameter = { parse: (input: string) => checkName(input, "NODE"), brief: "Node id", placeholder: "NODE" };
 const JSON_OUTPUT = "{certificates: [{file, node, ca, names, issuer, valid_from, expires_at, sha256, problem}]}";
 
 const issueCommand = command({
   brief: "Create the certificate of a further node",
-  details: ["Signs NODE.tls.pem with ca.key. List the node's own host in --names, so that clients accept it."],
+  details: [
+    "Signs NODE.tls.pem with ca.key. List the node's own host in --names, or give --kubernetes, so that clients accept it.",
+  ],
   json: JSON_OUTPUT,
   exitCodes: "0 success, 78 the file exists or the CA is unusable",
   args: [nodeParameter],
-  flags: issueFlags,
+  flags: { ...issueFlags, ...kubernetesFlags },
   async run(context, node) {
     const { dir = ".", names = "", days } = context.flags;
-    const path = await issueCertificate(dir, node, { names: splitList(names), days });
+    const set = chosenStatefulSet(context.flags);
+    const hosts = set === undefined ? [] : podDnsNames(set, node);
+    const path = await issueCertificate(dir, node, { names: [...hosts, ...splitList(names)], days });
     warnOfDays(context, days);
-    printCertificates(context, [path], `Copy ${path} only to ${node}, and name it with --tls.`);
+    const nextStep =
+      set === undefined
+        ? `Copy ${path} only to ${node}, and name it with --tls.`
+        : `Update the Secret: mufakat certs secret ${set.name} --dir ${shellWord(dir)} | kubectl replace -n ${set.namespace} -f -`;
+    printCertificates(context, [path], nextStep);
   },
 });
 
@@ -61,7 +69,8 @@ const renewCommand = command({
     printCertificates(
       context,
       paths,
-      `Copy each node's file to it${clients}. "mufakat status" then shows the new dates, and any node that needs a restart.`,
+      `Copy each node's file to it${clients}. On Kubernetes, replace the Secret with the output of "mufakat certs secret". ` +
+        `"mufakat status" then shows the new dates, and any node that needs a restart.`,
     );
   },
 });
@@ -81,7 +90,7 @@ const showCommand = command({
 });
 
 export const certsRoutes = buildRouteMap({
-  routes: { issue: issueCommand, show: showCommand, renew: renewCommand },
+  routes: { issue: issueCommand, show: showCommand, renew: renewCommand, secret: secretCommand },
   docs: { brief: "Issue, show and renew TLS certificates" },
 });
 

@@ -1,5 +1,6 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
+import { limits } from "../../kernel/limits.ts";
 import { StartError } from "../../kernel/start-error.ts";
 import { TOKEN_FILE, writeFirstToken } from "../../server/access/first-token.ts";
 import { ACCESS_FILE, DEFAULT_CLUSTER_NAME, SQS_KEY_FILE, tlsFileName } from "../../server/configuration.ts";
@@ -13,14 +14,27 @@ import {
 } from "../../server/ledger/genesis.ts";
 import { CREATED } from "../../server/ledger/key-use.ts";
 import { writeSqsKey } from "../../server/sqs/key.ts";
-import { CA_FILE, CA_KEY_FILE, writeCertificates, writing } from "../../server/tls/key-directory.ts";
+import { CA_FILE, CA_KEY_FILE, type NodeHosts, writeCertificates, writing } from "../../server/tls/key-directory.ts";
 import { certificateFlags, warnOfDays } from "./certs.ts";
+import {
+  chosenStatefulSet,
+  kubernetesFlags,
+  peerAddresses,
+  podDnsNames,
+  podHost,
+  podNames,
+  type StatefulSet,
+} from "./certs/stateful-set.ts";
 import { parsePeers, splitList } from "../../settings/addresses.ts";
 import { checkWorkingDirectory } from "../../settings/working-directory.ts";
-import { nameFlag, requiredFlag, switchFlag } from "../support/definition/flags.ts";
+import { CliError } from "../support/cli-error.ts";
+import { integerBetween, nameFlag, optionalFlag, switchFlag } from "../support/definition/flags.ts";
+import type { HostPort } from "../../text/addresses.ts";
 import { shellWord } from "../../text/shell-word.ts";
 import { printable, programName } from "../support/streams/output.ts";
 import { command } from "../support/definition/command.ts";
+
+const DEFAULT_REPLICAS = 3;
 
 export const initCommand = command({
   brief: "Generate a cluster's keys, certificates and first token",
@@ -28,25 +42,35 @@ export const initCommand = command({
     "Every node needs genesis.json and access.json, and only its own NODE.secrets.json and NODE.tls.pem. " +
       "For SQS clients it also needs sqs.key. " +
       "Clients need ca.pem. Keep ca.key, admin.token and operator.secrets.json off the nodes.",
-    "The nodes become the ledger's first validators. Four tolerate one Byzantine node, and " + "seven tolerate two.",
+    "The nodes become the ledger's first validators. Four tolerate one Byzantine node, and seven tolerate two.",
+    `Give either --nodes or --kubernetes. The latter certifies all ${limits.maxNodes} possible pods, so that growing needs no new keys.`,
   ],
   json: "{cluster_id, genesis, ca, ca_key, access, sqs_key, admin_token, nodes: [{node, secrets, tls}]}",
   exitCodes: "0 success, 78 keys already exist or DIR cannot be written",
   args: [{ brief: "Output directory", placeholder: "DIR" }],
   flags: {
-    nodes: requiredFlag("Nodes: node1=HOST:PEERPORT,…", "LIST", (input) =>
+    nodes: optionalFlag("Nodes: node1=HOST:PEERPORT,…", "LIST", (input) =>
       parsePeers({ text: input, source: "--nodes" }),
+    ),
+    ...kubernetesFlags,
+    replicas: optionalFlag(
+      `Pods that found the cluster, with --kubernetes (default ${DEFAULT_REPLICAS})`,
+      "N",
+      integerBetween("--replicas", 1, limits.maxNodes),
     ),
     cluster: nameFlag("--cluster", "Name of the cluster (default mufakat)", "NAME"),
     ...certificateFlags,
     ifMissing: switchFlag("Keep existing keys if they are for the same nodes, and add missing files"),
   },
   async run(context, directory) {
-    const { nodes: members, cluster: name = DEFAULT_CLUSTER_NAME, names = "", days, ifMissing } = context.flags;
+    const { nodes, replicas, cluster: name = DEFAULT_CLUSTER_NAME, names = "", days, ifMissing } = context.flags;
+    const set = chosenStatefulSet(context.flags);
+    const members = chooseFounders(nodes, set, replicas);
     checkWorkingDirectory(directory);
     const isThere = ifMissing && hasGenesis(directory);
     const genesis = isThere ? readOwnGenesis(directory, [...members.keys()]) : writeGenesis(directory, name, members);
-    await writeCertificates(directory, genesis.cluster, members, { names: splitList(names), days });
+    const certified = set === undefined ? members : possiblePods(set);
+    await writeCertificates(directory, genesis.cluster, certified, { names: splitList(names), days });
     if (![ACCESS_FILE, TOKEN_FILE].some((file) => existsSync(join(directory, file)))) {
       writing(directory, () => writeFirstToken(directory));
     }
@@ -54,9 +78,34 @@ export const initCommand = command({
     if (!existsSync(sqsKey)) writing(directory, () => writeSqsKey(sqsKey));
     warnOfDays(context, days);
     const written = listWrittenKeys(directory, genesis);
-    context.print(written, formatNextSteps(written, programName(context.selfCommand)));
+    const program = programName(context.selfCommand);
+    context.print(
+      written,
+      set === undefined
+        ? formatNextSteps(written, program)
+        : formatKubernetesSteps(directory, set, members.size, program),
+    );
   },
 });
+
+function chooseFounders(
+  nodes: ReadonlyMap<string, HostPort> | undefined,
+  set: StatefulSet | undefined,
+  replicas: number | undefined,
+): ReadonlyMap<string, HostPort> {
+  if (set !== undefined && nodes !== undefined) throw new CliError("usage", "give --nodes or --kubernetes, not both.");
+  if (set !== undefined) return peerAddresses(set, replicas ?? DEFAULT_REPLICAS);
+  if (replicas !== undefined) throw new CliError("usage", "--replicas needs --kubernetes.");
+  if (nodes === undefined)
+    throw new CliError("usage", "--nodes needs a value, unless you give --kubernetes; see --help.");
+  return nodes;
+}
+
+function possiblePods(set: StatefulSet): Map<string, NodeHosts> {
+  return new Map(
+    podNames(set.name).map((pod) => [pod, { host: podHost(set.name, pod), aliases: podDnsNames(set, pod) }]),
+  );
+}
 
 function readOwnGenesis(directory: string, nodes: readonly string[]): LedgerGenesis {
   const genesis = readGenesis(join(directory, GENESIS_FILE));
@@ -85,6 +134,24 @@ function listWrittenKeys(directory: string, { clusterId, nodes }: LedgerGenesis)
     admin_token: found(TOKEN_FILE),
     nodes: nodes.map((node) => ({ node, secrets: join(directory, secretsFile(node)), tls: found(tlsFileName(node)) })),
   };
+}
+
+function formatKubernetesSteps(
+  directory: string,
+  { namespace, name }: StatefulSet,
+  replicas: number,
+  program: string,
+): string {
+  // npm prints the script's name to standard output, which kubectl could not parse.
+  const silent = program.replace(/^npm run /, "npm run -s ");
+  const lines = [
+    "Give the pods their keys:",
+    `  ${silent} certs secret ${name} --dir ${shellWord(directory)} | kubectl create -n ${namespace} -f -`,
+    `Then install the chart as ${name} in that namespace, with ${replicas} founding ${replicas === 1 ? "pod" : "pods"}.`,
+    `Clients use https://${name}.${namespace}:8001 with ${join(directory, CA_FILE)} and a token.`,
+    `Keep ${directory} safe: ${CA_KEY_FILE}, ${TOKEN_FILE} and ${secretsFile("operator")} are not in the Secret.`,
+  ];
+  return [...lines, ""].map(printable).join("\n");
 }
 
 function formatNextSteps({ genesis, nodes }: WrittenKeys, program: string): string {

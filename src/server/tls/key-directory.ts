@@ -5,7 +5,6 @@ import { join } from "node:path";
 import { canonicalHost, certifiedHosts, expiryMs, validityFault } from "../../io/crypto/certificates.ts";
 import { makeDirectory } from "../../io/disk/data-directory.ts";
 import { errorCode, writeFileDurably } from "../../io/disk/durable-file.ts";
-import type { HostPort } from "../../text/addresses.ts";
 import { limits } from "../../kernel/limits.ts";
 import { StartError } from "../../kernel/start-error.ts";
 import { readFault } from "../../text/read-file.ts";
@@ -29,6 +28,12 @@ export interface IssueOptions {
   readonly days?: number | undefined;
 }
 
+/** The names that only one node's certificate has. */
+export interface NodeHosts {
+  readonly host: string;
+  readonly aliases?: readonly string[];
+}
+
 interface Authority extends CertifiedKey {
   /** The other certificates in `ca.pem`, which nodes also trust. */
   readonly others: readonly X509Certificate[];
@@ -43,7 +48,7 @@ interface Authority extends CertifiedKey {
 export async function writeCertificates(
   directory: string,
   cluster: string,
-  nodes: ReadonlyMap<string, HostPort>,
+  nodes: ReadonlyMap<string, NodeHosts>,
   { names = [], days }: IssueOptions = {},
 ): Promise<void> {
   const has = (name: string): boolean => existsSync(join(directory, name));
@@ -54,8 +59,8 @@ export async function writeCertificates(
     write(directory, CA_FILE, certificatesPem([certificate]));
   }
   if (!has(CA_KEY_FILE)) return;
-  for (const [node, { host }] of nodes) {
-    if (!has(tlsFileName(node))) await issueCertificate(directory, node, { names: [host, ...names], days });
+  for (const [node, { host, aliases = [] }] of nodes) {
+    if (!has(tlsFileName(node))) await issueCertificate(directory, node, { names: [host, ...aliases, ...names], days });
   }
 }
 

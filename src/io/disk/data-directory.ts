@@ -47,7 +47,7 @@ export interface DataDirectory {
   rememberIncarnation(replica: ReplicaId, incarnation: number): void;
   /** Durable on return. */
   rememberAlone(alone: boolean): void;
-  /** The address that the replica advertised, if the log did not have it yet. */
+  /** An address of the replica that the log does not have: a newly advertised one, or the IP address of its name. */
   knownAddress(replica: ReplicaId): HostPort | undefined;
   /** Durable on return. @param address undefined once the log has the address */
   rememberAddress(replica: ReplicaId, address: HostPort | undefined): void;

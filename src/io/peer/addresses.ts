@@ -28,6 +28,33 @@ export function isSameAddress(one: PeerAddress | undefined, other: PeerAddress |
 /** A resolved address, and the candidate address that it came from. */
 export interface PeerEndpoint extends PeerAddress {
   readonly candidate: PeerAddress;
+  /** Set by {@link withGuesses}. The failure of such a dial is not reported. */
+  readonly tentative?: "doubted" | "guessed";
+}
+
+export function hasHostName({ host }: PeerAddress): boolean {
+  return isIP(host) === 0;
+}
+
+/**
+ * Adds the addresses where a peer was last seen, if its name does not resolve to them. A DNS cache can keep a restarted
+ * pod's old address, or its absence, for 30 s.
+ *
+ * A guess may lead to a gateway or a stranger, so the resolved endpoints get a brief try first. They get their full time
+ * after the guesses.
+ */
+export function withGuesses(member: PeerMember, resolved: readonly PeerEndpoint[]): PeerEndpoint[] {
+  const candidate = candidateAddresses(member).find(hasHostName);
+  const { source = "", remembered } = member;
+  const dialBack = candidate === undefined || isIP(source) === 0 ? undefined : { host: source, port: candidate.port };
+  const guesses: PeerEndpoint[] = [];
+  for (const seen of [dialBack, remembered]) {
+    if (seen === undefined || [...resolved, ...guesses].some((known) => isSameAddress(known, seen))) continue;
+    guesses.push({ ...seen, candidate: candidate ?? seen, tentative: "guessed" });
+  }
+  if (guesses.length === 0) return [...resolved];
+  const doubted = resolved.map((endpoint): PeerEndpoint => ({ ...endpoint, tentative: "doubted" }));
+  return [...doubted, ...guesses, ...resolved];
 }
 
 /** Resolves one peer's candidate addresses to endpoints. Names are looked up again in every round. */
@@ -44,7 +71,7 @@ export class PeerResolver {
 
   /** Returns synchronously if all hosts are IP addresses. */
   endpoints(candidates: readonly PeerAddress[]): PeerEndpoint[] | Promise<PeerEndpoint[]> {
-    const names = new Set(candidates.map(({ host }) => host).filter((host) => isIP(host) === 0));
+    const names = new Set(candidates.filter(hasHostName).map(({ host }) => host));
     for (const host of this.known.keys()) if (!names.has(host)) this.known.delete(host);
     if (names.size === 0) return candidates.map((candidate) => ({ ...candidate, candidate }));
     return this.resolved(candidates);

@@ -2,11 +2,15 @@ import { FRAME_OVERHEAD_BYTES, frameTypes } from "./frames.ts";
 import type { Greeting, Refusal } from "./handshake.ts";
 import { type LinkEvents, OutgoingLink } from "./link.ts";
 import { formatAddress, type PeerAddress, type PeerContext, type PeerMember } from "./options.ts";
-import { isSameAddress, type PeerEndpoint, PeerResolver, candidateAddresses } from "./addresses.ts";
+import { isSameAddress, type PeerEndpoint, PeerResolver, candidateAddresses, withGuesses } from "./addresses.ts";
 import type { PeerFault } from "./refusals.ts";
 
 /** Consecutive failures after which an unreachable peer is logged as a warning. */
 const FAILURES_BEFORE_WARNING = 5;
+/** Dials that time out fail slowly, so any failure after this many keepalive intervals without a link warns too. */
+const DOWN_INTERVALS_BEFORE_WARNING = 3;
+/** Keepalive intervals that a reachable peer gets to connect to this node. */
+const ONE_WAY_INTERVALS_BEFORE_WARNING = 5;
 
 export interface ConnectionEvents {
   admit(member: PeerMember, greeting: Greeting): true | Refusal | undefined;
@@ -44,6 +48,9 @@ export class PeerConnection {
   private survivedInterval = false;
   private everConnected = false;
   private dropping = false;
+  private downIntervals = 0;
+  private oneWayIntervals = 0;
+  private hasWarned = false;
 
   constructor(
     private readonly context: PeerContext,
@@ -67,6 +74,11 @@ export class PeerConnection {
 
   get connected(): boolean {
     return this.link?.established ?? false;
+  }
+
+  /** The IP address and port of the established link. */
+  get connectedAt(): PeerAddress | undefined {
+    return this.connected && this.dialed !== undefined ? { host: this.dialed.host, port: this.dialed.port } : undefined;
   }
 
   get bufferedBytes(): number {
@@ -97,10 +109,16 @@ export class PeerConnection {
     if (this.connected) this.link?.end("it is silent, and must not get an old write later");
   }
 
-  /** Skips the backoff. Called when the peer has dialed this node and is therefore up. */
-  nudge(): void {
+  /** Skips the backoff. Called when the peer has dialed this node from the IP address `source`, and is therefore up. */
+  nudge(source: string): void {
+    const previous = this.member.source;
+    this.member.source = source;
+    const hasMoved = source !== previous && source !== this.dialed?.host;
+    // A machine that vanishes closes no connection. A gateway's changing address says nothing about the link, however.
+    if (hasMoved && this.connected && previous === this.dialed?.host) this.link?.end("the peer has a new IP address");
     if (this.stopped) return;
-    const isSilent = this.link?.isOpen === false && performance.now() - this.dialedAtMs >= SILENT_DIAL_MS;
+    const isOverdue = performance.now() - this.dialedAtMs >= SILENT_DIAL_MS;
+    const isSilent = this.link?.isOpen === false && (hasMoved || isOverdue);
     if (this.timer === undefined && !isSilent) return;
     clearTimeout(this.timer);
     this.link?.close();
@@ -114,7 +132,13 @@ export class PeerConnection {
   }
 
   /** Called every keepalive interval. */
-  tick(): void {
+  tick(hasIncoming: boolean): void {
+    if (!this.connected) this.downIntervals++;
+    this.oneWayIntervals = this.link?.responsive === true && !hasIncoming ? this.oneWayIntervals + 1 : 0;
+    if (this.oneWayIntervals === ONE_WAY_INTERVALS_BEFORE_WARNING) {
+      const remedy = `check that it can resolve and reach ${formatAddress(this.context.self().peerAddress)}`;
+      this.context.logger.warn({ peer: this.member.nodeId, remedy }, "peer does not connect back");
+    }
     if (this.connected) {
       this.survivedInterval = true;
       this.shortLivedLinks = 0;
@@ -128,7 +152,7 @@ export class PeerConnection {
     const round = ++this.round;
     const begin = (endpoints: readonly PeerEndpoint[]): void => {
       if (round !== this.round) return;
-      this.left = [...endpoints];
+      this.left = withGuesses(this.member, endpoints);
       this.dialNext();
     };
     const candidates = candidateAddresses(this.member);
@@ -140,6 +164,7 @@ export class PeerConnection {
 
   private dialNext(): void {
     const endpoint = this.left.shift();
+    this.dialed = endpoint;
     if (endpoint === undefined) {
       this.failed("host name did not resolve");
       return;
@@ -151,29 +176,35 @@ export class PeerConnection {
       onUntrusted: (fault) => this.onUntrusted(fault),
       onEnd: (link, reason) => this.onEnd(link, reason),
     };
-    this.dialed = endpoint;
     this.dialedAtMs = performance.now();
     this.link = new OutgoingLink(this.context, this.member, endpoint, events);
-    this.link.open();
+    const { dialTimeoutMs, doubtedDialTimeoutMs } = this.context.timings;
+    this.link.open(endpoint.tentative === "doubted" ? doubtedDialTimeoutMs : dialTimeoutMs);
   }
 
   private onRefused(refusal: Refusal): void {
+    // Some refusals stop this node, and a guess may have reached a node of another installation.
+    if (this.dialed?.tentative !== undefined && !this.connected) return;
     // A name may resolve to several nodes, and another node may have taken over an old address.
     if (refusal.code === "wrong_target" && this.left.length > 0) return;
     this.events.onRefused(this.member, refusal);
   }
 
   private onUntrusted(fault: PeerFault): void {
+    if (this.dialed?.tentative !== undefined) return;
     if (fault.reason === "wrong_certificate" && this.left.length > 0) return;
     this.context.refusals.note(this.member.nodeId, fault);
   }
 
   private onEstablished(greeting: Greeting): void {
-    this.context.logger[this.everConnected ? "info" : "debug"](this.fields(), "connected to peer");
+    this.context.logger[this.everConnected || this.hasWarned ? "info" : "debug"](this.fields(), "connected to peer");
     if (this.everConnected) this.context.statistics.reconnects++;
     this.everConnected = true;
     this.reachedAt = this.dialed?.candidate;
+    this.member.remembered = undefined;
     this.failures = this.shortLivedLinks;
+    this.downIntervals = 0;
+    this.hasWarned = false;
     this.dropping = false;
     this.events.onConnected(this.member, greeting);
   }
@@ -181,7 +212,7 @@ export class PeerConnection {
   private onEnd(link: OutgoingLink, reason: string): void {
     this.link = undefined;
     if (!link.established) {
-      if (this.left.length === 0) this.failed(reason);
+      if (this.left.length === 0 && this.dialed?.tentative === undefined) this.failed(reason);
       else if (!this.stopped) this.dialNext();
       return;
     }
@@ -195,9 +226,12 @@ export class PeerConnection {
   /** Called when every endpoint of this round has failed. */
   private failed(reason: string): void {
     this.failures++;
-    const fields = { ...this.fields(), reason };
-    if (this.failures === FAILURES_BEFORE_WARNING) this.context.logger.warn(fields, "cannot reach peer");
+    const { host } = this.dialed?.candidate ?? this.member.address;
+    const fields = { ...this.fields(), host, reason };
+    const isLasting = this.failures >= FAILURES_BEFORE_WARNING || this.downIntervals >= DOWN_INTERVALS_BEFORE_WARNING;
+    if (isLasting && !this.hasWarned) this.context.logger.warn(fields, "cannot reach peer");
     else this.context.logger.debug(fields, "dialing peer failed");
+    this.hasWarned ||= isLasting;
     this.dialLater();
   }
 

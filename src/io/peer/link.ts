@@ -58,12 +58,12 @@ export class OutgoingLink {
     this.decoder = new FrameDecoder(context.bounds.maxHandshakeBytes);
   }
 
-  open(): void {
+  open(dialTimeoutMs: number): void {
     const { host, port } = this.address;
     const { tls, sources } = this.context;
     const credentials = tls?.step === "accept" ? undefined : tls?.credentials();
     sources.remember(host);
-    this.expectWithin(this.context.timings.dialTimeoutMs, "dial timed out");
+    this.expectWithin(dialTimeoutMs, "dial timed out");
     try {
       Bun.connect<undefined>({
         hostname: host,

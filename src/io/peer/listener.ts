@@ -11,7 +11,7 @@ export interface ListenerEvents {
   /** Validates and records the dialing peer. A refusal is sent to the peer; undefined just disconnects. */
   admit(greeting: Greeting): PeerMember | Refusal | undefined;
   /** The peer has a valid incoming connection from now on. */
-  onAccepted(member: PeerMember): void;
+  onAccepted(member: PeerMember, source: string): void;
   /** @returns false when the frame cannot be decoded */
   onFrame(member: PeerMember, frame: Uint8Array): boolean;
   onRefused(member: PeerMember, refusal: Refusal): void;
@@ -81,6 +81,10 @@ export class PeerListener {
     return incoming?.responsive === true ? incoming.greeting?.incarnation : undefined;
   }
 
+  hasAccepted(replica: ReplicaId): boolean {
+    return this.accepted.has(replica);
+  }
+
   /** Disconnects a removed replica. */
   drop(replica: ReplicaId): void {
     this.accepted.get(replica)?.end("the node was removed");
@@ -113,7 +117,7 @@ export class PeerListener {
       this.accepted.set(member.replica, incoming);
       // The peer redialed. Frames in flight on the old connection are lost, as in any disconnect.
       older?.end("replaced by a newer connection");
-      this.events?.onAccepted(member);
+      this.events?.onAccepted(member, incoming.source);
     },
     onFrame: (member, frame) => this.events?.onFrame(member, frame) ?? false,
     onRefused: (member, refusal) => this.events?.onRefused(member, refusal),

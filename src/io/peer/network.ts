@@ -25,7 +25,7 @@ import {
   type RefusalCode,
   type ResolveName,
 } from "./options.ts";
-import { isSameAddress, systemResolve } from "./addresses.ts";
+import { hasHostName, isSameAddress, systemResolve } from "./addresses.ts";
 import { RefusalLog } from "./refusals.ts";
 import { errorCode } from "./socket.ts";
 import { PeerSources } from "./sources.ts";
@@ -189,8 +189,11 @@ export class TcpPeerNetwork implements PeerNetwork {
       // Either the entry that added it was truncated, or the peer was admitted before the log named the id's owner.
       this.remove(replica);
     }
-    const told = this.options.host.knownAddress?.(replica);
-    const member: PeerMember = { nodeId, replica, address, logged: peerAddress, told, incarnation };
+    const member: PeerMember = { nodeId, replica, address, logged: peerAddress, incarnation };
+    const persisted = this.options.host.knownAddress?.(replica);
+    // The IP address that a name once had may belong to a stranger by now, so it is only a guess.
+    if (persisted !== undefined && hasHostName(address) && !hasHostName(persisted)) member.remembered = persisted;
+    else member.told = persisted;
     const connection = new PeerConnection(this.context, member, this.connectionEvents);
     this.members.set(replica, member);
     this.connections.set(replica, connection);
@@ -206,7 +209,7 @@ export class TcpPeerNetwork implements PeerNetwork {
   }
 
   private tick(): void {
-    for (const connection of this.connections.values()) connection.tick();
+    for (const [replica, connection] of this.connections) connection.tick(this.listener.hasAccepted(replica));
     this.listener.tick();
     this.context.refusals.tick();
     this.context.sources.tick();
@@ -272,13 +275,21 @@ export class TcpPeerNetwork implements PeerNetwork {
     if (member !== undefined && address.port > 0) member.told = address;
   }
 
-  /** Persists advertised addresses that differ from the logged or configured ones, for the next start. */
+  /**
+   * Persists, for the next start, each advertised address that differs from the logged or configured one, or else the IP
+   * address behind a name. In a rollout, DNS is stale both for this node and for the peers that restarted just before.
+   */
   private persistAddresses(): void {
     const { host } = this.options;
     for (const [replica, { advertised, address, logged }] of this.members) {
       if (advertised === undefined) continue;
       const isKnown = isSameAddress(advertised, address) && isSameAddress(advertised, logged);
-      if (!this.tryPersist(() => host.rememberAddress?.(replica, isKnown ? undefined : advertised))) return;
+      let persisted = isKnown ? undefined : advertised;
+      if (isKnown && hasHostName(advertised)) {
+        persisted = this.connections.get(replica)?.connectedAt;
+        if (persisted === undefined) continue;
+      }
+      if (!this.tryPersist(() => host.rememberAddress?.(replica, persisted))) return;
     }
   }
 
@@ -348,7 +359,7 @@ export class TcpPeerNetwork implements PeerNetwork {
 
   private readonly listenerEvents: ListenerEvents = {
     admit: (greeting) => this.admit(greeting, undefined),
-    onAccepted: (member) => this.connections.get(member.replica)?.nudge(),
+    onAccepted: (member, source) => this.connections.get(member.replica)?.nudge(source),
     onFrame: (member, frame) => this.events?.onFrame(member.replica, frame) ?? false,
     onRefused: (member, refusal) => this.onRefused(member, refusal),
   };

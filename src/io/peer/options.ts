@@ -94,6 +94,10 @@ export interface PeerMember {
   advertised?: PeerAddress | undefined;
   /** The advertised address as relayed by other peers. */
   told?: PeerAddress | undefined;
+  /** Where this node's previous run reached a peer that has a host name. Cleared once the peer is reached. */
+  remembered?: PeerAddress | undefined;
+  /** The IP address that the peer's latest admitted connection came from. */
+  source?: string | undefined;
   /** The incarnation recorded in the log, if any. */
   incarnation?: string | undefined;
   /** The incarnation of the most recently admitted process. The fields below also come from that process. */
@@ -110,7 +114,7 @@ export interface PeerHost {
   rememberIncarnation(replica: ReplicaId, incarnation: string): void;
   /** The address last passed to {@link rememberAddress}, if any. */
   knownAddress?(replica: ReplicaId): PeerAddress | undefined;
-  /** Persists an advertised address, best effort; undefined once the log has it. Called often. */
+  /** Persists an address for the next start, best effort; undefined if the log has it. Called often. */
   rememberAddress?(replica: ReplicaId, address: PeerAddress | undefined): void;
   /** Records whether this node holds the only copy of new entries. Durable on return; throws on failure. */
   rememberAlone(alone: boolean): void;
@@ -135,6 +139,8 @@ export interface PeerLogger {
 
 export interface PeerTimings {
   readonly dialTimeoutMs: number;
+  /** Replaces `dialTimeoutMs` for the first dial of a round if the peer was seen at another address. */
+  readonly doubtedDialTimeoutMs: number;
   readonly resolveTimeoutMs: number;
   readonly handshakeTimeoutMs: number;
   /** The first wait before a redial; it doubles up to `backoffMaxMs`. Each is drawn from [half, whole). */
@@ -149,6 +155,7 @@ export interface PeerTimings {
 
 export const peerTimings: PeerTimings = {
   dialTimeoutMs: 2_000,
+  doubtedDialTimeoutMs: 250,
   resolveTimeoutMs: 1_000,
   handshakeTimeoutMs: 2_000,
   backoffMinMs: 20,

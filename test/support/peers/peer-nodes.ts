@@ -33,6 +33,7 @@ export interface TestNodeOptions {
   readonly timings?: Partial<PeerTimings>;
   readonly bounds?: Partial<PeerBounds>;
   readonly tls?: PeerTls | undefined;
+  readonly host?: string;
   readonly port?: number;
   /** The persisted incarnations of peers. Share the map between nodes to simulate the same data directory. */
   readonly known?: Map<string, string>;
@@ -58,6 +59,7 @@ export class TestNode {
   readonly addresses = new Map<ReplicaId, { host: string; port: number }>();
   address: PeerAddress = { host: "127.0.0.1", port: 0 };
   readonly logged: string[] = [];
+  readonly warnings: object[] = [];
   decodable = true;
   remembers = true;
   failedToRemember = 0;
@@ -74,7 +76,7 @@ export class TestNode {
     this.identity = { ...greetingOf({ clusterId, nodeId: this.nodeId, replica, incarnation }) };
     this.network = new TcpPeerNetwork({
       self: () => this.identity,
-      listen: { host: "127.0.0.1", port: options.port ?? 0 },
+      listen: { host: options.host ?? "127.0.0.1", port: options.port ?? 0 },
       host: {
         knownIncarnation: (peer) => this.known.get(`node${peer}`),
         rememberIncarnation: (peer, value) => this.remember(`node${peer}`, value),
@@ -142,7 +144,11 @@ export class TestNode {
 
   private get logger(): PeerLogger {
     const log = (_fields: object, message: string): number => this.logged.push(message);
-    return { debug: log, info: log, warn: log, error: log };
+    const warn = (fields: object, message: string): void => {
+      log(fields, message);
+      this.warnings.push({ ...fields, message });
+    };
+    return { debug: log, info: log, warn, error: log };
   }
 
   private readonly events: PeerEvents = {

@@ -3,7 +3,7 @@ import { limits } from "./api/limits.ts";
 import type { JobFailureListener } from "./backend-access.ts";
 import { type Clock, sleep } from "./clock.ts";
 import { type ConnectionState, ConnectionWatch, PROBE_MS } from "./connection-watch.ts";
-import { abortError, closedError, inRange, messageOf, MufakatError } from "./errors.ts";
+import { abortError, closedError, connectionError, inRange, messageOf, MufakatError } from "./errors.ts";
 import { type RawJson, toRawJson } from "./json.ts";
 import { type NodeOptions, Nodes } from "./nodes.ts";
 import { type Input, type OperationName, type Output, routes } from "./operations.ts";
@@ -222,6 +222,9 @@ export class Caller {
           if (retries !== undefined) {
             // After a long sleep of this machine, the cluster would have forgotten the request and would execute it again.
             if (clock.wallMs() - startWallMs > waitMs + limits.maxRetryMs || !retries.mayTry(node, elapsedMs)) break;
+          } else if (elapsedMs >= budgetMs) {
+            // After a stall of this process, the link can open before the overdue timer fires.
+            throw connectionError(node.url, `no reply within ${Math.round(budgetMs)} ms`, "definite");
           }
           const restMs = retries === undefined ? waitMs : Math.max(0, Math.ceil(waitMs - elapsedMs));
           if (restMs < waitMs && route.wait !== undefined) input = { ...input, [route.wait[0]]: restMs / 1000 };

@@ -93,6 +93,18 @@ describe("a call", () => {
     expect(sent.map(({ input }) => Math.round(input["timeout"] as number))).toEqual([20, 15]);
   });
 
+  test("is not sent if its time ran out while the link opened", async () => {
+    const { cluster, end, clock, route } = scripted({ a: "silent", b: "ok", c: "ok" });
+    const call = cluster.call("cache.write", write, { timeoutMs: 2_000 });
+    clock.nowMs += 3_138;
+    expect(await end(call)).toMatchObject({
+      code: "no_connection",
+      outcome: "definite",
+      message: expect.stringContaining("no reply within 2000 ms"),
+    });
+    expect(route()).toBe("");
+  });
+
   test("names the addresses if no node answers, and close leaves no timer", async () => {
     const { cluster, end, clock } = scripted({ a: "down", b: "unroutable", c: "ok" }, {}, "a:1,b:1");
     const error = await end(cluster.call("cache.write", write));

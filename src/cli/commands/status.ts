@@ -1,9 +1,10 @@
 import Table from "cli-table3";
 import { firstTermOf, generationOf } from "../../raft/group-generation.ts";
-import type { NodeTarget } from "../../server/outgoing/node-client.ts";
-import { firstNode } from "../support/cluster/choose-node.ts";
+import { limits } from "../../kernel/limits.ts";
 import { CliError } from "../support/cli-error.ts";
-import { queryStatus, type ClusterStatus, memberTarget } from "../support/cluster/cluster-client.ts";
+import { type ClusterStatus, START_ADVICE } from "../support/cluster/cluster-client.ts";
+import { type MemberAnswer, type Survey, surveyCluster, witnessesOf } from "../support/cluster/survey.ts";
+import { integerBetween, optionalFlag, secondsBetween } from "../support/definition/flags.ts";
 import { usesColour } from "../context.ts";
 import { exitCode } from "../support/exit-code.ts";
 import { jsonText, plain, printable } from "../support/streams/output.ts";
@@ -13,14 +14,19 @@ import { featureLevelOf, modesText, type NodeModes } from "./status/modes.ts";
 import { redisText } from "./status/redis.ts";
 import { countSpareNodes, queryLedgers, type SpareNodes, spareNodesText } from "./status/spare-nodes.ts";
 import { type OutsideReport, type TlsReport, tlsText } from "./status/tls.ts";
+import { waitForCluster } from "./status/wait.ts";
 import { clientCommand } from "../support/definition/client-command.ts";
 
-/** A row of the status table. Fields are null if the node did not answer. */
+/** A row of the status table. Fields are null if they are unknown. */
 interface NodeRow extends NodeModes {
   readonly address: string;
   readonly peer_address: string;
   /** A learner receives the log but does not vote yet. `leaving` means that its removal is not yet committed. */
   readonly membership: "voter" | "learner" | "leaving";
+  /** The node answered, or another node has a connection to it. */
+  readonly up: boolean;
+  /** The nodes that have a connection to it. Empty if it answered itself. */
+  readonly seen_through: readonly string[];
   /** Why the node did not answer. */
   readonly error: Pick<CliError, "code" | "message"> | null;
   readonly role: string | null;
@@ -46,38 +52,59 @@ interface NodeRow extends NodeModes {
   readonly redis: ClusterStatus["redis"];
 }
 
-const TIMEOUT_MS = 2_000;
+const DEFAULT_WAIT_MS = 600_000;
+const MAX_WAIT_SECONDS = 86_400;
 
 export const statusCommand = clientCommand({
   brief: "Show the state of every node and shard",
   details: [
-    "Gets the members from one node, then queries each. If a member's client address is not known yet, tries " +
+    "Asks the nodes at --url, and the other members at their advertised addresses. A member that does not answer " +
+      "counts as up if another node has a connection to it, so one port forward is enough. " +
+      "If a member's client address is not known yet, tries " +
       "its peer port minus 1000. A learner does not vote yet; a leaving node's removal is not yet committed; a " +
       "stopped node serves nothing. Below the table it shows why a node has stopped or is unreachable, the " +
       "feature level, the ledger's validators, the modes of TLS and tokens, the certificates, Redis, and the last backup.",
     "It also says how many further nodes may fail for locks, queues and the ledger. The weakest shard decides for " +
       "the queues, which include jobs and SQS. Queues in Redis have no count. In JSON, a negative count is the number of nodes that a quorum lacks.",
+    "With --wait-for, it first waits until the cluster has exactly N members that all vote and are connected, and " +
+      "every shard has a leader and is in sync on the nodes where it belongs. That must hold for 7 s. It retries " +
+      "while no node answers, and names what is missing when the time is up. It does not wait for the ledger or Redis.",
   ],
+  flags: {
+    waitFor: optionalFlag(
+      "Wait until the cluster has settled with exactly N members",
+      "N",
+      integerBetween("--wait-for", 1, limits.maxNodes),
+    ),
+    timeout: optionalFlag(
+      `Time limit of --wait-for (default ${DEFAULT_WAIT_MS / 1000})`,
+      "SECONDS",
+      secondsBetween("--timeout", 0, MAX_WAIT_SECONDS),
+    ),
+  },
   json:
     "{cluster_name, cluster_id, leader, feature_level, last_backup_at_ms, spare_nodes: {locks, cache, queues, ledger}, shards, nodes: [{node_id, address, peer_address, membership, " +
-    "reachable, error: {code, message}, role, term, commit_index, applied_index, disk, memory_short, version, repairing, " +
+    "up, reachable, seen_through, error: {code, message}, role, term, commit_index, applied_index, disk, memory_short, version, repairing, " +
     "damaged_snapshots, stopped, unreached, security: {peer_tls, client_tls, tokens}, feature_level: {current, supported, hold}, " +
     "tls, client_certificate, redis}]}, with null for unknown values",
-  exitCodes: "0 there is a leader and a serving node, 1 there is not, 69 node unavailable",
+  exitCodes: "0 there is a leader and a serving node, 1 there is not or --wait-for timed out, 69 node unavailable",
   async run(context) {
-    const { node: first, status: asked } = await firstNode(context.target());
+    const { waitFor, timeout } = context.flags;
+    if (waitFor === undefined && timeout !== undefined) throw new CliError("usage", "--timeout needs --wait-for.");
+    const onProgress = (missing: string): void => {
+      if (!context.json) context.process.stderr.write(plain`waiting: ${missing}\n`);
+    };
+    const survey = await (waitFor === undefined
+      ? surveyCluster(context.target())
+      : waitForCluster(context.target(), waitFor, timeout ?? DEFAULT_WAIT_MS, onProgress));
+    const { asked } = survey;
     const leader = asked.groups[0]?.leader ?? null;
-    const answers = await Promise.all(asked.members.map((member) => queryMember(member, asked, first)));
-    const nodes = answers.map(({ row: each }) => each);
-    const shards = shardsOf(answers.map(({ status }) => status));
-    const answering = asked.members.flatMap((member, at) =>
-      answers[at]?.status === undefined ? [] : (memberTarget(first, asked, member) ?? []),
-    );
+    const nodes = survey.members.map((member) => row(member, survey));
+    const statuses = survey.answering.map(({ status }) => status);
+    const answering = survey.answering.map(({ node }) => node);
+    const shards = shardsOf(statuses);
     const ledgers = await queryLedgers(answering);
-    const spare = countSpareNodes(
-      answers.flatMap(({ status }) => status ?? []),
-      ledgers,
-    );
+    const spare = countSpareNodes(statuses, ledgers);
     const colour = usesColour(context.process.stdout, context.environment);
     context.process.stdout.write(
       context.json
@@ -89,7 +116,7 @@ export const statusCommand = clientCommand({
             tlsText(nodes, Date.now()) +
             redisText(nodes) +
             backupText(asked.last_backup_at_ms, Date.now()) +
-            shards.map(shardText).join(""),
+            shards.map((shard) => shardText(shard, statuses)).join(""),
     );
     const isServed = leader !== null && nodes.some((node) => node.reachable && node.stopped === null);
     context.process.exitCode = isServed ? exitCode.ok : exitCode.failure;
@@ -102,63 +129,30 @@ function hostPortOf(url: string): string {
   return `${hostname}:${port || (protocol === "https:" ? 443 : 80)}`;
 }
 
-/** A member's table row and its own status reply. */
-interface Answer {
-  readonly row: NodeRow;
-  readonly status: ClusterStatus | undefined;
-}
-
-async function queryMember(
-  member: ClusterStatus["members"][number],
-  asked: ClusterStatus,
-  first: NodeTarget,
-): Promise<Answer> {
-  if (member.node_id === asked.node_id) return { row: row(member, hostPortOf(first.url), asked), status: asked };
-  const target = memberTarget(first, asked, member);
-  const address = target === undefined ? "unknown" : hostPortOf(target.url);
-  const answer = await ownStatus(member.node_id, asked.cluster_id, target);
-  return { row: row(member, address, answer), status: answer instanceof CliError ? undefined : answer };
-}
-
-/** @returns a member's status, or why it gave none */
-async function ownStatus(
-  nodeId: string,
-  clusterId: string,
-  target: NodeTarget | undefined,
-): Promise<ClusterStatus | CliError> {
-  if (target === undefined) return new CliError("unreachable", "Its client address is not known yet.");
-  try {
-    const status = await queryStatus(target, TIMEOUT_MS);
-    // A guessed address may belong to another node.
-    if (status.cluster_id !== clusterId)
-      return new CliError("wrong_cluster", `${target.url} belongs to another cluster.`);
-    if (status.node_id === nodeId) return status;
-    return new CliError("unreachable", `${status.node_id} answers at ${target.url}: check --advertise.`);
-  } catch (error) {
-    if (error instanceof CliError) return error;
-    throw error;
-  }
-}
-
-function row(
-  { node_id: nodeId, peer_address, role: membership }: ClusterStatus["members"][number],
-  address: string,
-  answer: ClusterStatus | CliError,
-): NodeRow {
+function row({ member, node, answer }: MemberAnswer, survey: Survey): NodeRow {
+  const { node_id: nodeId, peer_address, role: membership } = member;
   const status = answer instanceof CliError ? undefined : answer;
   const group = status?.groups[0];
+  const witnesses = status === undefined ? witnessesOf(survey, nodeId) : [];
+  const isSeen = witnesses.length > 0;
+  const seenRole = member.is_leader ? "leader" : membership === "learner" ? "learner" : "follower";
   return {
     node_id: nodeId,
-    address,
+    address: node === undefined ? "unknown" : hostPortOf(node.url),
     peer_address,
     membership,
+    up: status !== undefined || isSeen,
     reachable: status !== undefined,
-    error: answer instanceof CliError ? { code: answer.code, message: answer.message } : null,
-    role: group?.role ?? null,
+    seen_through: witnesses,
+    error:
+      answer instanceof CliError
+        ? { code: answer.code, message: isSeen ? answer.message.replace(START_ADVICE, "") : answer.message }
+        : null,
+    role: group?.role ?? (isSeen ? seenRole : null),
     term: group?.term ?? null,
     commit_index: group?.commit_index ?? null,
     applied_index: group?.applied_index ?? null,
-    disk: status?.members.find((member) => member.node_id === nodeId)?.disk ?? null,
+    disk: status?.members.find((each) => each.node_id === nodeId)?.disk ?? (isSeen ? member.disk : null),
     memory_short: status?.memory_short,
     version: status?.version ?? null,
     repairing: group?.repair !== undefined,
@@ -198,13 +192,13 @@ function statusText(asked: ClusterStatus, leader: string | null, nodes: readonly
     style: colour ? { head: ["cyan"], compact: true } : { head: [], border: [], compact: true },
   });
   for (const node of nodes) {
-    const cells = node.reachable
+    const cells = node.up
       ? [state(node), node.term, node.commit_index, node.applied_index, node.disk]
       : ["unreachable", "", "", "", ""];
     const row = [node.node_id, node.address, node.peer_address, ...cells, node.version];
     table.push(row.map((cell) => printable(String(cell ?? ""))));
   }
-  const up = nodes.filter((node) => node.reachable).length;
+  const up = nodes.filter((node) => node.up).length;
   const stopped = nodes.filter((node) => node.stopped !== null);
   const cause = stopped.length > 0 ? "nodes have stopped" : "an election is under way, or too few nodes are up";
   const repairing = nodes.filter((node) => node.repairing).map(({ node_id: id }) => id);
@@ -226,17 +220,23 @@ function statusText(asked: ClusterStatus, leader: string | null, nodes: readonly
     .filter((node) => node.memory_short === true)
     .map(({ node_id: id }) => plain`${id} is short of memory, so publishes and new locks are refused\n`)
     .join("");
-  const silent = nodes.map(({ node_id: id, error }) => (error ? plain`${id} is unreachable: ${error.message}\n` : ""));
-  const answering = plain`cluster ${asked.cluster_name}: ${up} of ${nodes.length} nodes answer, ${led}\n`;
-  return `${table.toString()}\n${answering}${silent.join("")}${behind}${repair}${damaged}${short}${why}${partitionText(nodes)}`;
+  const verb = nodes.some((node) => node.up && !node.reachable) ? "are up" : "answer";
+  const answering = plain`cluster ${asked.cluster_name}: ${up} of ${nodes.length} nodes ${verb}, ${led}\n`;
+  return `${table.toString()}\n${answering}${nodes.map(noAnswerText).join("")}${behind}${repair}${damaged}${short}${why}${partitionText(nodes)}`;
 }
 
-/** Lists pairs of nodes that answer the CLI but cannot reach each other. */
+function noAnswerText({ node_id: id, up, seen_through: witnesses, error }: NodeRow): string {
+  if (error === null) return "";
+  if (up) return plain`${id} is up, but seen only through ${witnesses.join(", ")}: ${error.message}\n`;
+  return plain`${id} is unreachable: ${error.message} No node that answers has a connection to it.\n`;
+}
+
+/** Lists pairs of nodes that are up but cannot reach each other. */
 function partitionText(nodes: readonly NodeRow[]): string {
   const lines: string[] = [];
   for (const [i, one] of nodes.entries()) {
     for (const other of nodes.slice(i + 1)) {
-      if (!one.reachable || !other.reachable) continue;
+      if (!one.up || !other.up) continue;
       const out = one.unreached.includes(other.node_id);
       const back = other.unreached.includes(one.node_id);
       const [from, to] = out ? [one, other] : [other, one];
@@ -269,10 +269,9 @@ interface ShardRow {
   readonly stopped: readonly { readonly node_id: string; readonly message: string }[];
 }
 
-/** @param statuses undefined for nodes that did not answer */
-function shardsOf(statuses: readonly (ClusterStatus | undefined)[]): ShardRow[] {
+function shardsOf(statuses: readonly ClusterStatus[]): ShardRow[] {
   const shards = new Map<number, ShardRow>();
-  for (const { node_id: nodeId, groups } of statuses.filter((status) => status !== undefined)) {
+  for (const { node_id: nodeId, groups } of statuses) {
     for (const group of groups.slice(1)) {
       const known = shards.get(group.group);
       shards.set(group.group, known === undefined ? rowOf(nodeId, group) : joined(known, rowOf(nodeId, group)));
@@ -282,11 +281,13 @@ function shardsOf(statuses: readonly (ClusterStatus | undefined)[]): ShardRow[] 
 }
 
 /** A line for the shard, and one for each node on which it has stopped. */
-function shardText(shard: ShardRow): string {
+function shardText(shard: ShardRow, statuses: readonly ClusterStatus[]): string {
   const { group, leader, term, commit_index: commit, stopped } = shard;
   const led = leader === null ? "no leader" : plain`leader ${leader}`;
   const why = stopped.map(({ node_id: nodeId, message }) => plain`${nodeId} has stopped: ${message}\n`).join("");
-  return `group ${group}: ${led}, ${termText(term)}, commit ${commit}${replicationText(shard)}\n${why}`;
+  // Only a replica knows the commit index.
+  const isKnown = statuses.some(({ groups }) => groups.some((each) => each.group === group && each.role !== "none"));
+  return `group ${group}: ${led}, ${termText(term)}${isKnown ? `, commit ${commit}` : ""}${replicationText(shard)}\n${why}`;
 }
 
 /** Shows the term relative to its generation. Each recovery starts a new generation. */

@@ -19,7 +19,12 @@ function serve(port: number, answer: (path: string) => Response): string {
   return `http://127.0.0.1:${server.port}`;
 }
 
-function cluster(nodeId: string, leader: string | null, ports: Readonly<Record<string, number>>) {
+function cluster(
+  nodeId: string,
+  leader: string | null,
+  ports: Readonly<Record<string, number>>,
+  down: readonly string[] = [],
+) {
   return {
     cluster_name: "mufakat",
     cluster_id: "c1",
@@ -32,7 +37,7 @@ function cluster(nodeId: string, leader: string | null, ports: Readonly<Record<s
       role: "voter",
       address: null,
       peer_address: `127.0.0.1:${port + 1000}`,
-      connected: true,
+      connected: !down.includes(id),
       is_leader: id === leader,
       disk: "ok",
       match_index: null,
@@ -61,8 +66,8 @@ function freePort(): number {
 describe("status", () => {
   test("asks every member and shows the one that does not answer", async () => {
     const ports = { node1: freePort(), node2: freePort(), node3: freePort() };
-    const url = serve(ports.node1, () => Response.json(cluster("node1", "node2", ports)));
-    serve(ports.node2, () => Response.json(cluster("node2", "node2", ports)));
+    const url = serve(ports.node1, () => Response.json(cluster("node1", "node2", ports, ["node3"])));
+    serve(ports.node2, () => Response.json(cluster("node2", "node2", ports, ["node3"])));
     const { code, stdout } = await cli(["status", "--url", url]);
     expect(code).toBe(0);
     expect(stdout).toMatch(/node1 .* follower .* 7 .* 42 .* 41 /);
@@ -92,6 +97,55 @@ describe("status", () => {
     expect((await cli(["status", "--url", url])).stdout).toContain(line);
   });
 
+  test("uses whichever member answers at a given address", async () => {
+    const ports = { node1: freePort(), node2: freePort() };
+    const urls = ["node2", "node1"].map((id) => serve(0, () => Response.json(cluster(id, "node1", ports))));
+    expect((await cli(["status", "--url", urls.join()])).stdout).toContain("2 of 2 nodes answer");
+  });
+
+  test("takes the members that it cannot reach from the view of the asked node", async () => {
+    const ports = { node1: freePort(), node2: freePort(), node3: freePort(), node4: freePort() };
+    const view = cluster("node1", "node2", ports, ["node3", "node4"]);
+    const control = { ...view.groups[0], in_sync: ["node1", "node2", "node3"] };
+    const groups = [control, { ...control, group: 1, role: "none", commit_index: 0 }];
+    const url = serve(0, () => Response.json({ ...view, groups }));
+    const { code, stdout } = await cli(["status", "--url", url]);
+    expect([code, stdout]).toEqual([0, expect.stringContaining("3 of 4 nodes are up, leader node2\n")]);
+    expect(stdout).toMatch(/^node2 is up, but seen only through node1: .*\(connection refused\)\.$/m);
+    expect(stdout).toMatch(/^node4 is unreachable: .*start it/m);
+    expect(stdout).toContain("node1 cannot reach node3");
+    expect(stdout).toEndWith("group 1: leader node2, term 7\n");
+    expect(JSON.parse((await cli(["status", "--json", "--url", url])).stdout).nodes).toMatchObject([
+      { up: true, reachable: true, seen_through: [] },
+      { up: true, reachable: false, seen_through: ["node1"], role: "leader" },
+      { up: true, reachable: false, seen_through: ["node2"], role: "follower" },
+      { up: false, reachable: false, seen_through: [], role: null },
+    ]);
+  });
+
+  test.each([
+    [3, {}, "the number of members is 2 (node1, node2), not 3"],
+    [1, {}, "the number of members is 2 (node1, node2), not 1"],
+    [2, { leader: null }, "shard 1 has no leader"],
+    [2, { in_sync: undefined }, "shard 1 has no report from its leader"],
+    [2, { in_sync: ["node1"] }, "shard 1 is not in sync on node2"],
+    [2, { ring_order: ["node1"] }, "shard 1 has no placement yet"],
+    [2, { voters: ["node1", "replica 2"] }, "shard 1 is moving to node1, node2"],
+  ])("--wait-for %d names what is missing in the confirmed view: %j", async (size, changes, reason) => {
+    const view = cluster("node1", "node1", { node1: freePort(), node2: freePort() });
+    const both = ["node1", "node2"];
+    const whole = { ...view.groups[0], voters: both, in_sync: both, ring_order: both, replicas_wanted: 2 };
+    const fetch = ({ url }: Request): Response =>
+      Response.json({ ...view, groups: [whole, { ...whole, group: 1, ...(url.includes("=local") ? {} : changes) }] });
+    const server = Bun.serve({ hostname: "127.0.0.1", port: 0, fetch });
+    servers.push(server);
+    expect(await cli(["status", "--wait-for", `${size}`, "--timeout", "0", "--url", server.url.host])).toMatchObject({
+      code: 1,
+      stdout: "",
+      stderr: `mufakat: the cluster has not settled within 0 s: ${reason}.\n`,
+    });
+  });
+
   test("counts no spare nodes for queues in Redis", async () => {
     const ports = { node1: freePort() };
     const status = cluster("node1", "node1", ports);
@@ -105,7 +159,7 @@ describe("status", () => {
 
   test("starts from the next address if the first is down", async () => {
     const ports = { node1: freePort(), node2: freePort() };
-    const url = serve(ports.node2, () => Response.json(cluster("node2", "node2", ports)));
+    const url = serve(ports.node2, () => Response.json(cluster("node2", "node2", ports, ["node1"])));
     const { code, stdout } = await cli(["status", "--url", `127.0.0.1:${ports.node1},${url}`]);
     expect([code, stdout]).toEqual([0, expect.stringContaining("1 of 2 nodes answer")]);
   });
@@ -245,7 +299,7 @@ describe("status", () => {
 
   test("does not mistake another cluster's node for a member", async () => {
     const ports = { node1: freePort(), node2: freePort() };
-    const url = serve(ports.node1, () => Response.json(cluster("node1", "node1", ports)));
+    const url = serve(ports.node1, () => Response.json(cluster("node1", "node1", ports, ["node2"])));
     serve(ports.node2, () => Response.json({ ...cluster("node2", "node2", ports), cluster_id: "c2" }));
     expect((await cli(["status", "--url", url])).stdout).toMatch(/node2 .* unreachable /);
   });
@@ -284,7 +338,7 @@ describe("status", () => {
     ] as const;
     expect(nodes[0].error).toBeNull();
     for (const [index, [code, cause]] of causes.entries()) {
-      expect(stdout).toMatch(new RegExp(`^${ids[index + 1]} is unreachable: .*${cause}`, "m"));
+      expect(stdout).toMatch(new RegExp(`^${ids[index + 1]} is up, but seen only through node1: .*${cause}`, "m"));
       expect(nodes[index + 1].error).toEqual({ code, message: expect.stringContaining(cause) });
     }
   });

@@ -10,7 +10,7 @@ export interface AnsweringNode {
   readonly status: ClusterStatus;
 }
 
-const ANSWER_MS = 2_000;
+export const ANSWER_MS = 2_000;
 
 /**
  * Finds the first node of the list that serves, or else the first that answers at all.
@@ -18,12 +18,16 @@ const ANSWER_MS = 2_000;
  * @param unwanted the id of a node to take only if no other serves
  * @throws {CliError} with the failure of every address
  */
-export async function firstNode(target: ClusterTarget, unwanted?: string): Promise<AnsweringNode> {
+export async function firstNode(
+  target: ClusterTarget,
+  unwanted?: string,
+  query = (node: NodeTarget): Promise<ClusterStatus> => queryStatus(node, ANSWER_MS),
+): Promise<AnsweringNode> {
   const failures: CliError[] = [];
   let fallback: AnsweringNode | undefined;
   for (const node of nodesOf(target)) {
     try {
-      const status = await queryStatus(node, ANSWER_MS);
+      const status = await query(node);
       if (serves(status) && status.node_id !== unwanted) return { node, status };
       if (fallback === undefined || serves(status)) fallback = { node, status };
     } catch (error) {
@@ -45,7 +49,7 @@ export async function chooseNode(target: ClusterTarget, unwanted?: string): Prom
   return only !== undefined && others.length === 0 ? only : (await firstNode(target, unwanted)).node;
 }
 
-function nodesOf({ urls, ...credentials }: ClusterTarget): NodeTarget[] {
+export function nodesOf({ urls, ...credentials }: ClusterTarget): NodeTarget[] {
   return urls.map((url) => ({ url, ...credentials }));
 }
 

@@ -19,6 +19,8 @@ import type { ClusterTarget } from "./target.ts";
 
 export type ClusterStatus = OperationOutput<typeof clusterStatus>;
 
+export const START_ADVICE = ": start it, or choose another node with --url";
+
 const ATTEMPT_MS = 10_000;
 const RETRY_WINDOW_MS = 2_000;
 /** Exceeds the node's own timeout for two consecutive membership changes. */
@@ -124,7 +126,7 @@ function unusableText(error: unknown): string {
   if (!(error instanceof MufakatError)) return messageOf(error);
   if (error.code !== "no_connection") return failureText(error);
   if (error.message.includes(" TLS")) return error.message;
-  return error.message.replace(/: (.*)\.$/, " ($1): start it, or choose another node with --url.");
+  return error.message.replace(/: (.*)\.$/, ` ($1)${START_ADVICE}.`);
 }
 
 /**
@@ -147,10 +149,14 @@ export async function submitChange<Name extends OperationName>(
   }
 }
 
-/** Fetches a node's local view of the cluster, which needs no leader. @throws {CliError} */
-export async function queryStatus(node: NodeTarget, timeoutMs: number): Promise<ClusterStatus> {
+/** Fetches a node's view of the cluster. A local one needs no leader. @throws {CliError} */
+export async function queryStatus(
+  node: NodeTarget,
+  timeoutMs: number,
+  consistency: "local" | "linearizable" = "local",
+): Promise<ClusterStatus> {
   const call = (detail?: "all" | "full"): Promise<unknown> =>
-    callNode(node, "cluster.status", { consistency: "local", detail }, { timeoutMs }).catch((error: unknown) => {
+    callNode(node, "cluster.status", { consistency, detail }, { timeoutMs }).catch((error: unknown) => {
       if (detail === undefined || !(error instanceof MufakatError) || error.code !== "bad_request") throw error;
       // Release 0.2.0 refuses `all`, and 0.1.0 refuses any `detail`.
       return call(detail === "all" ? "full" : undefined);

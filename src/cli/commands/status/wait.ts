@@ -1,0 +1,131 @@
+/** `status --wait-for`. Runbooks put it before destructive steps, so whatever is unknown counts as missing. */
+import { CliError } from "../../support/cli-error.ts";
+import { ANSWER_MS, firstNode } from "../../support/cluster/choose-node.ts";
+import { type ClusterStatus, queryStatus } from "../../support/cluster/cluster-client.ts";
+import { expectedFailure, type Survey, surveyCluster } from "../../support/cluster/survey.ts";
+import type { ClusterTarget } from "../../support/cluster/target.ts";
+import { pause } from "../../support/pause.ts";
+
+type Group = ClusterStatus["groups"][number];
+
+const POLL_MS = 500;
+const PROGRESS_MS = 10_000;
+/** A node needs 6 s to notice a silent peer (see `peerTimings`), so one good view proves little. */
+const STEADY_MS = 7_000;
+
+/** The first of an unbroken series of views in which nothing was missing. */
+interface Steady {
+  readonly status: ClusterStatus;
+  readonly sinceMs: number;
+}
+
+/**
+ * Waits until the cluster has settled at `size` members. A cluster that looks settled when the time is up still gets
+ * {@link STEADY_MS} to prove it.
+ *
+ * @throws {CliError} that names what is missing
+ */
+export async function waitForCluster(
+  target: ClusterTarget,
+  size: number,
+  timeoutMs: number,
+  onProgress: (missing: string) => void,
+): Promise<Survey> {
+  const startMs = performance.now();
+  let progressAtMs = startMs;
+  let steady: Steady | undefined;
+  for (; ; await pause(POLL_MS)) {
+    let missing: string[];
+    let failure: CliError | undefined;
+    try {
+      const { node, status: local } = await firstNode(target);
+      // A local view may lack a change of members that another node has already confirmed.
+      const status = listMissing(local, size).length > 0 ? local : await queryStatus(node, ANSWER_MS, "linearizable");
+      missing = listMissing(status, size);
+      if (missing.length === 0) {
+        if (steady === undefined || replicasOf(steady.status) !== replicasOf(status)) {
+          steady = { status, sinceMs: performance.now() };
+        }
+        if (performance.now() - steady.sinceMs < STEADY_MS) continue;
+        const survey = await surveyCluster(target);
+        const earlier = steady.status;
+        const views = [survey.asked, ...survey.answering.map((each) => each.status)];
+        missing = [...new Set(views.flatMap((view) => [...listMissing(view, size), ...listLagging(view, earlier)]))];
+        if (missing.length === 0) return survey;
+      }
+    } catch (error) {
+      failure = expectedFailure(error);
+      if (failure.code !== "unreachable") throw failure;
+      missing = [failure.message.replace(/\.$/, "")];
+    }
+    steady = undefined;
+    const nowMs = performance.now();
+    if (nowMs - startMs >= timeoutMs) {
+      const message = `the cluster has not settled within ${timeoutMs / 1000} s: ${missing.join("; ")}.`;
+      throw new CliError(failure?.code ?? "not_ready", message, { details: { reasons: missing } });
+    }
+    if (nowMs - progressAtMs < PROGRESS_MS) continue;
+    progressAtMs = nowMs;
+    onProgress(missing.join("; "));
+  }
+}
+
+function replicasOf({ members }: ClusterStatus): string {
+  return members.map(({ replica }) => replica).join();
+}
+
+/** Names faults of the members first and alone, because each of them also shows in most shards. */
+function listMissing(
+  { node_id: own, members, groups, expected_nodes: expected }: ClusterStatus,
+  size: number,
+): string[] {
+  const names = members.map(({ node_id: id }) => id);
+  const missing = members.flatMap(({ node_id: id, role, connected }) => {
+    if (role === "leaving") return `${id} is still leaving`;
+    if (expected?.includes(id) === true) return `${id} has not joined yet`;
+    if (!connected) return `${own} has no connection to ${id}`;
+    return role === "voter" ? [] : `${id} does not vote yet`;
+  });
+  if (names.length !== size)
+    missing.unshift(`the number of members is ${names.length} (${names.join(", ")}), not ${size}`);
+  if (missing.length > 0) return missing;
+  return groups.flatMap((group) => {
+    const fault = describeFault(group, group.group === 0 ? names : group.ring_order, own);
+    return fault === undefined ? [] : `${groupName(group)} ${fault}`;
+  });
+}
+
+/** @param wanted the nodes that the group belongs on. Until a move begins, only they show that one is due. */
+function describeFault(group: Group, wanted: readonly string[] | undefined, own: string): string | undefined {
+  const { learners = [], in_sync: inSync } = group;
+  // A joined node of release 0.3.0 lists no voters for a shard that has never moved.
+  const voters = (group.role === "none" && group.voters?.length === 0 ? inSync : group.voters) ?? [];
+  if (group.stopped !== undefined) return `has stopped on ${own}`;
+  if (group.repair !== undefined) return `is being repaired on ${own}`;
+  if (group.leader === null) return group.lost === undefined ? "has no leader" : "has lost its majority";
+  if (group.transferring_to !== undefined) return "is changing its leader";
+  if (inSync === undefined) return "has no report from its leader";
+  if (wanted === undefined || wanted.length !== group.replicas_wanted) return "has no placement yet";
+  if (learners.length > 0 || voters.toSorted().join() !== wanted.toSorted().join()) {
+    return `is moving to ${wanted.toSorted().join(", ")}`;
+  }
+  const behind = voters.filter((id) => !inSync.includes(id));
+  return behind.length === 0 ? undefined : `is not in sync on ${behind.join(", ")}`;
+}
+
+/** A replica counts as in sync once it has reached its leader's term, so this also compares the indexes that are known. */
+function listLagging({ node_id: own, members, groups }: ClusterStatus, earlier: ClusterStatus): string[] {
+  return groups.flatMap((group, at) => {
+    const committed = earlier.groups[at]?.commit_index ?? 0;
+    const behind = members.filter(({ node_id: id, match_index: matched }) =>
+      id === own
+        ? group.role !== "none" && group.applied_index < committed
+        : at === 0 && (matched ?? committed) < committed,
+    );
+    return behind.map(({ node_id: id }) => `${groupName(group)} is not in sync on ${id}`);
+  });
+}
+
+function groupName({ group }: Group): string {
+  return group === 0 ? "the control group" : `shard ${group}`;
+}

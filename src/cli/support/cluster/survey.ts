@@ -1,0 +1,80 @@
+/** Reaches as many members as this machine can, for commands that ask every node. */
+import type { NodeTarget } from "../../../server/outgoing/node-client.ts";
+import { CliError } from "../cli-error.ts";
+import { ANSWER_MS, type AnsweringNode, firstNode, nodesOf } from "./choose-node.ts";
+import { type ClusterStatus, memberTarget, queryStatus } from "./cluster-client.ts";
+import type { ClusterTarget } from "./target.ts";
+
+export interface MemberAnswer {
+  readonly member: ClusterStatus["members"][number];
+  /** Where the member answered, or else its advertised address, if that is known. */
+  readonly node: NodeTarget | undefined;
+  /** The member's own status, or why it gave none. */
+  readonly answer: ClusterStatus | CliError;
+}
+
+export interface Survey {
+  /** The status of the node that listed the members. */
+  readonly asked: ClusterStatus;
+  readonly members: readonly MemberAnswer[];
+  readonly answering: readonly AnsweringNode[];
+}
+
+/**
+ * Asks the given addresses, and then the advertised addresses of the members that answered at none of them. Advertised
+ * addresses often work only inside the cluster's network.
+ *
+ * @throws {CliError} if no given address answers
+ */
+export async function surveyCluster(target: ClusterTarget, timeoutMs: number = ANSWER_MS): Promise<Survey> {
+  const replies = new Map<string, Promise<ClusterStatus>>();
+  const queryOnce = (node: NodeTarget): Promise<ClusterStatus> => {
+    const reply = replies.get(node.url) ?? queryStatus(node, timeoutMs);
+    replies.set(node.url, reply);
+    return reply;
+  };
+  const given = await Promise.all(
+    nodesOf(target).map(async (node) => ({ node, answer: await queryOnce(node).catch(expectedFailure) })),
+  );
+  const { node: first, status: asked } = await firstNode(target, undefined, queryOnce);
+  const members = await Promise.all(
+    asked.members.map(async (member): Promise<MemberAnswer> => {
+      const identify = ({ url }: NodeTarget, answer: MemberAnswer["answer"]): MemberAnswer["answer"] => {
+        if (answer instanceof CliError) return answer;
+        if (answer.cluster_id !== asked.cluster_id)
+          return new CliError("wrong_cluster", `${url} belongs to another cluster.`);
+        if (answer.node_id === member.node_id) return answer;
+        return new CliError("unreachable", `${answer.node_id} answers at ${url}: check --advertise.`);
+      };
+      if (member.node_id === asked.node_id) return { member, node: first, answer: asked };
+      const found = given.find(({ node, answer }) => !(identify(node, answer) instanceof CliError));
+      if (found !== undefined) return { member, ...found };
+      const node = memberTarget(first, asked, member);
+      if (node === undefined)
+        return { member, node, answer: new CliError("unreachable", "Its client address is not known yet.") };
+      return { member, node, answer: identify(node, await queryOnce(node).catch(expectedFailure)) };
+    }),
+  );
+  const answering = members.flatMap(({ node, answer }) =>
+    node === undefined || answer instanceof CliError ? [] : [{ node, status: answer }],
+  );
+  return { asked, members, answering };
+}
+
+/** The other nodes that have a connection to a member, as far as the answering nodes know. */
+export function witnessesOf({ answering }: Survey, nodeId: string): string[] {
+  const witnesses = answering.flatMap(({ status: { node_id: own, members, groups } }) => {
+    const isConnected = (id: string): boolean => members.some((member) => member.node_id === id && member.connected);
+    if (isConnected(nodeId)) return [own];
+    // The report of a leader outlives that leader by seconds, so it counts only while the leader is connected.
+    const { leader, in_sync: inSync } = groups[0] ?? {};
+    return leader && leader !== own && isConnected(leader) && inSync?.includes(nodeId) === true ? [leader] : [];
+  });
+  return [...new Set(witnesses)].filter((id) => id !== nodeId);
+}
+
+/** Returns a failure of the cluster as a value, and rethrows a defect. */
+export function expectedFailure(error: unknown): CliError {
+  if (error instanceof CliError) return error;
+  throw error;
+}

@@ -25,6 +25,7 @@ import { type TransferRefusal, transferRefusals } from "./consensus/transfers.ts
 import { type CutMessage, readCutMessage, writeCutMessage } from "./cuts/cut-messages.ts";
 import { type DiskReport, diskStates } from "./disk-report.ts";
 import { readShardMessage, type ShardMessage, writeShardMessage } from "./shards/shard-messages.ts";
+import { readStopMessage, type StopMessage, writeStopMessage } from "./stopping/stop-messages.ts";
 
 export interface ReplicaAddress {
   readonly replica: ReplicaId;
@@ -68,6 +69,7 @@ export type PeerMessage =
   | { readonly type: "leaseGrant"; readonly grant: LeaseGrant }
   | ShardMessage
   | CutMessage
+  | StopMessage
   /** Asks or tells what a node could add to a backup besides the groups. The receiver must support `MOMENT_LEVEL`. */
   | { readonly type: "holdings"; readonly payload: Uint8Array }
   /** PBFT traffic (`src/pbft/frames.ts`). The receiver must support `LEDGER_LEVEL`. */
@@ -101,6 +103,7 @@ const componentTypes = [
   "pastLedger",
   "validator",
   "holdings",
+  "stop",
 ] as const;
 const componentTypeSet: ReadonlySet<PeerMessage["type"]> = new Set(componentTypes);
 
@@ -134,6 +137,7 @@ const routineTypes: ReadonlySet<PeerMessage["type"]> = new Set([
   "places",
   "shardReport",
   "inSync",
+  "stop",
 ]);
 
 /** The group that a message concerns, or undefined for a node-level message. */
@@ -162,6 +166,7 @@ const MEMORY_SHORT = 28;
 const CUT = 32;
 const HOLDINGS = 33;
 const MEMORY_HOLDERS = 34;
+const STOP = 35;
 const LEDGER = 40;
 const VALIDATOR = 41;
 const PAST_LEDGER = 42;
@@ -174,8 +179,7 @@ export function writePeerMessage(writer: ByteWriter, message: PeerMessage): void
   switch (message.type) {
     case "raft":
       writer.u8(RAFT);
-      writeMessage(writer, message.message);
-      return;
+      return writeMessage(writer, message.message);
     case "proposals":
       writer.u8(PROPOSALS);
       writer.varint(message.group);
@@ -232,13 +236,19 @@ export function writePeerMessage(writer: ByteWriter, message: PeerMessage): void
     case "cut":
     case "holdings":
       return writeBackupMessage(writer, message);
+    case "stop":
+      writer.u8(STOP);
+      return writeStopMessage(writer, message);
     case "stateHash":
-      writer.u8(STATE_HASH);
-      for (const value of [message.group, message.formula, message.index, message.hash]) writer.varint(value);
-      return;
+      return writeStateHash(writer, message);
     default:
       writeShardMessage(writer, message);
   }
+}
+
+function writeStateHash(writer: ByteWriter, message: Extract<PeerMessage, { readonly type: "stateHash" }>): void {
+  writer.u8(STATE_HASH);
+  for (const value of [message.group, message.formula, message.index, message.hash]) writer.varint(value);
 }
 
 function writeLedgerMessage(writer: ByteWriter, message: LedgerMessage): void {
@@ -379,6 +389,8 @@ function readPeerMessage(reader: ByteReader): PeerMessage {
       return { type: "memoryShort" };
     case MEMORY_HOLDERS:
       return { type: "memoryShort", holders: reader.string() };
+    case STOP:
+      return readStopMessage(reader);
     case STATE_HASH:
       return readStateHash(reader);
     default: {

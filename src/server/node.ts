@@ -7,12 +7,14 @@ import { SHARD_REPLICAS } from "../io/disk/directory-identity.ts";
 import { EventLoopTurns } from "../io/turns.ts";
 import type { HostPort } from "../text/addresses.ts";
 import { assert } from "../kernel/assert.ts";
+import { MOMENT_LEVEL } from "../kernel/feature-level.ts";
 import type { Configuration, GroupId, ReplicaId } from "../raft/types.ts";
 import type { CreateApplication } from "./application.ts";
 import { EngineControlGroup } from "./cluster/engine-control-group.ts";
 import { CONTROL_GROUP } from "./cluster/group-kinds.ts";
 import type { HostedGroups } from "./cluster/hosted-groups.ts";
 import { nodeStatistics, nodeStatus, type ReportSources } from "./cluster/node-report.ts";
+import { StopWait } from "./cluster/stop-wait.ts";
 import type { NodeConfiguration } from "./configuration.ts";
 import { type HttpServer, startHttpServer } from "./http-server.ts";
 import { openPastLedgers } from "./ledger/open-past-ledgers.ts";
@@ -47,6 +49,7 @@ interface Started {
   readonly groups: HostedGroups;
   readonly group: EngineControlGroup;
   readonly monitor: Monitor | undefined;
+  readonly stopWait: StopWait;
 }
 
 const SUBSYSTEM_TICK_MS = 250;
@@ -163,9 +166,11 @@ class Node implements RunningNode {
     const open = () => runWithPauses(subsystems.open(context), signal);
     // The subsystems close before the stores that they open, also after a failed start.
     const opened = await explaining(directory, open).finally(() => onClose(() => subsystems.close()));
+    const understands = (peer: ReplicaId): boolean => engine.features.knows(peer, MOMENT_LEVEL);
+    const stopWait = subsystems.add(new StopWait(context, { ledger: opened.ledger.service?.host, understands }));
     const app = this.parts.createApp(applicationOptions(context, subsystems, opened, { files, peers, tracer }));
 
-    this.started = { directory, peers, http, groups, group, monitor: opened.dashboard.monitor };
+    this.started = { directory, peers, http, groups, group, monitor: opened.dashboard.monitor, stopWait };
     http.answerWith((request, server) => app.fetch(request, server));
     peers.network.start(engine);
     this.startTimers(engine, this.started);
@@ -173,6 +178,10 @@ class Node implements RunningNode {
 
   reload(): Reloaded {
     return this.files.reload();
+  }
+
+  async waitToStop(limitMs: number): Promise<void> {
+    await this.started?.stopWait.begin(limitMs);
   }
 
   stop(): Promise<void> {
@@ -183,7 +192,8 @@ class Node implements RunningNode {
 
   private async shutDown(): Promise<void> {
     if (this.started !== undefined) {
-      const { http, groups } = this.started;
+      const { http, groups, stopWait } = this.started;
+      await stopWait.end();
       // Transfer leadership while still accepting requests, so that clients see only a short delay.
       await this.handOver(this.started);
       await this.subsystems.refuse();

@@ -321,6 +321,14 @@ export const nodeSettings = {
     brief: "Allow non-loopback addresses without TLS and tokens",
     note: "Use it only on a trusted network. With it, --peer-tls, --client-tls and --tokens default to off.",
   },
+  stopWait: {
+    type: "integer",
+    placeholder: "SECONDS",
+    range: [0, limits.maxStopWaitMs / 1000],
+    default: 0,
+    brief: "Seconds to keep serving after SIGTERM while a stop would cost a majority",
+    note: "SIGINT ends the wait. The supervisor must allow 15 seconds more before it kills the node.",
+  },
   heartbeatMs: {
     type: "integer",
     placeholder: "MS",

@@ -34,6 +34,7 @@ export const serveCommand = command({
     "Runs in the foreground until SIGTERM or Ctrl-C. Once the node has data, its log determines the members: " +
       "--peers only updates their addresses, and --join can stay set. It refuses to start if they refer to " +
       "another cluster, or if it was removed or wiped.",
+    "With --stop-wait, SIGTERM takes effect only once the cluster keeps its majority without this node.",
     "SIGHUP reloads the certificates and the log settings, and logs which other changes need a restart.",
     SETTINGS_HELP,
   ],
@@ -71,6 +72,7 @@ async function serve(context: CommandContext<ServeFlags>, checked: CheckedConfig
   const { flags } = context;
   const { configuration, configurationFile, logFormat, logLevel, notices } = checked;
   const { stdout } = context.process;
+  const stopWaitMs = checked.settings.value("stopWait") * 1000;
   const log = createLogger({
     format: logFormat,
     defaultFormat: stdout.isTTY === true && !context.json ? "text" : "json",
@@ -89,7 +91,7 @@ async function serve(context: CommandContext<ServeFlags>, checked: CheckedConfig
   try {
     node = await context.startNode(configuration, log, starting.signal);
     log.info({ address: formatHostPort(node.address), peers: formatHostPort(node.peerAddress) }, "listening");
-    const failure = await Promise.race([node.failed, asked.reason]);
+    const failure = await runUntilStop(node, asked, stopWaitMs);
     if (failure instanceof Error) {
       await stopWithin(node);
       throw failure instanceof StartError ? failure : nodeFailure(failure);
@@ -112,18 +114,31 @@ function nodeFailure(cause: Error): CliError {
   return new CliError("node_failed", `the node failed: ${cause.message}`, { cause });
 }
 
-function stopAsked(
-  context: CliContext,
-  supervised: boolean,
-  reload: () => void,
-): { reason: Promise<string>; end: () => void } {
-  const { promise, resolve } = Promise.withResolvers<string>();
-  const ends = [
-    context.signals.subscribe(resolve),
-    context.signals.onHangup(reload, () => resolve("the terminal was closed")),
-  ];
-  if (supervised) void context.endOfInput().then(() => resolve("its supervisor exited"));
-  return { reason: promise, end: () => ends.forEach((end) => end()) };
+interface StopRequests {
+  /** The first reason to stop. */
+  readonly reason: Promise<string>;
+  /** The first reason other than SIGTERM. A repeated SIGTERM is not urgent, because container runtimes may repeat it. */
+  readonly urgentReason: Promise<string>;
+  end(): void;
+}
+
+function stopAsked(context: CliContext, supervised: boolean, reload: () => void): StopRequests {
+  const first = Promise.withResolvers<string>();
+  const urgent = Promise.withResolvers<string>();
+  const ask = (reason: string): void => {
+    first.resolve(reason);
+    if (reason !== "SIGTERM") urgent.resolve(reason);
+  };
+  const ends = [context.signals.subscribe(ask), context.signals.onHangup(reload, () => ask("the terminal was closed"))];
+  if (supervised) void context.endOfInput().then(() => ask("its supervisor exited"));
+  return { reason: first.promise, urgentReason: urgent.promise, end: () => ends.forEach((end) => end()) };
+}
+
+/** @returns the node's failure, or the reason to stop it now */
+async function runUntilStop(node: RunningNode, asked: StopRequests, stopWaitMs: number): Promise<Error | string> {
+  const reason = await Promise.race([node.failed, asked.reason]);
+  if (reason !== "SIGTERM" || stopWaitMs === 0) return reason;
+  return Promise.race([node.failed, asked.urgentReason, node.waitToStop(stopWaitMs).then(() => reason)]);
 }
 
 /** @returns false when the deadline came first */

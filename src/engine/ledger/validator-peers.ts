@@ -117,6 +117,14 @@ export class ValidatorPeers {
     );
   }
 
+  /** The other validators that are not {@link lost}, and whether each signs now. */
+  get possibleSigners(): { readonly peer: ReplicaId; readonly signs: boolean }[] {
+    const { lost } = this;
+    return this.others
+      .filter((validator) => !lost.includes(validator))
+      .map((validator) => ({ peer: this.peerOf(this.nameOf(validator)) ?? 0, signs: this.signs(validator) }));
+  }
+
   /** Tells every node, validator or not, whether this one signs. Call on every tick. */
   announce(nowMs: number): void {
     const { engine, nodes } = this.ports;

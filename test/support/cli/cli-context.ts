@@ -99,6 +99,10 @@ export class FakeNode implements RunningNode {
     this.failure.resolve(error);
   }
 
+  waitToStop(): Promise<void> {
+    return Promise.resolve();
+  }
+
   stop(): Promise<void> {
     this.stops += 1;
     return Promise.resolve();

@@ -4,6 +4,7 @@ import { type PeerMessage } from "../../../src/engine/peer-messages.ts";
 import { diskStates } from "../../../src/engine/disk-report.ts";
 import { membershipEnds } from "../../../src/engine/consensus/membership-change.ts";
 import { transferRefusals } from "../../../src/engine/consensus/transfers.ts";
+import { stopPhases } from "../../../src/engine/stopping/stop-messages.ts";
 import { nodeFactsOf } from "../engine/engine-fakes.ts";
 
 const whole = fc.maxSafeNat();
@@ -87,6 +88,12 @@ export const peerMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
   fc.record({ ...cut, step: fc.constant("paused" as const), index: whole, term: whole }),
   fc.record({ ...cut, step: fc.constantFrom(...(["resume", "confirmed", "refused", "keep", "drop"] as const)) }),
   fc.record({ type: fc.constant("holdings" as const), payload: fc.uint8Array({ maxLength: 40 }) }),
+  fc.record({
+    type: fc.constant("stop" as const),
+    phase: fc.constantFrom(...stopPhases),
+    isAnswer: fc.boolean(),
+    commitIndexes: fc.array(whole, { maxLength: 9 }),
+  }),
   fc.record({ type: fc.constant("features" as const), level: whole }),
   fc.record({ type: fc.constant("memoryShort" as const), holders: fc.string() }, { requiredKeys: ["type"] }),
   fc.record({ type: fc.constant("disk" as const), state: fc.constantFrom(...diskStates), medianSyncUs: whole }),

@@ -3,10 +3,9 @@ import { afterAll, beforeAll, expect, test } from "bun:test";
 import { cpSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { connect } from "../../src/client/connect.ts";
-import { writeCertificates } from "../../src/server/tls/key-directory.ts";
 import { eventually } from "../support/eventually.ts";
 import { freePorts } from "../support/free-ports.ts";
-import { kubernetesInitFlags } from "../support/containers/kubernetes-keys.ts";
+import { cli } from "../support/cli/cli-context.ts";
 import { success } from "../support/cluster/node-client.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 import { runCommand } from "../support/cli/run-command.ts";
@@ -21,12 +20,13 @@ let address: string;
 beforeAll(async () => {
   nodes = await ProcessCluster.start({ size: 1, secure: true, flags: ["--hosts", SITE], startOnly: [] });
   // The client port presents the certificate of a pod.
-  const flags = await kubernetesInitFlags();
   const pods = join(nodes.directory, "pods");
   for (const name of ["ca.pem", "ca.key"]) cpSync(join(nodes.keys, name), join(pods, name));
-  const names = flags[flags.indexOf("--names") + 1]?.split(",");
-  await writeCertificates(pods, "test", new Map([["pod", { host: "127.0.0.1", port: 9001 }]]), { names });
-  nodes.startNode("node1", { "--client-cert": join(pods, "pod.tls.pem"), "--client-key": join(pods, "pod.tls.pem") });
+  expect(await cli(["certs", "issue", "mufakat-0", "--dir", pods, "--kubernetes", "default/mufakat"])).toMatchObject({
+    code: 0,
+  });
+  const file = join(pods, "mufakat-0.tls.pem");
+  nodes.startNode("node1", { "--client-cert": file, "--client-key": file });
   await nodes.ready("node1");
   address = new URL(nodes.url("node1")).host;
 }, 120_000);

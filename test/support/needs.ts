@@ -33,6 +33,7 @@ const checks = {
     redisServer() !== false && !hasDocker() && "No Redis can be started. Start Docker, or install redis-server.",
   git: program("git"),
   haproxy: program("haproxy"),
+  helm: condaProgram("helm"),
   history: () => !hasHistory() && "The releases' commits are missing. Use a git clone, and `git fetch --unshallow`.",
   linux: () => process.platform !== "linux" && "This system is not Linux. Run the tests in a Linux container.",
   "mount namespaces": () => !hasMountNamespaces() && "There are no mount namespaces. Run as root on Linux.",

@@ -30,11 +30,11 @@ export interface BackupPod {
 const deploy = (name: string): string => readFileSync(join(projectRoot, "deploy", name), "utf8");
 
 export function backupPod(): BackupPod {
-  const [, job] = Bun.YAML.parse(deploy("kubernetes-backup.yaml")) as [
-    unknown,
-    { spec: { jobTemplate: { spec: { template: BackupPod } } } },
-  ];
-  return job.spec.jobTemplate.spec.template;
+  const objects = Bun.YAML.parse(deploy("kubernetes-backup.yaml")) as {
+    kind: string;
+    spec: { jobTemplate: { spec: { template: BackupPod } } };
+  }[];
+  return objects.find(({ kind }) => kind === "CronJob")!.spec.jobTemplate.spec.template;
 }
 
 export function systemdSteps({ keys, urls }: JobPlaces): JobStep[] {

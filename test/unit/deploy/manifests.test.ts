@@ -1,25 +1,19 @@
 /** Checks the files in deploy/ without deploying them: they must be well-formed and match the program's settings. */
 import { describe, expect, test } from "bun:test";
 import { X509Certificate } from "node:crypto";
-import { chmodSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { chmodSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import packageJson from "../../../package.json" with { type: "json" };
 import { createGuard } from "../../../routes/http/guard.ts";
 import { nodeVariables } from "../../../src/settings/node-configuration.ts";
 import { cli } from "../../support/cli/cli-context.ts";
 import { backupPod } from "../../support/containers/backup-jobs.ts";
-import { kubernetesInitFlags } from "../../support/containers/kubernetes-keys.ts";
+import { faultsOf, type Manifest } from "../../support/containers/kubernetes-types.ts";
 import { projectRoot } from "../../support/source-files.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
 import { has } from "../../support/needs.ts";
 
 const deploy = (name: string) => readFileSync(join(projectRoot, "deploy", name), "utf8");
-
-interface Manifest {
-  readonly apiVersion: string;
-  readonly kind: string;
-  readonly metadata: { readonly name: string };
-}
 
 interface Variable {
   readonly name: string;
@@ -27,44 +21,24 @@ interface Variable {
   readonly valueFrom?: { readonly fieldRef: { readonly fieldPath: string } };
 }
 
-/**
- * Type-checks the manifests against the Kubernetes API types. This also finds unknown fields, which the server ignores
- * and the JSON schemas allow.
- */
-function faultsOf(manifests: readonly Manifest[]): string {
-  const folder = join(projectRoot, "node_modules/.cache/mufakat-manifests");
-  mkdirSync(folder, { recursive: true });
-  const file = join(folder, `manifests-${process.pid}.ts`);
-  const checks = manifests.map((manifest) => {
-    const module = `kubernetes-models/${manifest.apiVersion}`;
-    return `${JSON.stringify(manifest)} satisfies import(${JSON.stringify(module)}).I${manifest.kind};`;
-  });
-  writeFileSync(file, `${checks.map((check, index) => `export const m${index} = ${check}`).join("\n")}\n`);
-  try {
-    const flags = ["--noEmit", "--strict", "--skipLibCheck", "--module", "preserve", "--ignoreConfig", "--types", ""];
-    const { stdout } = Bun.spawnSync([join(projectRoot, "node_modules/.bin/tsc"), ...flags, file], { cwd: folder });
-    return stdout.toString();
-  } finally {
-    rmSync(file);
-  }
-}
-
 describe("deploy/kubernetes.yaml", () => {
   const manifests = Bun.YAML.parse(deploy("kubernetes.yaml")) as Manifest[];
 
   test("matches the Kubernetes API types", () => {
     expect(manifests.map(({ kind }) => kind)).toEqual([
-      "Service",
-      "Service",
-      "PodDisruptionBudget",
       "NetworkPolicy",
+      "PodDisruptionBudget",
+      "Service",
+      "Service",
       "StatefulSet",
     ]);
     expect(faultsOf(manifests)).toBe("");
   });
 
   test("fails the check with a misspelled field", () => {
-    const [service] = structuredClone(manifests) as unknown as [Manifest & { spec: Record<string, unknown> }];
+    const [service] = structuredClone(manifests.filter(({ kind }) => kind === "Service")) as unknown as [
+      Manifest & { spec: Record<string, unknown> },
+    ];
     service.spec["selektor"] = service.spec["selector"];
     expect(faultsOf([service])).toContain("selektor");
   });
@@ -95,17 +69,15 @@ describe("deploy/kubernetes.yaml", () => {
     }
   });
 
-  test("gives each node a valid configuration with the keys that its header creates", async () => {
+  test("gives each node a valid configuration with the keys of `init --kubernetes`", async () => {
     using keys = temporaryDirectory();
-    expect((await cli(["init", keys.path, ...(await kubernetesInitFlags())])).code).toBe(0);
+    expect((await cli(["init", keys.path, "--kubernetes", "default/mufakat"])).code).toBe(0);
     expect(image).toBe(`mufakat:${packageJson.version}`);
     for (let node = 0; node < set.spec.replicas; node++) {
       const variables = variablesOf({ "metadata.name": `mufakat-${node}`, "metadata.namespace": "default" });
       const own = `mufakat-${node}.tls.pem`;
-      expect(deploy("kubernetes.yaml")).toContain(`--from-file=keys/${own}`);
-      expect(deploy("kubernetes.yaml")).toContain(
-        `mountPath: ${variables["MUFAKAT_TLS"]}, subPathExpr: $(MUFAKAT_ID).tls.pem`,
-      );
+      expect(deploy("kubernetes.yaml")).toContain(`{ key: ${own}, path: ${own} }`);
+      expect(variables["MUFAKAT_TLS"]).toBe(`/etc/mufakat/${own}`);
       const certificate = new X509Certificate(readFileSync(join(keys.path, own)));
       for (const name of ["mufakat", `mufakat-${node}.mufakat-nodes`]) {
         for (const domain of ["", ".default", ".default.svc", ".default.svc.cluster.local"])
@@ -115,6 +87,7 @@ describe("deploy/kubernetes.yaml", () => {
       const environment = {
         ...variables,
         MUFAKAT_TLS: join(keys.path, own),
+        MUFAKAT_ACCESS: join(keys.path, "access.json"),
         MUFAKAT_LISTEN: "[::]:8001",
         MUFAKAT_PEER_LISTEN: "[::]:9001",
       };

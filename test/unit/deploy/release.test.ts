@@ -18,6 +18,7 @@ describe("a new version", () => {
   test.each([
     "deploy/kubernetes.yaml",
     "deploy/kubernetes-backup.yaml",
+    "deploy/helm/mufakat/Chart.yaml",
     "docs/install.md",
     "docs/start.md",
     "docs/openapi.json",

@@ -1,0 +1,103 @@
+{{- /* The fields of a step that talks to the cluster. */ -}}
+{{- define "mufakat.backupStep" -}}
+{{- $name := include "mufakat.name" . -}}
+{{- $urls := list -}}
+{{- range until (max 1 .Values.replicas | int) -}}
+{{- $urls = append $urls (printf "%s://%s-%d.%s-nodes:8001" (include "mufakat.scheme" $) $name . $name) -}}
+{{- end -}}
+{{ include "mufakat.container" . }}
+resources: {{- toYaml .Values.backup.resources | nindent 2 }}
+env:
+  - name: MUFAKAT_URL
+    value: {{ join "," $urls | quote }}
+  {{- if not .Values.insecure }}
+  - { name: MUFAKAT_CA, value: /etc/mufakat/ca.pem }
+  - { name: MUFAKAT_TOKEN_FILE, value: /etc/mufakat/backup.token }
+  {{- end }}
+volumeMounts:
+  - { name: backups, mountPath: /backups }
+  {{- if not .Values.insecure }}
+  - { name: keys, mountPath: /etc/mufakat, readOnly: true }
+  {{- end }}
+{{- end -}}
+
+{{- /* The fields of a container that only reads backups. */ -}}
+{{- define "mufakat.backupReader" -}}
+{{ include "mufakat.container" . }}
+resources: {{- toYaml .Values.backup.resources | nindent 2 }}
+volumeMounts:
+  - { name: backups, mountPath: /backups, readOnly: true }
+{{- end -}}
+
+{{- if .Values.backup.enabled -}}
+{{- $name := print (include "mufakat.name" .) "-backup" -}}
+apiVersion: v1
+kind: PersistentVolumeClaim
+{{ include "mufakat.metadata" (list . "-backup") }}
+  annotations:
+    helm.sh/resource-policy: keep
+spec: {{- include "mufakat.claim" .Values.backup.storage | nindent 2 }}
+---
+apiVersion: batch/v1
+kind: CronJob
+{{ include "mufakat.metadata" (list . "-backup") }}
+spec:
+  schedule: {{ quote .Values.backup.schedule }}
+  timeZone: {{ quote .Values.backup.timeZone }}
+  concurrencyPolicy: Forbid
+  startingDeadlineSeconds: 43200
+  jobTemplate:
+    spec:
+      backoffLimit: 3
+      # Otherwise a run that hangs would block all later ones.
+      activeDeadlineSeconds: 7200
+      template:
+        metadata:
+          # The network policy admits clients. With the nodes' own name, their service would send requests here.
+          labels: { app.kubernetes.io/name: {{ $name }}, mufakat-client: "true" }
+        spec:
+          # A retry is a new pod, which begins with the first step.
+          restartPolicy: Never
+          {{- include "mufakat.pod" . | nindent 10 }}
+          # The image has no shell, so each step is a container. Only the last one deletes old backups and tells the
+          # cluster of the new one.
+          initContainers:
+            - name: download
+              args: [backup, /backups/new.backup, --force, --unconfirmed]
+              {{- include "mufakat.backupStep" . | nindent 14 }}
+            - name: check
+              args: [restore, /backups/new.backup, --check]
+              {{- include "mufakat.backupReader" . | nindent 14 }}
+          containers:
+            - name: confirm
+              args: [backup, /backups/new.backup, --confirm, --keep, {{ quote .Values.backup.keep }}]
+              {{- include "mufakat.backupStep" . | nindent 14 }}
+          volumes:
+            - { name: backups, persistentVolumeClaim: { claimName: {{ $name }} } }
+            {{- if not .Values.insecure }}
+            # 288 is mode 0440. The files belong to root and to the fsGroup.
+            - { name: keys, secret: { secretName: {{ .Values.backup.existingSecret | default $name | quote }}, defaultMode: 288 } }
+            {{- end }}
+---
+# Scale this to one pod to list and copy the backups with `kubectl exec`.
+apiVersion: apps/v1
+kind: Deployment
+{{ include "mufakat.metadata" (list . "-backup-files") }}
+spec:
+  replicas: 0
+  strategy: { type: Recreate }
+  selector:
+    matchLabels: { app.kubernetes.io/name: {{ $name }}-files }
+  template:
+    metadata:
+      labels: { app.kubernetes.io/name: {{ $name }}-files }
+    spec:
+      {{- include "mufakat.pod" . | nindent 6 }}
+      containers:
+        - name: files
+          args: [backups, wait]
+          workingDir: /backups
+          {{- include "mufakat.backupReader" . | nindent 10 }}
+      volumes:
+        - { name: backups, persistentVolumeClaim: { claimName: {{ $name }} } }
+{{- end }}

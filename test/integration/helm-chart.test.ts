@@ -1,0 +1,91 @@
+/** Lints and renders the chart. `npm run test:kubernetes` installs it. */
+import { describe, expect, test } from "bun:test";
+import { join } from "node:path";
+import { generatedManifests } from "../../deploy/build/manifests.ts";
+import { nodeVariables } from "../../src/settings/node-configuration.ts";
+import { runCommand } from "../support/cli/run-command.ts";
+import { faultsOf, type Manifest } from "../support/containers/kubernetes-types.ts";
+import { readPage } from "../support/docs/manual.ts";
+import { has } from "../support/needs.ts";
+import { projectRoot } from "../support/source-files.ts";
+
+const EVERYTHING = [
+  "replicas=5,queueReplicas=5,ledger.enabled=true,backup.enabled=true,podMonitor.enabled=true,prometheusRule.enabled=true",
+  "spread.machines=preferred,spread.zones=required,storage.className=fast,tls.issuerRef.name=ca,tls.clientSecret=site",
+  "redis.queues=true,redis.existingSecret=redis,redis.wait=0,sqs.url=https://sqs.test,sqs.encryptedDisks=true,hosts={a.test}",
+  "imagePullSecrets[0].name=pull,tolerations[0].operator=Exists,nodeSelector.pool=a,priorityClassName=high,podLabels.a=b",
+  "extraEnv[0].name=TZ,extraVolumes[0].name=a,extraVolumeMounts[0].name=a,extraVolumeMounts[0].mountPath=/a",
+  "podAnnotations.a=b,service.annotations.a=b,networkPolicy.extraClients[0].ipBlock.cidr=10.0.0.0/8,podMonitor.labels.a=b",
+].join();
+
+function helm(values: string, ...command: string[]) {
+  return runCommand([
+    "helm",
+    ...command,
+    join(projectRoot, "deploy/helm/mufakat"),
+    "--kube-version=1.30.0",
+    `--set=${values}`,
+  ]);
+}
+
+async function render(values: string) {
+  const { code, stdout, stderr } = await helm(values, "template", "shop");
+  expect(code, stderr).toBe(0);
+  return Bun.YAML.parse(stdout) as (Manifest & { spec: Record<string, unknown> })[];
+}
+
+async function specOf(kind: string, values: string) {
+  return (await render(values)).find((object) => object.kind === kind)!.spec;
+}
+
+describe.if(has("helm"))("the chart", () => {
+  test("is the source of the plain manifests; run `npm run manifests` if this fails", () => {
+    for (const [path, text] of Object.entries(generatedManifests())) expect(readPage(path)).toBe(text);
+  });
+
+  test.each([
+    ["every option", EVERYTHING],
+    ["no keys", "insecure=true,backup.enabled=true,spread.machines=none,spread.zones=none,networkPolicy.enabled=false"],
+    ["maintenance", "maintenance=true"],
+  ])("passes the linter and matches the Kubernetes API types with %s", async (_name, values) => {
+    expect(await helm(values, "lint", "--strict")).toMatchObject({ code: 0 });
+    const builtIn = (await render(values)).filter(({ apiVersion }) => !/coreos|cert-manager/.test(apiVersion));
+    expect(faultsOf(builtIn)).toBe("");
+    expect(builtIn.map(({ kind }) => kind)).not.toContain("Secret");
+  });
+
+  test("sets only variables that a node knows", async () => {
+    const names = JSON.stringify(await specOf("StatefulSet", EVERYTHING)).match(/MUFAKAT_\w+/g)!;
+    expect(names).toContain("MUFAKAT_REDIS_WAIT");
+    expect(names.filter((name) => !nodeVariables.includes(name))).toEqual([]);
+  });
+
+  test("keeps the pods' template when the replicas, the backup or the monitoring change", async () => {
+    const before = await specOf(
+      "StatefulSet",
+      `${EVERYTHING},replicas=3,backup.enabled=false,podMonitor.enabled=false`,
+    );
+    expect(await specOf("StatefulSet", `${EVERYTHING},founders=3`)).toEqual({ ...before, replicas: 5 });
+  });
+
+  test("does not select the pods of an application that shares its release", async () => {
+    expect((await specOf("Service", "replicas=3"))["selector"]).toEqual({ "app.kubernetes.io/name": "shop-mufakat" });
+  });
+
+  test("has the shipped alerts", async () => {
+    expect(Bun.YAML.parse(readPage("deploy/monitoring/alerts.yaml"))).toEqual(
+      await specOf("PrometheusRule", EVERYTHING),
+    );
+  });
+
+  test.each([
+    ["replicaCount=3", "replicaCount"],
+    ["replicas=8", "replicas"],
+    ["storage.size=10GB", "size"],
+    ["redis.queues=true", "redis.url"],
+    ["redis.url=redis://redis", "redis.queues"],
+    [`fullnameOverride=${"a".repeat(46)}`, "at most 45"],
+  ])("refuses %s", async (values, cause) => {
+    expect(await helm(values, "template", "shop")).toMatchObject({ code: 1, stderr: expect.stringContaining(cause) });
+  });
+});

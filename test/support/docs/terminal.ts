@@ -31,13 +31,16 @@ export class Terminal implements AsyncDisposable {
    *
    * @throws if a command fails, or a text does not appear
    */
-  async paste({ code, shown }: { readonly code: string; readonly shown: readonly string[] }): Promise<void> {
+  async paste(
+    { code, shown }: { readonly code: string; readonly shown: readonly string[] },
+    deadlineMs = 60_000,
+  ): Promise<void> {
     this.#output = "";
     // Without the redirection, a command could read the following ones as its input.
     this.#type(`{\n${withPorts(code, this.#ports)}\n} < /dev/null; echo '${DONE}'`);
     const transcript = (): string => `\n${code}\nwhich printed:\n${this.#output}`;
     await eventually(() => this.#output.includes(DONE), {
-      deadlineMs: 60_000,
+      deadlineMs,
       what: () => `the end of${transcript()}`,
     });
     if (this.#output.includes(FAILED)) throw new Error(`a command failed in${transcript()}`);

@@ -17,6 +17,7 @@ import { StartError } from "../kernel/start-error.ts";
 import { version } from "../server/version.ts";
 import { auditRoutes } from "./commands/audit.ts";
 import { backupCommand } from "./commands/backup.ts";
+import { backupsRoutes } from "./commands/backups.ts";
 import { benchRoutes } from "./commands/bench.ts";
 import { cacheRoutes } from "./commands/cache.ts";
 import { certsRoutes } from "./commands/certs.ts";
@@ -63,6 +64,7 @@ export const commands = buildRouteMap({
     token: tokenRoutes,
     audit: auditRoutes,
     backup: backupCommand,
+    backups: backupsRoutes,
     restore: restoreCommand,
     recover: recoverCommand,
     healthcheck: healthcheckCommand,

@@ -33,6 +33,7 @@ const LONG_FILES = [
   "test/unit/cache/random.test.ts",
   "test/unit/cli/certs.test.ts",
   "test/unit/cli/files.test.ts",
+  "test/unit/cli/kubernetes-keys.test.ts",
   "test/unit/cli/lock-run.test.ts",
   "test/unit/cli/sim-history.test.ts",
   "test/unit/client/ledger-receipts.test.ts",

@@ -86,8 +86,11 @@ function refuseStream({ flags: { keep } }: Context, file: string, stream: Output
   if (keep !== undefined && (stream !== undefined || file === STANDARD_STREAM)) {
     throw new CliError("usage", "--keep works in the directory of a file: name one instead of a stream.");
   }
-  if (stream?.isTerminal !== true) return;
-  throw new CliError(
+  if (stream?.isTerminal === true) throw terminalRefusal();
+}
+
+export function terminalRefusal(): CliError {
+  return new CliError(
     "usage",
     "a backup is binary and has secrets, so it is not written to a terminal: add > FILE or a pipe.",
   );

@@ -244,7 +244,7 @@ export const nodeSettings = {
     type: "text",
     placeholder: "FILE",
     unset: "ID.tls.pem beside --secrets",
-    brief: "This node's TLS key and certificate",
+    brief: "This node's TLS key and certificate, or a directory with tls.key, tls.crt and ca.crt",
   },
   access: {
     type: "text",

@@ -5,6 +5,7 @@ import { formatHostPort, type HostPort, isLoopback } from "../text/addresses.ts"
 import { StartError } from "../kernel/start-error.ts";
 import { ACCESS_FILE, type SecurityConfiguration, SQS_KEY_FILE, tlsFileName } from "../server/configuration.ts";
 import { checkToken, readTokenFile } from "../server/outgoing/credentials.ts";
+import { tlsPaths } from "../server/tls/tls-paths.ts";
 import { shellWord } from "../text/shell-word.ts";
 import { listenAddress } from "./addresses.ts";
 import type { nodeSettings } from "./definitions.ts";
@@ -122,13 +123,13 @@ function joinTokenOf(settings: NodeSettings, environment: Environment): Security
   return variable && (() => checkToken(variable.text, variable.source));
 }
 
-/** Returns the local node's certificate file if its settings put TLS on its client port. The file includes the CA. */
+/** Returns the file with the local node's CA, if its settings put TLS on its client port. */
 export function localTlsFile(settings: NodeSettings): string | undefined {
   const isExposed = !settings.value("insecure") && !isLoopback(listenAddress(settings.find("listen")).host);
   const step = settings.value("clientTls") ?? (isExposed ? "require" : "off");
   const path = step === "require" ? tlsFileOf(settings, settings.value("id")) : undefined;
   // The node may have got --insecure as a flag, which this process cannot see.
-  return path !== undefined && existsSync(path) ? path : undefined;
+  return path !== undefined && existsSync(path) ? tlsPaths(path).ca : undefined;
 }
 
 function tlsFileOf(settings: NodeSettings, nodeId: string): string | undefined {

@@ -5,9 +5,10 @@ import { isWildcard } from "../../text/addresses.ts";
 import { shellWord } from "../../text/shell-word.ts";
 import { StartError } from "../../kernel/start-error.ts";
 import { APPLE_MAX_DAYS } from "../../server/tls/client-objections.ts";
-import { type CertificateDescription, describeCertificates } from "../../server/tls/describe-files.ts";
+import { type CertificateDescription, describeCertificates, tlsSourceOf } from "../../server/tls/describe-files.ts";
 import { expiryOfPeriod, expiryWarning } from "../../server/tls/expiry.ts";
 import { CA_DAYS, issueCertificate, renewCertificates } from "../../server/tls/key-directory.ts";
+import { renewalAdvice } from "../../server/tls/node-certificate.ts";
 import { checkName, splitList } from "../../settings/addresses.ts";
 import type { CliContext } from "../context.ts";
 import { exitCode } from "../support/exit-code.ts";
@@ -120,7 +121,8 @@ function certificateWarning({
   expires_at: to,
 }: CertificateDescription): string | undefined {
   const expiry = expiryOfPeriod(Date.parse(to), Date.parse(from));
-  return problem ?? expiryWarning(`The ${ca ? "CA " : ""}certificate in ${file}`, ca, expiry, Date.now());
+  const renewal = renewalAdvice(tlsSourceOf(file));
+  return problem ?? expiryWarning(`The ${ca ? "CA " : ""}certificate in ${file}`, ca, expiry, Date.now(), renewal);
 }
 
 export function warnOfDays({ process }: CliContext, days: number | undefined): void {

@@ -7,6 +7,7 @@ import { decodeText, TextError, withoutMark } from "../../text/decode.ts";
 import { readFileWithin, STANDARD_STREAM } from "../../text/read-file.ts";
 import { NO_SECURITY, type NodeConfiguration, type SecurityConfiguration } from "../configuration.ts";
 import { certificatesPem, checkKeyFileMode, readPemFile } from "../tls/pem-file.ts";
+import { tlsPaths } from "../tls/tls-paths.ts";
 
 export interface Credentials {
   readonly token?: string | undefined;
@@ -21,7 +22,8 @@ export interface Credentials {
  * @throws {StartError}
  */
 export function trustedByNode({ tlsFile, caFile, outsideFiles }: SecurityConfiguration): string | undefined {
-  const own = isRereadable(tlsFile) ? [readCaFile(tlsFile)] : [];
+  const ownFile = tlsFile && tlsPaths(tlsFile).ca;
+  const own = isRereadable(ownFile) ? [readCaFile(ownFile)] : [];
   if (caFile !== undefined) return [...own, readCaFile(caFile)].join("\n");
   if (outsideFiles === undefined) return own[0];
   const chain = isRereadable(outsideFiles.cert)

@@ -12,6 +12,7 @@ import { FollowedFiles, type RefreshOptions } from "./followed-files.ts";
 import type { NodeTls } from "./node-tls.ts";
 import { OUTSIDE_RENEWAL, type OutsideCertificate, readOutsideCertificate } from "./outside-certificate.ts";
 import { parsePem } from "./pem-file.ts";
+import { tlsPaths } from "./tls-paths.ts";
 
 export interface ClientPortStatus {
   /** The distance from the client port to `--tls-port`. All nodes must have the same. */
@@ -58,7 +59,7 @@ export class ClientPort {
     assert(this.newest !== undefined, "the settings name a certificate for the client port");
     this.setServed(this.newest);
     this.offset = tlsPort === undefined ? undefined : tlsPort - listen.port;
-    const caFiles = [tlsFile, caFile ?? files?.cert].filter((path) => path !== undefined);
+    const caFiles = [tlsFile && tlsPaths(tlsFile).ca, caFile ?? files?.cert].filter((path) => path !== undefined);
     this.trusted = new FollowedFiles("CA", caFiles, () => trustedByNode(security));
   }
 

@@ -1,11 +1,12 @@
-import { existsSync, statSync } from "node:fs";
-import { join } from "node:path";
+import { existsSync } from "node:fs";
+import { dirname, join, normalize } from "node:path";
 import { certifiedHosts, certifiedNode, validityFault } from "../../io/crypto/certificates.ts";
 import { StartError } from "../../kernel/start-error.ts";
 import { tlsFileName } from "../configuration.ts";
 import { CA_FILE, certifiedNodes } from "./key-directory.ts";
-import { readNodeCertificate } from "./node-certificate.ts";
+import { readNodeCertificate, renewalAdvice } from "./node-certificate.ts";
 import { readPemFile } from "./pem-file.ts";
+import { tlsPaths } from "./tls-paths.ts";
 
 /** The public facts of a certificate, as `mufakat certs` prints them. */
 export interface CertificateDescription {
@@ -23,24 +24,37 @@ export interface CertificateDescription {
 
 const REMEDY = 'Give a directory or a .pem file that "mufakat init" wrote.';
 
-/** Describes the certificates of a file or a key directory. @throws {StartError} if there are none */
+/** Describes the certificates of a file, a key directory or a directory for `--tls`. @throws {StartError} if there are none */
 export function describeCertificates(path: string): CertificateDescription[] {
-  const isDirectory = existsSync(path) && statSync(path).isDirectory();
-  const files = isDirectory
-    ? [CA_FILE, ...certifiedNodes(path).map(tlsFileName)]
-        .map((name) => join(path, name))
-        .filter((file) => existsSync(file))
-    : [path];
-  const described = files.flatMap(describeFile);
+  const { isDirectory } = tlsPaths(path);
+  const described = isDirectory ? describeDirectory(path) : describeFile(path);
   if (described.length > 0) return described;
   throw new StartError(`The ${isDirectory ? "directory" : "file"} ${path} has no certificate. ${REMEDY}`);
 }
 
+function describeDirectory(path: string): CertificateDescription[] {
+  const own = [CA_FILE, ...certifiedNodes(path).map(tlsFileName)].map((name) => join(path, name)).filter(existsSync);
+  if (own.length > 0) return own.flatMap(describeFile);
+  const { cert, ca } = tlsPaths(path);
+  const [first, ...others] = [cert, ca].filter(existsSync).flatMap(describeFile);
+  return first === undefined
+    ? []
+    : [{ ...first, problem: startProblem(path, first.node ?? "NODE") ?? null }, ...others];
+}
+
+/** The value of `--tls` that includes the file: its directory for tls.crt or ca.crt beside tls.key, and otherwise the file. */
+export function tlsSourceOf(file: string): string {
+  const { key, files } = tlsPaths(dirname(file));
+  return files.includes(normalize(file)) && existsSync(key) ? dirname(file) : file;
+}
+
 function describeFile(file: string): CertificateDescription[] {
+  const source = tlsSourceOf(file);
   return readPemFile(file, REMEDY).certificates.map((certificate) => {
     const node = certifiedNode(certificate);
-    const fault = validityFault(certificate, Date.now());
-    const problem = node === undefined ? fault && `A certificate in ${file} ${fault.text}.` : startProblem(file, node);
+    const fault = validityFault(certificate, Date.now(), renewalAdvice(source));
+    const problem =
+      node === undefined ? fault && `A certificate in ${file} ${fault.text}.` : startProblem(source, node);
     return {
       file,
       node: node ?? null,

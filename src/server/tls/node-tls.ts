@@ -4,7 +4,8 @@ import { StartError } from "../../kernel/start-error.ts";
 import type { NodeConfiguration, SecurityConfiguration } from "../configuration.ts";
 import { type Expiry, expiryOf, expiryWarning } from "./expiry.ts";
 import { FollowedFiles, type RefreshOptions } from "./followed-files.ts";
-import { type NodeCertificate, readNodeCertificate } from "./node-certificate.ts";
+import { type NodeCertificate, readNodeCertificate, renewalAdvice } from "./node-certificate.ts";
+import { tlsPaths } from "./tls-paths.ts";
 
 export interface TlsStatus {
   readonly peerTls: SecurityConfiguration["peerTls"];
@@ -31,7 +32,7 @@ export class NodeTls {
     private readonly path: string,
     private readonly nodeId: string,
   ) {
-    this.file = new FollowedFiles("certificate", [path], () => this.read());
+    this.file = new FollowedFiles("certificate", tlsPaths(path).files, () => this.read());
   }
 
   /** The last good content of the file. */
@@ -69,9 +70,10 @@ export class NodeTls {
 
   warnings(nowMs: number): string[] {
     const { certificate, issuer } = this.credentials;
+    const renewal = renewalAdvice(this.path);
     return [
-      expiryWarning(`The certificate in ${this.path}`, false, expiryOf(certificate), nowMs),
-      expiryWarning(`The CA certificate in ${this.path}`, true, expiryOf(issuer), nowMs),
+      expiryWarning(`The certificate in ${this.path}`, false, expiryOf(certificate), nowMs, renewal),
+      expiryWarning(`The CA certificate in ${this.path}`, true, expiryOf(issuer), nowMs, renewal),
     ].filter((warning) => warning !== undefined);
   }
 

@@ -93,6 +93,8 @@ export interface NodeConfiguration {
   readonly members: ReadonlyMap<string, HostPort> | undefined;
   /** The client URLs of nodes of the cluster to join, separated by commas. They have one scheme. */
   readonly join?: string | undefined;
+  /** A new cluster needs all of `members`, and not only a majority. */
+  readonly awaitsFounders?: boolean;
   readonly dataDirectory: string;
   /** The Redis that stores queues. By default they are stored in the cluster's log. */
   readonly redis?: RedisAddress | undefined;

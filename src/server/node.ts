@@ -172,7 +172,7 @@ class Node implements RunningNode {
 
     this.started = { directory, peers, http, groups, group, monitor: opened.dashboard.monitor, stopWait };
     http.answerWith((request, server) => app.fetch(request, server));
-    peers.network.start(engine);
+    peers.start(engine);
     this.startTimers(engine, this.started);
   }
 

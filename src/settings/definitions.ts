@@ -78,6 +78,12 @@ export const nodeSettings = {
     example: "node1=127.0.0.1:9001,node2=127.0.0.1:9002,node3=127.0.0.1:9003",
     brief: "Members of a new cluster: node1=HOST:PEERPORT,…",
   },
+  awaitFounders: {
+    type: "switch",
+    field: "awaitsFounders",
+    brief: "Create a cluster only with all nodes of --peers, not with a majority",
+    note: "Nodes that lost their disks then cannot create a second cluster while the others are down. A node with data ignores it.",
+  },
   join: {
     type: "text",
     placeholder: "URL,URL…",
@@ -238,7 +244,7 @@ export const nodeSettings = {
     type: "text",
     placeholder: "FILE",
     brief: "This node's ledger key file; required with --genesis",
-    note: "Other users should not be able to read it.",
+    note: "Other users should not be able to read it. In a directory, the node uses ID.secrets.json, and is not a validator if that is missing.",
   },
   tls: {
     type: "text",

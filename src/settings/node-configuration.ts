@@ -1,4 +1,5 @@
 import { formatHostPort, type HostPort, isLoopback, isWildcard } from "../text/addresses.ts";
+import { hasIdentity } from "../io/disk/data-directory.ts";
 import { limits } from "../kernel/limits.ts";
 import { StartError } from "../kernel/start-error.ts";
 import { type NodeConfiguration, type SecurityConfiguration } from "../server/configuration.ts";
@@ -14,7 +15,7 @@ import {
 } from "./addresses.ts";
 import { variableName } from "./setting.ts";
 import { type LogFormat, type LogLevel, nodeSettings } from "./definitions.ts";
-import { genesisMembers, readLedger } from "./ledger.ts";
+import { genesisMembers, keyNotices, readLedger } from "./ledger.ts";
 import { loadSettings } from "./load-settings.ts";
 import { didYouMean } from "./closest-spelling.ts";
 import { readSecurity } from "./security.ts";
@@ -56,8 +57,8 @@ export function nodeConfiguration(flags: NodeFlags, environment: Environment): C
   const fields = settings.fields();
   const listen = listenAddress(settings.find("listen"));
   const peerListen = readPeerListen(settings, listen);
-  const ledger = readLedger(settings, nodeId, [listen, peerListen]);
-  const members = readMembers(settings, nodeId) ?? genesisMembers(ledger, nodeId, settings.find("join"));
+  const { genesis, ...ledger } = readLedger(settings, nodeId, [listen, peerListen]);
+  const members = readMembers(settings, nodeId) ?? genesisMembers(genesis, nodeId, settings);
   if (members !== undefined) checkMembers(members, nodeId, peerListen, settings);
   const data = dataDirectoryOf(settings);
   if (data === "" || data.includes("\0")) {
@@ -100,7 +101,7 @@ export function nodeConfiguration(flags: NodeFlags, environment: Environment): C
     configurationFile,
     logFormat: settings.value("logFormat"),
     logLevel: settings.value("logLevel"),
-    notices: [...notices(configuration, environment), ...traces.notices],
+    notices: [...notices(configuration, environment), ...keyNotices(genesis, nodeId, settings), ...traces.notices],
   };
 }
 
@@ -178,9 +179,12 @@ function readMembers(settings: NodeSettings, nodeId: string): Map<string, HostPo
   if (members.size > limits.maxNodes) {
     throw new StartError(`${setting.source} lists ${members.size} nodes: a cluster has at most ${limits.maxNodes}.`);
   }
-  if (!members.has(nodeId) && settings.find("join") === undefined) {
+  // A node that joined later finds its cluster in its data directory.
+  if (!members.has(nodeId) && settings.find("join") === undefined && !hasIdentity(dataDirectoryOf(settings))) {
     const ids = [...members.keys()].join(", ");
-    throw new StartError(`${setting.source} does not list this node ${nodeId}: add it, or set --id to one of ${ids}.`);
+    throw new StartError(
+      `${setting.source} does not list this node ${nodeId}, and it has no data: give --join or MUFAKAT_JOIN to join a running cluster. For a new cluster, add it to the list, or set --id to one of ${ids}.`,
+    );
   }
   return members;
 }

@@ -9,6 +9,7 @@ import { tlsPaths } from "../server/tls/tls-paths.ts";
 import { shellWord } from "../text/shell-word.ts";
 import { listenAddress } from "./addresses.ts";
 import type { nodeSettings } from "./definitions.ts";
+import { findSecrets } from "./ledger.ts";
 import { type Environment, findVariable, type NodeSettings } from "./settings.ts";
 
 /** How a node reaches beyond loopback. */
@@ -34,7 +35,7 @@ export function readSecurity(
   const isExposed = exposure !== undefined;
   const fallback = isExposed ? "require" : "off";
   const accessFile =
-    pathOf(settings, "access") ?? beside(pathOf(settings, "secrets") ?? pathOf(settings, "tls"), ACCESS_FILE);
+    pathOf(settings, "access") ?? beside(findSecrets(settings)?.path ?? pathOf(settings, "tls"), ACCESS_FILE);
   const security: SecurityConfiguration = {
     peerTls: settings.value("peerTls") ?? fallback,
     clientTls: settings.value("clientTls") ?? fallback,
@@ -66,7 +67,7 @@ export function readSecurity(
 }
 
 function unprotected(settings: NodeSettings, nodeId: string, { cause, nodes }: Exposure): StartError {
-  const secrets = pathOf(settings, "secrets");
+  const secrets = findSecrets(settings)?.path;
   const directory = secrets === undefined ? "keys" : dirname(secrets);
   const path = (name: string): string => shellWord(join(directory, name));
   const list = shellWord([...nodes].map(([id, address]) => `${id}=${formatHostPort(address)}`).join(","));
@@ -133,7 +134,7 @@ export function localTlsFile(settings: NodeSettings): string | undefined {
 }
 
 function tlsFileOf(settings: NodeSettings, nodeId: string): string | undefined {
-  return pathOf(settings, "tls") ?? beside(pathOf(settings, "secrets"), tlsFileName(nodeId));
+  return pathOf(settings, "tls") ?? beside(findSecrets(settings)?.path, tlsFileName(nodeId));
 }
 
 function pathOf(settings: NodeSettings, name: keyof typeof nodeSettings): string | undefined {

@@ -1,4 +1,4 @@
-import { accessSync, constants, existsSync, mkdirSync, readdirSync, statSync } from "node:fs";
+import { accessSync, constants, existsSync, mkdirSync, readdirSync, rmSync, statSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import type { HostPort } from "../../text/addresses.ts";
 import { PassingStartError, StartError } from "../../kernel/start-error.ts";
@@ -6,6 +6,7 @@ import type { Configuration, ReplicaId } from "../../raft/types.ts";
 import {
   checkVersion,
   claimIdentity,
+  decodeIdentity,
   type DirectoryIdentity,
   type FreshIdentity,
   IDENTITY_FILE,
@@ -13,7 +14,7 @@ import {
   type WantedIdentity,
 } from "./directory-identity.ts";
 import { lockDirectory } from "./directory-lock.ts";
-import { UNFINISHED, errorCode, syncDirectory } from "./durable-file.ts";
+import { UNFINISHED, errorCode, readFileIfThere, syncDirectory, writeFileDurably } from "./durable-file.ts";
 import { MARK_FILE, SUSPECTS_FILE } from "./apply-journal-file.ts";
 import { PEERS_FILE, PeerIncarnations } from "./peer-incarnations.ts";
 
@@ -22,6 +23,8 @@ export interface DataDirectoryOptions extends WantedIdentity {
   readonly identity: () => number;
   /** Supplies the identity of a new directory. */
   readonly fresh: () => FreshIdentity;
+  /** Treats an unused directory as an empty one. See {@link isUnused}. */
+  readonly replacesUnused?: boolean;
 }
 
 export type InspectedDirectory = Pick<DataDirectory, "path" | "identity" | "hasMet" | "knownIncarnation">;
@@ -40,6 +43,8 @@ export interface DataDirectory {
   readonly hasMet: boolean;
   /** Whether this node may hold the only copy of the entries it acknowledges. */
   readonly isAlone: boolean;
+  /** See {@link isUnused}. */
+  readonly isUnused: boolean;
   /** Records this node's replica id and the cluster membership. Durable on return. */
   settle(replica: ReplicaId, membership: Configuration): void;
   knownIncarnation(replica: ReplicaId): number | undefined;
@@ -51,6 +56,8 @@ export interface DataDirectory {
   knownAddress(replica: ReplicaId): HostPort | undefined;
   /** Durable on return. @param address undefined once the log has the address */
   rememberAddress(replica: ReplicaId, address: HostPort | undefined): void;
+  /** Makes {@link close} empty the directory if it is still unused. */
+  abandon(): void;
   /** Releases the directory lock. */
   close(): void;
 }
@@ -68,7 +75,23 @@ export const NODE_FOLDERS: readonly string[] = [LOG, SNAPSHOTS, VOTES, AUDIT, RE
 export const RECOVERING = "recovering";
 /** These files distinguish a directory with a node's state from one whose creation was interrupted. */
 const STATE = [IDENTITY_FILE, PEERS_FILE, LOG, SNAPSHOTS, VOTES];
-const OURS = new Set(["VERSION", "lock", "lock-journal", "pid", MARK_FILE, SUSPECTS_FILE, ...STATE]);
+/** These files exist before a directory has an identity. */
+const FIRST_FILES = ["VERSION", "pid", "lock-journal", "lock"];
+/** Holds the incarnation of an unused directory. See {@link isUnused}. */
+const UNUSED_MARK = "unused";
+const OURS = new Set([...FIRST_FILES, UNUSED_MARK, MARK_FILE, SUSPECTS_FILE, ...STATE]);
+/** What a node can write before it has met a peer, apart from its identity and the ledger's files. */
+const EARLY_FILES = new Set([
+  LOG,
+  SNAPSHOTS,
+  VOTES,
+  AUDIT,
+  MARK_FILE,
+  SUSPECTS_FILE,
+  "known-tokens",
+  "ledger-peers",
+  "redis.json",
+]);
 
 /**
  * Opens or creates the data directory.
@@ -92,11 +115,8 @@ function openLocked(path: string, options: DataDirectoryOptions): DataDirectory 
   try {
     // A rename just before a crash may not be durable yet. Sync before relying on it.
     syncDirectory(path);
-    const names = readdirSync(path);
-    checkVersion(path, !STATE.some((name) => names.includes(name)));
-    const isNew = !names.includes(LOG) && !names.includes(PEERS_FILE);
-    const fresh = (): DirectoryIdentity => ({ ...options.fresh(), incarnation: options.identity() });
-    let identity = claimIdentity(path, options, isNew ? fresh : undefined);
+    let identity = openIdentity(path, options);
+    let isAbandoned = false;
     const { nodes } = (identity.membership ?? options.fresh().membership)?.facts ?? {};
     const peers = new PeerIncarnations(join(path, PEERS_FILE), nodes);
     const logDirectory = join(path, LOG);
@@ -116,6 +136,9 @@ function openLocked(path: string, options: DataDirectoryOptions): DataDirectory 
       get isAlone() {
         return peers.isAlone;
       },
+      get isUnused() {
+        return isUnused(path);
+      },
       get identity() {
         return identity;
       },
@@ -129,16 +152,86 @@ function openLocked(path: string, options: DataDirectoryOptions): DataDirectory 
         identity = settled;
       },
       knownIncarnation: (replica) => peers.known(replica),
-      rememberIncarnation: (replica, found) => peers.remember(replica, found),
+      rememberIncarnation: (replica, found) => {
+        peers.remember(replica, found);
+        removeDurably(path, [UNUSED_MARK]);
+      },
       rememberAlone: (alone) => peers.rememberAlone(alone),
       knownAddress: (replica) => peers.addressOf(replica),
       rememberAddress: (replica, address) => peers.rememberAddress(replica, address),
-      close: () => lock.release(),
+      abandon: () => void (isAbandoned = true),
+      close: () => {
+        try {
+          if (!isAbandoned || !isUnused(path)) return;
+          clearUnused(path);
+          removeDurably(path, FIRST_FILES);
+        } finally {
+          lock.release();
+        }
+      },
     };
   } catch (error) {
     lock.release();
     throw error;
   }
+}
+
+function openIdentity(path: string, options: DataDirectoryOptions): DirectoryIdentity {
+  checkVersion(path, !STATE.some((name) => existsSync(join(path, name))));
+  // A crash or an earlier release can leave the mark in a directory that is in use.
+  if (!isUnused(path)) removeDurably(path, [UNUSED_MARK]);
+  else if (!hasIdentity(path)) clearUnused(path);
+  else if (options.replacesUnused === true) {
+    // This throws if the directory belongs to another node.
+    claimIdentity(path, options, undefined);
+    clearUnused(path);
+  }
+  const names = readdirSync(path);
+  const fresh = (): DirectoryIdentity => {
+    const identity = { ...options.fresh(), incarnation: options.identity() };
+    const needsPeers = (identity.membership?.voters.length ?? 0) > 1;
+    if (needsPeers && !names.some(isEarlyFile)) writeFileDurably(join(path, UNUSED_MARK), `${identity.incarnation}\n`);
+    return identity;
+  };
+  return claimIdentity(path, options, names.includes(LOG) || names.includes(PEERS_FILE) ? undefined : fresh);
+}
+
+/**
+ * Whether one of several founders created the directory, and has not exchanged a frame with any peer. Such a directory
+ * holds no vote and no entry (rule M1). A missing `peers.json` alone would not prove that, because it can get lost.
+ */
+export function isUnused(path: string): boolean {
+  const mark = join(path, UNUSED_MARK);
+  if (!existsSync(mark) || existsSync(join(path, PEERS_FILE))) return false;
+  try {
+    // The mark does not apply to other data that was copied into the directory.
+    const identity = readFileIfThere(join(path, IDENTITY_FILE));
+    return identity === undefined || decodeIdentity(identity)?.incarnation === Number(readFileIfThere(mark));
+  } catch (error) {
+    throw refuseDirectory(path, error);
+  }
+}
+
+/** Removes the identity first and the mark last, so that the next start completes an interrupted removal. */
+function clearUnused(path: string): void {
+  removeDurably(path, [IDENTITY_FILE]);
+  removeDurably(path, readdirSync(path).filter(isEarlyFile));
+  removeDurably(path, [UNUSED_MARK]);
+}
+
+function isEarlyFile(name: string): boolean {
+  return EARLY_FILES.has(finished(name)) || name.startsWith(LEDGER_FILE);
+}
+
+function removeDurably(path: string, names: readonly string[]): void {
+  const present = names.map((name) => join(path, name)).filter((file) => existsSync(file));
+  for (const file of present) rmSync(file, { recursive: true });
+  if (present.length > 0) syncDirectory(path);
+}
+
+/** The name that a file has once its write is complete. */
+function finished(name: string): string {
+  return name.endsWith(UNFINISHED) ? name.slice(0, -UNFINISHED.length) : name;
 }
 
 /** Whether the directory has belonged to a node before. */
@@ -164,6 +257,7 @@ export function inspectDataDirectory(dataDirectory: string, wanted: WantedIdenti
     refuseForeign(path);
     const names = readdirSync(path);
     if (!STATE.some((name) => names.includes(name))) return undefined;
+    if (isUnused(path) && !hasIdentity(path)) return undefined;
     checkVersion(path, false);
     const identity = claimIdentity(path, wanted, undefined);
     const peers = new PeerIncarnations(join(path, PEERS_FILE), identity.membership?.facts?.nodes);
@@ -208,7 +302,6 @@ export function cutShort(path: string): string {
 function refuseForeign(path: string): void {
   const names = readdirSync(path);
   if (names.includes("VERSION")) return;
-  const finished = (name: string): string => (name.endsWith(UNFINISHED) ? name.slice(0, -UNFINISHED.length) : name);
   if (names.some((name) => finished(name) === UNFINISHED_MARK || name === RECOVERING)) {
     throw new StartError(cutShort(path));
   }

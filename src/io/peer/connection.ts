@@ -17,6 +17,7 @@ export interface ConnectionEvents {
   onRefused(member: PeerMember, refusal: Refusal): void;
   onConnected(member: PeerMember, greeting: Greeting): void;
   onDisconnected(member: PeerMember): void;
+  onUnreachable(member: PeerMember): void;
 }
 
 /** If the peer is known to be up, a dial pending for this long is abandoned: its address is probably stale. */
@@ -232,6 +233,7 @@ export class PeerConnection {
     if (isLasting && !this.hasWarned) this.context.logger.warn(fields, "cannot reach peer");
     else this.context.logger.debug(fields, "dialing peer failed");
     this.hasWarned ||= isLasting;
+    this.events.onUnreachable(this.member);
     this.dialLater();
   }
 

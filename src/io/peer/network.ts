@@ -165,6 +165,7 @@ export class TcpPeerNetwork implements PeerNetwork {
 
   send(peer: ReplicaId, frame: Uint8Array): boolean {
     assert(frame.length <= this.context.bounds.maxFrameBytes, "frame exceeds maxFrameBytes");
+    if (this.options.host.holdsFrames?.() === true) return false;
     return this.connections.get(peer)?.send(frame) ?? false;
   }
 
@@ -355,6 +356,7 @@ export class TcpPeerNetwork implements PeerNetwork {
       this.events?.onConnected(member.replica, nodeFactsOf(greeting));
     },
     onDisconnected: (member) => this.events?.onDisconnected(member.replica),
+    onUnreachable: (member) => this.options.host.onUnreachable?.(member.replica),
   };
 
   private readonly listenerEvents: ListenerEvents = {

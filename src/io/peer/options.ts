@@ -110,7 +110,7 @@ export interface PeerMember {
 export interface PeerHost {
   /** The incarnation under which the replica is known; undefined before the first contact. */
   knownIncarnation(replica: ReplicaId): string | undefined;
-  /** Durable on return (rule M1). Throws on failure, which closes the connection. */
+  /** Durable before a frame passes (rule M1). Throws on failure, which closes the connection. */
   rememberIncarnation(replica: ReplicaId, incarnation: string): void;
   /** The address last passed to {@link rememberAddress}, if any. */
   knownAddress?(replica: ReplicaId): PeerAddress | undefined;
@@ -123,6 +123,10 @@ export interface PeerHost {
    * process must stop after `wiped_node`, `removed_node` and `duplicate_node`.
    */
   onRefused(nodeId: string, code: RefusalCode, sentence: string): void;
+  /** A round of dials through all addresses of the peer has failed. */
+  onUnreachable?(replica: ReplicaId): void;
+  /** While this returns true, handshakes go on but no frame is sent. */
+  holdsFrames?(): boolean;
   /** Reports the queue store of an admitted peer. */
   onQueueStore?(nodeId: string, queueStore: string): void;
   /** Reports the fingerprint of an admitted peer's SQS key. */

@@ -4,6 +4,7 @@ import {
   hasIdentity,
   inspectDataDirectory,
   type InspectedDirectory,
+  isUnused,
   openDataDirectory,
 } from "../../io/disk/data-directory.ts";
 import { type FreshIdentity, SHARD_REPLICAS, type WantedIdentity } from "../../io/disk/directory-identity.ts";
@@ -64,16 +65,17 @@ export class ClusterBootstrap {
     private readonly log: Logger,
     private readonly signal: AbortSignal | undefined,
   ) {
-    const { nodeId, peerAddress, members, join: url } = configuration;
+    const { nodeId, peerAddress, members, join: url, dataDirectory } = configuration;
     this.first = firstConfiguration(members ?? new Map([[nodeId, peerAddress]]));
-    if (url === undefined && replicaOf(this.first, nodeId) === undefined) {
+    if (url === undefined && replicaOf(this.first, nodeId) === undefined && !hasIdentity(dataDirectory)) {
       throw new StartError(`The node ${nodeId} is not among the peers: add it to --peers.`);
     }
   }
 
   /** Whether {@link openDirectory} blocks until the `--join` node answers. */
   get waitsForCluster(): boolean {
-    return this.configuration.join !== undefined && !hasIdentity(this.configuration.dataDirectory);
+    const { dataDirectory, join: url } = this.configuration;
+    return url !== undefined && (!hasIdentity(dataDirectory) || isUnused(dataDirectory));
   }
 
   /** Opens or creates the data directory. A joining node first waits for its cluster. @throws {StartError} */
@@ -84,6 +86,7 @@ export class ClusterBootstrap {
     return openDataDirectory(dataDirectory, {
       ...this.wanted(),
       fresh: () => fresh,
+      replacesUnused: url !== undefined,
       identity: () => systemRandom.identity(),
     });
   }
@@ -140,7 +143,7 @@ export class ClusterBootstrap {
     const { dataDirectory, join: url, nodeId, peerAddress, ledger } = this.configuration;
     const { clusterName = DEFAULT_CLUSTER_NAME } = this.configuration;
     const directory = inspectDataDirectory(dataDirectory, this.wanted());
-    if (directory?.identity.replica !== undefined) {
+    if (directory?.identity.replica !== undefined && !this.waitsForCluster) {
       const { membership, clusterName: name } = directory.identity;
       const members = readMembership(directory.path) ?? membership ?? this.first;
       await this.confirm(directory, members);

@@ -1,5 +1,6 @@
+import type { PeerEvents } from "../../engine/ports.ts";
 import { systemRandom } from "../../io/crypto/random.ts";
-import type { DataDirectory } from "../../io/disk/data-directory.ts";
+import { type DataDirectory, explainFailure } from "../../io/disk/data-directory.ts";
 import { EMBEDDED } from "../../io/peer/handshake.ts";
 import { nodeFactsOf, TcpPeerNetwork } from "../../io/peer/network.ts";
 import type { PeerIdentity } from "../../io/peer/options.ts";
@@ -13,6 +14,7 @@ import { StoreAgreement } from "../queues/store-agreement.ts";
 import type { Logger } from "../running-node.ts";
 import { KeyAgreement } from "../sqs/key.ts";
 import { whileRunning } from "../telemetry/logging.ts";
+import { FirstContact } from "./first-contact.ts";
 import type { NodeFiles } from "./node-files.ts";
 
 /** Handshake rejections that stop this node. */
@@ -36,6 +38,7 @@ export class NodePeers {
   readonly stores: StoreAgreement;
   readonly sqsKeys: KeyAgreement;
   private listensAt: HostPort | undefined;
+  private firstContact: FirstContact | undefined;
 
   constructor(
     private readonly configuration: NodeConfiguration,
@@ -51,8 +54,11 @@ export class NodePeers {
       listen: peerListen,
       tls: owner.files.tls?.forPeers(),
       host: {
-        knownIncarnation: (peer) => directory.knownIncarnation(peer)?.toString(),
-        rememberIncarnation: (peer, incarnation) => directory.rememberIncarnation(peer, Number(incarnation)),
+        knownIncarnation: (peer) =>
+          (directory.knownIncarnation(peer) ?? this.firstContact?.incarnations.get(peer))?.toString(),
+        rememberIncarnation: (peer, incarnation) => this.rememberIncarnation(peer, Number(incarnation)),
+        holdsFrames: () => this.firstContact?.holdsFrames === true,
+        onUnreachable: (peer) => this.firstContact?.onUnreachable(peer),
         rememberAlone: (alone) => directory.rememberAlone(alone),
         knownAddress: (peer) => directory.knownAddress(peer),
         rememberAddress: (peer, address) => this.rememberAddress(peer, address),
@@ -72,6 +78,19 @@ export class NodePeers {
 
   listen(): void {
     this.listensAt = this.network.listen();
+  }
+
+  /** Dials the peers, and accepts their connections. */
+  start(engine: PeerEvents): void {
+    if (this.directory.isUnused) {
+      const { membership, replica } = this.directory.identity;
+      const founders = membership?.voters.filter((voter) => voter !== replica) ?? [];
+      const awaitsAll = this.configuration.awaitsFounders === true;
+      if (awaitsAll)
+        this.owner.log.info({}, "the data directory is new: waiting until every founder accepts this node");
+      this.firstContact = new FirstContact({ founders, awaitsAll, engine, persist: (met) => this.persist(met) });
+    }
+    this.network.start(this.firstContact ?? engine);
   }
 
   facts(): NodeFacts {
@@ -94,6 +113,22 @@ export class NodePeers {
     };
   }
 
+  private rememberIncarnation(peer: ReplicaId, incarnation: number): void {
+    if (this.firstContact?.holdsFrames === true) this.firstContact.incarnations.set(peer, incarnation);
+    else this.directory.rememberIncarnation(peer, incarnation);
+  }
+
+  private persist(incarnations: ReadonlyMap<ReplicaId, number>): boolean {
+    try {
+      for (const [peer, incarnation] of incarnations) this.directory.rememberIncarnation(peer, incarnation);
+      return true;
+    } catch (error) {
+      if (!(error instanceof Error)) throw error;
+      this.owner.fail(explainFailure(this.directory.path, error));
+      return false;
+    }
+  }
+
   private rememberAddress(peer: ReplicaId, address: HostPort | undefined): void {
     if ((this.owner.control()?.machine.featureLevel ?? 0) < CORRECTIONS_LEVEL) return;
     try {
@@ -113,11 +148,14 @@ export class NodePeers {
     this.owner.log.error({ peer, code }, sentence);
     if (STOPPING.has(code) || (code === "wrong_cluster" && !this.hasJoined())) {
       const remedy = code === "wrong_cluster" ? ` If ${peer} was restored, start with an empty --data and --join.` : "";
+      this.firstContact?.onRefused();
+      this.directory.abandon();
       this.owner.fail(new StartError(`${peer} refused this node: ${sentence}.${remedy}`));
     }
   }
 
   private hasJoined(): boolean {
+    if (this.firstContact?.isKnown === true) return true;
     const replicas = [...(this.owner.control()?.followMembers().replicas.keys() ?? [])];
     return replicas.some((replica) => this.directory.knownIncarnation(replica) !== undefined);
   }

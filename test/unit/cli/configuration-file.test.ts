@@ -69,6 +69,7 @@ describe("a configuration file", () => {
       ]),
       dataDirectory: "elsewhere",
       security: { peerTls: "off", clientTls: "off", tokens: "off" },
+      awaitsFounders: false,
       idleSeconds: 240,
       memoryMib: 0,
       metricsQueues: 100,

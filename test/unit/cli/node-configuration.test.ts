@@ -32,6 +32,7 @@ describe("a node's configuration", () => {
       dataDirectory: ".mufakat/node1",
       cache: { maxEntries: 1_000_000, maxBytes: 128 * 1024 * 1024 },
       security: { peerTls: "off", clientTls: "off", tokens: "off" },
+      awaitsFounders: false,
       idleSeconds: 240,
       memoryMib: 0,
       metricsQueues: 100,

@@ -146,6 +146,35 @@ describe("openDataDirectory", () => {
     again.close();
   });
 
+  test("removes only its own files from an abandoned directory", () => {
+    using temporary = temporaryDirectory();
+    const path = opened(temporary.path);
+    for (const name of [".hidden", "notes"]) writeFileSync(join(path, name), "");
+    const directory = openDataDirectory(path, IDENTITY);
+    directory.abandon();
+    directory.close();
+    expect(readdirSync(path).toSorted()).toEqual([".hidden", "notes"]);
+  });
+
+  // Rule M1.
+  test.each([
+    ["has lost peers.json", undefined, false],
+    ["still has its mark", "4242", true],
+    ["has the mark of another directory", "7", false],
+  ])("never empties a directory that has met a peer and %s", (_, mark, hasPeers) => {
+    using temporary = temporaryDirectory();
+    const { path } = temporary;
+    const used = openDataDirectory(path, IDENTITY);
+    used.rememberIncarnation(2, 7);
+    used.close();
+    if (mark !== undefined) writeFileSync(join(path, "unused"), mark);
+    if (!hasPeers) rmSync(join(path, "peers.json"));
+    const again = openDataDirectory(path, { ...IDENTITY, identity: () => 1, replacesUnused: true });
+    again.abandon();
+    again.close();
+    expect(readFileSync(join(path, "identity.json"), "utf8")).toContain("4242");
+  });
+
   test("finishes a directory whose creation was interrupted", () => {
     using temporary = temporaryDirectory();
     const late = ["snapshots", "votes", "wal"];
@@ -271,7 +300,7 @@ describe("openDataDirectory refuses in one sentence", () => {
   test.each(["VERSION", "identity.json"])("a directory with a log whose %s is missing", (name) => {
     using temporary = temporaryDirectory();
     const path = opened(temporary.path);
-    rmSync(join(path, name));
+    for (const file of [name, "unused"]) rmSync(join(path, file));
     expect(refusal(path)).toContain(`${name} is missing`);
   });
 

@@ -37,6 +37,7 @@ function bootstrap(flags: NodeFlags): ClusterBootstrap {
 async function begun(flags: NodeFlags = {}): Promise<string> {
   const data = join(temporary.path, `d${++directories}`);
   const directory = await bootstrap({ ...flags, data }).openDirectory();
+  if (directory.isUnused) directory.rememberIncarnation(3, 33);
   directory.close();
   return data;
 }

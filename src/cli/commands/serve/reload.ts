@@ -7,6 +7,7 @@ import { TextError } from "../../../text/decode.ts";
 import { readFileWithin } from "../../../text/read-file.ts";
 import { kebabCase } from "../../../settings/setting.ts";
 import { nodeSettings } from "../../../settings/definitions.ts";
+import { findSecrets } from "../../../settings/ledger.ts";
 import type { CheckedConfiguration } from "../../../settings/node-configuration.ts";
 import type { AdjustableLogger } from "./log.ts";
 import type { NodeSettings } from "../../../settings/settings.ts";
@@ -32,7 +33,7 @@ export class Reloader {
     const { tokens = "off", accessFile, sqsKeyFile } = configuration.security ?? {};
     const paths = {
       genesis: settings.find("genesis")?.text,
-      secrets: settings.find("secrets")?.text,
+      secrets: findSecrets(settings)?.path,
       access: tokens === "off" ? undefined : accessFile,
       "sqs-key": tokens === "off" ? undefined : sqsKeyFile,
     };

@@ -70,6 +70,8 @@ export type PeerMessage =
   | ShardMessage
   | CutMessage
   | StopMessage
+  /** The sender can parse a `stop`, although it holds a lower level. Any release may receive this: see `KNOWS_STOP`. */
+  | { readonly type: "knowsStop" }
   /** Asks or tells what a node could add to a backup besides the groups. The receiver must support `MOMENT_LEVEL`. */
   | { readonly type: "holdings"; readonly payload: Uint8Array }
   /** PBFT traffic (`src/pbft/frames.ts`). The receiver must support `LEDGER_LEVEL`. */
@@ -104,6 +106,7 @@ const componentTypes = [
   "validator",
   "holdings",
   "stop",
+  "knowsStop",
 ] as const;
 const componentTypeSet: ReadonlySet<PeerMessage["type"]> = new Set(componentTypes);
 
@@ -138,6 +141,7 @@ const routineTypes: ReadonlySet<PeerMessage["type"]> = new Set([
   "shardReport",
   "inSync",
   "stop",
+  "knowsStop",
 ]);
 
 /** The group that a message concerns, or undefined for a node-level message. */
@@ -174,6 +178,11 @@ const ADD_NODE = 0;
 const REMOVE_REPLICA = 1;
 const REMOVE_LOST = 2;
 const ACCEPT_LOSS = 3;
+/**
+ * A `knowsStop` travels as a refused transfer in a group that cannot exist, which earlier releases parse and ignore. It
+ * cannot be gated by level, because a peer that holds a level looks like an earlier release.
+ */
+const KNOWS_STOP = { type: "transferRefused", group: 0x53544f50, id: 0, reason: transferRefusals[0] } as const;
 
 export function writePeerMessage(writer: ByteWriter, message: PeerMessage): void {
   switch (message.type) {
@@ -183,8 +192,7 @@ export function writePeerMessage(writer: ByteWriter, message: PeerMessage): void
     case "proposals":
       writer.u8(PROPOSALS);
       writer.varint(message.group);
-      writeProposals(writer, message.proposals);
-      return;
+      return writeProposals(writer, message.proposals);
     case "refused":
       return writeRefusal(writer, message);
     case "readRequest":
@@ -205,8 +213,7 @@ export function writePeerMessage(writer: ByteWriter, message: PeerMessage): void
       writeHead(writer, MEMBERSHIP_REQUEST, message);
       writer.varint(message.term);
       writer.varint(message.triedFrom);
-      writeChange(writer, message.change);
-      return;
+      return writeChange(writer, message.change);
     case "membershipReply":
       writeHead(writer, MEMBERSHIP_REPLY, message);
       writer.varint(message.term);
@@ -239,6 +246,8 @@ export function writePeerMessage(writer: ByteWriter, message: PeerMessage): void
     case "stop":
       writer.u8(STOP);
       return writeStopMessage(writer, message);
+    case "knowsStop":
+      return writePeerMessage(writer, KNOWS_STOP);
     case "stateHash":
       return writeStateHash(writer, message);
     default:
@@ -348,12 +357,7 @@ function readPeerMessage(reader: ByteReader): PeerMessage {
     case TRANSFER_REQUEST:
       return { type: "transferRequest", group: reader.varint(), id: reader.varint(), to: reader.varint() };
     case TRANSFER_REFUSED:
-      return {
-        type: "transferRefused",
-        group: reader.varint(),
-        id: reader.varint(),
-        reason: readOneOf(reader, transferRefusals),
-      };
+      return readTransferRefused(reader);
     case MEMBERSHIP_REQUEST: {
       const to = { group: reader.varint(), id: reader.varint(), term: reader.varint(), triedFrom: reader.varint() };
       return { type: "membershipRequest", ...to, change: readChange(reader) };
@@ -399,6 +403,11 @@ function readPeerMessage(reader: ByteReader): PeerMessage {
       return message;
     }
   }
+}
+
+function readTransferRefused(reader: ByteReader): PeerMessage {
+  const fields = { group: reader.varint(), id: reader.varint(), reason: readOneOf(reader, transferRefusals) };
+  return fields.group === KNOWS_STOP.group ? { type: "knowsStop" } : { type: "transferRefused", ...fields };
 }
 
 function readStateHash(reader: ByteReader): PeerMessage {

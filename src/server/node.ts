@@ -7,7 +7,6 @@ import { SHARD_REPLICAS } from "../io/disk/directory-identity.ts";
 import { EventLoopTurns } from "../io/turns.ts";
 import type { HostPort } from "../text/addresses.ts";
 import { assert } from "../kernel/assert.ts";
-import { MOMENT_LEVEL } from "../kernel/feature-level.ts";
 import type { Configuration, GroupId, ReplicaId } from "../raft/types.ts";
 import type { CreateApplication } from "./application.ts";
 import { EngineControlGroup } from "./cluster/engine-control-group.ts";
@@ -166,8 +165,7 @@ class Node implements RunningNode {
     const open = () => runWithPauses(subsystems.open(context), signal);
     // The subsystems close before the stores that they open, also after a failed start.
     const opened = await explaining(directory, open).finally(() => onClose(() => subsystems.close()));
-    const understands = (peer: ReplicaId): boolean => engine.features.knows(peer, MOMENT_LEVEL);
-    const stopWait = subsystems.add(new StopWait(context, { ledger: opened.ledger.service?.host, understands }));
+    const stopWait = subsystems.add(new StopWait(context, opened.ledger.service?.host));
     const app = this.parts.createApp(applicationOptions(context, subsystems, opened, { files, peers, tracer }));
 
     this.started = { directory, peers, http, groups, group, monitor: opened.dashboard.monitor, stopWait };

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { rmSync } from "node:fs";
 import { call, success } from "../support/cluster/node-client.ts";
-import { type ClusterOptions, ProcessCluster } from "../support/cluster/process-cluster.ts";
+import { type ClusterOptions, ProcessCluster, SLOW_HEARTBEATS } from "../support/cluster/process-cluster.ts";
 import { eventually } from "../support/eventually.ts";
 import { executableOf, hasHistory, releases } from "../support/releases/releases.ts";
 
@@ -98,8 +98,15 @@ test("of two nodes that are told together one stops, the other follows when it i
 });
 
 test("five nodes that are told together all stop", async () => {
-  await using cluster = await start({ size: 5 });
+  await using cluster = await start({ size: 5, flags: SLOW_HEARTBEATS });
   expect(await Promise.all(cluster.ids.map((id) => cluster.stop(id)))).toEqual([0, 0, 0, 0, 0]);
+});
+
+test("nodes that hold the level of 0.3.0 also stop together", async () => {
+  await using cluster = await start({ flags: ["--hold-level", "13"] });
+  await beginWait(cluster);
+  cluster.signal("node2", "SIGTERM");
+  for (const id of ["node2", "node3"]) await exits(cluster, id, ALL);
 });
 
 test("a stalling peer and a second SIGTERM do not end the wait, but SIGINT does", async () => {
@@ -122,11 +129,11 @@ test("the wait ends when its time has run out", async () => {
   await exits(cluster, "node3", "--stop-wait has run out");
 });
 
-test("the wait lasts through a replacement, until the new node votes in every group", async () => {
+test.concurrent("the wait lasts through a replacement, until the new node votes in every group", async () => {
   await using cluster = await start();
   await beginWait(cluster);
   success(await call("POST", `${cluster.url("node2")}/cluster/nodes`, { body: { node_id: "node1", replace: true } }));
-  await keepsWaiting(cluster, "node3", 6);
+  await keepsWaiting(cluster, "node3", 11);
   rmSync(cluster.node("node1").dataDirectory, { recursive: true });
   cluster.startNode("node1", { "--join": cluster.url("node2") });
   await exits(cluster, "node3", SPARE);
@@ -135,7 +142,7 @@ test("the wait lasts through a replacement, until the new node votes in every gr
   expect(await countFailedCalls(cluster, "node2")).toBe(0);
 });
 
-test("the wait ends after the missing node is removed", async () => {
+test.concurrent("the wait ends after the missing node is removed", async () => {
   await using cluster = await start();
   await beginWait(cluster);
   success(await call("DELETE", `${cluster.url("node2")}/cluster/nodes/node1`));
@@ -143,7 +150,7 @@ test("the wait ends after the missing node is removed", async () => {
 });
 
 test("a validator waits while only the ledger needs it", async () => {
-  await using cluster = await start({ size: 5, ledger: true, flags: ["--queue-replicas", "5"] });
+  await using cluster = await start({ size: 5, ledger: true, flags: [...SLOW_HEARTBEATS, "--queue-replicas", "5"] });
   const isPlaced = async (): Promise<boolean> => {
     const { groups } = success(
       await call<{ groups: { voters: string[] }[] }>("GET", `${cluster.url("node3")}/cluster`),
@@ -160,13 +167,13 @@ test("a validator waits while only the ledger needs it", async () => {
 
 test.skipIf(!hasHistory())("among nodes of 0.3.0, a node waits only while one of them is down", async () => {
   await using cluster = await ProcessCluster.start({ size: 3, startOnly: [] });
-  cluster.startNode("node3", { "--stop-wait": "600" });
+  cluster.startNode("node3", { "--stop-wait": "600", "--hold-level": "13" });
   cluster.program = [executableOf(releases[2]!)];
   for (const id of ["node1", "node2"]) cluster.startNode(id);
   await cluster.leader();
   await beginWait(cluster);
   expect(await countFailedCalls(cluster, "node2")).toBe(0);
-  expect(cluster.node("node2").output).not.toMatch(/malformed/);
+  expect(cluster.node("node2").output).not.toContain("bad frame");
   cluster.startNode("node1");
   await exits(cluster, "node3", SPARE);
 });

@@ -1,4 +1,4 @@
-import { CORRECTIONS_LEVEL, FIRST_FEATURE_LEVEL } from "../../kernel/feature-level.ts";
+import { CORRECTIONS_LEVEL, FIRST_FEATURE_LEVEL, MOMENT_LEVEL } from "../../kernel/feature-level.ts";
 import { majority } from "../../raft/quorum.ts";
 import type { GroupId, ReplicaId } from "../../raft/types.ts";
 import type { AnyGroup } from "../consensus/group-host.ts";
@@ -14,58 +14,62 @@ const FRESH_MS = 2_000;
 /** The smallest cluster that survives a stop. */
 const TOLERANT_SIZE = 3;
 /** `cluster replace` removes a member and then adds one. For this long, a removal may be that first step. */
-const REPLACE_GAP_MS = 5_000;
+const REPLACE_GAP_MS = 10_000;
 
 interface Progress {
   readonly atMs: number;
   readonly commitIndexes: readonly number[];
 }
 
-export interface StopPorts {
-  readonly ledger: LedgerHost | undefined;
-  /** Whether the peer's release can parse a {@link StopMessage}. */
-  understands(peer: ReplicaId): boolean;
-  /** Called after each message from a peer. */
-  heard(): void;
-}
-
 /**
- * Exchanges stop phases with the peers, and gathers the facts for `decideStop`. No message is sent until a node stops.
+ * Exchanges stop phases with the peers, and gathers the facts for `decideStop`.
  *
  * A waiting node counts only on peers that have answered it. Such a peer knows of this stop before it decides its own.
  */
-export class StopWatch implements LoopComponent<"stop"> {
-  readonly messageTypes = ["stop"] as const;
+export class StopWatch implements LoopComponent<"stop" | "knowsStop"> {
+  readonly messageTypes = ["stop", "knowsStop"] as const;
   phase: StopPhase = "running";
   private readonly phases = new Map<ReplicaId, StopPhase>();
   private readonly answers = new Map<ReplicaId, Progress>();
   /** This node's progress at each announcement of the last `FRESH_MS`, oldest first. */
   private history: readonly Progress[] = [];
   private readonly workedAtMs = new Map<GroupId | "ledger", number>();
+  /** When each peer last showed that it can parse a {@link StopMessage}. */
+  private readonly introducedAtMs = new Map<ReplicaId, number>();
   private tolerantAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(
     private readonly engine: Engine,
-    private readonly ports: StopPorts,
+    private readonly ledger: LedgerHost | undefined,
+    /** Called when a peer has told its phase. */
+    private readonly heard: () => void,
   ) {}
 
   /** The peer may be a new process. */
   connected(peer: ReplicaId): void {
     this.phases.delete(peer);
     this.answers.delete(peer);
+    this.introduce(peer);
   }
 
-  receive(peer: ReplicaId, { phase, isAnswer, commitIndexes }: StopMessage): void {
-    if (phase !== "running") this.phases.set(peer, phase);
-    if (isAnswer) this.answers.set(peer, { atMs: this.engine.nowMs(), commitIndexes });
+  disconnected(peer: ReplicaId): void {
+    this.introducedAtMs.delete(peer);
+  }
+
+  receive(peer: ReplicaId, message: StopMessage | { readonly type: "knowsStop" }): void {
+    const atMs = this.engine.nowMs();
+    this.introducedAtMs.set(peer, atMs);
+    if (message.type === "knowsStop") return;
+    this.phases.set(peer, message.phase);
+    if (message.isAnswer) this.answers.set(peer, { atMs, commitIndexes: message.commitIndexes });
     else this.engine.send(peer, this.message(true));
-    this.ports.heard();
+    this.heard();
   }
 
-  /** Call about once a second, also before a stop, because the signal may arrive in the middle of a replacement. */
-  noteClusterSize(): void {
-    const { voters = [], learners = [] } = this.engine.group(CONTROL_GROUP)?.raft.configuration ?? {};
-    if (voters.length + learners.length >= TOLERANT_SIZE) this.tolerantAtMs = this.engine.nowMs();
+  /** Call once a second, also before a stop, because the signal may arrive in the middle of a replacement. */
+  refresh(): void {
+    this.noteClusterSize();
+    for (const peer of this.engine.peers()) if (this.engine.isConnected(peer)) this.introduce(peer);
   }
 
   /** Enters the phase, and asks the peers for theirs. A waiting node repeats this. */
@@ -75,7 +79,7 @@ export class StopWatch implements LoopComponent<"stop"> {
     const message = this.message(false);
     const progress = { atMs: engine.nowMs(), commitIndexes: message.commitIndexes };
     this.history = [...this.history.filter(({ atMs }) => this.isFresh(atMs)), progress];
-    for (const peer of engine.peers()) if (this.ports.understands(peer)) engine.send(peer, message);
+    for (const peer of engine.peers()) if (this.understands(peer)) engine.send(peer, message);
     engine.wakeComponents();
   }
 
@@ -88,6 +92,20 @@ export class StopWatch implements LoopComponent<"stop"> {
       peers: new Map(members.filter((peer) => peer !== engine.self).map((peer) => [peer, this.observe(peer)])),
       quorums: [...engine.allGroups().flatMap((group) => this.groupQuorums(group)), ...this.ledgerQuorums()],
     };
+  }
+
+  private noteClusterSize(): void {
+    const { voters = [], learners = [] } = this.engine.group(CONTROL_GROUP)?.raft.configuration ?? {};
+    if (voters.length + learners.length >= TOLERANT_SIZE) this.tolerantAtMs = this.engine.nowMs();
+  }
+
+  /** Otherwise the last two nodes of a cluster with `--hold-level` would not learn that both are stopping. */
+  private introduce(peer: ReplicaId): void {
+    if (this.engine.features.announced < MOMENT_LEVEL) this.engine.send(peer, { type: "knowsStop" });
+  }
+
+  private understands(peer: ReplicaId): boolean {
+    return this.engine.features.knows(peer, MOMENT_LEVEL) || this.isFresh(this.introducedAtMs.get(peer));
   }
 
   private message(isAnswer: boolean): StopMessage {
@@ -121,7 +139,7 @@ export class StopWatch implements LoopComponent<"stop"> {
   }
 
   private ledgerQuorums(): StopQuorum[] {
-    const { ledger } = this.ports;
+    const { ledger } = this;
     if (ledger?.signs !== true) return [];
     const needed = ledger.term.validators.quorum;
     const signers = ledger.peers.possibleSigners;
@@ -141,7 +159,7 @@ export class StopWatch implements LoopComponent<"stop"> {
   /** An earlier release does not answer, but it reports its disk and its feature level every second. */
   private responds(peer: ReplicaId): boolean {
     const { engine } = this;
-    if (this.ports.understands(peer)) return this.isFresh(this.answers.get(peer)?.atMs ?? Number.NEGATIVE_INFINITY);
+    if (this.understands(peer)) return this.isFresh(this.answers.get(peer)?.atMs);
     return engine.features.knows(peer, FIRST_FEATURE_LEVEL) && this.isFresh(engine.heardAtMs(peer));
   }
 
@@ -157,7 +175,7 @@ export class StopWatch implements LoopComponent<"stop"> {
     return shards.replicationOf(group).inSync?.includes(peer) ?? (raft.leader !== 0 && !isReported);
   }
 
-  private isFresh(atMs: number): boolean {
-    return this.engine.nowMs() - atMs < FRESH_MS;
+  private isFresh(atMs: number | undefined): boolean {
+    return atMs !== undefined && this.engine.nowMs() - atMs < FRESH_MS;
   }
 }

@@ -1,5 +1,6 @@
+import type { LedgerHost } from "../../engine/ledger/ledger-host.ts";
 import { decideStop, type StopDecision } from "../../engine/stopping/stop-decision.ts";
-import { type StopPorts, StopWatch } from "../../engine/stopping/stop-watch.ts";
+import { StopWatch } from "../../engine/stopping/stop-watch.ts";
 import type { NodeContext, Subsystem } from "../subsystem.ts";
 import type { SubsystemMetrics } from "../telemetry/metrics.ts";
 
@@ -17,7 +18,7 @@ interface Wait {
 /** Delays a stop that would cost a majority (`--stop-wait`). Every node has one, because it also answers the peers. */
 export class StopWait implements Subsystem {
   readonly tickMs = 1_000;
-  readonly tick = (): void => this.watch.noteClusterSize();
+  readonly tick = (): void => this.watch.refresh();
   readonly metrics: SubsystemMetrics = {
     text: (page) => {
       const seconds = this.wait === undefined ? 0 : (this.context.engine.nowMs() - this.wait.startedMs) / 1000;
@@ -31,9 +32,9 @@ export class StopWait implements Subsystem {
 
   constructor(
     private readonly context: Pick<NodeContext, "engine" | "group" | "clock" | "log">,
-    ports: Omit<StopPorts, "heard">,
+    ledger: LedgerHost | undefined,
   ) {
-    this.watch = new StopWatch(context.engine, { ...ports, heard: () => this.decide() });
+    this.watch = new StopWatch(context.engine, ledger, () => this.decide());
     context.engine.addComponent(this.watch);
   }
 

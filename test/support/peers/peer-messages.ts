@@ -94,6 +94,7 @@ export const peerMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
     isAnswer: fc.boolean(),
     commitIndexes: fc.array(whole, { maxLength: 9 }),
   }),
+  fc.record({ type: fc.constant("knowsStop" as const) }),
   fc.record({ type: fc.constant("features" as const), level: whole }),
   fc.record({ type: fc.constant("memoryShort" as const), holders: fc.string() }, { requiredKeys: ["type"] }),
   fc.record({ type: fc.constant("disk" as const), state: fc.constantFrom(...diskStates), medianSyncUs: whole }),

@@ -147,7 +147,10 @@ export class Shards implements ShardPolicy {
     const known = this.leaderOutside(shard);
     if (known === undefined) return undefined;
     const leader = this.health.isLeaderless(shard.group, this.services.nowMs()) ? 0 : known.leader;
-    return { term: known.term, leader, configuration: this.reports.newestOf(shard) };
+    const newest = this.reports.newestOf(shard);
+    // A joined node's empty configuration has the same index as that of a shard that has never moved.
+    const told = newest.voters.length === 0 ? this.reports.toldOf(shard.group)?.configuration : undefined;
+    return { term: known.term, leader, configuration: told ?? newest };
   }
 
   /** Whether the group marks a replica as leaving before removing it, so that the shards remove it first (rule R6). */

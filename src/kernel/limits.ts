@@ -428,6 +428,8 @@ export const limits = {
    * Nodes per cluster and replicas per group, including learners. A replaced node leaves before its successor joins.
    */
   maxNodes: 7,
+  /** Requests that a node is passing on to other members because of `Mufakat-Relay-To`. */
+  maxRelayedRequests: 32,
   maxReplicas: 7,
   /** Groups per cluster, excluding the control group. */
   maxShards: 64,

@@ -219,6 +219,7 @@ export const documentedLimits: Readonly<Record<string, Rows>> = {
       "connections whose required token is not accepted yet",
       `${REFUSED}, then close 4429, for the oldest one of the busiest address`,
     ],
+    maxRelayedRequests: ["requests that one node is relaying to others", REFUSED],
     maxPendingRequests: ["requests under way, a tenth of them reserved", REFUSED],
     maxIntakeWaitMs: ["time that a large HTTP request waits for [memory](../operating/memory.md)", REFUSED],
     maxPauseMs: [

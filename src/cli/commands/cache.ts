@@ -4,9 +4,8 @@ import { isJsonType } from "../../api/cache/content.ts";
 import { deleteEntry, writeContent } from "../../api/cache/entries.ts";
 import type { Output } from "../../client/operations.ts";
 import { callNode, type NodeTarget } from "../../server/outgoing/node-client.ts";
-import { firstNode } from "../support/cluster/choose-node.ts";
 import { CliError, type CliErrorCode, errorText } from "../support/cli-error.ts";
-import { memberTarget } from "../support/cluster/cluster-client.ts";
+import { surveyCluster } from "../support/cluster/survey.ts";
 import { exitCode } from "../support/exit-code.ts";
 import { defaultedFlag, fieldFlag, numberFlag, secondsBetween, textFlag } from "../support/definition/flags.ts";
 import { jsonOf, readAll } from "../support/streams/input.ts";
@@ -178,11 +177,11 @@ const statsCommand = clientCommand({
       "have delayed a write are named below the table.",
   ],
   async run(context) {
-    const { node: first, status: cluster } = await firstNode(context.target());
-    const asked = cluster.members.map(async (member) => {
-      const at = memberTarget(first, cluster, member);
+    const { members, answering } = await surveyCluster(context.target());
+    const asked = members.map(async ({ member }) => {
+      const at = answering.find(({ status }) => status.node_id === member.node_id)?.node;
       const statistics = at === undefined ? undefined : await fetchStatistics(at);
-      // A guessed address may belong to a different node.
+      // A load balancer may have chosen another node this time.
       return { node: member.node_id, statistics: statistics?.node === member.node_id ? statistics : undefined };
     });
     const nodes = await Promise.all(asked);

@@ -10,6 +10,7 @@ import { submitChange } from "../support/cluster/cluster-client.ts";
 import { exitCode } from "../support/exit-code.ts";
 import { fieldParser, optionalFlag, switchFlag } from "../support/definition/flags.ts";
 import { plain } from "../support/streams/output.ts";
+import { joinUrl } from "./cluster/join-url.ts";
 import { validatorWarning } from "./cluster/validator-warning.ts";
 import { clientCommand } from "../support/definition/client-command.ts";
 
@@ -38,7 +39,7 @@ const clusterAddCommand = clientCommand({
     const text =
       status === "unchanged"
         ? plain`${id} was already added as replica ${replica}`
-        : plain`${id} was added as replica ${replica}: start it with --join ${target.url} and an empty --data`;
+        : plain`${id} was added as replica ${replica}: start it with --join ${await joinUrl(target)} and an empty --data`;
     context.print(added, `${text}\n`);
   },
 });
@@ -88,7 +89,7 @@ const clusterReplaceCommand = clientCommand({
     });
     context.process.stderr.write(warning);
     const { node_id: id, replica } = replaced;
-    const text = plain`${id} can rejoin as replica ${replica}: start it with --join ${target.url} and an empty --data`;
+    const text = plain`${id} can rejoin as replica ${replica}: start it with --join ${await joinUrl(target)} and an empty --data`;
     context.print(replaced, `${text}\n`);
   },
 });

@@ -25,8 +25,8 @@ import { parseHostPort, parsePeers } from "../../settings/addresses.ts";
 import { checkWorkingDirectory } from "../../settings/working-directory.ts";
 import { shellWord } from "../../text/shell-word.ts";
 import { CliError } from "../support/cli-error.ts";
-import { chooseNode } from "../support/cluster/choose-node.ts";
-import { callCluster, type ClusterStatus, queryStatus } from "../support/cluster/cluster-client.ts";
+import { callCluster, type ClusterStatus } from "../support/cluster/cluster-client.ts";
+import { surveyCluster } from "../support/cluster/survey.ts";
 import { clientCommand } from "../support/definition/client-command.ts";
 import { optionalFlag, textFlag } from "../support/definition/flags.ts";
 import { printable } from "../support/streams/output.ts";
@@ -64,15 +64,15 @@ export const continueCommand = clientCommand({
     if (operator.publicKey.toHex() !== genesis.operatorKey.toHex()) {
       throw new CliError("configuration", `${operatorFile} is not the operator's key of ${join(dir, GENESIS_FILE)}.`);
     }
-    const first = await chooseNode(context.target());
-    const cluster = await queryStatus(first, STATUS_MS);
+    const survey = await surveyCluster(context.target(), STATUS_MS);
+    const cluster = survey.asked;
     if ((cluster.feature_level?.current ?? 0) < CONTINUITY_LEVEL) {
       throw new CliError(
         "refused",
         `this needs feature level ${CONTINUITY_LEVEL}: upgrade all nodes, and remove --hold-level.`,
       );
     }
-    const answers = await validatorsOf(first, cluster);
+    const answers = await validatorsOf(survey);
     const { source, successors, absent } = closedLedger(answers, cluster, genesis);
     const nodes = context.flags.nodes ?? addressesOf(successors, cluster, genesis);
     if (!nodes.has(source.status.node_id)) {

@@ -3,6 +3,7 @@ import { firstTermOf, generationOf } from "../../raft/group-generation.ts";
 import { limits } from "../../kernel/limits.ts";
 import { CliError } from "../support/cli-error.ts";
 import { type ClusterStatus, START_ADVICE } from "../support/cluster/cluster-client.ts";
+import { queryLedgers } from "../support/cluster/find-ledger.ts";
 import { type MemberAnswer, type Survey, surveyCluster, witnessesOf } from "../support/cluster/survey.ts";
 import { integerBetween, optionalFlag, secondsBetween } from "../support/definition/flags.ts";
 import { usesColour } from "../context.ts";
@@ -12,7 +13,7 @@ import { backupText } from "./status/backup.ts";
 import { validatorsText } from "./status/ledger.ts";
 import { featureLevelOf, modesText, type NodeModes } from "./status/modes.ts";
 import { redisText } from "./status/redis.ts";
-import { countSpareNodes, queryLedgers, type SpareNodes, spareNodesText } from "./status/spare-nodes.ts";
+import { countSpareNodes, type SpareNodes, spareNodesText } from "./status/spare-nodes.ts";
 import { type OutsideReport, type TlsReport, tlsText } from "./status/tls.ts";
 import { waitForCluster } from "./status/wait.ts";
 import { clientCommand } from "../support/definition/client-command.ts";
@@ -25,7 +26,9 @@ interface NodeRow extends NodeModes {
   readonly membership: "voter" | "learner" | "leaving";
   /** The node answered, or another node has a connection to it. */
   readonly up: boolean;
-  /** The nodes that have a connection to it. Empty if it answered itself. */
+  /** It answered this command directly. */
+  readonly reachable: boolean;
+  /** The node that relayed its answer, or else those that have a connection to it. Empty if it is reachable. */
   readonly seen_through: readonly string[];
   /** Why the node did not answer. */
   readonly error: Pick<CliError, "code" | "message"> | null;
@@ -59,7 +62,7 @@ export const statusCommand = clientCommand({
   brief: "Show the state of every node and shard",
   details: [
     "Asks the nodes at --url, and the other members at their advertised addresses. A member that does not answer " +
-      "counts as up if another node has a connection to it, so one port forward is enough. " +
+      "is asked through the first node, and counts as up if another node has a connection to it, so one port forward is enough. " +
       "If a member's client address is not known yet, tries " +
       "its peer port minus 1000. A learner does not vote yet; a leaving node's removal is not yet committed; a " +
       "stopped node serves nothing. Below the table it shows why a node has stopped or is unreachable, the " +
@@ -101,9 +104,10 @@ export const statusCommand = clientCommand({
     const leader = asked.groups[0]?.leader ?? null;
     const nodes = survey.members.map((member) => row(member, survey));
     const statuses = survey.answering.map(({ status }) => status);
-    const answering = survey.answering.map(({ node }) => node);
+    const reporting = nodes.filter(({ version }) => version !== null);
     const shards = shardsOf(statuses);
-    const ledgers = await queryLedgers(answering);
+    const ledgerNodes = await queryLedgers(survey);
+    const ledgers = ledgerNodes.map(({ ledger }) => ledger);
     const spare = countSpareNodes(statuses, ledgers);
     const colour = usesColour(context.process.stdout, context.environment);
     context.process.stdout.write(
@@ -111,14 +115,14 @@ export const statusCommand = clientCommand({
         ? statusJson(asked, leader, nodes, shards, spare)
         : statusText(asked, leader, nodes, colour) +
             spareNodesText(spare, ledgers) +
-            modesText(nodes) +
-            (await validatorsText(answering)) +
-            tlsText(nodes, Date.now()) +
+            modesText(reporting) +
+            (await validatorsText(ledgerNodes.map(({ node }) => node))) +
+            tlsText(reporting, Date.now()) +
             redisText(nodes) +
             backupText(asked.last_backup_at_ms, Date.now()) +
             shards.map((shard) => shardText(shard, statuses)).join(""),
     );
-    const isServed = leader !== null && nodes.some((node) => node.reachable && node.stopped === null);
+    const isServed = leader !== null && reporting.some((node) => node.stopped === null);
     context.process.exitCode = isServed ? exitCode.ok : exitCode.failure;
   },
 });
@@ -129,11 +133,12 @@ function hostPortOf(url: string): string {
   return `${hostname}:${port || (protocol === "https:" ? 443 : 80)}`;
 }
 
-function row({ member, node, answer }: MemberAnswer, survey: Survey): NodeRow {
+function row({ member, node, answer, relayed }: MemberAnswer, survey: Survey): NodeRow {
   const { node_id: nodeId, peer_address, role: membership } = member;
-  const status = answer instanceof CliError ? undefined : answer;
+  const reachable = !(answer instanceof CliError);
+  const status = answer instanceof CliError ? relayed?.status : answer;
   const group = status?.groups[0];
-  const witnesses = status === undefined ? witnessesOf(survey, nodeId) : [];
+  const witnesses = reachable ? [] : relayed === undefined ? witnessesOf(survey, nodeId) : [survey.asked.node_id];
   const isSeen = witnesses.length > 0;
   const seenRole = member.is_leader ? "leader" : membership === "learner" ? "learner" : "follower";
   return {
@@ -141,8 +146,8 @@ function row({ member, node, answer }: MemberAnswer, survey: Survey): NodeRow {
     address: node === undefined ? "unknown" : hostPortOf(node.url),
     peer_address,
     membership,
-    up: status !== undefined || isSeen,
-    reachable: status !== undefined,
+    up: reachable || isSeen,
+    reachable,
     seen_through: witnesses,
     error:
       answer instanceof CliError

@@ -27,7 +27,12 @@ export type DialMember = <Answer>(
 
 export const dialPlainly: DialMember = (url, attempt) => attempt(url, undefined);
 
+/** Releases before 0.4.0 ignore this header, and answer for themselves. */
+export const RELAY_HEADER = "mufakat-relay-to";
+
 interface Dialing extends Credentials {
+  /** The member to which the node should pass the request on. */
+  readonly relayTo?: string | undefined;
   /** By default each request has its own connection, so a node that is down gives a definite failure. */
   readonly agent?: Agent;
   /** False accepts any certificate. Never combine it with a token. */
@@ -43,7 +48,7 @@ const MAX_REPLY_BYTES = 16 * 1024 * 1024;
  */
 export function startRequest(
   url: string,
-  { token, ...options }: Dialing & Pick<RequestOptions, "method">,
+  { token, relayTo, ...options }: Dialing & Pick<RequestOptions, "method">,
   headers: Record<string, string> = {},
 ): ClientRequest {
   const own = { "user-agent": `mufakat/${version}`, ...(token !== undefined && { authorization: `Bearer ${token}` }) };
@@ -52,7 +57,7 @@ export function startRequest(
     // A trusted certificate need not be a root: a company's chain usually ends with an intermediate.
     allowPartialTrustChain: true,
     ...options,
-    headers: { ...own, ...headers },
+    headers: { ...own, ...(relayTo !== undefined && { [RELAY_HEADER]: relayTo }), ...headers },
   });
 }
 

@@ -10,11 +10,13 @@ import { directFetch } from "./http-request.ts";
 /** One node, and the credentials for it. */
 export interface NodeTarget extends Credentials {
   readonly url: string;
+  /** The member that should answer, if the node at `url` only relays. */
+  readonly relayTo?: string | undefined;
 }
 
 /** HTTP, because nodes of earlier releases have no other transport. */
-export function nodeTransport({ token, ca }: Credentials): Transport {
-  return httpTransport({ clock: systemClock, token, fetch: (url, init) => directFetch(url, init, { ca }) });
+export function nodeTransport({ token, ca, relayTo }: Omit<NodeTarget, "url">): Transport {
+  return httpTransport({ clock: systemClock, token, fetch: (url, init) => directFetch(url, init, { ca, relayTo }) });
 }
 
 /** Runs an operation on the given node only. It tries once, unless `retryMs` is given. @throws {MufakatError} */

@@ -7,6 +7,7 @@ import { openAudit } from "../audit/open.ts";
 import { Backups } from "../backup/backups.ts";
 import { openPartSources } from "../backup/part-sources.ts";
 import type { EngineControlGroup } from "../cluster/engine-control-group.ts";
+import { withRelay } from "../cluster/relay.ts";
 import type { NodeConfiguration } from "../configuration.ts";
 import { Absences, TICK_MS } from "../dispatch/absences.ts";
 import { createRun } from "../dispatch/run.ts";
@@ -80,7 +81,7 @@ export function applicationOptions(
   });
   const unlabelledRequests = (): number => gate?.unlabelledRequests ?? 0;
   return {
-    run: createRun([...subsystems.all, sqs]),
+    run: withRelay(createRun([...subsystems.all, sqs]), group, context.dial),
     metrics: new Metrics(
       { ...counters, status: group.status, spans: tracer?.counts, unlabelledRequests },
       subsystems.all.flatMap(({ metrics }) => metrics ?? []),

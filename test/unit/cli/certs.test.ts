@@ -266,12 +266,6 @@ describe("a node", () => {
 
 test("mufakat status names the node to restart and an expiring CA", () => {
   const tls = { peer_tls: "dial", expires_at_ms: DAY_MS, ca_expires_at_ms: DAY_MS, needs_restart: true } as const;
-  const shown = tlsText(
-    [
-      { node_id: "a", reachable: true, tls },
-      { node_id: "b", reachable: true },
-    ],
-    0,
-  );
+  const shown = tlsText([{ node_id: "a", tls }, { node_id: "b" }], 0);
   expect(shown).toMatch(/a needs a restart.*\nThe CA certificate of a expires.*--ca.*\nb: peer TLS off\n$/);
 });

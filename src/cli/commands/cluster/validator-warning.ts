@@ -1,10 +1,11 @@
 /** Tells an operator what replacing or removing a node costs the ledger. */
-import type { NodeTarget } from "../../../server/outgoing/node-client.ts";
-import { clusterClient } from "../../support/cluster/cluster-client.ts";
+import { callNode, type NodeTarget } from "../../../server/outgoing/node-client.ts";
+import { queryLedgers } from "../../support/cluster/find-ledger.ts";
 import { isClosed, type LedgerStatus, listSigners } from "../../support/cluster/ledger-signers.ts";
+import { surveyCluster } from "../../support/cluster/survey.ts";
 import { plain } from "../../support/streams/output.ts";
 
-const SHORT_TIMEOUTS = { attemptMs: 4_000, retryMs: 0, timeoutMs: 8_000 };
+const SHORT_TIMEOUT = { timeoutMs: 4_000 };
 
 /**
  * Call it before the change, while the ledger's counts still include the node.
@@ -12,16 +13,19 @@ const SHORT_TIMEOUTS = { attemptMs: 4_000, retryMs: 0, timeoutMs: 8_000 };
  * @returns a line for standard error, or nothing if the node is no validator or the ledger's status is unavailable
  */
 export async function validatorWarning(
-  { url, ...credentials }: NodeTarget,
+  target: NodeTarget,
   node: string,
   change: "replace" | "remove",
 ): Promise<string> {
-  // Only validators know the ledger, so the client may have to ask other members.
-  const client = clusterClient({ urls: [url], ...credentials });
+  const { url, ...credentials } = target;
   try {
-    const ledger = await client.call("ledger.status", {}, SHORT_TIMEOUTS);
-    if (!ledger.validators.includes(node)) return "";
-    const { members } = await client.call("cluster.status", { consistency: "local" }, SHORT_TIMEOUTS);
+    const ledger = await callNode(target, "ledger.status", {}, SHORT_TIMEOUT).catch(async () => {
+      // Only validators know the ledger.
+      const [other] = await queryLedgers(await surveyCluster({ urls: [url], ...credentials }));
+      return other?.ledger;
+    });
+    if (ledger === undefined || !ledger.validators.includes(node)) return "";
+    const { members } = await callNode(target, "cluster.status", { consistency: "local" }, SHORT_TIMEOUT);
     const isConnected = members.some(({ node_id: id, connected }) => id === node && connected);
     // The cluster cannot tell which entries a validator holds while that validator is down or runs without its keys.
     const isAlone = ledger.node_id === node && ledger.reachable <= 1 && ledger.sequence > 0;
@@ -30,8 +34,6 @@ export async function validatorWarning(
   } catch {
     // A warning that cannot be computed must not prevent the membership change.
     return "";
-  } finally {
-    await client.close();
   }
 }
 

@@ -5,7 +5,8 @@ import type { LedgerGenesis } from "../../../server/ledger/genesis.ts";
 import { CLOSED } from "../../../server/ledger/silence.ts";
 import { callNode, type NodeTarget } from "../../../server/outgoing/node-client.ts";
 import { CliError } from "../../support/cli-error.ts";
-import { type ClusterStatus, commandError, memberTarget } from "../../support/cluster/cluster-client.ts";
+import { type ClusterStatus, commandError } from "../../support/cluster/cluster-client.ts";
+import type { Survey } from "../../support/cluster/survey.ts";
 
 export const STATUS_MS = 10_000;
 
@@ -29,11 +30,10 @@ export interface ClosedLedger {
 type Membership = Pick<ClusterStatus, "members" | "expected_nodes">;
 
 /** The members that answer as validators. */
-export async function validatorsOf(first: NodeTarget, cluster: ClusterStatus): Promise<Validator[]> {
-  const targets = cluster.members.flatMap((member) => memberTarget(first, cluster, member) ?? []);
+export async function validatorsOf({ answering }: Survey): Promise<Validator[]> {
   const options = { timeoutMs: STATUS_MS };
   const answers = await Promise.allSettled(
-    targets.map(async (target) => ({
+    answering.map(async ({ node: target }) => ({
       target,
       status: await callNode(target, "ledger.status", {}, options),
       proven: (await callNode(target, "ledger.batches", { from: Number.MAX_SAFE_INTEGER }, options)).last,

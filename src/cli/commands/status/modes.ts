@@ -5,7 +5,6 @@ import { printable } from "../../support/streams/output.ts";
 /** `security` and `feature_level` are null if the node did not answer, or runs a release before 0.3.0. */
 export interface NodeModes {
   readonly node_id: string;
-  readonly reachable: boolean;
   readonly security: NonNullable<ClusterStatus["security"]> | null;
   readonly feature_level: NonNullable<ClusterStatus["feature_level"]> | null;
 }
@@ -22,11 +21,10 @@ export function modesText(nodes: readonly NodeModes[]): string {
   const current = featureLevelOf(nodes);
   if (current === null) return "";
   const supported = Math.max(...nodes.map(({ feature_level: level }) => level?.supported ?? current));
-  const answering = nodes.filter(({ reachable }) => reachable);
   const lines = [
     `feature level ${current}${supported > current ? ` of ${supported}: ${LEVEL_RISE_HINT}` : ""}`,
     ...nodes.flatMap((node) => holdLine(node, current) ?? []),
-    ...Map.groupBy(answering, securityText)
+    ...Map.groupBy(nodes, securityText)
       .entries()
       .map(([text, alike]) => `${alike.map(({ node_id: id }) => id).join(", ")}: ${text}`),
   ];

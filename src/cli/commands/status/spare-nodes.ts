@@ -1,22 +1,9 @@
 // Counts how many more node failures each subsystem survives. Each has its own replicas and quorum.
-import { callNode, type NodeTarget } from "../../../server/outgoing/node-client.ts";
 import type { ClusterStatus } from "../../support/cluster/cluster-client.ts";
 import { isClosed, type LedgerStatus, listSigners } from "../../support/cluster/ledger-signers.ts";
 
-const TIMEOUT_MS = 2_000;
-
 /** A negative count is the number of nodes that a quorum lacks. A count is null if it is unknown or does not apply. */
 export type SpareNodes = Readonly<Record<"locks" | "cache" | "queues" | "ledger", number | null>>;
-
-/** Nodes that do not answer, or have no ledger, are left out. */
-export async function queryLedgers(nodes: readonly NodeTarget[]): Promise<LedgerStatus[]> {
-  const results = await Promise.allSettled(
-    nodes.map((node) => callNode(node, "ledger.status", {}, { timeoutMs: TIMEOUT_MS })),
-  );
-  return results.flatMap((result) =>
-    result.status === "fulfilled" && Array.isArray(result.value.notices) ? [result.value] : [],
-  );
-}
 
 export function countSpareNodes(statuses: readonly ClusterStatus[], ledgers: readonly LedgerStatus[]): SpareNodes {
   const [control = null, ...shards] = (statuses[0]?.groups ?? []).map(({ group }) => countSpareVoters(statuses, group));

@@ -10,7 +10,6 @@ export type OutsideReport = z.output<typeof clusterStatus.output>["client_certif
 
 interface NodeWithTls {
   readonly node_id: string;
-  readonly reachable: boolean;
   readonly tls?: TlsReport;
   readonly client_certificate?: OutsideReport;
 }
@@ -18,9 +17,7 @@ interface NodeWithTls {
 /** The lines of `mufakat status` about certificates. It has none if no node has a certificate. */
 export function tlsText(nodes: readonly NodeWithTls[], nowMs: number): string {
   if (nodes.every((node) => (node.tls ?? node.client_certificate) === undefined)) return "";
-  const lines = nodes
-    .filter(({ reachable }) => reachable)
-    .flatMap((node) => [...linesOf(node, nowMs), ...outsideLines(node, nowMs)]);
+  const lines = nodes.flatMap((node) => [...linesOf(node, nowMs), ...outsideLines(node, nowMs)]);
   return lines.map((line) => `${printable(line)}\n`).join("");
 }
 

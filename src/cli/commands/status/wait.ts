@@ -1,8 +1,8 @@
 /** `status --wait-for`. Runbooks put it before destructive steps, so whatever is unknown counts as missing. */
 import { CliError } from "../../support/cli-error.ts";
-import { ANSWER_MS, firstNode } from "../../support/cluster/choose-node.ts";
+import { firstNode } from "../../support/cluster/choose-node.ts";
 import { type ClusterStatus, queryStatus } from "../../support/cluster/cluster-client.ts";
-import { expectedFailure, type Survey, surveyCluster } from "../../support/cluster/survey.ts";
+import { expectedFailure, SLOW_ANSWER_MS, type Survey, surveyCluster } from "../../support/cluster/survey.ts";
 import type { ClusterTarget } from "../../support/cluster/target.ts";
 import { pause } from "../../support/pause.ts";
 
@@ -38,9 +38,10 @@ export async function waitForCluster(
     let missing: string[];
     let failure: CliError | undefined;
     try {
-      const { node, status: local } = await firstNode(target);
+      const { node, status: local } = await firstNode(target, undefined, (each) => queryStatus(each, SLOW_ANSWER_MS));
       // A local view may lack a change of members that another node has already confirmed.
-      const status = listMissing(local, size).length > 0 ? local : await queryStatus(node, ANSWER_MS, "linearizable");
+      const status =
+        listMissing(local, size).length > 0 ? local : await queryStatus(node, SLOW_ANSWER_MS, "linearizable");
       missing = listMissing(status, size);
       if (missing.length === 0) {
         if (steady === undefined || replicasOf(steady.status) !== replicasOf(status)) {

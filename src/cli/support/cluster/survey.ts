@@ -5,31 +5,39 @@ import { ANSWER_MS, type AnsweringNode, firstNode, nodesOf } from "./choose-node
 import { type ClusterStatus, memberTarget, queryStatus } from "./cluster-client.ts";
 import type { ClusterTarget } from "./target.ts";
 
+/** The timeout for a node that is expected to answer. A port forward and a relay each add handshakes. */
+export const SLOW_ANSWER_MS = 5_000;
+
 export interface MemberAnswer {
   readonly member: ClusterStatus["members"][number];
   /** Where the member answered, or else its advertised address, if that is known. */
   readonly node: NodeTarget | undefined;
   /** The member's own status, or why it gave none. */
   readonly answer: ClusterStatus | CliError;
+  /** Its answer through the first node, if it gave none directly. */
+  readonly relayed?: AnsweringNode | undefined;
 }
 
 export interface Survey {
   /** The status of the node that listed the members. */
   readonly asked: ClusterStatus;
   readonly members: readonly MemberAnswer[];
+  /** Includes the members that answer only through the first node. */
   readonly answering: readonly AnsweringNode[];
 }
 
 /**
  * Asks the given addresses, and then the advertised addresses of the members that answered at none of them. Advertised
- * addresses often work only inside the cluster's network.
+ * addresses often work only inside the cluster's network, so the first node is asked to relay to the rest.
  *
  * @throws {CliError} if no given address answers
  */
 export async function surveyCluster(target: ClusterTarget, timeoutMs: number = ANSWER_MS): Promise<Survey> {
+  const slowMs = Math.max(timeoutMs, SLOW_ANSWER_MS);
   const replies = new Map<string, Promise<ClusterStatus>>();
   const queryOnce = (node: NodeTarget): Promise<ClusterStatus> => {
-    const reply = replies.get(node.url) ?? queryStatus(node, timeoutMs);
+    const isOnlyAddress = target.urls.every((url) => url === node.url);
+    const reply = replies.get(node.url) ?? queryStatus(node, isOnlyAddress ? slowMs : timeoutMs);
     replies.set(node.url, reply);
     return reply;
   };
@@ -52,11 +60,15 @@ export async function surveyCluster(target: ClusterTarget, timeoutMs: number = A
       const node = memberTarget(first, asked, member);
       if (node === undefined)
         return { member, node, answer: new CliError("unreachable", "Its client address is not known yet.") };
-      return { member, node, answer: identify(node, await queryOnce(node).catch(expectedFailure)) };
+      const answer = identify(node, await queryOnce(node).catch(expectedFailure));
+      if (!(answer instanceof CliError) || !member.connected) return { member, node, answer };
+      const relay = { ...first, relayTo: member.node_id };
+      const status = identify(relay, await queryStatus(relay, slowMs).catch(expectedFailure));
+      return { member, node, answer, relayed: status instanceof CliError ? undefined : { node: relay, status } };
     }),
   );
-  const answering = members.flatMap(({ node, answer }) =>
-    node === undefined || answer instanceof CliError ? [] : [{ node, status: answer }],
+  const answering = members.flatMap(({ node, answer, relayed }) =>
+    node === undefined || answer instanceof CliError ? (relayed ?? []) : [{ node, status: answer }],
   );
   return { asked, members, answering };
 }

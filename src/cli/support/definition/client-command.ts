@@ -2,8 +2,11 @@
 import type { Command } from "@stricli/core";
 import type { Caller, CallOptions } from "../../../client/caller.ts";
 import type { Input, OperationName, Output } from "../../../client/operations.ts";
+import { nodeCaller } from "../../../server/outgoing/node-client.ts";
 import type { CliContext } from "../../context.ts";
+import { CliError } from "../cli-error.ts";
 import { callCluster, clusterClient } from "../cluster/cluster-client.ts";
+import { findLedger } from "../cluster/find-ledger.ts";
 import { command, type CommandContext, type CommandDefinition, type FlagValues } from "./command.ts";
 import { type Argument, clusterFlags, type FlagDefinitions, type TargetFlags } from "./flags.ts";
 import { type ClusterTarget, clusterTarget } from "../cluster/target.ts";
@@ -29,7 +32,18 @@ export function clientCommand<const Flags extends FlagDefinitions, const Args ex
       const target = (): ClusterTarget => clusterTarget({ url, ca, tokenFile }, context.environment);
       let caller: Caller | undefined;
       const client = (): Caller => (caller ??= clusterClient(target()));
-      const call: ClientContext["call"] = (name, input, options) => callCluster(client(), name, input, options);
+      let validator: Caller | undefined;
+      const call: ClientContext["call"] = async (name, input, options) => {
+        if (validator !== undefined && name.startsWith("ledger.")) return callCluster(validator, name, input, options);
+        try {
+          return await callCluster(client(), name, input, options);
+        } catch (error) {
+          if (!(error instanceof CliError) || error.code !== "no_ledger") throw error;
+          // The validators may be reachable only through the node that has refused.
+          validator = nodeCaller(await findLedger(target(), error));
+          return callCluster(validator, name, input, options);
+        }
+      };
       return definition.run({ ...context, flags: own as FlagValues<Flags>, target, client, call }, ...values);
     },
   });

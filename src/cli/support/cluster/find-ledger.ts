@@ -1,0 +1,36 @@
+/** Finds the nodes that run the ledger. The others refuse to read it or to change its validators. */
+import { callNode, type NodeTarget } from "../../../server/outgoing/node-client.ts";
+import { CliError } from "../cli-error.ts";
+import type { LedgerStatus } from "./ledger-signers.ts";
+import { SLOW_ANSWER_MS, type Survey, surveyCluster } from "./survey.ts";
+import type { ClusterTarget } from "./target.ts";
+
+export interface LedgerNode {
+  readonly node: NodeTarget;
+  readonly ledger: LedgerStatus;
+}
+
+/** Lists the nodes that sign first, and then those with the most entries. Nodes that do not answer are left out. */
+export async function queryLedgers({ answering }: Survey): Promise<LedgerNode[]> {
+  const results = await Promise.allSettled(
+    answering.map(async ({ node }) => ({
+      node,
+      ledger: await callNode(node, "ledger.status", {}, { timeoutMs: SLOW_ANSWER_MS }),
+    })),
+  );
+  return results
+    .flatMap((result) =>
+      result.status === "fulfilled" && Array.isArray(result.value.ledger.notices) ? [result.value] : [],
+    )
+    .toSorted(({ ledger: a }, { ledger: b }) => Number(b.signs) - Number(a.signs) || b.sequence - a.sequence);
+}
+
+/** @param refusal the `no_ledger` of the nodes that were tried. It is thrown if no other node has the ledger. */
+export async function findLedger(target: ClusterTarget, refusal: CliError): Promise<NodeTarget> {
+  const survey = await surveyCluster(target).catch(() => Promise.reject(refusal));
+  const [found] = await queryLedgers(survey);
+  if (found !== undefined) return found.node;
+  if (survey.answering.length >= survey.members.length) throw refusal;
+  const { code, message, details, exitCode } = refusal;
+  throw new CliError(code, `${message} If other nodes are validators, give one with --url.`, { details, exitCode });
+}

@@ -1,7 +1,11 @@
 import { describe, expect, test } from "bun:test";
+import { rmSync } from "node:fs";
 import { nodeConfiguration, type NodeFlags, quorum } from "../../../src/settings/node-configuration.ts";
 import { nodeUrls } from "../../../src/cli/support/cluster/node-url.ts";
 import { StartError } from "../../../src/kernel/start-error.ts";
+import { writeGenesis } from "../../../src/server/ledger/genesis.ts";
+import { parsePeers } from "../../../src/settings/addresses.ts";
+import { temporaryDirectory } from "../../support/temporary-directory.ts";
 
 const three = "node1=127.0.0.1:9001,node2=127.0.0.1:9002,node3=127.0.0.1:9003";
 
@@ -42,6 +46,28 @@ describe("a node's configuration", () => {
       heartbeatIntervalMs: 50,
       electionTimeoutMs: 300,
     });
+  });
+
+  test("gives a node beyond --peers the host of --advertise and the port of --peer-listen", () => {
+    const addresses = { listen: "[::]:8001", peerListen: "[::]:9001", advertise: "node4.example:8001" };
+    const made = configure({ ...addresses, id: "node4", peers: three, join: "nodes.example:8001", insecure: true });
+    expect(made.peerAddress).toEqual({ host: "node4.example", port: 9001 });
+  });
+
+  test("finds its key in a --secrets directory, and warns if a validator has none", () => {
+    using keys = temporaryDirectory();
+    writeGenesis(keys.path, "test", parsePeers({ text: three, source: "--peers" }));
+    const flags = { genesis: `${keys.path}/genesis.json`, secrets: keys.path };
+    const secretsPath = `${keys.path}/node1.secrets.json`;
+    expect(configure(flags)).toMatchObject({
+      ledger: { secretsPath },
+      security: { tlsFile: `${keys.path}/node1.tls.pem` },
+    });
+    rmSync(secretsPath);
+    const { configuration, notices } = nodeConfiguration(flags, {});
+    expect([configuration.ledger, configuration.members?.size]).toEqual([undefined, 3]);
+    expect(notices.join()).toContain("The genesis file names node1");
+    expect(nodeConfiguration({ ...flags, id: "node4", join: "127.0.0.1:8001" }, {}).notices).toEqual([]);
   });
 
   test("selects the cache backend", () => {

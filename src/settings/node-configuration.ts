@@ -1,8 +1,8 @@
 import { formatHostPort, type HostPort, isLoopback, isWildcard } from "../text/addresses.ts";
-import { hasIdentity } from "../io/disk/data-directory.ts";
 import { limits } from "../kernel/limits.ts";
 import { StartError } from "../kernel/start-error.ts";
 import { type NodeConfiguration, type SecurityConfiguration } from "../server/configuration.ts";
+import { hasNodeData } from "../server/startup/data-survey.ts";
 import {
   checkName,
   listenAddress,
@@ -180,7 +180,7 @@ function readMembers(settings: NodeSettings, nodeId: string): Map<string, HostPo
     throw new StartError(`${setting.source} lists ${members.size} nodes: a cluster has at most ${limits.maxNodes}.`);
   }
   // A node that joined later finds its cluster in its data directory.
-  if (!members.has(nodeId) && settings.find("join") === undefined && !hasIdentity(dataDirectoryOf(settings))) {
+  if (!members.has(nodeId) && settings.find("join") === undefined && !hasNodeData(dataDirectoryOf(settings))) {
     const ids = [...members.keys()].join(", ");
     throw new StartError(
       `${setting.source} does not list this node ${nodeId}, and it has no data: give --join or MUFAKAT_JOIN to join a running cluster. For a new cluster, add it to the list, or set --id to one of ${ids}.`,

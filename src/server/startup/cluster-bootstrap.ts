@@ -1,10 +1,8 @@
 import { replicaOf } from "../../engine/consensus/members.ts";
 import {
   type DataDirectory,
-  hasIdentity,
   inspectDataDirectory,
   type InspectedDirectory,
-  isUnused,
   openDataDirectory,
 } from "../../io/disk/data-directory.ts";
 import { type FreshIdentity, SHARD_REPLICAS, type WantedIdentity } from "../../io/disk/directory-identity.ts";
@@ -21,6 +19,7 @@ import { checkLedger } from "../ledger/succession.ts";
 import { clusterId, firstConfiguration } from "../cluster/membership.ts";
 import { readMembership } from "../backup/survivor.ts";
 import type { Logger } from "../running-node.ts";
+import { hasNodeData } from "./data-survey.ts";
 
 /** The configuration of a node that has not joined yet. */
 const NO_MEMBERS: Configuration = { voters: [], learners: [], facts: { nextReplica: 1, nodes: new Map() } };
@@ -67,7 +66,7 @@ export class ClusterBootstrap {
   ) {
     const { nodeId, peerAddress, members, join: url, dataDirectory } = configuration;
     this.first = firstConfiguration(members ?? new Map([[nodeId, peerAddress]]));
-    if (url === undefined && replicaOf(this.first, nodeId) === undefined && !hasIdentity(dataDirectory)) {
+    if (url === undefined && replicaOf(this.first, nodeId) === undefined && !hasNodeData(dataDirectory)) {
       throw new StartError(`The node ${nodeId} is not among the peers: add it to --peers.`);
     }
   }
@@ -75,7 +74,7 @@ export class ClusterBootstrap {
   /** Whether {@link openDirectory} blocks until the `--join` node answers. */
   get waitsForCluster(): boolean {
     const { dataDirectory, join: url } = this.configuration;
-    return url !== undefined && (!hasIdentity(dataDirectory) || isUnused(dataDirectory));
+    return url !== undefined && !hasNodeData(dataDirectory);
   }
 
   /** Opens or creates the data directory. A joining node first waits for its cluster. @throws {StartError} */

@@ -1,5 +1,6 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
+import { hasIdentity, isUnused } from "../../io/disk/data-directory.ts";
 import { decodeIdentity, IDENTITY_FILE } from "../../io/disk/directory-identity.ts";
 import { readFileIfThere } from "../../io/disk/durable-file.ts";
 import { PEERS_FILE, PeerIncarnations } from "../../io/disk/peer-incarnations.ts";
@@ -12,6 +13,11 @@ export interface SurveyedData {
   readonly isOld: boolean;
   /** The initial members that this node has met. It rejects them if their data has since been wiped (rule M1). */
   readonly met: readonly string[];
+}
+
+/** Whether the directory ties its node to a cluster. */
+export function hasNodeData(dataDirectory: string): boolean {
+  return hasIdentity(dataDirectory) && !isUnused(dataDirectory);
 }
 
 /** @returns undefined if the directory holds no node's data yet */

@@ -68,11 +68,9 @@ function chosenReplicas(queueReplicas: string | undefined, environment: Environm
 }
 
 /** Describes a new cluster and the commands that start its nodes. @param program see {@link programName} */
-function foundedText(
-  { path, identity, generation, tokenFloor, unnoted, adminToken, ledger, queueReplicas }: Founded,
-  listen: HostPort,
-  program: string,
-): string {
+function foundedText(founded: Founded, listen: HostPort, program: string): string {
+  const { path, identity, generation, tokenFloor, unnoted, adminToken, queueReplicas } = founded;
+  const ledger = ledgerLines(founded);
   const { clusterName, clusterId, nodeId } = identity;
   const command = (id: string, data: string, ...more: string[]): string =>
     `  ${program} serve ${["--id", id, "--cluster", clusterName, "--data", data, "--listen", ...more].map(shellWord).join(" ")}`;
@@ -84,11 +82,11 @@ function foundedText(
     ...(adminToken === undefined
       ? []
       : ["access    all client tokens are void. This new admin token is not shown again:", `          ${adminToken}`]),
-    ...ledgerLines(ledger),
+    ...ledger,
     `replicas  ${queueReplicas} of each queue, once that many nodes have joined`,
     `data      ${path}`,
     "",
-    "If the nodes had settings for TLS, tokens or the ledger, add them to the commands below.",
+    `If the nodes had settings for ${ledger.length > 0 ? "TLS, tokens or the ledger" : "TLS or tokens"}, add them to the commands below.`,
     `With tokens, --join needs ${adminToken === undefined ? "an admin" : "the new"} token in MUFAKAT_TOKEN. Under TLS, it needs https://.`,
     "The cluster has one node. Start it:",
     command(nodeId, path, formatHostPort(listen)),
@@ -101,14 +99,21 @@ function foundedText(
 }
 
 /** What a restore or recovery does to the ledger. */
-function ledgerLines(ledger: LedgerExtent | undefined): string[] {
-  const closed = "ledger    closed: the old keys sign nothing more, and earlier receipts stay valid";
+function ledgerLines({ ledger, mayHaveHadLedger }: Founded | Survey): string[] {
+  const effect = "the old keys sign nothing more, and earlier receipts stay valid";
   const next = '          once the nodes run, "mufakat ledger continue" writes the keys with which it goes on';
-  if (ledger === undefined) return [closed, "          the new cluster has none of its entries", next];
+  if (ledger === undefined) {
+    if (!mayHaveHadLedger) return [];
+    return [
+      `ledger    closed, if the cluster had one: ${effect}`,
+      "          the new cluster has none of its entries",
+      next,
+    ];
+  }
   const { batches, certified } = ledger;
   const unproven = certified < batches ? `; those after batch ${certified} have no proof here` : "";
   return [
-    closed,
+    `ledger    closed: ${effect}`,
     `          a node with --genesis and --secrets serves the entries up to batch ${batches}${unproven}`,
     next,
   ];
@@ -361,7 +366,8 @@ function surveyWarnings({ shortage }: Survey): string[] {
 }
 
 function surveyText(survey: Survey): string {
-  const { path, nodeId, clusterName, last, missing, counts, shards, ledger } = survey;
+  const { path, nodeId, clusterName, last, missing, counts, shards } = survey;
+  const ledger = ledgerLines(survey);
   const lacks =
     missing === undefined
       ? ""
@@ -370,8 +376,8 @@ function surveyText(survey: Survey): string {
     plain`survivor  ${nodeId} of cluster ${clusterName}, in ${path}\n` +
     `has       ${countsText(counts)}, as of entry ${last.index} of term ${last.term}\n${lacks}${shards.map(shardText).join("")}` +
     warningsText(surveyWarnings(survey)) +
-    `\nA recovery would leave this:\n${ledgerLines(ledger).join("\n")}\n\n` +
-    `${LOSS}\n` +
+    (ledger.length === 0 ? "" : `\nA recovery would leave this:\n${ledger.join("\n")}\n`) +
+    `\n${LOSS}\n` +
     "Nothing was changed. With --accept-loss this node becomes a new cluster.\n"
   );
 }

@@ -23,7 +23,7 @@ import { SnapshotWriter } from "../../wal/snapshot-writer.ts";
 import { adminToken, generateToken } from "../access/secret.ts";
 import { CONTROL_GROUP } from "../cluster/group-kinds.ts";
 import { notePresentLedger } from "../ledger/ledger-files.ts";
-import { closedRecords, type KeptLedger, type LedgerExtent } from "./kept-ledger.ts";
+import { closedRecords, type KeptLedger, type LedgerExtent, mayHaveHadLedger } from "./kept-ledger.ts";
 
 /** Reports the progress of a step. `total` may be an estimate. */
 export type Progress = (
@@ -75,6 +75,8 @@ export interface Founded {
   readonly adminToken?: string | undefined;
   /** Undefined if the cluster has no entries of the old ledger. */
   readonly ledger?: LedgerExtent | undefined;
+  /** Whether other nodes may have had a ledger, even if `ledger` is undefined. */
+  readonly mayHaveHadLedger: boolean;
 }
 
 /** The largest token that still leaves room for a new generation above it. */
@@ -179,6 +181,7 @@ function foundedOf(path: string, identity: DirectoryIdentity, point: LogPoint, m
     generation,
     tokenFloor,
     counts,
+    mayHaveHadLedger: mayHaveHadLedger(machine),
     queueReplicas: identity.shardReplicas ?? SHARD_REPLICAS,
   };
 }

@@ -1,8 +1,10 @@
 /** Carries a ledger into a restored or recovered directory, where it is readable and closed (rule P5). */
 import { closeSync, constants, copyFileSync, fsyncSync, openSync, statSync } from "node:fs";
 import { join } from "node:path";
+import type { ControlMachine } from "../../control/control-machine.ts";
 import { LEDGER_GROUP } from "../../engine/ledger/ledger-host.ts";
 import { RecordLog } from "../../engine/ledger/record-log.ts";
+import { MOMENT_LEVEL } from "../../kernel/feature-level.ts";
 import type { LedgerRecord } from "../../pbft/records.ts";
 import type { SegmentedLog } from "../../wal/log.ts";
 import type { LogRecord } from "../../wal/records.ts";
@@ -27,6 +29,11 @@ export interface SurvivingLedger extends KeptLedger {
   readonly directory: string;
   /** When the database last changed. The keys are older, whatever this machine's clock says now. */
   readonly changedAtMs: number;
+}
+
+/** From `MOMENT_LEVEL` on, validators claim their keys in the control group. An earlier state cannot rule a ledger out. */
+export function mayHaveHadLedger({ featureLevel, keyClaims }: ControlMachine): boolean {
+  return featureLevel < MOMENT_LEVEL || keyClaims.length > 0;
 }
 
 /** @returns undefined if the node was no validator */

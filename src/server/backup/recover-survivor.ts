@@ -28,7 +28,7 @@ import {
   raiseTokens,
   voidAccessTokens,
 } from "./found-cluster.ts";
-import { copyLedgerFiles, type LedgerExtent } from "./kept-ledger.ts";
+import { copyLedgerFiles, type LedgerExtent, mayHaveHadLedger } from "./kept-ledger.ts";
 import { readSurvivor, type SurvivingGroup, type Survivor } from "./survivor.ts";
 
 /** A read-only summary of a surviving node's data. */
@@ -46,6 +46,8 @@ export interface Survey {
   readonly shards: readonly ShardSurvey[];
   /** Undefined if the node was no validator. */
   readonly ledger: LedgerExtent | undefined;
+  /** Whether other nodes may have had a ledger, even if `ledger` is undefined. */
+  readonly mayHaveHadLedger: boolean;
   /** Set if the disk has less room than the new files will take. */
   readonly shortage: { readonly neededBytes: number; readonly freeBytes: number } | undefined;
 }
@@ -104,6 +106,7 @@ export function surveySurvivor(path: string, progress: Progress, machineFor?: Ma
       missing,
       counts: machine.locks.counts,
       ledger,
+      mayHaveHadLedger: mayHaveHadLedger(machine),
       shards,
       shortage: shortageOf(path, survivor),
     };

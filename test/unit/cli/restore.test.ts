@@ -4,6 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { progressBar } from "../../../src/cli/support/streams/output.ts";
 import { ControlMachine } from "../../../src/control/control-machine.ts";
+import { encodeFeatureLevel, MOMENT_LEVEL } from "../../../src/kernel/feature-level.ts";
 import { backupFile } from "../../support/cluster/backup-file.ts";
 import { cli } from "../../support/cli/cli-context.ts";
 import { commandEntries, exclusive, registration, threeNodes, writeNodeData } from "../../support/cluster/node-data.ts";
@@ -18,10 +19,16 @@ afterEach(() => {
 
 const log = commandEntries(1, 4, [registration, exclusive("x", "a")]);
 
-function writeBackup(damage = false): string {
+function writeBackup(damage = false, history = log): string {
   const machine = new ControlMachine();
-  for (const entry of log) machine.apply(entry, () => {});
-  const bytes = backupFile([contentOf(machine)], { index: 2, term: 4, leaseTimeMs: 20, configuration: threeNodes });
+  for (const entry of history) machine.apply(entry, () => {});
+  const index = history.length;
+  const bytes = backupFile([contentOf(machine)], {
+    index,
+    term: 4,
+    leaseTimeMs: 10 * index,
+    configuration: threeNodes,
+  });
   if (damage) bytes[9_000] = 255 - (bytes[9_000] ?? 0);
   const file = join(folder, "backup");
   writeFileSync(file, damage ? bytes.subarray(0, bytes.length - 1) : bytes);
@@ -102,6 +109,28 @@ describe("mufakat restore", () => {
     expect([taken.code, taken.stderr]).toEqual([78, expect.stringContaining("is not empty (it has ")]);
   });
 });
+
+test.each([
+  ["no ledger", MOMENT_LEVEL, false, false],
+  ["a ledger on other nodes", MOMENT_LEVEL, true, true],
+  ["a level that does not record ledgers", MOMENT_LEVEL - 1, false, true],
+])(
+  "restore and recover mention a ledger only if there may have been one: %s",
+  async (_name, level, isClaimed, isMentioned) => {
+    const claim = { type: "claimLedgerKey", key: "ab".repeat(32), incarnation: 7 } as const;
+    const raised = { ...log[0]!, kind: "feature", payload: encodeFeatureLevel(level) } as const;
+    const history = [raised, ...commandEntries(2, 4, isClaimed ? [registration, claim] : [registration])];
+    await writeNodeData({ path: data, records: [hardState(0, 6, 1), entries(0, ...history)] });
+    for (const words of [
+      ["restore", writeBackup(false, history), "--data", join(folder, "restored")],
+      ["recover", "--from-survivor", "--data", data],
+      ["recover", "--from-survivor", "--data", data, "--accept-loss"],
+    ]) {
+      const { stdout, stderr } = await cli(words);
+      expect([stderr, stdout.includes("ledger")], stdout).toEqual(["", isMentioned]);
+    }
+  },
+);
 
 describe("mufakat recover", () => {
   test("reports the node's state and the possible loss, and changes nothing without --accept-loss", async () => {

@@ -1,15 +1,8 @@
 /** Stands in for `ls`, `cat` and `sleep` in the image, which has no other program. */
-import { closeSync, openSync, readdirSync, readSync, statSync } from "node:fs";
-import { join } from "node:path";
+import { readdirSync } from "node:fs";
 import { buildRouteMap } from "@stricli/core";
-import { errorCode } from "../../io/disk/durable-file.ts";
+import { describeBackup, type ListedBackup } from "../../server/backup/describe-backup.ts";
 import { readFault } from "../../text/read-file.ts";
-import {
-  backupHeadBytes,
-  BACKUP_PREFIX_BYTES,
-  decodeBackupHead,
-  MAX_BACKUP_HEAD_BYTES,
-} from "../../wal/backup-format.ts";
 import { CliError } from "../support/cli-error.ts";
 import { command } from "../support/definition/command.ts";
 import { openInput } from "../support/streams/input.ts";
@@ -17,12 +10,6 @@ import { plain, tableText } from "../support/streams/output.ts";
 import { terminalRefusal } from "./backup.ts";
 
 const IDLE_MS = 3_600_000;
-
-interface ListedBackup {
-  readonly name: string;
-  readonly taken_at: string;
-  readonly bytes: number;
-}
 
 const listCommand = command({
   brief: "List the backups in a directory, oldest first",
@@ -64,7 +51,7 @@ const catCommand = command({
         throw new CliError("output_closed", "the output takes no more data, so the copy is incomplete.");
       }
     } catch (error) {
-      throw error instanceof CliError || errorCode(error) === undefined ? error : unreadable(file, error);
+      throw error instanceof Error && "syscall" in error ? unreadable(file, error) : error;
     }
   },
 });
@@ -101,26 +88,6 @@ function finishedFiles(directory: string): string[] {
   } catch (error) {
     throw unreadable(directory, error);
   }
-}
-
-/** @returns undefined if the file is no backup @throws if the file or its header cannot be read */
-function describeBackup(directory: string, name: string): ListedBackup | undefined {
-  const path = join(directory, name);
-  const stats = statSync(path);
-  if (!stats.isFile() || stats.size < BACKUP_PREFIX_BYTES) return undefined;
-  const start = new Uint8Array(MAX_BACKUP_HEAD_BYTES);
-  const descriptor = openSync(path, "r");
-  try {
-    readSync(descriptor, start);
-  } finally {
-    closeSync(descriptor);
-  }
-  const length = backupHeadBytes(start);
-  if (length === undefined) return undefined;
-  const head = length > start.length ? undefined : decodeBackupHead(start.subarray(0, length));
-  if (head === undefined) throw new Error("its header is damaged");
-  if (head === "newer") throw new Error("a newer release wrote it");
-  return { name, taken_at: new Date(head.wallMs).toISOString(), bytes: stats.size };
 }
 
 function unreadable(path: string, error: unknown): CliError {

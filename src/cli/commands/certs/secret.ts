@@ -1,7 +1,6 @@
 /** `certs secret`: packs the files that nodes need into a Kubernetes Secret. */
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { issuerAmong } from "../../../io/crypto/certificates.ts";
 import { StartError } from "../../../kernel/start-error.ts";
 import { readFirstToken } from "../../../server/access/first-token.ts";
 import { ACCESS_FILE, SQS_KEY_FILE, tlsFileName } from "../../../server/configuration.ts";
@@ -70,7 +69,7 @@ function tlsFiles(directory: string, name: string): string[] {
     if (certificate.checkHost(host) === undefined) {
       throw new StartError(`The certificate in ${path} lacks the name ${host}: delete the file, and run ${issue}.`);
     }
-    if (issuerAmong(authorities, certificate) === undefined) {
+    if (!authorities.some(({ publicKey }) => certificate.verify(publicKey))) {
       throw new StartError(`No CA in ${caPath} signed ${path}: append its CA, or run "mufakat certs renew ${pod}".`);
     }
   }

@@ -131,7 +131,13 @@ export class Nodes {
       opening.add(opened);
       await settles(this.options.clock, Promise.race(opening), STAGGER_MS);
     }
-    while (opening.size > 0 && !this.nodes.some(({ isOpen }) => isOpen)) await Promise.race(opening);
+    const isWaiting = (): boolean => opening.size > 0 && !this.nodes.some(({ isOpen }) => isOpen);
+    while (isWaiting()) {
+      const hasSettled = await settles(this.options.clock, Promise.race(opening), STAGGER_MS);
+      if (hasSettled || !isWaiting() || this.isClosed || this.isDisconnected) continue;
+      // An address that has worked may be back long before an unreachable advertised one times out.
+      for (const node of this.nodes) if (node.view && node.failure?.code === "no_connection") void node.open();
+    }
   }
 
   private create(url: string, id: string | undefined): RemoteNode {

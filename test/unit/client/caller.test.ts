@@ -129,6 +129,15 @@ describe("the choice of a node", () => {
     expect(clock.nowMs).toBeLessThan(10);
   });
 
+  test("returns to its restarted address while the advertised ones still hang", async () => {
+    const { cluster, end, clock, behaviours, breaks } = scripted({ a: "ok", b: "unroutable", c: "unroutable" });
+    await end(cluster.call("locks.list", {}));
+    behaviours.a = "down";
+    breaks.get("a")!("killed");
+    clock.outside(1_000, () => void (behaviours.a = "ok"));
+    expect(await end(cluster.call("locks.list", {}, { timeoutMs: 2_000 }))).toEqual({ node: "a" });
+  });
+
   /** Writes thirty keys at once. @returns the node that took each */
   const spread = async ({ cluster, end }: ReturnType<typeof scripted>): Promise<string> => {
     const calls = KEYS.map((key) => cluster.call("cache.write", { key, data: 1 }));

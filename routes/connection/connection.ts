@@ -193,6 +193,9 @@ export class Connection implements SocketHandler, CallHost, FrameTarget {
     if (this.state === "open") this.state = "stopping";
     this.throttle?.flush();
     await this.whileCallsRemain(Math.min(FINISH_MS, graceMs / 2));
+    // A request may still be on its way. This list tells the client that it can safely send that one to another node.
+    const started = this.calls.all().map(({ id }) => id);
+    if (this.state === "stopping") this.outbox.announce(JSON.stringify({ type: "stopping", started }));
     this.closed(closeCodes.stopping);
     this.socket.close(closeCodes.stopping, "the node is stopping");
     // Let the client take over its places in wait queues through another node.

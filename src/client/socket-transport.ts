@@ -32,6 +32,7 @@ type Announcement = ClusterView & {
   readonly abilities: readonly string[];
   readonly options?: readonly string[];
 };
+type Stopping = { readonly type: "stopping"; readonly started: readonly number[] };
 type Refused = { readonly type: "refused"; readonly status: number; readonly error: Refusal };
 
 /** A frame is sent before it exceeds this many characters, unless it has only one request. */
@@ -146,8 +147,12 @@ class SocketLink implements Link {
   }
 
   receive(text: string): void {
-    const frame = JSON.parse(text) as Reply[] | Announcement;
-    if (!Array.isArray(frame)) return frame.type === "leaders" ? this.events.onView(frame) : undefined;
+    const frame = JSON.parse(text) as Reply[] | Announcement | Stopping;
+    if (!Array.isArray(frame)) {
+      if (frame.type === "leaders") this.events.onView(frame);
+      else if (frame.type === "stopping" && "started" in frame) this.stopping(new Set(frame.started));
+      return;
+    }
     let sources: Uint8Array[] | undefined;
     frame.forEach(([id, status, body], at) => {
       const attempt = this.attempts.items[id];
@@ -164,6 +169,14 @@ class SocketLink implements Link {
       }
       attempt.resolve(body);
     });
+  }
+
+  /** The node will never start the other requests, so even a write that is unsafe to repeat can go to another node. */
+  private stopping(started: ReadonlySet<number>): void {
+    const why = "the node is stopping";
+    const unstarted = this.attempts.items.filter((_attempt, id) => !started.has(id));
+    for (const attempt of unstarted) attempt?.reject(connectionError(this.url, why, "definite"));
+    this.events.onBroken(why);
   }
 
   private write(request: string): void {

@@ -278,6 +278,26 @@ test("a stopping node closes with 1001, and the client's waiter continues elsewh
   expect(await waiting).toMatchObject({ owner: "b" });
 });
 
+test("no write fails because it crosses the close of a stopping node", async () => {
+  await using own = await ProcessCluster.start({ size: 3 });
+  await own.featureLevelRaised();
+  const held: string[] = [];
+  let isHolding = false;
+  /** Stands for a network on which a request is still travelling when the node closes the connection. */
+  class SlowSocket extends WebSocket {
+    override send(text: string): void {
+      if (isHolding && held.length === 0) held.push(text);
+      else super.send(text);
+    }
+  }
+  await using cluster = connect(own.url("node1"), { followLeaders: false, WebSocket: SlowSocket });
+  await cluster.cache("crossing").get();
+  isHolding = true;
+  await Promise.all([cluster.cache("crossing").set(1), own.stop("node1")]);
+  expect(held[0]).toContain("cache.write");
+  expect(await cluster.cache("crossing").get()).toBe(1);
+});
+
 // Rule L7. The node exits before the time is over for which such a waiter keeps its place.
 test("a stopping node cancels the waiter and returns the grant of a connection that has just broken", async () => {
   // A stopping node does not wait for an election, which a stall of a busy machine could cause.

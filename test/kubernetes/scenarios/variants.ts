@@ -40,7 +40,7 @@ test("Secrets in cert-manager's format work, and are renewed without a restart",
   await run(preparation!);
   await run("openssl req -x509 -newkey rsa:2048 -nodes -days 999 -subj /CN=issuer -keyout issuer.key -out issuer.crt");
   await issueCertificates();
-  await run(`${installation} --set tls.secretPerNode=true && cp issuer.crt keys/ca.pem`);
+  await run(`${installation} --set tls.secretPerNode=true && cat issuer.crt >> keys/ca.pem`);
   await forward();
   const load = new Load({ hasLedger: false });
   const containers = await containersOf(0, 1, 2);

@@ -6,14 +6,14 @@
 #   docker-compose -f deploy/compose.yaml up -d
 #
 # They serve https://localhost:8001, 8002 and 8003. Clients need keys/ca.pem and a token, at first keys/admin.token.
-# The profile `five` adds two nodes to the running cluster.
 #
-# `docker compose` (v2) takes the same commands. See docs/operating/containers.md.
+# docs/operating/containers.md says how to upgrade, repair and restore the cluster, and how the profile `five` adds two nodes.
+# `docker compose` (v2) takes the same commands.
 x-cluster: &cluster
   MUFAKAT_PEERS: node1=node1:9001,node2=node2:9001,node3=node3:9001
 x-joiner: &joiner
   MUFAKAT_JOIN: ${JOIN_URL:-https://node1:8001}
-  # A short-lived admin token, needed only until the node has joined.
+  # A short-lived admin token, needed only until the node has joined. The founders must not get it, or Compose recreates them.
   MUFAKAT_TOKEN: ${JOIN_TOKEN:-}
 
 services:

@@ -87,6 +87,9 @@ describe.skipIf(!available)("Compose brings up", () => {
       const entry = await project.client(2).call("POST", "/pbft/request", { body: { operation: "transfer" } });
       if (durability !== "majority_disk") expect(entry.status).toBe(503);
       else expect(success(entry)).toMatchObject({ status: "executed" });
+
+      // The test times out if Compose stops the nodes in turn, because one then waits five minutes for the majority's sake.
+      await project.run("stop");
     },
     180_000,
   );

@@ -1,7 +1,8 @@
-import { chownSync, readdirSync, readFileSync } from "node:fs";
+import { chownSync, cpSync, readdirSync, readFileSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { cli } from "../cli/cli-context.ts";
 import { compose, redisImage } from "./docker.ts";
+import { withPorts } from "../docs/manual.ts";
 import { eventually } from "../eventually.ts";
 import { freePorts } from "../free-ports.ts";
 import { NodeClient } from "../cluster/node-client.ts";
@@ -12,6 +13,7 @@ import { temporaryDirectory } from "../temporary-directory.ts";
 interface ServiceState {
   readonly name: string;
   readonly containerId: string;
+  readonly image: string;
   readonly health: string;
   readonly processId: number;
 }
@@ -20,22 +22,25 @@ interface ServiceState {
 export class ComposeProject implements AsyncDisposable {
   /** Variables for the compose file. */
   variables: Readonly<Record<string, string>> = {};
-  private readonly keys = temporaryDirectory();
+  /** Stands in for a clone, so that the tests neither read nor change a developer's `deploy/.env`. */
+  private readonly clone = temporaryDirectory();
+  private readonly keys = join(this.clone.path, "keys");
   private readonly ports = freePorts(5);
   private readonly name = `mufakat-test-${process.pid}-${this.ports[0]}`;
-  private readonly project: readonly string[];
 
   /** @param image the image for newly created nodes */
   constructor(
     private readonly file: string,
     public image: string,
   ) {
-    this.project = [...compose, "--project-name", this.name, "--file", join(projectRoot, "deploy", file)];
+    for (const name of [file, "compose.node.yaml"])
+      cpSync(join(projectRoot, "deploy", name), join(this.clone.path, "deploy", name));
+    symlinkSync(join(projectRoot, "dist"), join(this.clone.path, "dist"));
   }
 
   /** Creates the keys as the file's header says. @param joiners further nodes that need a certificate */
   async init(...joiners: readonly string[]): Promise<void> {
-    const { path } = this.keys;
+    const path = this.keys;
     const nodes = /init \S+ --nodes (\S+)/.exec(readFileSync(join(projectRoot, "deploy", this.file), "utf8"))![1]!;
     for (const inputs of [
       ["init", path, "--nodes", nodes],
@@ -49,23 +54,41 @@ export class ComposeProject implements AsyncDisposable {
   }
 
   /** @returns standard output @throws if the command fails */
-  async run(...inputs: readonly string[]): Promise<string> {
+  run(...inputs: readonly string[]): Promise<string> {
+    return this.spawn([...compose, "--file", `deploy/${this.file}`, ...inputs], { MUFAKAT_IMAGE: this.image });
+  }
+
+  /**
+   * Runs commands of the manual on this project's ports and volumes. Only `deploy/.env` names their image.
+   *
+   * @returns standard output @throws if the last command fails
+   */
+  shell(commands: string): Promise<string> {
+    const script = withPorts(commands, this.ports)
+      .replaceAll("docker-compose -f deploy/compose.yaml", `${compose.join(" ")} -f deploy/${this.file}`)
+      .replaceAll("deploy_", `${this.name}_`)
+      .replaceAll("sudo ", "");
+    return this.spawn(["bash", "-c", script], { MUFAKAT_URL: `https://127.0.0.1:${this.ports[0]}` });
+  }
+
+  private async spawn(command: string[], variables: Readonly<Record<string, string>>): Promise<string> {
     const ports = Object.fromEntries(this.ports.map((port, index) => [`PORT${index + 1}`, String(port)]));
-    const images = { MUFAKAT_IMAGE: this.image, REDIS_IMAGE: redisImage() };
-    const child = Bun.spawn([...this.project, ...inputs], {
+    const project = { COMPOSE_PROJECT_NAME: this.name, REDIS_IMAGE: redisImage(), KEYS: this.keys };
+    const child = Bun.spawn(command, {
+      cwd: this.clone.path,
       stdout: "pipe",
       stderr: "pipe",
-      env: { ...cleanEnvironment(), ...ports, ...images, KEYS: this.keys.path, ...this.variables },
+      env: { ...cleanEnvironment(), ...ports, ...project, ...variables, ...this.variables },
     });
     const [stdout, stderr] = await Promise.all([new Response(child.stdout).text(), new Response(child.stderr).text()]);
-    if ((await child.exited) !== 0) throw new Error(`compose ${inputs.join(" ")} failed:\n${stdout}\n${stderr}`);
+    if ((await child.exited) !== 0) throw new Error(`${command.join(" ")} failed:\n${stdout}\n${stderr}`);
     return stdout;
   }
 
   client(node: number): NodeClient {
     const address = `127.0.0.1:${this.ports[node - 1]}`;
     if (this.variables["MUFAKAT_INSECURE"] === "1") return new NodeClient(`http://${address}`);
-    const read = (name: string) => readFileSync(join(this.keys.path, name), "utf8").trim();
+    const read = (name: string) => readFileSync(join(this.keys, name), "utf8").trim();
     return new NodeClient(`https://${address}`, read("admin.token"), read("ca.pem"));
   }
 
@@ -84,11 +107,12 @@ export class ComposeProject implements AsyncDisposable {
         readonly Status: string;
         readonly Health?: { readonly Status: string };
       };
-      readonly Config: { readonly Labels: Readonly<Record<string, string>> };
+      readonly Config: { readonly Image: string; readonly Labels: Readonly<Record<string, string>> };
     }[];
     return containers.map(({ Id, State, Config }) => ({
       name: Config.Labels["com.docker.compose.service"] ?? "",
       containerId: Id,
+      image: Config.Image,
       health: State.Status === "running" ? (State.Health?.Status ?? "none") : State.Status,
       processId: State.Pid,
     }));
@@ -117,6 +141,6 @@ export class ComposeProject implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.run("--profile", "five", "down", "--volumes", "--timeout", "1");
-    this.keys[Symbol.dispose]();
+    this.clone[Symbol.dispose]();
   }
 }

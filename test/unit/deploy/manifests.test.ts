@@ -139,6 +139,12 @@ describe("as shipped", () => {
     expect(active).not.toMatch(/insecure|ca\.key|admin\.token|httpGet(?!.*HTTPS)/i);
   });
 
+  test.each(["compose.node.yaml", "mufakat.service"])("%s leaves a node time to shut down after its wait", (name) => {
+    const waitSeconds = Number(/MUFAKAT_STOP_WAIT(?:=|: ")(\d+)/.exec(deploy(name))?.[1]);
+    const graceSeconds = Number(/(?:TimeoutStopSec=|stop_grace_period: )(\d+)/.exec(deploy(name))?.[1]);
+    expect(graceSeconds - waitSeconds).toBe(30);
+  });
+
   test.each(composeFiles)("%s gives each node only its own keys", (name) => {
     const { services } = Bun.YAML.parse(deploy(name)) as { services: Record<string, { secrets: string[] }> };
     for (const [id, { secrets }] of Object.entries(services).filter(([service]) => service.startsWith("node"))) {

@@ -1,3 +1,4 @@
+import { lookup } from "node:dns";
 import {
   type Agent,
   type ClientRequest,
@@ -6,6 +7,7 @@ import {
   request as send,
 } from "node:http";
 import { request as sendSecurely, type RequestOptions } from "node:https";
+import type { LookupFunction } from "node:net";
 import { concernsTls, openingFailure } from "../../client/fetch-once.ts";
 import { parseExactly } from "../../text/exact-json.ts";
 import type { Credentials } from "./credentials.ts";
@@ -42,6 +44,21 @@ interface Dialing extends Credentials {
 /** A node never sends a longer reply. */
 const MAX_REPLY_BYTES = 16 * 1024 * 1024;
 
+let localhostAnswer: Parameters<Parameters<LookupFunction>[2]> | undefined;
+
+/**
+ * Asks the system's resolver for `localhost` only once. A few lookups of advertised names that hang occupy
+ * all its threads, and would block the requests to a port forward too.
+ */
+const lookUpLocalhost: LookupFunction = (host, options, done) => {
+  const known = localhostAnswer;
+  if (known !== undefined) return queueMicrotask(() => done(...known));
+  lookup(host, options, (error, address, family) => {
+    if (!error) localhostAnswer = [null, address, family];
+    done(error, address, family);
+  });
+};
+
 /**
  * Starts every HTTP request that this program sends to a node. Uses `node:http` because Bun's `fetch` sends even
  * loopback requests through `HTTP_PROXY`. Without the `User-Agent`, a node would answer as it does to release 0.1.0.
@@ -56,6 +73,7 @@ export function startRequest(
     agent: false,
     // A trusted certificate need not be a root: a company's chain usually ends with an intermediate.
     allowPartialTrustChain: true,
+    ...(/^https?:\/\/localhost(:\d+)?\//.test(url) && { lookup: lookUpLocalhost }),
     ...options,
     headers: { ...own, ...(relayTo !== undefined && { [RELAY_HEADER]: relayTo }), ...headers },
   });

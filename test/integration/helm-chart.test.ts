@@ -72,6 +72,12 @@ describe.if(has("helm"))("the chart", () => {
     expect((await specOf("Service", "replicas=3"))["selector"]).toEqual({ "app.kubernetes.io/name": "shop-mufakat" });
   });
 
+  test("requests certificates for further names and addresses", async () => {
+    const { dnsNames, ipAddresses } = await specOf("Certificate", "tls.issuerRef.name=ca,hosts={a.test,192.0.2.1}");
+    expect(ipAddresses).toContain("192.0.2.1");
+    expect((dnsNames as string[]).at(-1)).toBe("a.test");
+  });
+
   test("has the shipped alerts", async () => {
     expect(Bun.YAML.parse(readPage("deploy/monitoring/alerts.yaml"))).toEqual(
       await specOf("PrometheusRule", EVERYTHING),
@@ -80,6 +86,7 @@ describe.if(has("helm"))("the chart", () => {
 
   test.each([
     ["replicaCount=3", "replicaCount"],
+    ["founders=1", "cannot grow"],
     ["replicas=8", "replicas"],
     ["storage.size=10GB", "size"],
     ["redis.queues=true", "redis.url"],

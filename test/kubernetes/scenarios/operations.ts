@@ -57,8 +57,9 @@ test("the cluster grows and shrinks without a restart", async () => {
   await run(block("Let pods join"));
   await run(block("Grow"), "5 of 5");
   await load.check();
-  await run("kubectl delete pod mufakat-4 && mufakat status --wait-for 5");
-  await run(block("Shrink"), "3 of 3");
+  await run(block("Grow", 1));
+  await run(block("Shrink", 0));
+  await run(block("Shrink", 1), "3 of 3");
   expect(await containersOf(0, 1, 2)).toBe(containers);
   await load.check();
 });

@@ -50,6 +50,9 @@ test("it recovers from one survivor", async () => {
     await using cluster = client();
     await cluster.queue("stored-0").publish(-1);
   }
-  for (const index of [0, 1]) await run(block("Recover from one survivor", index));
+  await run(`${block("Recover from one survivor", 0)} && kubectl rollout status statefulset/mufakat`);
+  for (const index of [1, 2]) await run(block("Recover from one survivor", index));
+  await run(block("Let pods join"));
+  await run(block("Restore", 4));
   await expectStored([-1]);
 });

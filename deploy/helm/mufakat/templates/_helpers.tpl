@@ -31,6 +31,9 @@ metadata:
 {{- $installed := lookup "v1" "Service" .Release.Namespace (print (include "mufakat.name" .) "-nodes") -}}
 {{- $founders := .Values.founders | default (dig "metadata" "annotations" "mufakat/founders" .Values.replicas $installed) | int -}}
 {{- if eq $founders 0 }}{{ fail "A new cluster needs at least one node. Set replicas or founders." }}{{ end -}}
+{{- if and (eq $founders 1) (gt (int .Values.replicas) 1) -}}
+{{- fail "A cluster with one founder cannot grow: after a lost volume, that pod would begin a second cluster. Restore a backup into a new installation with three replicas." -}}
+{{- end -}}
 {{- $founders -}}
 {{- end -}}
 

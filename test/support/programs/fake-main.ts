@@ -39,6 +39,7 @@ const startNode: StartNode = async (configuration) => {
     address: { host: configuration.listen.host, port: server.port ?? 0 },
     peerAddress: configuration.peerListen,
     reload: () => ({ reloaded: [], needsRestart: [], failed: [] }),
+    waitToStop: () => Promise.resolve(),
     stop: async () => server.stop(true),
     failed: new Promise<Error>(() => {}),
   };

@@ -128,3 +128,9 @@ describe("mufakat certs secret", () => {
     expect(await certs("secret", "q")).toMatchObject(refusal(78, "has a private key"));
   });
 });
+
+test("--secret-name names the Secret, while NAME still names the pods", async () => {
+  const { stdout } = await certs("secret", "q", "--secret-name", "1.keys");
+  expect(JSON.parse(stdout).metadata).toEqual({ name: "1.keys" });
+  expect(await certs("secret", "q", "--secret-name", "My_keys")).toMatchObject(refusal(64, "lowercase"));
+});

@@ -16,9 +16,9 @@ import { CA_FILE, certifiedNodes } from "../../../server/tls/key-directory.ts";
 import { readNodeCertificate } from "../../../server/tls/node-certificate.ts";
 import { readPemFile } from "../../../server/tls/pem-file.ts";
 import { command } from "../../support/definition/command.ts";
-import { textFlag } from "../../support/definition/flags.ts";
+import { optionalFlag, textFlag } from "../../support/definition/flags.ts";
 import { jsonText } from "../../support/streams/output.ts";
-import { parseSetName, podHost, podNames } from "./stateful-set.ts";
+import { parseSecretName, parseSetName, podHost, podNames } from "./stateful-set.ts";
 
 export const keyDirectoryFlag = textFlag('Directory that "mufakat init" wrote (default: the working directory)', "DIR");
 
@@ -31,13 +31,16 @@ export const secretCommand = command({
   ],
   json: "{apiVersion, kind, metadata, type, data}, with or without the flag",
   exitCodes: "0 success, 78 a file is missing, unusable or not for the pods of NAME",
-  args: [{ brief: "Name of the StatefulSet, and of the Secret", placeholder: "NAME", parse: parseSetName }],
-  flags: { dir: keyDirectoryFlag },
+  args: [{ brief: "Name of the StatefulSet", placeholder: "NAME", parse: parseSetName }],
+  flags: {
+    dir: keyDirectoryFlag,
+    secretName: optionalFlag("Name of the Secret (default: that of the StatefulSet)", "NAME", parseSecretName),
+  },
   run(context, name) {
-    const { dir = "." } = context.flags;
+    const { dir = ".", secretName = name } = context.flags;
     const files = [...tlsFiles(dir, name), ...accessFiles(dir), ...ledgerFiles(dir, name)];
     const data = Object.fromEntries(files.map((file) => [file, readFileSync(join(dir, file), "base64")]));
-    const secret = { apiVersion: "v1", kind: "Secret", metadata: { name }, type: "Opaque", data };
+    const secret = { apiVersion: "v1", kind: "Secret", metadata: { name: secretName }, type: "Opaque", data };
     context.print(secret, () => jsonText(secret));
   },
 });

@@ -64,6 +64,11 @@ export function parseSetName(input: string): string {
   );
 }
 
+export function parseSecretName(input: string): string {
+  if (input.split(".").every((label) => DNS_LABEL.test(label))) return input;
+  throw new StartError(`--secret-name must be a lowercase DNS name, such as mufakat-keys, not ${shownName(input)}.`);
+}
+
 function parseQualifiedName(input: string): Pick<StatefulSet, "namespace" | "name"> {
   const [namespace = "", name, ...rest] = input.split("/");
   if (DNS_LABEL.test(namespace) && name !== undefined && rest.length === 0)

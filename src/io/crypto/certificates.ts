@@ -46,6 +46,11 @@ export interface ValidityFault {
   readonly text: string;
 }
 
+/** The remedy for another node's certificate, which may come from an outside issuer such as cert-manager. */
+export function remoteRenewal(isCa: boolean): string {
+  return `run "mufakat certs renew${isCa ? " --ca" : ""}" and install the new files, or ask its issuer if --tls is a directory`;
+}
+
 /** Checks the validity period. The text quotes the clock, because a wrong clock looks like a bad certificate. */
 export function validityFault(
   certificate: X509Certificate,

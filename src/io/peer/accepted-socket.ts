@@ -107,7 +107,7 @@ export class AcceptedSocket {
 
 const PLAIN: PeerFault = {
   reason: "plain",
-  text: 'it does not use TLS: start it with --peer-tls require and a --tls file from "mufakat certs issue"',
+  text: 'it does not use TLS: start it with --peer-tls require and a --tls file from "mufakat certs issue", or a directory from the issuer of the other nodes',
 };
 const TLS_OFF: PeerFault = {
   reason: "tls_off",

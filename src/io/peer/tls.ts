@@ -1,6 +1,6 @@
 import type { X509Certificate } from "node:crypto";
 import type { Socket, SocketHandler, TLSOptions } from "bun";
-import { certifiedNode, issuerAmong, validityFault } from "../crypto/certificates.ts";
+import { certifiedNode, issuerAmong, remoteRenewal, validityFault } from "../crypto/certificates.ts";
 import type { PeerCredentials } from "./options.ts";
 import type { PeerFault } from "./refusals.ts";
 
@@ -76,7 +76,8 @@ export function verifyPeer(
   error: Error | null,
   credentials: PeerCredentials,
 ): CertifiedPeer | PeerFault {
-  const remedy = 'give it a file from "mufakat certs issue" with --tls';
+  const remedy =
+    'give it a file from "mufakat certs issue" with --tls, or a directory from the issuer of the other nodes';
   const cause = error?.message.split(":").at(-1)?.slice(0, 80) ?? "no reason given";
   const isBroken = error !== null && "code" in error && /^E[A-Z]+$/.test(String(error.code));
   if (isBroken || socket.getTLSVersion() !== "TLSv1.3") {
@@ -109,7 +110,7 @@ function trustFault(
   if (issuer === undefined)
     return { reason: "foreign_ca", text: `this cluster's CA did not sign its certificate: ${remedy}` };
   for (const each of [issuer, certificate]) {
-    const fault = validityFault(each, Date.now());
+    const fault = validityFault(each, Date.now(), remoteRenewal(each.ca));
     if (fault !== undefined)
       return { ...fault, text: `${each.ca ? "this node's CA" : "its"} certificate ${fault.text}` };
   }

@@ -1,5 +1,7 @@
 import type { X509Certificate } from "node:crypto";
 
+export { remoteRenewal } from "../../io/crypto/certificates.ts";
+
 export const DAY_MS = 86_400_000;
 const WARNING_MS = 30 * DAY_MS;
 

@@ -1,6 +1,7 @@
 import { afterEach, describe, expect, test } from "bun:test";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { tlsText } from "../../../src/cli/commands/status/tls.ts";
 import { certifyNode, createAuthority } from "../../../src/server/tls/signing.ts";
 import { cli } from "../../support/cli/cli-context.ts";
 import { credentialsOf, days } from "../../support/cluster/node-certificates.ts";
@@ -144,6 +145,11 @@ describe("status", () => {
       stdout: "",
       stderr: `mufakat: the cluster has not settled within 0 s: ${reason}.\n`,
     });
+  });
+
+  test("allows for certificates from another issuer", () => {
+    const tls = { peer_tls: "require", expires_at_ms: 1, ca_expires_at_ms: 1, needs_restart: false } as const;
+    expect(tlsText([{ node_id: "node1", tls }], 2).match(/certs renew.*its issuer/g)).toHaveLength(2);
   });
 
   test("counts no spare nodes for queues in Redis", async () => {

@@ -1,6 +1,6 @@
 import type { z } from "zod";
 import type { clusterStatus } from "../../../api/cluster.ts";
-import { type Expiry, expiryOfPeriod, expiryWarning } from "../../../server/tls/expiry.ts";
+import { type Expiry, expiryOfPeriod, expiryWarning, remoteRenewal } from "../../../server/tls/expiry.ts";
 import { OUTSIDE_RENEWAL } from "../../../server/tls/outside-certificate.ts";
 import { printable } from "../../support/streams/output.ts";
 
@@ -54,8 +54,8 @@ function linesOf({ node_id: id, tls }: NodeWithTls, nowMs: number): string[] {
     `${id}: peer TLS ${step}, certificate until ${day(ownMs)}, CA until ${day(caMs)}`,
     tls.needs_restart
       ? `${id} needs a restart: its client port still has the former certificate`
-      : expiryWarning(`The certificate of ${id}`, false, expiry(ownMs, tls.renew_at_ms), nowMs),
-    expiryWarning(`The CA certificate of ${id}`, true, expiry(caMs, tls.ca_renew_at_ms), nowMs),
+      : expiryWarning(`The certificate of ${id}`, false, expiry(ownMs, tls.renew_at_ms), nowMs, remoteRenewal(false)),
+    expiryWarning(`The CA certificate of ${id}`, true, expiry(caMs, tls.ca_renew_at_ms), nowMs, remoteRenewal(true)),
     tls.problem && `${id} keeps its former certificate and would not restart: ${tls.problem}`,
   ].filter((line) => line !== undefined);
 }

@@ -85,9 +85,8 @@ export class PeerListener {
     return this.accepted.has(replica);
   }
 
-  /** Disconnects a removed replica. */
-  drop(replica: ReplicaId): void {
-    this.accepted.get(replica)?.end("the node was removed");
+  drop(replica: ReplicaId, reason: string): void {
+    this.accepted.get(replica)?.end(reason);
   }
 
   /** Called every keepalive interval. */

@@ -206,7 +206,7 @@ export class TcpPeerNetwork implements PeerNetwork {
     this.members.delete(replica);
     this.connections.get(replica)?.stop();
     this.connections.delete(replica);
-    this.listener.drop(replica);
+    this.listener.drop(replica, "the node was removed");
   }
 
   private tick(): void {
@@ -251,6 +251,11 @@ export class TcpPeerNetwork implements PeerNetwork {
     if (overridesLog) this.add(greeting.replica, { ...nodeFactsOf(greeting), incarnation: 0 });
     const member = this.members.get(greeting.replica);
     assert(member !== undefined, "admitted peer is not a member");
+    if (member.admitted !== undefined && member.admitted !== greeting.incarnation) {
+      // Only the new incarnation will be persisted, so no frame may pass on a connection of the old one (rule M1).
+      this.listener.drop(member.replica, "the peer has a new data directory");
+      this.connections.get(member.replica)?.reset();
+    }
     member.admitted = greeting.incarnation;
     member.queueStore = greeting.queueStore;
     member.sqsKey = greeting.sqsKey;
@@ -286,7 +291,7 @@ export class TcpPeerNetwork implements PeerNetwork {
       if (advertised === undefined) continue;
       const isKnown = isSameAddress(advertised, address) && isSameAddress(advertised, logged);
       let persisted = isKnown ? undefined : advertised;
-      if (isKnown && hasHostName(advertised)) {
+      if (isKnown && hasHostName(advertised) && host.remembersGuesses?.() === true) {
         persisted = this.connections.get(replica)?.connectedAt;
         if (persisted === undefined) continue;
       }

@@ -116,6 +116,8 @@ export interface PeerHost {
   knownAddress?(replica: ReplicaId): PeerAddress | undefined;
   /** Persists an address for the next start, best effort; undefined if the log has it. Called often. */
   rememberAddress?(replica: ReplicaId, address: PeerAddress | undefined): void;
+  /** Whether {@link rememberAddress} may get the IP address behind a name. */
+  remembersGuesses?(): boolean;
   /** Records whether this node holds the only copy of new entries. Durable on return; throws on failure. */
   rememberAlone(alone: boolean): void;
   /**

@@ -18,11 +18,13 @@ export interface FirstContactOptions {
  * leader before the third refuses them, and their directories would then hold votes.
  */
 export class FirstContact implements PeerEvents {
-  /** Kept in memory while no frame passes, so that the directory stays unused. */
+  /** The last one admitted for each peer. Kept in memory while no frame passes, so that the directory stays unused. */
   readonly incarnations = new Map<ReplicaId, number>();
   private state: "waiting" | "accepted" | "refused" = "waiting";
   private readonly connected = new Map<ReplicaId, NodeFacts>();
   private readonly unreachable = new Set<ReplicaId>();
+  /** The peers that have sent a frame, even one that was too much to hold. */
+  private readonly senders = new Set<ReplicaId>();
   /** Frames are held and not dropped, because a peer sends some only once for each connection. */
   private readonly held = new Map<ReplicaId, { readonly frames: Uint8Array[]; bytes: number }>();
 
@@ -37,8 +39,14 @@ export class FirstContact implements PeerEvents {
     return this.held.size > 0;
   }
 
+  /** A peer that has sent a frame may have voted. Any other may return with a new directory. */
+  boundIncarnation(peer: ReplicaId): number | undefined {
+    return this.senders.has(peer) ? this.incarnations.get(peer) : undefined;
+  }
+
   onFrame(peer: ReplicaId, frame: Uint8Array): boolean {
     if (!this.holdsFrames) return this.options.engine.onFrame(peer, frame);
+    this.senders.add(peer);
     const held = this.held.get(peer) ?? { frames: [], bytes: 0 };
     held.bytes += frame.length;
     if (held.bytes > limits.maxFrameBytes) {

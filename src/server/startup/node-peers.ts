@@ -5,7 +5,7 @@ import { EMBEDDED } from "../../io/peer/handshake.ts";
 import { nodeFactsOf, TcpPeerNetwork } from "../../io/peer/network.ts";
 import type { PeerIdentity } from "../../io/peer/options.ts";
 import type { HostPort } from "../../text/addresses.ts";
-import { CORRECTIONS_LEVEL } from "../../kernel/feature-level.ts";
+import { CORRECTIONS_LEVEL, MOMENT_LEVEL } from "../../kernel/feature-level.ts";
 import { StartError } from "../../kernel/start-error.ts";
 import type { NodeFacts, ReplicaId } from "../../raft/types.ts";
 import type { HostedGroups } from "../cluster/hosted-groups.ts";
@@ -55,13 +55,15 @@ export class NodePeers {
       tls: owner.files.tls?.forPeers(),
       host: {
         knownIncarnation: (peer) =>
-          (directory.knownIncarnation(peer) ?? this.firstContact?.incarnations.get(peer))?.toString(),
+          (directory.knownIncarnation(peer) ?? this.firstContact?.boundIncarnation(peer))?.toString(),
         rememberIncarnation: (peer, incarnation) => this.rememberIncarnation(peer, Number(incarnation)),
         holdsFrames: () => this.firstContact?.holdsFrames === true,
         onUnreachable: (peer) => this.firstContact?.onUnreachable(peer),
         rememberAlone: (alone) => directory.rememberAlone(alone),
         knownAddress: (peer) => directory.knownAddress(peer),
         rememberAddress: (peer, address) => this.rememberAddress(peer, address),
+        // After a rollback, release 0.3.0 would trust a guess like an advertised address.
+        remembersGuesses: () => (owner.control()?.machine.featureLevel ?? 0) >= MOMENT_LEVEL,
         onQueueStore: (peer, store) => this.stores.heard(peer, store),
         onSqsKey: (peer, fingerprint) => this.sqsKeys.heard(peer, fingerprint),
         onRefused: (peer, code, sentence) => this.refused(peer, code, sentence),

@@ -86,6 +86,7 @@ export class TestNode {
         },
         onRefused: (nodeId, code, sentence) => this.refusals.push({ nodeId, code, sentence }),
         knownAddress: (peer) => options.places?.get(peer),
+        remembersGuesses: () => true,
         rememberAddress: (peer, address) => {
           if (address === undefined) options.places?.delete(peer);
           else options.places?.set(peer, address);

@@ -1,0 +1,94 @@
+/** Tests what node1 persists about its peers. */
+import { expect, spyOn, test } from "bun:test";
+import type { DataDirectory } from "../../../src/io/disk/data-directory.ts";
+import { frameTypes } from "../../../src/io/peer/frames.ts";
+import type { PeerAddress } from "../../../src/io/peer/options.ts";
+import type { NodeConfiguration } from "../../../src/server/configuration.ts";
+import { FirstContact } from "../../../src/server/startup/first-contact.ts";
+import { NodePeers, type PeerOwner } from "../../../src/server/startup/node-peers.ts";
+import { CLUSTER_ID, eventually, nodesOfThisFile, ScriptedPeer, TestNode } from "../../support/peers/peer-nodes.ts";
+
+const { stops, stopLater } = nodesOfThisFile();
+const ignore = (): void => {};
+
+/** Starts node1 with --await-founders. The other two founders listen, but accept nothing until they are started. */
+function founding(featureLevel = 0) {
+  const incarnations = new Map<number, number>();
+  const addresses = new Map<number, PeerAddress | undefined>();
+  const membership = { voters: [1, 2, 3], learners: [] };
+  const own = { host: "127.0.0.1", port: 0 };
+  const directory = {
+    isUnused: true,
+    identity: { clusterId: CLUSTER_ID, nodeId: "node1", incarnation: 1, replica: 1, membership },
+    knownIncarnation: incarnations.get.bind(incarnations),
+    rememberIncarnation: incarnations.set.bind(incarnations),
+    knownAddress: addresses.get.bind(addresses),
+    rememberAddress: addresses.set.bind(addresses),
+    rememberAlone: ignore,
+  } as unknown as DataDirectory;
+  const owner = {
+    log: { debug: ignore, info: ignore, warn: ignore, error: ignore },
+    files: {},
+    control: () => ({ machine: { featureLevel } }),
+    advertised: () => own,
+    isStopping: () => false,
+  } as unknown as PeerOwner;
+  const configuration = { peerListen: own, peerAddress: own, awaitsFounders: true } as unknown as NodeConfiguration;
+  const peers = new NodePeers(configuration, directory, owner);
+  const { network } = peers;
+  const timer = spyOn(globalThis, "setInterval");
+  peers.listen();
+  peers.start({ onFrame: () => true, onConnected: ignore, onDisconnected: ignore });
+  const tick = timer.mock.calls[0]![0] as () => void;
+  timer.mockRestore();
+  stops.push(() => network.stop());
+  const others = [2, 3].map((replica) => {
+    const node = new TestNode(replica, [1], { incarnation: `${replica}` }).listen().reach(1, peers.address.port);
+    return node.advertise({ host: "localhost", port: node.address.port });
+  });
+  stopLater(...others);
+  const replicas = new Map(others.map(({ replica, identity }) => [replica, { ...identity, incarnation: 0 }]));
+  network.follow({ configuration: membership, replicas, onlyVoter: 0, settledBelow: 0 });
+  return { network, port: peers.address.port, others, incarnations, addresses, tick };
+}
+
+test.each([false, true])("a founder's earlier directory counts only if it sent a frame: %p", async (sendsFrame) => {
+  const { network, port, others, incarnations, tick } = founding();
+  const old = await ScriptedPeer.dial(port);
+  old.hello({ incarnation: "99", peerAddress: others[0]!.identity.peerAddress });
+  if (sendsFrame) old.send(frameTypes.payload, Uint8Array.of(1));
+  await eventually("it is admitted", () => old.received.length > 0);
+  await eventually("its frames arrive", () => network.statistics.framesReceived === Number(sendsFrame));
+  // Its connection goes silent but stays open.
+  for (let count = 0; count < 3; count++) tick();
+  for (const node of others) node.start();
+  await eventually("node1 takes part", () => incarnations.size === 2);
+  expect(incarnations.get(2)).toBe(sendsFrame ? 99 : 2);
+  if (sendsFrame) await eventually("it is refused", () => others[0]!.refusals[0]?.code === "wiped_node");
+});
+
+test.each([
+  [13, undefined],
+  [14, "127.0.0.1"],
+])("at feature level %d, the IP address stored for a name is %p", async (level, host) => {
+  const { network, others, addresses, tick } = founding(level);
+  for (const node of others) node.start();
+  await eventually("node2 is connected", () => network.isConnected(2));
+  tick();
+  expect<string | undefined>(addresses.get(2)?.host).toBe(host);
+});
+
+test("a link to a founder's earlier directory ends when the new one is admitted", async () => {
+  const { network, port, others } = founding();
+  others[0]!.start();
+  await eventually("node2 is connected", () => network.isConnected(2));
+  const lost: number[] = [];
+  using _lost = spyOn(FirstContact.prototype, "onDisconnected").mockImplementation((peer) => void lost.push(peer));
+  const fresh = await ScriptedPeer.dial(port);
+  // The links to a machine that has vanished stay open, but no longer prove that it runs.
+  using _silent = spyOn(network as unknown as { liveIncarnation(): void }, "liveIncarnation").mockImplementation(
+    ignore,
+  );
+  fresh.hello({ incarnation: "99", peerAddress: others[0]!.identity.peerAddress });
+  await eventually("the link ends", () => lost.includes(2));
+});

@@ -7,12 +7,17 @@ import * as outgoing from "../../src/server/outgoing/http-request.ts";
 import { cli } from "../support/cli/cli-context.ts";
 import { ProcessCluster, SLOW_HEARTBEATS } from "../support/cluster/process-cluster.ts";
 import { eventually } from "../support/eventually.ts";
-import { freePorts } from "../support/free-ports.ts";
 
 test("status tells the truth, and waits out a join, a replacement and a removal", async () => {
   await using nodes = await ProcessCluster.start({ size: 4, founders: 3, startOnly: [], flags: SLOW_HEARTBEATS });
-  const start = (id: string): void => nodes.startNode(id, { "--advertise": `127.0.0.1:${freePorts(1)[0]}` });
-  const through = (id: string, ...command: string[]) => cli([...command, "--url", nodes.url(id)]);
+  // Only this name works for the commands, while the nodes advertise 127.0.0.1 and relay to it.
+  const forward = (id: string): string => nodes.url(id).replace("127.0.0.1", "localhost");
+  const { directFetch } = outgoing;
+  using _onlyForwards = spyOn(outgoing, "directFetch").mockImplementation((url, ...rest) =>
+    url.includes("//localhost:") ? directFetch(url, ...rest) : Promise.reject(new Error("the name does not resolve")),
+  );
+  const start = (id: string): void => nodes.startNode(id);
+  const through = (id: string, ...command: string[]) => cli([...command, "--url", forward(id)]);
   const settle = async (id: string, members: string[]): Promise<void> => {
     expect(await through(id, "status", "--wait-for", `${members.length}`, "--timeout", "90")).toMatchObject({
       code: 0,
@@ -31,7 +36,7 @@ test("status tells the truth, and waits out a join, a replacement and a removal"
   await nodes.leader();
   start("node4");
   await settle("node4", nodes.ids);
-  const all = await cli(["status", "--url", nodes.ids.map((id) => nodes.url(id)).join()]);
+  const all = await cli(["status", "--url", nodes.ids.map(forward).join()]);
   expect(all.stdout).toContain("4 of 4 nodes answer");
 
   nodes.signal("node4", "SIGSTOP");

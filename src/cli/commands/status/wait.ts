@@ -15,7 +15,9 @@ const STEADY_MS = 7_000;
 
 /** The first of an unbroken series of views in which nothing was missing. */
 interface Steady {
-  readonly status: ClusterStatus;
+  readonly replicas: string;
+  /** The commit index by group. Every replica must reach it by the end of the series. */
+  readonly committed: readonly number[];
   readonly sinceMs: number;
 }
 
@@ -44,15 +46,20 @@ export async function waitForCluster(
         listMissing(local, size).length > 0 ? local : await queryStatus(node, SLOW_ANSWER_MS, "linearizable");
       missing = listMissing(status, size);
       if (missing.length === 0) {
-        if (steady === undefined || replicasOf(steady.status) !== replicasOf(status)) {
-          steady = { status, sinceMs: performance.now() };
-        }
-        if (performance.now() - steady.sinceMs < STEADY_MS) continue;
+        if (steady?.replicas !== replicasOf(status)) steady = undefined;
+        if (steady !== undefined && performance.now() - steady.sinceMs < STEADY_MS) continue;
         const survey = await surveyCluster(target);
-        const earlier = steady.status;
         const views = [survey.asked, ...survey.answering.map((each) => each.status)];
-        missing = [...new Set(views.flatMap((view) => [...listMissing(view, size), ...listLagging(view, earlier)]))];
-        if (missing.length === 0) return survey;
+        const committed: readonly number[] = steady?.committed ?? [];
+        const faults = views.flatMap((view) => [...listMissing(view, size), ...listLagging(view, committed)]);
+        missing = [...new Set([...listSilent(survey), ...faults])];
+        if (missing.length === 0 && steady !== undefined) return survey;
+        steady = {
+          replicas: replicasOf(status),
+          committed: highestCommits([status, ...views]),
+          sinceMs: performance.now(),
+        };
+        if (missing.length === 0) continue;
       }
     } catch (error) {
       failure = expectedFailure(error);
@@ -73,6 +80,23 @@ export async function waitForCluster(
 
 function replicasOf({ members }: ClusterStatus): string {
   return members.map(({ replica }) => replica).join();
+}
+
+/** A node's commit index is 0 or stale for a shard that it does not hold. */
+function highestCommits(views: readonly ClusterStatus[]): number[] {
+  const highest: number[] = [];
+  for (const { group, role, commit_index: index } of views.flatMap(({ groups }) => groups)) {
+    if (role !== "none") highest[group] = Math.max(highest[group] ?? 0, index);
+  }
+  return highest;
+}
+
+function listSilent({ asked, members }: Survey): string[] {
+  return members
+    .filter(
+      ({ answer, relayed, lacksRelay }) => answer instanceof CliError && relayed === undefined && lacksRelay !== true,
+    )
+    .map(({ member }) => `${member.node_id} answers neither directly nor through ${asked.node_id}`);
 }
 
 /** Names faults of the members first and alone, because each of them also shows in most shards. */
@@ -115,9 +139,9 @@ function describeFault(group: Group, wanted: readonly string[] | undefined, own:
 }
 
 /** A replica counts as in sync once it has reached its leader's term, so this also compares the indexes that are known. */
-function listLagging({ node_id: own, members, groups }: ClusterStatus, earlier: ClusterStatus): string[] {
+function listLagging({ node_id: own, members, groups }: ClusterStatus, earlier: readonly number[]): string[] {
   return groups.flatMap((group, at) => {
-    const committed = earlier.groups[at]?.commit_index ?? 0;
+    const committed = earlier[group.group] ?? 0;
     const behind = members.filter(({ node_id: id, match_index: matched }) =>
       id === own
         ? group.role !== "none" && group.applied_index < committed

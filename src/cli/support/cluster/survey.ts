@@ -16,6 +16,8 @@ export interface MemberAnswer {
   readonly answer: ClusterStatus | CliError;
   /** Its answer through the first node, if it gave none directly. */
   readonly relayed?: AnsweringNode | undefined;
+  /** Whether the first node answered the relayed request itself, as releases before 0.4.0 do. */
+  readonly lacksRelay?: boolean;
 }
 
 export interface Survey {
@@ -63,8 +65,10 @@ export async function surveyCluster(target: ClusterTarget, timeoutMs: number = A
       const answer = identify(node, await queryOnce(node).catch(expectedFailure));
       if (!(answer instanceof CliError) || !member.connected) return { member, node, answer };
       const relay = { ...first, relayTo: member.node_id };
-      const status = identify(relay, await queryStatus(relay, slowMs).catch(expectedFailure));
-      return { member, node, answer, relayed: status instanceof CliError ? undefined : { node: relay, status } };
+      const reply = await queryStatus(relay, slowMs).catch(expectedFailure);
+      const status = identify(relay, reply);
+      if (!(status instanceof CliError)) return { member, node, answer, relayed: { node: relay, status } };
+      return { member, node, answer, lacksRelay: !(reply instanceof CliError) && reply.node_id === asked.node_id };
     }),
   );
   const answering = members.flatMap(({ node, answer, relayed }) =>

@@ -486,6 +486,8 @@ export const limits = {
   maxTokenStalenessMs: 10_000,
   /** How long a revocation waits for the confirmations of connected nodes. */
   revocationWaitMs: 3_000,
+  /** How long `cluster remove --wait` keeps trying. */
+  maxRemovalWaitMs: 3_600_000,
   /** The highest `--stop-wait`. */
   maxStopWaitMs: 30 * 24 * 3_600_000,
   /** How long a node that waits to stop bears a silent peer or a missing leader before it takes the majority as lost. */

@@ -3,17 +3,20 @@ import { buildRouteMap } from "@stricli/core";
 import type { clusterStatus } from "../../api/cluster.ts";
 import { addNode } from "../../api/members.ts";
 import type { OperationOutput } from "../../api/operation.ts";
+import { limits } from "../../kernel/limits.ts";
 import { StartError } from "../../kernel/start-error.ts";
 import { chooseNode, firstNode } from "../support/cluster/choose-node.ts";
 import { CliError } from "../support/cli-error.ts";
 import { submitChange } from "../support/cluster/cluster-client.ts";
 import { exitCode } from "../support/exit-code.ts";
 import { fieldParser, optionalFlag, switchFlag } from "../support/definition/flags.ts";
+import { pause } from "../support/pause.ts";
 import { plain } from "../support/streams/output.ts";
 import { joinUrl } from "./cluster/join-url.ts";
 import { validatorWarning } from "./cluster/validator-warning.ts";
 import { clientCommand } from "../support/definition/client-command.ts";
 
+const REPEAT_MS = 500;
 const LEDGER_COST =
   "If the node is a validator of the ledger, the command says what the ledger still tolerates, and how to repair it.";
 
@@ -54,14 +57,37 @@ const clusterRemoveCommand = clientCommand({
   ],
   json: "{status, node_id, replica}",
   args: [{ brief: "Node to remove", placeholder: "NODE" }],
+  flags: { wait: switchFlag("Keep trying while the node hands over its queues, for up to an hour") },
   async run(context, node) {
     const target = await chooseNode(context.target(), node);
     const warning = await validatorWarning(target, node, "remove");
-    const removed = await submitChange(target, "cluster.remove", { node_id: node });
+    const removed = await repeatWhileBusy(
+      () => submitChange(target, "cluster.remove", { node_id: node }),
+      context.flags.wait ? limits.maxRemovalWaitMs : 0,
+      (reason) => context.process.stderr.write(plain`mufakat: still trying: ${reason}\n`),
+    );
     context.process.stderr.write(warning);
     context.print(removed, plain`${removed.node_id} was removed\n`);
   },
 });
+
+/** A cluster abandons a removal that is no longer requested, so the command itself must keep asking. */
+async function repeatWhileBusy<Result>(
+  change: () => Promise<Result>,
+  waitMs: number,
+  onBusy: (reason: string) => void,
+): Promise<Result> {
+  const deadlineMs = performance.now() + waitMs;
+  for (; ; await pause(REPEAT_MS)) {
+    try {
+      return await change();
+    } catch (error) {
+      if (!(error instanceof CliError) || error.code !== "change_under_way" || performance.now() >= deadlineMs)
+        throw error;
+      onBusy(error.message);
+    }
+  }
+}
 
 const clusterReplaceCommand = clientCommand({
   brief: "Let a node that lost its data rejoin",

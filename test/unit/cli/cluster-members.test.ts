@@ -44,7 +44,24 @@ describe("cluster add, remove and replace", () => {
     expect([removed.code, removed.stdout, asked]).toEqual([0, "node4 was removed\n", ["DELETE /cluster/nodes/node4"]]);
   });
 
+  test("repeat a removal with --wait until the node has handed over its queues", async () => {
+    let attempts = 0;
+    const server = fakeNode(async (request) => {
+      if (!(await requestLine(request)).startsWith("DELETE")) return new Response("no ledger", { status: 404 });
+      if (++attempts > 1) return Response.json({ status: "removed", node_id: "node4", replica: 4 });
+      return Response.json({ error: { code: "change_under_way", message: "Still copying." } }, { status: 409 });
+    });
+    servers.push(server);
+    const removed = await cli(["cluster", "remove", "node4", "--wait", "--url", `http://127.0.0.1:${server.port}`]);
+    expect(removed).toEqual({
+      code: 0,
+      stdout: "node4 was removed\n",
+      stderr: "mufakat: still trying: Still copying.\n",
+    });
+  });
+
   test.each([
+    ["change_under_way", 409],
     ["no_leader", 503],
     ["outcome_unknown", 504],
   ])("do not repeat a change after %s", async (code, status) => {

@@ -12,7 +12,7 @@
 x-cluster: &cluster
   MUFAKAT_PEERS: node1=node1:9001,node2=node2:9001,node3=node3:9001
 x-joiner: &joiner
-  MUFAKAT_JOIN: ${JOIN_URL:-https://node1:8001}
+  MUFAKAT_JOIN: ${JOIN_URL:-https://node1:8001,https://node2:8001}
   # A short-lived admin token, needed only until the node has joined. The founders must not get it, or Compose recreates them.
   MUFAKAT_TOKEN: ${JOIN_TOKEN:-}
 

@@ -1,5 +1,6 @@
 import { expect, test } from "bun:test";
 import { rmSync } from "node:fs";
+import { cli } from "../support/cli/cli-context.ts";
 import { call, success } from "../support/cluster/node-client.ts";
 import { type ClusterOptions, ProcessCluster, SLOW_HEARTBEATS } from "../support/cluster/process-cluster.ts";
 import { eventually } from "../support/eventually.ts";
@@ -162,6 +163,20 @@ test("a validator waits while only the ledger needs it", async () => {
   await keepsWaiting(cluster, "node3", 1);
   await logs(cluster, "node3", '"ledger"]');
   cluster.startNode("node1");
+  await exits(cluster, "node3", SPARE);
+});
+
+test("a validator waits until a replaced one has a new key", async () => {
+  await using cluster = await start({ ledger: true });
+  const url = cluster.url("node2");
+  await beginWait(cluster);
+  rmSync(cluster.node("node1").dataDirectory, { recursive: true });
+  expect(await cli(["cluster", "replace", "node1", "--url", url])).toMatchObject({ code: 0 });
+  cluster.startNode("node1", { "--join": url });
+  const settled = await cli(["status", "--wait-for", "3", "--timeout", "40", "--url", url]);
+  expect(settled).toMatchObject({ code: 0, stdout: expect.stringContaining("node1 cannot sign") });
+  await keepsWaiting(cluster, "node3", 1);
+  expect(await cli(["ledger", "rotate", "node1", "--dir", cluster.keys, "--url", url])).toMatchObject({ code: 0 });
   await exits(cluster, "node3", SPARE);
 });
 

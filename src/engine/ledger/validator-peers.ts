@@ -117,12 +117,13 @@ export class ValidatorPeers {
     );
   }
 
-  /** The other validators that are not {@link lost}, and whether each signs now. */
+  /** The other validators, and whether each counts for a quorum now. `peer` is 0 for one that is not a member. */
   get possibleSigners(): { readonly peer: ReplicaId; readonly signs: boolean }[] {
     const { lost } = this;
-    return this.others
-      .filter((validator) => !lost.includes(validator))
-      .map((validator) => ({ peer: this.peerOf(this.nameOf(validator)) ?? 0, signs: this.signs(validator) }));
+    return this.others.map((validator) => ({
+      peer: this.peerOf(this.nameOf(validator)) ?? 0,
+      signs: !lost.includes(validator) && this.signs(validator),
+    }));
   }
 
   /** Tells every node, validator or not, whether this one signs. Call on every tick. */

@@ -142,7 +142,9 @@ export class StopWatch implements LoopComponent<"stop" | "knowsStop"> {
     const { ledger } = this;
     if (ledger?.signs !== true) return [];
     const needed = ledger.term.validators.quorum;
-    const signers = ledger.peers.possibleSigners;
+    // A validator may need a restart to get its key. If that restart waits for this node, both would wait indefinitely.
+    const waitsForUs = (peer: ReplicaId): boolean => this.phases.get(peer) === "waiting" && peer < this.engine.self;
+    const signers = ledger.peers.possibleSigners.filter(({ peer, signs }) => signs || !waitsForUs(peer));
     const others = signers.map(({ peer }) => peer);
     const ready = signers.filter(({ peer, signs }) => signs && this.responds(peer)).map(({ peer }) => peer);
     const stalledMs = this.stalledMs("ledger", ledger.reachable >= needed);

@@ -8,6 +8,8 @@ const POLL_MS = 100;
 /** The peers of a healthy cluster answer within this time, so an ordinary stop logs no warning. */
 const QUIET_MS = 300;
 const REMIND_MS = 30_000;
+const LEDGER_HINT =
+  '. A validator counts only while it signs, so it may need "mufakat ledger rotate" or "mufakat ledger remove"';
 
 interface Wait {
   readonly startedMs: number;
@@ -80,7 +82,9 @@ export class StopWait implements Subsystem {
 
   private report({ awaited, atRisk }: Extract<StopDecision, { type: "wait" }>, wait: Wait, nowMs: number): void {
     const { group, log } = this.context;
-    const names = awaited.map((replica) => group.nodeIdOf(replica) ?? `replica ${replica}`);
+    const names = awaited
+      .filter((replica) => replica !== 0)
+      .map((replica) => group.nodeIdOf(replica) ?? `replica ${replica}`);
     const nodes = names.join(", ") || "a replacement of the removed node";
     if (this.logged !== undefined && nowMs - this.logged.atMs < (this.logged.nodes === nodes ? REMIND_MS : QUIET_MS))
       return;
@@ -89,7 +93,8 @@ export class StopWait implements Subsystem {
     log.warn(
       { waiting_for: names, at_risk: atRisk, seconds_left: seconds },
       `a stop now would cost a majority, so this node keeps serving and waits for ${nodes}. It stops once enough ` +
-        `nodes are back, replaced or removed, when all running nodes are told to stop, on SIGINT, or in ${seconds} s`,
+        `nodes are back, replaced or removed, when all running nodes are told to stop, on SIGINT, or in ${seconds} s` +
+        (atRisk.join() === "ledger" ? LEDGER_HINT : ""),
     );
   }
 }

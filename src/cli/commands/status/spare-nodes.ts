@@ -1,6 +1,7 @@
 // Counts how many more node failures each subsystem survives. Each has its own replicas and quorum.
 import type { ClusterStatus } from "../../support/cluster/cluster-client.ts";
 import { isClosed, type LedgerStatus, listSigners } from "../../support/cluster/ledger-signers.ts";
+import { plain } from "../../support/streams/output.ts";
 
 /** A negative count is the number of nodes that a quorum lacks. A count is null if it is unknown or does not apply. */
 export type SpareNodes = Readonly<Record<"locks" | "cache" | "queues" | "ledger", number | null>>;
@@ -19,6 +20,7 @@ export function spareNodesText({ locks, queues, ledger }: SpareNodes, ledgers: r
     ["locks and cache", describeSpare(locks)],
     [queues !== null && queues < 0 ? "some or all queues" : "queues", describeSpare(queues)],
     ["ledger", describeEndedLedger(ledgers) ?? describeSpare(ledger)],
+    ["ledger", describeSilentValidators(ledgers)],
   ] as const;
   return lines.map(([name, text]) => (text === undefined ? "" : `${name}: ${text}\n`)).join("");
 }
@@ -32,6 +34,13 @@ function describeEndedLedger(ledgers: readonly LedgerStatus[]): string | undefin
   if (signers >= first.quorum_size) return undefined;
   const subject = signers === 1 ? "1 validator" : `${signers} validators`;
   return `only ${subject} can sign, and it needs ${first.quorum_size}; run "mufakat ledger continue" if "mufakat ledger status" names no other remedy`;
+}
+
+function describeSilentValidators(ledgers: readonly LedgerStatus[]): string | undefined {
+  const signer = ledgers.find(({ signs }) => signs);
+  const silent = signer?.validators.filter((id) => !listSigners(signer).includes(id)) ?? [];
+  if (silent.length === 0 || describeEndedLedger(ledgers) !== undefined) return undefined;
+  return plain`${silent.join(", ")} cannot sign; "mufakat ledger status" names the remedy`;
 }
 
 function describeSpare(count: number | null): string | undefined {

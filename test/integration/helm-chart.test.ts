@@ -87,6 +87,7 @@ describe.if(has("helm"))("the chart", () => {
   test.each([
     ["replicaCount=3", "replicaCount"],
     ["founders=1", "cannot grow"],
+    ["extraEnv[0].name=A,extraEnv[0].value=1", "extraEnv"],
     ["replicas=8", "replicas"],
     ["storage.size=10GB", "size"],
     ["redis.queues=true", "redis.url"],

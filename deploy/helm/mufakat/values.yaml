@@ -7,6 +7,7 @@ fullnameOverride: ""
 replicas: 3
 # The number of nodes with which the cluster began. With 0, the chart remembers `replicas` from the installation.
 # `helm template` and Argo CD cannot remember, so set the number there, and never change it.
+# A new cluster starts only once all its founders run.
 founders: 0
 # The replicas of each queue in a new cluster: 3 or 5. With 0, a new cluster has 3, and an existing one keeps its number.
 queueReplicas: 0

@@ -91,7 +91,7 @@ describe.skipIf(!available)("the page on containers", () => {
   });
 
   test("replaces the volume of a node that came back empty, and restarts no other", async () => {
-    await shell("compose rm --stop --force node3 && docker volume rm deploy_node3 && compose up -d");
+    await shell('compose rm --stop --force node3 && docker volume rm "$PROJECT"_node3 && compose up -d');
     await expectNoRestart(["node1", "node2"], () => follow("Replace a lost volume"));
     await expectUpChangesNothing(FOUNDERS);
     expect(await owners(3, "kept")).toEqual(["a"]);

@@ -167,18 +167,18 @@ test("a validator waits while only the ledger needs it", async () => {
 });
 
 test("a validator waits until a replaced one has a new key", async () => {
-  await using cluster = await start({ ledger: true });
+  await using cluster = await start({ ledger: true, flags: SLOW_HEARTBEATS });
   const url = cluster.url("node2");
   await beginWait(cluster);
   rmSync(cluster.node("node1").dataDirectory, { recursive: true });
   expect(await cli(["cluster", "replace", "node1", "--url", url])).toMatchObject({ code: 0 });
   cluster.startNode("node1", { "--join": url });
-  const settled = await cli(["status", "--wait-for", "3", "--timeout", "40", "--url", url]);
+  const settled = await cli(["status", "--wait-for", "3", "--timeout", "180", "--url", url]);
   expect(settled).toMatchObject({ code: 0, stdout: expect.stringContaining("node1 cannot sign") });
   await keepsWaiting(cluster, "node3", 1);
   expect(await cli(["ledger", "rotate", "node1", "--dir", cluster.keys, "--url", url])).toMatchObject({ code: 0 });
   await exits(cluster, "node3", SPARE);
-});
+}, 240_000);
 
 test.skipIf(!hasHistory())("among nodes of 0.3.0, a node waits only while one of them is down", async () => {
   await using cluster = await ProcessCluster.start({ size: 3, startOnly: [] });

@@ -65,8 +65,8 @@ export class ComposeProject implements AsyncDisposable {
    */
   shell(commands: string): Promise<string> {
     const script = withPorts(commands, this.ports)
-      .replaceAll("docker-compose -f deploy/compose.yaml", `${compose.join(" ")} -f deploy/${this.file}`)
-      .replaceAll("deploy_", `${this.name}_`)
+      .replace("PROJECT=deploy", `PROJECT=${this.name}`)
+      .replaceAll(/docker-compose( -p \S+)? -f deploy\/compose.yaml/g, `${compose.join(" ")}$1 -f deploy/${this.file}`)
       .replaceAll("sudo ", "");
     return this.spawn(["bash", "-c", script], { MUFAKAT_URL: `https://127.0.0.1:${this.ports[0]}` });
   }

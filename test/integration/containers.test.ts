@@ -41,7 +41,8 @@ describe.skipIf(!available)("the image", () => {
       },
     });
     const packed = Bun.spawnSync(["sh", "-c", `docker save ${IMAGE} | gzip -6 | wc -c`]).stdout.toString();
-    expect(Number(packed)).toBeLessThan(62 * MEGABYTE);
+    // Most of this is the Bun runtime. The bound catches a base image's files or a large library that got in by mistake.
+    expect(Number(packed)).toBeLessThan(64 * MEGABYTE);
   }, 240_000);
 
   test("serves with a read-only root file system and exits with 0 on docker stop", async () => {

@@ -16,6 +16,13 @@ async function expectRefusal(set: StatefulSet, pod: number, cause: RegExp): Prom
   expect(set.files(pod)).toEqual(["lost+found"]);
 }
 
+/** The pod keeps only its incarnation, which another founder may have recorded. */
+async function expectRefusalByRestored(set: StatefulSet, pod: number): Promise<void> {
+  expect(await set.exit(pod)).toBe(78);
+  expect(set.log(pod)).toContain("If pod-0 was restored");
+  expect(set.files(pod).toSorted()).toEqual(["lost+found", "unused"]);
+}
+
 async function logged(set: StatefulSet, pod: number, text: string): Promise<void> {
   await set.until(`pod-${pod} logs ${text}`, () => set.log(pod).includes(text));
 }
@@ -118,7 +125,7 @@ test("empty founders create no second cluster beside a restored node, whose ledg
   set.start(1, 2);
   for (const pod of [1, 2]) await logged(set, pod, "cannot reach peer");
   await set.kill(2);
-  await Promise.all([expectRefusal(set, 1, /If pod-0 was restored/), set.ready(0)]);
+  await Promise.all([expectRefusalByRestored(set, 1), set.ready(0)]);
   expect(await signs(set, 0)).toBe(false);
 
   const successor = join(set.directory, "keys2");
@@ -156,7 +163,7 @@ test("five founders shrink to three, restart, grow again, replace a node and are
 
   await restore(set);
   await set.ready(0);
-  await Promise.all([1, 2].map((pod) => expectRefusal(set, pod, /If pod-0 was restored/)));
+  await Promise.all([1, 2].map((pod) => expectRefusalByRestored(set, pod)));
   await joinPods(set, 3, 1, 2);
   await restart(set, 0, 1, 2);
 });

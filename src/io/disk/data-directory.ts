@@ -10,6 +10,7 @@ import {
   type DirectoryIdentity,
   type FreshIdentity,
   IDENTITY_FILE,
+  isIncarnation,
   rewriteIdentity,
   type WantedIdentity,
 } from "./directory-identity.ts";
@@ -25,6 +26,11 @@ export interface DataDirectoryOptions extends WantedIdentity {
   readonly fresh: () => FreshIdentity;
   /** Treats an unused directory as an empty one. See {@link isUnused}. */
   readonly replacesUnused?: boolean;
+}
+
+export interface Abandonment {
+  /** Leaves the file `unused`, from which the next start as a founder takes its incarnation. */
+  readonly keepsIncarnation: boolean;
 }
 
 export type InspectedDirectory = Pick<DataDirectory, "path" | "identity" | "hasMet" | "knownIncarnation">;
@@ -57,7 +63,7 @@ export interface DataDirectory {
   /** Durable on return. @param address undefined once the log has the address */
   rememberAddress(replica: ReplicaId, address: HostPort | undefined): void;
   /** Makes {@link close} empty the directory if it is still unused. */
-  abandon(): void;
+  abandon(how: Abandonment): void;
   /** Releases the directory lock. */
   close(): void;
 }
@@ -78,7 +84,7 @@ const STATE = [IDENTITY_FILE, PEERS_FILE, LOG, SNAPSHOTS, VOTES];
 /** These files exist before a directory has an identity. */
 const FIRST_FILES = ["VERSION", "pid", "lock-journal", "lock"];
 /** Holds the incarnation of an unused directory. See {@link isUnused}. */
-const UNUSED_MARK = "unused";
+export const UNUSED_MARK = "unused";
 const OURS = new Set([...FIRST_FILES, UNUSED_MARK, MARK_FILE, SUSPECTS_FILE, ...STATE]);
 /** What a node can write before it has met a peer, apart from its identity and the ledger's files. */
 const EARLY_FILES = new Set([
@@ -116,7 +122,7 @@ function openLocked(path: string, options: DataDirectoryOptions): DataDirectory 
     // A rename just before a crash may not be durable yet. Sync before relying on it.
     syncDirectory(path);
     let identity = openIdentity(path, options);
-    let isAbandoned = false;
+    let abandonment: Abandonment | undefined;
     const { nodes } = (identity.membership ?? options.fresh().membership)?.facts ?? {};
     const peers = new PeerIncarnations(join(path, PEERS_FILE), nodes);
     const logDirectory = join(path, LOG);
@@ -159,11 +165,11 @@ function openLocked(path: string, options: DataDirectoryOptions): DataDirectory 
       rememberAlone: (alone) => peers.rememberAlone(alone),
       knownAddress: (replica) => peers.addressOf(replica),
       rememberAddress: (replica, address) => peers.rememberAddress(replica, address),
-      abandon: () => void (isAbandoned = true),
+      abandon: (how) => void (abandonment = how),
       close: () => {
         try {
-          if (!isAbandoned || !isUnused(path)) return;
-          clearUnused(path);
+          if (abandonment === undefined || !isUnused(path)) return;
+          clearUnused(path, abandonment);
           removeDurably(path, FIRST_FILES);
         } finally {
           lock.release();
@@ -180,17 +186,20 @@ function openIdentity(path: string, options: DataDirectoryOptions): DirectoryIde
   checkVersion(path, !STATE.some((name) => existsSync(join(path, name))));
   // A crash or an earlier release can leave the mark in a directory that is in use.
   if (!isUnused(path)) removeDurably(path, [UNUSED_MARK]);
-  else if (!hasIdentity(path)) clearUnused(path);
+  else if (!hasIdentity(path)) clearUnused(path, { keepsIncarnation: options.replacesUnused !== true });
   else if (options.replacesUnused === true) {
     // This throws if the directory belongs to another node.
     claimIdentity(path, options, undefined);
-    clearUnused(path);
+    clearUnused(path, { keepsIncarnation: false });
   }
   const names = readdirSync(path);
   const fresh = (): DirectoryIdentity => {
-    const identity = { ...options.fresh(), incarnation: options.identity() };
+    const mark = join(path, UNUSED_MARK);
+    const kept = Number(readFileIfThere(mark));
+    const identity = { ...options.fresh(), incarnation: isIncarnation(kept) ? kept : options.identity() };
     const needsPeers = (identity.membership?.voters.length ?? 0) > 1;
-    if (needsPeers && !names.some(isEarlyFile)) writeFileDurably(join(path, UNUSED_MARK), `${identity.incarnation}\n`);
+    if (needsPeers && !names.some(isEarlyFile)) writeFileDurably(mark, `${identity.incarnation}\n`);
+    else removeDurably(path, [UNUSED_MARK]);
     return identity;
   };
   return claimIdentity(path, options, names.includes(LOG) || names.includes(PEERS_FILE) ? undefined : fresh);
@@ -213,10 +222,10 @@ export function isUnused(path: string): boolean {
 }
 
 /** Removes the identity first and the mark last, so that the next start completes an interrupted removal. */
-function clearUnused(path: string): void {
+function clearUnused(path: string, { keepsIncarnation }: Abandonment): void {
   removeDurably(path, [IDENTITY_FILE]);
   removeDurably(path, readdirSync(path).filter(isEarlyFile));
-  removeDurably(path, [UNUSED_MARK]);
+  if (!keepsIncarnation) removeDurably(path, [UNUSED_MARK]);
 }
 
 function isEarlyFile(name: string): boolean {

@@ -10,6 +10,7 @@ import {
   RESTORED_AUDIT,
   SNAPSHOTS,
   UNFINISHED_MARK,
+  UNUSED_MARK,
 } from "./data-directory.ts";
 import {
   decodeIdentity,
@@ -21,8 +22,8 @@ import {
 import { type DirectoryLock, lockDirectory } from "./directory-lock.ts";
 import { readFileIfThere, syncDirectory, UNFINISHED, writeFileDurably } from "./durable-file.ts";
 
-/** Files that remain if creation was interrupted before the marker was written. */
-const BEFORE_MARK = new Set(["lock", "lock-journal", "pid", UNFINISHED_MARK + UNFINISHED]);
+/** Files that remain if creation was interrupted before the marker was written, or if a first start was refused. */
+const BEFORE_MARK = new Set(["lock", "lock-journal", "pid", UNFINISHED_MARK + UNFINISHED, UNUSED_MARK]);
 
 /**
  * A data directory being built from existing state by `restore` or `recover`. It contains a marker file until it is
@@ -145,7 +146,7 @@ function ownerOf(path: string): string {
 function isOurs(name: string): boolean {
   const finished = name.endsWith(UNFINISHED) ? name.slice(0, -UNFINISHED.length) : name;
   return (
-    [LOG, SNAPSHOTS, RESTORED_AUDIT, IDENTITY_FILE].includes(finished) ||
+    [LOG, SNAPSHOTS, RESTORED_AUDIT, IDENTITY_FILE, UNUSED_MARK].includes(finished) ||
     name.startsWith(LEDGER_FILE) ||
     name === UNFINISHED_MARK + UNFINISHED
   );

@@ -151,7 +151,8 @@ export class NodePeers {
     if (STOPPING.has(code) || (code === "wrong_cluster" && !this.hasJoined())) {
       const remedy = code === "wrong_cluster" ? ` If ${peer} was restored, start with an empty --data and --join.` : "";
       this.firstContact?.onRefused();
-      this.directory.abandon();
+      // If only this peer's address is wrong, the other founders may have recorded the incarnation and will expect it.
+      this.directory.abandon({ keepsIncarnation: code === "wrong_cluster" });
       this.owner.fail(new StartError(`${peer} refused this node: ${sentence}.${remedy}`));
     }
   }

@@ -2,6 +2,7 @@ import { describe, expect, test } from "bun:test";
 import { chmodSync, mkdirSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type DataDirectoryOptions, openDataDirectory, refuseDirectory } from "../../../src/io/disk/data-directory.ts";
+import { NewDataDirectory } from "../../../src/io/disk/new-data-directory.ts";
 import type { Configuration } from "../../../src/raft/types.ts";
 import { PassingStartError, StartError } from "../../../src/kernel/start-error.ts";
 import { SmallDisk } from "../../support/cluster/small-disk.ts";
@@ -151,9 +152,32 @@ describe("openDataDirectory", () => {
     const path = opened(temporary.path);
     for (const name of [".hidden", "notes"]) writeFileSync(join(path, name), "");
     const directory = openDataDirectory(path, IDENTITY);
-    directory.abandon();
+    directory.abandon({ keepsIncarnation: false });
     directory.close();
     expect(readdirSync(path).toSorted()).toEqual([".hidden", "notes"]);
+  });
+
+  test.each([
+    ["a founder with other settings keeps the incarnation", { clusterName: "bank" }, 4242],
+    ["a node that joins gets a new incarnation", { replacesUnused: true }, 1],
+  ])("after a refusal by another cluster, %s", (_, options, incarnation) => {
+    using temporary = temporaryDirectory();
+    const refused = openDataDirectory(temporary.path, IDENTITY);
+    refused.abandon({ keepsIncarnation: true });
+    refused.close();
+    const corrected = () => ({ ...fresh(), clusterName: "bank" });
+    const again = openDataDirectory(temporary.path, { ...IDENTITY, fresh: corrected, identity: () => 1, ...options });
+    expect(again).toMatchObject({ isUnused: true, identity: { clusterName: "bank", incarnation } });
+    again.close();
+  });
+
+  test("a restore takes a directory that another cluster has refused", () => {
+    using temporary = temporaryDirectory();
+    const refused = openDataDirectory(temporary.path, IDENTITY);
+    refused.abandon({ keepsIncarnation: true });
+    refused.close();
+    new NewDataDirectory(temporary.path).discard();
+    expect(readdirSync(temporary.path)).toEqual([]);
   });
 
   // Rule M1.
@@ -170,7 +194,7 @@ describe("openDataDirectory", () => {
     if (mark !== undefined) writeFileSync(join(path, "unused"), mark);
     if (!hasPeers) rmSync(join(path, "peers.json"));
     const again = openDataDirectory(path, { ...IDENTITY, identity: () => 1, replacesUnused: true });
-    again.abandon();
+    again.abandon({ keepsIncarnation: false });
     again.close();
     expect(readFileSync(join(path, "identity.json"), "utf8")).toContain("4242");
   });

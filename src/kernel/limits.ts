@@ -428,9 +428,13 @@ export const limits = {
    * Nodes per cluster and replicas per group, including learners. A replaced node leaves before its successor joins.
    */
   maxNodes: 7,
+  maxReplicas: 7,
   /** Requests that a node is passing on to other members because of `Mufakat-Relay-To`. */
   maxRelayedRequests: 32,
-  maxReplicas: 7,
+  /** How long a node waits for the answer to a relayed read. */
+  maxRelayedReadMs: 8_000,
+  /** How long it waits for a relayed change of the validators, whose own timeout is 20 s. */
+  maxRelayedChangeMs: 21_000,
   /** Groups per cluster, excluding the control group. */
   maxShards: 64,
   /** The dashboard: events in a node's timeline, rows of an overview, and how long readers share a sample. */
@@ -488,9 +492,11 @@ export const limits = {
   revocationWaitMs: 3_000,
   /** How long `cluster remove --wait` keeps trying. */
   maxRemovalWaitMs: 3_600_000,
+  /** The highest `--timeout` of `status --wait-for`. */
+  maxStatusWaitMs: 24 * 3_600_000,
   /** The highest `--stop-wait`. */
   maxStopWaitMs: 30 * 24 * 3_600_000,
-  /** How long a node that waits to stop bears a silent peer or a missing leader before it takes the majority as lost. */
+  /** A node that waits to stop counts a peer as down, or a group as leaderless, once that has lasted this long. */
   stopStallMs: 30_000,
   /** The id of a node, and a host in an address, in bytes. */
   maxNodeIdBytes: 64,

@@ -56,7 +56,6 @@ interface NodeRow extends NodeModes {
 }
 
 const DEFAULT_WAIT_MS = 600_000;
-const MAX_WAIT_SECONDS = 86_400;
 
 export const statusCommand = clientCommand({
   brief: "Show the state of every node and shard",
@@ -82,7 +81,7 @@ export const statusCommand = clientCommand({
     timeout: optionalFlag(
       `Time limit of --wait-for (default ${DEFAULT_WAIT_MS / 1000})`,
       "SECONDS",
-      secondsBetween("--timeout", 0, MAX_WAIT_SECONDS),
+      secondsBetween("--timeout", 0, limits.maxStatusWaitMs / 1000),
     ),
   },
   json:

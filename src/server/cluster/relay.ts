@@ -10,7 +10,7 @@ import { limits } from "../../kernel/limits.ts";
 import type { Run } from "../dispatch/handler.ts";
 import { type DialMember, httpRequest, RELAY_HEADER } from "../outgoing/http-request.ts";
 import type { ControlGroup } from "./control-group.ts";
-import { askMember } from "./member-requests.ts";
+import { askMember, type MemberError } from "./member-requests.ts";
 
 /** The operations of the commands whose result depends on the node that is asked. */
 const RELAYED: ReadonlySet<string> = new Set([
@@ -25,9 +25,6 @@ const RELAYED: ReadonlySet<string> = new Set([
   "ledger.batches",
   "ledger.evidence",
 ]);
-
-/** A change may take as long as the validator's own timeout of 20 s. */
-const RELAY_MS = { GET: 8_000, POST: 21_000 };
 
 export function withRelay(run: Run, group: Pick<ControlGroup, "status">, dial: DialMember): Run {
   // A command sends several reads in a row, and a TLS handshake costs more than any of them.
@@ -51,15 +48,16 @@ export function withRelay(run: Run, group: Pick<ControlGroup, "status">, dial: D
       const failure = method === "GET" ? "not_ready" : "outcome_unknown";
       const path = method === "GET" ? pathname + search : pathname;
       const content = method === "GET" ? undefined : new TextEncoder().encode(JSON.stringify(input));
-      const options = { timeoutMs: RELAY_MS[method], token: context.requester?.token, body: content };
-      const { status, body, text } = await askMember(dial, { nodeId, url: `http://${address}` }, (url, ca) =>
-        httpRequest(method, url + path, {
-          ...options,
-          ca,
-          ...(method === "GET" && url.startsWith("https:") && { agent }),
-        }),
-      ).catch((error: unknown) => {
-        throw new ApiError(failure, { message: messageOf(error) });
+      const timeoutMs = method === "GET" ? limits.maxRelayedReadMs : limits.maxRelayedChangeMs;
+      const options = { timeoutMs, token: context.requester?.token, body: content };
+      const { status, body, text } = await askMember(dial, { nodeId, url: `http://${address}` }, (url, ca) => {
+        const hasTls = url.startsWith("https:");
+        // During a move to TLS, `dial` falls back to the plain port. The client did not agree to that for its token.
+        if (!hasTls && request.url.startsWith("https:")) throw withoutTls(nodeId);
+        return httpRequest(method, url + path, { ...options, ca, ...(method === "GET" && hasTls && { agent }) });
+      }).catch((error: unknown) => {
+        const { cause } = error as MemberError;
+        throw cause instanceof ApiError ? cause : new ApiError(failure, { message: messageOf(error) });
       });
       if (status === 200 && body !== undefined) {
         // Printing the parsed reply could change the text of a ledger entry.
@@ -75,4 +73,9 @@ export function withRelay(run: Run, group: Pick<ControlGroup, "status">, dial: D
     // The cast is safe: the member has run the same operation, and the HTTP transport also accepts a `Response`.
     return relay().finally(() => pending--) as Promise<OperationOutput<typeof operation>>;
   };
+}
+
+function withoutTls(nodeId: string): ApiError {
+  const message = `${nodeId} has no TLS port that answers, and a request that came over TLS is not relayed without it.`;
+  return new ApiError("not_ready", { message });
 }

@@ -1,0 +1,32 @@
+import { expect, test } from "bun:test";
+import { withRelay } from "../../../src/server/cluster/relay.ts";
+import { dialPlainly, RELAY_HEADER } from "../../../src/server/outgoing/http-request.ts";
+
+/** Relays a request that arrived with `scheme` to a member whose client port has no TLS. */
+async function relayToPlainMember(scheme: string) {
+  const tokens: (string | null)[] = [];
+  await using member = Bun.serve({
+    hostname: "127.0.0.1",
+    port: 0,
+    fetch: ({ headers }) => Response.json({ requests: tokens.push(headers.get("authorization")) }),
+  });
+  const members = [{ nodeId: "node2", connected: true, address: `127.0.0.1:${member.port}` }];
+  const group = { status: () => ({ nodeId: "node1", members }) };
+  const run = withRelay((() => "not relayed") as never, group as never, dialPlainly);
+  const request = new Request(`${scheme}://127.0.0.1/cluster`, { headers: { [RELAY_HEADER]: "node2" } });
+  const context = { request, requester: { token: "secret" } };
+  const reply: unknown = await Promise.resolve(
+    run({ name: "cluster.status", retry: "read" } as never, {} as never, context as never),
+  ).catch((error: unknown) => error);
+  return { reply, tokens };
+}
+
+test("a request without TLS is relayed with its token", async () => {
+  expect(await relayToPlainMember("http")).toEqual({ reply: { requests: 1 }, tokens: ["Bearer secret"] });
+});
+
+test("a token that arrived over TLS is not passed on in clear text", async () => {
+  const { reply, tokens } = await relayToPlainMember("https");
+  expect(tokens).toEqual([]);
+  expect(reply).toMatchObject({ code: "not_ready", message: expect.stringContaining("node2 has no TLS") });
+});

@@ -4,7 +4,7 @@ import { type ByteReader, type ByteWriter, DecodeError } from "../../kernel/byte
 export const stopPhases = ["running", "waiting", "leaving"] as const;
 export type StopPhase = (typeof stopPhases)[number];
 
-/** Tells a peer whether the sender is stopping. The receiver must support `MOMENT_LEVEL`. */
+/** Tells a peer whether the sender is stopping. Only peers that support `MOMENT_LEVEL` or have sent `knowsStop` get it. */
 export interface StopMessage {
   readonly type: "stop";
   readonly phase: StopPhase;

@@ -115,7 +115,8 @@ export class PeerConnection {
     const previous = this.member.source;
     this.member.source = source;
     const hasMoved = source !== previous && source !== this.dialed?.host;
-    // A machine that vanishes closes no connection. A gateway's changing address says nothing about the link, however.
+    // If the peer's machine has vanished, the link to its old address still looks open, so end it. Do that only if the
+    // peer used to connect from the dialed address. Behind a NAT gateway, the source can change while the link works.
     if (hasMoved && this.connected && previous === this.dialed?.host) this.link?.end("the peer has a new IP address");
     if (this.stopped) return;
     const isOverdue = performance.now() - this.dialedAtMs >= SILENT_DIAL_MS;

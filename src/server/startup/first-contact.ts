@@ -23,7 +23,7 @@ export class FirstContact implements PeerEvents {
   private state: "waiting" | "accepted" | "refused" = "waiting";
   private readonly connected = new Map<ReplicaId, NodeFacts>();
   private readonly unreachable = new Set<ReplicaId>();
-  /** The peers that have sent a frame, even one that was too much to hold. */
+  /** The peers that have sent a frame. A peer stays in this set when its frames are dropped for exceeding the limit. */
   private readonly senders = new Set<ReplicaId>();
   /** Frames are held and not dropped, because a peer sends some only once for each connection. */
   private readonly held = new Map<ReplicaId, { readonly frames: Uint8Array[]; bytes: number }>();

@@ -36,6 +36,7 @@ export interface CheckedConfiguration {
   /** If undefined, the format depends on whether standard output is a terminal. */
   readonly logFormat: LogFormat | undefined;
   readonly logLevel: LogLevel;
+  readonly stopWaitMs: number;
   /** Warnings for the operator. They do not prevent the start. */
   readonly notices: readonly string[];
 }
@@ -101,6 +102,7 @@ export function nodeConfiguration(flags: NodeFlags, environment: Environment): C
     configurationFile,
     logFormat: settings.value("logFormat"),
     logLevel: settings.value("logLevel"),
+    stopWaitMs: settings.value("stopWait") * 1000,
     notices: [...notices(configuration, environment), ...keyNotices(genesis, nodeId, settings), ...traces.notices],
   };
 }

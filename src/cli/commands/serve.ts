@@ -70,9 +70,8 @@ export const serveCommand = command({
 
 async function serve(context: CommandContext<ServeFlags>, checked: CheckedConfiguration): Promise<void> {
   const { flags } = context;
-  const { configuration, configurationFile, logFormat, logLevel, notices } = checked;
+  const { configuration, configurationFile, logFormat, logLevel, notices, stopWaitMs } = checked;
   const { stdout } = context.process;
-  const stopWaitMs = checked.settings.value("stopWait") * 1000;
   const log = createLogger({
     format: logFormat,
     defaultFormat: stdout.isTTY === true && !context.json ? "text" : "json",

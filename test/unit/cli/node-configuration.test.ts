@@ -362,3 +362,7 @@ describe("a non-loopback address", () => {
     expect(refusal({ listen })).toContain("--insecure");
   });
 });
+
+test.each(["5m", "-1", "2592001"])("--stop-wait %s is refused with the other settings, so --check sees it", (text) => {
+  expect(refusal({}, { MUFAKAT_STOP_WAIT: text })).toContain("MUFAKAT_STOP_WAIT");
+});

@@ -58,6 +58,18 @@ test("status tells the truth, and waits out a join, a replacement and a removal"
   expect(await removal).toMatchObject({ code: 0, stderr: "" });
 }, 300_000);
 
+test("a removal names the dead node that its shards must move to, and ends once that node is removed", async () => {
+  await using nodes = await ProcessCluster.start({ size: 5, flags: SLOW_HEARTBEATS });
+  const run = (...command: string[]) => cli([...command, "--url", nodes.url("node1")]);
+  expect(await run("status", "--wait-for", "5", "--timeout", "90")).toMatchObject({ code: 0 });
+  await nodes.kill("node4");
+  await eventually(async () => (await run("cluster", "remove", "node5")).stderr.includes("to node4, which is down"), {
+    deadlineMs: 90_000,
+    what: "the removal names node4",
+  });
+  for (const id of ["node4", "node5"]) expect(await run("cluster", "remove", id, "--wait")).toMatchObject({ code: 0 });
+}, 240_000);
+
 test("a node without the ledger relays to the members that a command cannot reach", async () => {
   await using nodes = await ProcessCluster.start({
     size: 2,

@@ -10,6 +10,8 @@ import type { Register } from "../dispatch/handler.ts";
 
 type NewNode = Omit<OperationInput<typeof addNode>, "replace" | "cluster_id">;
 
+const START_OR_REMOVE = "Start it, or remove it first; then try again.";
+
 /** Waits until the cluster can do without the node. @throws {ApiError} */
 export type BeforeRemoval = (nodeId: string) => Promise<void>;
 
@@ -166,8 +168,7 @@ function removalBlocker(replica: number, group: ControlGroup): ApiError | undefi
     return new ApiError("change_under_way", { message, details: { node, shards: held.map(({ group: id }) => id) } });
   };
   const [next] = joining;
-  if (next !== undefined)
-    return reason(`${next.nodeId} does not vote yet`, "Start it, or remove it first; then try again.");
+  if (next !== undefined) return reason(`${next.nodeId} does not vote yet`, START_OR_REMOVE);
   if (last !== undefined) {
     const remedy = `Recover the shard first: \`mufakat cluster recover ${last.group}\`.`;
     return reason(`it has a remaining replica of the lost queue shard ${last.group}`, remedy);
@@ -175,6 +176,13 @@ function removalBlocker(replica: number, group: ControlGroup): ApiError | undefi
   if (leaderless.length > 0) {
     const remedy = "Start the nodes that are down, or replace those whose data is lost (`mufakat status`).";
     return reason(`queue shard ${numbers(leaderless)} has no leader`, remedy);
+  }
+  for (const { nodeId } of members.filter(({ connected }) => !connected)) {
+    const awaited = held.filter(
+      ({ wish, voters }) => wish?.order.includes(nodeId) === true && !voters.includes(nodeId),
+    );
+    if (awaited.length === 0) continue;
+    return reason(`queue shard ${numbers(awaited)} must move to ${nodeId}, which is down`, START_OR_REMOVE);
   }
   if (held.length === 0) return undefined;
   return reason(`other nodes are still copying queue shard ${numbers(held)}`, "Try again until it is done.");

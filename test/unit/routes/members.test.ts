@@ -158,6 +158,19 @@ describe("a removal that has to wait", () => {
     );
   });
 
+  test("names the node that is down, if a shard is moving to it", async () => {
+    const wish = { order: ["node1", "node3"], leader: "node1", offers: [] };
+    const moving = { ...groupStatus(2), voters: ["node1", "node2"], wish };
+    const message = await waiting((group) => {
+      const members = group.nodeStatus.members.map((member) => ({ ...member, connected: member.nodeId !== "node3" }));
+      group.nodeStatus = { ...group.nodeStatus, members };
+      group.shards = [groupStatus(1), moving];
+    });
+    expect(message).toBe(
+      "node2 cannot leave yet: queue shard 2 must move to node3, which is down. Start it, or remove it first; then try again.",
+    );
+  });
+
   test("names the lost shard of which the node has a remaining replica", async () => {
     const remnants = [{ node: "node2", lastIndex: 9, lastTerm: 3, isDamaged: false }];
     const shard = { ...groupStatus(4), leader: undefined, inSync: undefined, remnants };

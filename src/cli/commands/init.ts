@@ -15,6 +15,7 @@ import {
 import { CREATED } from "../../server/ledger/key-use.ts";
 import { writeSqsKey } from "../../server/sqs/key.ts";
 import { CA_FILE, CA_KEY_FILE, type NodeHosts, writeCertificates, writing } from "../../server/tls/key-directory.ts";
+import { readNodeCertificate } from "../../server/tls/node-certificate.ts";
 import { certificateFlags, warnOfDays } from "./certs.ts";
 import {
   chosenStatefulSet,
@@ -69,6 +70,7 @@ export const initCommand = command({
     checkWorkingDirectory(directory);
     const isThere = ifMissing && hasGenesis(directory);
     const genesis = isThere ? readOwnGenesis(directory, [...members.keys()]) : writeGenesis(directory, name, members);
+    if (set !== undefined) refuseOtherNames(directory, set);
     const certified = set === undefined ? members : possiblePods(set);
     await writeCertificates(directory, genesis.cluster, certified, { names: splitList(names), days });
     if (![ACCESS_FILE, TOKEN_FILE].some((file) => existsSync(join(directory, file)))) {
@@ -105,6 +107,20 @@ function possiblePods(set: StatefulSet): Map<string, NodeHosts> {
   return new Map(
     podNames(set.name).map((pod) => [pod, { host: podHost(set.name, pod), aliases: podDnsNames(set, pod) }]),
   );
+}
+
+/** `--if-missing` keeps the existing certificates. Those that `--nodes` made name no namespace, and fit any. */
+function refuseOtherNames(directory: string, set: StatefulSet): void {
+  for (const pod of podNames(set.name)) {
+    const path = join(directory, tlsFileName(pod));
+    if (!existsSync(path)) continue;
+    const { hosts } = readNodeCertificate(path, pod);
+    const missing = podDnsNames(set, pod).filter((name) => !hosts.includes(name));
+    if (missing.length === 0 || !hosts.some((name) => name.startsWith(`${podHost(set.name, pod)}.`))) continue;
+    throw new StartError(
+      `The certificate in ${path} lacks ${missing.join(", ")}: check the namespace and --cluster-domain, or choose another directory.`,
+    );
+  }
 }
 
 function readOwnGenesis(directory: string, nodes: readonly string[]): LedgerGenesis {

@@ -37,12 +37,11 @@ export function writeFirstToken(directory: string): { readonly token: string; re
   return paths;
 }
 
+const ACCESS_REMEDY = "give --access the access.json of `mufakat init` or `mufakat token bootstrap`";
+
 /** @throws {StartError} without quoting the file, which may be `admin.token` by mistake */
-export function readFirstToken(path: string): AccessToken {
-  const refusal = (fault: string): StartError =>
-    new StartError(
-      `The access file ${path} ${fault}: give --access the access.json of \`mufakat init\` or \`mufakat token bootstrap\`.`,
-    );
+export function readFirstToken(path: string, remedy = ACCESS_REMEDY): AccessToken {
+  const refusal = (fault: string): StartError => new StartError(`The access file ${path} ${fault}: ${remedy}.`);
   let bytes: Uint8Array;
   try {
     bytes = readFileWithin(path, MAX_FILE_BYTES);

@@ -69,6 +69,13 @@ describe("--kubernetes", () => {
     await expectSecret(at("old"), ["q-0"]);
   });
 
+  test.each([
+    ["q.other", "--kubernetes other/q"],
+    ["q.shop.svc.k8s.test", "--kubernetes shop/q --cluster-domain k8s.test"],
+  ])("--if-missing refuses certificates that lack %s", async (name, flags) => {
+    expect(await cli(["init", keys.path, "--if-missing", ...flags.split(" ")])).toMatchObject(refusal(78, name));
+  });
+
   test("wrong flags write nothing", async () => {
     for (const [flags, message] of Object.entries({
       "--days 9": "--nodes needs a value",
@@ -124,6 +131,8 @@ describe("mufakat certs secret", () => {
       expect(await certs("secret", "q")).toMatchObject(refusal(78, at(file)));
       copyFileSync(at("saved"), at(file));
     }
+    rmSync(at("access.json"));
+    expect(await certs("secret", "q")).toMatchObject(refusal(78, "give --dir"));
     appendFileSync(at("ca.pem"), readFileSync(at("ca.key")));
     expect(await certs("secret", "q")).toMatchObject(refusal(78, "has a private key"));
   });

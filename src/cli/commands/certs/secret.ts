@@ -80,7 +80,7 @@ function tlsFiles(directory: string, name: string): string[] {
 }
 
 function accessFiles(directory: string): string[] {
-  readFirstToken(join(directory, ACCESS_FILE));
+  readFirstToken(join(directory, ACCESS_FILE), 'give --dir the directory that "mufakat init" wrote');
   const sqsKey = join(directory, SQS_KEY_FILE);
   return existsSync(sqsKey) && SqsKey.read(sqsKey) !== undefined ? [ACCESS_FILE, SQS_KEY_FILE] : [ACCESS_FILE];
 }

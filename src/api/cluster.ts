@@ -71,6 +71,8 @@ export const clusterStatus = operation({
     queue_replicas: z.int().optional(),
     /** Present while this node is near its memory budget. Only with `detail=all`. */
     memory_short: z.boolean().optional(),
+    /** Present while `--stop-wait` delays this node's stop. Only with `detail=all`. */
+    waiting_to_stop: z.boolean().optional(),
     /** This node's `--peer-tls`, `--client-tls` and `--tokens`. Only with `detail=all`. */
     security: z.strictObject({ peer_tls: z.string(), client_tls: z.string(), tokens: z.string() }).optional(),
     /** Only with `detail=all`. */

@@ -320,6 +320,7 @@ class Node implements RunningNode {
       groups: groups.sources(),
       disk: engine.disk,
       isShortOfMemory: engine.memory.isShort,
+      isWaitingToStop: this.started?.stopWait.isWaiting === true,
       isConnected: (replica) => peers.network.isConnected(replica),
       queueStore: peers.stores.own,
       queueStoreOf: (replica) => peers.network.queueStoreOf(replica),

@@ -71,6 +71,8 @@ test("with the setting, the node serves until the other is back, and no lock cal
   await using cluster = await start();
   await beginWait(cluster);
   expect(await countFailedCalls(cluster, "node3")).toBe(0);
+  const { stdout } = await cli(["status", "--url", cluster.url("node2")]);
+  expect(stdout.match(/^\w+(?= was told to stop)/gm)).toEqual(["node3"]);
   for (const path of ["/healthz", "/readyz"]) expect((await fetch(cluster.url("node3") + path)).status).toBe(200);
   cluster.startNode("node1");
   let failed = 0;

@@ -40,6 +40,7 @@ interface NodeRow extends NodeModes {
   readonly disk: string | null;
   /** Present while the node is near its memory budget. */
   readonly memory_short: boolean | undefined;
+  readonly waiting_to_stop: boolean | undefined;
   readonly version: string | null;
   /** The node is fetching entries that its damaged log lost. */
   readonly repairing: boolean;
@@ -86,8 +87,8 @@ export const statusCommand = clientCommand({
   },
   json:
     "{cluster_name, cluster_id, leader, feature_level, last_backup_at_ms, spare_nodes: {locks, cache, queues, ledger}, shards, nodes: [{node_id, address, peer_address, membership, " +
-    "up, reachable, seen_through, error: {code, message}, role, term, commit_index, applied_index, disk, memory_short, version, repairing, " +
-    "damaged_snapshots, stopped, unreached, security: {peer_tls, client_tls, tokens}, feature_level: {current, supported, hold}, " +
+    "up, reachable, seen_through, error: {code, message}, role, term, commit_index, applied_index, disk, memory_short, waiting_to_stop, " +
+    "version, repairing, damaged_snapshots, stopped, unreached, security: {peer_tls, client_tls, tokens}, feature_level: {current, supported, hold}, " +
     "tls, client_certificate, redis}]}, with null for unknown values",
   exitCodes: "0 there is a leader and a serving node, 1 there is not or --wait-for timed out, 69 node unavailable",
   async run(context) {
@@ -158,6 +159,7 @@ function row({ member, node, answer, relayed }: MemberAnswer, survey: Survey): N
     applied_index: group?.applied_index ?? null,
     disk: status?.members.find((each) => each.node_id === nodeId)?.disk ?? (isSeen ? member.disk : null),
     memory_short: status?.memory_short,
+    waiting_to_stop: status?.waiting_to_stop,
     version: status?.version ?? null,
     repairing: group?.repair !== undefined,
     damaged_snapshots: group?.damaged_snapshots ?? 0,
@@ -224,9 +226,13 @@ function statusText(asked: ClusterStatus, leader: string | null, nodes: readonly
     .filter((node) => node.memory_short === true)
     .map(({ node_id: id }) => plain`${id} is short of memory, so publishes and new locks are refused\n`)
     .join("");
+  const stopping = nodes
+    .filter((node) => node.waiting_to_stop === true)
+    .map(({ node_id: id }) => plain`${id} was told to stop, and does so as soon as no majority needs it\n`)
+    .join("");
   const verb = nodes.some((node) => node.up && !node.reachable) ? "are up" : "answer";
   const answering = plain`cluster ${asked.cluster_name}: ${up} of ${nodes.length} nodes ${verb}, ${led}\n`;
-  return `${table.toString()}\n${answering}${nodes.map(noAnswerText).join("")}${behind}${repair}${damaged}${short}${why}${partitionText(nodes)}`;
+  return `${table.toString()}\n${answering}${nodes.map(noAnswerText).join("")}${behind}${repair}${damaged}${short}${stopping}${why}${partitionText(nodes)}`;
 }
 
 function noAnswerText({ node_id: id, up, seen_through: witnesses, error }: NodeRow): string {

@@ -43,6 +43,7 @@ export interface ClusterOperations {
       version: string;
       queue_replicas?: number;
       memory_short?: boolean;
+      waiting_to_stop?: boolean;
       security?: { peer_tls: string; client_tls: string; tokens: string };
       feature_level?: { current: number; supported: number; hold: number | null };
       last_backup_at_ms?: number | null;
@@ -209,6 +210,7 @@ export interface ClusterOperations {
         version: string;
         queue_replicas?: number;
         memory_short?: boolean;
+        waiting_to_stop?: boolean;
         security?: { peer_tls: string; client_tls: string; tokens: string };
         feature_level?: { current: number; supported: number; hold: number | null };
         last_backup_at_ms?: number | null;

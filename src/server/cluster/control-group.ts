@@ -177,6 +177,8 @@ export interface NodeStatus extends GroupStatus {
   /** The value of `--hold-level`. */
   readonly holdLevel?: number | undefined;
   readonly isShortOfMemory?: boolean | undefined;
+  /** The node was told to stop, and keeps serving because a majority needs it. */
+  readonly isWaitingToStop?: boolean | undefined;
   readonly nodeId: string;
   readonly clusterName: string;
   readonly clusterId: string;

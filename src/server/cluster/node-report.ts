@@ -51,6 +51,7 @@ export interface ReportSources {
   readonly groups: readonly GroupSources[];
   readonly disk: Pick<DiskWatch, "report" | "peerReport">;
   readonly isShortOfMemory?: boolean;
+  readonly isWaitingToStop?: boolean;
   isConnected(replica: ReplicaId): boolean;
   /** The peer's queue store, or undefined until it reports one. */
   queueStoreOf(replica: ReplicaId): string | undefined;
@@ -89,6 +90,7 @@ export function nodeStatus(sources: ReportSources): NodeStatus {
     security: sources.security,
     supportedLevel: sources.levels?.own,
     isShortOfMemory: sources.isShortOfMemory,
+    isWaitingToStop: sources.isWaitingToStop,
     holdLevel: sources.levels?.policy?.hold,
   };
 }

@@ -40,6 +40,10 @@ export class StopWait implements Subsystem {
     context.engine.addComponent(this.watch);
   }
 
+  get isWaiting(): boolean {
+    return this.wait !== undefined;
+  }
+
   /** Resolves once the node may stop, or after `limitMs`. */
   begin(limitMs: number): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>();

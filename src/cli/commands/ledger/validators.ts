@@ -151,7 +151,7 @@ function notValidator(node: string, { keys }: KnownSet): CliError {
 function report({ verb, node, files }: ValidatorChange, { set, sequence, keys }: Outcome): string[] {
   const names = [...keys.keys()].join(", ");
   const steps = {
-    rotate: `${node} has a new key in ${files.path}. Copy it over the node's --secrets file, unless it is that file. The node signs again within a second, without a restart.`,
+    rotate: `${node} has a new key in ${files.path}. Copy it over the node's --secrets file, unless it is that file. The node signs again within a second. Only a container that mounts this single file, as on Kubernetes and Compose, needs a restart to see it.`,
     add: `${node} has a key in ${files.path}. Copy it and ${GENESIS_FILE} to the node, and restart the node with --secrets and --genesis, or restart "mufakat up". Until then it counts as a failed validator.`,
     remove: `${node} no longer signs. From its next start, run it without --genesis and --secrets, or take it out with "mufakat cluster remove ${node}".`,
   };

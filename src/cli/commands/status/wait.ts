@@ -107,7 +107,7 @@ function listMissing(
   const names = members.map(({ node_id: id }) => id);
   const missing = members.flatMap(({ node_id: id, role, connected }) => {
     if (role === "leaving") return `${id} is still leaving`;
-    if (expected?.includes(id) === true) return `${id} has not joined yet`;
+    if (expected?.includes(id) === true) return `${id} has not joined yet (it needs --join and an empty --data)`;
     if (!connected) return `${own} has no connection to ${id}`;
     return role === "voter" ? [] : `${id} does not vote yet`;
   });

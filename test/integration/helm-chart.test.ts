@@ -78,6 +78,12 @@ describe.if(has("helm"))("the chart", () => {
     expect((dnsNames as string[]).at(-1)).toBe("a.test");
   });
 
+  test("pins the image by its digest", async () => {
+    const digest = `sha256:${"a".repeat(64)}`;
+    const spec = JSON.stringify(await specOf("StatefulSet", `image.tag=v1,image.digest=${digest}`));
+    expect(spec).toContain(`"mufakat:v1@${digest}"`);
+  });
+
   test("has the shipped alerts", async () => {
     expect(Bun.YAML.parse(readPage("deploy/monitoring/alerts.yaml"))).toEqual(
       await specOf("PrometheusRule", EVERYTHING),
@@ -89,6 +95,8 @@ describe.if(has("helm"))("the chart", () => {
     ["founders=1", "cannot grow"],
     ["extraEnv[0].name=A,extraEnv[0].value=1", "extraEnv"],
     ["replicas=8", "replicas"],
+    ["backup=null", "schema"],
+    ["image.repository=r/m@sha256:abc", "repository"],
     ["storage.size=10GB", "size"],
     ["redis.queues=true", "redis.url"],
     ["redis.url=redis://redis", "redis.queues"],

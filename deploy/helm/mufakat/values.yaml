@@ -16,6 +16,8 @@ image:
   repository: mufakat
   # The default is the chart's appVersion.
   tag: ""
+  # Pins the image, for example sha256:4f9c…. The tag is then ignored.
+  digest: ""
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 

@@ -77,6 +77,9 @@ test("certificates are renewed without a restart", async () => {
 test("a backup is taken and fetched, and no confirmed message is missing", async () => {
   backedUp = [...load.stored];
   for (const index of [0, 1, 2]) await run(block("Back up every night", index));
+  // An interrupted fetch leaves its pod running, which must not block Helm.
+  await run("kubectl scale deployment/mufakat-backup-files --replicas=1");
+  await run(block("Back up every night", 1));
   await run(block("Fetch a backup"));
   await load.finish();
 });

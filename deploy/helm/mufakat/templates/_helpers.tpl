@@ -55,7 +55,7 @@ securityContext: {{- toYaml .Values.podSecurityContext | nindent 2 }}
 
 {{- /* The fields that all containers share. */ -}}
 {{- define "mufakat.container" -}}
-image: {{ print .Values.image.repository ":" (.Values.image.tag | default .Chart.AppVersion) | quote }}
+image: {{ compact (list (print .Values.image.repository ":" (.Values.image.tag | default .Chart.AppVersion)) .Values.image.digest) | join "@" | quote }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 securityContext: {{- toYaml .Values.securityContext | nindent 2 }}
 {{- end -}}

@@ -84,7 +84,8 @@ apiVersion: apps/v1
 kind: Deployment
 {{ include "mufakat.metadata" (list . "-backup-files") }}
 spec:
-  replicas: 0
+  {{- /* Helm 4 refuses an upgrade that would undo a `kubectl scale`. */}}
+  replicas: {{ lookup "apps/v1" "Deployment" .Release.Namespace (print $name "-files") | dig "spec" "replicas" 0 }}
   strategy: { type: Recreate }
   selector:
     matchLabels: { app.kubernetes.io/name: {{ $name }}-files }

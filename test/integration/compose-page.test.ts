@@ -68,6 +68,8 @@ describe.skipIf(!available)("the page on containers", () => {
   });
 
   test("upgrades, and a plain `up` does not undo that", async () => {
+    // Editors often save the last line without a line feed.
+    await shell("printf '# a note' >> deploy/.env");
     await follow("Upgrade");
     await expectUpChangesNothing(FOUNDERS);
   });
@@ -125,6 +127,13 @@ describe.skipIf(!available)("the page on containers", () => {
     expect(Object.keys(success(await project.client(2).locks()).locks)).toEqual(["kept"]);
     const received = await answered(() => project.client(3).call("GET", "/queue/orders?wait=10"));
     expect(success(received)).toMatchObject({ message: { order_id: 1 } });
+  });
+
+  test("begins no upgrade while a node is down", async () => {
+    await shell("compose stop node3");
+    const upgrade = commandsUnder("Upgrade", FIRST).replaceAll("--wait-for 3", "--wait-for 3 --timeout 0");
+    await expectNoRestart(["node1", "node2"], () => shell(upgrade).catch(String));
+    await shell("compose start node3 && mufakat status --wait-for 3");
   });
 
   test("keeps a node serving while the majority needs it", async () => {

@@ -492,6 +492,9 @@ export const limits = {
   revocationWaitMs: 3_000,
   /** How long `cluster remove --wait` keeps trying. */
   maxRemovalWaitMs: 3_600_000,
+  /** How long a failed `restore -` keeps discarding its input, and how long it waits for the next part of it. */
+  maxDrainMs: 30_000,
+  maxDrainSilenceMs: 2_000,
   /** The highest `--timeout` of `status --wait-for`. */
   maxStatusWaitMs: 24 * 3_600_000,
   /** The highest `--stop-wait`. */

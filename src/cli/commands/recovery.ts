@@ -11,6 +11,7 @@ import { readGenesis } from "../../server/ledger/genesis.ts";
 import { NotProvenError } from "../../server/ledger/verify-text.ts";
 import { readFault, STANDARD_STREAM } from "../../text/read-file.ts";
 import type { CliContext } from "../context.ts";
+import { DrainableInput } from "../support/streams/drainable-input.ts";
 import { openInput } from "../support/streams/input.ts";
 import { CliError } from "../support/cli-error.ts";
 import { listenAddress } from "../../settings/addresses.ts";
@@ -201,9 +202,10 @@ export const restoreCommand = command({
   async run(context, file) {
     const { check, cluster: clusterName, tokensAbove, keepAccessTokens, genesis, ledger } = context.flags;
     if (ledger !== undefined && genesis === undefined) throw new CliError("usage", "--ledger needs --genesis.");
+    const input = file === STANDARD_STREAM ? new DrainableInput(context.input()) : undefined;
     const source: BackupInput = {
       file,
-      input: file === STANDARD_STREAM ? context.input() : undefined,
+      input,
       genesis: genesis === undefined ? undefined : readGenesis(genesis),
       exported: ledger === undefined ? undefined : readExport(context, ledger),
     };
@@ -243,6 +245,8 @@ export const restoreCommand = command({
       );
     } catch (error) {
       bar.end();
+      // A check stops at once, so that a "backup -" before it in a pipe sees the failure and confirms nothing.
+      if (!check) await input?.drain();
       if (error instanceof NotProvenError) throw new CliError("not_proven", `--ledger ${ledger}: ${error.message}`);
       if (!(error instanceof BackupError)) throw error;
       const name = source.input === undefined ? file : "standard input";

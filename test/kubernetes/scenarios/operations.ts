@@ -86,7 +86,10 @@ test("a backup is taken and fetched, and no confirmed message is missing", async
 
 test("a restore brings back the messages and the ledger, and backups go on", async () => {
   const majority = new MajorityWatch();
-  for (const index of [0, 1, 2, 3]) await run(block("Restore", index));
+  for (const index of [0, 1]) await run(block("Restore", index));
+  // A repeated step is refused, and returns.
+  await run(`! { ${block("Restore", 1)}\n}`, "holds the data of node");
+  for (const index of [2, 3]) await run(block("Restore", index));
   await run(block("Let pods join"));
   await run(block("Restore", 4), "3 of 3");
   majority.stop();

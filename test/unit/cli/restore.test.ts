@@ -92,6 +92,25 @@ describe("mufakat restore", () => {
     expect(stdout).toMatch(/restored {2}1 lock[^]*through a pipe[^]*\nledger {4}closed/);
   });
 
+  test.each([
+    ["a directory in use", () => folder, 78],
+    ["a foreign file", () => data, 65],
+  ])("reads standard input to its end when it refuses %s", async (_, directory, code) => {
+    writeFileSync(join(folder, "letter"), "dear");
+    let unread = 100;
+    async function* input() {
+      for (; unread > 0; unread--) yield await Promise.resolve(new Uint8Array(4096));
+    }
+    expect(await cli(["restore", "-", "--data", directory()], { input })).toMatchObject({ code });
+    expect(unread).toBe(0);
+  });
+
+  test("ends after a refusal although standard input stays open", async () => {
+    writeFileSync(join(folder, "letter"), "dear");
+    const input = () => new ReadableStream<Uint8Array>();
+    expect(await cli(["restore", "-", "--data", folder], { input })).toMatchObject({ code: 78 });
+  });
+
   test("exits 65 for an invalid backup and 78 for a non-empty directory", async () => {
     const damaged = await cli(["restore", writeBackup(true), "--data", data, "--json"]);
     expect([damaged.code, damaged.stdout]).toEqual([65, ""]);

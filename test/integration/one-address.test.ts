@@ -49,9 +49,13 @@ test("status tells the truth, and waits out a join, a replacement and a removal"
     },
   );
   rmSync(nodes.node("node4").dataDirectory, { recursive: true });
-  expect(await through("node2", "cluster", "replace", "node4")).toMatchObject({ code: 0, stderr: "" });
+  const replace = (id: string) => through(id, "cluster", "replace", "node4", "--if-down");
+  expect(await replace("node2")).toMatchObject({ code: 0, stdout: expect.stringContaining("can rejoin"), stderr: "" });
   start("node4");
   await settle("node3", nodes.ids);
+  // A repeated step must not void the data with which the node has just joined.
+  for (const id of ["node2", "node4"])
+    expect(await replace(id)).toMatchObject({ code: 0, stdout: "node4 is up as replica 5, so it was not replaced\n" });
 
   const removal = through("node1", "cluster", "remove", "node2");
   await settle("node1", nodes.others("node2"));

@@ -7,7 +7,8 @@ import { limits } from "../../kernel/limits.ts";
 import { StartError } from "../../kernel/start-error.ts";
 import { chooseNode, firstNode } from "../support/cluster/choose-node.ts";
 import { CliError } from "../support/cli-error.ts";
-import { submitChange } from "../support/cluster/cluster-client.ts";
+import { queryStatus, submitChange } from "../support/cluster/cluster-client.ts";
+import { SLOW_ANSWER_MS } from "../support/cluster/survey.ts";
 import { exitCode } from "../support/exit-code.ts";
 import { fieldParser, optionalFlag, switchFlag } from "../support/definition/flags.ts";
 import { pause } from "../support/pause.ts";
@@ -96,7 +97,7 @@ const clusterReplaceCommand = clientCommand({
       "and an empty --data. The remaining majority has every acknowledged write.",
     LEDGER_COST,
   ],
-  json: "{status, node_id, replica, next_replica, members}",
+  json: '{status, node_id, replica, next_replica, members}, or {status: "unchanged", node_id, replica} with --if-down',
   args: [{ brief: "Node to replace", placeholder: "NODE" }],
   flags: {
     at: optionalFlag(
@@ -104,9 +105,18 @@ const clusterReplaceCommand = clientCommand({
       "HOST:PEERPORT",
       fieldParser("--at", addNode.input.shape.peer_address),
     ),
+    ifDown: switchFlag("Change nothing if the node is up, so that the command is safe to repeat"),
   },
   async run(context, node) {
     const target = await chooseNode(context.target(), node);
+    if (context.flags.ifDown) {
+      const { members } = await queryStatus(target, SLOW_ANSWER_MS, "linearizable");
+      const replica = members.find(({ node_id: id, connected }) => id === node && connected)?.replica;
+      if (replica !== undefined) {
+        const text = plain`${node} is up as replica ${replica}, so it was not replaced\n`;
+        return context.print({ status: "unchanged", node_id: node, replica }, text);
+      }
+    }
     const warning = await validatorWarning(target, node, "replace");
     const replaced = await submitChange(target, "cluster.add", {
       node_id: node,

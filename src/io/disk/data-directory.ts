@@ -186,8 +186,11 @@ function openIdentity(path: string, options: DataDirectoryOptions): DirectoryIde
   checkVersion(path, !STATE.some((name) => existsSync(join(path, name))));
   // A crash or an earlier release can leave the mark in a directory that is in use.
   if (!isUnused(path)) removeDurably(path, [UNUSED_MARK]);
-  else if (!hasIdentity(path)) clearUnused(path, { keepsIncarnation: options.replacesUnused !== true });
-  else if (options.replacesUnused === true) {
+  else if (!hasIdentity(path)) {
+    // An abandoned directory has no early files. If any remain, they could hold a vote of an earlier release.
+    const keepsIncarnation = options.replacesUnused !== true && !readdirSync(path).some(isEarlyFile);
+    clearUnused(path, { keepsIncarnation });
+  } else if (options.replacesUnused === true) {
     // This throws if the directory belongs to another node.
     claimIdentity(path, options, undefined);
     clearUnused(path, { keepsIncarnation: false });

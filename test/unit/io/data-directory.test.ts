@@ -171,6 +171,16 @@ describe("openDataDirectory", () => {
     again.close();
   });
 
+  // Rule M1. Release 0.3.0 can vote in a directory without removing the mark.
+  test("a directory that has lost its identity but has other files gets a new incarnation", () => {
+    using temporary = temporaryDirectory();
+    const path = opened(temporary.path);
+    rmSync(join(path, "identity.json"));
+    const again = openDataDirectory(path, { ...IDENTITY, identity: () => 1 });
+    expect(again.identity.incarnation).toBe(1);
+    again.close();
+  });
+
   test("a restore takes a directory that another cluster has refused", () => {
     using temporary = temporaryDirectory();
     const refused = openDataDirectory(temporary.path, IDENTITY);

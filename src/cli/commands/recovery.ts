@@ -203,14 +203,14 @@ export const restoreCommand = command({
     const { check, cluster: clusterName, tokensAbove, keepAccessTokens, genesis, ledger } = context.flags;
     if (ledger !== undefined && genesis === undefined) throw new CliError("usage", "--ledger needs --genesis.");
     const input = file === STANDARD_STREAM ? new DrainableInput(context.input()) : undefined;
-    const source: BackupInput = {
-      file,
-      input,
-      genesis: genesis === undefined ? undefined : readGenesis(genesis),
-      exported: ledger === undefined ? undefined : readExport(context, ledger),
-    };
     const bar = progressBar(context.process.stderr, "bytes");
     try {
+      const source: BackupInput = {
+        file,
+        input,
+        genesis: genesis === undefined ? undefined : readGenesis(genesis),
+        exported: ledger === undefined ? undefined : readExport(context, ledger),
+      };
       if (check) {
         const checked = await checkBackup(source, bar.update);
         bar.end();
@@ -245,11 +245,10 @@ export const restoreCommand = command({
       );
     } catch (error) {
       bar.end();
-      // A check stops at once, so that a "backup -" before it in a pipe sees the failure and confirms nothing.
-      if (!check) await input?.drain();
+      await input?.drain();
       if (error instanceof NotProvenError) throw new CliError("not_proven", `--ledger ${ledger}: ${error.message}`);
       if (!(error instanceof BackupError)) throw error;
-      const name = source.input === undefined ? file : "standard input";
+      const name = input === undefined ? file : "standard input";
       throw new CliError(error.code, `${name} ${error.message}; nothing was changed${remedies[error.code]}.`);
     }
   },

@@ -93,15 +93,17 @@ describe("mufakat restore", () => {
   });
 
   test.each([
-    ["a directory in use", () => folder, 78],
-    ["a foreign file", () => data, 65],
-  ])("reads standard input to its end when it refuses %s", async (_, directory, code) => {
+    ["a directory in use", () => ["--data", folder], 78],
+    ["a foreign file", () => ["--data", data], 65],
+    ["a foreign file in a check", () => ["--check"], 65],
+    ["a genesis", () => ["--data", data, "--genesis", join(folder, "letter")], 78],
+  ])("reads standard input to its end when it refuses %s", async (_, flags, code) => {
     writeFileSync(join(folder, "letter"), "dear");
     let unread = 100;
     async function* input() {
       for (; unread > 0; unread--) yield await Promise.resolve(new Uint8Array(4096));
     }
-    expect(await cli(["restore", "-", "--data", directory()], { input })).toMatchObject({ code });
+    expect(await cli(["restore", "-", ...flags()], { input })).toMatchObject({ code });
     expect(unread).toBe(0);
   });
 

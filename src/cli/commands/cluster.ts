@@ -7,8 +7,9 @@ import { limits } from "../../kernel/limits.ts";
 import { StartError } from "../../kernel/start-error.ts";
 import { chooseNode, firstNode } from "../support/cluster/choose-node.ts";
 import { CliError } from "../support/cli-error.ts";
-import { queryStatus, submitChange } from "../support/cluster/cluster-client.ts";
-import { SLOW_ANSWER_MS } from "../support/cluster/survey.ts";
+import { submitChange } from "../support/cluster/cluster-client.ts";
+import { isSilent, surveyCluster } from "../support/cluster/survey.ts";
+import type { ClusterTarget } from "../support/cluster/target.ts";
 import { exitCode } from "../support/exit-code.ts";
 import { fieldParser, optionalFlag, switchFlag } from "../support/definition/flags.ts";
 import { pause } from "../support/pause.ts";
@@ -105,17 +106,14 @@ const clusterReplaceCommand = clientCommand({
       "HOST:PEERPORT",
       fieldParser("--at", addNode.input.shape.peer_address),
     ),
-    ifDown: switchFlag("Change nothing if the node is up, so that the command is safe to repeat"),
+    ifDown: switchFlag("Change nothing if the node is up, as it is after an earlier run of this command"),
   },
   async run(context, node) {
     const target = await chooseNode(context.target(), node);
-    if (context.flags.ifDown) {
-      const { members } = await queryStatus(target, SLOW_ANSWER_MS, "linearizable");
-      const replica = members.find(({ node_id: id, connected }) => id === node && connected)?.replica;
-      if (replica !== undefined) {
-        const text = plain`${node} is up as replica ${replica}, so it was not replaced\n`;
-        return context.print({ status: "unchanged", node_id: node, replica }, text);
-      }
+    const replicaUp = context.flags.ifDown ? await replicaIfUp(context.target(), node) : undefined;
+    if (replicaUp !== undefined) {
+      const text = plain`${node} is up as replica ${replicaUp}, so it was not replaced\n`;
+      return context.print({ status: "unchanged", node_id: node, replica: replicaUp }, text);
     }
     const warning = await validatorWarning(target, node, "replace");
     const replaced = await submitChange(target, "cluster.add", {
@@ -129,6 +127,14 @@ const clusterReplaceCommand = clientCommand({
     context.print(replaced, `${text}\n`);
   },
 });
+
+/** @throws {CliError} if the node is silent, because the link to a machine that has vanished stays open for seconds */
+async function replicaIfUp(target: ClusterTarget, node: string): Promise<number | undefined> {
+  const { members } = await surveyCluster(target);
+  const found = members.find(({ member }) => member.node_id === node && member.connected);
+  if (found === undefined || !isSilent(found)) return found?.member.replica;
+  throw new CliError("not_ready", `${node} is still connected, but does not answer: try again in a few seconds.`);
+}
 
 const clusterTransferCommand = clientCommand({
   brief: "Transfer leadership to another node",

@@ -1,4 +1,4 @@
-/** `status --wait-for` through node1, which does not hold the shard and is the only node that the command reaches. */
+/** Commands that judge the members through node1, which does not hold the shard and is the only node that they reach. */
 import { expect, spyOn, test } from "bun:test";
 import * as pauses from "../../../src/cli/support/pause.ts";
 import { RELAY_HEADER } from "../../../src/server/outgoing/http-request.ts";
@@ -48,4 +48,19 @@ test.each([
     code: reason === "" ? 0 : 1,
     stderr: expect.stringContaining(reason),
   });
+});
+
+test("cluster replace --if-down does not take a member for up that is connected but silent", async () => {
+  const methods = new Set<string>();
+  const fetch = ({ headers, method, url }: Request): Response => {
+    methods.add(method);
+    if (headers.has(RELAY_HEADER)) return new Response(null, { status: 503 });
+    return Response.json(statusOf("node1", 0, new URL(url).host));
+  };
+  using server = Bun.serve({ hostname: "127.0.0.1", port: 0, fetch });
+  expect(await cli(["cluster", "replace", "node3", "--if-down", "--url", server.url.host])).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining("node3 is still connected, but does not answer"),
+  });
+  expect([...methods]).toEqual(["GET"]);
 });

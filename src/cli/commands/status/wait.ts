@@ -2,7 +2,7 @@
 import { CliError } from "../../support/cli-error.ts";
 import { firstNode } from "../../support/cluster/choose-node.ts";
 import { type ClusterStatus, queryStatus } from "../../support/cluster/cluster-client.ts";
-import { expectedFailure, SLOW_ANSWER_MS, type Survey, surveyCluster } from "../../support/cluster/survey.ts";
+import { expectedFailure, isSilent, SLOW_ANSWER_MS, type Survey, surveyCluster } from "../../support/cluster/survey.ts";
 import type { ClusterTarget } from "../../support/cluster/target.ts";
 import { pause } from "../../support/pause.ts";
 
@@ -93,9 +93,7 @@ function highestCommits(views: readonly ClusterStatus[]): number[] {
 
 function listSilent({ asked, members }: Survey): string[] {
   return members
-    .filter(
-      ({ answer, relayed, lacksRelay }) => answer instanceof CliError && relayed === undefined && lacksRelay !== true,
-    )
+    .filter(isSilent)
     .map(({ member }) => `${member.node_id} answers neither directly nor through ${asked.node_id}`);
 }
 

@@ -77,6 +77,11 @@ export async function surveyCluster(target: ClusterTarget, timeoutMs: number = A
   return { asked, members, answering };
 }
 
+/** Whether a member answered neither directly nor through the asked node, although that node can relay. */
+export function isSilent({ answer, relayed, lacksRelay }: MemberAnswer): boolean {
+  return answer instanceof CliError && relayed === undefined && lacksRelay !== true;
+}
+
 /** The other nodes that have a connection to a member, as far as the answering nodes know. */
 export function witnessesOf({ answering }: Survey, nodeId: string): string[] {
   const witnesses = answering.flatMap(({ status: { node_id: own, members, groups } }) => {

@@ -82,6 +82,11 @@ export class PeerConnection {
     return this.connected && this.dialed !== undefined ? { host: this.dialed.host, port: this.dialed.port } : undefined;
   }
 
+  /** The host name or address by which the established link was found. */
+  get connectedTo(): string | undefined {
+    return this.connected ? this.dialed?.candidate.host : undefined;
+  }
+
   get bufferedBytes(): number {
     return this.link?.bufferedBytes ?? 0;
   }

@@ -275,6 +275,11 @@ export class TcpPeerNetwork implements PeerNetwork {
     this.connections.get(member.replica)?.moved();
   }
 
+  /** The IP address at which a peer with this host name is connected. DNS may still have an earlier one, or none. */
+  linkedIp(host: string): string | undefined {
+    return this.connections.values().find(({ connectedTo }) => connectedTo === host)?.connectedAt?.host;
+  }
+
   /** Records an address reported by another peer. The replica's own advertised address takes precedence. */
   told(replica: ReplicaId, address: PeerAddress): void {
     const member = this.members.get(replica);

@@ -7,6 +7,7 @@ import { ApiError, type ErrorBody } from "../../api/errors.ts";
 import type { OperationOutput } from "../../api/operation.ts";
 import { messageOf } from "../../client/errors.ts";
 import { limits } from "../../kernel/limits.ts";
+import { readHostPort } from "../../text/addresses.ts";
 import type { Run } from "../dispatch/handler.ts";
 import { type DialMember, httpRequest, RELAY_HEADER } from "../outgoing/http-request.ts";
 import type { ControlGroup } from "./control-group.ts";
@@ -26,7 +27,13 @@ const RELAYED: ReadonlySet<string> = new Set([
   "ledger.evidence",
 ]);
 
-export function withRelay(run: Run, group: Pick<ControlGroup, "status">, dial: DialMember): Run {
+/** @param linkedIp where a host name is connected as a peer, which is known seconds before DNS has a new pod's address */
+export function withRelay(
+  run: Run,
+  group: Pick<ControlGroup, "status">,
+  dial: DialMember,
+  linkedIp: (host: string) => string | undefined,
+): Run {
   // A command sends several reads in a row, and a TLS handshake costs more than any of them.
   const agent = new Agent({ keepAlive: true });
   let pending = 0;
@@ -49,7 +56,8 @@ export function withRelay(run: Run, group: Pick<ControlGroup, "status">, dial: D
       const path = method === "GET" ? pathname + search : pathname;
       const content = method === "GET" ? undefined : new TextEncoder().encode(JSON.stringify(input));
       const timeoutMs = method === "GET" ? limits.maxRelayedReadMs : limits.maxRelayedChangeMs;
-      const options = { timeoutMs, token: context.requester?.token, body: content };
+      const ip = linkedIp(readHostPort(address)?.host ?? "");
+      const options = { timeoutMs, ip, token: context.requester?.token, body: content };
       const { status, body, text } = await askMember(dial, { nodeId, url: `http://${address}` }, (url, ca) => {
         const hasTls = url.startsWith("https:");
         // During a move to TLS, `dial` falls back to the plain port. The client did not agree to that for its token.

@@ -7,7 +7,7 @@ import {
   request as send,
 } from "node:http";
 import { request as sendSecurely, type RequestOptions } from "node:https";
-import type { LookupFunction } from "node:net";
+import { isIP, type LookupFunction } from "node:net";
 import { concernsTls, openingFailure } from "../../client/fetch-once.ts";
 import { parseExactly } from "../../text/exact-json.ts";
 import type { Credentials } from "./credentials.ts";
@@ -37,6 +37,8 @@ interface Dialing extends Credentials {
   readonly relayTo?: string | undefined;
   /** By default each request has its own connection, so a node that is down gives a definite failure. */
   readonly agent?: Agent;
+  /** Dials this address instead of resolving the URL's host. The certificate must still name that host. */
+  readonly ip?: string | undefined;
   /** False accepts any certificate. Never combine it with a token. */
   readonly rejectUnauthorized?: boolean;
 }
@@ -59,13 +61,19 @@ const lookUpLocalhost: LookupFunction = (host, options, done) => {
   });
 };
 
+function resolveTo(address: string): LookupFunction {
+  const family = isIP(address);
+  return (_host, { all }, done) =>
+    queueMicrotask(() => done(null, all === true ? [{ address, family }] : address, family));
+}
+
 /**
  * Starts every HTTP request that this program sends to a node. Uses `node:http` because Bun's `fetch` sends even
  * loopback requests through `HTTP_PROXY`. Without the `User-Agent`, a node would answer as it does to release 0.1.0.
  */
 export function startRequest(
   url: string,
-  { token, relayTo, ...options }: Dialing & Pick<RequestOptions, "method">,
+  { token, relayTo, ip, ...options }: Dialing & Pick<RequestOptions, "method">,
   headers: Record<string, string> = {},
 ): ClientRequest {
   const own = { "user-agent": `mufakat/${version}`, ...(token !== undefined && { authorization: `Bearer ${token}` }) };
@@ -74,6 +82,7 @@ export function startRequest(
     // A trusted certificate need not be a root: a company's chain usually ends with an intermediate.
     allowPartialTrustChain: true,
     ...(/^https?:\/\/localhost(:\d+)?\//.test(url) && { lookup: lookUpLocalhost }),
+    ...(ip !== undefined && { lookup: resolveTo(ip) }),
     ...options,
     headers: { ...own, ...(relayTo !== undefined && { [RELAY_HEADER]: relayTo }), ...headers },
   });

@@ -81,7 +81,7 @@ export function applicationOptions(
   });
   const unlabelledRequests = (): number => gate?.unlabelledRequests ?? 0;
   return {
-    run: withRelay(createRun([...subsystems.all, sqs]), group, context.dial),
+    run: withRelay(createRun([...subsystems.all, sqs]), group, context.dial, (host) => peers.network.linkedIp(host)),
     metrics: new Metrics(
       { ...counters, status: group.status, spans: tracer?.counts, unlabelledRequests },
       subsystems.all.flatMap(({ metrics }) => metrics ?? []),

@@ -57,7 +57,9 @@ describe("a peer with a new IP address", () => {
   ])("is dialed back while its name %s", async (_, resolve) => {
     const b = named();
     const a = seeking(b, resolve);
+    expect(a.network.linkedIp("node2.test")).toBeUndefined();
     await connected(a, b.reach(1, a.address.port).start());
+    expect(a.network.linkedIp("node2.test")).toBe("127.0.0.1");
   });
 
   test("replaces the link to its previous run, which never closed", async () => {

@@ -2,17 +2,17 @@ import { expect, test } from "bun:test";
 import { withRelay } from "../../../src/server/cluster/relay.ts";
 import { dialPlainly, RELAY_HEADER } from "../../../src/server/outgoing/http-request.ts";
 
-/** Relays a request that arrived with `scheme` to a member whose client port has no TLS. */
-async function relayToPlainMember(scheme: string) {
+/** Relays a request that arrived with `scheme` to a member that advertises `localhost` and has no TLS. */
+async function relayToPlainMember(scheme: string, linkedIp?: string) {
   const tokens: (string | null)[] = [];
   await using member = Bun.serve({
-    hostname: "127.0.0.1",
+    hostname: linkedIp ?? "127.0.0.1",
     port: 0,
     fetch: ({ headers }) => Response.json({ requests: tokens.push(headers.get("authorization")) }),
   });
-  const members = [{ nodeId: "node2", connected: true, address: `127.0.0.1:${member.port}` }];
+  const members = [{ nodeId: "node2", connected: true, address: `localhost:${member.port}` }];
   const group = { status: () => ({ nodeId: "node1", members }) };
-  const run = withRelay((() => "not relayed") as never, group as never, dialPlainly);
+  const run = withRelay((() => "not relayed") as never, group as never, dialPlainly, () => linkedIp);
   const request = new Request(`${scheme}://127.0.0.1/cluster`, { headers: { [RELAY_HEADER]: "node2" } });
   const context = { request, requester: { token: "secret" } };
   const reply: unknown = await Promise.resolve(
@@ -30,3 +30,11 @@ test("a token that arrived over TLS is not passed on in clear text", async () =>
   expect(tokens).toEqual([]);
   expect(reply).toMatchObject({ code: "not_ready", message: expect.stringContaining("node2 has no TLS") });
 });
+
+// Only Linux has loopback addresses besides 127.0.0.1 by default.
+test.if(process.platform === "linux")(
+  "a member is reached where its peer link is, although its name leads elsewhere",
+  async () => {
+    expect((await relayToPlainMember("http", "127.0.0.2")).reply).toEqual({ requests: 1 });
+  },
+);

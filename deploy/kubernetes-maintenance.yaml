@@ -19,8 +19,8 @@ spec:
       labels:
         app.kubernetes.io/name: mufakat
     spec:
-      # The wait for a safe stop, and then time to transfer leadership and shut down.
-      terminationGracePeriodSeconds: 86430
+      # A container's first process misses a SIGTERM that arrives before it has set its handler.
+      terminationGracePeriodSeconds: 5
       automountServiceAccountToken: false
       enableServiceLinks: false
       securityContext:

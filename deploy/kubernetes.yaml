@@ -143,7 +143,8 @@ spec:
           ports:
             - { name: clients, containerPort: 8001 }
             - { name: peers, containerPort: 9001 }
-          # Keep serving until services and load balancers have dropped the pod.
+          # Keep serving until services and load balancers have dropped the pod. This also gives a process that has only
+          # just started the time to set its handler for SIGTERM.
           lifecycle:
             preStop: { sleep: { seconds: 5 } }
           # A node is live if it answers, even while loading data, and ready if it has a leader. An election must not

@@ -78,6 +78,12 @@ describe.if(has("helm"))("the chart", () => {
     expect((dnsNames as string[]).at(-1)).toBe("a.test");
   });
 
+  test("kills an idle pod within seconds, because it may have missed its SIGTERM", async () => {
+    expect(await specOf("StatefulSet", "maintenance=true")).toMatchObject({
+      template: { spec: { terminationGracePeriodSeconds: 5 } },
+    });
+  });
+
   test("pins the image by its digest", async () => {
     const digest = `sha256:${"a".repeat(64)}`;
     const spec = JSON.stringify(await specOf("StatefulSet", `image.tag=v1,image.digest=${digest}`));

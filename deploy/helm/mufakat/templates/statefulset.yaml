@@ -18,8 +18,13 @@ spec:
       annotations: {{- toYaml . | nindent 8 }}
       {{- end }}
     spec:
+      {{- if .Values.maintenance }}
+      # A container's first process misses a SIGTERM that arrives before it has set its handler.
+      terminationGracePeriodSeconds: 5
+      {{- else }}
       # The wait for a safe stop, and then time to transfer leadership and shut down.
       terminationGracePeriodSeconds: {{ add .Values.stopWaitSeconds 30 }}
+      {{- end }}
       {{- include "mufakat.pod" . | nindent 6 }}
       {{- if ne .Values.spread.machines "none" }}
       affinity:
@@ -59,7 +64,8 @@ spec:
           {{- if .Values.maintenance }}
           args: [backups, wait]
           {{- else }}
-          # Keep serving until services and load balancers have dropped the pod.
+          # Keep serving until services and load balancers have dropped the pod. This also gives a process that has only
+          # just started the time to set its handler for SIGTERM.
           lifecycle:
             preStop: { sleep: { seconds: 5 } }
           # A node is live if it answers, even while loading data, and ready if it has a leader. An election must not

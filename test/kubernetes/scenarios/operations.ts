@@ -76,7 +76,10 @@ test("certificates are renewed without a restart", async () => {
 
 test("a backup is taken and fetched, and no confirmed message is missing", async () => {
   backedUp = [...load.stored];
-  for (const index of [0, 1, 2]) await run(block("Back up every night", index));
+  for (const index of [0, 1]) await run(block("Back up every night", index));
+  await run(`echo earlier > saved.backup\n${block("Fetch a backup")}`, "has no checked backup.");
+  await run("grep earlier saved.backup");
+  await run(block("Back up every night", 2));
   // An interrupted fetch leaves its pod running, which must not block Helm.
   await run("kubectl scale deployment/mufakat-backup-files --replicas=1");
   await run(block("Back up every night", 1));
@@ -99,6 +102,8 @@ test("a restore brings back the messages and the ledger, and backups go on", asy
   await using cluster = client();
   const receipt = await cluster.ledger.submit({ restored: true }, { genesis: readKey("genesis.json") });
   expect(receipt.sequence).toBeGreaterThan(10);
+  // The restore has voided the job's token, so the step fails instead of waiting for half an hour.
+  await run(`! { ${block("Back up every night", 2)}\n}`, "timed out");
   for (const index of [0, 1, 2]) await run(block("Back up every night", index));
 });
 

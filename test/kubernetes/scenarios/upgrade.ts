@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { executableOf, releases, sourceOf } from "../../support/releases/releases.ts";
 import { expectStored, Load } from "../load.ts";
-import { block, client, containersOf, forward, run, until } from "../operator.ts";
+import { block, client, containersOf, forward, kubectl, run, until } from "../operator.ts";
 
 const release = releases.find(({ version }) => version === "0.3.0")!;
 const HEADING = "From the manifest of 0.3.0";
@@ -51,7 +51,10 @@ test("it recovers from one survivor", async () => {
     await cluster.queue("stored-0").publish(-1);
   }
   await run(`${block("Recover from one survivor", 0)} && kubectl rollout status statefulset/mufakat`);
-  for (const index of [1, 2]) await run(block("Recover from one survivor", index));
+  await run(block("Recover from one survivor", 1));
+  // A pod without a bound volume could take the survivor's machine.
+  expect(await kubectl("get", "pvc", "-o=jsonpath={..phase}")).toBe("Bound Bound Bound");
+  await run(block("Recover from one survivor", 2));
   await run(block("Let pods join"));
   await run(block("Restore", 4));
   await expectStored([-1]);

@@ -77,7 +77,7 @@ test("certificates are renewed without a restart", async () => {
 test("a backup is taken and fetched, and no confirmed message is missing", async () => {
   backedUp = [...load.stored];
   for (const index of [0, 1]) await run(block("Back up every night", index));
-  await run(`echo earlier > saved.backup\n${block("Fetch a backup")}`, "has no checked backup.");
+  await run(`echo earlier > saved.backup\n! { ${block("Fetch a backup")}\n}`, "has no checked backup.");
   await run("grep earlier saved.backup");
   await run(block("Back up every night", 2));
   // An interrupted fetch leaves its pod running, which must not block Helm.

@@ -77,7 +77,8 @@ test("certificates are renewed without a restart", async () => {
 test("a backup is taken and fetched, and no confirmed message is missing", async () => {
   backedUp = [...load.stored];
   for (const index of [0, 1]) await run(block("Back up every night", index));
-  await run(`echo earlier > saved.backup\n! { ${block("Fetch a backup")}\n}`, "has no checked backup.");
+  const emptyFetch = `echo earlier > saved.backup\n{ ${block("Fetch a backup")}\n} || echo "status $?"`;
+  await run(emptyFetch, "has no checked backup.", "status 1");
   await run("grep earlier saved.backup");
   await run(block("Back up every night", 2));
   // An interrupted fetch leaves its pod running, which must not block Helm.

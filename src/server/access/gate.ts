@@ -213,7 +213,7 @@ export class AccessGate implements RunGate {
     if (rights.isRevoked) return unknownToken(store.hasAdmin);
     if (store.isExpired(rights.token)) return expired(rights.token, this.clock.wallMs(), store.hasAdmin);
     if (!rights.hasRole(role) && !(rights.token.role === "backup" && operation.access.forBackups === true)) {
-      return lacksRole(operation.name, role, store.hasAdmin);
+      return lacksRole(operation.name, role, store.hasAdmin, operation.access.forBackups);
     }
     if (scope !== "status" && !store.isCurrent(nowMs)) return unverified(store.fault);
     if (scope !== "status" && store.isProvisional) return unverified(store.obstacle);

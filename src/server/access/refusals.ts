@@ -36,8 +36,10 @@ export function expired({ expiresAtMs }: AccessToken, wallMs: number, hasAdmin: 
   return new ApiError("unauthorized", { message, details: { reason: "expired" } });
 }
 
-export function lacksRole(what: string, role: AccessRole, hasAdmin: boolean = true): ApiError {
-  const message = `${what} needs a token with the role ${role}${hasAdmin ? "" : `: get one with ${BOOTSTRAP}`}.`;
+/** @param forBackups whether the role `backup` suffices too */
+export function lacksRole(what: string, role: AccessRole, hasAdmin: boolean = true, forBackups?: true): ApiError {
+  const roles = forBackups === true ? `backup or ${role}` : role;
+  const message = `${what} needs a token with the role ${roles}${hasAdmin ? "" : `: get one with ${BOOTSTRAP}`}.`;
   return new ApiError("forbidden", { message, details: { reason: "role", role } });
 }
 

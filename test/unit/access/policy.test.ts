@@ -199,3 +199,8 @@ test("the JSON metrics name only granted cache keys, and none while a revocation
   node.nowMs = 10_000;
   expect(await shown()).toBeNull();
 });
+
+test("a refused backup names the role that can do nothing else", async () => {
+  const { body } = await node.ask(await node.token("writer"), "GET /cluster/backup");
+  expect(body.error.message).toEndWith("needs a token with the role backup or operator.");
+});

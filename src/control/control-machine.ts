@@ -1,5 +1,5 @@
 import type { BlockRestoration } from "../kernel/block-restoration.ts";
-import { decodeWallTime, RESTORE_LEVEL } from "../kernel/feature-level.ts";
+import { CONTINUITY_LEVEL, decodeWallTime, RESTORE_LEVEL } from "../kernel/feature-level.ts";
 import { Hash } from "../kernel/hash.ts";
 import { limits } from "../kernel/limits.ts";
 import { decodeRosterEntry } from "./roster.ts";
@@ -108,6 +108,11 @@ export class ControlMachine extends ReplicatedMachine<ControlTypes, ControlState
    */
   raiseGeneration(wallMs: number, earlier?: EarlierTokens): LockError | undefined {
     return raiseGeneration(this.state, wallMs, earlier);
+  }
+
+  /** Counts the backup that is being restored as the last one. Like {@link raiseGeneration}, it needs a new snapshot. */
+  noteRestoredBackup(takenAtMs: number): void {
+    if (this.featureLevel >= CONTINUITY_LEVEL) this.state.lastBackupAtMs = Math.floor(takenAtMs);
   }
 
   /** The token generation, which a restore or recovery raises. */

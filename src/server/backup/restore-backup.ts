@@ -114,6 +114,7 @@ export async function restoreBackup(options: RestoreOptions, progress: Progress)
       highest: Math.max(tokensAbove, note === undefined ? 0 : notedToken(note)),
       takenAtMs: backup.head.wallMs,
     });
+    backup.machine.noteRestoredBackup(Math.min(backup.head.wallMs, wallMs));
   } catch (error) {
     directory?.discard();
     throw directory !== undefined && /^E[A-Z]+$/.test(errorCode(error) ?? "")

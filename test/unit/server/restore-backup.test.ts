@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { openDataDirectory } from "../../../src/io/disk/data-directory.ts";
 import { NewDataDirectory } from "../../../src/io/disk/new-data-directory.ts";
 import { BackupError } from "../../../src/wal/backup-error.ts";
+import { encodeFeatureLevel, FEATURE_LEVEL } from "../../../src/kernel/feature-level.ts";
 import { snapshotBytes } from "../../../src/kernel/snapshot-pages.ts";
 import { ControlMachine } from "../../../src/control/control-machine.ts";
 import type { QueueMachine } from "../../../src/queue/queue-machine.ts";
@@ -81,6 +82,19 @@ describe("restoring a backup", () => {
     for (const lock of ["x", "y", "z"]) expect(survivor.machine.locks.view(lock)).toEqual(machine.locks.view(lock));
     machine.raiseGeneration(0, { takenAtMs: backupHead.wallMs });
     expect(survivor.machine.digest()).toBe(machine.digest());
+  });
+
+  test("counts it as the last backup, although the old cluster recorded it only after it was taken", async () => {
+    const machine = new ControlMachine();
+    const payload = encodeFeatureLevel(FEATURE_LEVEL);
+    machine.apply({ kind: "feature", index: 1, term: 4, leaseTimeMs: 0, payload }, () => {});
+    const lastBackupAtMs = async (wallMs: number): Promise<number> => {
+      const file = backupFile([contentOf(machine)], { ...place, index: 1, leaseTimeMs: 0 });
+      return readBack((await restored(file, undefined, wallMs)).path).machine.lastBackupAtMs;
+    };
+    expect(await lastBackupAtMs(backupHead.wallMs + 5_000)).toBe(backupHead.wallMs);
+    // A time in the future would hide missed backups until then.
+    expect(await lastBackupAtMs(backupHead.wallMs - 5_000)).toBe(backupHead.wallMs - 5_000);
   });
 
   // Rule M2.

@@ -108,6 +108,24 @@ test("a restore brings back the messages and the ledger, and backups go on", asy
   for (const index of [0, 1, 2]) await run(block("Back up every night", index));
 });
 
+test("the same backup is restored again, although the ledger was continued since", async () => {
+  for (const index of [0, 1]) await run(block("Restore", index));
+  // The block may be repeated.
+  for (const _ of [1, 2]) await run(block("Return to earlier keys"));
+  for (const index of [2, 3]) await run(block("Restore", index));
+  await run(block("Let pods join"));
+  await run(block("Restore", 4), "3 of 3");
+  await expectStored(backedUp);
+});
+
+test("a backup volume is replaced", async () => {
+  const volume = () => kubectl("get", "pvc", "mufakat-backup", "-o=jsonpath={.spec.volumeName}");
+  const lost = await volume();
+  await run(block("Replace a lost backup volume"));
+  for (const index of [0, 1, 2]) await run(block("Back up every night", index));
+  expect(await volume()).not.toBe(lost);
+});
+
 test("uninstalling stops all pods, and keeps the volumes", async () => {
   await run(block("Uninstall"));
   expect(await kubectl("get", "pods", NODES, "-o=name")).toBe("");

@@ -59,3 +59,17 @@ test("it recovers from one survivor", async () => {
   await run(block("Restore", 4));
   await expectStored([-1]);
 });
+
+test("it recovers on the survivor's machine alone", async () => {
+  const machineOf = (pod: string) => kubectl("get", "pod", pod, "-o=jsonpath={.spec.nodeName}");
+  await run(`kubectl cordon ${await machineOf("mufakat-0")} ${await machineOf("mufakat-1")}`);
+  await run(block("Too few machines"));
+  await run(block("Recover from one survivor", 0));
+  await run("kubectl wait pod/mufakat-2 --for=create && kubectl wait pod/mufakat-2 --for=condition=Ready --timeout=2m");
+  for (const index of [1, 2]) await run(block("Recover from one survivor", index));
+  // A pod that the scheduler has refused once may wait five minutes for its next try.
+  for (const pod of ["mufakat-0", "mufakat-1"]) expect(await machineOf(pod)).toBe(await machineOf("mufakat-2"));
+  await run(block("Let pods join"));
+  await run(block("Restore", 4));
+  await expectStored([-1]);
+});

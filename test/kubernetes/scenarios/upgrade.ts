@@ -45,11 +45,13 @@ test("Helm takes it over without a restart", async () => {
   await load.finish();
 });
 
+async function store(number: number): Promise<void> {
+  await using cluster = client();
+  await cluster.queue("stored-0").publish(number);
+}
+
 test("it recovers from one survivor", async () => {
-  {
-    await using cluster = client();
-    await cluster.queue("stored-0").publish(-1);
-  }
+  await store(-1);
   await run(`${block("Recover from one survivor", 0)} && kubectl rollout status statefulset/mufakat`);
   await run(block("Recover from one survivor", 1));
   // A pod without a bound volume could take the survivor's machine.
@@ -61,6 +63,7 @@ test("it recovers from one survivor", async () => {
 });
 
 test("it recovers on the survivor's machine alone", async () => {
+  await store(-2);
   const machineOf = (pod: string) => kubectl("get", "pod", pod, "-o=jsonpath={.spec.nodeName}");
   await run(`kubectl cordon ${await machineOf("mufakat-0")} ${await machineOf("mufakat-1")}`);
   await run(block("Too few machines"));
@@ -71,5 +74,5 @@ test("it recovers on the survivor's machine alone", async () => {
   for (const pod of ["mufakat-0", "mufakat-1"]) expect(await machineOf(pod)).toBe(await machineOf("mufakat-2"));
   await run(block("Let pods join"));
   await run(block("Restore", 4));
-  await expectStored([-1]);
+  await expectStored([-2]);
 });

@@ -110,8 +110,11 @@ test("a restore brings back the messages and the ledger, and backups go on", asy
 
 test("the same backup is restored again, although the ledger was continued since", async () => {
   for (const index of [0, 1]) await run(block("Restore", index));
+  // Keys that were replaced after a compromise must not return.
+  await run("for file in keys-until-*/ca.key keys-until-*/sqs.key; do echo retired > $file; done");
   // The block may be repeated.
   for (const _ of [1, 2]) await run(block("Return to earlier keys"));
+  await run("! grep retired keys/ca.key keys/sqs.key");
   for (const index of [2, 3]) await run(block("Restore", index));
   await run(block("Let pods join"));
   await run(block("Restore", 4), "3 of 3");

@@ -40,6 +40,14 @@ export class Load {
     });
   }
 
+  /** Prints the failures that match, and no longer counts them. */
+  excuse(pattern: RegExp): void {
+    for (const failure of this.#failures.splice(0)) {
+      if (pattern.test(failure)) console.log(`excused: ${failure}`);
+      else this.#failures.push(failure);
+    }
+  }
+
   /** Stops, and checks that every confirmed message is there. */
   async finish(): Promise<void> {
     this.#isStopped = true;

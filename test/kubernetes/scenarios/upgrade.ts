@@ -33,6 +33,8 @@ test("the new manifest upgrades it", async () => {
   await run("mufakat status --wait-for 3");
   const metrics = 'curl --cacert keys/ca.pem -H "Authorization: Bearer $(cat keys/admin.token)" "$MUFAKAT_URL/metrics"';
   await run(`until ${metrics} | grep 'feature_level{group="0"}' | grep -v ' ${release.level}$'; do sleep 1; done`);
+  // A stopping node of 0.3.0 does not say which requests it never started, so a write that crosses its close is in doubt.
+  load.excuse(/1001 the node is stopping.*\(cache\.write /);
   await load.check();
 });
 

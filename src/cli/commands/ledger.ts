@@ -137,7 +137,10 @@ function entryLine({ sequence, time_ms: ms, node, client, operation }: LedgerEnt
 
 const exportCommand = clientCommand({
   brief: "Print the whole ledger with its proofs",
-  details: ['Prints one batch per line, always as JSON. "mufakat ledger verify" checks the output.'],
+  details: [
+    'Prints one batch per line, always as JSON. "mufakat ledger verify" checks the output.',
+    'After "mufakat ledger continue", it prints only the entries since then. Export the earlier ones with --genesis.',
+  ],
   flags: { genesis: textFlag("Print the ledger of this earlier genesis, which the present one continues", "FILE") },
   async run(context) {
     const { genesis } = context.flags;

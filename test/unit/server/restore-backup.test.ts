@@ -87,7 +87,7 @@ describe("restoring a backup", () => {
   test("counts it as the last backup, although the old cluster recorded it only after it was taken", async () => {
     const machine = new ControlMachine();
     const payload = encodeFeatureLevel(FEATURE_LEVEL);
-    machine.apply({ kind: "feature", index: 1, term: 4, leaseTimeMs: 0, payload }, () => {});
+    machine.apply({ kind: "feature", index: 1, leaseTimeMs: 0, payload }, () => {});
     const lastBackupAtMs = async (wallMs: number): Promise<number> => {
       const file = backupFile([contentOf(machine)], { ...place, index: 1, leaseTimeMs: 0 });
       return readBack((await restored(file, undefined, wallMs)).path).machine.lastBackupAtMs;

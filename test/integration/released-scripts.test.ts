@@ -45,7 +45,7 @@ async function tour(release: Release, program: Program, hasTokens: boolean) {
 const OWN_TESTS: [what: string, file: string, names: string][] = [
   // The excluded test sends a frame that can stall a busy node. The node then refuses the test's lock release as late
   // (rule Q5), and the test's bare client never retries.
-  ["the connection", "connection", "^(?! *too many requests under way)"],
+  ["the connection", "connection", "^(?! *too many requests under way|.*the short form of a cache read)"],
   ["exit codes", "exit-codes", "exits"],
   ["its client, over HTTP and the connection", "client-conformance", "."],
   ["its built client, under Node", "client-examples", "docs/examples.*Node"],
@@ -57,6 +57,8 @@ const OWN_TESTS: [what: string, file: string, names: string][] = [
 const LATER_TESTS: typeof OWN_TESTS = [
   ["its backend for BullMQ", "bullmq", "three nodes that require tokens"],
   ["its near cache", "near-cache", "with TLS and tokens"],
+  // It runs alone, because the other tests of its file can stall the node, and it does not notice a refused write.
+  ["the short cache read", "connection", "the short form of a cache read"],
 ];
 
 const DATA = process.env["MUFAKAT_TEST_DATA"] ?? tmpdir();

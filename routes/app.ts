@@ -21,6 +21,7 @@ import { jobRouter } from "./jobs.ts";
 import { lockRouter } from "./locks.ts";
 import { ledgerRouter } from "./pbft.ts";
 import { queueRouter } from "./queues.ts";
+import { rateLimitRouter } from "./rate-limits.ts";
 import { registry } from "./registry.ts";
 import { sqsPath, sqsRouter } from "./sqs.ts";
 import { tokenRouter } from "./tokens.ts";
@@ -83,6 +84,7 @@ function routersOf(front: Front, options: ApplicationOptions): Router[] {
     queueRouter(front),
     jobRouter(front),
     cache && cacheRouter(front, cache),
+    rateLimitRouter(front),
     ledgerRouter(front),
     clusterRouter(front, options),
     tokenRouter(front),

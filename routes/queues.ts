@@ -8,6 +8,7 @@ import {
   resumeQueue,
 } from "../src/api/queues/control.ts";
 import { publishBatch, publishMessage, receiveBatch, receiveMessage, subscribe } from "../src/api/queues/messages.ts";
+import { readPush, setPush, stopPush } from "../src/api/queues/push.ts";
 import { dropMessage, redriveMessage, showMessage } from "../src/api/queues/single-messages.ts";
 import { listSchedules, removeSchedule, setSchedule } from "../src/api/queues/schedules.ts";
 import { ackMessages, extendMessages, nackMessages } from "../src/api/queues/settlements.ts";
@@ -43,6 +44,10 @@ export const queueRoutes: readonly Route[] = [
   route("POST", "/queue/:name/redrive", redriveQueue, ["queue"]),
   route("POST", "/queue/:name/pause", pauseQueue, ["queue"]),
   route("POST", "/queue/:name/resume", resumeQueue, ["queue"]),
+
+  route("GET", "/queue/:name/push", readPush, ["queue"]),
+  route("PUT", "/queue/:name/push", setPush, ["queue"]),
+  route("DELETE", "/queue/:name/push", stopPush, ["queue"]),
 
   route("GET", "/queue/:name/schedules", listSchedules, ["queue"]),
   route("PUT", "/queue/:name/schedules/:id", setSchedule, ["queue", "schedule"]),

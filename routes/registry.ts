@@ -6,6 +6,7 @@ import { jobRoutes } from "./jobs.ts";
 import { lockRoutes } from "./locks.ts";
 import { ledgerRoutes } from "./pbft.ts";
 import { queueRoutes } from "./queues.ts";
+import { rateLimitRoutes } from "./rate-limits.ts";
 import { tokenRoutes } from "./tokens.ts";
 
 const all = [
@@ -14,6 +15,7 @@ const all = [
   ...queueRoutes,
   ...jobRoutes,
   ...cacheRoutes,
+  ...rateLimitRoutes,
   ...ledgerRoutes,
   ...clusterRoutes,
   ...tokenRoutes,

@@ -16,7 +16,7 @@ await using cluster = await ProcessCluster.start({
   program: sourceProgram,
   ledger: true,
   tokens: "require",
-  flags: ["--chaos"],
+  flags: ["--chaos", "--push-to=http://127.0.0.1:3000"],
 });
 const [first = ""] = cluster.ids;
 const examples = await tourOf(cluster.url(first), await documentOf(cluster.url(first)), cluster.adminToken);

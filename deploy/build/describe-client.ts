@@ -19,7 +19,7 @@ import { QUEUE_SETTINGS } from "../../src/queue/queue-settings.ts";
 const FILES = {
   locks: /^(locks|semaphores|sessions|fences)\./,
   queues: /^(queues|schedules|jobs)\./,
-  cache: /^cache\./,
+  cache: /^(cache|rateLimits)\./,
   ledger: /^ledger\./,
   cluster: /^(cluster|node|tokens)\./,
 };

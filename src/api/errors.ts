@@ -43,6 +43,11 @@ export const errorCodes = {
     outcome: "definite",
     message: "The signature is not valid for this key and request.",
   },
+  push_not_allowed: {
+    status: 403,
+    outcome: "definite",
+    message: "The nodes may not push to this URL: see --push-to.",
+  },
   chaos_disabled: {
     status: 403,
     outcome: "definite",
@@ -337,6 +342,7 @@ const adviceByLimit: Readonly<Record<string, LimitAdvice>> = {
   maxSchedulesPerQueue: persistent(
     `The queue has the maximum of ${limits.maxSchedulesPerQueue} schedules: remove one first, or use another queue.`,
   ),
+  maxPushes: persistent(`The shard has ${limits.maxPushes} queues with a push: stop those that are not needed.`),
   maxOpenMoves: transient(
     `The shard is moving ${limits.maxOpenMoves} batches of messages to other queues: retry shortly.`,
   ),

@@ -58,7 +58,7 @@ export interface Operation<
   readonly returnsPayload?: true;
 }
 
-export type Subsystem = "locks" | "queues" | "jobs" | "cache" | "ledger";
+export type Subsystem = "locks" | "queues" | "jobs" | "cache" | "rate-limits" | "ledger";
 
 /** What a token needs for an operation. */
 export type Access<Fields = never> = Scope<Fields> & {

@@ -103,6 +103,11 @@ export class CacheNode {
     if (context.isServing) this.run(() => this.controller.resume());
   }
 
+  /** Undefined while this node is not a member. */
+  homeOf(key: string): NodeId | undefined {
+    return this.epoch === 0 ? undefined : this.context.homes.homeOf(key);
+  }
+
   takeEffects(): readonly CacheEffect[] {
     const { effects } = this.context;
     if (effects.length > 0) this.context.effects = [];

@@ -10,10 +10,12 @@ import type { NearCacheOptions } from "./near-cache.ts";
 import type { Input, OperationName, Output } from "./operations.ts";
 import { type OptionReaders, readOptions, requestOptions } from "./options.ts";
 import { type QueueMethods, queueMethods } from "./queue.ts";
+import { type RateLimitMethods, rateLimitMethods } from "./rate-limit.ts";
 import { readFlag, readHook, readLimit, readListener, readNumber, readText } from "./values.ts";
 
 /** A client of one cluster. */
-export interface Cluster extends LockMethods, QueueMethods, CacheMethods, LedgerMethods, AsyncDisposable {
+export interface Cluster
+  extends LockMethods, QueueMethods, CacheMethods, RateLimitMethods, LedgerMethods, AsyncDisposable {
   /** The `name` option, or the host and the pid. */
   readonly name: string;
 
@@ -76,6 +78,7 @@ export function clusterOver(caller: Caller, nearCache?: NearCacheOptions): Clust
     ...lockMethods(caller),
     ...queueMethods(caller),
     ...cacheMethods(caller, nearCache),
+    ...rateLimitMethods(() => caller),
     ...ledgerMethods(caller),
     name: caller.name,
     connectionState() {

@@ -7,7 +7,7 @@ import type { ConnectionState } from "./connection-watch.ts";
 import { bindContext, deferCallback } from "./context.ts";
 import { inRange, MufakatError } from "./errors.ts";
 import { type FileContents, isFileContents, readFileText, readPem } from "./file-contents.ts";
-import { httpTransport } from "./http-transport.ts";
+import { httpTransport, type RecentViews } from "./http-transport.ts";
 import { encoder } from "./json.ts";
 import type { NearCacheOptions } from "./near-cache.ts";
 import { type OptionReaders, readOptions } from "./options.ts";
@@ -111,7 +111,7 @@ export function connect(
   if (ca !== undefined && urls.some((url) => url.startsWith("http:")))
     throw badOption("`ca` needs https:// addresses.");
   if (closeTimeoutMs !== undefined) inRange("closeTimeoutMs", closeTimeoutMs, 0, limits.maxVisibilityMs);
-  const create = (isShared?: boolean): Caller => {
+  const create = (isShared?: boolean, views?: RecentViews): Caller => {
     const caller = new Caller({
       ...options,
       urls,
@@ -119,7 +119,7 @@ export function connect(
       name: nameOf(options),
       namesCalls: true,
       // On workerd, a WebSocket that is not closed stays open after its request.
-      transport: transportOf(isShared ? { ...options, transport: options.transport ?? "http" } : options, clock),
+      transport: transportOf(isShared ? { ...options, transport: options.transport ?? "http" } : options, clock, views),
       // A span needs the context of its call, but what the hook enters must not stay in that context.
       trace: trace && ((operation, call) => bindContext(trace)(operation, call)),
       onConnectionChange: options.onConnectionChange && deferCallback(options.onConnectionChange),
@@ -127,7 +127,10 @@ export function connect(
     caller.on("replaced", deferCallback(onClusterReplaced));
     return caller;
   };
-  if (isWorkerd) return perRequest(create);
+  if (isWorkerd) {
+    const views: RecentViews = new Map();
+    return perRequest(create, (options.transport ?? "http") === "http" ? () => create(true, views) : undefined);
+  }
   const caller = create();
   const settings = portableSettings(urls, options);
   return withBackendAccess(clusterOver(caller, options.nearCache), {
@@ -174,13 +177,13 @@ function warnOfReplacement(): void {
   warn("the cluster was restored or recreated. All locks and deliveries are lost; settings and schedules may be too.");
 }
 
-function transportOf(options: Settings, clock: Clock): Transport {
+function transportOf(options: Settings, clock: Clock, views: RecentViews | undefined): Transport {
   const { transport } = options;
   if (typeof transport === "function") return transport;
   const token = tokenOf(options);
   if (token !== undefined && !/^[ -~]+$/.test(token)) throw badOption("The token must be printable ASCII.");
   const { fetch, WebSocket } = networkOf(options);
-  const http = httpTransport({ clock, fetch, token });
+  const http = httpTransport({ clock, fetch, token, views });
   const socket = WebSocket && socketTransport({ clock, WebSocket, token });
   if (transport === "http") return http;
   if (transport === undefined) return withFallback(socket, http);

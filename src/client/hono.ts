@@ -1,10 +1,11 @@
 // The public interface of `mufakat/hono`. It imports only types from Hono.
 import type { Context, MiddlewareHandler, Next } from "hono";
 import { limits } from "./api/limits.ts";
-import { systemClock } from "./clock.ts";
+import { sleep, systemClock } from "./clock.ts";
 import type { Cluster } from "./cluster.ts";
 import { inRange, MufakatError } from "./errors.ts";
 import { hashedKey } from "./hono/hashed-key.ts";
+import { outlastVisitor } from "./hono/outlast.ts";
 import { type StoredResponse, toStored } from "./hono/stored-response.ts";
 import { MIN_TTL_MS } from "./locks/lease.ts";
 import { withLockOptions } from "./locks/options.ts";
@@ -12,6 +13,9 @@ import type { HandlerOptions, Lock, LockOptions } from "./locks/types.ts";
 import { type OptionReaders, readOptions } from "./options.ts";
 import { readFlag, readHook, readListener, readNumber, readObject, readText } from "./values.ts";
 import { warnOnce } from "./warnings.ts";
+
+export { pushed } from "./hono/pushed.ts";
+export { rateLimit, type RateLimitMiddlewareOptions } from "./hono/rate-limit.ts";
 
 export interface CachedOptions {
   readonly ttlMs: number;
@@ -30,6 +34,8 @@ export interface CachedOptions {
 const DEFAULT_WAIT_MS = 2_000;
 /** How long requests skip the cache after a response that could not be stored. Otherwise they would take turns. */
 const PASS_MS = 1_000;
+/** How long an aborted wait gets to withdraw a grant that has crossed the abort. */
+const WITHDRAW_MS = 1_000;
 const BYPASS_HEADERS = ["authorization", "cookie", "range", "upgrade"];
 
 const { signal: _signal, within: _within, ...middlewareLockOptions } = withLockOptions;
@@ -74,18 +80,23 @@ export function withLock(
     const lockName = await nameOf(c);
     const outer = c.get("lock");
     const within = clients.get(outer) === cluster ? outer : undefined;
-    let hasRun = false;
+    let held: Lock | undefined;
     const handler = (lock: Lock): Promise<void> => {
-      hasRun = true;
+      held = lock;
       clients.set(lock, cluster);
       c.set("lock", lock);
       return next().finally(() => c.set("lock", outer ?? lock));
     };
     const before = c.newResponse(null).headers;
+    const { signal } = c.req.raw;
+    const locked = cluster.withLock(lockName, handler, { ...options, within, signal });
+    // After an abort, and with `backgroundRelease`, the call ends before its release does.
+    const released = (): unknown => held?.release() ?? (signal.aborted && sleep(systemClock, WITHDRAW_MS));
+    outlastVisitor(c, locked.then(released, released));
     try {
-      return await cluster.withLock(lockName, handler, { ...options, within, signal: c.req.raw.signal });
+      return await locked;
     } catch (error) {
-      if (!hasRun) return refuse(c, error);
+      if (held === undefined) return refuse(c, error);
       if (!(error instanceof MufakatError) || !/^(lock_lost|closed)$/.test(error.code)) throw error;
       c.error = error;
       c.res.body?.cancel().catch(() => {});
@@ -149,7 +160,11 @@ export function cached(cluster: Cluster, options: CachedOptions): MiddlewareHand
   options = readOptions("cached", options, cachedOptions);
   inRange("ttlMs", options.ttlMs, limits.minCacheTtlMs, limits.maxCacheTtlMs);
   inRange("waitMs", options.waitMs ?? 1, 1, limits.maxWaitMs);
-  return (c, next) => serveCached(cluster, options, c, next);
+  return (c, next) => {
+    const served = serveCached(cluster, options, c, next);
+    outlastVisitor(c, served);
+    return served;
+  };
 }
 
 /** The client reads what a function returns. */

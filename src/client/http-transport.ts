@@ -11,7 +11,12 @@ interface HttpOptions {
   readonly clock: Clock;
   readonly fetch?: Fetch | undefined;
   readonly token?: string | undefined;
+  /** Lets short-lived clients open a link without a request, while that node keeps answering the others. */
+  readonly views?: RecentViews | undefined;
 }
+
+/** By the node's URL. */
+export type RecentViews = Map<string, { readonly view: ClusterView; readonly atMs: number }>;
 
 type HttpCall = Pick<Attempt, "route" | "input" | "idempotencyKey" | "traceparent" | "tracestate">;
 
@@ -22,7 +27,7 @@ const MIN_VIEW_MS = 900;
 
 /** Sends each attempt as one HTTP request. */
 export function httpTransport(options: HttpOptions): Transport {
-  const { clock } = options;
+  const { clock, views } = options;
   return async (url, { signal, onView, onBroken }) => {
     const closing = new AbortController();
     let viewedAtMs = clock.monotonicMs();
@@ -35,14 +40,25 @@ export function httpTransport(options: HttpOptions): Transport {
         if (code === "unauthorized" && maxAgeMs < VIEW_MS) onBroken(code);
       });
     };
+    let known = views?.get(url);
+    if (known === undefined || viewedAtMs - known.atMs >= VIEW_MS) {
+      known = { view: await readView(url, options, signal), atMs: viewedAtMs };
+      views?.set(url, known);
+    }
     return {
-      view: await readView(url, options, signal),
+      view: known.view,
       refresh,
       send(attempt) {
         refresh(VIEW_MS);
         const withdrawal = new AbortController();
-        exchange(url, attempt, options, withdrawal.signal).then(attempt.resolve, attempt.reject);
-        return () => withdrawal.abort();
+        exchange(url, attempt, options, withdrawal.signal).then(attempt.resolve, (error: MufakatError) => {
+          if (error.retryable) views?.delete(url);
+          attempt.reject(error);
+        });
+        return () => {
+          views?.delete(url);
+          withdrawal.abort();
+        };
       },
       close: () => closing.abort(),
     };
@@ -82,8 +98,11 @@ async function exchange(
 }
 
 /** The client's own code recovers from an unknown outcome of the operations that wait. */
-function effectOf({ isRead, takesId, takesKey, wait }: Route): Effect {
+function effectOf(route: Route): Effect {
+  const { isRead, takesId, takesKey, wait } = route;
   if (isRead === true) return "read";
+  // A health check before each take would double its cost, and would save only the first take after a node's failure.
+  if (route === routes["rateLimits.take"]) return "change";
   return (takesId ?? takesKey ?? wait) === undefined ? "unsafe" : "change";
 }
 

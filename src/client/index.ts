@@ -24,13 +24,17 @@ export type {
 } from "./locks/types.ts";
 export type { DeadLetter, Queue, QueueSettings, QueueStats, QueueWorkerInfo, ScheduleOptions } from "./queue.ts";
 export type { Job } from "./queue/delivery.ts";
+export type { Drained, DrainOptions } from "./queue/drain.ts";
 export type { BatchMessage, MessageOptions, Published } from "./queue/messages.ts";
 export { DeadLetterError, RetryLaterError } from "./queue/failures.ts";
+export type { PushOptions, PushStatus } from "./queue/push.ts";
+export { handlePush, type PushedJob, type PushedOptions } from "./push/handle.ts";
 export type { Worker, WorkerHealth, WorkOptions } from "./queue/worker-types.ts";
 export type { CacheDeleteOptions, CacheEntry, CacheKey, CacheSetOptions } from "./cache.ts";
 export type { NearCacheOptions, NearCacheStats } from "./near-cache.ts";
 export type { Loader } from "./cache/fill.ts";
 export type { LoadOptions } from "./cache/loads.ts";
+export type { RateDecision, RateLimit, RateLimitOptions, TakeOptions } from "./rate-limit.ts";
 export type { Ledger, ReceiptOptions, SubmitOptions } from "./ledger.ts";
 export type { Certificate, Genesis } from "./ledger/certificate.ts";
 export type { Identity } from "./ledger/identities.ts";

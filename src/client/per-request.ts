@@ -1,6 +1,7 @@
 import type { Caller } from "./caller.ts";
 import { type Cluster, clusterOver } from "./cluster.ts";
 import type { Hold } from "./locks/hold.ts";
+import { rateLimitMethods } from "./rate-limit.ts";
 
 declare const WebSocketPair: new () => readonly [{ readonly readyState: number }];
 type Members = Record<PropertyKey, (...args: unknown[]) => unknown>;
@@ -15,15 +16,16 @@ const MAX_REQUESTS = 16;
  * These methods do no I/O and return handles. An application may keep a handle at module scope, so it needs a proxy
  * too.
  */
-const HANDLES: readonly PropertyKey[] = ["queue", "cache", "semaphore", "election"];
+const HANDLES: readonly PropertyKey[] = ["queue", "cache", "semaphore", "election", "rateLimit"];
 
 /**
  * Gives each request on workerd its own client behind one shared object. There, sockets and timers belong to the request
  * that made them and end with it. workerd does not name the current request, but only that request can read its socket.
  *
  * @param create `isShared` is false only for the request that called `connect`, which can be expected to close its client
+ * @param createForTake makes a client for one call of a rate limit, which skips the request that opens a link
  */
-export function perRequest(create: (isShared?: boolean) => Caller): Cluster {
+export function perRequest(create: (isShared?: boolean) => Caller, createForTake: (() => Caller) | undefined): Cluster {
   let isShared = false;
   const atModuleScope = create();
   const own = new WeakSet<Caller>();
@@ -42,7 +44,11 @@ export function perRequest(create: (isShared?: boolean) => Caller): Cluster {
     return caller;
   };
   // This creates the client of the current request, if there is one. That must happen before `isShared` is set.
-  const cluster = proxyPerRequest(choose, clusterOver);
+  const cluster = proxyPerRequest(choose, (caller) => ({
+    ...clusterOver(caller),
+    // A closed client must refuse the call.
+    ...(createForTake && rateLimitMethods(() => (caller.isClosing ? caller : createForTake()))),
+  }));
   isShared = true;
   return cluster as unknown as Cluster;
 }

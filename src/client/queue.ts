@@ -4,6 +4,7 @@ import { MufakatError } from "./errors.ts";
 import type { Input, Output } from "./operations.ts";
 import { type OptionReaders, readIteratorOptions, readOptions, requestOptions, withOwnMembers } from "./options.ts";
 import type { Job } from "./queue/delivery.ts";
+import { drain, type Drained, type DrainOptions } from "./queue/drain.ts";
 import {
   type BatchMessage,
   messageInput,
@@ -13,6 +14,7 @@ import {
   seconds,
 } from "./queue/messages.ts";
 import { Publisher } from "./queue/publisher.ts";
+import { type PushMethods, pushMethods } from "./queue/push.ts";
 import type { Worker, WorkOptions } from "./queue/worker-types.ts";
 import { QueueWorker } from "./queue/worker.ts";
 import {
@@ -54,7 +56,7 @@ export interface ScheduleOptions<Data> extends Omit<BatchMessage<Data>, "dedupeI
   readonly missed?: "once" | "skip" | undefined;
 }
 
-export interface Queue<Data = unknown> {
+export interface Queue<Data = unknown> extends PushMethods {
   readonly name: string;
 
   /**
@@ -90,6 +92,17 @@ export interface Queue<Data = unknown> {
    * ```
    */
   work(handler: (data: Data, job: Job) => unknown, options?: WorkOptions<Data>): Worker;
+
+  /**
+   * Handles messages like `work`, and resolves when the queue has nothing ready or the time is over.
+   *
+   * @example
+   * ```ts
+   * const { completed } = await cluster.queue("mails").drain((mail) => console.log(mail), { timeoutMs: 10_000 });
+   * console.log(completed);
+   * ```
+   */
+  drain(handler: (data: Data, job: Job) => unknown, options?: DrainOptions<Data>): Promise<Drained>;
 
   /**
    * Lists the queue's workers in all processes, up to 1,000, by the names of their clients.
@@ -261,6 +274,7 @@ function queueOf<Data>(caller: Caller, publisher: Publisher, givenName: string):
     caller.call(name, { queue: queue() } as Input<Name>, checked(method, options));
   return {
     name: nameOrGiven(queue, givenName),
+    ...pushMethods(caller, queue),
     async publish(data, given) {
       const options = readOptions("queue.publish", given, publishOptions);
       return (await publisher.publish(queue(), [{ ...options, data }], options))[0] as Published;
@@ -268,6 +282,7 @@ function queueOf<Data>(caller: Caller, publisher: Publisher, givenName: string):
     publishBatch: async (messages, options) =>
       publisher.publish(queue(), readList(messages, "messages").map(readMessage), checked("publishBatch", options)),
     work: (handler, options) => new QueueWorker(caller, queue(), handler, options),
+    drain: async (handler, options) => drain(caller, queue(), handler, options),
     async workers(options) {
       const call = ask("queues.workers", "workers", options);
       return (await call.catch(adviseUpgrade("not_found", "workers()"))).workers.map(fieldsOf);

@@ -1,7 +1,7 @@
 // JavaScript has no compiler to enforce the client's types. Each public function therefore passes its arguments through
 // these readers, and the code behind them can trust its types.
 import { limits } from "./api/limits.ts";
-import { MufakatError } from "./errors.ts";
+import { inRange, MufakatError } from "./errors.ts";
 import { warnOnce } from "./warnings.ts";
 
 /** Converts an argument to its declared type. @throws {MufakatError} `bad_request`, with `name` in its message */
@@ -25,6 +25,11 @@ export function readNumber(value: unknown, name: string): number {
   const number = isNumeric ? Number(plain) : plain;
   if (Number.isFinite(number)) return number as number;
   throw wrongValue(name, "a finite number", value);
+}
+
+export function integerInRange(name: string, value: number, min: number, max: number): number {
+  if (Number.isInteger(inRange(name, value, min, max))) return value;
+  throw new MufakatError("bad_request", `${name} must be an integer, not ${value}.`);
 }
 
 /** Reads a number for which `Infinity` means "no limit". */

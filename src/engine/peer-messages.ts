@@ -13,6 +13,7 @@ import {
   writeLeaseGrant,
   writeLeaseRequest,
 } from "./cache/cache-leases.ts";
+import { type RateMessage, rateReply, rateRequest } from "./cache/rate-messages.ts";
 import { type Proposal, type ProposalRefusal, proposalRefusals, type RefusedAttempt } from "./consensus/ingress.ts";
 import {
   type MembershipAnswer,
@@ -67,6 +68,7 @@ export type PeerMessage =
   /** Sent to the control leader, which manages cache membership (rule C2). */
   | { readonly type: "leaseRequest"; readonly request: LeaseRequest }
   | { readonly type: "leaseGrant"; readonly grant: LeaseGrant }
+  | RateMessage
   | ShardMessage
   | CutMessage
   | StopMessage
@@ -101,6 +103,8 @@ const componentTypes = [
   "cache",
   "leaseRequest",
   "leaseGrant",
+  "rateRequest",
+  "rateReply",
   "ledger",
   "pastLedger",
   "validator",
@@ -133,6 +137,8 @@ const routineTypes: ReadonlySet<PeerMessage["type"]> = new Set([
   "cache",
   "leaseRequest",
   "leaseGrant",
+  "rateRequest",
+  "rateReply",
   "ledger",
   "validator",
   "disk",
@@ -167,6 +173,8 @@ const LEASE_REQUEST = 25;
 const LEASE_GRANT = 26;
 const PLACES = 27;
 const MEMORY_SHORT = 28;
+const RATE_REQUEST = 29;
+const RATE_REPLY = 30;
 const CUT = 32;
 const HOLDINGS = 33;
 const MEMORY_HOLDERS = 34;
@@ -228,12 +236,11 @@ export function writePeerMessage(writer: ByteWriter, message: PeerMessage): void
     case "cache":
     case "leaseRequest":
     case "leaseGrant":
+    case "rateRequest":
+    case "rateReply":
       return writeCacheMessage(writer, message);
     case "disk":
-      writer.u8(DISK);
-      writer.u8(diskStates.indexOf(message.state));
-      writer.varint(message.medianSyncUs);
-      return;
+      return writeDiskReport(writer, message);
     case "memoryShort":
       return writeMemoryShort(writer, message.holders);
     case "ledger":
@@ -253,6 +260,12 @@ export function writePeerMessage(writer: ByteWriter, message: PeerMessage): void
     default:
       writeShardMessage(writer, message);
   }
+}
+
+function writeDiskReport(writer: ByteWriter, { state, medianSyncUs }: DiskReport): void {
+  writer.u8(DISK);
+  writer.u8(diskStates.indexOf(state));
+  writer.varint(medianSyncUs);
 }
 
 function writeStateHash(writer: ByteWriter, message: Extract<PeerMessage, { readonly type: "stateHash" }>): void {
@@ -286,7 +299,7 @@ function writePlaces(writer: ByteWriter, places: readonly ReplicaAddress[]): voi
   }
 }
 
-function writeCacheMessage(writer: ByteWriter, message: CacheHostMessage): void {
+function writeCacheMessage(writer: ByteWriter, message: CacheHostMessage | RateMessage): void {
   switch (message.type) {
     case "cache":
       writer.u8(CACHE);
@@ -300,6 +313,12 @@ function writeCacheMessage(writer: ByteWriter, message: CacheHostMessage): void 
       writer.u8(LEASE_GRANT);
       writeLeaseGrant(writer, message.grant);
       return;
+    case "rateRequest":
+      writer.u8(RATE_REQUEST);
+      return rateRequest.write(writer, message);
+    case "rateReply":
+      writer.u8(RATE_REPLY);
+      return rateReply.write(writer, message);
     default:
       unreachable(message);
   }
@@ -387,6 +406,10 @@ function readPeerMessage(reader: ByteReader): PeerMessage {
       return { type: "leaseRequest", request: readLeaseRequest(reader) };
     case LEASE_GRANT:
       return { type: "leaseGrant", grant: readLeaseGrant(reader) };
+    case RATE_REQUEST:
+      return { type: "rateRequest", ...rateRequest.read(reader) };
+    case RATE_REPLY:
+      return { type: "rateReply", ...rateReply.read(reader) };
     case DISK:
       return { type: "disk", state: readOneOf(reader, diskStates), medianSyncUs: reader.varint() };
     case MEMORY_SHORT:

@@ -127,6 +127,32 @@ export const limits = {
   /** Messages in flight per queue. */
   maxInFlight: 100_000,
   maxSchedulesPerQueue: 100,
+  /** Queues with a push, per shard. */
+  maxPushes: 5_000,
+  /** A push's URL and one of its secrets, in bytes. Its fixed headers, and their names and values together. */
+  maxPushUrlBytes: 2048,
+  maxPushSecretBytes: 128,
+  maxPushHeaders: 16,
+  maxPushHeaderBytes: 4096,
+  maxPushConcurrency: 1_000,
+  /** How long an endpoint may take to answer, in ms. */
+  minPushTimeoutMs: 100,
+  maxPushTimeoutMs: 3_600_000,
+  /** A pushed delivery also lasts this long for connecting, and this long for reporting its result, in ms (rule U8). */
+  maxPushStartMs: 5_000,
+  pushSettleMs: 2_000,
+  /** The longest pause between two probes of an endpoint that is down, and after a `Retry-After`, in ms. */
+  maxPushBackOffMs: 15_000,
+  maxPushPauseMs: 600_000,
+  /** The open requests of one node to all endpoints, and the bytes of their bodies. */
+  maxPushRequests: 4_096,
+  maxPushBytes: 64 * 1024 * 1024,
+  /** The bytes that a node reads of an endpoint's reply. They must cover a quote that ends in the longest secret. */
+  maxPushReplyBytes: 16 * 1024,
+  /** How long a stopping node waits for its open requests to endpoints, in ms. */
+  maxPushStopMs: 2_000,
+  /** How far the time of a pushed request may be from the receiver's, in ms. */
+  maxPushAgeMs: 300_000,
   /** The SQS attributes and tags of one queue, in bytes of JSON. */
   maxQueueRecordBytes: 16 * 1024,
   /** A schedule's interval. Nodes look for due schedules four times a second. */
@@ -328,6 +354,14 @@ export const limits = {
   maxUnconfirmedBytes: 256 * 1024 * 1024,
   /** How long one fill token of the cache is valid, in ms. */
   maxFillMs: 600_000,
+
+  /** The `limit` of a rate limit, and its window in ms. */
+  maxRateLimitCost: 1_000_000_000_000,
+  maxRateLimitWindowMs: 366 * 86_400_000,
+  /** The counts of rate limits on one node, in bytes. A count with a short key takes about 250. */
+  maxRateLimitBytes: 32 * 1024 * 1024,
+  /** How long a node waits for the decision of a key's home, in ms. */
+  maxRateLimitWaitMs: 2_000,
 
   /** WebSocket connections per node. */
   maxConnections: 20_000,

@@ -13,6 +13,7 @@ export function afterEntry(state: QueueState): void {
     if (queue.stranded > 0) reinstateStranded(state, queue);
     budget -= dropOverdue(state, queue, budget);
     serveReceivers(state, queue);
+    if (queue.push !== undefined && queue.ready.size > 0) state.readyPushes.push(queue.key);
     pageOut(state, queue);
     setTimer(state, queue);
     state.queues.updateIdle(queue);

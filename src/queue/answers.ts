@@ -16,6 +16,7 @@ import { decode, encode, union, variant } from "../machine/variants.ts";
 import { sentAttributes } from "./attributes.ts";
 import { schedule, storedRecord } from "./fields.ts";
 import { moveTasks } from "./move-fields.ts";
+import { pushHealth } from "./push-fields.ts";
 import { COUNTERS } from "./queue.ts";
 import { allSettings } from "./settings.ts";
 import type { MessageState, WorkerView } from "./types.ts";
@@ -71,6 +72,9 @@ const workerView: Field<WorkerView> = struct({
   lastSeenMs: varint,
 });
 
+const foundPush = struct({ url: string, concurrency: varint, timeoutMs: varint, health: pushHealth, inFlight: varint });
+export type FoundPush = ValueOf<typeof foundPush>;
+
 function messagesAnswer(code: number, withReasons: boolean) {
   const view: Field<StoredMessageView> = joined(
     struct({ message: varint, state: messageState, body: blob, attempt: varint, failures: varint, priority: varint }),
@@ -119,6 +123,7 @@ const answers = union([
   variant({ type: "queues", code: 34, fields: { queues: list(viewWithSqs) } }),
   variant({ type: "record", code: 35, fields: { ...described, view: viewWithSqs, firstClusterId: optional(string) } }),
   variant({ type: "moveTasks", code: 36, fields: { tasks: moveTasks } }),
+  variant({ type: "push", code: 37, fields: { found: optional(foundPush) } }),
   variant({ type: "jobs", code: 64, fields: { answer: jobAnswer } }),
 ]);
 

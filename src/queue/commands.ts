@@ -9,6 +9,7 @@ import { moveTaskCommands } from "./move-tasks.ts";
 import { moveCommands } from "./moves.ts";
 import { publish, send } from "./publish.ts";
 import { purgeCommands } from "./purge.ts";
+import { pushCommands } from "./push.ts";
 import { setRecord } from "./queue-record.ts";
 import { receive, receiveRuns } from "./receive.ts";
 import { numbered, type NumberedCommand } from "./request-ids.ts";
@@ -19,7 +20,7 @@ import { singleMessageCommands } from "./single.ts";
 import { endsDeliveries, type Subscribe, subscribe, subscribeWithReport } from "./subscribe.ts";
 import { isReservedBatch, type JobBatch, runJobs } from "./jobs.ts";
 
-/** The commands that do one thing to one queue. Codes up to 30 are taken; a duplicate code fails at start. */
+/** The commands that do one thing to one queue. Codes up to 34 are taken; a duplicate code fails at start. */
 const basicCommands = [
   publish,
   send,
@@ -34,6 +35,7 @@ const basicCommands = [
   ...singleMessageCommands,
   ...moveCommands,
   ...moveTaskCommands,
+  ...pushCommands,
 ];
 
 export type BasicCommand = VariantValue<(typeof basicCommands)[number]>;

@@ -6,6 +6,7 @@ import { forgetIdOf } from "./dedupe.ts";
 import { isMoving, removeAcked } from "./messages.ts";
 import { withdrawMove } from "./move-tasks.ts";
 import { purgeDead, purgeLive } from "./purge.ts";
+import { storePush } from "./push.ts";
 import { COUNTERS, type Queue } from "./queue.ts";
 import type { Message } from "./records.ts";
 import { counted } from "./results.ts";
@@ -82,6 +83,7 @@ function dropEverything(state: QueueState, queue: Queue): number {
   queue.retention = undefined;
   queue.schedules.clear();
   state.scheduled.delete(queue);
+  if (queue.push !== undefined) storePush(state, queue, undefined);
   queue.tasks = [];
   queue.moved = 0;
   state.moves.track(queue);

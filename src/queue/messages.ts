@@ -235,6 +235,7 @@ export function endDelivery(state: QueueState, message: Message): void {
   state.deadlines.cancel(message);
   state.inFlight.delete(message.number);
   queue.inFlight -= 1;
+  queue.pushed?.delete(message.number);
   queue.flightBytes -= message.body.length;
   message.batch = undefined;
   message.subscriber?.subscription.deliveries.remove(message);

@@ -2,7 +2,7 @@ import { CORRECTIONS_LEVEL, JOBS_LEVEL, MOMENT_LEVEL, SQS_LEVEL, WORKER_LEVEL } 
 import { limits } from "../kernel/limits.ts";
 import { constant, optional, string, type ValueOf, varint } from "../machine/fields.ts";
 import { decode, encode, union, variant } from "../machine/variants.ts";
-import { messageState, type QueueAnswer } from "./answers.ts";
+import { type FoundPush, messageState, type QueueAnswer } from "./answers.ts";
 import type { MoveTask } from "./move-fields.ts";
 import type { MessageState, StoredRecord, WorkerView } from "./types.ts";
 import type { QueueView, ScheduleState, StoredMessageView } from "./views.ts";
@@ -41,6 +41,7 @@ const questions = union([
     fields: { prefix: string, after: string, limit: varint, deadLetterQueue: optional(string) },
   }),
   variant({ type: "moveTasks", code: 34, since: MOMENT_LEVEL, fields: { queue: string } }),
+  variant({ type: "push", code: 35, since: MOMENT_LEVEL, fields: { queue: string } }),
   variant({ type: "jobs", code: 64, since: JOBS_LEVEL, fields: { prefix: string, question: jobQuestion } }),
 ]);
 
@@ -74,6 +75,7 @@ interface ShardReader {
   schedules(name: string): ScheduleState[];
   describe(name: string): { record: StoredRecord | undefined; isUsed: boolean; firstClusterId: string | undefined };
   moveTasks(name: string): readonly MoveTask[];
+  describePush(name: string): FoundPush | undefined;
   recorded(options: { prefix: string; after: string; limit: number }, target: string | undefined): string[];
   askJobs(prefix: string, question: JobQuestion, nowMs: number): JobAnswer;
 }
@@ -108,6 +110,8 @@ export function answerTo(machine: ShardReader, question: QueueQuestion, nowMs: n
       return { type: "record", ...machine.describe(question.queue), view: machine.view(question.queue) };
     case "moveTasks":
       return { type: "moveTasks", tasks: machine.moveTasks(question.queue) };
+    case "push":
+      return { type: "push", found: machine.describePush(question.queue) };
     case "recorded":
       return { type: "names", names: machine.recorded(question, question.deadLetterQueue) };
     case "jobs":

@@ -10,12 +10,14 @@ import { type MachineRules, ReplicatedMachine } from "../machine/replicated-mach
 import type { Emit } from "../machine/state.ts";
 import type { MachineEntry } from "../machine/types.ts";
 import { afterEntry } from "./after-entry.ts";
-import { encodeAnswer } from "./answers.ts";
+import { encodeAnswer, type FoundPush } from "./answers.ts";
 import { cancelWait, retire, revokeGrant } from "./cancel.ts";
 import { queueCommands, usesReserve } from "./commands.ts";
 import { expire } from "./expiry.ts";
 import type { MoveTask, OpenMove } from "./move-fields.ts";
 import { MemoryPages, PagesOverSnapshot, type PageStore } from "./pages.ts";
+import type { PushHealth } from "./push-fields.ts";
+import { type PushView, pushViewOf } from "./push.ts";
 import { answerTo, decodeQuestion } from "./questions.ts";
 import type { Queue } from "./queue.ts";
 import { adoptRateLog } from "./rate-limit.ts";
@@ -68,7 +70,7 @@ const rules: MachineRules<QueueTypes, QueueState> = {
 };
 
 /**
- * The state machine of one shard of queues (rules U1–U6). {@link ReplicatedMachine} deduplicates each request, and
+ * The state machine of one shard of queues (rules U1–U8). {@link ReplicatedMachine} deduplicates each request, and
  * `commands.ts` lists what it can be.
  *
  * A published message is *delayed* or *ready*, and a receive puts it *in flight*. An ack removes it. A nack or a
@@ -82,6 +84,8 @@ const rules: MachineRules<QueueTypes, QueueState> = {
 export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
   /** Is called after an entry with the `PREFIX:QUEUE` of each job queue that it may have changed. */
   onJobQueueChanged: ((queue: string) => void) | undefined;
+  /** Is called after an entry with each queue that it has changed, if that has a push and a ready message. */
+  onPushReady: ((queue: string) => void) | undefined;
   /** The state being restored. Its pages must be released if the restore is abandoned. */
   private restoring: QueueState | undefined;
 
@@ -95,7 +99,9 @@ export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
 
   override apply(entry: MachineEntry, emit: Emit<QueueTypes>): void {
     super.apply(entry, emit);
-    const { touched } = this.state.jobs;
+    const { readyPushes, jobs } = this.state;
+    for (let queue = readyPushes.pop(); queue !== undefined; queue = readyPushes.pop()) this.onPushReady?.(queue);
+    const { touched } = jobs;
     if (touched.size === 0) return;
     for (const queue of touched) this.onJobQueueChanged?.(queue);
     touched.clear();
@@ -215,6 +221,30 @@ export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
       else if (dead.size > 0 && record?.deadLetterQueue !== undefined) yield { queue, target: record.deadLetterQueue };
       else if (task !== undefined) yield { queue, task };
     }
+  }
+
+  describePush(name: string): FoundPush | undefined {
+    const queue = this.state.queues.find(name);
+    if (queue?.push === undefined) return undefined;
+    const { url, concurrency, timeoutMs } = queue.push.target;
+    return { url, concurrency, timeoutMs, health: queue.push.health, inFlight: queue.pushed?.size ?? 0 };
+  }
+
+  pushView(name: string): PushView | undefined {
+    const queue = this.state.queues.find(name);
+    return queue && pushViewOf(this.state, queue);
+  }
+
+  /** The queues that have a push and a ready message. */
+  *readyPushes(): Generator<string> {
+    for (const queue of this.state.pushing) if (queue.ready.size > 0) yield queue.key;
+  }
+
+  /** All pushes. `hasMessages` ignores dead letters and a paused queue's messages. */
+  pushes(): { readonly queue: string; readonly health: PushHealth; readonly hasMessages: boolean }[] {
+    return [...this.state.pushing].flatMap(({ key, push, paused, readyCount, inFlight }) =>
+      push === undefined ? [] : { queue: key, health: push.health, hasMessages: !paused && readyCount + inFlight > 0 },
+    );
   }
 
   /** Reads all present queues, one page at a time. Entries may be applied between pages. */

@@ -6,6 +6,7 @@ import { Bodies } from "./bodies.ts";
 import type { MoveTask, OpenMove } from "./move-fields.ts";
 import { PagedList, type PageHost } from "./paged-list.ts";
 import type { PagedMessage } from "./pages.ts";
+import type { StoredPush } from "./push-fields.ts";
 import { RateLog } from "./rate-log.ts";
 import { ReadyMessages } from "./ready.ts";
 import { type DedupeRecord, type Expiry, type Group, Message, type Receiver, type Subscription } from "./records.ts";
@@ -77,6 +78,9 @@ export class Queue implements Hashed<Queue>, Timed, Linked<Queue> {
   retention: Retention | undefined = undefined;
   /** The serial that its last deletion took, or 0. Dedupe ids with lower serials are void. */
   deletedAt = 0;
+  push: StoredPush | undefined = undefined;
+  /** The numbers of the messages that are in flight to a pusher, also for an earlier target. */
+  pushed: Set<number> | undefined = undefined;
   move: OpenMove | undefined = undefined;
   /** Newest first. */
   tasks: readonly MoveTask[] = NO_TASKS;
@@ -181,7 +185,9 @@ export class Queue implements Hashed<Queue>, Timed, Linked<Queue> {
   }
 
   private get isConfigured(): boolean {
-    return this.record !== undefined || this.schedules.size > 0 || this.paused || !isDefault(this.settings);
+    return (
+      (this.record ?? this.push) !== undefined || this.schedules.size > 0 || this.paused || !isDefault(this.settings)
+    );
   }
 }
 

@@ -37,13 +37,18 @@ export class RateLog {
   allowedAtMs(rate: Rate, nowMs: number): number {
     this.forget(nowMs - rate.rateIntervalMs);
     /** Deliveries that have to leave the interval first. */
+    return Math.max(nowMs, this.freeAtMs(rate));
+  }
+
+  /** Like {@link allowedAtMs}, but it changes nothing, and the time may have passed. */
+  freeAtMs(rate: Rate): number {
     let excess = this.total - rate.rateLimit + 1;
-    if (excess <= 0) return nowMs;
+    if (excess <= 0) return 0;
     for (const { atMs, count } of this.steps) {
       excess -= count;
       if (excess <= 0) return atMs + rate.rateIntervalMs;
     }
-    return nowMs;
+    return 0;
   }
 
   /**

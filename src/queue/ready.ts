@@ -84,13 +84,18 @@ export class ReadyMessages {
     return message;
   }
 
-  /** Whether {@link shift} would return a suspect. */
-  get isSuspectNext(): boolean {
+  /** What {@link shift} would return, unless that is a new message. */
+  get returnedNext(): Message | undefined {
     for (let priority = limits.maxPriority; priority >= 0; priority--) {
       const lane = this.lanes[priority];
-      if (lane !== undefined && lane.size > 0) return lane.returnedNext?.isSuspect === true;
+      if (lane !== undefined && lane.size > 0) return lane.returnedNext;
     }
-    return false;
+    return undefined;
+  }
+
+  /** Whether {@link shift} would return a suspect. */
+  get isSuspectNext(): boolean {
+    return this.returnedNext?.isSuspect === true;
   }
 
   /** Removes an in-memory message. */

@@ -135,11 +135,15 @@ export function available(state: QueueState, queue: Queue): number {
 
 /** The number of deliveries that the queue's limits allow now. */
 function allowed(state: QueueState, queue: Queue): number {
+  return queue.paused ? 0 : Math.max(0, Math.min(roomInFlight(state, queue), allowance(state, queue)));
+}
+
+/** The number of deliveries that a pause and `maxInFlight` allow. It may be negative. */
+export function roomInFlight(state: QueueState, queue: Queue): number {
   if (queue.paused) return 0;
   const { maxInFlight } = queue.settings;
   const delivered = queue.inFlight - (queue.move?.messages.length ?? 0);
-  const room = (maxInFlight > 0 ? maxInFlight : state.limits.maxInFlight) - delivered;
-  return Math.max(0, Math.min(room, allowance(state, queue)));
+  return (maxInFlight > 0 ? maxInFlight : state.limits.maxInFlight) - delivered;
 }
 
 interface ReceiveParameters {

@@ -97,6 +97,8 @@ export function giveBackOne(state: QueueState, message: Message): SettlementResu
 /** Fails a delivery whose visibility timeout has expired. */
 export function timeOut(state: QueueState, message: Message): void {
   const { queue } = message;
+  // A pusher reports the endpoint's timeouts itself, so this delivery has lost its pusher (rule U8).
+  if (queue.pushed?.has(message.number) === true) return void giveBackOne(state, message);
   state.touched.add(queue);
   queue.counters.timedOut += 1;
   if (becomesSuspect(state, message)) {

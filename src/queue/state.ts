@@ -48,6 +48,7 @@ export type QueueLimits = JobHost["limits"] &
     | "maxRequestResults"
     | "requestClientKeepMs"
     | "maxSchedulesPerQueue"
+    | "maxPushes"
     | "maxHotMessages"
     | "maxHotBytes"
     | "headMessages"
@@ -104,6 +105,10 @@ export class QueueState extends MachineState<QueueTypes> implements PageHost, Jo
   readonly purgeable = new HashTable<DedupeRecord, number>();
   /** The queues that have schedules. */
   readonly scheduled = new Set<Queue>();
+  /** The queues that have a push. */
+  readonly pushing = new Set<Queue>();
+  /** Those of them that the last entry has changed and that have a ready message. They are no part of the replicated state. */
+  readonly readyPushes: string[] = [];
   readonly moves = new MoveTable();
   /** By number. */
   readonly inFlight = new ChurnMap<number, Message>();

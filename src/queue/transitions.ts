@@ -54,6 +54,7 @@ export const changes = {
   moveBegun: 54,
   moveTask: 55,
   moveWithdrawn: 56,
+  push: 57,
   jobs: 64,
 } as const;
 export type Change = (typeof changes)[keyof typeof changes];

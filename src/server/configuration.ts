@@ -2,6 +2,7 @@ import type { Adversaries } from "./ledger/ledger-service.ts";
 import type { LedgerIdentity } from "./ledger/genesis.ts";
 import type { RedisAddress } from "../io/redis/address.ts";
 import type { HostPort } from "../text/addresses.ts";
+import type { AllowedTargets } from "./push/allowed-targets.ts";
 import type { OutsideFiles } from "./tls/outside-certificate.ts";
 
 export const DEFAULT_CLUSTER_NAME = "mufakat";
@@ -98,6 +99,8 @@ export interface NodeConfiguration {
   readonly dataDirectory: string;
   /** The Redis that stores queues. By default they are stored in the cluster's log. */
   readonly redis?: RedisAddress | undefined;
+  /** Where pushes may go. Without it, they go nowhere. */
+  readonly pushTo?: AllowedTargets | undefined;
   /** Defaults to {@link DEFAULT_CACHE}. */
   readonly cache?: CacheConfiguration;
   /** This node's validator identity, or undefined if the ledger is disabled. */

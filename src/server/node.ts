@@ -1,3 +1,4 @@
+import { systemClock as timers } from "../client/clock.ts";
 import type { GroupStop } from "../engine/consensus/group-stop.ts";
 import { Engine } from "../engine/engine.ts";
 import { watchValidators } from "../engine/ledger/announced-validators.ts";
@@ -24,6 +25,7 @@ import { ClusterBootstrap } from "./startup/cluster-bootstrap.ts";
 import { NodeFiles } from "./startup/node-files.ts";
 import { NodePeers } from "./startup/node-peers.ts";
 import { applicationOptions, logInternalError, openGate } from "./startup/open-application.ts";
+import { openEndpoints } from "./startup/open-endpoints.ts";
 import { explainDamage } from "./startup/open-node-log.ts";
 import { openStores, openTracer } from "./startup/open-services.ts";
 import { canRepair, explaining, hostControlGroup, openStorage, type Storage } from "./startup/open-storage.ts";
@@ -159,6 +161,7 @@ class Node implements RunningNode {
       openPastLedgers,
       queueConflict: () => peers.stores.conflict(),
       gate: openGate(opening, group, files),
+      push: { endpoints: openEndpoints(configuration, groups, [http.address, peers.address]), clock: timers, tracer },
       dial: files.clientPort.dial,
       counters: { http: new HttpStatistics(), statistics: () => nodeStatistics(sources) },
     };
@@ -194,6 +197,7 @@ class Node implements RunningNode {
       await stopWait.end();
       // Transfer leadership while still accepting requests, so that clients see only a short delay.
       await this.handOver(this.started);
+      if (!this.isBroken) await this.subsystems.finish();
       await this.subsystems.refuse();
       await http.stop(DRAIN_MS);
       await groups.cancelsSent();

@@ -1,3 +1,4 @@
+import type { Clock } from "../client/clock.ts";
 import type { Engine } from "../engine/engine.ts";
 import type { AnnouncedValidators } from "../engine/ledger/announced-validators.ts";
 import type { NodeClock } from "../io/clocks.ts";
@@ -14,12 +15,14 @@ import type { Handlers } from "./dispatch/handler.ts";
 import type { LedgerService } from "./ledger/ledger-service.ts";
 import type { PastLedgers } from "./ledger/past-ledgers.ts";
 import type { DialMember } from "./outgoing/http-request.ts";
+import type { Endpoints } from "./push/endpoints.ts";
 import type { QueueBackend } from "./queues/backend.ts";
 import type { Logger } from "./running-node.ts";
 import type { HttpStatistics } from "./telemetry/http-statistics.ts";
 import type { SubsystemMetrics } from "./telemetry/metrics.ts";
+import type { Tracer } from "./telemetry/tracing/trace.ts";
 
-/** What a subsystem's `open(context)` returns. A stopping node calls `refuse`, `leave` and `close` in this order. */
+/** What a subsystem's `open(context)` returns. A stopping node calls `finish`, `refuse`, `leave` and `close` in this order. */
 export interface Subsystem extends Partial<Handlers> {
   readonly metrics?: SubsystemMetrics | undefined;
   /** Does periodic work outside the engine's loop, four times a second unless `tickMs` gives the interval. */
@@ -27,6 +30,8 @@ export interface Subsystem extends Partial<Handlers> {
   readonly tickMs?: number;
   /** The wall time at which the next {@link tick} has work, as the last one found. */
   dueAtMs?(): number;
+  /** Finishes the work that the subsystem does by itself, while the others still serve it. */
+  finish?(): Promise<void>;
   /** Ends the requests that wait, so that the connections can drain. */
   refuse?(): void | Promise<void>;
   /** Hands over to the other nodes. The engine still runs, and no request does. A broken node skips this. */
@@ -68,6 +73,8 @@ export interface NodeContext {
   readonly cacheLeaseMs?: number;
   /** Absent if the node does not check tokens. */
   readonly gate?: AccessGate | undefined;
+  /** What the pushers use. Their clock has timers. */
+  readonly push: { readonly endpoints: Endpoints; readonly clock: Clock; readonly tracer?: Tracer | undefined };
   readonly dial?: DialMember;
   /** The counters that the dashboard shows. */
   readonly counters?: { readonly http: HttpStatistics; readonly statistics: () => NodeStatistics };

@@ -6,8 +6,10 @@ import { openCluster } from "./cluster/open.ts";
 import { openJobs } from "./jobs/open.ts";
 import { type LedgerSubsystem, openLedger } from "./ledger/open.ts";
 import { openLocks } from "./locks/open.ts";
+import { openPush } from "./push/open.ts";
 import { openQueues } from "./queues/open.ts";
 import type { QueueStore } from "./queues/operations/store.ts";
+import { openRateLimits } from "./rate-limits/open.ts";
 import { openRedisHealth } from "./redis-health.ts";
 import type { NodeContext, Subsystem } from "./subsystem.ts";
 import { type MonitorSubsystem, openMonitor } from "./telemetry/monitor/open.ts";
@@ -31,7 +33,9 @@ export class Subsystems {
     this.add(openLocks(context));
     const queues = this.add(yield* openQueues(context));
     this.add(openJobs(context, queues.shards));
+    this.add(openPush(context, queues.store, queues.shards));
     const cache = this.add(openCache(context));
+    this.add(openRateLimits(context, cache.host));
     this.add(openRedisHealth(context));
     const ledger = this.add(openLedger(context));
     this.add(openAccess(context));
@@ -47,6 +51,10 @@ export class Subsystems {
 
   tick(): void {
     for (const subsystem of this.all) subsystem.tick?.();
+  }
+
+  async finish(): Promise<void> {
+    for (const subsystem of this.all) await subsystem.finish?.();
   }
 
   async refuse(): Promise<void> {

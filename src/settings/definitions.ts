@@ -54,6 +54,15 @@ export const nodeSettings = {
     unset: "that of the request",
     brief: "Scheme and host in the URLs of SQS queues, behind a proxy that ends TLS",
   },
+  pushTo: {
+    type: "text",
+    placeholder: "ORIGIN,…",
+    unset: "loopback on a local cluster without tokens, otherwise none",
+    example: "https://shop.example",
+    up: "flag",
+    brief: "Origins and private addresses that queues may push to",
+    note: `An origin may have a wildcard, as in https://*.example.com. An address that is not global needs its own entry, such as 10.0.0.0/8. ${SAME_EVERYWHERE}`,
+  },
   encryptedDisks: {
     type: "switch",
     field: "hasEncryptedDisks",

@@ -18,6 +18,7 @@ import { type LogFormat, type LogLevel, nodeSettings } from "./definitions.ts";
 import { genesisMembers, keyNotices, readLedger } from "./ledger.ts";
 import { loadSettings } from "./load-settings.ts";
 import { didYouMean } from "./closest-spelling.ts";
+import { readPushTo } from "./push-to.ts";
 import { readSecurity } from "./security.ts";
 import { type Environment, findVariable, type NodeSettings, type SettingFlags } from "./settings.ts";
 import { readCache, readQueueRedis } from "./stores.ts";
@@ -69,7 +70,8 @@ export function nodeConfiguration(flags: NodeFlags, environment: Environment): C
   const advertise = readAdvertise(settings, listen, members?.get(nodeId));
   const peerHost = isWildcard(peerListen.host) ? advertise.host : peerListen.host;
   const peerAddress = members?.get(nodeId) ?? { host: peerHost, port: peerListen.port };
-  const cause = fields.insecure ? undefined : beyondLoopback(listen, peerListen, members, settings);
+  const opened = beyondLoopback(listen, peerListen, members, settings);
+  const cause = fields.insecure ? undefined : opened;
   const exposure = cause === undefined ? undefined : { cause, nodes: members ?? new Map([[nodeId, peerAddress]]) };
   const security = readSecurity(settings, nodeId, exposure, environment);
   const traces = readTraceExport(settings.find("otlpEndpoint"), environment);
@@ -90,6 +92,7 @@ export function nodeConfiguration(flags: NodeFlags, environment: Environment): C
     dataDirectory: data,
     redis: readQueueRedis(settings, environment),
     cache: readCache(settings, environment),
+    pushTo: readPushTo(settings, opened === undefined && security.tokens === "off"),
     ...ledger,
     security,
     ...readHoldLevel(settings, security),

@@ -5,10 +5,11 @@ import { connect, type ConnectOptions, connectOptions } from "../client/connect.
 import { asyncDispose } from "../client/dispose.ts";
 import { inRange, MufakatError } from "../client/errors.ts";
 import { readOptions, withOwnMembers } from "../client/options.ts";
-import { isPromise, readNumber, wrongValue } from "../client/values.ts";
+import { isPromise, readHook, readNumber, wrongValue } from "../client/values.ts";
 import { formatHostPort } from "../text/addresses.ts";
 import { limits } from "../kernel/limits.ts";
 import { MemoryClock } from "./memory-clock.ts";
+import { memoryEndpoints, type PushFetch } from "./memory-endpoints.ts";
 import { ADDRESS, type MemoryNode, startMemoryNode } from "./memory-node.ts";
 import { socketsTo } from "./memory-socket.ts";
 import { realDelay, RunningHandlers } from "./running-handlers.ts";
@@ -20,6 +21,11 @@ export type MemoryOptions = Pick<
   ConnectOptions,
   "timeoutMs" | "parse" | "stringify" | "clock" | "name" | "closeTimeoutMs" | "onConnectionChange" | "nearCache"
 >;
+
+export interface MemoryClusterOptions extends MemoryOptions {
+  /** Gets the requests of every `queue.push`, whatever their URL. If it throws, the endpoint counts as down. */
+  readonly fetch?: PushFetch | undefined;
+}
 
 export interface IdleOptions {
   /** In real time. Defaults to 15,000. */
@@ -66,7 +72,7 @@ export interface MemoryCluster extends Cluster {
   advance(ms: number): Promise<void>;
 
   /**
-   * Waits until the workers have handled every message that is ready for them.
+   * Waits until the workers and the endpoints of pushes have handled every message that is ready for them.
    *
    * @example
    * ```ts
@@ -87,10 +93,14 @@ export interface MemoryCluster extends Cluster {
  * await fresh.close();
  * ```
  */
-export function memoryCluster(options?: MemoryOptions): MemoryCluster {
+export function memoryCluster(options?: MemoryClusterOptions): MemoryCluster {
+  const fetch = readHook(
+    options && withOwnMembers(Object(options) as MemoryClusterOptions, connectOptions).fetch,
+    "fetch",
+  );
   const clock = new MemoryClock();
-  const node = startMemoryNode(clock);
   const handlers = new RunningHandlers();
+  const node = startMemoryNode(clock, memoryEndpoints(fetch as PushFetch | undefined, clock, handlers));
   const network = { transport: "connection", WebSocket: socketsTo(node, clock), token: "", discover: false } as const;
   const closers: Cluster["close"][] = [];
   let closing: Promise<void> | undefined;

@@ -18,6 +18,7 @@ import { emptySnapshots, journal, MemoryLog, snapshotLimits } from "./memory-sto
 import type { CacheApi } from "../server/cache/cache-api.ts";
 import type { Run } from "../server/dispatch/handler.ts";
 import { createRun } from "../server/dispatch/run.ts";
+import type { Endpoints } from "../server/push/endpoints.ts";
 import { Subsystems } from "../server/subsystems.ts";
 
 /** Appears in status reports and errors. Nothing listens there. */
@@ -57,7 +58,7 @@ export interface MemoryNode {
 }
 
 /** Runs the subsystems of a real node as a one-node cluster, on ports that need no socket or file. */
-export function startMemoryNode(clock: MemoryClock): MemoryNode {
+export function startMemoryNode(clock: MemoryClock, endpoints: Endpoints): MemoryNode {
   const engine = createEngine(clock);
   const control = controlDefinition(NODE.nodeId, founders);
   const hosting = { ...TIMING, engine, random: systemRandom, journal, snapshotLimits, suspectsFile: "" };
@@ -87,6 +88,7 @@ export function startMemoryNode(clock: MemoryClock): MemoryNode {
     group,
     log: { debug: ignore, info: ignore, warn: ignore, error: ignore },
     openValidator: () => ledger,
+    push: { endpoints, clock },
   });
   const { cache } = runAtOnce(opening);
   const tickInMs = (): number =>

@@ -27,9 +27,24 @@ export class RunningHandlers {
     const open = client.queue.bind(client);
     client.queue = <Data>(name: string): Queue<Data> => {
       const queue = open<Data>(name);
-      return { ...queue, work: (handler, options) => queue.work(this.track(queue.name, handler), options) };
+      return {
+        ...queue,
+        work: (handler, options) => queue.work(this.track(queue.name, handler), options),
+        drain: (handler, options) => queue.drain(this.track(queue.name, handler), options),
+      };
     };
     return client;
+  }
+
+  /** Counts a handler of the queue as running. @returns the function that ends it */
+  begin(queue: string): () => void {
+    const { promise: ended, resolve } = Promise.withResolvers<void>();
+    const running = { queue, ended, isSlow: false };
+    this.all.add(running);
+    return () => {
+      this.all.delete(running);
+      resolve();
+    };
   }
 
   private track<Data>(queue: string, handler: (data: Data, job: Job) => unknown): (data: Data, job: Job) => unknown {
@@ -37,13 +52,7 @@ export class RunningHandlers {
     if (typeof handler !== "function") return handler;
     refuseGenerator(handler, "The handler");
     return async (data, job) => {
-      const { promise: ended, resolve } = Promise.withResolvers<void>();
-      const running = { queue, ended, isSlow: false };
-      const end = (): void => {
-        this.all.delete(running);
-        resolve();
-      };
-      this.all.add(running);
+      const end = this.begin(queue);
       job.signal.addEventListener("abort", end);
       try {
         return await handler(data, job);

@@ -66,6 +66,7 @@ const scenarios: readonly (readonly [what: string, series: Series, ...alerts: st
   ["a queue has dead letters", { queue_dead_messages: 1 }, "DeadLetters"],
   ["a job waits", { job_queue_oldest_waiting_age_seconds: 1000, job_queue_paused: 0 }, "JobsWaiting"],
   ["a job waits in a paused queue", { job_queue_oldest_waiting_age_seconds: 1000, job_queue_paused: 1 }],
+  ["the endpoint of a push stays down", { push_stall_seconds: 400 }, "PushStalled"],
   ["a job queue has no worker", { job_queue_no_worker: 1 }, "JobsWithoutWorker"],
   ["jobs keep failing", { job_queue_failed_total: rising(1) }, "JobsFailing"],
   ["a job has failed", { job_queue_failed_total: "0x60 1x9" }],

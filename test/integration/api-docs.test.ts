@@ -3,7 +3,12 @@ import { type ApiDocument, tourOf } from "../support/http/api-tour.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 
 test("a client can call every operation from /openapi.json alone, and /docs needs no external assets", async () => {
-  await using cluster = await ProcessCluster.start({ size: 3, ledger: true, tokens: "require", flags: ["--chaos"] });
+  await using cluster = await ProcessCluster.start({
+    size: 3,
+    ledger: true,
+    tokens: "require",
+    flags: ["--chaos", "--push-to=http://127.0.0.1:3000"],
+  });
   const url = cluster.url("node2");
   const document = (await (await fetch(`${url}/openapi.json`)).json()) as ApiDocument;
   expect(Object.keys(await tourOf(url, document, cluster.adminToken)).length).toBeGreaterThanOrEqual(40);

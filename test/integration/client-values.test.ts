@@ -111,6 +111,12 @@ const first = async (items: AsyncIterable<unknown>): Promise<unknown> =>
 const ignoreResult = (call: Promise<unknown>): Promise<void> => call.then(() => {});
 
 const ofCluster: Rows<api.Cluster> = {
+  rateLimit: {
+    takes: { a: name, b: name },
+    options: { limit: number(5), windowMs: number(20_000) } satisfies Places<api.RateLimitOptions>,
+    always: { limit: 5, windowMs: 20_000 },
+    call: (cluster, { a, b }, options) => cluster.rateLimit(a, options).take(b, { cost: 0 }),
+  },
   status: { options: request, call: (cluster, _, options) => ignoreResult(cluster.status(options)) },
   call: {
     // The fields of all operations have a test below.
@@ -220,6 +226,16 @@ const ofQueue: Rows<api.Queue> = {
       await eventually(() => worker.health().state === "working", { what: "the worker starts", intervalMs: 1 });
     },
   },
+  drain: onQueue((queue, options) => queue.drain(() => {}, options), { ...request, concurrency: optional(number(2)) }),
+  // The queue is empty, so nothing is sent.
+  push: {
+    takes: { a: name },
+    options: { ...request, concurrency: optional(number(2)) },
+    always: { url: "http://127.0.0.1:3000/", secret: `whsec_${"A".repeat(32)}` },
+    call: (cluster, { a }, options) => ignoreResult(cluster.queue(a).push(options)),
+  },
+  pushStatus: onQueue((queue, options) => ignoreResult(queue.pushStatus(options))),
+  stopPush: onQueue((queue, options) => ignoreResult(queue.stopPush(options))),
   workers: onQueue((queue, options) => queue.workers(options)),
   stats: onQueue((queue, options) => queue.stats(options)),
   configure: {

@@ -170,7 +170,7 @@ describe("the direction of imports", () => {
   test("allows no package in pure folders or the client", () => {
     const packages = sources
       .filter((file) => [...pureFolders, "client"].includes(partOf(file.path)))
-      .filter((file) => !/^src\/client\/(hono\.ts|node\b)/.test(file.path))
+      .filter((file) => !/^src\/client\/(hono|node)\b/.test(file.path))
       .flatMap((file) => importsOf(file).map((target) => `${file.path} → ${target}`))
       .filter((line) => !line.includes("→ ."));
     expect(packages).toEqual([]);

@@ -44,6 +44,12 @@ failed survey the node reports no queues.
 | more, in Redis | the same | as old as \`mufakat_queue_survey_age_seconds\` |`,
   ],
   [
+    "Push",
+    /^mufakat_push/,
+    "A shard's leader pushes its queues, so their series move between nodes. `result` is `acked`, `failed`, `throttled`, `unanswered` or `unsent`.",
+  ],
+  ["Rate limits", /^mufakat_rate_limit/, "Sum them over nodes. `result` is `allowed` or `refused`."],
+  [
     "Jobs",
     /^mufakat_job/,
     "`queue` is `PREFIX:NAME`. Job queues are reported and chosen as queues are, so aggregate them with `max` too.",

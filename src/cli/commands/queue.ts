@@ -10,6 +10,7 @@ import {
 } from "./queue/control.ts";
 import { peekCommand, queueLsCommand, showCommand, statsCommand, workersCommand } from "./queue/inspect.ts";
 import { publishCommand } from "./queue/publish.ts";
+import { pushSetCommand, pushShowCommand, pushStopCommand } from "./queue/push.ts";
 import { ackCommand, extendCommand, nackCommand, receiveCommand } from "./queue/receive.ts";
 import { scheduleLsCommand, scheduleRmCommand, scheduleSetCommand } from "./queue/schedules.ts";
 
@@ -32,6 +33,10 @@ export const queueRoutes = buildRouteMap({
     settings: settingsCommand,
     pause: pauseCommand,
     resume: resumeCommand,
+    push: buildRouteMap({
+      routes: { set: pushSetCommand, show: pushShowCommand, stop: pushStopCommand },
+      docs: { brief: "Make the cluster POST a queue's messages to a URL" },
+    }),
     schedule: buildRouteMap({
       routes: { set: scheduleSetCommand, ls: scheduleLsCommand, rm: scheduleRmCommand },
       docs: { brief: "Manage cron schedules" },

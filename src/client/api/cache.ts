@@ -259,6 +259,29 @@ export interface CacheOperations {
     input: Record<string, never>;
     output: { hits: number; slow_clients: readonly { client: string; times: number; age_ms: number }[] };
   };
+  /** Count a call against a rate limit, unless it exceeds the limit. A refusal also has the status 200. */
+  "rateLimits.take": {
+    input: {
+      name: string;
+      key: string;
+      limit: number;
+      /** In seconds. */
+      window: number;
+      cost?: number | undefined;
+    };
+    output: { allowed: boolean; remaining: number; retry_after_ms: number; reset_ms: number };
+  };
+  /** Give a key its whole limit again. */
+  "rateLimits.reset": {
+    input: {
+      name: string;
+      key: string;
+      limit: number;
+      /** In seconds. */
+      window: number;
+    };
+    output: { status: "reset" };
+  };
   /** Get a key's state on this node, without fetching the value or counting as a use. */
   "cache.line": {
     input: { key: string };
@@ -291,5 +314,7 @@ export const cacheRoutes: Record<keyof CacheOperations, Route> = {
   "cache.keep": { method: "GET", path: "/cache-loan/{key}/keep", isRead: true, returns: { data: true } },
   "cache.poll": { method: "POST", path: "/cache-loan" },
   "cache.loans": { method: "GET", path: "/cache-loans", isRead: true },
+  "rateLimits.take": { method: "POST", path: "/rate-limit/{name}/take" },
+  "rateLimits.reset": { method: "POST", path: "/rate-limit/{name}/reset" },
   "cache.line": { method: "GET", path: "/monitor/cache/{key}", isRead: true },
 };

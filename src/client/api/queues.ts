@@ -502,6 +502,57 @@ export interface QueueOperations {
       durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
     };
   };
+  /** Get a queue's push and the state of its endpoint, without secrets. */
+  "queues.push": {
+    input: { queue: string };
+    output: {
+      queue: string;
+      node: string;
+      durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
+      push: {
+        target: string;
+        concurrency: number;
+        timeout_ms: number;
+        state: "working" | "throttled" | "down";
+        since_ms: number;
+        in_flight: number;
+        last_failure: { at_ms: number; reason: string } | null;
+      } | null;
+    };
+  };
+  /** Make the cluster POST each message to a URL. It replaces the queue's whole earlier push. */
+  "queues.setPush": {
+    input: {
+      queue: string;
+      url: string;
+      secret: string;
+      previous_secret?: string | undefined;
+      headers?: Record<string, string> | undefined;
+      concurrency?: number | undefined;
+      /** In seconds. */
+      request_timeout?: number | undefined;
+      request_id?: string | undefined;
+    };
+    output: {
+      status: "changed" | "unchanged";
+      queue: string;
+      node: string;
+      durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
+      target: string;
+      concurrency: number;
+      timeout_ms: number;
+    };
+  };
+  /** Stop pushing. The messages stay in the queue, and the requests under way may still finish. */
+  "queues.stopPush": {
+    input: { queue: string; request_id?: string | undefined };
+    output: {
+      status: "stopped" | "absent";
+      queue: string;
+      node: string;
+      durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
+    };
+  };
   /** List the schedules of a queue. */
   "schedules.list": {
     input: { queue: string };
@@ -759,6 +810,9 @@ export const queueRoutes: Record<keyof QueueOperations, Route> = {
   "queues.redrive": { method: "POST", path: "/queue/{queue}/redrive", takesId: true },
   "queues.pause": { method: "POST", path: "/queue/{queue}/pause", takesId: true },
   "queues.resume": { method: "POST", path: "/queue/{queue}/resume", takesId: true },
+  "queues.push": { method: "GET", path: "/queue/{queue}/push", isRead: true },
+  "queues.setPush": { method: "PUT", path: "/queue/{queue}/push", takesId: true },
+  "queues.stopPush": { method: "DELETE", path: "/queue/{queue}/push", takesId: true },
   "schedules.list": {
     method: "GET",
     path: "/queue/{queue}/schedules",

@@ -12,6 +12,8 @@ interface SubscriptionOptions {
   readonly capacity: number;
   /** In seconds. */
   readonly visibility: number | undefined;
+  /** False if no request may wait for a message. The subscription then stops asking when it gets none. */
+  readonly waits: boolean;
   /** Called after every reply, even one without messages. */
   readonly onReply: (deliveries: readonly Delivery[]) => void;
   readonly onAcked: (delivery: Delivery) => void;
@@ -68,6 +70,9 @@ export class Subscription {
   private hasSent = false;
   private isDeferred = false;
   private isDraining = false;
+  /** Counts the events that may have made a message ready. `emptyAt` is its value when the last empty request was sent. */
+  private changes = 0;
+  private emptyAt = -1;
   private failures = 0;
   private interruptions = 0;
   private describedAtMs = -Infinity;
@@ -85,6 +90,16 @@ export class Subscription {
 
   ack(delivery: Delivery): void {
     this.acks.push(delivery);
+  }
+
+  /** Whether a subscription that does not wait has nothing left to do. */
+  get isExhausted(): boolean {
+    return !this.options.waits && this.emptyAt === this.changes && this.requests.size + this.held.all.size === 0;
+  }
+
+  /** Call after a nack, which may have made a message ready. */
+  expectMore(): void {
+    this.changes++;
   }
 
   flushSoon(): void {
@@ -119,6 +134,7 @@ export class Subscription {
 
   private raiseEpoch(): void {
     this.epoch++;
+    this.changes++;
     this.mustResume = this.hasSent;
     this.acks = [];
     this.requests.clear();
@@ -155,10 +171,12 @@ export class Subscription {
       if (request.isPoll === true) polls++;
     }
     if (this.isDraining) credit = 0;
-    const wait = this.isConfirmed && credit > 0 && waiting < MAX_WAITING ? WAIT_SECONDS : 0;
+    const { waits } = this.options;
+    const wait = waits && this.isConfirmed && credit > 0 && waiting < MAX_WAITING ? WAIT_SECONDS : 0;
     if (acks.length > 0 || (!this.isConfirmed && !this.isDraining && this.requests.size === 0)) {
       return { acks, credit, wait };
     }
+    if (!waits && credit > 0 && granted === 0 && this.emptyAt !== this.changes) return { acks, credit, wait };
     // A poll costs a log entry, so a small credit waits for the next request.
     if (wait > 0 && polls < MAX_POLLS && credit > granted) return { acks, credit, wait, isPoll: true };
     return this.mustDescribe ? { acks, credit: 0, wait: 0 } : undefined;
@@ -192,12 +210,16 @@ export class Subscription {
       onWaiting: () => this.confirm(request, []),
     };
     this.requests.add(request);
+    // An ack may release the next message of a group.
+    if (request.acks.length > 0) this.changes++;
+    const { changes } = this;
     try {
       const { results, messages } = await this.call(input, options, since[0]);
       this.confirm(request, results);
       // Otherwise the worker would start a message of an earlier epoch, which the resume returns to the queue.
       if (!this.requests.delete(request)) return onReply([]);
       this.mustResume = false;
+      if (credit > 0 && messages.length === 0) this.emptyAt = Math.max(this.emptyAt, changes);
       if (held === undefined) {
         if (this.isConfirmed) this.failures = 0;
         this.isConfirmed = true;

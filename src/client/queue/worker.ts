@@ -7,7 +7,7 @@ import { asyncDispose } from "../dispose.ts";
 import { closedError, inRange, MufakatError } from "../errors.ts";
 import type { Input } from "../operations.ts";
 import { type OptionReaders, readOptions } from "../options.ts";
-import { readListener, readNumber, readSignal, refuseGenerator } from "../values.ts";
+import { integerInRange, readListener, readNumber, readSignal, refuseGenerator } from "../values.ts";
 import { warnOnce } from "../warnings.ts";
 import { type Delivery, instant, type Job, tokensOf } from "./delivery.ts";
 import { toHandlerFailure } from "./failures.ts";
@@ -16,7 +16,7 @@ import { seconds } from "./messages.ts";
 import { backOffMs, STOP_ATTEMPT_MS, Subscription } from "./subscription.ts";
 import type { StopOptions, Worker, WorkerHealth, WorkOptions } from "./worker-types.ts";
 
-const workOptions: OptionReaders<WorkOptions> = {
+export const workOptions: OptionReaders<WorkOptions> = {
   concurrency: readNumber,
   prefetch: readNumber,
   visibilityMs: readNumber,
@@ -55,11 +55,13 @@ export class QueueWorker<Data> implements Worker {
   private readonly limitTimers = new ChurnSet<() => void>();
   private readonly stopWatchingCluster: () => void;
 
+  /** @param onEmpty makes the worker stop, instead of waiting, when the queue has nothing for it and no handler runs */
   constructor(
     private readonly caller: Caller,
     private readonly queue: string,
     handler: (data: Data, job: Job) => unknown,
     given?: WorkOptions<Data>,
+    private readonly onEmpty?: () => void,
   ) {
     const options = readOptions("queue.work", given, workOptions);
     const { concurrency = 1, prefetch = 0, handlerTimeoutMs, signal } = options;
@@ -75,12 +77,13 @@ export class QueueWorker<Data> implements Worker {
       onDeadLetter: bindContext(options.onDeadLetter?.bind(given)),
       onError: bindContext(options.onError),
     };
-    this.concurrency = count("concurrency", concurrency, 1, limits.maxWorkerMessages);
+    this.concurrency = integerInRange("concurrency", concurrency, 1, limits.maxWorkerMessages);
     this.held = new HeldDeliveries(caller, queue, this.report, () => this.advance());
     this.subscription = new Subscription(caller, this.held, {
       queue,
-      capacity: concurrency + count("prefetch", prefetch, 0, limits.maxWorkerMessages - concurrency),
+      capacity: concurrency + integerInRange("prefetch", prefetch, 0, limits.maxWorkerMessages - concurrency),
       visibility: seconds("visibilityMs", options.visibilityMs, limits.minVisibilityMs, limits.maxVisibilityMs),
+      waits: onEmpty === undefined,
       onReply: (deliveries) => this.accept(deliveries),
       onAcked: ({ data, job }) => {
         const { onCompleted } = this.options;
@@ -156,6 +159,10 @@ export class QueueWorker<Data> implements Worker {
       if (next.loss === undefined && !next.canStart(instant(caller.clock))) break;
       waiting.shift();
       if (next.loss === undefined) void this.run(next);
+    }
+    if (this.state === "working" && subscription.isExhausted) {
+      this.onEmpty?.();
+      return void this.stop();
     }
     if (this.state !== "stopped") subscription.flushSoon();
     if (this.state === "working" || this.running > 0) return;
@@ -240,6 +247,7 @@ export class QueueWorker<Data> implements Worker {
           void this.callBack(() => this.options.onDeadLetter?.(data as Data, job, error), job);
         }
         held.all.delete(delivery);
+        this.subscription.expectMore();
         return this.advance();
       } catch (refusal) {
         if (!held.all.has(delivery)) return;
@@ -300,9 +308,4 @@ export class QueueWorker<Data> implements Worker {
     for (const cleanUp of this.cleanUps.splice(0)) cleanUp(error);
     this.advance();
   }
-}
-
-function count(name: string, value: number, min: number, max: number): number {
-  if (Number.isInteger(inRange(name, value, min, max))) return value;
-  throw new MufakatError("bad_request", `${name} must be an integer, not ${value}.`);
 }

@@ -196,6 +196,11 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
     return { epoch: this.roster.epoch, nodes: homesOf(this.roster), virtualNodes: CACHE_VIRTUAL_NODES };
   }
 
+  /** Undefined while this node is not a member. */
+  homeOf(key: string): ReplicaId | undefined {
+    return this.node.homeOf(key);
+  }
+
   get staleMessages(): number {
     return this.node.staleMessages + this.links.staleParcels;
   }

@@ -20,6 +20,7 @@ import { readSubscriber, readSubscriptions, writeSubscriber, writeSubscriptions 
 import { readPagedList, readStoredMessage, writePagedList, writeStoredMessage } from "./messages.ts";
 import { readQueueMoves, writeQueueMoves } from "./moves.ts";
 import { readBodyPages, writeBodyPages } from "./pages.ts";
+import { readPush, writePush } from "./push.ts";
 import { readRecord, writeRecord } from "./queue-record.ts";
 
 export function* writeQueues(out: BlockWriter, state: QueueState): Pieces<SnapshotPiece> {
@@ -36,6 +37,7 @@ export function* writeQueues(out: BlockWriter, state: QueueState): Pieces<Snapsh
     yield* writeWaiting(out, queue);
     yield* writePagedList(out, state, queue.dead);
     if (state.keepsMoves && queue.record !== undefined) yield* writeQueueMoves(out, queue);
+    if (state.keepsMoves) yield* writePush(out, queue);
     yield* writeDedupe(out, state, queue);
     yield* writeSchedules(out, queue);
     yield* writeReceivers(out, state, queue);
@@ -64,6 +66,7 @@ export function* readQueues(input: BlockReader, state: QueueState): Steps {
     yield* readPagedList(input, state, queue, queue.dead, "dead");
     for (const page of queue.bodies.pages.values()) demand(page.isUsed, "no message refers to a page of bodies");
     if (state.keepsMoves && queue.record !== undefined) yield* readQueueMoves(input, state, queue);
+    if (state.keepsMoves) yield* readPush(input, state, queue);
     yield* readDedupe(input, state, queue);
     yield* readSchedules(input, state, queue);
     yield* readReceivers(input, state, queue);

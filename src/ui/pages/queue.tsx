@@ -8,6 +8,7 @@ import { clockTime, count, duration, plural, visible } from "../format.ts";
 import { Action, hasRole } from "../parts/actions.tsx";
 import { Badge, Card, Loaded, Notice, Payload } from "../parts/layout.tsx";
 import { Publish } from "../parts/publish.tsx";
+import { Push } from "../parts/push.tsx";
 import { Schedules, Settings, useSources, Workers } from "../parts/queue-setup.tsx";
 import { SqsBadge } from "../parts/sqs.tsx";
 import { type Column, Table, usePaging } from "../parts/table.tsx";
@@ -42,6 +43,7 @@ export function QueuePage({ name: queue }: { name: string }): VNode {
       )}
       {reading.error && <Notice tone="bad">{visible(reading.error)}</Notice>}
       <QueueFigures history={history} scope="in this queue" deadLetters={deadLetters} />
+      <Push queue={queue} />
       <Workers queue={queue} receivers={figures?.receivers} />
       <Settings queue={queue} sources={sources} />
       <Schedules queue={queue} />

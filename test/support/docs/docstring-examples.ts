@@ -26,7 +26,7 @@ export async function programOf(examples: readonly DocstringExample[]): Promise<
   const runs = examples.map(
     ({ place, code }) => `
       try {
-        await using cluster = memoryCluster();
+        await using cluster = memoryCluster({ fetch: () => new Response() });
         { ${code} }
         report("ok ${place}");
       } catch (error) {

@@ -56,6 +56,18 @@ const stops: readonly (readonly [string, (earlier: Outputs) => Example["input"]]
   ["queues.extend", ({ "queues.receive": received }) => ({ ack_token: text(received, "ack_token"), visibility: 60 })],
   ["queues.ack", ({ "queues.receive": received }) => ({ ack_token: text(received, "ack_token") })],
   ["queues.configure", () => ({ queue: "mail", max_deliveries: 1, visibility: 60 })],
+  [
+    "queues.setPush",
+    () => ({
+      queue: "hooks",
+      url: "http://127.0.0.1:3000/hooks/mail",
+      secret: "whsec_YW4gZXhhbXBsZSwgbm90IGEgc2VjcmV0",
+    }),
+  ],
+  ["queues.push", () => ({ queue: "hooks" })],
+  ["queues.stopPush", () => ({ queue: "hooks" })],
+  ["rateLimits.take", () => ({ name: "api", key: "user-7", limit: 100, window: 60 })],
+  ["rateLimits.reset", () => ({ name: "api", key: "user-7", limit: 100, window: 60 })],
   ["queues.settings", () => ({ queue: "mail" })],
   ["queues.receiveBatch", () => ({ queue: "mail", max: 2, wait: 10 })],
   [

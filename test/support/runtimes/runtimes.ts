@@ -58,8 +58,11 @@ export class Server implements AsyncDisposable {
     }
   }
 
-  static async start(command: (port: number) => string[], variables: Record<string, string> = {}): Promise<Server> {
-    const [port = 0] = freePorts(1);
+  static async start(
+    command: (port: number) => string[],
+    variables: Record<string, string> = {},
+    port = freePorts(1)[0]!,
+  ): Promise<Server> {
     const env = { ...cleanEnvironment(), DENO_NO_UPDATE_CHECK: "1", ...variables };
     const child = Bun.spawn(command(port), { env, stdio: ["ignore", "pipe", "pipe"], detached: true });
     const server = new Server(`http://127.0.0.1:${port}`, child);
@@ -73,7 +76,7 @@ export class Server implements AsyncDisposable {
    * Bundles a module as Wrangler does, and serves it. With `variables`, the worker gets Node compatibility and
    * `process.env`. Otherwise it has none of Node's APIs.
    */
-  static async onWorkerd(path: string, variables?: Record<string, string>): Promise<Server> {
+  static async onWorkerd(path: string, variables?: Record<string, string>, fixedPort?: number): Promise<Server> {
     const conditions = ["workerd", "worker", "browser"];
     const { outputs } = await Bun.build({ entrypoints: [path], target: "browser", conditions, external: ["node:*"] });
     await Bun.write(`${path}.worker`, outputs[0]!);
@@ -83,14 +86,18 @@ export class Server implements AsyncDisposable {
       compatibilityDate = "2025-04-01",
       compatibilityFlags = [${variables === undefined ? "" : '"nodejs_compat"'}],
       bindings = [${bindings.join(", ")}]`;
-    return Server.start((port) => {
-      const configuration = `using Workerd = import "/workerd/workerd.capnp";
+    return Server.start(
+      (port) => {
+        const configuration = `using Workerd = import "/workerd/workerd.capnp";
         const config :Workerd.Config = (
           services = [(name = "main", worker = (${worker})), (name = "internet", network = (allow = ["local"]))],
           sockets = [(name = "http", address = "127.0.0.1:${port}", http = (), service = "main")]);`;
-      writeFileSync(`${path}.capnp`, configuration);
-      return [WORKERD, "serve", `${path}.capnp`];
-    });
+        writeFileSync(`${path}.capnp`, configuration);
+        return [WORKERD, "serve", `${path}.capnp`];
+      },
+      {},
+      fixedPort,
+    );
   }
 
   readonly fetch = (path: string, init?: RequestInit): Promise<Response> =>
@@ -98,7 +105,7 @@ export class Server implements AsyncDisposable {
 
   /** Signals the whole group: the launchers of Deno and workerd start a child that would outlive them. */
   async [Symbol.asyncDispose](): Promise<void> {
-    if (this.child.exitCode === null) process.kill(-this.child.pid, "SIGKILL");
+    if (this.child.exitCode === null && this.child.signalCode === null) process.kill(-this.child.pid, "SIGKILL");
     await this.child.exited;
   }
 }

@@ -299,6 +299,7 @@ describe("deploy/mufakat.example.toml", () => {
       queueReplicas: 3,
       join: "http://127.0.0.1:8001",
       cache: { ...DEFAULT_CACHE, behind },
+      pushTo: configure('push-to = "https://shop.example"').pushTo,
     };
     expect(configure(complete)).toEqual({ ...withDefaults, ...shown });
   });

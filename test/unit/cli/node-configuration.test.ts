@@ -3,6 +3,7 @@ import { rmSync } from "node:fs";
 import { nodeConfiguration, type NodeFlags, quorum } from "../../../src/settings/node-configuration.ts";
 import { nodeUrls } from "../../../src/cli/support/cluster/node-url.ts";
 import { StartError } from "../../../src/kernel/start-error.ts";
+import { AllowedTargets } from "../../../src/server/push/allowed-targets.ts";
 import { writeGenesis } from "../../../src/server/ledger/genesis.ts";
 import { parsePeers } from "../../../src/settings/addresses.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
@@ -35,6 +36,7 @@ describe("a node's configuration", () => {
       members: undefined,
       dataDirectory: ".mufakat/node1",
       cache: { maxEntries: 1_000_000, maxBytes: 128 * 1024 * 1024 },
+      pushTo: AllowedTargets.loopback(),
       security: { peerTls: "off", clientTls: "off", tokens: "off" },
       awaitsFounders: false,
       idleSeconds: 240,

@@ -1,8 +1,8 @@
 /** Tests the guarantees that every public method gives. A new method does not compile until it has a row here. */
 import { afterEach, describe, expect, mock, spyOn, test } from "bun:test";
 import { Hono } from "hono";
-import { cached, requireFence, withLock } from "../../../src/client/hono.ts";
-import type { CacheKey, Cluster, Election, Ledger, Queue, Semaphore } from "../../../src/client/index.ts";
+import { cached, pushed, rateLimit, requireFence, withLock } from "../../../src/client/hono.ts";
+import type { CacheKey, Cluster, Election, Ledger, Queue, RateLimit, Semaphore } from "../../../src/client/index.ts";
 import { connect, verifyReceipt } from "../../../src/client/index.ts";
 import { scripted } from "../../support/client/scripted-nodes.ts";
 
@@ -29,6 +29,13 @@ const ofCluster: Calls<Cluster> = {
   queue: undefined,
   cache: undefined,
   nearCacheStats: undefined,
+  rateLimit: undefined,
+};
+const RATE = { limit: 1, windowMs: 1 };
+const SECRET = `whsec_${"A".repeat(32)}`;
+const ofRateLimit: Calls<RateLimit> = {
+  take: (cluster, options) => cluster.rateLimit("r", RATE).take("k", options),
+  reset: (cluster, options) => cluster.rateLimit("r", RATE).reset("k", options),
 };
 const ofSemaphore: Calls<Semaphore> = {
   acquire: (cluster, options) => cluster.semaphore("s", 1).acquire(options),
@@ -44,6 +51,10 @@ const ofQueue: Calls<Queue> = {
   publish: (cluster, options) => cluster.queue("q").publish(1, options),
   publishBatch: (cluster, options) => cluster.queue("q").publishBatch([{ data: 1 }], options),
   work: (cluster, options, handler) => cluster.queue("q").work(handler, { onError() {}, ...options }).done,
+  drain: (cluster, options, handler) => cluster.queue("q").drain(handler, { onError() {}, ...options }),
+  push: (cluster, options) => cluster.queue("q").push({ url: "http://a", secret: SECRET, ...options }),
+  pushStatus: (cluster, options) => cluster.queue("q").pushStatus(options),
+  stopPush: (cluster, options) => cluster.queue("q").stopPush(options),
   workers: (cluster, options) => cluster.queue("q").workers(options),
   stats: (cluster, options) => cluster.queue("q").stats(options),
   configure: (cluster, options) => cluster.queue("q").configure({ maxDeliveries: 1 }, options),
@@ -78,6 +89,9 @@ const others: Record<string, Call> = {
   verifyReceipt: (_, options) => verifyReceipt("{}", "{}", options),
   "hono withLock": (cluster, options) => new Hono().use(withLock(cluster, "l", options)),
   "hono requireFence": (cluster, options) => new Hono().use(requireFence(cluster, "r", options)),
+  rateLimit: (cluster, options) => cluster.rateLimit("r", { ...RATE, ...options }),
+  "hono rateLimit": (cluster, options) => rateLimit(cluster, { ...RATE, key: () => "k", ...options }),
+  "hono pushed": (_, options, handler) => pushed({ secret: SECRET, ...options }, handler),
   "hono cached": (cluster, options) => new Hono().use(cached(cluster, { ttlMs: 1_000, ...options })),
 };
 
@@ -87,6 +101,7 @@ const tables = {
   election: ofElection,
   queue: ofQueue,
   cache: ofCache,
+  rateLimit: ofRateLimit,
   ledger: ofLedger,
 };
 const methods: [name: string, call: Call][] = Object.entries(tables).flatMap(([owner, calls]) =>
@@ -149,8 +164,8 @@ describe.each(["silent", "down", "unroutable", "no_leader"] as const)("while all
   /** The simulated clock takes a millisecond for each timer and reply. */
   const SLACK_MS = 10;
   const WAITS = /\.(lock|withLock|lockAll|acquire|with|campaign)$/;
-  /** Matches the method that runs until it is aborted, and so has no `timeoutMs`. */
-  const LASTS = /\.leaders$/;
+  /** `leaders` runs until it is aborted, and the `timeoutMs` of `push` is that of its endpoint. */
+  const LASTS = /\.(leaders|push)$/;
   // `close` and `work` stop gracefully, and have their own tests.
   const calls = methods.filter(([name]) => !/\.(close|work)$/.test(name));
   const withHandler = calls.filter(([name]) => /\.(withLock|with|getOrLoad)$/.test(name));
@@ -176,7 +191,8 @@ describe.each(["silent", "down", "unroutable", "no_leader"] as const)("while all
     ["", calls],
     [" after its handler", withHandler],
   ] as const) {
-    test.each(rows)(`%s ends with its signal${when}`, async (_, call) => {
+    // The signal of `drain` stops it gracefully, like that of `work`.
+    test.each(rows.filter(([name]) => name !== "queue.drain"))(`%s ends with its signal${when}`, async (_, call) => {
       expect(await durationMs(call, {}, LIMIT_MS, when !== "")).toBeLessThanOrEqual(LIMIT_MS);
     });
 

@@ -119,6 +119,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Queue {{ $labels.queue }} has dead letters."
+      - alert: MufakatPushStalled
+        expr: max by (job, queue) (mufakat_push_stall_seconds) > 300
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The endpoint of queue {{ $labels.queue }} has taken no message for five minutes."
       - alert: MufakatJobsWaiting
         expr: max by (job, queue) (mufakat_job_queue_oldest_waiting_age_seconds unless mufakat_job_queue_paused == 1) > 900
         for: 5m

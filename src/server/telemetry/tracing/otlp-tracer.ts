@@ -74,6 +74,15 @@ export class OtlpTracer implements Tracer {
     return new RequestSpan(this.spans, span, this.counts);
   }
 
+  startCall(name: string): ReturnType<Tracer["startCall"]> {
+    const span = this.spans.startSpan(name, { kind: SpanKind.CLIENT }, ROOT_CONTEXT);
+    const { traceId, spanId, traceFlags } = span.spanContext();
+    return {
+      traceparent: `00-${traceId}-${spanId}-${traceFlags.toString(16).padStart(2, "0")}`,
+      end: (errorCode) => finish(span, this.counts, errorCode, errorCode !== undefined),
+    };
+  }
+
   /** Sends the remaining spans. Never rejects. */
   close(): Promise<void> {
     return within(
@@ -130,21 +139,21 @@ class RequestSpan implements RequestTrace {
     if (group !== undefined) child.setAttribute("mufakat.group", group);
     return {
       event: (event) => void child.addEvent(event),
-      end: (errorCode) => this.finish(child, errorCode, errorCode !== undefined && errorCode !== "aborted"),
+      end: (errorCode) => finish(child, this.counts, errorCode, errorCode !== undefined && errorCode !== "aborted"),
     };
   }
 
   /** A refusal such as a held lock is an answer, not a failure of the node. */
   end(status: number, errorCode: string | undefined): void {
     this.span.setAttribute("mufakat.status", status);
-    this.finish(this.span, errorCode, status >= 500);
+    finish(this.span, this.counts, errorCode, status >= 500);
   }
+}
 
-  private finish(span: Span, errorCode: string | undefined, hasFailed: boolean): void {
-    if (!span.isRecording()) return;
-    if (errorCode !== undefined) span.setAttribute("mufakat.error", errorCode);
-    if (hasFailed) span.setStatus({ code: SpanStatusCode.ERROR });
-    span.end();
-    this.counts.ended++;
-  }
+function finish(span: Span, counts: SpanCounts, errorCode: string | undefined, hasFailed: boolean): void {
+  if (!span.isRecording()) return;
+  if (errorCode !== undefined) span.setAttribute("mufakat.error", errorCode);
+  if (hasFailed) span.setStatus({ code: SpanStatusCode.ERROR });
+  span.end();
+  counts.ended++;
 }

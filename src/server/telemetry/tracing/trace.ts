@@ -6,6 +6,8 @@ export type Attributes = Readonly<Record<string, string | number>>;
 export interface Tracer {
   /** @param attributes never from the request's input, which may hold secrets */
   start(operation: string, traceparent: unknown, tracestate: unknown, attributes: Attributes): RequestTrace;
+  /** Starts a new trace for a request that this node sends by itself. */
+  startCall(name: string): { readonly traceparent: string; end(errorCode: string | undefined): void };
 }
 
 /** The span of one request on this node. */

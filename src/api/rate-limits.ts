@@ -1,0 +1,52 @@
+import { z } from "zod";
+import { MOMENT_LEVEL } from "../kernel/feature-level.ts";
+import { limits } from "../kernel/limits.ts";
+import { duration, integer, Name } from "./names.ts";
+import { operation } from "./operation.ts";
+
+const count = z.strictObject({
+  name: Name,
+  /** Whose calls are counted, such as a user's id. */
+  key: Name,
+  /** The cost that a key may take at once, and regains within `window`. */
+  limit: integer(1, limits.maxRateLimitCost),
+  window: duration(1, limits.maxRateLimitWindowMs),
+});
+const errors = ["home_unreachable", "outcome_unknown", "feature_level", "no_leader"] as const;
+
+export const takeRate = operation({
+  name: "rateLimits.take",
+  summary: "Count a call against a rate limit, unless it exceeds the limit. A refusal also has the status 200.",
+  input: count
+    .extend({ cost: integer(0, limits.maxRateLimitCost).default(1) })
+    .refine(({ cost, limit }) => cost <= limit, {
+      error: "must not exceed `limit`, or it could never be allowed",
+      path: ["cost"],
+    }),
+  output: z.strictObject({
+    allowed: z.boolean(),
+    /** The cost that the key could still take at once. */
+    remaining: z.int(),
+    /** The time until the refused cost would be allowed, or 0. */
+    retry_after_ms: z.int(),
+    /** The time until the key has its whole limit again. */
+    reset_ms: z.int(),
+  }),
+  errors,
+  access: { role: "writer", scope: "rate-limits", names: ({ name }) => [name] },
+  retry: "unsafe",
+  audit: false,
+  since: MOMENT_LEVEL,
+});
+
+export const resetRate = operation({
+  name: "rateLimits.reset",
+  summary: "Give a key its whole limit again.",
+  input: count,
+  output: z.strictObject({ status: z.literal("reset") }),
+  errors,
+  access: { role: "writer", scope: "rate-limits", names: ({ name }) => [name] },
+  retry: "unsafe",
+  audit: false,
+  since: MOMENT_LEVEL,
+});

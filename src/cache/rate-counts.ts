@@ -1,0 +1,137 @@
+import { assert } from "../kernel/assert.ts";
+import { ChurnMap } from "../kernel/churn.ts";
+import { Heap, type HeapElement } from "../kernel/heap.ts";
+import { type Linked, LinkedList } from "../kernel/linked-list.ts";
+
+/** Names one count. A limit with other figures has other counts, so two limits never disturb each other. */
+export interface RateKey {
+  readonly name: string;
+  readonly key: string;
+  readonly limit: number;
+  readonly windowMs: number;
+}
+
+export interface RateDecision {
+  readonly isAllowed: boolean;
+  /** The cost that the key could still take at once. */
+  readonly remaining: number;
+  /** The time until the refused cost would be allowed, or 0. */
+  readonly retryAfterMs: number;
+  /** The time until the key has its whole limit again. */
+  readonly resetMs: number;
+}
+
+/** An estimate of a count's size without its name. */
+const COUNT_BYTES = 160;
+/** Absorbs the rounding of `used`, so that a retry after exactly `retryAfterMs` is allowed. */
+const EPSILON = 1e-9;
+
+class Count implements Linked<Count>, HeapElement {
+  previous: Count | undefined = undefined;
+  next: Count | undefined = undefined;
+  heapIndex = -1;
+  /** The cost that had not leaked away at `atMs`. */
+  used = 0;
+  atMs = 0;
+  /** When `used` reaches 0. */
+  emptyAtMs = 0;
+  /** Its place in the heap: an earlier value of `emptyAtMs`, so that a take need not move it. */
+  checkAtMs = 0;
+
+  constructor(readonly id: string) {}
+
+  get bytes(): number {
+    return COUNT_BYTES + 2 * this.id.length;
+  }
+}
+
+/**
+ * The counts of the rate limits whose home is this node (rule C9). Each is a bucket that holds `limit` and leaks it within
+ * `windowMs`, which decides like the generic cell rate algorithm. All times are on this node's monotonic clock.
+ */
+export class RateCounts {
+  /** The counts that were dropped for room before they had leaked away. */
+  evictions = 0;
+  private readonly byId = new ChurnMap<string, Count>();
+  /** Least recently asked first. */
+  private readonly byUse = new LinkedList<Count>();
+  private readonly byEnd = new Heap<Count>((a, b) => a.checkAtMs < b.checkAtMs);
+  private bytes = 0;
+
+  constructor(private readonly maxBytes: number) {}
+
+  get size(): number {
+    return this.byId.size;
+  }
+
+  /** A refused cost is not counted. A cost of 0 only reads. */
+  take(rate: RateKey, cost: number, nowMs: number): RateDecision {
+    const { limit, windowMs } = rate;
+    assert(cost <= limit, "a cost above the limit could never be allowed");
+    const id = idOf(rate);
+    const known = this.byId.get(id);
+    const before = known === undefined ? 0 : Math.max(0, known.used - ((nowMs - known.atMs) * limit) / windowMs);
+    const isAllowed = before + cost <= limit + EPSILON;
+    const used = isAllowed ? before + cost : before;
+    const leakMs = (used * windowMs) / limit;
+    if (known !== undefined || used > 0) this.store(known ?? new Count(id), used, nowMs, nowMs + leakMs);
+    return {
+      isAllowed,
+      remaining: Math.max(0, Math.floor(limit - used + EPSILON)),
+      retryAfterMs: isAllowed ? 0 : Math.ceil(((used + cost - limit) * windowMs) / limit),
+      resetMs: Math.ceil(leakMs),
+    };
+  }
+
+  reset(rate: RateKey): void {
+    const known = this.byId.get(idOf(rate));
+    if (known !== undefined) this.drop(known);
+  }
+
+  /** Looks at up to `budget` counts, and drops those that have leaked away. */
+  sweep(nowMs: number, budget: number): void {
+    for (let left = budget; left > 0; left--) {
+      const count = this.byEnd.peek();
+      if (count === undefined || count.checkAtMs > nowMs) return;
+      count.checkAtMs = count.emptyAtMs;
+      if (count.emptyAtMs <= nowMs) this.drop(count);
+      else this.byEnd.update(count);
+    }
+  }
+
+  private store(count: Count, used: number, nowMs: number, emptyAtMs: number): void {
+    count.used = used;
+    count.atMs = nowMs;
+    count.emptyAtMs = emptyAtMs;
+    if (count.heapIndex !== -1) this.byUse.remove(count);
+    else {
+      this.makeRoom(count.bytes, nowMs);
+      count.checkAtMs = emptyAtMs;
+      this.bytes += count.bytes;
+      this.byId.set(count.id, count);
+      this.byEnd.push(count);
+    }
+    this.byUse.push(count);
+  }
+
+  private makeRoom(bytes: number, nowMs: number): void {
+    // Otherwise a stream of new keys with a short window would push out the counts of a long one.
+    this.sweep(nowMs, 4);
+    while (this.bytes + bytes > this.maxBytes && this.byUse.first !== undefined) {
+      if (this.byUse.first.emptyAtMs > nowMs) this.evictions += 1;
+      this.drop(this.byUse.first);
+    }
+  }
+
+  private drop(count: Count): void {
+    this.bytes -= count.bytes;
+    this.byId.delete(count.id);
+    this.byUse.remove(count);
+    this.byEnd.remove(count);
+  }
+}
+
+/** The name's length keeps a name and a key from running into each other. */
+function idOf({ name, key, limit, windowMs }: RateKey): string {
+  return `${limit}/${windowMs}/${name.length}/${name}${key}`;
+}

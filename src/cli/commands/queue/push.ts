@@ -1,0 +1,106 @@
+import { setPush } from "../../../api/queues/push.ts";
+import type { Output } from "../../../client/operations.ts";
+import { limits } from "../../../kernel/limits.ts";
+import { decodeText, TextError, withoutMark } from "../../../text/decode.ts";
+import { readFileWithin } from "../../../text/read-file.ts";
+import { CliError } from "../../support/cli-error.ts";
+import { clientCommand } from "../../support/definition/client-command.ts";
+import { numberFlag, requiredFlag, textFlag } from "../../support/definition/flags.ts";
+import { validName } from "../../support/definition/names.ts";
+import { plain } from "../../support/streams/output.ts";
+import { queueParameter } from "./queue-flags.ts";
+
+export const pushSetCommand = clientCommand({
+  brief: "Create or replace a queue's push",
+  details: [
+    "Secrets and headers come from files, so that the process list does not show them. Each call replaces all of them.",
+    "The nodes must be allowed to reach the URL: see --push-to of serve.",
+  ],
+  json: "{status, queue, node, durability, target, concurrency, timeout_ms}",
+  args: [queueParameter, { brief: "The endpoint", placeholder: "URL" }],
+  flags: {
+    secretFile: requiredFlag(
+      "File with the secret. During a rotation, the previous one is on a second line",
+      "FILE",
+      String,
+    ),
+    headersFile: textFlag('File with a fixed header on each line, as "Name: value"', "FILE"),
+    concurrency: numberFlag(setPush.input, "concurrency", "The most requests at once (default 10)", "N"),
+    requestTimeout: numberFlag(
+      setPush.input,
+      "request_timeout",
+      "Seconds for the endpoint to answer (default 30)",
+      "SECONDS",
+    ),
+  },
+  async run(context, queue, url) {
+    const { secretFile, headersFile, concurrency, requestTimeout } = context.flags;
+    const [secret = "", previous_secret, third] = readLines("--secret-file", secretFile);
+    if (third !== undefined)
+      throw new CliError("usage", "--secret-file must have one secret, or two during a rotation.");
+    const headers =
+      headersFile === undefined
+        ? undefined
+        : Object.fromEntries(readLines("--headers-file", headersFile).map(headerOf));
+    const fields = { url, secret, previous_secret, headers, concurrency, request_timeout: requestTimeout };
+    const set = await context.call("queues.setPush", { queue: validName("queue", queue), ...fields });
+    context.print(set, plain`${queue} ${set.status === "changed" ? "now" : "already"} pushes to ${set.target}\n`);
+  },
+});
+
+/** No message quotes a line, because each may be a secret. */
+function readLines(flag: string, path: string): string[] {
+  if (path.startsWith("whsec_"))
+    throw new CliError("usage", `${flag} must be the path of a file, not the secret itself.`);
+  try {
+    const text = decodeText(withoutMark(readFileWithin(path, limits.maxSettingsFileBytes)));
+    return text
+      .split("\n")
+      .map((line) => line.trim())
+      .filter((line) => line !== "");
+  } catch (error) {
+    throw error instanceof TextError ? new CliError("usage", `${flag} ${path} ${error.message}.`) : error;
+  }
+}
+
+function headerOf(line: string): [name: string, value: string] {
+  const at = line.indexOf(":");
+  if (at < 1) throw new CliError("usage", 'Each line of --headers-file must have the form "Name: value".');
+  return [line.slice(0, at).trim(), line.slice(at + 1)];
+}
+
+export const pushShowCommand = clientCommand({
+  brief: "Show a queue's push and the state of its endpoint",
+  json: "{queue, node, durability, push: {target, concurrency, timeout_ms, state, since_ms, in_flight, last_failure: {at_ms, reason}}}",
+  args: [queueParameter],
+  async run(context, queue) {
+    const shown = await context.call("queues.push", { queue: validName("queue", queue) });
+    context.print(shown, pushText(shown));
+  },
+});
+
+function pushText({ queue, push }: Output<"queues.push">): string {
+  if (push === null) return plain`${queue} has no push\n`;
+  const { last_failure: failure } = push;
+  const time = (ms: number): string => new Date(ms).toISOString();
+  return [
+    plain`target        ${push.target}\n`,
+    plain`state         ${push.state} since ${time(push.since_ms)}\n`,
+    plain`requests      ${push.in_flight} of ${push.concurrency}, each for up to ${push.timeout_ms / 1000} s\n`,
+    plain`last failure  ${failure === null ? "none" : `${time(failure.at_ms)} ${failure.reason}`}\n`,
+  ].join("");
+}
+
+export const pushStopCommand = clientCommand({
+  brief: "Stop a queue's push",
+  details: ["The messages stay in the queue."],
+  json: "{status, queue, node, durability}",
+  args: [queueParameter],
+  async run(context, queue) {
+    const stopped = await context.call("queues.stopPush", { queue: validName("queue", queue) });
+    context.print(
+      stopped,
+      stopped.status === "stopped" ? plain`${queue} no longer pushes\n` : plain`${queue} has no push\n`,
+    );
+  },
+});

@@ -1,0 +1,15 @@
+import type { Context } from "hono";
+
+/**
+ * Lets `work` go on after the visitor has disconnected. Otherwise Cloudflare Workers would cancel the request's code without
+ * running its `finally` blocks, and what it holds would stay held until it expires.
+ */
+export function outlastVisitor(c: Context, work: Promise<unknown>): void {
+  // The caller handles the failure.
+  const ended = work.catch(() => {});
+  try {
+    c.executionCtx.waitUntil(ended);
+  } catch {
+    // Hono throws where the platform has no execution context. Such a platform does not cancel code either.
+  }
+}

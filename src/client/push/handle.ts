@@ -1,0 +1,124 @@
+import { decodeSecret, SECRET_FORM } from "../../text/webhook-secret.ts";
+import { onAbort } from "../abort.ts";
+import { limits } from "../api/limits.ts";
+import { systemClock } from "../clock.ts";
+import { MufakatError } from "../errors.ts";
+import { type FileContents, readFileText } from "../file-contents.ts";
+import { type OptionReaders, readOptions } from "../options.ts";
+import type { Job } from "../queue/delivery.ts";
+import { toHandlerFailure } from "../queue/failures.ts";
+import { readFunction, readHook, readListener, readObject } from "../values.ts";
+import { pushHeaders as names } from "./headers.ts";
+import { verifiedBody } from "./verify.ts";
+
+export interface PushedJob extends Job {
+  /** The queue's name. Like the job's other fields except `id` and `raw`, it is not covered by the signature. */
+  readonly queue: string;
+}
+
+export interface PushedOptions {
+  /** The secret that was given to `queue.push`. */
+  readonly secret: FileContents | undefined;
+  /** A second secret to accept during a rotation. */
+  readonly previousSecret?: FileContents | undefined;
+  /** Replaces `JSON.parse` for the message. */
+  readonly parse?: ((text: string) => unknown) | undefined;
+  /** Receives the handler's errors. Defaults to `console.error`. */
+  readonly onError?: ((error: unknown, job: PushedJob) => unknown) | undefined;
+}
+
+export const pushedOptions: OptionReaders<PushedOptions> = {
+  secret: readFileText,
+  previousSecret: readFileText,
+  parse: readHook,
+  onError: readListener,
+};
+
+/**
+ * Verifies a request that the cluster has pushed, runs the handler, and returns the response that acks or fails its message.
+ *
+ * @example
+ * ```ts
+ * const secret = "whsec_YW4gZXhhbXBsZSwgbm90IGEgc2VjcmV0";
+ * const POST = (request: Request) => handlePush(request, { secret }, (mail) => console.log(mail));
+ * console.log((await POST(new Request("https://shop.example/hooks/mail", { method: "POST" }))).status);
+ * ```
+ */
+export async function handlePush<Data = unknown>(
+  request: Request,
+  given: PushedOptions,
+  handler: (data: Data, job: PushedJob) => unknown,
+): Promise<Response> {
+  const options = readOptions("handlePush", given, pushedOptions);
+  const keys = keysOf(options);
+  readFunction(handler, "The handler");
+  if (typeof (readObject(request, "The request")["headers"] as Partial<Headers> | undefined)?.get !== "function") {
+    throw new MufakatError("bad_request", "The request must be a Request of the Fetch API.");
+  }
+  if (request.bodyUsed)
+    throw new MufakatError("bad_request", "The request's body has been read: pass request.clone().");
+  const raw = await verifiedBody(request, keys);
+  if (typeof raw !== "string")
+    return new Response(raw.message, { status: raw.status, headers: raw.status === 405 ? { Allow: "POST" } : {} });
+
+  const delivery = new AbortController();
+  const job = jobOf(request.headers, raw, delivery.signal);
+  const timeoutMs = Math.min(Number(request.headers.get(names.timeoutMs)) || Infinity, limits.maxPushTimeoutMs);
+  const abort = (code: "job_timeout" | "delivery_lost", why: string) => (): void =>
+    delivery.abort(new MufakatError(code, `Message ${job.id} of queue ${job.queue} ${why}.`));
+  const stopTimer = systemClock.after(timeoutMs, abort("job_timeout", `took longer than ${timeoutMs} ms`));
+  const stopListening = onAbort(
+    request.signal,
+    abort("delivery_lost", "may be delivered again: the node has disconnected"),
+  );
+  try {
+    await handler((options.parse ?? JSON.parse)(raw) as Data, job);
+    return new Response(null, { status: 204 });
+  } catch (error) {
+    // oxlint-disable-next-line no-console -- without `onError`, the error has no other place to go
+    const log = (thrown: unknown): void => console.error("mufakat: push of queue %s:", job.queue, thrown);
+    await new Promise((resolve) => resolve((options.onError ?? log)(error, job))).catch(log);
+    return failureResponse(error);
+  } finally {
+    stopTimer();
+    stopListening();
+  }
+}
+
+/** @throws {MufakatError} which does not quote the secret */
+export function keysOf({ secret = "", previousSecret }: PushedOptions): Uint8Array<ArrayBuffer>[] {
+  return Object.entries({ secret, ...(previousSecret && { previousSecret }) }).map(([name, value]) => {
+    const key = decodeSecret((value as string).trim());
+    if (key === undefined)
+      throw new MufakatError("bad_request", `${name} ${value === "" ? "is missing. It " : ""}must be ${SECRET_FORM}`);
+    return key;
+  });
+}
+
+function jobOf(headers: Headers, raw: string, signal: AbortSignal): PushedJob {
+  const number = (name: string): number => Number(headers.get(name)) || 0;
+  const text = (name: string): string | undefined =>
+    new URLSearchParams(`v=${headers.get(name) ?? ""}`).get("v") || undefined;
+  return {
+    id: headers.get("webhook-id") ?? "",
+    queue: text(names.queue) ?? "",
+    attempt: number(names.attempt) || 1,
+    failures: number(names.failures),
+    isLastAttempt: headers.get(names.lastAttempt) === "true",
+    group: text(names.group),
+    priority: number(names.priority),
+    publishedAtMs: number(names.publishedAtMs),
+    raw,
+    signal,
+    stopSignal: signal,
+  };
+}
+
+/** Only a verified sender gets the error's text. */
+function failureResponse(error: unknown): Response {
+  const { reason, isFinal, delay } = toHandlerFailure(error, undefined);
+  const headers: Record<string, string> = {};
+  if (isFinal) headers[names.deadLetter] = "true";
+  if (delay !== undefined) headers[names.retryInMs] = String(Math.round(delay * 1000));
+  return new Response(reason, { status: 500, headers });
+}

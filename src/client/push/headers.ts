@@ -1,0 +1,14 @@
+/** The headers of a push besides those of Standard Webhooks. docs/reference/push.md describes them. */
+export const pushHeaders = {
+  queue: "mufakat-queue",
+  attempt: "mufakat-attempt",
+  failures: "mufakat-failures",
+  lastAttempt: "mufakat-last-attempt",
+  group: "mufakat-group",
+  priority: "mufakat-priority",
+  publishedAtMs: "mufakat-published-at-ms",
+  timeoutMs: "mufakat-timeout-ms",
+  /** These two are in the response. */
+  deadLetter: "mufakat-dead-letter",
+  retryInMs: "mufakat-retry-in-ms",
+} as const;

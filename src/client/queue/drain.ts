@@ -1,0 +1,64 @@
+import { limits } from "../api/limits.ts";
+import type { Caller } from "../caller.ts";
+import { abortError, closedError, inRange } from "../errors.ts";
+import { type OptionReaders, readOptions } from "../options.ts";
+import { readNumber } from "../values.ts";
+import type { Job } from "./delivery.ts";
+import type { WorkOptions } from "./worker-types.ts";
+import { QueueWorker, workOptions } from "./worker.ts";
+
+export interface DrainOptions<Data = unknown> extends WorkOptions<Data> {
+  /**
+   * The time for the whole call. No handler starts in its last fifth, and those that still run at its end are aborted.
+   * Defaults to 25,000, and `handlerTimeoutMs` to four fifths of it.
+   */
+  readonly timeoutMs?: number | undefined;
+}
+
+export interface Drained {
+  /** The messages whose acks the cluster has confirmed. */
+  readonly completed: number;
+  /** The queue had nothing more to deliver. False if the time ran out first. */
+  readonly isEmpty: boolean;
+}
+
+const drainOptions: OptionReaders<DrainOptions> = { ...workOptions, timeoutMs: readNumber };
+const DEFAULT_TIMEOUT_MS = 25_000;
+/** The share of the time in which handlers may start. */
+const STARTING_SHARE = 0.8;
+
+/** Runs a worker whose requests never wait, until it finds nothing or the time is over. */
+export async function drain<Data>(
+  caller: Caller,
+  queue: string,
+  handler: (data: Data, job: Job) => unknown,
+  given: DrainOptions<Data> | undefined,
+): Promise<Drained> {
+  const { timeoutMs = DEFAULT_TIMEOUT_MS, ...options } = readOptions("queue.drain", given, drainOptions);
+  const startingMs = inRange("timeoutMs", timeoutMs, 1, limits.maxVisibilityMs) * STARTING_SHARE;
+  // A handler that is cut off counts no failure, so a message that is too slow for any call would block its queue.
+  const { handlerTimeoutMs = Math.ceil(startingMs) } = options;
+  let completed = 0;
+  let isEmpty = false;
+  const onCompleted = (data: Data, job: Job): unknown => {
+    completed++;
+    return options.onCompleted?.call(given, data, job);
+  };
+  const { concurrency, prefetch, visibilityMs, signal, onError } = options;
+  const onDeadLetter = options.onDeadLetter?.bind(given);
+  const known = { concurrency, prefetch, visibilityMs, handlerTimeoutMs, signal, onCompleted, onDeadLetter, onError };
+  const worker = new QueueWorker(caller, queue, handler, known, () => (isEmpty = true));
+  let outage: unknown;
+  const stopTimer = caller.clock.after(startingMs, () => {
+    // Otherwise a cluster that is down would look like a queue without work.
+    const { state, error } = worker.health();
+    if (state === "connecting" && completed === 0) outage = error ?? caller.nodes.failure();
+    void worker.stop({ timeoutMs: timeoutMs - startingMs });
+  });
+  await worker.done.finally(stopTimer);
+  if (isEmpty) return { completed, isEmpty };
+  if (signal?.aborted === true) throw abortError(signal, "unknown");
+  if (caller.isClosing) throw closedError("unknown");
+  if (outage !== undefined) throw outage;
+  return { completed, isEmpty };
+}

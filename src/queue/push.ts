@@ -1,0 +1,153 @@
+import { MOMENT_LEVEL } from "../kernel/feature-level.ts";
+import { Hash } from "../kernel/hash.ts";
+import { limits } from "../kernel/limits.ts";
+import { between, list, name, positive, varint } from "../machine/fields.ts";
+import { limitReached } from "../machine/types.ts";
+import { changeQueue, command } from "./command.ts";
+import { nonce } from "./fields.ts";
+import { pushHealth, pushTarget, pushVisibilityMs, type StoredPush } from "./push-fields.ts";
+import type { Queue } from "./queue.ts";
+import { emptyResult, roomInFlight, takeOrWait } from "./receive.ts";
+import type { Message } from "./records.ts";
+import { counted, done, received } from "./results.ts";
+import { DEFAULT_SETTINGS } from "./settings.ts";
+import type { QueueState } from "./state.ts";
+import { changes } from "./transitions.ts";
+
+// The queue's state stores the target and counts the pushed deliveries. The shard's leader sends them (rule U8).
+
+/** The result's `count` is 1 if the target has changed. */
+export const setPush = command({
+  type: "setPush",
+  code: 31,
+  since: MOMENT_LEVEL,
+  keyed: true,
+  fields: { queue: name, wallMs: varint, target: pushTarget },
+  result: counted,
+  // A retry has another wall time.
+  fingerprint: (hash, { queue, target }) => hash.text(queue).value(target),
+  execute: (state, { queue: key, wallMs, target }) =>
+    changeQueue(state, key, (queue) => {
+      const { push } = queue;
+      if (push === undefined && state.pushing.size >= state.limits.maxPushes) return limitReached("maxPushes");
+      if (JSON.stringify(push?.target) === JSON.stringify(target)) return { type: "counted", count: 0 };
+      const health = { state: "working", sinceMs: wallMs, failure: undefined } as const;
+      storePush(state, queue, { target, version: state.nextSerial(), health });
+      return { type: "counted", count: 1 };
+    }),
+});
+
+/** The result's `count` is 1 if the queue had a push. Its deliveries stay in flight. */
+export const stopPush = command({
+  type: "stopPush",
+  code: 32,
+  since: MOMENT_LEVEL,
+  keyed: true,
+  fields: { queue: name },
+  result: counted,
+  execute(state, request) {
+    const queue = state.queues.find(request.queue);
+    if (queue?.push === undefined) return { type: "counted", count: 0 };
+    state.touched.add(queue);
+    storePush(state, queue, undefined);
+    return { type: "counted", count: 1 };
+  },
+});
+
+/** A receive that never waits, and keeps the pushed deliveries within the target's concurrency. */
+export const takePush = command({
+  type: "takePush",
+  code: 33,
+  since: MOMENT_LEVEL,
+  keyed: false,
+  fields: {
+    queue: name,
+    version: positive,
+    max: between(1, limits.maxPushConcurrency),
+    nonce,
+    /** The messages that a probe should pass over, least recently tried first. */
+    tried: list(positive, 0, limits.maxPushConcurrency),
+  },
+  result: received,
+  execute(state, request, operation) {
+    const queue = state.queues.find(request.queue);
+    if (queue?.push?.version !== request.version) return emptyResult(undefined, DEFAULT_SETTINGS);
+    const max = Math.min(request.max, freeSlots(queue));
+    const visibilityMs = pushVisibilityMs(queue.push.target);
+    if (max <= 0) return emptyResult(visibilityMs, queue.settings);
+    const aside = setAside(queue, request.tried);
+    const parameters = { operation, max, visibilityMs, nonce: request.nonce, subscriber: undefined, takesRuns: false };
+    const result = takeOrWait(state, queue, parameters, 0);
+    for (const message of aside) queue.ready.add(message, false);
+    if (result?.type === "received")
+      for (const { message } of result.messages) (queue.pushed ??= new Set()).add(message);
+    return result;
+  },
+});
+
+/** The health is replicated, so that every node can show it and the next leader knows of an outage. */
+export const reportPush = command({
+  type: "reportPush",
+  code: 34,
+  since: MOMENT_LEVEL,
+  keyed: false,
+  fields: { queue: name, version: positive, health: pushHealth },
+  result: done,
+  execute(state, { queue: key, version, health }) {
+    const queue = state.queues.find(key);
+    if (queue?.push?.version === version) storePush(state, queue, { ...queue.push, health });
+    return { type: "done" };
+  },
+});
+
+export const pushCommands = [setPush, stopPush, takePush, reportPush];
+
+export function storePush(state: QueueState, queue: Queue, push: StoredPush | undefined): void {
+  state.transitions.note(changes.push, queue.serial, new Hash().value(push).finish());
+  queue.push = push;
+  if (push === undefined) state.pushing.delete(queue);
+  else state.pushing.add(queue);
+}
+
+/** What a pusher reads from its replica before it takes messages. */
+export interface PushView extends StoredPush {
+  /** The messages that a take would get at `dueAtMs`, if the rate limit allows that many. */
+  readonly available: number;
+  /** The ready messages, including those that wait for their group. A paused queue has none. */
+  readonly waiting: number;
+  /** The lease time from which the queue's rate limit allows a delivery. */
+  readonly dueAtMs: number;
+}
+
+/** It must change nothing, because only the leader calls it. */
+export function pushViewOf(state: QueueState, queue: Queue): PushView | undefined {
+  const { push, settings } = queue;
+  if (push === undefined) return undefined;
+  const { target, version, health } = push;
+  return {
+    target,
+    version,
+    health,
+    available: Math.min(queue.ready.size, freeSlots(queue), roomInFlight(state, queue)),
+    waiting: queue.paused ? 0 : queue.readyCount,
+    dueAtMs: settings.rateLimit === 0 ? 0 : queue.rate.freeAtMs(settings),
+  };
+}
+
+function freeSlots({ push, pushed }: Queue): number {
+  return (push?.target.concurrency ?? 0) - (pushed?.size ?? 0);
+}
+
+/** Takes tried messages off the front of the queue. If no other is ready, the least recently tried one stays. */
+function setAside({ ready }: Queue, tried: readonly number[]): Message[] {
+  const turns = new Map(tried.map((number, turn) => [number, turn]));
+  const aside: Message[] = [];
+  for (let next = ready.returnedNext; next !== undefined && turns.has(next.number); next = ready.returnedNext) {
+    ready.remove(next);
+    aside.push(next);
+  }
+  aside.sort((a, b) => (turns.get(b.number) ?? 0) - (turns.get(a.number) ?? 0));
+  const first = ready.size === 0 ? aside.pop() : undefined;
+  if (first !== undefined) ready.add(first, false);
+  return aside;
+}

@@ -1,0 +1,28 @@
+/** How a node reaches the endpoints of its pushes: over the network, or through a function in the in-memory cluster. */
+export interface Endpoints {
+  /** @returns why the URL may not be a target, in a whole sentence, or undefined if it may */
+  refusalOf(url: URL): Promise<string | undefined>;
+  /** Sends one request at most once. Never rejects. */
+  post(request: PushRequest): Promise<PushReply>;
+  /** Ends all requests and connections. */
+  close(): void;
+}
+
+export interface PushRequest {
+  readonly queue: string;
+  /** Its credentials are already in the headers. */
+  readonly url: URL;
+  /** With names in lower case. */
+  readonly headers: Readonly<Record<string, string>>;
+  readonly body: Uint8Array;
+  /** The request must not begin after this time on the monotonic clock (rule U8). */
+  readonly startByMs: number;
+  /** Counts from when the request is sent. */
+  readonly timeoutMs: number;
+}
+
+export type PushReply =
+  /** `body` is the start of the body. */
+  | { readonly status: number; header(name: string): string | undefined; readonly body: string }
+  /** `unsent`: the endpoint has got nothing. `unanswered`: it may have run its handler. */
+  | { readonly status: "unsent" | "unanswered"; readonly why: string };

@@ -1,0 +1,248 @@
+import type { Clock } from "../../client/clock.ts";
+import { limits } from "../../kernel/limits.ts";
+import type { DeliveryId } from "../../queue/fields.ts";
+import type { PushHealth, StoredPush } from "../../queue/push-fields.ts";
+import { type PushView, reportPush, takePush } from "../../queue/push.ts";
+import type { TakenMessage } from "../../queue/results.ts";
+import { giveBack, settle } from "../../queue/settle.ts";
+import type { Settlement } from "../../queue/types.ts";
+import { idOf, submit } from "../queues/embedded/shard-client.ts";
+import type { HostedShard } from "../queues/embedded/shard-machines.ts";
+import { randomNonce } from "../random-id.ts";
+import type { Logger } from "../running-node.ts";
+import type { Tracer } from "../telemetry/tracing/trace.ts";
+import type { Endpoints } from "./endpoints.ts";
+import { RequestBuilder, shownUrl } from "./request.ts";
+import { roomFor, type Use } from "./shares.ts";
+import { EndpointJudge, type Verdict } from "./verdicts.ts";
+
+export interface PushedShard extends HostedShard {
+  leads(): boolean;
+}
+
+/** What the pushers of one node share. */
+export interface PusherHost {
+  readonly clock: Clock;
+  readonly endpoints: Endpoints;
+  readonly tracer: Tracer | undefined;
+  readonly log: Pick<Logger, "info" | "warn">;
+  readonly use: Use;
+  readonly results: Record<Verdict["result"], number>;
+  isStopping: boolean;
+}
+
+/** The pause after a command has failed, or after a take got nothing although the replica showed a message. */
+const RETRY_MS = 50;
+/** The least time between two reports that leave the state as it is. */
+const REPORT_MS = 1_000;
+
+/**
+ * Pushes the messages of one queue to one version of its target (rule U8). It takes messages only while this node leads
+ * the shard, but finishes the requests that it has begun.
+ */
+export class Pusher {
+  readonly version: number;
+  /** When the pusher has work without a further entry or reply, on the monotonic clock. */
+  wakeAtMs: number = Number.POSITIVE_INFINITY;
+  private readonly builder: RequestBuilder;
+  private readonly judge: EndpointJudge;
+  private readonly target: string;
+  private readonly use: Use = { requests: 0, bytes: 0 };
+  private health: PushHealth;
+  private reported: PushHealth;
+  private reportAtMs = 0;
+  private takeAtMs = 0;
+  private isTaking = false;
+  private isDeferred = false;
+  /** Counts the settlements and reports whose outcome is still unknown. */
+  private commands = 0;
+  /** The messages of the open requests that began while the endpoint was not working. */
+  private readonly probes = new Set<number>();
+  private readonly acks: DeliveryId[] = [];
+  private readonly returns: DeliveryId[] = [];
+  private stopTimer: (() => void) | undefined;
+
+  constructor(
+    private readonly host: PusherHost,
+    readonly shard: PushedShard,
+    readonly queue: string,
+    { target, version, health }: StoredPush,
+  ) {
+    this.version = version;
+    this.target = shownUrl(target.url);
+    this.builder = new RequestBuilder(queue, target);
+    this.judge = new EndpointJudge(health.state, () => host.clock.random());
+    this.health = this.reported = health;
+  }
+
+  get isBusy(): boolean {
+    return this.use.requests + this.commands + this.acks.length + this.returns.length > 0;
+  }
+
+  /** Whether this node should take the queue's messages for this target. */
+  get isInCharge(): boolean {
+    return !this.host.isStopping && this.shard.leads() && this.view !== undefined;
+  }
+
+  /** Whether it can be dropped, and made again when a message arrives. */
+  get isIdle(): boolean {
+    if (this.isBusy) return false;
+    const isWaiting = this.judge.resumeAtMs > this.host.clock.monotonicMs() || this.health !== this.reported;
+    return !this.isInCharge || (this.judge.isBlank && !isWaiting && this.view?.waiting === 0);
+  }
+
+  /** Looks for work at the end of this turn, so that the replies of one turn share their entries. */
+  wake(): void {
+    if (this.isDeferred) return;
+    this.isDeferred = true;
+    this.host.clock.defer(() => {
+      this.isDeferred = false;
+      this.step();
+    });
+  }
+
+  close(): void {
+    this.stopTimer?.();
+  }
+
+  /** Undefined once the target has been replaced or removed. */
+  private get view(): PushView | undefined {
+    const view = this.shard.machine.pushView(this.queue);
+    return view?.version === this.version ? view : undefined;
+  }
+
+  private step(): void {
+    const nowMs = this.host.clock.monotonicMs();
+    const freed = this.acks.length;
+    if (freed > 0) void this.settle(this.acks.splice(0), { type: "ack" });
+    if (this.returns.length > 0) void this.settle(this.returns.splice(0), undefined);
+    const view = this.isInCharge ? this.view : undefined;
+    const wakeAtMs =
+      view === undefined ? Infinity : Math.min(this.takeIfDue(view, freed, nowMs), this.reportIfDue(nowMs));
+    if (wakeAtMs === Infinity && this.wakeAtMs === Infinity) return;
+    this.stopTimer?.();
+    this.wakeAtMs = wakeAtMs;
+    if (wakeAtMs !== Infinity) this.stopTimer = this.host.clock.after(wakeAtMs - nowMs, () => this.step());
+  }
+
+  /** @param freed the acks that have just been submitted @returns when to look again */
+  private takeIfDue(view: PushView, freed: number, nowMs: number): number {
+    // A take right behind the acks gets their slots and the next messages of their groups, and shares their commit.
+    if (this.isTaking || (view.available <= 0 && (freed === 0 || view.waiting === 0))) return Infinity;
+    const dueAtMs = Math.max(this.takeAtMs, this.judge.resumeAtMs, nowMs + view.dueAtMs - this.shard.leaseTimeMs());
+    if (dueAtMs > nowMs) return dueAtMs;
+    const isProbing = this.judge.state !== "working";
+    if (isProbing && !this.mayProbe(view)) return Infinity;
+    const max = Math.min(isProbing ? 1 : view.target.concurrency - this.use.requests, roomFor(this.use, this.host.use));
+    if (max > 0) void this.take(max, freed === 0);
+    return Infinity;
+  }
+
+  /** A probe with a message that has hung before does not hold up a probe with a new one. */
+  private mayProbe({ available }: PushView): boolean {
+    const { probes } = this;
+    // A probe waits for the settlements, so that it can choose among their messages.
+    if (this.commands > 0) return false;
+    const { tried } = this.judge;
+    return (
+      probes.size === 0 ||
+      ([...probes].every((message) => tried.includes(message)) && available > tried.length - probes.size)
+    );
+  }
+
+  private async take(max: number, expectsSome: boolean): Promise<void> {
+    const { shard, queue, version, host } = this;
+    // The delivery begins later than this, however long this process is paused before it learns of the result.
+    const startByMs = host.clock.monotonicMs() + limits.maxPushStartMs;
+    const fields = { queue, version, max, nonce: randomNonce(), tried: this.judge.tried };
+    this.isTaking = true;
+    this.count(max, 0);
+    // If the outcome is unknown, any deliveries return by themselves, without a failure.
+    const result = await submit(shard, takePush, fields).catch(() => undefined);
+    this.count(-max, 0);
+    this.isTaking = false;
+    const messages = result?.messages ?? [];
+    if (result === undefined || (expectsSome && messages.length === 0))
+      this.takeAtMs = host.clock.monotonicMs() + RETRY_MS;
+    const mayStart = !host.isStopping && this.view !== undefined && host.clock.monotonicMs() < startByMs;
+    for (const message of messages) {
+      if (mayStart) void this.send(message, startByMs);
+      else this.returns.push(message);
+    }
+    this.wake();
+  }
+
+  private async send(taken: TakenMessage, startByMs: number): Promise<void> {
+    const { host, builder, judge } = this;
+    const span = host.tracer?.startCall("queues.push");
+    const request = builder.build(idOf(this.shard, taken.message), taken, startByMs, span?.traceparent);
+    const sent = judge.begin(taken.message);
+    if (judge.state !== "working") this.probes.add(taken.message);
+    this.count(1, taken.body.length);
+    const reply = await host.endpoints.post(request);
+    this.probes.delete(taken.message);
+    this.count(-1, -taken.body.length);
+    const verdict = judge.end(sent, reply, (body) => builder.quote(body, request), host.clock.monotonicMs());
+    const { result, settlement, reason } = verdict;
+    span?.end(result === "acked" ? undefined : result);
+    host.results[result]++;
+    if (settlement === undefined) this.returns.push(taken);
+    else if (settlement.type === "ack") this.acks.push(taken);
+    else void this.settle([taken], settlement);
+    if (reason !== undefined || judge.state !== this.health.state) this.noteHealth(reason);
+    this.wake();
+  }
+
+  /** Repeats the command until it has an outcome, which is safe because a receipt settles only once. */
+  private async settle(receipts: readonly DeliveryId[], settlement: Settlement | undefined): Promise<void> {
+    const { shard, queue, host } = this;
+    const untilMs = host.clock.monotonicMs() + limits.maxRetryMs;
+    this.commands++;
+    for (;;) {
+      try {
+        if (settlement === undefined) await submit(shard, giveBack, { queue, receipts });
+        else await submit(shard, settle, { queue, receipts, settlement });
+        break;
+      } catch {
+        if (host.isStopping || host.clock.monotonicMs() > untilMs) break;
+        await new Promise<void>((resolve) => host.clock.after(RETRY_MS, resolve));
+      }
+    }
+    this.commands--;
+    this.wake();
+  }
+
+  private noteHealth(reason: string | undefined): void {
+    const { queue, target, health, host } = this;
+    const { state } = this.judge;
+    const atMs = Math.floor(host.clock.wallMs());
+    const hasTurned = (state === "working") !== (health.state === "working");
+    const failure = reason === undefined ? health.failure : { atMs, reason };
+    this.health = { state, sinceMs: hasTurned ? atMs : health.sinceMs, failure };
+    if (host.isStopping || state === health.state) return;
+    if (state === "down") host.log.warn({ queue, target, reason }, "the endpoint of a push is down; its messages wait");
+    else if (health.state === "down") host.log.info({ queue, target }, "the endpoint of a push answers again");
+  }
+
+  /** @returns when to look again */
+  private reportIfDue(nowMs: number): number {
+    const { shard, queue, version, health, reported } = this;
+    if (health === reported) return Infinity;
+    if (health.state === reported.state && nowMs < this.reportAtMs) return this.reportAtMs;
+    this.reported = health;
+    this.reportAtMs = nowMs + REPORT_MS;
+    submit(shard, reportPush, { queue, version, health }).catch(() => {
+      // A copy counts as not reported yet.
+      this.health = { ...this.health };
+      this.wake();
+    });
+    return Infinity;
+  }
+
+  private count(requests: number, bytes: number): void {
+    for (const use of [this.use, this.host.use]) {
+      use.requests += requests;
+      use.bytes += bytes;
+    }
+  }
+}

@@ -1,0 +1,55 @@
+import { onAbort } from "../client/abort.ts";
+import { messageOf } from "../client/errors.ts";
+import type { Endpoints, PushReply, PushRequest } from "../server/push/endpoints.ts";
+import type { MemoryClock } from "./memory-clock.ts";
+import type { RunningHandlers } from "./running-handlers.ts";
+
+/** Answers the requests of the in-memory cluster's pushes. */
+export type PushFetch = (request: Request) => Response | Promise<Response>;
+
+const NO_FETCH =
+  "The in-memory cluster pushes to a function: create it with memoryCluster({ fetch: (request) => app.fetch(request) }).";
+
+/** A function that throws stands for an endpoint that cannot be reached. */
+export function memoryEndpoints(
+  fetch: PushFetch | undefined,
+  clock: MemoryClock,
+  handlers: RunningHandlers,
+): Endpoints {
+  const closing = new AbortController();
+  const exchange = async ({ url, headers, body }: PushRequest, signal: AbortSignal): Promise<PushReply> => {
+    try {
+      const response = await (fetch as PushFetch)(
+        new Request(url, { method: "POST", headers, body: body.slice(), signal }),
+      );
+      const header = (name: string): string | undefined => response.headers.get(name) ?? undefined;
+      return { status: response.status, header, body: response.ok ? "" : await response.text() };
+    } catch (error) {
+      return {
+        status: "unsent",
+        why: `The endpoint cannot be reached (${messageOf(error).slice(0, 200).toWellFormed()}).`,
+      };
+    }
+  };
+  return {
+    refusalOf: async () => (fetch === undefined ? NO_FETCH : undefined),
+    async post(request) {
+      const { promise, resolve } = Promise.withResolvers<PushReply>();
+      const connection = new AbortController();
+      const cut = (): void => {
+        resolve({ status: "unanswered", why: `The endpoint did not answer within ${request.timeoutMs} ms.` });
+        connection.abort();
+      };
+      const cleanUps = [
+        handlers.begin(request.queue),
+        clock.after(request.timeoutMs, cut),
+        onAbort(closing.signal, cut),
+      ];
+      void exchange(request, connection.signal).then(resolve);
+      const reply = await promise;
+      for (const cleanUp of cleanUps) cleanUp();
+      return reply;
+    },
+    close: () => closing.abort(),
+  };
+}

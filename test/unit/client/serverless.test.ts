@@ -1,0 +1,118 @@
+import { describe, expect, test } from "bun:test";
+import { type Context, Hono } from "hono";
+import { cached, rateLimit, withLock } from "../../../src/client/hono.ts";
+import { type Cluster, MufakatError } from "../../../src/client/index.ts";
+import { memoryCluster } from "../../../src/testing/index.ts";
+import { scripted } from "../../support/client/scripted-nodes.ts";
+
+describe("drain", () => {
+  test.each([1, 7])("handles what is or becomes ready, and leaves the rest (concurrency %d)", async (concurrency) => {
+    await using cluster = memoryCluster();
+    const queue = cluster.queue<number>("q");
+    expect(await queue.drain(() => {})).toEqual({ completed: 0, isEmpty: true });
+    await queue.configure({ backoffMs: 0 });
+    await queue.publishBatch(Array.from({ length: 30 }, (_, data) => ({ data, group: `g${data % 2}` })));
+    await queue.publish(-1, { delayMs: 3_600_000 });
+    const handler = (data: number, { attempt }: { attempt: number }) => {
+      if (data % 10 === 9 && attempt === 1) throw new Error("once");
+    };
+    expect(await queue.drain(handler, { concurrency, onError() {} })).toEqual({ completed: 30, isEmpty: true });
+    expect(await queue.stats()).toMatchObject({ ready: 0, inFlight: 0, delayed: 1, receivers: 0 });
+    expect(await queue.workers()).toEqual([]);
+  });
+
+  test("ends in time, and returns the running message without a failure", async () => {
+    await using cluster = memoryCluster();
+    const queue = cluster.queue("q");
+    await queue.publishBatch([{ data: 1 }, { data: 2 }]);
+    const hang = (_: unknown, { signal }: { signal: AbortSignal }) =>
+      new Promise((end) => signal.addEventListener("abort", end));
+    const drained = queue.drain(hang, { timeoutMs: 60_000, handlerTimeoutMs: 600_000, onError() {} });
+    await cluster.advance(61_000);
+    expect(await drained).toEqual({ completed: 0, isEmpty: false });
+    expect(await queue.stats()).toMatchObject({ ready: 2, nacked: 0, timedOut: 0 });
+  });
+
+  test("fails a message that takes longer than any call lasts, so that it blocks no others", async () => {
+    await using cluster = memoryCluster();
+    const queue = cluster.queue("q");
+    await queue.configure({ maxDeliveries: 1 });
+    await queue.publish(1);
+    const drained = queue.drain(() => new Promise(() => {}), { timeoutMs: 60_000, onError() {} });
+    await cluster.advance(61_000);
+    await drained;
+    expect((await queue.stats()).dead).toBe(1);
+  });
+
+  test("throws if the cluster is down", async () => {
+    const { cluster, end } = scripted({ a: "down", b: "down", c: "down" });
+    const drained = cluster.queue("q").drain(() => {}, { timeoutMs: 1_000, onError() {} });
+    expect(await end(drained.catch((error: unknown) => error))).toMatchObject({ code: "no_connection" });
+  });
+});
+
+test("a rate limit refills evenly, counts each key and cost, and can be reset", async () => {
+  await using cluster = memoryCluster();
+  const limit = cluster.rateLimit("api", { limit: 4, windowMs: 4_000_000 });
+  expect(await limit.take("a", { cost: 4 })).toEqual({
+    allowed: true,
+    remaining: 0,
+    retryAfterMs: 0,
+    resetMs: 4_000_000,
+  });
+  const { allowed, retryAfterMs } = await limit.take("a");
+  expect([allowed, Math.round(retryAfterMs / 1e5), (await limit.take("b")).remaining]).toEqual([false, 10, 3]);
+  await cluster.advance(retryAfterMs);
+  expect([(await limit.take("a")).allowed, (await limit.take("a")).allowed]).toEqual([true, false]);
+  await limit.reset("a");
+  expect((await limit.take("a", { cost: 0 })).remaining).toBe(4);
+  expect(await limit.take("a", { cost: 5 }).catch(String)).toContain("must not exceed");
+});
+
+describe("the middleware rateLimit", () => {
+  const key = (c: Context) => c.req.query("user") as string;
+  const appOf = (cluster: Cluster, options: object = {}) =>
+    new Hono()
+      .use(rateLimit(cluster, { limit: 1, windowMs: 60_000, key, ...options }))
+      .get("/", () => new Response("own"))
+      .onError((_, c) => c.text("", 500));
+
+  test("answers 429, and no odd key gets past it", async () => {
+    await using cluster = memoryCluster();
+    const app = appOf(cluster);
+    for (const user of ["a", "", "x".repeat(5_000)]) {
+      const replies = [await app.request(`/?user=${user}`), await app.request(`/?user=${user}`)];
+      expect(
+        replies.map(({ status, headers }) => [status, headers.get("retry-after"), headers.get("ratelimit-policy")]),
+      ).toEqual([
+        [200, null, '"http";q=1;w=60'],
+        [429, "60", '"http";q=1;w=60'],
+      ]);
+    }
+    expect((await app.request("/")).status).toBe(500);
+  });
+
+  test.each([
+    [true, 200, 5],
+    [false, 503, 8],
+  ])("with failOpen %p, an outage gives %d", async (failOpen, status, takes) => {
+    const errors: unknown[] = [];
+    const take = () => Promise.reject(new MufakatError("no_connection", "down", { retryable: true }));
+    const app = appOf({ rateLimit: () => ({ take }) } as never, {
+      failOpen,
+      onError: (error: unknown) => errors.push(error),
+    });
+    for (let count = 0; count < 8; count++) expect((await app.request("/?user=a")).status).toBe(status);
+    expect(errors).toHaveLength(takes);
+  });
+});
+
+test("waitUntil covers a release in the background, and a cached response", async () => {
+  await using cluster = memoryCluster();
+  const app = new Hono()
+    .use(withLock(cluster, "l", { backgroundRelease: true }), cached(cluster, { ttlMs: 1_000 }))
+    .get("/", (c) => c.text(""));
+  const kept: Promise<unknown>[] = [];
+  await app.request("/", {}, {}, { waitUntil: (work: Promise<unknown>) => kept.push(work) } as never);
+  expect(await Promise.all(kept)).toEqual([true, undefined]);
+});

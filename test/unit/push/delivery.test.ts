@@ -1,0 +1,256 @@
+/** Rule U8, from the client through the in-memory cluster to `pushed`. */
+import { afterEach, describe, expect, test } from "bun:test";
+import { Hono } from "hono";
+import { Webhook } from "standardwebhooks";
+import { pushed } from "../../../src/client/hono.ts";
+import { DeadLetterError, handlePush, type PushOptions, RetryLaterError } from "../../../src/client/index.ts";
+import { EndpointJudge } from "../../../src/server/push/verdicts.ts";
+import { memoryCluster } from "../../../src/testing/index.ts";
+
+const secret = `whsec_${btoa("the first secret of this test!!!")}`;
+const other = `whsec_${btoa("the second secret of a test")}`;
+const url = "https://shop.example/hook";
+const HOUR_MS = 3_600_000;
+const closers: (() => Promise<void>)[] = [];
+afterEach(() => Promise.all(closers.splice(0).map((close) => close())));
+
+type Answer = (data: unknown, request: Request) => number | Response | Promise<number | Response>;
+
+async function site(answer: Answer, options: Partial<PushOptions> = {}) {
+  const seen: unknown[] = [];
+  const cluster = memoryCluster({
+    async fetch(request) {
+      const data: unknown = await request.clone().json();
+      seen.push(data);
+      const reply = await answer(data, request);
+      return typeof reply === "number" ? new Response(null, { status: reply }) : reply;
+    },
+  });
+  closers.push(() => cluster.close());
+  const queue = cluster.queue("q");
+  await queue.configure({ maxDeliveries: 2, backoffMs: 1_000 });
+  await queue.push({ url, secret, ...options });
+  const publish = async (...all: unknown[]) => {
+    await queue.publishBatch(all.map((data) => ({ data })));
+    await cluster.advance(0);
+  };
+  const reasons = async () => (await Array.fromAsync(queue.deadLetters())).map(({ reason }) => reason);
+  return { cluster, queue, seen, publish, reasons };
+}
+
+const never = () => new Promise<never>(() => {});
+const refused = (): never => {
+  throw new Error("refused");
+};
+
+test("the official verifier accepts both secrets of a rotation, and the id stays the same", async () => {
+  const ids: unknown[] = [];
+  const answer: Answer = async (data, request) => {
+    const body = await request.text();
+    for (const each of [secret, other]) expect(new Webhook(each).verify(body, request.headers.toJSON())).toEqual(data);
+    return ids.push(request.headers.get("webhook-id")) === 1 ? 500 : 200;
+  };
+  const { cluster, queue } = await site(answer, { previousSecret: other });
+  const { id } = await queue.publish({ tea: "téh" });
+  await cluster.advance(HOUR_MS);
+  expect(ids).toEqual([id, id]);
+  expect(await queue.stats()).toMatchObject({ acked: 1, nacked: 1 });
+});
+
+test("setting it again changes nothing, and each change replaces the headers", async () => {
+  const keys: unknown[] = [];
+  const options = { url, secret, headers: { "X-Key": "k1" } };
+  const { queue, publish } = await site((_, { headers }) => (keys.push(headers.get("x-key")), 200), options);
+  expect(await queue.push(options)).toBe(false);
+  await publish(1);
+  expect(await queue.push({ url, secret })).toBe(true);
+  await publish(2);
+  expect([await queue.stopPush(), await queue.stopPush(), await queue.pushStatus()]).toEqual([true, false, undefined]);
+  await publish(3);
+  expect(keys).toEqual(["k1", null]);
+});
+
+test("concurrency holds, also across a change of the target", async () => {
+  const { queue, seen, publish } = await site(never, { concurrency: 3 });
+  await publish(1, 2, 3, 4, 5, 6);
+  await queue.push({ url: `${url}2`, secret, concurrency: 4 });
+  await publish(7);
+  expect(seen).toEqual([1, 2, 3, 4]);
+  expect((await queue.pushStatus())?.inFlight).toBe(4);
+});
+
+test("delays, groups, rate limits, pauses and schedules apply", async () => {
+  const { cluster, queue, seen } = await site((data) => (data === "a1" && seen.length === 1 ? 500 : 200));
+  await queue.publishBatch(["a1", "a2"].map((data) => ({ data, group: "a" })));
+  await queue.publish("late", { delayMs: 60_000 });
+  await cluster.advance(59_000);
+  expect(seen.splice(1)).toEqual(["a1", "a2"]);
+  await cluster.advance(2_000);
+  expect(seen.splice(1)).toEqual(["late"]);
+  await queue.pause();
+  await queue.configure({ rateLimit: 2, rateIntervalMs: 10_000 });
+  await queue.publishBatch([1, 2, 3, 4, 5].map((data) => ({ data })));
+  await cluster.advance(HOUR_MS);
+  expect(seen).toHaveLength(1);
+  await queue.resume();
+  await cluster.advance(15_000);
+  expect(seen.splice(1)).toEqual([1, 2, 3, 4]);
+  await queue.schedule("hourly", { everyMs: HOUR_MS, data: "tick" });
+  await cluster.advance(2 * HOUR_MS);
+  expect(seen.splice(1)).toEqual([5, "tick", "tick"]);
+});
+
+test.each([
+  ["cannot be reached", refused, "down"],
+  ["answers 502", () => 502, "down"],
+  ["answers 530", () => 530, "down"],
+  ["answers 503", () => 503, "throttled"],
+])("an endpoint that %s for an hour makes no dead letter", async (_, fail, state) => {
+  let isUp = false;
+  const { cluster, queue, seen, publish } = await site(() => (isUp ? 200 : fail()));
+  await queue.configure({ maxDeliveries: 1 });
+  await publish(...Array.from({ length: 30 }, (_, number) => number));
+  await cluster.advance(HOUR_MS);
+  expect(await queue.pushStatus()).toMatchObject({ state, lastFailure: { reason: expect.any(String) } });
+  expect(seen.length).toBeLessThan(350);
+  isUp = true;
+  await cluster.advance(15_000);
+  expect(await queue.stats()).toMatchObject({ acked: 30, dead: 0, nacked: 0 });
+  expect((await queue.pushStatus())?.state).toBe("working");
+});
+
+test.each([1, 10])("messages that never get an answer block no others (concurrency %d)", async (concurrency) => {
+  const { cluster, queue, publish } = await site((data) => (data === "bad" ? 504 : 200), { concurrency });
+  await publish("bad", "bad", "bad");
+  await cluster.advance(600_000);
+  expect(await queue.stats()).toMatchObject({ dead: 0, nacked: 0 });
+  for (let round = 0; round < 5; round++) {
+    await publish(1, 2);
+    await cluster.advance(60_000);
+  }
+  expect(await queue.stats()).toMatchObject({ acked: 10, dead: 3 });
+});
+
+test("slow requests that end during an outage blame no other message", () => {
+  const judge = new EndpointJudge("working", () => 0);
+  const reply = (status: number) => ({ status, header: () => undefined, body: "" });
+  for (const slow of [1, 2, 3, 4, 5].map((message) => judge.begin(message))) {
+    expect(judge.end(judge.begin(6), reply(502), String, 0).settlement).toBeUndefined();
+    judge.end(slow, reply(200), String, 0);
+  }
+});
+
+test("a probe that hangs does not hold up a new message", async () => {
+  const { cluster, queue, publish } = await site((data) => (data === "bad" ? never() : 200), { timeoutMs: HOUR_MS });
+  await publish("bad");
+  await cluster.advance(HOUR_MS + 60_000);
+  await publish(1);
+  expect((await queue.stats()).acked).toBe(1);
+});
+
+test("a request that is too late returns its message", async () => {
+  const { cluster, queue, seen, publish } = await site(() => (seen.length === 1 ? never() : 200), { timeoutMs: 5_000 });
+  await publish(1);
+  await cluster.advance(6_000);
+  expect(await queue.stats()).toMatchObject({ acked: 1, nacked: 0, returned: 1 });
+});
+
+test.each([
+  ["120", 120_000],
+  ["Tue, 01 Jan 2030 00:02:00 GMT", 120_000],
+  ["99999999", 600_000],
+])("the push waits for Retry-After: %s", async (value, waitMs) => {
+  const headers = { "Retry-After": value, Date: "Tue, 01 Jan 2030 00:00:00 GMT" };
+  const { cluster, seen, publish } = await site(() =>
+    seen.length > 1 ? 200 : new Response(null, { status: 429, headers }),
+  );
+  await publish(1);
+  await publish(2);
+  await cluster.advance(waitMs - 5_000);
+  expect(seen).toEqual([1]);
+  await cluster.advance(6_000);
+  expect(seen).toEqual([1, 2, 1]);
+});
+
+test("a redirect fails, and no reason or status shows a secret", async () => {
+  const echo: Answer = (data, request) =>
+    data === "moved"
+      ? Response.redirect("https://elsewhere.example/", 307)
+      : new Response(
+          `${"-".repeat(data as number)}${JSON.stringify([request.url, request.headers.get("authorization"), request.headers.get("x-key"), secret])}`,
+          { status: 400 },
+        );
+  const options = {
+    url: "https://ani:hunter22@shop.example/hook?token=sesame%2Fopen",
+    headers: { "X-Key": 'key"4711abcd' },
+  };
+  const { cluster, queue, publish, reasons } = await site(echo, options);
+  await publish("moved", ...Array.from({ length: 40 }, (_, at) => 8 * at));
+  await cluster.advance(HOUR_MS);
+  const shown = JSON.stringify([await reasons(), await queue.pushStatus()]);
+  expect(shown).toContain("307: redirects are not followed");
+  expect(shown).toContain("https://shop.example/hook?[hidden]");
+  for (const part of ["hunt", "ses", "4711", btoa("ani:hunter22").slice(0, 3), secret.slice(6, 10)])
+    expect(shown).not.toContain(part);
+});
+
+test("deleting the queue removes its push", async () => {
+  const { cluster, queue } = await site(() => 200);
+  await cluster.call("queues.delete", { queue: "q" });
+  expect(await queue.pushStatus()).toBeUndefined();
+});
+
+test.each([
+  [{ url: "shop.example" }, "url"],
+  [{ url: "file:///etc/passwd" }, "url"],
+  [{ secret: undefined }, "secret"],
+  [{ secret: "hunter22" }, "secret"],
+  [{ headers: { a: "hunter22\r\nb: c" } }, "printable"],
+  [{ headers: { Host: "a" } }, "set by the cluster"],
+  [{ concurrency: 0 }, "concurrency"],
+])("%j is refused without being quoted", async (options, word) => {
+  const message = await site(() => 200, options).then(String, String);
+  expect(message).toContain(word);
+  expect(message).not.toContain("hunter22");
+});
+
+describe("pushed", () => {
+  test("gives the job, and passes on the errors that steer a retry", async () => {
+    const jobs: unknown[] = [];
+    const handler = pushed({ secret: other, previousSecret: secret, onError() {} }, (_, job) => {
+      jobs.push({ ...job });
+      throw job.failures === 0 ? new RetryLaterError("busy", { delayMs: HOUR_MS }) : new DeadLetterError("no address");
+    });
+    // Earlier middleware may have read the body.
+    const app = new Hono().use(async (c, next) => (await c.req.json(), next())).post("/hook", handler);
+    const { cluster, queue, reasons } = await site((_, request) => app.fetch(request));
+    await queue.configure({ maxDeliveries: 9 });
+    const { id } = await queue.publish("a", { group: "ä +\n", priority: 3 });
+    await cluster.advance(HOUR_MS - 5_000);
+    expect(jobs).toMatchObject([{ id, queue: "q", group: "ä +\n", priority: 3, attempt: 1, raw: '"a"' }]);
+    await cluster.advance(6_000);
+    expect(await reasons()).toEqual(["The endpoint answered 500: no address"]);
+  });
+
+  test("refuses what the secret has not signed, and runs no handler", async () => {
+    const handled: unknown[] = [];
+    const status = async (signer: string, body: string, ageMs = 0, signed = body) => {
+      const date = new Date(Date.now() - ageMs);
+      const headers = {
+        "webhook-id": "m",
+        "webhook-timestamp": String(Math.floor(date.getTime() / 1000)),
+        "webhook-signature": new Webhook(signer).sign("m", date, signed),
+      };
+      return (
+        await handlePush(new Request(url, { method: "POST", headers, body }), { secret }, (data) => handled.push(data))
+      ).status;
+    };
+    expect(await status(secret, "1")).toBe(204);
+    expect([await status(other, "2"), await status(secret, "3", 0, "4"), await status(secret, "5", 400_000)]).toEqual([
+      401, 401, 401,
+    ]);
+    expect(await status(secret, " ".repeat(3_000_000), 0, "")).toBe(413);
+    expect(handled).toEqual([1]);
+    expect(() => pushed({ secret: undefined }, () => {})).toThrow("secret is missing");
+  });
+});

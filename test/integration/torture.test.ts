@@ -17,11 +17,12 @@ const LIMIT_MS = 1_200_000;
 type Chosen = Pick<TortureOptions, "minutes" | "network" | "faults" | "seed">;
 
 /** How often each operation must succeed. `observation` is a read that waits for a change, and `job` a completion. */
-type Counts = Partial<Record<OperationName | "observation" | "job" | "near hit", number>>;
+type Counts = Partial<Record<OperationName | "observation" | "job" | "push" | "near hit", number>>;
 
 function lacking(records: readonly HistoryRecord[], wanted: Counts): string[] {
   const succeeded = records.flatMap((record): string[] => {
     if (record.type === "job" && record.event === "completed") return ["job"];
+    if (record.type === "push" && record.event === "request") return ["push"];
     if (record.type !== "operation" || record.outcome !== "ok") return [];
     if (record.node === NEAR) return ["near hit"];
     return record.input["wait"] === undefined ? [record.operation] : [record.operation, "observation"];
@@ -61,6 +62,16 @@ test(
     const faults = ["kill", "pause", "partition", "restart-all", "transfer"] as const;
     const wanted = { "queues.publish": 50, "queues.receiveBatch": 50, "queues.ack": 100, "queues.nack": 10, job: 100 };
     await survive({ minutes: 0.25, network: "proxy", faults, seed: 3, load: ["queues", "jobs"] }, wanted);
+  },
+  LIMIT_MS,
+);
+
+// Rule U8.
+test(
+  "a push under faults loses no message, and keeps its concurrency and its groups",
+  async () => {
+    const faults = ["kill", "pause", "partition", "transfer"] as const;
+    await survive({ minutes: 0.2, network: "proxy", faults, seed: 7, load: ["push"] }, { push: 200 });
   },
   LIMIT_MS,
 );

@@ -37,6 +37,12 @@ function gapsOf(records: readonly HistoryRecord[], load: Load): Gap[] {
     const adds = records.flatMap((record) => (record.type === "job" && record.event === "added" ? [record] : []));
     return [...Map.groupBy(adds, ({ queue }) => queue).values()].flatMap(between);
   }
+  if (load === "push") {
+    const requests = records.flatMap((record) =>
+      record.type === "push" && record.event === "request" ? [record] : [],
+    );
+    return [...Map.groupBy(requests, ({ queue }) => queue).values()].flatMap(between);
+  }
   const changes = records.flatMap((record) => {
     const isChange = record.type === "operation" && record.outcome === "ok" && !reading.test(record.operation);
     return isChange && loadOf(record.operation) === load ? [record] : [];

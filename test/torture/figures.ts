@@ -28,6 +28,7 @@ export interface Figures {
   readonly grants: number;
   readonly deliveries: number;
   readonly jobs: number;
+  readonly pushes: number;
   /** The confirmed items of the pipelines. */
   readonly items: number;
   /** Reads that a near cache has answered. */
@@ -57,6 +58,7 @@ export function figuresOf(records: readonly HistoryRecord[], violations: readonl
     grants: operations.filter(({ operation, outcome }) => operation.includes(".acquire") && outcome === "ok").length,
     deliveries: operations.reduce((sum, operation) => sum + receiptsOf(operation).length, 0),
     jobs: records.filter((record) => record.type === "job" && record.event === "kept").length,
+    pushes: records.filter((record) => record.type === "push" && record.event === "request").length,
     items: operations
       .filter(({ operation, outcome }) => operation === "items.put" && outcome === "ok")
       .flatMap(({ input }) => input["items"]).length,

@@ -95,6 +95,23 @@ export interface JobRecord {
   readonly to_us: number;
 }
 
+/** A confirmed publish to a queue with a push, or a request as its endpoint saw it. */
+export interface PushRecord {
+  readonly type: "push";
+  readonly n: number;
+  readonly event: "published" | "request";
+  readonly queue: string;
+  readonly group: string | undefined;
+  /** Names the message within its queue, and rises with each publish. */
+  readonly number: number;
+  /** For a request: the endpoint's answer, and the push's limits. */
+  readonly status?: number;
+  readonly concurrency?: number;
+  readonly timeout_us?: number;
+  readonly from_us: number;
+  readonly to_us: number;
+}
+
 /** Every item of the pipelines that the cluster has, after a restore or at the end. No client runs meanwhile. */
 export interface CensusRecord {
   readonly type: "census";
@@ -221,6 +238,7 @@ export interface EndRecord {
 export type HistoryRecord =
   | OperationRecord
   | JobRecord
+  | PushRecord
   | CensusRecord
   | FaultRecord
   | ViewRecord

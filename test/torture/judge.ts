@@ -16,6 +16,7 @@ import { checkDelays, checkVisibility } from "./checks/messages/times.ts";
 import { checkMultiLocks, checkNeedlessDeadlocks } from "./checks/multi-locks.ts";
 import { checkPermitLimits, checkPermitReads, checkPermitSums } from "./checks/permits.ts";
 import { checkPermitsAreKept, checkPermitReleases, checkSlots } from "./checks/permit-leases.ts";
+import { checkPushConcurrency, checkPushGroups, checkPushLoss } from "./checks/pushes.ts";
 import { checkFifo, checkPermitFifo } from "./checks/queues.ts";
 import { checkReadHolds, checkReadOrder } from "./checks/reads.ts";
 import { checkOneGrant, checkRetries } from "./checks/retries.ts";
@@ -75,6 +76,9 @@ const checks: readonly Check[] = [
   checkJobLoss,
   checkJobCompletions,
   checkParents,
+  checkPushLoss,
+  checkPushConcurrency,
+  checkPushGroups,
   checkItems,
   checkCachedValues,
   checkLeaders,

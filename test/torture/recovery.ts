@@ -7,6 +7,7 @@ import type { Fields, History, RecoveryRecord, ReplicaRecord } from "./history.t
 import type { Members } from "./members.ts";
 import { showCache } from "./workload/cached-values.ts";
 import type { JobApplications } from "./workload/jobs.ts";
+import type { PushApplication } from "./workload/pushes.ts";
 import { drain, showQueues } from "./workload/messages/ends.ts";
 import { circling, locks, messageQueues, residue, resources, semaphores, sentinel } from "./workload/names.ts";
 import type { Pipelines } from "./workload/pipelines/pipelines.ts";
@@ -83,6 +84,10 @@ export class Recovery {
   async jobsAreDone(jobs: JobApplications): Promise<void> {
     await this.demand("every job finishes", () => jobs.drain(DEADLINE_MS));
     await this.demand("the completed jobs can be listed", () => jobs.show());
+  }
+
+  async pushesAreDone(push: PushApplication): Promise<void> {
+    await this.demand("every message is pushed", () => push.drain(DEADLINE_MS));
   }
 
   /** Lets the pipelines finish their work, then records the items that the cluster still has. */

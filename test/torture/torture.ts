@@ -36,6 +36,7 @@ import { setQueues } from "./workload/messages/ends.ts";
 import { residue } from "./workload/names.ts";
 import { NearReaders } from "./workload/near-readers.ts";
 import { Pipelines } from "./workload/pipelines/pipelines.ts";
+import { PushApplication } from "./workload/pushes.ts";
 import { Sentinels } from "./workload/sentinels.ts";
 import { createSqsQueues, drainSqs } from "./workload/sqs/scenarios.ts";
 
@@ -255,6 +256,9 @@ class Run {
           prng: new Prng(options.seed),
         })
       : undefined;
+    // Nodes in namespaces cannot reach the endpoint, which listens on loopback.
+    const isPushing = options.load.includes("push") && options.network === "proxy";
+    await using push = isPushing ? await new PushApplication(urls, history, new Prng(options.seed)).start() : undefined;
     supervisor.begin("the phase of faults", options.minutes * 60_000 + OVERTIME_MS + STEP_MS);
     {
       await using _readers = options.load.includes("cache")
@@ -275,6 +279,7 @@ class Run {
     if (options.load.includes("sqs"))
       await drainSqs(client("sqs-drain"), history.records, AbortSignal.timeout(CLIENTS_END_MS));
     if (jobs !== undefined) await recovery.jobsAreDone(jobs);
+    if (push !== undefined) await recovery.pushesAreDone(push);
     if (pipelines !== undefined) await recovery.pipelinesAreDrained(pipelines);
     if (options.load.includes("cache")) await recovery.cachesAgree(client("cache"));
     await recovery.nothingIsLeft();

@@ -18,7 +18,7 @@ import { sessions } from "./sessions.ts";
 import { sqsConsumers, sqsSenders } from "./sqs/scenarios.ts";
 
 /** The subsystems that clients can exercise. */
-export const loads = ["locks", "queues", "jobs", "cache", "sqs", "pipelines"] as const;
+export const loads = ["locks", "queues", "jobs", "cache", "sqs", "pipelines", "push"] as const;
 export type Load = (typeof loads)[number];
 
 const kinds: Readonly<Record<Load, readonly WorkloadKind[]>> = {
@@ -33,6 +33,8 @@ const kinds: Readonly<Record<Load, readonly WorkloadKind[]>> = {
   sqs: [sqsSenders, sqsConsumers],
   // These have their own clients, which a restore replaces: see pipelines/pipelines.ts.
   pipelines: [],
+  // See pushes.ts.
+  push: [],
 };
 
 /** The scenarios of these loads, each repeated by its weight. */

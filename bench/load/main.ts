@@ -1,4 +1,4 @@
-import { compare, jobs } from "./commands/compare.ts";
+import { compare, jobs, serverless } from "./commands/compare.ts";
 import { USAGE, UsageError } from "./commands/options.ts";
 import { sizing } from "./commands/sizing.ts";
 import { versions } from "./commands/versions.ts";
@@ -6,6 +6,7 @@ import { versions } from "./commands/versions.ts";
 const COMMANDS = new Map([
   ["compare", compare],
   ["jobs", jobs],
+  ["serverless", serverless],
   ["versions", versions],
   ["sizing", sizing],
 ]);

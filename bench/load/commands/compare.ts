@@ -43,6 +43,12 @@ export async function jobs(flags: readonly string[]): Promise<void> {
   if (comparison !== undefined) publish("jobs", "job-benchmarks", comparison, comparisonText(comparison));
 }
 
+/** Measures push and rate limits, for their separate table. */
+export async function serverless(flags: readonly string[]): Promise<void> {
+  const comparison = await measure(flags, ["push", "push-latency", "rate-limit", "idle-push"]);
+  if (comparison !== undefined) publish("serverless", "serverless-benchmarks", comparison, comparisonText(comparison));
+}
+
 function publish(command: string, page: string, comparison: Comparison, text: string): void {
   writeJson(`${import.meta.dir}/../../results/${command}.json`, comparison);
   writeMeasured(`reference/${page}.md`, command, text);

@@ -5,6 +5,7 @@ export const USAGE = `npm run bench:load -- COMMAND [FLAGS]
 
   compare [--write]            mufakat beside etcd, Redis, BullMQ and NATS
   jobs [--write]               BullMQ's Queue and Worker on mufakat, Redis and PostgreSQL
+  serverless [--write]         push and rate limits, beside BullMQ and rate-limiter-flexible
   versions --before CHECKOUT   this checkout beside another one; build both first
   sizing [--write]             memory, disk and restart time of a node
 

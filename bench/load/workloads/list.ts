@@ -1,24 +1,27 @@
 import type { Workload } from "../rounds/workload.ts";
 import { cacheWorkloads } from "./cache/workloads.ts";
 import { failoverWorkloads } from "./failover/workloads.ts";
-import { idleWorkloads } from "./idle.ts";
+import { idlePushWorkload, idleWorkloads } from "./idle.ts";
 import { jobWorkloads } from "./jobs.ts";
 import { ledgerWorkloads } from "./ledger.ts";
 import { lockWorkloads } from "./locks.ts";
 import { messageWorkloads, redisStoreWorkloads, sqsWorkloads } from "./messages/workloads.ts";
 import { mixedWorkloads } from "./mixed/crowd.ts";
 import { nodeWorkloads } from "./on-node.ts";
+import { serverlessWorkloads } from "./serverless.ts";
 
 /** The workloads of a group share their servers, which stop before the next group starts. */
 const GROUPS: readonly (readonly Workload[])[] = [
   lockWorkloads,
   [...messageWorkloads, ...sqsWorkloads],
   jobWorkloads,
+  serverlessWorkloads,
   nodeWorkloads,
   redisStoreWorkloads,
   [...cacheWorkloads, ...mixedWorkloads],
   ledgerWorkloads,
   idleWorkloads,
+  [idlePushWorkload],
   failoverWorkloads,
 ];
 

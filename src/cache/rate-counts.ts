@@ -64,21 +64,22 @@ export class RateCounts {
     return this.byId.size;
   }
 
-  /** A refused cost is not counted. A cost of 0 only reads. */
+  /** A refused cost is not counted. A cost of 0 only tells whether a cost of 1 would be allowed. */
   take(rate: RateKey, cost: number, nowMs: number): RateDecision {
     const { limit, windowMs } = rate;
     assert(cost <= limit, "a cost above the limit could never be allowed");
     const id = idOf(rate);
     const known = this.byId.get(id);
     const before = known === undefined ? 0 : Math.max(0, known.used - ((nowMs - known.atMs) * limit) / windowMs);
-    const isAllowed = before + cost <= limit + EPSILON;
+    const excess = before + Math.max(cost, 1) - limit;
+    const isAllowed = excess <= EPSILON;
     const used = isAllowed ? before + cost : before;
     const leakMs = (used * windowMs) / limit;
     if (known !== undefined || used > 0) this.store(known ?? new Count(id), used, nowMs, nowMs + leakMs);
     return {
       isAllowed,
       remaining: Math.max(0, Math.floor(limit - used + EPSILON)),
-      retryAfterMs: isAllowed ? 0 : Math.ceil(((used + cost - limit) * windowMs) / limit),
+      retryAfterMs: isAllowed ? 0 : Math.ceil((excess * windowMs) / limit),
       resetMs: Math.ceil(leakMs),
     };
   }

@@ -338,7 +338,9 @@ export class Caller {
 /** Returns a copy, because the attempts of a broken link share one error. */
 function naming(error: MufakatError, name: OperationName, input: Fields, { queue }: InnerOptions): MufakatError {
   const locks = Array.isArray(input["locks"]) ? input["locks"].map((lock?: Fields) => lock?.["name"]).join() : queue;
-  const subject = SUBJECTS.map((field) => input[field]).find((value) => value !== undefined) ?? locks;
+  // The key of a rate limit may be a person's address or API key.
+  const fields = name.startsWith("rateLimits.") ? ["name"] : SUBJECTS;
+  const subject = fields.map((field) => input[field]).find((value) => value !== undefined) ?? locks;
   const shown = typeof subject === "string" ? ` ${JSON.stringify(subject.slice(0, limits.maxShownName))}` : "";
   return new MufakatError(error.code, `${error.message} (${name}${shown})`, error);
 }

@@ -12,7 +12,7 @@ export interface RateLimitOptions {
 }
 
 export interface TakeOptions extends RequestOptions {
-  /** An integer up to the limit. 0 only reads the count. Defaults to 1. */
+  /** An integer up to the limit. 0 counts nothing, and tells whether 1 would be allowed. Defaults to 1. */
   readonly cost?: number | undefined;
 }
 

@@ -360,6 +360,8 @@ export const limits = {
   maxRateLimitWindowMs: 366 * 86_400_000,
   /** The counts of rate limits on one node, in bytes. A count with a short key takes about 250. */
   maxRateLimitBytes: 32 * 1024 * 1024,
+  /** The counts that a middleware keeps while the cluster cannot decide, in bytes. */
+  maxOwnRateLimitBytes: 2 * 1024 * 1024,
   /** How long a node waits for the decision of a key's home, in ms. */
   maxRateLimitWaitMs: 2_000,
 

@@ -112,12 +112,16 @@ export const documentedLimits: Readonly<Record<string, Rows>> = {
     maxPushPauseMs: ["the wait for `Retry-After`", "the endpoint is probed"],
     maxPushRequests: ["open requests of a node; a queue gets no more than are left", "messages wait"],
     maxPushBytes: ["the bodies of those requests", "messages wait"],
-    maxPushReplyBytes: ["what a node reads of an answer", "the connection is closed, and the status counts"],
+    maxPushReplyBytes: ["what a node reads of an answer's body", "the connection is closed, and the status counts"],
     maxPushAgeMs: ["the age of a request that `pushed` accepts", "401"],
   },
   "Rate limits": {
     maxRateLimitCost: ["`limit`", INVALID],
     maxRateLimitWindowMs: ["the window", INVALID],
+    maxOwnRateLimitBytes: [
+      "the counts of a middleware while the cluster cannot decide",
+      "the least recently asked are forgotten",
+    ],
     maxRateLimitBytes: [
       "the counts on one node",
       "the least recently asked are forgotten",

@@ -9,12 +9,13 @@ const orders = cluster.queue("shop.orders");
 const app = new Hono();
 
 // A real shop takes the user from its session, and not from a header that anybody can set.
-const userOf = (c) => c.req.header("X-User") ?? "anonymous";
+const userOf = (c) => c.req.header("X-User")?.slice(0, 100) || "anonymous";
 const limit = rateLimit(cluster, { name: "shop.orders", limit: 20, windowMs: 60_000, key: userOf });
 
 // The order is on a majority of the nodes before the visitor gets an answer. A user's orders are handled in turn.
 app.post("/orders", limit, async (c) => {
-  const { item } = await c.req.json();
+  const { item } = (await c.req.json().catch(() => null)) ?? {};
+  if (item === undefined) return c.json({ error: "Send JSON with an item." }, 400);
   const { id } = await orders.publish({ user: userOf(c), item }, { group: userOf(c) });
   return c.json({ id }, 202);
 });

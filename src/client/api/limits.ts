@@ -33,6 +33,7 @@ export const limits = {
   maxFillMs: 600000,
   maxRateLimitCost: 1000000000000,
   maxRateLimitWindowMs: 31622400000,
+  maxOwnRateLimitBytes: 2097152,
   maxRequestFrameBytes: 2097152,
   connectionIdleMs: 32000,
   waiterGraceMs: 2000,

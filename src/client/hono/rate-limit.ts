@@ -1,4 +1,5 @@
 import type { Context, MiddlewareHandler } from "hono";
+import { RateCounts } from "../../cache/rate-counts.ts";
 import { utf8Length } from "../../kernel/utf8.ts";
 import { limits } from "../api/limits.ts";
 import { systemClock } from "../clock.ts";
@@ -17,12 +18,12 @@ export interface RateLimitMiddlewareOptions extends RateLimitOptions {
   readonly name?: string | undefined;
   /** What a request counts for. Defaults to 1. */
   readonly cost?: number | ((c: Context) => number | Promise<number>) | undefined;
-  /** False answers 503 while the cluster cannot decide. By default the route runs. */
+  /** False answers 503 while the cluster cannot decide. By default each process then counts by itself. */
   readonly failOpen?: boolean | undefined;
   /** How long a request waits for the decision. Defaults to 1,000. */
   readonly timeoutMs?: number | undefined;
   /** Receives the cluster's failures. Without it, a lasting one is printed once. */
-  readonly onError?: ((error: unknown, c: Context) => void) | undefined;
+  readonly onError?: ((error: unknown, c: Context) => unknown) | undefined;
 }
 
 const known: OptionReaders<RateLimitMiddlewareOptions> = {
@@ -61,32 +62,45 @@ export function rateLimit(cluster: Cluster, given: RateLimitMiddlewareOptions): 
   readFunction(key, "key");
   inRange("The name's length", utf8Length(name), 1, limits.maxNameBytes);
   const limiter = cluster.rateLimit(name, rate);
+  if (typeof cost === "number") integerInRange("cost", cost, 0, rate.limit);
+  const ownCounts = new RateCounts(limits.maxOwnRateLimitBytes);
   let failures = 0;
   let probeAtMs = 0;
+  /** Without it, a flood that slows the decisions down would switch the limit off. */
+  const decideHere = (subject: string, units: number): RateDecision => {
+    const { isAllowed, ...figures } = ownCounts.take({ name, key: subject, ...rate }, units, systemClock.monotonicMs());
+    return { allowed: isAllowed, ...figures };
+  };
+  const decide = async (c: Context, subject: string, units: number): Promise<RateDecision | MufakatError> => {
+    if (failOpen && failures >= OUTAGE_FAILURES) {
+      const nowMs = systemClock.monotonicMs();
+      if (nowMs < probeAtMs) return decideHere(subject, units);
+      probeAtMs = nowMs + timeoutMs + PROBE_MS;
+    }
+    try {
+      const decision = await limiter.take(subject, { cost: units, timeoutMs });
+      failures = 0;
+      return decision;
+    } catch (error) {
+      if (!(error instanceof MufakatError)) throw error;
+      new Promise((resolve) => resolve(onError(error, c))).catch(print);
+      failures = error.retryable ? failures + 1 : 0;
+      probeAtMs = systemClock.monotonicMs() + PROBE_MS;
+      return failOpen ? decideHere(subject, units) : error;
+    }
+  };
   return async (c, next) => {
     // These fail the request instead of failing open. Otherwise a visitor could skip the limit with an odd value.
     const subject = await usableKey(await key(c));
     const units = readNumber(typeof cost === "function" ? await cost(c) : cost, "cost");
-    integerInRange("cost", units, 0, rate.limit);
-    if (failOpen && failures >= OUTAGE_FAILURES) {
-      const nowMs = systemClock.monotonicMs();
-      if (nowMs < probeAtMs) return next();
-      probeAtMs = nowMs + timeoutMs + PROBE_MS;
+    if (units > rate.limit) {
+      return c.json({ error: { code: "limit", message: "This request costs more than the whole limit." } }, 429);
     }
-    let decision: RateDecision;
-    try {
-      decision = await limiter.take(subject, { cost: units, timeoutMs });
-      failures = 0;
-    } catch (error) {
-      if (!(error instanceof MufakatError)) throw error;
-      onError(error, c);
-      failures = error.retryable ? failures + 1 : 0;
-      probeAtMs = systemClock.monotonicMs() + PROBE_MS;
-      if (failOpen) return next();
-      c.error = error;
-      return c.json({ error: { code: error.code, message: "The rate limit is unavailable." } }, 503, {
-        "Retry-After": "1",
-      });
+    const decision = await decide(c, subject, integerInRange("cost", units, 0, rate.limit));
+    if (decision instanceof MufakatError) {
+      c.error = decision;
+      const error = { code: decision.code, message: "The rate limit is unavailable." };
+      return c.json({ error }, 503, { "Retry-After": "1" });
     }
     if (decision.allowed) await next();
     else {
@@ -95,6 +109,7 @@ export function rateLimit(cluster: Cluster, given: RateLimitMiddlewareOptions): 
     }
     // Headers that are set before the route runs would be missing from a `Response` that it builds itself.
     announce(c, name, rate, decision);
+    return undefined;
   };
 }
 
@@ -117,9 +132,14 @@ function seconds(ms: number): number {
   return Math.ceil(ms / 1000);
 }
 
-/** A wrong token would otherwise turn the limit off unnoticed. */
+/** A wrong token would otherwise leave each process to count by itself, unnoticed. */
 function warnIfLasting(error: unknown): void {
   const { retryable, code } = error as MufakatError;
   if (!retryable && code !== "closed")
     warnOnce(`rateLimit() gets no decisions: ${code}. Its option onError receives the details.`);
+}
+
+function print(thrown: unknown): void {
+  // oxlint-disable-next-line no-console -- an error of `onError` has no other place to go
+  console.error("mufakat: onError of rateLimit:", thrown);
 }

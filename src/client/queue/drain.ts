@@ -47,15 +47,26 @@ export async function drain<Data>(
   const { concurrency, prefetch, visibilityMs, signal, onError } = options;
   const onDeadLetter = options.onDeadLetter?.bind(given);
   const known = { concurrency, prefetch, visibilityMs, handlerTimeoutMs, signal, onCompleted, onDeadLetter, onError };
-  const worker = new QueueWorker(caller, queue, handler, known, () => (isEmpty = true));
-  let outage: unknown;
-  const stopTimer = caller.clock.after(startingMs, () => {
-    // Otherwise a cluster that is down would look like a queue without work.
-    const { state, error } = worker.health();
-    if (state === "connecting" && completed === 0) outage = error ?? caller.nodes.failure();
-    void worker.stop({ timeoutMs: timeoutMs - startingMs });
+  const { clock } = caller;
+  const endMs = clock.monotonicMs() + timeoutMs;
+  const worker = new QueueWorker(caller, queue, handler, known, {
+    onEmpty: () => void (isEmpty = true),
+    onSucceeded(tookMs) {
+      // A handler that is cut off has worked in vain, or does its work twice.
+      if (clock.monotonicMs() + tookMs > endMs) worker.finishRunning();
+    },
   });
-  await worker.done.finally(stopTimer);
+  let outage: unknown;
+  const stopTimers = [
+    clock.after(startingMs, () => {
+      // Otherwise a cluster that is down would look like a queue without work.
+      const { state, error } = worker.health();
+      if (state === "connecting" && completed === 0) outage = error ?? caller.nodes.failure();
+      worker.finishRunning();
+    }),
+    clock.after(timeoutMs, () => void worker.stop({ timeoutMs: 0 })),
+  ];
+  await worker.done.finally(() => stopTimers.forEach((stop) => stop()));
   if (isEmpty) return { completed, isEmpty };
   if (signal?.aborted === true) throw abortError(signal, "unknown");
   if (caller.isClosing) throw closedError("unknown");

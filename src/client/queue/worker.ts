@@ -36,6 +36,13 @@ const STOPPED = "its worker has stopped";
 /** A handler's failure. The box tells a thrown `undefined` from a success. */
 type Thrown = { readonly error: unknown };
 
+/** Makes a worker stop, instead of waiting, when the queue has nothing for it and no handler runs. */
+interface DrainHooks {
+  onEmpty(): void;
+  /** Called before the next message is requested. */
+  onSucceeded(tookMs: number): void;
+}
+
 /** Runs the handlers of one worker. {@link Subscription} fetches and acks its messages, and {@link HeldDeliveries} extends them. */
 export class QueueWorker<Data> implements Worker {
   readonly done: Promise<void>;
@@ -55,13 +62,12 @@ export class QueueWorker<Data> implements Worker {
   private readonly limitTimers = new ChurnSet<() => void>();
   private readonly stopWatchingCluster: () => void;
 
-  /** @param onEmpty makes the worker stop, instead of waiting, when the queue has nothing for it and no handler runs */
   constructor(
     private readonly caller: Caller,
     private readonly queue: string,
     handler: (data: Data, job: Job) => unknown,
     given?: WorkOptions<Data>,
-    private readonly onEmpty?: () => void,
+    private readonly drain?: DrainHooks,
   ) {
     const options = readOptions("queue.work", given, workOptions);
     const { concurrency = 1, prefetch = 0, handlerTimeoutMs, signal } = options;
@@ -83,7 +89,7 @@ export class QueueWorker<Data> implements Worker {
       queue,
       capacity: concurrency + integerInRange("prefetch", prefetch, 0, limits.maxWorkerMessages - concurrency),
       visibility: seconds("visibilityMs", options.visibilityMs, limits.minVisibilityMs, limits.maxVisibilityMs),
-      waits: onEmpty === undefined,
+      waits: drain === undefined,
       onReply: (deliveries) => this.accept(deliveries),
       onAcked: ({ data, job }) => {
         const { onCompleted } = this.options;
@@ -125,15 +131,19 @@ export class QueueWorker<Data> implements Worker {
     if (timeoutMs !== undefined) {
       this.after(inRange("timeoutMs", timeoutMs, 0, limits.maxVisibilityMs), () => this.cutOff());
     }
-    if (this.state === "working") {
-      this.state = "stopping";
-      for (const delivery of this.waiting.splice(0)) this.held.all.delete(delivery);
-      this.subscription.drain();
-      const reason = new MufakatError("aborted", `The worker of queue ${this.queue} is stopping.`);
-      for (const delivery of this.held.all) if (delivery.state === "running") delivery.askToStop(reason);
-      this.advance();
-    }
+    this.finishRunning();
+    const reason = new MufakatError("aborted", `The worker of queue ${this.queue} is stopping.`);
+    for (const delivery of this.held.all) if (delivery.state === "running") delivery.askToStop(reason);
     await this.done.catch(() => {});
+  }
+
+  /** Starts no more handlers, and ends after the running ones. */
+  finishRunning(): void {
+    if (this.state !== "working") return;
+    this.state = "stopping";
+    for (const delivery of this.waiting.splice(0)) this.held.all.delete(delivery);
+    this.subscription.drain();
+    this.advance();
   }
 
   [asyncDispose](): Promise<void> {
@@ -161,7 +171,7 @@ export class QueueWorker<Data> implements Worker {
       if (next.loss === undefined) void this.run(next);
     }
     if (this.state === "working" && subscription.isExhausted) {
-      this.onEmpty?.();
+      this.drain?.onEmpty();
       return void this.stop();
     }
     if (this.state !== "stopped") subscription.flushSoon();
@@ -198,12 +208,14 @@ export class QueueWorker<Data> implements Worker {
       });
       this.limitTimers.add(stopTimer);
     }
+    const startMs = this.drain && caller.clock.monotonicMs();
     try {
       delivery.data = caller.parse(delivery.message.data);
       await handler(delivery.data as Data, delivery.job);
     } catch (error) {
       return end({ error });
     }
+    if (startMs !== undefined) this.drain?.onSucceeded(caller.clock.monotonicMs() - startMs);
     end();
   }
 

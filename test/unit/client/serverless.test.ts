@@ -1,7 +1,7 @@
-import { describe, expect, test } from "bun:test";
+import { describe, expect, spyOn, test } from "bun:test";
 import { type Context, Hono } from "hono";
 import { cached, rateLimit, withLock } from "../../../src/client/hono.ts";
-import { type Cluster, MufakatError } from "../../../src/client/index.ts";
+import { type Cluster, type Job, MufakatError } from "../../../src/client/index.ts";
 import { memoryCluster } from "../../../src/testing/index.ts";
 import { scripted } from "../../support/client/scripted-nodes.ts";
 
@@ -33,15 +33,36 @@ describe("drain", () => {
     expect(await queue.stats()).toMatchObject({ ready: 2, nacked: 0, timedOut: 0 });
   });
 
-  test("fails a message that takes longer than any call lasts, so that it blocks no others", async () => {
+  test.each([
+    ["ignores its signals", () => new Promise(() => {})],
+    [
+      "follows stopSignal",
+      (_, { stopSignal }) => new Promise((_, fail) => (stopSignal.onabort = () => fail(stopSignal.reason))),
+    ],
+  ] as [string, (data: unknown, job: Job) => unknown][])(
+    "fails a message that is too slow for any call, if its handler %s",
+    async (_, handler) => {
+      await using cluster = memoryCluster();
+      const queue = cluster.queue("q");
+      await queue.configure({ maxDeliveries: 1 });
+      await queue.publish(1);
+      const drained = queue.drain(handler, { timeoutMs: 60_000, handlerTimeoutMs: 49_000, onError() {} });
+      await cluster.advance(61_000);
+      await drained;
+      expect((await queue.stats()).dead).toBe(1);
+    },
+  );
+
+  test("starts no handler that the earlier ones show to be too late", async () => {
     await using cluster = memoryCluster();
     const queue = cluster.queue("q");
-    await queue.configure({ maxDeliveries: 1 });
-    await queue.publish(1);
-    const drained = queue.drain(() => new Promise(() => {}), { timeoutMs: 60_000, onError() {} });
-    await cluster.advance(61_000);
-    await drained;
-    expect((await queue.stats()).dead).toBe(1);
+    await queue.publishBatch([{ data: 1 }, { data: 2 }]);
+    const started: unknown[] = [];
+    const first = Promise.withResolvers<void>();
+    const drained = queue.drain((data) => (started.push(data), first.promise), { timeoutMs: 100_000 });
+    await cluster.advance(60_000);
+    first.resolve();
+    expect([await drained, started]).toEqual([{ completed: 1, isEmpty: false }, [1]]);
   });
 
   test("throws if the cluster is down", async () => {
@@ -64,9 +85,10 @@ test("a rate limit refills evenly, counts each key and cost, and can be reset", 
   expect([allowed, Math.round(retryAfterMs / 1e5), (await limit.take("b")).remaining]).toEqual([false, 10, 3]);
   await cluster.advance(retryAfterMs);
   expect([(await limit.take("a")).allowed, (await limit.take("a")).allowed]).toEqual([true, false]);
+  expect(await limit.take("a", { cost: 0 })).toMatchObject({ allowed: false, retryAfterMs: expect.closeTo(1e6, -5) });
   await limit.reset("a");
   expect((await limit.take("a", { cost: 0 })).remaining).toBe(4);
-  expect(await limit.take("a", { cost: 5 }).catch(String)).toContain("must not exceed");
+  expect(await limit.take("a", { cost: 5 }).catch(String)).toMatch(/must not exceed.*"api"/);
 });
 
 describe("the middleware rateLimit", () => {
@@ -102,8 +124,25 @@ describe("the middleware rateLimit", () => {
       failOpen,
       onError: (error: unknown) => errors.push(error),
     });
-    for (let count = 0; count < 8; count++) expect((await app.request("/?user=a")).status).toBe(status);
+    for (let count = 0; count < 8; count++) expect((await app.request(`/?user=${count}`)).status).toBe(status);
     expect(errors).toHaveLength(takes);
+  });
+
+  test("keeps the limit by itself while the cluster refuses a flood, even if onError fails", async () => {
+    using printed = spyOn(console, "error").mockImplementation(() => {});
+    const take = () => Promise.reject(new MufakatError("limit", "too fast", { retryable: true }));
+    const onError = () => Promise.reject(new Error("boom"));
+    const app = appOf({ rateLimit: () => ({ take }) } as never, { limit: 5, onError });
+    const replies = await Promise.all(Array.from({ length: 50 }, async () => app.request("/?user=a")));
+    expect(replies.map(({ status }) => status)).toEqual([...Array(5).fill(200), ...Array(45).fill(429)]);
+    expect(printed).toHaveBeenCalled();
+  });
+
+  test("refuses a cost above the limit: a visitor's with 429, and a fixed one at once", async () => {
+    await using cluster = memoryCluster();
+    const { status, headers } = await appOf(cluster, { cost: () => 2 }).request("/?user=a");
+    expect([status, headers.get("retry-after")]).toEqual([429, null]);
+    expect(() => appOf(cluster, { cost: 2 })).toThrow("cost");
   });
 });
 

@@ -4,13 +4,14 @@ import { limits } from "../kernel/limits.ts";
 import { between, list, name, positive, varint } from "../machine/fields.ts";
 import { limitReached } from "../machine/types.ts";
 import { changeQueue, command } from "./command.ts";
-import { nonce } from "./fields.ts";
+import { deliveryId, nonce } from "./fields.ts";
 import { pushHealth, pushTarget, pushVisibilityMs, type StoredPush } from "./push-fields.ts";
 import type { Queue } from "./queue.ts";
 import { emptyResult, roomInFlight, takeOrWait } from "./receive.ts";
 import type { Message } from "./records.ts";
 import { counted, done, received } from "./results.ts";
 import { DEFAULT_SETTINGS } from "./settings.ts";
+import { delivered, giveBackOne } from "./settle.ts";
 import type { QueueState } from "./state.ts";
 import { changes } from "./transitions.ts";
 
@@ -100,7 +101,23 @@ export const reportPush = command({
   },
 });
 
-export const pushCommands = [setPush, stopPush, takePush, reportPush];
+/** Returns a delivery without a failure, like `giveBack`, but after a delay. */
+export const deferPush = command({
+  type: "deferPush",
+  code: 35,
+  since: MOMENT_LEVEL,
+  keyed: false,
+  reserved: true,
+  fields: { queue: name, receipt: deliveryId, delayMs: between(1, limits.maxPushPauseMs) },
+  result: done,
+  execute(state, { queue, receipt, delayMs }) {
+    const message = delivered(state, queue, receipt);
+    if (typeof message !== "string") giveBackOne(state, message, delayMs);
+    return { type: "done" };
+  },
+});
+
+export const pushCommands = [setPush, stopPush, takePush, reportPush, deferPush];
 
 export function storePush(state: QueueState, queue: Queue, push: StoredPush | undefined): void {
   state.transitions.note(changes.push, queue.serial, new Hash().value(push).finish());

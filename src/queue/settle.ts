@@ -86,11 +86,11 @@ export function hasReason(settlement: object): boolean {
   return "reason" in settlement && settlement.reason !== undefined;
 }
 
-export function giveBackOne(state: QueueState, message: Message): SettlementResult {
+export function giveBackOne(state: QueueState, message: Message, delayMs: number = 0): SettlementResult {
   const { queue } = message;
   state.touched.add(queue);
   queue.counters.returned += 1;
-  requeue(state, message, 0);
+  requeue(state, message, delayMs);
   return message.state === "dead" ? "dead" : "done";
 }
 

@@ -91,7 +91,8 @@ test("an https endpoint needs a certificate with its name", async () => {
 test.each([
   ["hangs", "", "did not answer within 300 ms"],
   ["breaks off", undefined, "broke off"],
-  ["speaks no HTTP", "hello\r\n\r\n", "broke off"],
+  ["speaks no HTTP", "hello\r\n\r\n", "not valid HTTP"],
+  ["sends huge headers", `HTTP/1.1 200 OK\r\nA: ${"a".repeat(20_000)}\r\n\r\n`, "headers are too large"],
   ["never ends its body", "HTTP/1.1 400 Bad\r\nContent-Length: 99\r\n\r\nno", "answered 400: no"],
 ])("an endpoint that %s is reported", async (_, answer, reason) => {
   const server = createServer((socket) => {

@@ -34,6 +34,9 @@ export const pushedOptions: OptionReaders<PushedOptions> = {
   onError: readListener,
 };
 
+/** The most time that is kept back from the handler, so that its failure reaches the node. */
+const MAX_MARGIN_MS = 2_000;
+
 /**
  * Verifies a request that the cluster has pushed, runs the handler, and returns the response that acks or fails its message.
  *
@@ -63,24 +66,32 @@ export async function handlePush<Data = unknown>(
 
   const delivery = new AbortController();
   const job = jobOf(request.headers, raw, delivery.signal);
-  const timeoutMs = Math.min(Number(request.headers.get(names.timeoutMs)) || Infinity, limits.maxPushTimeoutMs);
-  const abort = (code: "job_timeout" | "delivery_lost", why: string) => (): void =>
-    delivery.abort(new MufakatError(code, `Message ${job.id} of queue ${job.queue} ${why}.`));
-  const stopTimer = systemClock.after(timeoutMs, abort("job_timeout", `took longer than ${timeoutMs} ms`));
-  const stopListening = onAbort(
-    request.signal,
-    abort("delivery_lost", "may be delivered again: the node has disconnected"),
+  const answerMs = Math.min(Number(request.headers.get(names.timeoutMs)) || Infinity, limits.maxPushTimeoutMs);
+  // The node cannot tell silence from an outage, so a handler that hangs would never fail without this answer.
+  const timeoutMs = answerMs - Math.min(answerMs / 10, MAX_MARGIN_MS);
+  const errorOf = (code: "job_timeout" | "delivery_lost", why: string): MufakatError =>
+    new MufakatError(code, `Message ${job.id} of queue ${job.queue} ${why}.`);
+  let stopTimer: (() => void) | undefined;
+  const timedOut = new Promise<never>((_, reject) => {
+    stopTimer = systemClock.after(timeoutMs, () => {
+      const error = errorOf("job_timeout", `took longer than ${timeoutMs} ms`);
+      reject(error);
+      delivery.abort(error);
+    });
+  });
+  const stopListening = onAbort(request.signal, () =>
+    delivery.abort(errorOf("delivery_lost", "may be delivered again: the node has disconnected")),
   );
   try {
-    await handler((options.parse ?? JSON.parse)(raw) as Data, job);
-    return new Response(null, { status: 204 });
+    const result = await Promise.race([timedOut, handler((options.parse ?? JSON.parse)(raw) as Data, job)]);
+    return isErrorResponse(result) ? await relayed(result) : new Response(null, { status: 204 });
   } catch (error) {
     // oxlint-disable-next-line no-console -- without `onError`, the error has no other place to go
     const log = (thrown: unknown): void => console.error("mufakat: push of queue %s:", job.queue, thrown);
     await new Promise((resolve) => resolve((options.onError ?? log)(error, job))).catch(log);
     return failureResponse(error);
   } finally {
-    stopTimer();
+    stopTimer?.();
     stopListening();
   }
 }
@@ -112,6 +123,22 @@ function jobOf(headers: Headers, raw: string, signal: AbortSignal): PushedJob {
     signal,
     stopSignal: signal,
   };
+}
+
+/** Some servers replace the global `Response`, so `instanceof` would miss one that `fetch` has made. */
+function isErrorResponse(result: unknown): result is Response {
+  const response = result as Partial<Response> | null | undefined;
+  return response?.ok === false && typeof response.headers?.get === "function";
+}
+
+/** Leaves out the other headers: those of a fetched response describe an encoding that its body no longer has. */
+async function relayed(response: Response): Promise<Response> {
+  const headers = ["retry-after", names.deadLetter, names.retryInMs].flatMap((name): [string, string][] => {
+    const value = response.headers.get(name);
+    return value === null ? [] : [[name, value]];
+  });
+  const body = await response.text().catch(() => "");
+  return new Response(body, { status: response.status < 400 ? 500 : response.status, headers });
 }
 
 /** Only a verified sender gets the error's text. */

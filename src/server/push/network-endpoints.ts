@@ -75,7 +75,7 @@ export class NetworkEndpoints implements Endpoints {
       path: url.pathname + url.search,
       headers: { ...headers, host: url.host, "content-length": body.length },
     });
-    let status: "unsent" | "unanswered" | "answered" = "unsent";
+    let status: "unsent" | "unanswered" | "invalid" | "answered" = "unsent";
     const fail = (why: string): void => {
       if (status === "answered") return;
       clearTimeout(timer);
@@ -95,7 +95,11 @@ export class NetworkEndpoints implements Endpoints {
       // Only the code is shown, because a message could quote the request.
       const cause = error.code ?? error.name;
       if (error instanceof TargetRefusal) fail(error.message);
-      else fail(`The endpoint ${status === "unsent" ? "cannot be reached" : "broke off"} (${cause}).`);
+      else if (status === "unanswered" && /^HPE_(?!INVALID_EOF_STATE)/.test(cause)) {
+        // Repeating it without a failure would run the handler for ever.
+        status = "invalid";
+        fail(`The endpoint's answer is not valid HTTP, or its headers are too large (${cause}).`);
+      } else fail(`The endpoint ${status === "unsent" ? "cannot be reached" : "broke off"} (${cause}).`);
     });
     request.on("close", () => fail("The endpoint closed the connection without an answer."));
     request.on("response", (response) => {

@@ -2,10 +2,9 @@ import type { Clock } from "../../client/clock.ts";
 import { limits } from "../../kernel/limits.ts";
 import type { DeliveryId } from "../../queue/fields.ts";
 import type { PushHealth, StoredPush } from "../../queue/push-fields.ts";
-import { type PushView, reportPush, takePush } from "../../queue/push.ts";
+import { deferPush, type PushView, reportPush, takePush } from "../../queue/push.ts";
 import type { TakenMessage } from "../../queue/results.ts";
 import { giveBack, settle } from "../../queue/settle.ts";
-import type { Settlement } from "../../queue/types.ts";
 import { idOf, submit } from "../queues/embedded/shard-client.ts";
 import type { HostedShard } from "../queues/embedded/shard-machines.ts";
 import { randomNonce } from "../random-id.ts";
@@ -129,7 +128,10 @@ export class Pusher {
   private takeIfDue(view: PushView, freed: number, nowMs: number): number {
     // A take right behind the acks gets their slots and the next messages of their groups, and shares their commit.
     if (this.isTaking || (view.available <= 0 && (freed === 0 || view.waiting === 0))) return Infinity;
-    const dueAtMs = Math.max(this.takeAtMs, this.judge.resumeAtMs, nowMs + view.dueAtMs - this.shard.leaseTimeMs());
+    // A new message tells at once whether the endpoint or the lone suspect is at fault.
+    const hasWitness = this.judge.hasLoneSuspect && view.available + this.probes.size > 1;
+    const resumeAtMs = hasWitness ? 0 : this.judge.resumeAtMs;
+    const dueAtMs = Math.max(this.takeAtMs, resumeAtMs, nowMs + view.dueAtMs - this.shard.leaseTimeMs());
     if (dueAtMs > nowMs) return dueAtMs;
     const isProbing = this.judge.state !== "working";
     if (isProbing && !this.mayProbe(view)) return Infinity;
@@ -166,8 +168,10 @@ export class Pusher {
       this.takeAtMs = host.clock.monotonicMs() + RETRY_MS;
     const mayStart = !host.isStopping && this.view !== undefined && host.clock.monotonicMs() < startByMs;
     for (const message of messages) {
-      if (mayStart) void this.send(message, startByMs);
-      else this.returns.push(message);
+      const deferral = this.judge.deferralOf(message.message, host.clock.monotonicMs());
+      if (!mayStart) this.returns.push(message);
+      else if (deferral === undefined) void this.send(message, startByMs);
+      else void this.settle([message], deferral);
     }
     this.wake();
   }
@@ -176,7 +180,7 @@ export class Pusher {
     const { host, builder, judge } = this;
     const span = host.tracer?.startCall("queues.push");
     const request = builder.build(idOf(this.shard, taken.message), taken, startByMs, span?.traceparent);
-    const sent = judge.begin(taken.message);
+    const sent = judge.begin(taken.message, host.clock.monotonicMs());
     if (judge.state !== "working") this.probes.add(taken.message);
     this.count(1, taken.body.length);
     const reply = await host.endpoints.post(request);
@@ -186,6 +190,7 @@ export class Pusher {
     const { result, settlement, reason } = verdict;
     span?.end(result === "acked" ? undefined : result);
     host.results[result]++;
+    if (result === "failed" && taken.history?.isLastAttempt === true) judge.forget(taken.message);
     if (settlement === undefined) this.returns.push(taken);
     else if (settlement.type === "ack") this.acks.push(taken);
     else void this.settle([taken], settlement);
@@ -194,14 +199,17 @@ export class Pusher {
   }
 
   /** Repeats the command until it has an outcome, which is safe because a receipt settles only once. */
-  private async settle(receipts: readonly DeliveryId[], settlement: Settlement | undefined): Promise<void> {
+  private async settle(receipts: readonly DeliveryId[], settlement: Verdict["settlement"]): Promise<void> {
     const { shard, queue, host } = this;
     const untilMs = host.clock.monotonicMs() + limits.maxRetryMs;
     this.commands++;
     for (;;) {
       try {
         if (settlement === undefined) await submit(shard, giveBack, { queue, receipts });
-        else await submit(shard, settle, { queue, receipts, settlement });
+        else if (settlement.type !== "defer") await submit(shard, settle, { queue, receipts, settlement });
+        else
+          for (const receipt of receipts)
+            await submit(shard, deferPush, { queue, receipt, delayMs: settlement.delayMs });
         break;
       } catch {
         if (host.isStopping || host.clock.monotonicMs() > untilMs) break;

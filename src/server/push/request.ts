@@ -82,7 +82,7 @@ export class RequestBuilder {
 
   /** Returns the start of a reply's body on one line. It is cut only after the secrets are found, so that none is cut in two. */
   quote(body: string, { headers }: PushRequest): string {
-    const units = body.slice(0, QUOTED_CHARACTERS).split("");
+    const units = body.slice(0, QUOTED_CHARACTERS).replaceAll("\0", " ").split("");
     // An echoed signature would let a reader repeat the request.
     const signatures = headers["webhook-signature"]?.split(/[^\p{L}\d]+/u) ?? [];
     for (const piece of [...this.hidden, ...signatures.filter(({ length }) => length >= MIN_HIDDEN)]) {

@@ -9,8 +9,26 @@ export interface Verdict {
   /** Its label in the metrics. */
   readonly result: "acked" | "failed" | "throttled" | "unanswered" | "unsent";
   /** Undefined returns the message without a failure. */
-  readonly settlement: Settlement | undefined;
+  readonly settlement: Settlement | Deferral | undefined;
   readonly reason: string | undefined;
+}
+
+/** Returns the message without a failure, and delays only it. */
+export interface Deferral {
+  readonly type: "defer";
+  readonly delayMs: number;
+}
+
+/** What is known of a message that came back without a verdict. */
+interface Returned {
+  /** It has gone unanswered. */
+  isSuspect: boolean;
+  /** It has gone unanswered again together with other suspects, and must now be sent apart from them. */
+  isApart: boolean;
+  /** When it was last sent as a suspect. */
+  retriedAtMs: number;
+  /** `lastBegun` when it was first throttled. */
+  throttledAt: number | undefined;
 }
 
 /** What was known when a request began. */
@@ -19,10 +37,15 @@ export interface Sent {
   /** Numbers the requests in the order in which they began. */
   readonly number: number;
   readonly backOffs: number;
+  readonly unansweredAt: number;
 }
 
 const ACKED: Verdict = { result: "acked", settlement: { type: "ack" }, reason: undefined };
 const FIRST_BACK_OFF_MS = 250;
+/** Suspects whose requests begin within this time count as sent together. Each widens their spread by `SPREAD_MS`. */
+const TOGETHER_MS = 500;
+const SPREAD_MS = 2_000;
+const NUMBER = /^\d+(\.\d+)?$/;
 
 /** A proxy gives these when the application behind it does not answer. Those from 520 on are Cloudflare's. */
 function isFromProxy(status: number): boolean {
@@ -39,10 +62,13 @@ export class EndpointJudge {
   private lastBegun = 0;
   /** The highest number of a request that has ended with the endpoint's own verdict on its message. */
   private lastDecided = 0;
+  private isUnreachable = false;
   private backOffs = 0;
   private backOffMs = 0;
-  /** The messages that came back without a verdict, least recently tried first, with `lastBegun` if they went unanswered. */
-  private readonly returned = new Map<number, number | undefined>();
+  /** `lastBegun` when a request last went unanswered. */
+  private unansweredAt = 0;
+  /** By message, least recently tried first. */
+  private readonly returned = new Map<number, Returned>();
 
   constructor(
     public state: PushHealth["state"],
@@ -59,14 +85,35 @@ export class EndpointJudge {
     return this.state === "working" && this.returned.size === 0;
   }
 
-  begin(message: number): Sent {
-    return { message, number: ++this.lastBegun, backOffs: this.backOffs };
+  /** Whether the endpoint counts as down only because one message gets no answer. */
+  get hasLoneSuspect(): boolean {
+    const [first] = this.returned.values();
+    return this.state === "down" && !this.isUnreachable && this.returned.size === 1 && first?.isSuspect === true;
+  }
+
+  /** @returns undefined if the message may be sent now */
+  deferralOf(message: number, nowMs: number): Deferral | undefined {
+    const mustWait = this.returned.get(message)?.isApart === true && this.state === "working";
+    return mustWait && this.retriedNear(nowMs) > 0 ? this.spread() : undefined;
+  }
+
+  begin(message: number, nowMs: number): Sent {
+    const known = this.returned.get(message);
+    if (known?.isSuspect === true) known.retriedAtMs = nowMs;
+    return { message, number: ++this.lastBegun, backOffs: this.backOffs, unansweredAt: this.unansweredAt };
+  }
+
+  /** Call it for a message that will not come back. */
+  forget(message: number): void {
+    this.returned.delete(message);
   }
 
   /** @param quote returns the start of a body without secrets */
   end(sent: Sent, reply: PushReply, quote: (body: string) => string, nowMs: number): Verdict {
     if ("why" in reply) {
       if (reply.status === "unanswered") return this.unanswered(sent, reply.why, nowMs);
+      if (reply.status === "invalid") return this.failed(sent, { type: "nack", delayMs: undefined, reason: reply.why });
+      this.isUnreachable = true;
       this.backOff(sent, "down", nowMs);
       return { result: "unsent", settlement: undefined, reason: reply.why };
     }
@@ -74,19 +121,24 @@ export class EndpointJudge {
     if (status >= 200 && status < 300) return this.decided(sent, ACKED);
     const quoted = status >= 300 && status < 400 ? "redirects are not followed" : quote(reply.body);
     const reason = utf8Prefix(`The endpoint answered ${status}${quoted && `: ${quoted}`}`, limits.maxReasonBytes);
-    const fail = (settlement: Settlement): Verdict => this.decided(sent, { result: "failed", settlement, reason });
-    if (reply.header(pushHeaders.deadLetter) === "true") return fail({ type: "deadLetter", reason });
+    if (reply.header(pushHeaders.deadLetter)?.toLowerCase() === "true") {
+      return this.failed(sent, { type: "deadLetter", reason });
+    }
     const delay = reply.header(pushHeaders.retryInMs) ?? "";
-    if (/^\d+$/.test(delay)) return fail({ type: "nack", delayMs: Math.min(Number(delay), limits.maxDelayMs), reason });
+    if (NUMBER.test(delay)) {
+      return this.failed(sent, {
+        type: "nack",
+        delayMs: Math.min(Math.ceil(Number(delay)), limits.maxDelayMs),
+        reason,
+      });
+    }
     if (isFromProxy(status)) return this.unanswered(sent, reason, nowMs);
-    if (status !== 429 && status !== 503) return fail({ type: "nack", delayMs: undefined, reason });
-    this.remember(sent.message, this.returned.get(sent.message));
-    this.backOff(sent, "throttled", nowMs);
-    this.resumeAtMs = Math.max(
-      this.resumeAtMs,
-      nowMs + retryAfterMs(reply.header("retry-after"), reply.header("date")),
-    );
-    return { result: "throttled", settlement: undefined, reason };
+    if (status !== 429 && status !== 503) return this.failed(sent, { type: "nack", delayMs: undefined, reason });
+    return this.throttled(sent, reason, retryAfterMs(reply.header("retry-after"), reply.header("date")), nowMs);
+  }
+
+  private failed(sent: Sent, settlement: Settlement & { readonly reason: string }): Verdict {
+    return this.decided(sent, { result: "failed", settlement, reason: settlement.reason });
   }
 
   private decided({ message, number, backOffs }: Sent, verdict: Verdict): Verdict {
@@ -94,34 +146,73 @@ export class EndpointJudge {
     this.returned.delete(message);
     // A slow request from before the outage says nothing about the present.
     if (backOffs === this.backOffs) {
+      if (this.state === "down") this.resumeAtMs = 0;
       this.state = "working";
+      this.isUnreachable = false;
       this.backOffMs = 0;
     }
     return verdict;
   }
 
-  /**
-   * The first time is never a failure, because the endpoint may have died just after it answered another request. The
-   * message is to blame if it goes unanswered again although a request that began in between was answered.
-   */
-  private unanswered(sent: Sent, reason: string, nowMs: number): Verdict {
-    const last = this.returned.get(sent.message);
-    this.remember(sent.message, this.lastBegun);
-    if (this.lastDecided <= (last ?? sent.number)) this.backOff(sent, "down", nowMs);
-    else if (last !== undefined) {
-      return { result: "failed", settlement: { type: "nack", delayMs: undefined, reason }, reason };
+  /** A message that is refused again after others were answered waits alone. Otherwise it would keep pausing them. */
+  private throttled(sent: Sent, reason: string, waitMs: number, nowMs: number): Verdict {
+    const known = this.remember(sent.message);
+    known.throttledAt ??= this.lastBegun;
+    if (this.lastDecided > known.throttledAt && this.state === "working") {
+      const delayMs = Math.ceil(waitMs) || limits.maxPushBackOffMs;
+      return { result: "throttled", settlement: { type: "defer", delayMs }, reason };
     }
-    return { result: "unanswered", settlement: undefined, reason };
+    this.backOff(sent, "throttled", nowMs);
+    this.resumeAtMs = Math.max(this.resumeAtMs, nowMs + waitMs);
+    return { result: "throttled", settlement: undefined, reason };
   }
 
-  private remember(message: number, lastBegun: number | undefined): void {
+  /**
+   * The first time is never a failure, because the endpoint may have died just after it answered another request. The
+   * message is to blame if it goes unanswered again although the endpoint had recovered. Suspects that were sent together
+   * are first spread over time, because one of them may crash the endpoint for all.
+   */
+  private unanswered(sent: Sent, reason: string, nowMs: number): Verdict {
+    const known = this.remember(sent.message);
+    const { isSuspect } = known;
+    known.isSuspect = true;
+    this.unansweredAt = this.lastBegun;
+    const hasAnswered = this.lastDecided > (isSuspect ? sent.unansweredAt : sent.number);
+    if (!hasAnswered) this.backOff(sent, "down", nowMs);
+    if (!hasAnswered || !isSuspect) return { result: "unanswered", settlement: undefined, reason };
+    if (this.retriedNear(known.retriedAtMs) === 1) {
+      return { result: "failed", settlement: { type: "nack", delayMs: undefined, reason }, reason };
+    }
+    known.isApart = true;
+    return { result: "unanswered", settlement: this.spread(), reason };
+  }
+
+  /** The number of suspects that were sent at about this time. */
+  private retriedNear(atMs: number): number {
+    return [...this.returned.values()].filter(({ retriedAtMs }) => Math.abs(retriedAtMs - atMs) < TOGETHER_MS).length;
+  }
+
+  /** A random delay that is likely to part the suspects. */
+  private spread(): Deferral {
+    const spanMs = Math.min(this.returned.size * SPREAD_MS, 4 * limits.maxPushBackOffMs);
+    return { type: "defer", delayMs: TOGETHER_MS + Math.floor(this.random() * spanMs) };
+  }
+
+  private remember(message: number): Returned {
     const { returned } = this;
+    const known = returned.get(message) ?? {
+      isSuspect: false,
+      isApart: false,
+      retriedAtMs: -Infinity,
+      throttledAt: undefined,
+    };
     returned.delete(message);
-    returned.set(message, lastBegun);
+    returned.set(message, known);
     for (const oldest of returned.keys()) {
-      if (returned.size <= limits.maxPushConcurrency) return;
+      if (returned.size <= limits.maxPushConcurrency) break;
       returned.delete(oldest);
     }
+    return known;
   }
 
   /** The requests that were under way together raise the pause only once. */
@@ -136,8 +227,6 @@ export class EndpointJudge {
 
 /** `Retry-After` is seconds or a date. A date counts from the reply's own, because the two clocks may differ. */
 function retryAfterMs(value: string = "", date: string = ""): number {
-  const waitMs = /^\d+(\.\d+)?$/.test(value)
-    ? Number(value) * 1000
-    : Date.parse(value) - (Date.parse(date) || Date.now());
+  const waitMs = NUMBER.test(value) ? Number(value) * 1000 : Date.parse(value) - (Date.parse(date) || Date.now());
   return waitMs > 0 ? Math.min(waitMs, limits.maxPushPauseMs) : 0;
 }

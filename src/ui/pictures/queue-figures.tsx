@@ -38,7 +38,7 @@ export function QueueFigures(props: {
           [
             "Oldest ready",
             duration(Math.max(...queues.flatMap((queue) => queue.oldest_ready_ms ?? []))),
-            "waiting for a worker",
+            "waiting to be delivered",
           ],
           ["Dead letters", ...(deadLetters ?? own)],
         ]}

@@ -124,18 +124,69 @@ test.each([1, 10])("messages that never get an answer block no others (concurren
   await publish("bad", "bad", "bad");
   await cluster.advance(600_000);
   expect(await queue.stats()).toMatchObject({ dead: 0, nacked: 0 });
-  for (let round = 0; round < 5; round++) {
+  for (let round = 0; round < 15; round++) {
     await publish(1, 2);
     await cluster.advance(60_000);
   }
-  expect(await queue.stats()).toMatchObject({ acked: 10, dead: 3 });
+  expect(await queue.stats()).toMatchObject({ acked: 30, dead: 3 });
+});
+
+test("a message that crashes the endpoint takes no other into the dead letters", async () => {
+  let isDown = false;
+  const { cluster, queue, publish } = await site((data) => {
+    isDown ||= data === 0;
+    return isDown ? 502 : 200;
+  });
+  await publish(...Array.from({ length: 40 }, (_, number) => number));
+  for (let restarts = 0; restarts < 160; restarts++) {
+    isDown = false;
+    await queue.publish("later");
+    await cluster.advance(2_000);
+  }
+  expect(await queue.stats()).toMatchObject({ dead: 1, acked: 199 });
+});
+
+test("two outages close together blame no message", async () => {
+  let answers = 0;
+  const { cluster, queue, publish } = await site(() => (answers-- > 0 ? 200 : 502));
+  await queue.configure({ maxDeliveries: 1 });
+  await publish(...Array.from({ length: 30 }, (_, number) => number));
+  for (answers of [0, 3, Infinity]) await cluster.advance(600_000);
+  expect(await queue.stats()).toMatchObject({ acked: 30, nacked: 0 });
+});
+
+test("a message that is throttled again and again waits alone", async () => {
+  const busy = () => new Response(null, { status: 429, headers: { "Retry-After": "30" } });
+  const { cluster, queue, seen, publish } = await site((data) => (data === 0 ? busy() : 200));
+  await publish(...Array.from({ length: 201 }, (_, number) => number));
+  await cluster.advance(100_000);
+  expect(await queue.stats()).toMatchObject({ acked: 200, nacked: 0, delayed: 1 });
+  expect(seen.filter((data) => data === 0)).toHaveLength(4);
+});
+
+test("a new message does not wait for the next probe of a lone one", async () => {
+  const { cluster, queue, publish } = await site((data) => (data === "bad" ? 504 : 200));
+  await publish("bad");
+  await cluster.advance(600_000);
+  await publish(1);
+  expect((await queue.stats()).acked).toBe(1);
+});
+
+test("the headers that steer a retry may be written as other languages print their values", async () => {
+  const headers = [{ "Mufakat-Retry-In-Ms": "1.5" }, { "Mufakat-Dead-Letter": "True" }];
+  const { cluster, publish, reasons } = await site(
+    () => new Response("a\0b", { status: 503, headers: headers.shift()! }),
+  );
+  await publish(1);
+  await cluster.advance(1_000);
+  expect(await reasons()).toEqual(["The endpoint answered 503: a b"]);
 });
 
 test("slow requests that end during an outage blame no other message", () => {
   const judge = new EndpointJudge("working", () => 0);
   const reply = (status: number) => ({ status, header: () => undefined, body: "" });
-  for (const slow of [1, 2, 3, 4, 5].map((message) => judge.begin(message))) {
-    expect(judge.end(judge.begin(6), reply(502), String, 0).settlement).toBeUndefined();
+  for (const slow of [1, 2, 3, 4, 5].map((message) => judge.begin(message, 0))) {
+    expect(judge.end(judge.begin(6, 0), reply(502), String, 0).settlement).toBeUndefined();
     judge.end(slow, reply(200), String, 0);
   }
 });
@@ -231,6 +282,33 @@ describe("pushed", () => {
     await cluster.advance(6_000);
     expect(await reasons()).toEqual(["The endpoint answered 500: no address"]);
   });
+
+  test("answers with an error response that the handler returns", async () => {
+    const app = new Hono().post(
+      "/hook",
+      pushed<400 | 200>({ secret }, (status, _, c) => c.text("as it is", status)),
+    );
+    const { cluster, queue, publish, reasons } = await site((_, request) => app.fetch(request));
+    await publish(400, 200);
+    await cluster.idle();
+    await cluster.advance(HOUR_MS);
+    expect([await reasons(), (await queue.stats()).acked]).toEqual([["The endpoint answered 400: as it is"], 1]);
+  });
+
+  test("fails a handler that hangs while the node still waits for the answer", async () => {
+    const date = new Date();
+    const headers = {
+      "webhook-id": "m",
+      "webhook-timestamp": String(Math.floor(date.getTime() / 1000)),
+      "webhook-signature": new Webhook(secret).sign("m", date, "1"),
+      "mufakat-timeout-ms": "100",
+    };
+    const errors: unknown[] = [];
+    const request = new Request(url, { method: "POST", headers, body: "1" });
+    const response = await handlePush(request, { secret, onError: (error) => errors.push(error) }, never);
+    expect([response.status, await response.text()]).toEqual([500, expect.stringContaining("longer than 90 ms")]);
+    expect(errors).toMatchObject([{ code: "job_timeout" }]);
+  }, 5_000);
 
   test("refuses what the secret has not signed, and runs no handler", async () => {
     const handled: unknown[] = [];

@@ -132,6 +132,8 @@ export interface PushView extends StoredPush {
   readonly available: number;
   /** The ready messages, including those that wait for their group. A paused queue has none. */
   readonly waiting: number;
+  /** It has no message but dead letters. */
+  readonly isEmpty: boolean;
   /** The lease time from which the queue's rate limit allows a delivery. */
   readonly dueAtMs: number;
 }
@@ -147,8 +149,18 @@ export function pushViewOf(state: QueueState, queue: Queue): PushView | undefine
     health,
     available: Math.min(queue.ready.size, freeSlots(queue), roomInFlight(state, queue)),
     waiting: queue.paused ? 0 : queue.readyCount,
+    isEmpty: queue.messageCount === queue.dead.size,
     dueAtMs: settings.rateLimit === 0 ? 0 : queue.rate.freeAtMs(settings),
   };
+}
+
+/** Whether a ready message is not among `tried`. */
+export function hasUntried({ ready }: Queue, tried: readonly number[]): boolean {
+  if (ready.size > tried.length) return true;
+  const known = new Set(tried);
+  return ready.lanes.some(
+    (lane) => lane && (lane.fresh.size > 0 || [...lane.returned.values()].some(({ number }) => !known.has(number))),
+  );
 }
 
 function freeSlots({ push, pushed }: Queue): number {

@@ -17,7 +17,7 @@ import { expire } from "./expiry.ts";
 import type { MoveTask, OpenMove } from "./move-fields.ts";
 import { MemoryPages, PagesOverSnapshot, type PageStore } from "./pages.ts";
 import type { PushHealth } from "./push-fields.ts";
-import { type PushView, pushViewOf } from "./push.ts";
+import { hasUntried, type PushView, pushViewOf } from "./push.ts";
 import { answerTo, decodeQuestion } from "./questions.ts";
 import type { Queue } from "./queue.ts";
 import { adoptRateLog } from "./rate-limit.ts";
@@ -233,6 +233,11 @@ export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
   pushView(name: string): PushView | undefined {
     const queue = this.state.queues.find(name);
     return queue && pushViewOf(this.state, queue);
+  }
+
+  hasUntried(name: string, tried: readonly number[]): boolean {
+    const queue = this.state.queues.find(name);
+    return queue !== undefined && hasUntried(queue, tried);
   }
 
   /** The queues that have a push and a ready message. */

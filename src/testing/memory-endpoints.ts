@@ -37,7 +37,7 @@ export function memoryEndpoints(
       const { promise, resolve } = Promise.withResolvers<PushReply>();
       const connection = new AbortController();
       const cut = (): void => {
-        resolve({ status: "unanswered", why: `The endpoint did not answer within ${request.timeoutMs} ms.` });
+        resolve({ status: "late", why: `The endpoint did not answer within ${request.timeoutMs} ms.` });
         connection.abort();
       };
       const cleanUps = [

@@ -45,6 +45,7 @@ const LONG_FILES = [
   "test/unit/locks/model.test.ts",
   "test/unit/locks/transitions.test.ts",
   "test/unit/planted/command.test.ts",
+  "test/unit/push/delivery.test.ts",
   "test/unit/queue/model.test.ts",
   "test/unit/queue/request-ids.test.ts",
   "test/unit/raft/snapshot-random.test.ts",

@@ -68,7 +68,8 @@ export async function handlePush<Data = unknown>(
   const job = jobOf(request.headers, raw, delivery.signal);
   const answerMs = Math.min(Number(request.headers.get(names.timeoutMs)) || Infinity, limits.maxPushTimeoutMs);
   // The node cannot tell silence from an outage, so a handler that hangs would never fail without this answer.
-  const timeoutMs = answerMs - Math.min(answerMs / 10, MAX_MARGIN_MS);
+  const marginMs = Math.min(answerMs / 10, MAX_MARGIN_MS);
+  const timeoutMs = answerMs - marginMs;
   const errorOf = (code: "job_timeout" | "delivery_lost", why: string): MufakatError =>
     new MufakatError(code, `Message ${job.id} of queue ${job.queue} ${why}.`);
   let stopTimer: (() => void) | undefined;
@@ -79,16 +80,26 @@ export async function handlePush<Data = unknown>(
       delivery.abort(error);
     });
   });
-  const stopListening = onAbort(request.signal, () =>
-    delivery.abort(errorOf("delivery_lost", "may be delivered again: the node has disconnected")),
-  );
+  const stopListening = onAbort(request.signal, () => {
+    stopTimer?.();
+    delivery.abort(errorOf("delivery_lost", "may be delivered again: the node has disconnected"));
+  });
+  const run = async (): Promise<Response> => {
+    const result = await handler((options.parse ?? JSON.parse)(raw) as Data, job);
+    return isErrorResponse(result) ? relayed(result) : new Response(null, { status: 204 });
+  };
   try {
-    const result = await Promise.race([timedOut, handler((options.parse ?? JSON.parse)(raw) as Data, job)]);
-    return isErrorResponse(result) ? await relayed(result) : new Response(null, { status: 204 });
+    return await Promise.race([timedOut, run()]);
   } catch (error) {
     // oxlint-disable-next-line no-console -- without `onError`, the error has no other place to go
     const log = (thrown: unknown): void => console.error("mufakat: push of queue %s:", job.queue, thrown);
-    await new Promise((resolve) => resolve((options.onError ?? log)(error, job))).catch(log);
+    const reported = new Promise((resolve) => resolve((options.onError ?? log)(error, job))).catch(log);
+    stopTimer?.();
+    // A platform may freeze the function after its answer, so `onError` gets a moment to end.
+    await Promise.race([
+      reported,
+      new Promise<void>((resolve) => (stopTimer = systemClock.after(marginMs / 2, resolve))),
+    ]);
     return failureResponse(error);
   } finally {
     stopTimer?.();
@@ -138,7 +149,9 @@ async function relayed(response: Response): Promise<Response> {
     return value === null ? [] : [[name, value]];
   });
   const body = await response.text().catch(() => "");
-  return new Response(body, { status: response.status < 400 ? 500 : response.status, headers });
+  // The node would take a 502 or 504 for a sign that this endpoint is down.
+  const isKept = response.status === 503 || (response.status >= 400 && response.status < 500);
+  return new Response(body, { status: isKept ? response.status : 500, headers });
 }
 
 /** Only a verified sender gets the error's text. */

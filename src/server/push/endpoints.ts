@@ -24,5 +24,5 @@ export interface PushRequest {
 export type PushReply =
   /** `body` is the start of the body. */
   | { readonly status: number; header(name: string): string | undefined; readonly body: string }
-  /** `unsent`: the endpoint has got nothing. `unanswered`: it may have run its handler. `invalid`: its answer is not HTTP. */
-  | { readonly status: "unsent" | "unanswered" | "invalid"; readonly why: string };
+  /** `unsent`: the endpoint has got nothing. `late` and `cut`: it may have run its handler. `invalid`: its answer is not HTTP. */
+  | { readonly status: "unsent" | "late" | "cut" | "invalid"; readonly why: string };

@@ -75,30 +75,29 @@ export class NetworkEndpoints implements Endpoints {
       path: url.pathname + url.search,
       headers: { ...headers, host: url.host, "content-length": body.length },
     });
-    let status: "unsent" | "unanswered" | "invalid" | "answered" = "unsent";
-    const fail = (why: string): void => {
+    let status: "unsent" | "cut" | "answered" = "unsent";
+    const fail = (why: string, known?: "late" | "invalid"): void => {
       if (status === "answered") return;
       clearTimeout(timer);
-      resolve({ status, why });
+      resolve({ status: known ?? status, why });
       request.destroy();
     };
     const tooLate = (): void => fail(`The endpoint could not be reached within ${limits.maxPushStartMs} ms.`);
     let timer = setTimeout(tooLate, startByMs - performance.now());
     request.on("socket", () => {
       if (request.destroyed || performance.now() >= startByMs) return tooLate();
-      status = "unanswered";
+      status = "cut";
       clearTimeout(timer);
-      timer = setTimeout(() => fail(`The endpoint did not answer within ${timeoutMs} ms.`), timeoutMs);
+      timer = setTimeout(() => fail(`The endpoint did not answer within ${timeoutMs} ms.`, "late"), timeoutMs);
       request.end(body);
     });
     request.on("error", (error: NodeJS.ErrnoException) => {
       // Only the code is shown, because a message could quote the request.
       const cause = error.code ?? error.name;
       if (error instanceof TargetRefusal) fail(error.message);
-      else if (status === "unanswered" && /^HPE_(?!INVALID_EOF_STATE)/.test(cause)) {
+      else if (status === "cut" && /^HPE_(?!INVALID_EOF_STATE)/.test(cause)) {
         // Repeating it without a failure would run the handler for ever.
-        status = "invalid";
-        fail(`The endpoint's answer is not valid HTTP, or its headers are too large (${cause}).`);
+        fail(`The endpoint's answer is not valid HTTP, or its headers are too large (${cause}).`, "invalid");
       } else fail(`The endpoint ${status === "unsent" ? "cannot be reached" : "broke off"} (${cause}).`);
     });
     request.on("close", () => fail("The endpoint closed the connection without an answer."));

@@ -87,7 +87,8 @@ export class Pusher {
   get isIdle(): boolean {
     if (this.isBusy) return false;
     const isWaiting = this.judge.resumeAtMs > this.host.clock.monotonicMs() || this.health !== this.reported;
-    return !this.isInCharge || (this.judge.isBlank && !isWaiting && this.view?.waiting === 0);
+    const { view } = this;
+    return !this.isInCharge || (!isWaiting && view?.waiting === 0 && (this.judge.isBlank || view.isEmpty));
   }
 
   /** Looks for work at the end of this turn, so that the replies of one turn share their entries. */
@@ -129,27 +130,28 @@ export class Pusher {
     // A take right behind the acks gets their slots and the next messages of their groups, and shares their commit.
     if (this.isTaking || (view.available <= 0 && (freed === 0 || view.waiting === 0))) return Infinity;
     // A new message tells at once whether the endpoint or the lone suspect is at fault.
-    const hasWitness = this.judge.hasLoneSuspect && view.available + this.probes.size > 1;
+    const hasWitness = this.judge.hasLoneSuspect && this.hasUntried;
     const resumeAtMs = hasWitness ? 0 : this.judge.resumeAtMs;
     const dueAtMs = Math.max(this.takeAtMs, resumeAtMs, nowMs + view.dueAtMs - this.shard.leaseTimeMs());
     if (dueAtMs > nowMs) return dueAtMs;
     const isProbing = this.judge.state !== "working";
-    if (isProbing && !this.mayProbe(view)) return Infinity;
+    if (isProbing && !this.mayProbe) return Infinity;
     const max = Math.min(isProbing ? 1 : view.target.concurrency - this.use.requests, roomFor(this.use, this.host.use));
     if (max > 0) void this.take(max, freed === 0);
     return Infinity;
   }
 
   /** A probe with a message that has hung before does not hold up a probe with a new one. */
-  private mayProbe({ available }: PushView): boolean {
-    const { probes } = this;
+  private get mayProbe(): boolean {
     // A probe waits for the settlements, so that it can choose among their messages.
     if (this.commands > 0) return false;
+    if (this.probes.size === 0) return true;
     const { tried } = this.judge;
-    return (
-      probes.size === 0 ||
-      ([...probes].every((message) => tried.includes(message)) && available > tried.length - probes.size)
-    );
+    return [...this.probes].every((message) => tried.includes(message)) && this.hasUntried;
+  }
+
+  private get hasUntried(): boolean {
+    return this.shard.machine.hasUntried(this.queue, this.judge.tried);
   }
 
   private async take(max: number, expectsSome: boolean): Promise<void> {

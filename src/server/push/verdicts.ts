@@ -27,7 +27,11 @@ interface Returned {
   isApart: boolean;
   /** When it was last sent as a suspect. */
   retriedAtMs: number;
-  /** `lastBegun` when it was first throttled. */
+  /** Its last request ended as it does when the endpoint crashes, and not by a time limit. */
+  wasCut: boolean;
+  /** Its latest request was open together with that of another message that `wasCut`. */
+  hasCompany: boolean;
+  /** `lastBegun` when it was last throttled. */
   throttledAt: number | undefined;
 }
 
@@ -38,6 +42,7 @@ export interface Sent {
   readonly number: number;
   readonly backOffs: number;
   readonly unansweredAt: number;
+  readonly known: Returned | undefined;
 }
 
 const ACKED: Verdict = { result: "acked", settlement: { type: "ack" }, reason: undefined };
@@ -46,6 +51,8 @@ const FIRST_BACK_OFF_MS = 250;
 const TOGETHER_MS = 500;
 const SPREAD_MS = 2_000;
 const NUMBER = /^\d+(\.\d+)?$/;
+
+const PROXY_TIMEOUTS = [504, 522, 524];
 
 /** A proxy gives these when the application behind it does not answer. Those from 520 on are Cloudflare's. */
 function isFromProxy(status: number): boolean {
@@ -69,6 +76,8 @@ export class EndpointJudge {
   private unansweredAt = 0;
   /** By message, least recently tried first. */
   private readonly returned = new Map<number, Returned>();
+  /** Those with an open request whose previous one `wasCut`. */
+  private readonly openCut = new Set<Returned>();
 
   constructor(
     public state: PushHealth["state"],
@@ -93,14 +102,22 @@ export class EndpointJudge {
 
   /** @returns undefined if the message may be sent now */
   deferralOf(message: number, nowMs: number): Deferral | undefined {
-    const mustWait = this.returned.get(message)?.isApart === true && this.state === "working";
-    return mustWait && this.retriedNear(nowMs) > 0 ? this.spread() : undefined;
+    const known = this.returned.get(message);
+    if (known?.isApart !== true || this.state !== "working") return undefined;
+    return this.retriedNear(nowMs) > 0 || (known.wasCut && this.openCut.size > 0) ? this.spread() : undefined;
   }
 
   begin(message: number, nowMs: number): Sent {
     const known = this.returned.get(message);
-    if (known?.isSuspect === true) known.retriedAtMs = nowMs;
-    return { message, number: ++this.lastBegun, backOffs: this.backOffs, unansweredAt: this.unansweredAt };
+    if (known?.isSuspect === true) {
+      known.retriedAtMs = nowMs;
+      known.hasCompany = false;
+    }
+    if (known?.wasCut === true) {
+      this.openCut.add(known);
+      for (const open of this.openCut) open.hasCompany = this.openCut.size > 1;
+    }
+    return { message, number: ++this.lastBegun, backOffs: this.backOffs, unansweredAt: this.unansweredAt, known };
   }
 
   /** Call it for a message that will not come back. */
@@ -110,8 +127,11 @@ export class EndpointJudge {
 
   /** @param quote returns the start of a body without secrets */
   end(sent: Sent, reply: PushReply, quote: (body: string) => string, nowMs: number): Verdict {
+    if (sent.known !== undefined) this.openCut.delete(sent.known);
     if ("why" in reply) {
-      if (reply.status === "unanswered") return this.unanswered(sent, reply.why, nowMs);
+      if (reply.status === "late" || reply.status === "cut") {
+        return this.unanswered(sent, reply.why, reply.status === "cut", nowMs);
+      }
       if (reply.status === "invalid") return this.failed(sent, { type: "nack", delayMs: undefined, reason: reply.why });
       this.isUnreachable = true;
       this.backOff(sent, "down", nowMs);
@@ -132,7 +152,7 @@ export class EndpointJudge {
         reason,
       });
     }
-    if (isFromProxy(status)) return this.unanswered(sent, reason, nowMs);
+    if (isFromProxy(status)) return this.unanswered(sent, reason, !PROXY_TIMEOUTS.includes(status), nowMs);
     if (status !== 429 && status !== 503) return this.failed(sent, { type: "nack", delayMs: undefined, reason });
     return this.throttled(sent, reason, retryAfterMs(reply.header("retry-after"), reply.header("date")), nowMs);
   }
@@ -157,9 +177,10 @@ export class EndpointJudge {
   /** A message that is refused again after others were answered waits alone. Otherwise it would keep pausing them. */
   private throttled(sent: Sent, reason: string, waitMs: number, nowMs: number): Verdict {
     const known = this.remember(sent.message);
-    known.throttledAt ??= this.lastBegun;
-    if (this.lastDecided > known.throttledAt && this.state === "working") {
-      const delayMs = Math.ceil(waitMs) || limits.maxPushBackOffMs;
+    const { throttledAt = this.lastBegun } = known;
+    known.throttledAt = this.lastBegun;
+    if (this.lastDecided > throttledAt && this.state === "working") {
+      const delayMs = waitMs === 0 ? limits.maxPushBackOffMs : Math.max(Math.ceil(waitMs), FIRST_BACK_OFF_MS);
       return { result: "throttled", settlement: { type: "defer", delayMs }, reason };
     }
     this.backOff(sent, "throttled", nowMs);
@@ -172,15 +193,16 @@ export class EndpointJudge {
    * message is to blame if it goes unanswered again although the endpoint had recovered. Suspects that were sent together
    * are first spread over time, because one of them may crash the endpoint for all.
    */
-  private unanswered(sent: Sent, reason: string, nowMs: number): Verdict {
+  private unanswered(sent: Sent, reason: string, isCut: boolean, nowMs: number): Verdict {
     const known = this.remember(sent.message);
     const { isSuspect } = known;
     known.isSuspect = true;
+    known.wasCut = isCut;
     this.unansweredAt = this.lastBegun;
     const hasAnswered = this.lastDecided > (isSuspect ? sent.unansweredAt : sent.number);
     if (!hasAnswered) this.backOff(sent, "down", nowMs);
     if (!hasAnswered || !isSuspect) return { result: "unanswered", settlement: undefined, reason };
-    if (this.retriedNear(known.retriedAtMs) === 1) {
+    if (this.retriedNear(known.retriedAtMs) === 1 && !(isCut && known.hasCompany)) {
       return { result: "failed", settlement: { type: "nack", delayMs: undefined, reason }, reason };
     }
     known.isApart = true;
@@ -203,6 +225,8 @@ export class EndpointJudge {
     const known = returned.get(message) ?? {
       isSuspect: false,
       isApart: false,
+      wasCut: false,
+      hasCompany: false,
       retriedAtMs: -Infinity,
       throttledAt: undefined,
     };

@@ -146,6 +146,38 @@ test("a message that crashes the endpoint takes no other into the dead letters",
   expect(await queue.stats()).toMatchObject({ dead: 1, acked: 199 });
 });
 
+test("nor does it if the others take long", async () => {
+  let second = 0;
+  let upAt = 0;
+  const open = new Map<(status: number) => void, number>();
+  const end = (status: number, by: number) => {
+    for (const [answer, at] of open) if (at <= by && open.delete(answer)) answer(status);
+  };
+  const { cluster, queue, publish } = await site((data) => {
+    if (data === 0) {
+      upAt = second + 2;
+      end(502, Infinity);
+    }
+    if (second < upAt) return 502;
+    return data === "quick" ? 200 : new Promise((answer) => open.set(answer, second + 20));
+  });
+  await queue.publishBatch([1, 2, 3, 4, 5, 6, 7, 8, 0].map((data) => ({ data })));
+  for (; second < 400; second++) {
+    await queue.publish("quick");
+    end(200, second);
+    await cluster.advance(1_000);
+  }
+  await publish("quick");
+  expect((await Array.fromAsync(queue.deadLetters())).map(({ data }) => data)).toEqual([0]);
+});
+
+test("one answer amid 503s does not hide the outage", async () => {
+  const { cluster, queue, seen, publish } = await site(() => (seen.length === 11 ? 200 : 503));
+  await publish(...Array.from({ length: 10 }, (_, number) => number));
+  await cluster.advance(HOUR_MS);
+  expect([(await queue.pushStatus())?.state, seen.length < 350]).toEqual(["throttled", true]);
+});
+
 test("two outages close together blame no message", async () => {
   let answers = 0;
   const { cluster, queue, publish } = await site(() => (answers-- > 0 ? 200 : 502));
@@ -160,7 +192,7 @@ test("a message that is throttled again and again waits alone", async () => {
   const { cluster, queue, seen, publish } = await site((data) => (data === 0 ? busy() : 200));
   await publish(...Array.from({ length: 201 }, (_, number) => number));
   await cluster.advance(100_000);
-  expect(await queue.stats()).toMatchObject({ acked: 200, nacked: 0, delayed: 1 });
+  expect(await queue.stats()).toMatchObject({ acked: 200, nacked: 0 });
   expect(seen.filter((data) => data === 0)).toHaveLength(4);
 });
 
@@ -191,9 +223,9 @@ test("slow requests that end during an outage blame no other message", () => {
   }
 });
 
-test("a probe that hangs does not hold up a new message", async () => {
+test.each([1, 10])("a probe with one of %d hanging messages does not hold up a new one", async (count) => {
   const { cluster, queue, publish } = await site((data) => (data === "bad" ? never() : 200), { timeoutMs: HOUR_MS });
-  await publish("bad");
+  await publish(...Array.from({ length: count }, () => "bad"));
   await cluster.advance(HOUR_MS + 60_000);
   await publish(1);
   expect((await queue.stats()).acked).toBe(1);
@@ -286,13 +318,13 @@ describe("pushed", () => {
   test("answers with an error response that the handler returns", async () => {
     const app = new Hono().post(
       "/hook",
-      pushed<400 | 200>({ secret }, (status, _, c) => c.text("as it is", status)),
+      pushed<502 | 200>({ secret }, (status, _, c) => c.text("as it is", status)),
     );
     const { cluster, queue, publish, reasons } = await site((_, request) => app.fetch(request));
-    await publish(400, 200);
+    await publish(502, 200);
     await cluster.idle();
     await cluster.advance(HOUR_MS);
-    expect([await reasons(), (await queue.stats()).acked]).toEqual([["The endpoint answered 400: as it is"], 1]);
+    expect([await reasons(), (await queue.stats()).acked]).toEqual([["The endpoint answered 500: as it is"], 1]);
   });
 
   test("fails a handler that hangs while the node still waits for the answer", async () => {
@@ -305,9 +337,11 @@ describe("pushed", () => {
     };
     const errors: unknown[] = [];
     const request = new Request(url, { method: "POST", headers, body: "1" });
-    const response = await handlePush(request, { secret, onError: (error) => errors.push(error) }, never);
+    const onError = (error: unknown) => (errors.push(error), never());
+    const response = await handlePush(request.clone(), { secret, onError }, never);
     expect([response.status, await response.text()]).toEqual([500, expect.stringContaining("longer than 90 ms")]);
     expect(errors).toMatchObject([{ code: "job_timeout" }]);
+    expect((await handlePush(request, { secret, onError }, refused)).status).toBe(500);
   }, 5_000);
 
   test("refuses what the secret has not signed, and runs no handler", async () => {

@@ -9,7 +9,7 @@ import { QueueWorker, workOptions } from "./worker.ts";
 
 export interface DrainOptions<Data = unknown> extends WorkOptions<Data> {
   /**
-   * The time for the whole call. No handler starts in its last fifth, and those that still run at its end are aborted.
+   * The time for the whole call. No handler starts in its last fifth, and those that still run just before its end are aborted.
    * Defaults to 25,000, and `handlerTimeoutMs` to four fifths of it.
    */
   readonly timeoutMs?: number | undefined;
@@ -24,8 +24,9 @@ export interface Drained {
 
 const drainOptions: OptionReaders<DrainOptions> = { ...workOptions, timeoutMs: readNumber };
 const DEFAULT_TIMEOUT_MS = 25_000;
-/** The share of the time in which handlers may start. */
+/** The share of the time in which handlers may start, and that in which they may run. The rest is for returning their messages. */
 const STARTING_SHARE = 0.8;
+const RUNNING_SHARE = 0.95;
 
 /** Runs a worker whose requests never wait, until it finds nothing or the time is over. */
 export async function drain<Data>(
@@ -36,7 +37,6 @@ export async function drain<Data>(
 ): Promise<Drained> {
   const { timeoutMs = DEFAULT_TIMEOUT_MS, ...options } = readOptions("queue.drain", given, drainOptions);
   const startingMs = inRange("timeoutMs", timeoutMs, 1, limits.maxVisibilityMs) * STARTING_SHARE;
-  // A handler that is cut off counts no failure, so a message that is too slow for any call would block its queue.
   const { handlerTimeoutMs = Math.ceil(startingMs) } = options;
   let completed = 0;
   let isEmpty = false;
@@ -48,8 +48,9 @@ export async function drain<Data>(
   const onDeadLetter = options.onDeadLetter?.bind(given);
   const known = { concurrency, prefetch, visibilityMs, handlerTimeoutMs, signal, onCompleted, onDeadLetter, onError };
   const { clock } = caller;
-  const endMs = clock.monotonicMs() + timeoutMs;
+  const endMs = clock.monotonicMs() + timeoutMs * RUNNING_SHARE;
   const worker = new QueueWorker(caller, queue, handler, known, {
+    endMs,
     onEmpty: () => void (isEmpty = true),
     onSucceeded(tookMs) {
       // A handler that is cut off has worked in vain, or does its work twice.

@@ -38,6 +38,8 @@ type Thrown = { readonly error: unknown };
 
 /** Makes a worker stop, instead of waiting, when the queue has nothing for it and no handler runs. */
 interface DrainHooks {
+  /** When the running handlers are cut off, on the monotonic clock. */
+  readonly endMs: number;
   onEmpty(): void;
   /** Called before the next message is requested. */
   onSucceeded(tookMs: number): void;
@@ -189,7 +191,10 @@ export class QueueWorker<Data> implements Worker {
 
   private async run(delivery: Delivery): Promise<void> {
     const { handler, caller } = this;
-    const { handlerTimeoutMs: limitMs } = this.options;
+    const { handlerTimeoutMs } = this.options;
+    const startMs = this.drain === undefined ? 0 : caller.clock.monotonicMs();
+    const leftMs = Math.max(0, Math.floor((this.drain?.endMs ?? Infinity) - startMs));
+    const limitMs = Math.min(handlerTimeoutMs ?? Infinity, leftMs);
     const cluster = this.held.signal;
     let stopTimer: (() => void) | undefined;
     const end = (thrown?: Thrown): void => {
@@ -198,24 +203,26 @@ export class QueueWorker<Data> implements Worker {
     };
     this.running++;
     delivery.state = "running";
-    if (limitMs !== undefined) {
+    if (limitMs !== Infinity) {
       stopTimer = caller.clock.after(limitMs, () => {
-        const message = `Message ${delivery.job.id} of queue ${this.queue} took longer than ${limitMs} ms.`;
-        const error = new MufakatError("job_timeout", message);
+        const { job } = delivery;
+        // The end of a drain is excused once. Otherwise a slow message that always starts late would never fail.
+        const isExcused = limitMs !== handlerTimeoutMs && job.attempt <= job.failures + 1;
+        const message = `Message ${job.id} of queue ${this.queue} took longer than ${limitMs} ms.`;
+        const error = new MufakatError(isExcused ? "aborted" : "job_timeout", message);
         delivery.abort(error);
-        this.report(error, delivery.job);
+        if (!isExcused) this.report(error, job);
         end({ error });
       });
       this.limitTimers.add(stopTimer);
     }
-    const startMs = this.drain && caller.clock.monotonicMs();
     try {
       delivery.data = caller.parse(delivery.message.data);
       await handler(delivery.data as Data, delivery.job);
     } catch (error) {
       return end({ error });
     }
-    if (startMs !== undefined) this.drain?.onSucceeded(caller.clock.monotonicMs() - startMs);
+    this.drain?.onSucceeded(caller.clock.monotonicMs() - startMs);
     end();
   }
 

@@ -53,6 +53,23 @@ describe("drain", () => {
     },
   );
 
+  test("returns a handler's message that the end cuts off, and fails it the second time", async () => {
+    await using cluster = memoryCluster();
+    const queue = cluster.queue("q");
+    await queue.configure({ maxDeliveries: 1, visibilityMs: 3_600_000 });
+    await queue.publish(1);
+    for (const expected of [{ ready: 1 }, { dead: 1 }]) {
+      const drained = queue.drain(() => new Promise(() => {}), {
+        timeoutMs: 60_000,
+        handlerTimeoutMs: 600_000,
+        onError() {},
+      });
+      await cluster.advance(61_000);
+      await drained;
+      expect(await queue.stats()).toMatchObject(expected);
+    }
+  });
+
   test("starts no handler that the earlier ones show to be too late", async () => {
     await using cluster = memoryCluster();
     const queue = cluster.queue("q");

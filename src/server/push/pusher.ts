@@ -55,8 +55,8 @@ export class Pusher {
   private isDeferred = false;
   /** Counts the settlements and reports whose outcome is still unknown. */
   private commands = 0;
-  /** The messages of the open requests that began while the endpoint was not working. */
-  private readonly probes = new Set<number>();
+  /** Counts the open requests that began while the endpoint was not working. */
+  private probes = 0;
   private readonly acks: DeliveryId[] = [];
   private readonly returns: DeliveryId[] = [];
   private stopTimer: (() => void) | undefined;
@@ -129,29 +129,18 @@ export class Pusher {
   private takeIfDue(view: PushView, freed: number, nowMs: number): number {
     // A take right behind the acks gets their slots and the next messages of their groups, and shares their commit.
     if (this.isTaking || (view.available <= 0 && (freed === 0 || view.waiting === 0))) return Infinity;
-    // A new message tells at once whether the endpoint or the lone suspect is at fault.
-    const hasWitness = this.judge.hasLoneSuspect && this.hasUntried;
-    const resumeAtMs = hasWitness ? 0 : this.judge.resumeAtMs;
+    const { judge } = this;
+    const isProbing = judge.state !== "working";
+    const untriedAtMs =
+      isProbing && this.shard.machine.hasUntried(this.queue, judge.tried) ? judge.untriedAtMs : undefined;
+    const resumeAtMs = untriedAtMs ?? judge.resumeAtMs;
     const dueAtMs = Math.max(this.takeAtMs, resumeAtMs, nowMs + view.dueAtMs - this.shard.leaseTimeMs());
     if (dueAtMs > nowMs) return dueAtMs;
-    const isProbing = this.judge.state !== "working";
-    if (isProbing && !this.mayProbe) return Infinity;
+    // A probe waits for the settlements, so that it can choose among their messages.
+    if (isProbing && (this.commands > 0 || (untriedAtMs === undefined && this.probes > 0))) return Infinity;
     const max = Math.min(isProbing ? 1 : view.target.concurrency - this.use.requests, roomFor(this.use, this.host.use));
     if (max > 0) void this.take(max, freed === 0);
     return Infinity;
-  }
-
-  /** A probe with a message that has hung before does not hold up a probe with a new one. */
-  private get mayProbe(): boolean {
-    // A probe waits for the settlements, so that it can choose among their messages.
-    if (this.commands > 0) return false;
-    if (this.probes.size === 0) return true;
-    const { tried } = this.judge;
-    return [...this.probes].every((message) => tried.includes(message)) && this.hasUntried;
-  }
-
-  private get hasUntried(): boolean {
-    return this.shard.machine.hasUntried(this.queue, this.judge.tried);
   }
 
   private async take(max: number, expectsSome: boolean): Promise<void> {
@@ -183,10 +172,11 @@ export class Pusher {
     const span = host.tracer?.startCall("queues.push");
     const request = builder.build(idOf(this.shard, taken.message), taken, startByMs, span?.traceparent);
     const sent = judge.begin(taken.message, host.clock.monotonicMs());
-    if (judge.state !== "working") this.probes.add(taken.message);
+    const isProbe = judge.state !== "working";
+    if (isProbe) this.probes++;
     this.count(1, taken.body.length);
     const reply = await host.endpoints.post(request);
-    this.probes.delete(taken.message);
+    if (isProbe) this.probes--;
     this.count(-1, -taken.body.length);
     const verdict = judge.end(sent, reply, (body) => builder.quote(body, request), host.clock.monotonicMs());
     const { result, settlement, reason } = verdict;

@@ -64,8 +64,11 @@ function isFromProxy(status: number): boolean {
  * `nowMs` is monotonic time.
  */
 export class EndpointJudge {
-  /** No request starts before this time. */
+  /** The end of the pause. */
   resumeAtMs = 0;
+  /** The end of the longest `Retry-After`. */
+  private heldUntilMs = 0;
+  private lastBegunAtMs = Number.NEGATIVE_INFINITY;
   private lastBegun = 0;
   /** The highest number of a request that has ended with the endpoint's own verdict on its message. */
   private lastDecided = 0;
@@ -94,10 +97,15 @@ export class EndpointJudge {
     return this.state === "working" && this.returned.size === 0;
   }
 
-  /** Whether the endpoint counts as down only because one message gets no answer. */
-  get hasLoneSuspect(): boolean {
-    const [first] = this.returned.values();
-    return this.state === "down" && !this.isUnreachable && this.returned.size === 1 && first?.isSuspect === true;
+  /**
+   * When a probe with a message that has not been tried may start. It need not wait for the pause or for other probes,
+   * because the tried messages may be at fault, and not the endpoint.
+   *
+   * @returns undefined if it must wait like any other
+   */
+  get untriedAtMs(): number | undefined {
+    if (this.isUnreachable || this.returned.size >= limits.maxPushConcurrency) return undefined;
+    return Math.max(this.heldUntilMs, this.lastBegunAtMs + FIRST_BACK_OFF_MS);
   }
 
   /** @returns undefined if the message may be sent now */
@@ -109,6 +117,7 @@ export class EndpointJudge {
 
   begin(message: number, nowMs: number): Sent {
     const known = this.returned.get(message);
+    this.lastBegunAtMs = nowMs;
     if (known?.isSuspect === true) {
       known.retriedAtMs = nowMs;
       known.hasCompany = false;
@@ -166,7 +175,7 @@ export class EndpointJudge {
     this.returned.delete(message);
     // A slow request from before the outage says nothing about the present.
     if (backOffs === this.backOffs) {
-      if (this.state === "down") this.resumeAtMs = 0;
+      this.resumeAtMs = this.heldUntilMs;
       this.state = "working";
       this.isUnreachable = false;
       this.backOffMs = 0;
@@ -184,7 +193,8 @@ export class EndpointJudge {
       return { result: "throttled", settlement: { type: "defer", delayMs }, reason };
     }
     this.backOff(sent, "throttled", nowMs);
-    this.resumeAtMs = Math.max(this.resumeAtMs, nowMs + waitMs);
+    this.heldUntilMs = Math.max(this.heldUntilMs, nowMs + waitMs);
+    this.resumeAtMs = Math.max(this.resumeAtMs, this.heldUntilMs);
     return { result: "throttled", settlement: undefined, reason };
   }
 

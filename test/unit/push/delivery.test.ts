@@ -196,11 +196,27 @@ test("a message that is throttled again and again waits alone", async () => {
   expect(seen.filter((data) => data === 0)).toHaveLength(4);
 });
 
+test.each([
+  ["429", () => 429],
+  ["504", () => 504],
+  ["no answer", never],
+])(
+  "a hundred messages that get %s hold up the good ones behind them for less than a minute",
+  async (_, fail) => {
+    const { cluster, queue, publish } = await site((data) => (data === "bad" ? fail() : 200), { timeoutMs: 1_000 });
+    await publish(...Array.from({ length: 120 }, (_, at) => (at < 100 ? "bad" : "good")));
+    await cluster.advance(60_000);
+    expect((await queue.stats()).acked).toBe(20);
+  },
+  60_000,
+);
+
 test("a new message does not wait for the next probe of a lone one", async () => {
   const { cluster, queue, publish } = await site((data) => (data === "bad" ? 504 : 200));
   await publish("bad");
   await cluster.advance(600_000);
   await publish(1);
+  await cluster.advance(300);
   expect((await queue.stats()).acked).toBe(1);
 });
 

@@ -7,7 +7,7 @@ import type { Job } from "./delivery.ts";
 import type { WorkOptions } from "./worker-types.ts";
 import { QueueWorker, workOptions } from "./worker.ts";
 
-export interface DrainOptions<Data = unknown> extends WorkOptions<Data> {
+export interface DrainOptions<Data = unknown> extends Omit<WorkOptions<Data>, "prefetch"> {
   /**
    * The time for the whole call. No handler starts in its last fifth, and those that still run just before its end are aborted.
    * Defaults to 25,000, and `handlerTimeoutMs` to four fifths of it.
@@ -22,7 +22,9 @@ export interface Drained {
   readonly isEmpty: boolean;
 }
 
-const drainOptions: OptionReaders<DrainOptions> = { ...workOptions, timeoutMs: readNumber };
+// A message that was taken ahead and returned would later count as cut off before.
+const { prefetch: _, ...sharedOptions } = workOptions;
+const drainOptions: OptionReaders<DrainOptions> = { ...sharedOptions, timeoutMs: readNumber };
 const DEFAULT_TIMEOUT_MS = 25_000;
 /** The share of the time in which handlers may start, and that in which they may run. The rest is for returning their messages. */
 const STARTING_SHARE = 0.8;
@@ -44,9 +46,9 @@ export async function drain<Data>(
     completed++;
     return options.onCompleted?.call(given, data, job);
   };
-  const { concurrency, prefetch, visibilityMs, signal, onError } = options;
+  const { concurrency, visibilityMs, signal, onError } = options;
   const onDeadLetter = options.onDeadLetter?.bind(given);
-  const known = { concurrency, prefetch, visibilityMs, handlerTimeoutMs, signal, onCompleted, onDeadLetter, onError };
+  const known = { concurrency, visibilityMs, handlerTimeoutMs, signal, onCompleted, onDeadLetter, onError };
   const { clock } = caller;
   const endMs = clock.monotonicMs() + timeoutMs * RUNNING_SHARE;
   const worker = new QueueWorker(caller, queue, handler, known, {

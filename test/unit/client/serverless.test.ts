@@ -82,6 +82,16 @@ describe("drain", () => {
     expect([await drained, started]).toEqual([{ completed: 1, isEmpty: false }, [1]]);
   });
 
+  test("takes no message ahead, which would later count as cut off", async () => {
+    using _warned = spyOn(console, "warn").mockImplementation(() => {});
+    await using cluster = memoryCluster();
+    const queue = cluster.queue("q");
+    await queue.publishBatch([{ data: 1 }, { data: 2 }]);
+    const held: number[] = [];
+    await queue.drain(async () => held.push((await queue.stats()).inFlight), { prefetch: 10 } as never);
+    expect(held).toEqual([1, 1]);
+  });
+
   test("throws if the cluster is down", async () => {
     const { cluster, end } = scripted({ a: "down", b: "down", c: "down" });
     const drained = cluster.queue("q").drain(() => {}, { timeoutMs: 1_000, onError() {} });

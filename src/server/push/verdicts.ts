@@ -50,6 +50,8 @@ const FIRST_BACK_OFF_MS = 250;
 /** Suspects whose requests begin within this time count as sent together. Each widens their spread by `SPREAD_MS`. */
 const TOGETHER_MS = 500;
 const SPREAD_MS = 2_000;
+const THROTTLES_TO_DOUBLE = 32;
+const MAX_WAITING_ALONE = 100;
 const NUMBER = /^\d+(\.\d+)?$/;
 
 const PROXY_TIMEOUTS = [504, 522, 524];
@@ -73,6 +75,10 @@ export class EndpointJudge {
   /** The highest number of a request that has ended with the endpoint's own verdict on its message. */
   private lastDecided = 0;
   private isUnreachable = false;
+  /** The throttled requests since the endpoint's last verdict. */
+  private throttles = 0;
+  /** Each verdict lets one throttled message wait alone. Otherwise a whole backlog could evade a real rate limit's pause. */
+  private mayWaitAlone = 0;
   private backOffs = 0;
   private backOffMs = 0;
   /** `lastBegun` when a request last went unanswered. */
@@ -105,7 +111,9 @@ export class EndpointJudge {
    */
   get untriedAtMs(): number | undefined {
     if (this.isUnreachable || this.returned.size >= limits.maxPushConcurrency) return undefined;
-    return Math.max(this.heldUntilMs, this.lastBegunAtMs + FIRST_BACK_OFF_MS);
+    // A rate limit that also counts refused requests recovers only if they become rarer.
+    const gapMs = Math.min(FIRST_BACK_OFF_MS * 2 ** (this.throttles / THROTTLES_TO_DOUBLE), limits.maxPushBackOffMs);
+    return Math.max(this.heldUntilMs, this.lastBegunAtMs + gapMs);
   }
 
   /** @returns undefined if the message may be sent now */
@@ -173,6 +181,8 @@ export class EndpointJudge {
   private decided({ message, number, backOffs }: Sent, verdict: Verdict): Verdict {
     this.lastDecided = Math.max(this.lastDecided, number);
     this.returned.delete(message);
+    this.throttles = 0;
+    this.mayWaitAlone = Math.min(this.mayWaitAlone + 1, MAX_WAITING_ALONE);
     // A slow request from before the outage says nothing about the present.
     if (backOffs === this.backOffs) {
       this.resumeAtMs = this.heldUntilMs;
@@ -188,7 +198,9 @@ export class EndpointJudge {
     const known = this.remember(sent.message);
     const { throttledAt = this.lastBegun } = known;
     known.throttledAt = this.lastBegun;
-    if (this.lastDecided > throttledAt && this.state === "working") {
+    this.throttles++;
+    if (this.lastDecided > throttledAt && this.state === "working" && this.mayWaitAlone > 0) {
+      this.mayWaitAlone--;
       const delayMs = waitMs === 0 ? limits.maxPushBackOffMs : Math.max(Math.ceil(waitMs), FIRST_BACK_OFF_MS);
       return { result: "throttled", settlement: { type: "defer", delayMs }, reason };
     }

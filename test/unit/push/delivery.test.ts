@@ -201,15 +201,37 @@ test.each([
   ["504", () => 504],
   ["no answer", never],
 ])(
-  "a hundred messages that get %s hold up the good ones behind them for less than a minute",
+  "a hundred messages that get %s hold up the good ones behind them for less than two minutes",
   async (_, fail) => {
     const { cluster, queue, publish } = await site((data) => (data === "bad" ? fail() : 200), { timeoutMs: 1_000 });
     await publish(...Array.from({ length: 120 }, (_, at) => (at < 100 ? "bad" : "good")));
-    await cluster.advance(60_000);
+    await cluster.advance(110_000);
     expect((await queue.stats()).acked).toBe(20);
   },
   60_000,
 );
+
+test("an endpoint with a rate limit gets few requests for each that it admits", async () => {
+  let tokens = 0;
+  const busy = () => new Response(null, { status: 429, headers: { "Retry-After": "2" } });
+  const { cluster, queue, seen, publish } = await site(() => (tokens-- > 0 ? 200 : busy()));
+  await publish(...Array.from({ length: 200 }, (_, number) => number));
+  for (let round = 0; round < 50; round++) {
+    tokens = 1;
+    await cluster.advance(2_100);
+  }
+  expect((await queue.stats()).acked).toBeGreaterThan(40);
+  expect(seen.length).toBeLessThan(50 * 13);
+});
+
+test("the probes slow down while all of them are throttled", async () => {
+  const { cluster, seen, publish } = await site(() => 429);
+  await publish(...Array.from({ length: 900 }, (_, number) => number));
+  await cluster.advance(120_000);
+  const before = seen.length;
+  await cluster.advance(10_000);
+  expect(seen.length - before).toBeLessThan(5);
+});
 
 test("a new message does not wait for the next probe of a lone one", async () => {
   const { cluster, queue, publish } = await site((data) => (data === "bad" ? 504 : 200));

@@ -96,7 +96,7 @@ export class NetworkEndpoints implements Endpoints {
       const cause = error.code ?? error.name;
       if (error instanceof TargetRefusal) fail(error.message);
       else if (status === "cut" && /^HPE_(?!INVALID_EOF_STATE)/.test(cause)) {
-        // Repeating it without a failure would run the handler for ever.
+        // Repeating it without a failure would run the handler without end.
         fail(`The endpoint's answer is not valid HTTP, or its headers are too large (${cause}).`, "invalid");
       } else fail(`The endpoint ${status === "unsent" ? "cannot be reached" : "broke off"} (${cause}).`);
     });

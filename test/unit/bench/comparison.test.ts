@@ -133,7 +133,8 @@ describe("the report", () => {
     (name) => name !== "sizing.json",
   );
   test.each(files)("in the manual matches the stored %s", async (name) => {
-    const page = await read(`docs/reference/${name === "jobs.json" ? "job-" : ""}benchmarks.md`).text();
+    const prefix = { "jobs.json": "job-", "serverless.json": "serverless-" }[name] ?? "";
+    const page = await read(`docs/reference/${prefix}benchmarks.md`).text();
     const stored = (await read(`bench/results/${name}`).json()) as Comparison;
     const text = name === "compare.json" ? comparisonPage(stored) : comparisonText(stored);
     expect(page).toBe(withMeasured(page, name.replace(".json", ""), text));

@@ -343,6 +343,8 @@ export const limits = {
   maxAdvanceMs: 3_650 * 86_400_000,
   /** Running and prefetched messages of one worker. */
   maxWorkerMessages: 1_000,
+  /** After its handlers' time is over, a drain may wait at least this long for its last acks and returns, in ms. */
+  drainConfirmMs: 2_000,
   /** A worker reports its name at least this often, in ms. An idle worker's polls are more frequent. */
   workerReportMs: 12_000,
   /** How long a queue lists a worker after its last report, in ms. */

@@ -94,6 +94,7 @@ export const documentedLimits: Readonly<Record<string, Rows>> = {
     maxRequestResults: ["remembered results per shard", REFUSED],
     idleQueueKeepMs: ["how long Redis keeps an empty queue without settings", "its counters restart"],
     maxWorkerMessages: ["a worker's `concurrency` plus `prefetch`", "the client throws `bad_request`"],
+    drainConfirmMs: ["the wait of a short `drain` for its last acks", "their messages may be delivered again"],
     workerReportMs: ["the time between a worker's reports", "the client sends one"],
     workerKeepMs: ["how long a queue lists a silent worker", "it leaves the list"],
     maxListedWorkers: ["listed workers per queue", "the reply says `truncated`"],

@@ -27,6 +27,7 @@ export const limits = {
   maxClientWarnings: 200,
   maxShownName: 100,
   maxWorkerMessages: 1000,
+  drainConfirmMs: 2000,
   workerReportMs: 12000,
   maxUnconfirmedMessages: 100000,
   maxUnconfirmedBytes: 268435456,

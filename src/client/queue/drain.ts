@@ -10,7 +10,7 @@ import { QueueWorker, workOptions } from "./worker.ts";
 export interface DrainOptions<Data = unknown> extends Omit<WorkOptions<Data>, "prefetch"> {
   /**
    * The time for the whole call. No handler starts in its last fifth, and those that still run just before its end are aborted.
-   * Defaults to 25,000, and `handlerTimeoutMs` to four fifths of it.
+   * Only unconfirmed acks make it longer, by up to two seconds. Defaults to 25,000, and `handlerTimeoutMs` to four fifths of it.
    */
   readonly timeoutMs?: number | undefined;
 }
@@ -50,8 +50,11 @@ export async function drain<Data>(
   const onDeadLetter = options.onDeadLetter?.bind(given);
   const known = { concurrency, visibilityMs, handlerTimeoutMs, signal, onCompleted, onDeadLetter, onError };
   const { clock } = caller;
-  const endMs = clock.monotonicMs() + timeoutMs * RUNNING_SHARE;
+  const runningMs = timeoutMs * RUNNING_SHARE;
+  const beganMs = clock.monotonicMs();
+  const endMs = beganMs + runningMs;
   const worker = new QueueWorker(caller, queue, handler, known, {
+    lastStartMs: beganMs + startingMs,
     endMs,
     onEmpty: () => void (isEmpty = true),
     onSucceeded(tookMs) {
@@ -67,7 +70,8 @@ export async function drain<Data>(
       if (state === "connecting" && completed === 0) outage = error ?? caller.nodes.failure();
       worker.finishRunning();
     }),
-    clock.after(timeoutMs, () => void worker.stop({ timeoutMs: 0 })),
+    // The rest of a short time may be less than a round trip, and an ack that is given up repeats finished work.
+    clock.after(Math.max(timeoutMs, runningMs + limits.drainConfirmMs), () => void worker.stop({ timeoutMs: 0 })),
   ];
   await worker.done.finally(() => stopTimers.forEach((stop) => stop()));
   if (isEmpty) return { completed, isEmpty };

@@ -32,12 +32,16 @@ const MAY_PASS = /^(limit|bad_reply|wrong_cluster)$/;
 /** After the time limit of `stop`, the aborted handlers get this long to end and return their messages. */
 const STOP_GRACE_MS = 250;
 const STOPPED = "its worker has stopped";
+/** The end of a drain excuses a message this often. Without a bound, a slow one that always starts late would never fail. */
+const EXCUSED_RETURNS = 3;
 
 /** A handler's failure. The box tells a thrown `undefined` from a success. */
 type Thrown = { readonly error: unknown };
 
 /** Makes a worker stop, instead of waiting, when the queue has nothing for it and no handler runs. */
 interface DrainHooks {
+  /** No handler starts after this time on the monotonic clock. */
+  readonly lastStartMs: number;
   /** When the running handlers are cut off, on the monotonic clock. */
   readonly endMs: number;
   onEmpty(): void;
@@ -160,6 +164,8 @@ export class QueueWorker<Data> implements Worker {
     }
     this.held.add(deliveries);
     this.waiting.push(...deliveries);
+    // In a busy process, a reply can come before the overdue timer that ends a drain.
+    if (this.drain !== undefined && this.caller.clock.monotonicMs() > this.drain.lastStartMs) this.finishRunning();
     this.advance();
   }
 
@@ -206,9 +212,10 @@ export class QueueWorker<Data> implements Worker {
     if (limitMs !== Infinity) {
       stopTimer = caller.clock.after(limitMs, () => {
         const { job } = delivery;
-        // The end of a drain is excused once. Otherwise a slow message that always starts late would never fail.
-        const isExcused = limitMs !== handlerTimeoutMs && job.attempt <= job.failures + 1;
-        const message = `Message ${job.id} of queue ${this.queue} took longer than ${limitMs} ms.`;
+        const isCutShort = limitMs !== handlerTimeoutMs;
+        const isExcused = isCutShort && job.attempt - job.failures <= EXCUSED_RETURNS;
+        const what = isCutShort ? "still ran when the time of drain ended, after" : "took longer than";
+        const message = `Message ${job.id} of queue ${this.queue} ${what} ${limitMs} ms.`;
         const error = new MufakatError(isExcused ? "aborted" : "job_timeout", message);
         delivery.abort(error);
         if (!isExcused) this.report(error, job);

@@ -16,8 +16,9 @@ export function scripted(behaviours: Record<"a" | "b" | "c", Behaviour>, options
   /** For each node, a function that makes it send its view again with the given changes. */
   const announce = new Map<string, (changes: Partial<ClusterView>) => void>();
   const links = { open: 0, opened: 0 };
-  /** The scripted output of each operation. Any other operation answers with the name of the node. */
+  /** The scripted output of each operation, or a function of its input. Any other operation answers with the name of the node. */
   const outputs: Record<string, unknown> = {};
+  const timing = { replyMs: 1 };
   const transport: Transport = async (url, { onBroken, onView }) => {
     const node = new URL(url).hostname as "a";
     const behaviour = behaviours[node];
@@ -42,7 +43,12 @@ export function scripted(behaviours: Record<"a" | "b" | "c", Behaviour>, options
         const isProbe = name === "node.health";
         if (!isProbe) sent.push({ node, input });
         if (behaviours[node] === "silent" || outputs[name] === "waits") return () => {};
-        if (isProbe || !(code in errorCodes)) return clock.after(1, () => resolve(outputs[name] ?? { node }));
+        if (isProbe || !(code in errorCodes)) {
+          return clock.after(timing.replyMs, () => {
+            const output = outputs[name] ?? { node };
+            resolve(typeof output === "function" ? output(input) : output);
+          });
+        }
         const refusal = refusalError(url, errorCodes[code].status, { code, message: code });
         return clock.after(code === "no_leader" ? 5_000 : 1, () => reject(refusal));
       },
@@ -56,5 +62,5 @@ export function scripted(behaviours: Record<"a" | "b" | "c", Behaviour>, options
     if (behaviour !== "silent") for (const onBroken of breaks.values()) onBroken("killed");
   };
   const route = (): string => sent.map(({ node }) => node).join("");
-  return { cluster, clock, sent, end, announce, breaks, links, behaviours, outputs, become, route };
+  return { cluster, clock, sent, end, announce, breaks, links, behaviours, outputs, timing, become, route };
 }

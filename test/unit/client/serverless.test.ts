@@ -53,12 +53,12 @@ describe("drain", () => {
     },
   );
 
-  test("returns a handler's message that the end cuts off, and fails it the second time", async () => {
+  test("returns a handler's message that the end cuts off, and fails it the fourth time", async () => {
     await using cluster = memoryCluster();
     const queue = cluster.queue("q");
     await queue.configure({ maxDeliveries: 1, visibilityMs: 3_600_000 });
     await queue.publish(1);
-    for (const expected of [{ ready: 1 }, { dead: 1 }]) {
+    for (const expected of [{ ready: 1 }, { ready: 1 }, { ready: 1 }, { dead: 1 }]) {
       const drained = queue.drain(() => new Promise(() => {}), {
         timeoutMs: 60_000,
         handlerTimeoutMs: 600_000,
@@ -68,6 +68,62 @@ describe("drain", () => {
       await drained;
       expect(await queue.stats()).toMatchObject(expected);
     }
+    const [letter] = await Array.fromAsync(queue.deadLetters());
+    expect(letter?.reason).toMatch(/the time of drain ended/);
+  });
+
+  /** A distant cluster whose queue is never empty. */
+  function distant(replyMs: number) {
+    const nodes = scripted({ a: "ok", b: "ok", c: "ok" });
+    let count = 0;
+    const message = () => ({
+      id: `${++count}`,
+      ack_token: `t${count}`,
+      data: { text: "1" },
+      attempt: 1,
+      failures: 0,
+      visibility_ms: 30_000,
+    });
+    nodes.timing.replyMs = replyMs;
+    nodes.outputs["queues.subscribe"] = ({ credit }: { credit: number }) => ({
+      results: [],
+      messages: Array.from({ length: credit }, message),
+    });
+    return nodes;
+  }
+
+  test.each([100, 300])("confirms every finished message, although a reply takes %d ms", async (replyMs) => {
+    for (let timeoutMs = 400; timeoutMs <= 1_500; timeoutMs += 50) {
+      const { cluster, clock, end } = distant(replyMs);
+      const errors: unknown[] = [];
+      let finished = 0;
+      const handler = () => new Promise((done) => clock.after(timeoutMs / 10, () => done(finished++)));
+      const drained = await end(
+        cluster.queue("q").drain(handler, { timeoutMs, onError: (error) => errors.push(error) }),
+      );
+      expect([timeoutMs, drained, errors]).toEqual([timeoutMs, { completed: finished, isEmpty: false }, []]);
+    }
+  });
+
+  test("starts no handler late, although the reply comes before an overdue timer", async () => {
+    const { cluster, clock, end, outputs } = distant(1);
+    const reply = outputs["queues.subscribe"] as (input: unknown) => unknown;
+    const monotonicMs = clock.monotonicMs.bind(clock);
+    outputs["queues.subscribe"] = (input: unknown) => {
+      clock.monotonicMs = () => monotonicMs() + 990;
+      return reply(input);
+    };
+    let started = 0;
+    await end(cluster.queue("q").drain(() => started++, { timeoutMs: 1_000 }));
+    expect(started).toBe(0);
+  });
+
+  test("waits only briefly for acks that are never confirmed", async () => {
+    const { cluster, clock, end, become } = distant(1);
+    const startMs = clock.monotonicMs();
+    const drained = cluster.queue("q").drain(() => become("silent"), { timeoutMs: 1_000, onError() {} });
+    await end(drained);
+    expect(clock.monotonicMs() - startMs).toBeLessThanOrEqual(3_000);
   });
 
   test("starts no handler that the earlier ones show to be too late", async () => {

@@ -33,6 +33,8 @@ interface Returned {
   hasCompany: boolean;
   /** `lastBegun` when it was last throttled. */
   throttledAt: number | undefined;
+  /** It has been allowed to wait alone when it is throttled. */
+  waitsAlone: boolean;
 }
 
 /** What was known when a request began. */
@@ -75,9 +77,9 @@ export class EndpointJudge {
   /** The highest number of a request that has ended with the endpoint's own verdict on its message. */
   private lastDecided = 0;
   private isUnreachable = false;
-  /** The throttled requests since the endpoint's last verdict. */
+  /** The throttled requests since the endpoint's last verdict. Those that were under way together count once. */
   private throttles = 0;
-  /** Each verdict lets one throttled message wait alone. Otherwise a whole backlog could evade a real rate limit's pause. */
+  /** Each verdict lets one more throttled message wait alone. Otherwise a whole backlog could evade a real rate limit's pause. */
   private mayWaitAlone = 0;
   private backOffs = 0;
   private backOffMs = 0;
@@ -145,6 +147,8 @@ export class EndpointJudge {
   /** @param quote returns the start of a body without secrets */
   end(sent: Sent, reply: PushReply, quote: (body: string) => string, nowMs: number): Verdict {
     if (sent.known !== undefined) this.openCut.delete(sent.known);
+    // A slow request from before the outage says nothing about the present.
+    if (sent.backOffs === this.backOffs && reply.status !== "cut") this.isUnreachable = false;
     if ("why" in reply) {
       if (reply.status === "late" || reply.status === "cut") {
         return this.unanswered(sent, reply.why, reply.status === "cut", nowMs);
@@ -183,11 +187,10 @@ export class EndpointJudge {
     this.returned.delete(message);
     this.throttles = 0;
     this.mayWaitAlone = Math.min(this.mayWaitAlone + 1, MAX_WAITING_ALONE);
-    // A slow request from before the outage says nothing about the present.
+    // Only a request that began after the last back-off ends the outage.
     if (backOffs === this.backOffs) {
       this.resumeAtMs = this.heldUntilMs;
       this.state = "working";
-      this.isUnreachable = false;
       this.backOffMs = 0;
     }
     return verdict;
@@ -198,10 +201,12 @@ export class EndpointJudge {
     const known = this.remember(sent.message);
     const { throttledAt = this.lastBegun } = known;
     known.throttledAt = this.lastBegun;
-    this.throttles++;
-    if (this.lastDecided > throttledAt && this.state === "working" && this.mayWaitAlone > 0) {
-      this.mayWaitAlone--;
-      const delayMs = waitMs === 0 ? limits.maxPushBackOffMs : Math.max(Math.ceil(waitMs), FIRST_BACK_OFF_MS);
+    if (sent.backOffs === this.backOffs) this.throttles++;
+    if (this.lastDecided > throttledAt && this.state === "working" && (known.waitsAlone || this.mayWaitAlone > 0)) {
+      if (!known.waitsAlone) this.mayWaitAlone--;
+      known.waitsAlone = true;
+      // With a shorter delay, these messages would flood an endpoint that has one limit for all.
+      const delayMs = Math.max(Math.ceil(waitMs), limits.maxPushBackOffMs);
       return { result: "throttled", settlement: { type: "defer", delayMs }, reason };
     }
     this.backOff(sent, "throttled", nowMs);
@@ -251,6 +256,7 @@ export class EndpointJudge {
       hasCompany: false,
       retriedAtMs: -Infinity,
       throttledAt: undefined,
+      waitsAlone: false,
     };
     returned.delete(message);
     returned.set(message, known);

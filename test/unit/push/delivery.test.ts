@@ -233,6 +233,35 @@ test("the probes slow down while all of them are throttled", async () => {
   expect(seen.length - before).toBeLessThan(5);
 });
 
+test("messages that are always throttled come to wait alone, although few others are answered", async () => {
+  const busy = () => new Response(null, { status: 429, headers: { "Retry-After": "6" } });
+  const { cluster, queue, publish } = await site((data) => (data === "bad" ? busy() : 200));
+  await publish(...Array.from({ length: 20 }, () => "bad"));
+  for (let second = 0; second < 200; second++) {
+    await publish("good");
+    await cluster.advance(1_000);
+  }
+  expect((await queue.stats()).acked).toBe(200);
+});
+
+test("one wave of throttled requests causes only a short pause", async () => {
+  let status = 503;
+  const { cluster, queue, publish } = await site(() => status, { concurrency: 200 });
+  await publish(...Array.from({ length: 400 }, (_, number) => number));
+  status = 200;
+  await cluster.advance(1_000);
+  expect((await queue.stats()).acked).toBe(400);
+});
+
+test("the probes are quick again once the endpoint can be reached", async () => {
+  let isUp = false;
+  const { cluster, queue, publish } = await site((data) => (isUp ? (data === "bad" ? 504 : 200) : refused()));
+  await publish(...Array.from({ length: 31 }, (_, at) => (at < 30 ? "bad" : "good")));
+  isUp = true;
+  await cluster.advance(15_000);
+  expect((await queue.stats()).acked).toBe(1);
+});
+
 test("a new message does not wait for the next probe of a lone one", async () => {
   const { cluster, queue, publish } = await site((data) => (data === "bad" ? 504 : 200));
   await publish("bad");

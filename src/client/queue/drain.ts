@@ -1,6 +1,6 @@
 import { limits } from "../api/limits.ts";
 import type { Caller } from "../caller.ts";
-import { abortError, closedError, inRange } from "../errors.ts";
+import { abortError, closedError, inRange, MufakatError } from "../errors.ts";
 import { type OptionReaders, readOptions } from "../options.ts";
 import { readNumber } from "../values.ts";
 import type { Job } from "./delivery.ts";
@@ -10,7 +10,7 @@ import { QueueWorker, workOptions } from "./worker.ts";
 export interface DrainOptions<Data = unknown> extends Omit<WorkOptions<Data>, "prefetch"> {
   /**
    * The time for the whole call. No handler starts in its last fifth, and those that still run just before its end are aborted.
-   * Only unconfirmed acks make it longer, by up to two seconds. Defaults to 25,000, and `handlerTimeoutMs` to four fifths of it.
+   * A slow cluster can make it up to two seconds longer. Defaults to 25,000, and `handlerTimeoutMs` to four fifths of it.
    */
   readonly timeoutMs?: number | undefined;
 }
@@ -62,7 +62,7 @@ export async function drain<Data>(
       if (clock.monotonicMs() + tookMs > endMs) worker.finishRunning();
     },
   });
-  let outage: unknown;
+  let outage: MufakatError | undefined;
   const stopTimers = [
     clock.after(startingMs, () => {
       // Otherwise a cluster that is down would look like a queue without work.
@@ -77,6 +77,8 @@ export async function drain<Data>(
   if (isEmpty) return { completed, isEmpty };
   if (signal?.aborted === true) throw abortError(signal, "unknown");
   if (caller.isClosing) throw closedError("unknown");
-  if (outage !== undefined) throw outage;
-  return { completed, isEmpty };
+  if (outage === undefined) return { completed, isEmpty };
+  const { code, message, outcome, retryable, status, details, url } = outage;
+  const cause = `The cluster gave no messages in time for a drain with a timeoutMs of ${timeoutMs}. ${message}`;
+  throw new MufakatError(code, cause, { outcome, retryable, status, details, url });
 }

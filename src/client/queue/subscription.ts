@@ -44,6 +44,8 @@ const OLD_NODE_MS = 60_000;
 const MAX_INTERRUPTIONS = 3;
 /** A stopping worker leaves a silent node after this long. It grows with each failure, in case the cluster is slow. */
 export const STOP_ATTEMPT_MS = 400;
+/** A drain has time for only two attempts, so the first must suffice for a new TLS connection to a distant node. */
+const DRAIN_ATTEMPT_MS = 1_200;
 
 export function backOffMs(clock: Clock, failures: number): number {
   return Math.min(5_000, 50 * 2 ** failures) * (0.5 + clock.random() / 2);
@@ -184,7 +186,7 @@ export class Subscription {
 
   private async send(request: SubscribeRequest): Promise<void> {
     const { caller, epoch } = this;
-    const { queue, visibility, onReply } = this.options;
+    const { queue, visibility, waits, onReply } = this.options;
     const { credit, wait, held } = request;
     const input = {
       queue,
@@ -200,7 +202,7 @@ export class Subscription {
     const options: CallOptions = {
       // A request that only takes messages ends with its epoch. Otherwise it could be sent after the worker has stopped.
       signal: wait > 0 || (credit > 0 && request.acks.length === 0) ? this.epochEnd.signal : this.held.signal,
-      attemptMs: this.isDraining ? STOP_ATTEMPT_MS * 1.25 ** this.failures : undefined,
+      attemptMs: this.isDraining ? (waits ? STOP_ATTEMPT_MS : DRAIN_ATTEMPT_MS) * 1.25 ** this.failures : undefined,
       // A long series of retries would hide an outage from the worker's health.
       retryMs: this.isConfirmed && held === undefined ? 0 : undefined,
       onSend: () => {

@@ -164,8 +164,6 @@ export class QueueWorker<Data> implements Worker {
     }
     this.held.add(deliveries);
     this.waiting.push(...deliveries);
-    // In a busy process, a reply can come before the overdue timer that ends a drain.
-    if (this.drain !== undefined && this.caller.clock.monotonicMs() > this.drain.lastStartMs) this.finishRunning();
     this.advance();
   }
 
@@ -173,7 +171,8 @@ export class QueueWorker<Data> implements Worker {
     const { waiting, subscription, caller } = this;
     while (this.state === "working" && this.running < this.concurrency && waiting[0] !== undefined) {
       const [next] = waiting;
-      // Read the clock each time: the previous handler may have blocked the event loop.
+      // Read the clock each time: the previous handler may have blocked the event loop, and so delayed the timers.
+      if (this.drain !== undefined && caller.clock.monotonicMs() > this.drain.lastStartMs) return this.finishRunning();
       if (next.loss === undefined && !next.canStart(instant(caller.clock))) break;
       waiting.shift();
       if (next.loss === undefined) void this.run(next);
@@ -326,6 +325,10 @@ export class QueueWorker<Data> implements Worker {
   }
 
   private end(error?: MufakatError): void {
+    if (this.drain !== undefined && error === undefined && this.subscription.mustResume) {
+      const message = `The cluster has not confirmed the end of a drain of queue ${this.queue}. If it has delivered more messages, they fail after their visibility.`;
+      this.report(new MufakatError("delivery_lost", message, { outcome: "unknown" }));
+    }
     this.state = "stopped";
     this.giveUpHandlers();
     this.subscription.error = error;

@@ -118,6 +118,30 @@ describe("drain", () => {
     expect(started).toBe(0);
   });
 
+  test("starts no handler late, although the earlier ones of the reply have blocked the process", async () => {
+    const { cluster, clock, end } = distant(1);
+    const monotonicMs = clock.monotonicMs.bind(clock);
+    let started = 0;
+    clock.monotonicMs = () => monotonicMs() + 300 * started;
+    await end(cluster.queue("q").drain(() => started++, { timeoutMs: 1_000, concurrency: 10 }));
+    expect(started).toBe(3);
+  });
+
+  test("returns the messages of a late reply over a slow link", async () => {
+    const { cluster, end, sent } = distant(900);
+    const errors: unknown[] = [];
+    const drained = cluster.queue("q").drain(() => {}, { timeoutMs: 300, onError: (error) => errors.push(error) });
+    expect(await end(drained)).toMatchObject({ code: "no_connection", message: expect.stringMatching(/timeoutMs/) });
+    expect([sent.filter(({ input }) => input["held"] !== undefined).length, errors]).toEqual([1, []]);
+  });
+
+  test("reports that it may have left messages in flight", async () => {
+    const { cluster, end } = distant(5_000);
+    const errors: unknown[] = [];
+    await end(cluster.queue("q").drain(() => {}, { timeoutMs: 300, onError: (error) => errors.push(error) }));
+    expect(errors).toMatchObject([{ code: "delivery_lost" }]);
+  });
+
   test("waits only briefly for acks that are never confirmed", async () => {
     const { cluster, clock, end, become } = distant(1);
     const startMs = clock.monotonicMs();

@@ -133,12 +133,15 @@ export class Pusher {
     const isProbing = judge.state !== "working";
     const untriedAtMs =
       isProbing && this.shard.machine.hasUntried(this.queue, judge.tried) ? judge.untriedAtMs : undefined;
-    const resumeAtMs = untriedAtMs ?? judge.resumeAtMs;
+    const { pacedAtMs } = judge;
+    const resumeAtMs = Math.max(untriedAtMs ?? judge.resumeAtMs, pacedAtMs ?? 0);
     const dueAtMs = Math.max(this.takeAtMs, resumeAtMs, nowMs + view.dueAtMs - this.shard.leaseTimeMs());
     if (dueAtMs > nowMs) return dueAtMs;
     // A probe waits for the settlements, so that it can choose among their messages.
     if (isProbing && (this.commands > 0 || (untriedAtMs === undefined && this.probes > 0))) return Infinity;
-    const max = Math.min(isProbing ? 1 : view.target.concurrency - this.use.requests, roomFor(this.use, this.host.use));
+    const slots = view.target.concurrency - this.use.requests;
+    const wanted = isProbing ? 1 : pacedAtMs === undefined ? slots : Math.min(slots, 1);
+    const max = Math.min(wanted, roomFor(this.use, this.host.use));
     if (max > 0) void this.take(max, freed === 0);
     return Infinity;
   }

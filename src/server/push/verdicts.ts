@@ -54,6 +54,8 @@ const TOGETHER_MS = 500;
 const SPREAD_MS = 2_000;
 const THROTTLES_TO_DOUBLE = 32;
 const MAX_WAITING_ALONE = 100;
+/** Each `Retry-After` doubles the gap between requests within these bounds. Each verdict narrows it by a share and a step. */
+const PACE = { minMs: 20, maxMs: 250, share: 0.01, stepMs: 0.2 };
 const NUMBER = /^\d+(\.\d+)?$/;
 
 const PROXY_TIMEOUTS = [504, 522, 524];
@@ -81,6 +83,8 @@ export class EndpointJudge {
   private throttles = 0;
   /** Each verdict lets one more throttled message wait alone. Otherwise a whole backlog could evade a real rate limit's pause. */
   private mayWaitAlone = 0;
+  /** Without this gap, an endpoint that allows only small bursts would get one burst for each `Retry-After`. */
+  private paceMs = 0;
   private backOffs = 0;
   private backOffMs = 0;
   /** `lastBegun` when a request last went unanswered. */
@@ -116,6 +120,11 @@ export class EndpointJudge {
     // A rate limit that also counts refused requests recovers only if they become rarer.
     const gapMs = Math.min(FIRST_BACK_OFF_MS * 2 ** (this.throttles / THROTTLES_TO_DOUBLE), limits.maxPushBackOffMs);
     return Math.max(this.heldUntilMs, this.lastBegunAtMs + gapMs);
+  }
+
+  /** When the next single request may start. Undefined if any number may start at once. */
+  get pacedAtMs(): number | undefined {
+    return this.paceMs > 0 ? this.lastBegunAtMs + this.paceMs : undefined;
   }
 
   /** @returns undefined if the message may be sent now */
@@ -186,6 +195,7 @@ export class EndpointJudge {
     this.lastDecided = Math.max(this.lastDecided, number);
     this.returned.delete(message);
     this.throttles = 0;
+    this.paceMs = Math.max(0, this.paceMs * (1 - PACE.share) - PACE.stepMs);
     this.mayWaitAlone = Math.min(this.mayWaitAlone + 1, MAX_WAITING_ALONE);
     // Only a request that began after the last back-off ends the outage.
     if (backOffs === this.backOffs) {
@@ -209,6 +219,8 @@ export class EndpointJudge {
       const delayMs = Math.max(Math.ceil(waitMs), limits.maxPushBackOffMs);
       return { result: "throttled", settlement: { type: "defer", delayMs }, reason };
     }
+    if (waitMs > 0 && this.state === "working")
+      this.paceMs = Math.min(Math.max(2 * this.paceMs, PACE.minMs), PACE.maxMs);
     this.backOff(sent, "throttled", nowMs);
     this.heldUntilMs = Math.max(this.heldUntilMs, nowMs + waitMs);
     this.resumeAtMs = Math.max(this.resumeAtMs, this.heldUntilMs);

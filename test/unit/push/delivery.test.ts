@@ -224,6 +224,20 @@ test("an endpoint with a rate limit gets few requests for each that it admits", 
   expect(seen.length).toBeLessThan(50 * 13);
 });
 
+test.each([1, 2])("a push catches up with a rate limit of 10 a second that allows bursts of %d", async (burst) => {
+  let tokens = burst;
+  const busy = () => new Response(null, { status: 429, headers: { "Retry-After": "1" } });
+  const { cluster, queue, publish } = await site(() => (tokens >= 1 ? (tokens--, 200) : busy()));
+  await publish(...Array.from({ length: 20 }, () => 1));
+  for (let step = 0; step < 2_000; step++) {
+    tokens = Math.min(burst, tokens + 0.25);
+    if (step % 8 === 0) await publish(1);
+    await cluster.advance(25);
+  }
+  // Of 270 messages, some may still wait alone.
+  expect((await queue.stats()).acked).toBeGreaterThan(225);
+});
+
 test("the probes slow down while all of them are throttled", async () => {
   const { cluster, seen, publish } = await site(() => 429);
   await publish(...Array.from({ length: 900 }, (_, number) => number));
@@ -237,11 +251,11 @@ test("messages that are always throttled come to wait alone, although few others
   const busy = () => new Response(null, { status: 429, headers: { "Retry-After": "6" } });
   const { cluster, queue, publish } = await site((data) => (data === "bad" ? busy() : 200));
   await publish(...Array.from({ length: 20 }, () => "bad"));
-  for (let second = 0; second < 200; second++) {
+  for (let second = 0; second < 260; second++) {
     await publish("good");
     await cluster.advance(1_000);
   }
-  expect((await queue.stats()).acked).toBe(200);
+  expect((await queue.stats()).acked).toBe(260);
 });
 
 test("one wave of throttled requests causes only a short pause", async () => {

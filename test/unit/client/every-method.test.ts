@@ -4,6 +4,7 @@ import { Hono } from "hono";
 import { cached, pushed, rateLimit, requireFence, withLock } from "../../../src/client/hono.ts";
 import type { CacheKey, Cluster, Election, Ledger, Queue, RateLimit, Semaphore } from "../../../src/client/index.ts";
 import { connect, verifyReceipt } from "../../../src/client/index.ts";
+import { limits } from "../../../src/kernel/limits.ts";
 import { scripted } from "../../support/client/scripted-nodes.ts";
 
 /** `handler` is the application's function, for a method that takes one. */
@@ -199,7 +200,8 @@ describe.each(["silent", "down", "unroutable", "no_leader"] as const)("while all
     test.each(rows.filter(([name]) => !LASTS.test(name)))(`%s keeps its time limit${when}`, async (name, call) => {
       const wait = WAITS.test(name) ? { waitMs: WAIT_MS } : undefined;
       const tookMs = await durationMs(call, { timeoutMs: LIMIT_MS, ...wait }, Infinity, when !== "");
-      expect(tookMs).toBeLessThanOrEqual(LIMIT_MS + (wait?.waitMs ?? 0));
+      const confirmMs = name === "queue.drain" ? limits.drainConfirmMs : 0;
+      expect(tookMs).toBeLessThanOrEqual(LIMIT_MS + (wait?.waitMs ?? 0) + confirmMs);
     });
   }
 });

@@ -225,7 +225,7 @@ test("an endpoint with a rate limit gets few requests for each that it admits", 
 });
 
 test.each([1, 2])("a push catches up with a rate limit of 10 a second that allows bursts of %d", async (burst) => {
-  let tokens = burst;
+  let tokens: number = burst;
   const busy = () => new Response(null, { status: 429, headers: { "Retry-After": "1" } });
   const { cluster, queue, publish } = await site(() => (tokens >= 1 ? (tokens--, 200) : busy()));
   await publish(...Array.from({ length: 20 }, () => 1));

@@ -25,7 +25,7 @@ let later: Bun.Server<undefined>;
 const dead = `http://127.0.0.1:${freePorts(1)[0]}`;
 
 beforeAll(async () => {
-  nodes = await ProcessCluster.start({ size: 1, ledger: true, tokens: "require" });
+  nodes = await ProcessCluster.start({ size: 1, ledger: true, tokens: "require", flags: [`--push-to=${dead}`] });
   await nodes.featureLevelRaised();
   later = Bun.serve({
     hostname: "127.0.0.1",
@@ -103,6 +103,13 @@ const cases: Readonly<Record<string, string | (() => Promise<string[]>)>> = {
   "queue schedule set": async () => ["q", "daily", "1", "--cron", "0 0 * * *"],
   "queue schedule ls": "q",
   "queue schedule rm": "q daily",
+  "queue push set": async () => {
+    const secretFile = join(nodes.directory, "push-secret");
+    await Bun.write(secretFile, `whsec_${"A".repeat(32)}`);
+    return ["pushed", dead, "--secret-file", secretFile];
+  },
+  "queue push show": "pushed",
+  "queue push stop": "pushed",
   "jobs ls": "",
   "jobs failures": "q",
   "cache set": "k 1",

@@ -24,6 +24,8 @@ const HOSTILE = `<b>"} 1 \\n 😀${"x".repeat(480)}`;
 const READY = "mufakat_queue_ready_messages";
 const AGE = "mufakat_queue_oldest_ready_age_seconds";
 
+const DEAD_ENDPOINT = `http://127.0.0.1:${freePorts(1)[0]}`;
+
 const collector = new MockCollector();
 let nodes: ProcessCluster;
 
@@ -35,7 +37,7 @@ beforeAll(async () => {
     ledger: true,
     peerTls: "require",
     tokens: "require",
-    flags,
+    flags: [...flags, "--push-to", DEAD_ENDPOINT],
     startOnly: [],
   });
   for (const id of nodes.ids) {
@@ -85,9 +87,23 @@ function labelsIn(text: string): string[] {
     .filter((label) => label !== "job" && label !== "instance");
 }
 
+/** Returns the series of a push whose endpoint is down. Its queue is deleted again, because the other tests count queues. */
+async function stalledPush(): Promise<Sample[]> {
+  await using cluster = connect(nodes.url("node1"), { token: nodes.adminToken });
+  await cluster.queue("hooks").push({ url: DEAD_ENDPOINT, secret: `whsec_${"A".repeat(32)}` });
+  await cluster.queue("hooks").publish(1);
+  const probe = async () => {
+    const stalls = (await scrape(nodes)).filter(({ name }) => name === "mufakat_push_stall_seconds");
+    return stalls.length > 0 && stalls;
+  };
+  const stalls = await eventually(probe, { what: "the series of a stalled push" });
+  await cluster.call("queues.delete", { queue: "hooks" });
+  return stalls;
+}
+
 test("every metric and label of the alerts, the dashboard and the manual exists", async () => {
   const withJobs = () => scrapeWith(2).then((all) => valuesOf(all, "mufakat_job_queue_failed_total").length > 0 && all);
-  const samples = await eventually(withJobs, { what: "the series of a job queue" });
+  const samples = [...(await stalledPush()), ...(await eventually(withJobs, { what: "the series of a job queue" }))];
   const queries = [
     ...rules.map(({ expr, annotations }) => `${expr} ${annotations.summary}`),
     ...grafana.panels.flatMap(({ targets = [] }) => targets.map((target) => Object.values(target).join(" "))),

@@ -47,6 +47,8 @@ test("an operator stops, kills and starts nodes, moves the leader, and answers a
     await nodes[0]!.run(section.command("audit verify"));
     expect((await operator.run(section.command("token ls"))).stdout).toContain("reader");
     expect((await operator.run(section.command("cache stats"))).stdout).toContain("near hits");
+    const pushShow = section.command("queue push show", { QUEUE: "mails" });
+    expect((await operator.run(pushShow)).stdout).toContain("mails has no push");
     await check.everything();
   });
 

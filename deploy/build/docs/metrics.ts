@@ -46,7 +46,7 @@ failed survey the node reports no queues.
   [
     "Push",
     /^mufakat_push/,
-    "A shard's leader pushes its queues, so their series move between nodes. `result` is `acked`, `failed`, `throttled`, `unanswered` or `unsent`.",
+    "A shard's leader pushes its queues, so their series move between nodes. `result` is `acked`, `failed`, `throttled`, `unanswered` or `unsent`. `mufakat_push_stall_seconds` has the label `queue`.",
   ],
   ["Rate limits", /^mufakat_rate_limit/, "Sum them over nodes. `result` is `allowed` or `refused`."],
   [

@@ -1,0 +1,28 @@
+import { readFileSync } from "node:fs";
+import type { ClientSettings } from "../backend-access.ts";
+import { messageOf, MufakatError } from "../errors.ts";
+
+/** Reads the variables that the `mufakat` command reads too. @returns undefined without MUFAKAT_URL */
+export function readVariables(): ClientSettings | undefined {
+  const addresses = process.env["MUFAKAT_URL"]?.match(/[^\s,]+/g);
+  if (!addresses) return undefined;
+  const ca = readNamedFile("MUFAKAT_CA");
+  return {
+    urls: addresses.map((address) =>
+      ca !== undefined && /^[^/]+:\d+$/.test(address) ? `https://${address}` : address,
+    ),
+    token: process.env["MUFAKAT_TOKEN"] || readNamedFile("MUFAKAT_TOKEN_FILE"),
+    ca,
+  };
+}
+
+function readNamedFile(variable: string): string | undefined {
+  const path = process.env[variable];
+  try {
+    return path ? readFileSync(path, "utf8") : undefined;
+  } catch (error) {
+    // The message leaves out the value, which may be a token in the wrong variable.
+    const why = (error as { code?: string }).code ?? messageOf(error);
+    throw new MufakatError("bad_request", `${variable} must be the path of a readable file (${why}).`);
+  }
+}

@@ -85,12 +85,14 @@ export class NearCopies {
   /** Returns the copy if it may be served. Both clocks must have been read after the read began (rule C3). */
   find(key: string, monotonicMs: number, wallMs: number): NearCopy | undefined {
     const copy = this.byKey.get(key);
-    if (copy?.value === undefined) return undefined;
-    const { lender } = copy;
-    if (!lender.lease.isAlive(monotonicMs, wallMs)) return undefined;
-    if (copy.value.expiresInMs !== undefined && leftMs(copy, monotonicMs, wallMs) <= 0) return undefined;
-    copy.isUsed = copy.hasServed = true;
-    return copy;
+    return copy !== undefined && this.serves(copy, monotonicMs, wallMs) ? copy : undefined;
+  }
+
+  /** Like {@link find}, for a copy that it has returned before. A copy never gets another value. */
+  serves(copy: NearCopy, monotonicMs: number, wallMs: number): boolean {
+    if (copy.value === undefined || !copy.lender.lease.isAlive(monotonicMs, wallMs)) return false;
+    if (copy.value.expiresInMs !== undefined && leftMs(copy, monotonicMs, wallMs) <= 0) return false;
+    return (copy.isUsed = copy.hasServed = true);
   }
 
   /** Begins a request for a loan after a miss. @returns false if an ordinary read must do */
@@ -201,6 +203,8 @@ export class NearCopies {
     this.used.remove(copy);
     this.bytes -= copy.bytes;
     if (copy.value !== undefined) this.uncountCopy();
+    // No recall reaches the copy from now on, but the host may still hold it.
+    copy.value = undefined;
   }
 
   private uncountCopy(): void {

@@ -1,14 +1,18 @@
 import { cacheRoutes } from "./api/cache.ts";
 import { limits } from "./api/limits.ts";
 import type { Loader } from "./cache/fill.ts";
-import { type LoadOptions, Loads } from "./cache/loads.ts";
+import { type LoadOptions, loadOptions, Loads } from "./cache/loads.ts";
+import { Outages } from "./cache/outages.ts";
 import { requireJsonValue, unlessMiss } from "./cache/replies.ts";
 import type { Caller, RequestOptions } from "./caller.ts";
 import { inRange, type MufakatError } from "./errors.ts";
 import { RawJson } from "./json.ts";
+import { type CacheNamespace, cacheNamespace } from "./namespace.ts";
+import { Cells } from "./namespace/cells.ts";
+import { NearHits } from "./namespace/near-hits.ts";
 import { nearCache, type NearCacheOptions, type NearCacheStats } from "./near-cache.ts";
 import { type OptionReaders, readOptions, requestOptions } from "./options.ts";
-import { readFlag, readLimit, readListener, readNumber, readText } from "./values.ts";
+import { readFlag, readNumber, readText } from "./values.ts";
 
 export interface CacheEntry<T> {
   readonly value: T;
@@ -107,6 +111,18 @@ export interface CacheMethods {
   cache<T = unknown>(key: string): CacheKey<T>;
 
   /**
+   * Returns a handle for a group of values that can be invalidated by tag, without sending a request.
+   *
+   * @example
+   * ```ts
+   * const pages = cluster.cacheNamespace<string>("pages");
+   * await pages.set("/products/7", "<h1>Tea</h1>", { tags: ["product:7"] });
+   * await pages.invalidate("product:7");
+   * ```
+   */
+  cacheNamespace<T = unknown>(name: string): CacheNamespace<T>;
+
+  /**
    * Returns the figures of the near cache, or undefined if this client has none.
    *
    * @example
@@ -123,24 +139,20 @@ const deleteOptions: OptionReaders<CacheDeleteOptions> = {
   ifVersion: readText,
   repeatable: readFlag,
 };
-const loadOptions: OptionReaders<LoadOptions> = {
-  ...requestOptions,
-  ttlMs: readNumber,
-  waitMs: readLimit,
-  leaseMs: readNumber,
-  failOpen: readFlag,
-  onFailOpen: readListener,
-};
 
 /** These take the value as `JSON.parse` has read it with its reply, which saves finding its text. */
 const parsedRead = { ...cacheRoutes["cache.read"], returns: undefined, short: "cache.value" };
 const parsedWrite = { ...cacheRoutes["cache.write"], returns: undefined };
 
 export function cacheMethods(caller: Caller, options?: NearCacheOptions): CacheMethods {
-  const loads = new Loads(caller);
+  const outages = new Outages(caller);
+  const loads = new Loads(caller, outages);
   const plain = (key: string): CacheKey<unknown> => cacheKey(caller, loads, key);
   const near = nearCache(caller, plain, options);
+  const cells = new Cells(caller, outages, near);
+  const nearHits = near && new NearHits(caller, near);
   return {
+    cacheNamespace: (name) => cacheNamespace({ caller, loads, cells, nearHits }, name),
     cache<T>(given: string) {
       try {
         const key = readText(given, "The key");

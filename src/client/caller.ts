@@ -38,6 +38,8 @@ export interface CallOptions extends RequestOptions {
 interface InnerOptions extends CallOptions {
   /** The queue of a call whose input names none. It chooses the node, and appears in errors. */
   readonly queue?: string | undefined;
+  /** The cache key whose home gets a call whose input names none. */
+  readonly key?: string | undefined;
   /** Replaces the operation's route, for a call that needs less of its reply. */
   readonly route?: Route | undefined;
 }
@@ -199,6 +201,7 @@ export class Caller {
     const { signal, idempotencyKey, onWaiting, attemptMs = Infinity, retryMs = Infinity } = options;
     const route = options.route ?? routeOf(name, options);
     let input: Fields = given ?? {};
+    const key = input["key"] ?? options.key;
     const waitMs = waitOf(route, input);
     const startMs = clock.monotonicMs();
     const budgetMs = waitMs + inRange("timeoutMs", options.timeoutMs ?? this.timeoutMs, 1, limits.maxRetryMs);
@@ -214,9 +217,9 @@ export class Caller {
           if (this.isClosed) throw closedError();
           if (signal?.aborted) throw abortError(signal);
           const wallMs = retries === undefined ? startWallMs : clock.wallMs();
-          node = nodes.choose(name, input["queue"] ?? input["key_prefix"] ?? options.queue, input["key"], wallMs);
+          node = nodes.choose(name, input["queue"] ?? input["key_prefix"] ?? options.queue, key, wallMs);
           if (node === undefined) {
-            node = await this.connect(input["key"], budgetMs - elapsedMs, signal);
+            node = await this.connect(key, budgetMs - elapsedMs, signal);
             elapsedMs = clock.monotonicMs() - startMs;
           }
           if (retries !== undefined) {

@@ -52,7 +52,7 @@ export interface Cluster
   call<Name extends OperationName>(name: Name, input: Input<Name>, options?: CallOptions): Promise<Output<Name>>;
 
   /**
-   * Stops the workers, finishes the publishes, releases the locks and disconnects. Waiting calls fail with `closed`
+   * Stops the workers, finishes the publishes and invalidations, releases the locks and disconnects. Waiting calls fail with `closed`
    * at once, and other calls at the end.
    *
    * @example

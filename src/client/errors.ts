@@ -17,6 +17,8 @@ export type ClientErrorCode =
   | "delivery_lost"
   /** A job's handler ran longer than its worker's `handlerTimeoutMs`. */
   | "job_timeout"
+  /** A cache loader ran longer than its `loaderTimeoutMs`. */
+  | "load_timeout"
   /** A ledger receipt does not prove its entry. */
   | "bad_proof";
 

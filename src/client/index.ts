@@ -33,7 +33,15 @@ export type { Worker, WorkerHealth, WorkOptions } from "./queue/worker-types.ts"
 export type { CacheDeleteOptions, CacheEntry, CacheKey, CacheSetOptions } from "./cache.ts";
 export type { NearCacheOptions, NearCacheStats } from "./near-cache.ts";
 export type { Loader } from "./cache/fill.ts";
-export type { LoadOptions } from "./cache/loads.ts";
+export type { FailOpenOptions, LoadOptions } from "./cache/loads.ts";
+export type {
+  CacheNamespace,
+  MarkOptions,
+  NamespaceLoadOptions,
+  NamespaceReadOptions,
+  NamespaceSetOptions,
+} from "./namespace.ts";
+export type { TaggedLoader, Tags } from "./namespace/tagged-load.ts";
 export type { RateDecision, RateLimit, RateLimitOptions, TakeOptions } from "./rate-limit.ts";
 export type { Ledger, ReceiptOptions, SubmitOptions } from "./ledger.ts";
 export type { Certificate, Genesis } from "./ledger/certificate.ts";

@@ -1,12 +1,12 @@
 import { ChurnMap } from "../kernel/churn.ts";
-import { leftMs, type LentValue, type NearCopy, NearCopies } from "../cache/near-copies.ts";
+import { leftMs, type LentValue, type Moment, type NearCopy, NearCopies } from "../cache/near-copies.ts";
 import { limits } from "./api/limits.ts";
 import type { CacheEntry, CacheKey } from "./cache.ts";
 import type { Loader } from "./cache/fill.ts";
 import type { LoadOptions } from "./cache/loads.ts";
 import { requireJsonValue, unlessMiss } from "./cache/replies.ts";
 import { Lenders, momentOf } from "./cache/lenders.ts";
-import type { Caller, RequestOptions } from "./caller.ts";
+import type { Caller, CallOptions, RequestOptions } from "./caller.ts";
 import { inRange, type MufakatError } from "./errors.ts";
 import type { Output } from "./operations.ts";
 import { readOptions, requestOptions } from "./options.ts";
@@ -32,6 +32,7 @@ export interface NearCacheStats {
   readonly bytes: number;
 }
 
+type Found = LentValue | undefined;
 type HandleFactory = (key: string) => CacheKey<unknown>;
 
 /**
@@ -93,6 +94,41 @@ export class NearCache {
     };
   }
 
+  /**
+   * Reads several keys, without parsing their values.
+   *
+   * @param send makes the request for a key that has no copy
+   */
+  async readAll(
+    keys: readonly string[],
+    options: RequestOptions,
+    send: (key: string, request: (options: CallOptions) => Promise<Found>) => Promise<Found>,
+  ): Promise<Found[]> {
+    const hits = keys.map((key) => this.withRemainingTtl(this.find(key, options)));
+    if (!hits.includes(undefined)) return this.pause?.then(() => hits) ?? hits;
+    return Promise.all(keys.map(async (key, at) => hits[at] ?? send(key, (each) => this.request(key, each))));
+  }
+
+  /** Returns the copy if it may be served now. Unlike a read, this counts neither a hit nor a miss. */
+  peek(key: string, { monotonicMs, wallMs }: Moment): NearCopy | undefined {
+    return this.copies.find(key, monotonicMs, wallMs);
+  }
+
+  /**
+   * Counts the hits of copies from {@link peek}, and parses the value that was made of them.
+   *
+   * @returns undefined unless all of them may still be served
+   */
+  serve(
+    copies: readonly NearCopy[],
+    { monotonicMs, wallMs }: Moment,
+    json: Pick<LentValue, "text">,
+  ): Promise<unknown> | undefined {
+    for (const copy of copies) if (!this.copies.serves(copy, monotonicMs, wallMs)) return undefined;
+    for (const copy of copies) this.countHit(copy, monotonicMs);
+    return this.pause?.then(() => this.caller.parse(json)) ?? Promise.resolve(this.caller.parse(json));
+  }
+
   private async get(key: string, given?: RequestOptions): Promise<unknown> {
     const options = given ? readOptions("cache.get", given, requestOptions) : undefined;
     const hit = this.find(key, options)?.value;
@@ -137,15 +173,16 @@ export class NearCache {
     const nowMs = clock.monotonicMs();
     // An aborted read counts as a miss, so that the request to the cluster throws the abort error.
     const copy = options?.signal?.aborted === true ? undefined : this.copies.find(key, nowMs, clock.wallMs());
-    if (copy === undefined) {
-      this.misses++;
-      return undefined;
-    }
+    if (copy === undefined) this.misses++;
+    else this.countHit(copy, nowMs);
+    return copy;
+  }
+
+  private countHit(copy: NearCopy, nowMs: number): void {
     this.hits++;
     copy.lender.hits++;
     if (this.run === undefined) this.beginRun(nowMs);
     else if (nowMs - this.run.sinceMs >= YIELD_MS) this.pause = this.run.ended;
-    return copy;
   }
 
   private beginRun(sinceMs: number): void {

@@ -235,6 +235,19 @@ export const limits = {
   /** Operations on cached values in one request, and bytes of values in its reply. */
   maxCacheOperations: 1_000,
   maxCacheReplyBytes: 16 * 1024 * 1024,
+  /** The name of a cache namespace in bytes, and the tags of one entry or one invalidation. */
+  maxCacheNamespaceBytes: 256,
+  maxCacheTags: 10_000,
+  /** How long an entry's tags are kept after it was written, in ms. Without them, the entry misses. */
+  maxTaggedTtlMs: 604_800_000,
+  /** The old values that a Keyv store is deleting because their writes have failed. Beyond that, it clears its namespace. */
+  maxDroppedKeyvValues: 100,
+  /** The size of one entry of Next.js, in bytes. */
+  maxNextEntryBytes: 64 * 1024 * 1024,
+  /** The tags whose invalidation a Next.js server keeps retrying. Beyond that, it clears its namespace. */
+  maxRetriedTags: 10_000,
+  /** The changes of its namespace that a Next.js server remembers. A render that began before them is not stored. */
+  maxRememberedMarks: 10_000,
   /** The `maxBytes` of a client's near cache. */
   maxNearCacheBytes: 4 * 1024 * 1024 * 1024,
   /** The clients with a near cache that a node knows, and how long it keeps the loans of one that rests, in ms. */

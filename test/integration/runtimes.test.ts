@@ -100,7 +100,7 @@ async function loseCacheReply(thenRefuses: boolean): Promise<string> {
   return key;
 }
 
-const TOUR = { isExclusive: true, handled: [1, 2, 3], cached: ["loaded", "set", true, null] };
+const TOUR = { isExclusive: true, handled: [1, 2, 3], cached: ["loaded", "set", true, null], tagged: ["page", null] };
 
 describe.each([...commands.keys(), "workerd"])("under %s", (runtime) => {
   test("locks, queues and the cache work, over the connection unless told otherwise", async () => {

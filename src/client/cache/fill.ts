@@ -3,14 +3,15 @@ import { limits } from "../api/limits.ts";
 import type { Caller } from "../caller.ts";
 import { settles, sleep } from "../clock.ts";
 import { bindContext } from "../context.ts";
-import { abortError, closedError, type MufakatError } from "../errors.ts";
+import { abortError, closedError, MufakatError } from "../errors.ts";
 import type { RawJson } from "../json.ts";
 import type { Output } from "../operations.ts";
 
 /** @param signal aborts if the call is aborted or the client is closed */
 export type Loader<T> = (signal: AbortSignal) => T | RawJson | PromiseLike<T | RawJson>;
 
-export type Loaded = Pick<Output<"cache.read">, "data" | "content"> | undefined;
+/** It has a version if it was found in the cache, and none if a loader of this client has returned it. */
+export type Loaded = (Pick<Output<"cache.read">, "data" | "content"> & { readonly version?: string }) | undefined;
 
 /** One call of `getOrLoad`. */
 export interface Load {
@@ -20,18 +21,34 @@ export interface Load {
   readonly ttl: number | undefined;
   readonly leaseMs: number;
   readonly timeoutMs: number;
+  readonly loaderTimeoutMs: number;
   readonly signal: AbortSignal | undefined;
+  readonly steps?: LoadSteps | undefined;
+}
+
+/** What a namespace adds to a load. Neither step counts towards the loader's time limit. */
+export interface LoadSteps {
+  /** Runs before a loader whose value is to be stored. */
+  beforeLoad(): Promise<void>;
+  /** Runs after the loader, as a part of storing its value. @returns false to store nothing */
+  beforeStore(): Promise<boolean>;
 }
 
 /** The timeout for cancelling a fill. If the cancellation fails, the fill token expires by itself. */
 const CANCEL_MS = 2_000;
 
 /** Runs the loader, and stores nothing. */
-export function runLoader(caller: Caller, { loader, signal }: Load): Promise<Loaded> {
+export function runLoader(caller: Caller, { key, loader, loaderTimeoutMs, signal }: Load): Promise<Loaded> {
   const loading = new AbortController();
   const stopListening = onAbort(signal, () => signal && loading.abort(abortError(signal)));
   const close = async (): Promise<void> => loading.abort(closedError());
   caller.closers.leases.add(close);
+  const timeOut = (): void => {
+    const shown = JSON.stringify(key.slice(0, limits.maxShownName));
+    loading.abort(new MufakatError("load_timeout", `The loader of ${shown} ran longer than ${loaderTimeoutMs} ms.`));
+  };
+  // A timer of more than 24 days would fire at once.
+  const stopTimer = loaderTimeoutMs > limits.maxTtlMs ? undefined : caller.clock.after(loaderTimeoutMs, timeOut);
   return new Promise((resolve, reject) => {
     if (signal?.aborted) throw abortError(signal);
     onAbort(loading.signal, () => reject(loading.signal.reason));
@@ -39,6 +56,7 @@ export function runLoader(caller: Caller, { loader, signal }: Load): Promise<Loa
   })
     .then((value) => (value === undefined ? value : { data: caller.stringify(value) }))
     .finally(() => {
+      stopTimer?.();
       stopListening();
       caller.closers.leases.delete(close);
     });
@@ -55,21 +73,25 @@ export async function fill(caller: Caller, load: Load, token: string, restMs: nu
   let cancelled: Promise<unknown> | undefined;
   const cancel = (): Promise<unknown> =>
     (cancelled ??= caller.call("cache.cancelFill", input, { repeatable: true, timeoutMs: CANCEL_MS }).catch(() => {}));
-  const store = async (data: unknown): Promise<unknown> =>
-    caller
-      .call("cache.completeFill", { ...input, data, ttl: load.ttl }, { repeatable: true, timeoutMs: load.timeoutMs })
-      .catch(async (error: MufakatError) => {
-        if (error.code === "stale_token") return;
-        // After a temporary failure, the call still returns the loaded value. A permanent refusal means that the value
-        // can never be stored, so the caller gets that error.
-        if (!error.retryable) refusal = error;
-        await cancel();
-      });
+  const complete = async (data: unknown): Promise<unknown> => {
+    if (load.steps !== undefined && !(await load.steps.beforeStore())) return cancel();
+    const options = { repeatable: true, timeoutMs: load.timeoutMs };
+    return caller.call("cache.completeFill", { ...input, data, ttl: load.ttl }, options);
+  };
+  const store = (data: unknown): Promise<unknown> =>
+    complete(data).catch(async (error: MufakatError) => {
+      if (error.code === "stale_token") return;
+      // After a temporary failure, the call still returns the loaded value. A permanent refusal means that the value
+      // can never be stored, so the caller gets that error.
+      if (!error.retryable) refusal = error;
+      await cancel();
+    });
   let refusal: MufakatError | undefined;
   let loaded: Loaded;
   caller.closers.leases.add(cancel);
   void keepAlive(caller, input, load.leaseMs, extending.signal);
   try {
+    if (load.steps !== undefined) await load.steps.beforeLoad();
     loaded = await runLoader(caller, load);
   } finally {
     extending.abort();

@@ -5,25 +5,42 @@ import { settles } from "../clock.ts";
 import { bindContext } from "../context.ts";
 import { abortError, closedError, inRange, MufakatError } from "../errors.ts";
 import type { Output } from "../operations.ts";
-import { refuseGenerator } from "../values.ts";
-import { fill, type Load, type Loaded, type Loader, runLoader } from "./fill.ts";
-import { FAIL_OPEN_MS, Outages } from "./outages.ts";
+import { type OptionReaders, requestOptions } from "../options.ts";
+import { readFlag, readLimit, readListener, readNumber, refuseGenerator } from "../values.ts";
+import { fill, type Load, type Loaded, type Loader, type LoadSteps, runLoader } from "./fill.ts";
+import { FAIL_OPEN_MS, type Outages } from "./outages.ts";
 
-export interface LoadOptions extends RequestOptions {
+export interface FailOpenOptions {
+  /**
+   * While the cache is unavailable, a read misses, a loader runs at once, and nothing is stored. `timeoutMs` then
+   * defaults to 1,000, and only the calls that discover the outage wait that long. A single slow key affects only its
+   * own calls.
+   */
+  readonly failOpen?: boolean | undefined;
+  /** Receives the cause, just before the call goes on without the cache. */
+  readonly onFailOpen?: ((error: MufakatError) => void) | undefined;
+}
+
+export interface LoadOptions extends RequestOptions, FailOpenOptions {
   /** The TTL of the loaded value. */
   readonly ttlMs?: number | undefined;
   /** How long to wait for other loaders before failing with `lock_held`. Defaults to 60,000. */
   readonly waitMs?: number | undefined;
   /** How long the other callers wait if this process dies while it loads. Defaults to 10,000. */
   readonly leaseMs?: number | undefined;
-  /**
-   * While the cache is unavailable, run the loader at once and store nothing. `timeoutMs` then defaults to 1,000, and
-   * only the calls that discover the outage wait that long. A single slow key affects only its own calls.
-   */
-  readonly failOpen?: boolean | undefined;
-  /** Receives the cause, just before the loader runs because of `failOpen`. */
-  readonly onFailOpen?: ((error: MufakatError) => void) | undefined;
+  /** How long the loader may run. After that its signal aborts, the key is free, and the call fails with `load_timeout`. */
+  readonly loaderTimeoutMs?: number | undefined;
 }
+
+export const loadOptions: OptionReaders<LoadOptions> = {
+  ...requestOptions,
+  ttlMs: readNumber,
+  waitMs: readLimit,
+  leaseMs: readNumber,
+  loaderTimeoutMs: readLimit,
+  failOpen: readFlag,
+  onFailOpen: readListener,
+};
 
 interface Call extends Load {
   readonly options: LoadOptions;
@@ -47,7 +64,7 @@ interface Round {
   load?: readonly [Promise<Loaded>, AbortSignal | undefined];
 }
 
-const DEFAULT_WAIT_MS = 60_000;
+export const DEFAULT_WAIT_MS = 60_000;
 const DEFAULT_LEASE_MS = 10_000;
 /** The longest wait of one request. Short, because the runtime may queue an extension behind waiting requests. */
 const POLL_MS = 2_000;
@@ -62,25 +79,41 @@ const POLL_MS = 2_000;
 export class Loads {
   private readonly rounds = new Map<string, Round>();
   private calls = 0;
-  private readonly outages: Outages;
 
-  constructor(private readonly caller: Caller) {
-    this.outages = new Outages(caller);
-  }
+  constructor(
+    private readonly caller: Caller,
+    private readonly outages: Outages,
+  ) {}
 
   /** @param ttl in seconds */
-  getOrLoad(key: string, loader: Loader<unknown>, ttl: number | undefined, options: LoadOptions): Promise<Loaded> {
+  getOrLoad(
+    key: string,
+    loader: Loader<unknown>,
+    ttl: number | undefined,
+    options: LoadOptions,
+    steps?: LoadSteps,
+  ): Promise<Loaded> {
+    const call = this.newCall(key, loader, ttl, options);
+    return this.run(steps === undefined ? call : { ...call, steps });
+  }
+
+  /** Runs the loader with the call's signal and time limit, and stores nothing. */
+  runUncached(key: string, loader: Loader<unknown>, options: LoadOptions): Promise<Loaded> {
+    return runLoader(this.caller, this.newCall(key, loader, undefined, options));
+  }
+
+  private newCall(key: string, loader: Loader<unknown>, ttl: number | undefined, options: LoadOptions): Call {
     const { caller } = this;
     const { signal, failOpen, timeoutMs = Math.min(caller.timeoutMs, failOpen ? FAIL_OPEN_MS : Infinity) } = options;
-    if (typeof loader !== "function") throw new MufakatError("bad_request", "The loader must be a function.");
-    refuseGenerator(loader, "The loader");
+    readLoader(loader);
     // No node checks the key during an outage.
     if (failOpen) inRange("The key's length", typeof key === "string" ? utf8Length(key) : 0, 1, limits.maxNameBytes);
     inRange("timeoutMs", timeoutMs, 1, limits.maxRetryMs);
     const leaseMs = inRange("leaseMs", options.leaseMs ?? DEFAULT_LEASE_MS, limits.minTtlMs, limits.maxFillMs);
     const stepEndMs = caller.clock.monotonicMs();
     const untilMs = stepEndMs + inRange("waitMs", options.waitMs ?? DEFAULT_WAIT_MS, 0, Infinity);
-    return this.run({ key, loader, ttl, leaseMs, timeoutMs, signal, options, untilMs, stepEndMs });
+    const loaderTimeoutMs = inRange("loaderTimeoutMs", options.loaderTimeoutMs ?? Infinity, 1, Infinity);
+    return { key, loader, ttl, leaseMs, timeoutMs, loaderTimeoutMs, signal, options, untilMs, stepEndMs };
   }
 
   private async run(call: Call): Promise<Loaded> {
@@ -166,6 +199,12 @@ export class Loads {
     bindContext(call.options.onFailOpen)?.(outage);
     return runLoader(this.caller, call);
   }
+}
+
+export function readLoader<Given>(loader: Given): Given {
+  if (typeof loader !== "function") throw new MufakatError("bad_request", "The loader must be a function.");
+  refuseGenerator(loader, "The loader");
+  return loader;
 }
 
 function failed(error: MufakatError): Reply {

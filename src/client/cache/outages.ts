@@ -1,6 +1,9 @@
 import type { Caller } from "../caller.ts";
 import type { MufakatError } from "../errors.ts";
 
+/** A key, or the keys of a batch. A batch is slow as a whole, because it does not tell which of its keys is. */
+export type Keys = string | readonly string[];
+
 /** The default `timeoutMs` with `failOpen`, and the time for one attempt of a probe. */
 export const FAIL_OPEN_MS = 1_000;
 /**
@@ -30,10 +33,30 @@ export class Outages {
    * Returns the reason why a call for the key must skip the cache, if there is one. `Caller.outage` alone is not
    * enough, because it detects unresponsive nodes much later than this class.
    */
-  causeFor(key: string): MufakatError | undefined {
-    const cause = this.outage ?? this.slow.get(key) ?? this.caller.outage;
-    if (this.outage !== undefined) void this.probe(key);
+  causeFor(keys: Keys): MufakatError | undefined {
+    const cause = this.outage ?? this.slow.get(idOf(keys)) ?? this.caller.outage;
+    if (this.outage !== undefined) void this.probe(keys);
     return cause;
+  }
+
+  /** Sends a request of a call with `failOpen`. If the key must skip the cache, it fails at once with the cause. */
+  async guard<Reply>(keys: Keys, timeoutMs: number, request: () => Promise<Reply>): Promise<Reply> {
+    const { clock, isClosing } = this.caller;
+    const cause = isClosing ? undefined : this.causeFor(keys);
+    if (cause !== undefined) throw cause;
+    const sinceMs = clock.monotonicMs();
+    const stopWatching = this.watch(timeoutMs / 2);
+    try {
+      const reply = await request();
+      this.answered(clock.monotonicMs());
+      return reply;
+    } catch (error) {
+      if ((error as MufakatError).retryable) this.failed(keys, error as MufakatError, sinceMs);
+      else this.answered(clock.monotonicMs());
+      throw error;
+    } finally {
+      stopWatching();
+    }
   }
 
   answered(nowMs: number): void {
@@ -50,17 +73,18 @@ export class Outages {
   }
 
   /** @param sinceMs when the call began to wait */
-  failed(key: string, error: MufakatError, sinceMs: number): void {
-    if (this.slow.has(key)) return;
+  failed(keys: Keys, error: MufakatError, sinceMs: number): void {
+    const id = idOf(keys);
+    if (this.slow.has(id)) return;
     const hasAnswered = this.answeredAtMs >= sinceMs;
     const isAlive =
       hasAnswered || this.aliveAtMs >= sinceMs || /^(home_unreachable|store_unavailable)$/.test(error.code);
     if (isAlive && this.slow.size + 1 < (hasAnswered ? SLOW_KEYS : SLOW_KEYS_ALONE)) {
-      this.slow.set(key, error);
-      void this.read(key).then(() => this.slow.delete(key));
+      this.slow.set(id, error);
+      void this.read(keys).then(() => this.slow.delete(id));
     } else {
       this.outage = error;
-      void this.probe(key);
+      void this.probe(keys);
     }
   }
 
@@ -75,10 +99,10 @@ export class Outages {
     this.isAskingCluster = false;
   }
 
-  private async probe(key: string): Promise<void> {
+  private async probe(keys: Keys): Promise<void> {
     if (this.isProbing) return;
     this.isProbing = true;
-    this.outage = await this.read(key);
+    this.outage = await this.read(keys);
     this.isProbing = false;
   }
 
@@ -87,10 +111,20 @@ export class Outages {
    *
    * @returns the error, if it is retryable
    */
-  private read(key: string): Promise<MufakatError | undefined> {
-    return this.caller.call("cache.read", { key }, { attemptMs: FAIL_OPEN_MS }).then(
+  private read(keys: Keys): Promise<MufakatError | undefined> {
+    const { caller } = this;
+    const options = { attemptMs: FAIL_OPEN_MS, repeatable: true };
+    const reading: Promise<unknown> =
+      typeof keys === "string"
+        ? caller.call("cache.read", { key: keys }, options)
+        : caller.call("cache.batch", { operations: keys.map((key) => ({ op: "get", key })) }, options);
+    return reading.then(
       () => undefined,
       (error: MufakatError) => (error.retryable ? error : undefined),
     );
   }
+}
+
+function idOf(keys: Keys): string {
+  return typeof keys === "string" ? keys : keys.join("\n");
 }

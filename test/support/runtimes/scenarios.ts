@@ -56,7 +56,11 @@ export const scenarios = {
       const loaded = await entry.getOrLoad(() => "loaded");
       await entry.set("set");
       const cached = [loaded, await entry.get(), await entry.delete(), (await entry.get()) ?? null];
-      return { isExclusive, handled, cached };
+      const pages = cluster.cacheNamespace(key);
+      const long = "/".repeat(1_000);
+      await pages.getOrLoad(long, (_, addTags) => (addTags("learned"), "page"), { tags: "known" });
+      const tagged = [await pages.get(long), (await pages.invalidate("learned").then(() => pages.get(long))) ?? null];
+      return { isExclusive, handled, cached, tagged };
     }),
 
   /** The first calls leave a connection for the change to reuse. */

@@ -1,0 +1,307 @@
+import { limits } from "./api/limits.ts";
+import { type FailOpenOptions, type LoadOptions, loadOptions, readLoader } from "./cache/loads.ts";
+import { FAIL_OPEN_MS } from "./cache/outages.ts";
+import type { RequestOptions } from "./caller.ts";
+import { bindContext } from "./context.ts";
+import { inRange, type MufakatError } from "./errors.ts";
+import type { RawJson } from "./json.ts";
+import type { Budget } from "./namespace/cells.ts";
+import { parseEntry, parseMark, printEntry, printMark, valueOf } from "./namespace/entries.ts";
+import { NamespaceKeys, readKey, readTags } from "./namespace/keys.ts";
+import { counts, type Mark, Stamps, VOID_MARK } from "./namespace/stamps.ts";
+import { type NamespaceParts, TaggedLoad, type TaggedLoader, type Tags } from "./namespace/tagged-load.ts";
+import { type OptionReaders, readOptions, requestOptions } from "./options.ts";
+import { readFlag, readForHandle, readListener, readNumber, readText } from "./values.ts";
+
+export interface NamespaceReadOptions extends RequestOptions, FailOpenOptions {}
+
+export interface MarkOptions extends NamespaceReadOptions {
+  readonly tags?: Tags | undefined;
+}
+
+export interface NamespaceSetOptions extends MarkOptions {
+  /** Defaults to one day. An entry with tags may be loaded again after a week. */
+  readonly ttlMs?: number | undefined;
+  /** What `mark()` returned before the value was read. Without it, the value counts as read during the `set`. */
+  readonly mark?: string | undefined;
+}
+
+export interface NamespaceLoadOptions extends LoadOptions {
+  readonly tags?: Tags | undefined;
+  /** Defaults to one day. An entry with tags may be loaded again after a week. */
+  readonly ttlMs?: number | undefined;
+}
+
+/** Cached values that can be invalidated by tag, or all at once. */
+export interface CacheNamespace<T> {
+  /**
+   * Returns the value, or undefined if there is none or it was invalidated.
+   *
+   * @example
+   * ```ts
+   * console.log(await cluster.cacheNamespace("pages").get("/products/7"));
+   * ```
+   */
+  get(key: string, options?: NamespaceReadOptions): Promise<T | undefined>;
+
+  /**
+   * Writes the value.
+   *
+   * @returns false if it was invalidated after its `mark`, or if the call has failed open
+   * @example
+   * ```ts
+   * await cluster.cacheNamespace("pages").set("/products/7", "<h1>Tea</h1>", { tags: ["product:7"] });
+   * ```
+   */
+  set(key: string, value: T | RawJson, options?: NamespaceSetOptions): Promise<boolean>;
+
+  /**
+   * Returns the value. On a miss, one caller in the cluster runs its loader and the others wait.
+   *
+   * @example
+   * ```ts
+   * const pages = cluster.cacheNamespace<string>("pages");
+   * console.log(await pages.getOrLoad("/products/7", async () => "<h1>Tea</h1>", { tags: ["product:7"] }));
+   * ```
+   */
+  getOrLoad(key: string, loader: TaggedLoader<T>, options?: NamespaceLoadOptions): Promise<T>;
+
+  /**
+   * Deletes one entry. The result of a loader that is already running will not be stored.
+   *
+   * @returns whether there was an entry, which may have been invalidated already
+   * @example
+   * ```ts
+   * await cluster.cacheNamespace("pages").delete("/products/7");
+   * ```
+   */
+  delete(key: string, options?: RequestOptions): Promise<boolean>;
+
+  /**
+   * Invalidates all entries that have one of the tags. Once it has returned, no read that starts later, in any
+   * process, gets a value whose load began before the call. It never fails open.
+   *
+   * @example
+   * ```ts
+   * await cluster.cacheNamespace("pages").invalidate("product:7");
+   * ```
+   */
+  invalidate(tags: Tags, options?: RequestOptions): Promise<void>;
+
+  /**
+   * Invalidates all entries of the namespace, with the promise of `invalidate`.
+   *
+   * @example
+   * ```ts
+   * await cluster.cacheNamespace("pages").clear();
+   * ```
+   */
+  clear(options?: RequestOptions): Promise<void>;
+
+  /**
+   * Names the present moment, for a later `set`. Call it before you read the data, with the tags that you already know.
+   *
+   * @example
+   * ```ts
+   * const pages = cluster.cacheNamespace("pages");
+   * const mark = await pages.mark({ tags: ["product:7"] });
+   * await pages.set("/products/7", "<h1>Tea</h1>", { tags: ["product:7"], mark });
+   * ```
+   */
+  mark(options?: MarkOptions): Promise<string>;
+
+  /**
+   * Tells whether a value with this mark and these tags would be served. It is false for a tag that the namespace
+   * does not know, or has lost.
+   *
+   * @example
+   * ```ts
+   * const pages = cluster.cacheNamespace("pages");
+   * const mark = await pages.mark({ tags: ["menu"] });
+   * console.log(await pages.isCurrent(mark, { tags: ["menu"] }));
+   * ```
+   */
+  isCurrent(mark: string, options?: MarkOptions): Promise<boolean>;
+}
+
+/** An entry's key in the cache. Hashing a long one takes a promise. */
+type EntryKey = string | Promise<string>;
+
+const DEFAULT_TTL_MS = 86_400_000;
+const readingOptions: OptionReaders<NamespaceReadOptions> = {
+  ...requestOptions,
+  failOpen: readFlag,
+  onFailOpen: readListener,
+};
+const markOptions: OptionReaders<MarkOptions> = { ...readingOptions, tags: readTags };
+const setOptions: OptionReaders<NamespaceSetOptions> = { ...markOptions, ttlMs: readNumber, mark: readText };
+const taggedLoadOptions: OptionReaders<NamespaceLoadOptions> = { ...loadOptions, tags: readTags };
+
+export function cacheNamespace<T>(shared: Omit<NamespaceParts, "stamps">, name: string): CacheNamespace<T> {
+  const open = (given: unknown, what: string): Namespace => new Namespace(shared, readText(given, what));
+  const namespace = readForHandle(open, name, "The namespace's name");
+  return {
+    get: (key, given) =>
+      rejecting(() => namespace().get(readKey(key), readOptions("cacheNamespace.get", given, readingOptions))),
+    set: async (key, value, options) =>
+      namespace().set(readKey(key), value, readOptions("cacheNamespace.set", options, setOptions)),
+    getOrLoad: (key, loader, given) =>
+      rejecting(() => {
+        const options = readOptions("cacheNamespace.getOrLoad", given, taggedLoadOptions);
+        return namespace().getOrLoad(readKey(key), readLoader(loader), options);
+      }),
+    delete: async (key, options) =>
+      namespace().delete(readKey(key), readOptions("cacheNamespace.delete", options, requestOptions)),
+    invalidate: async (tags, options) =>
+      namespace().invalidate(readTags(tags), readOptions("cacheNamespace.invalidate", options, requestOptions)),
+    clear: async (options) => namespace().clear(readOptions("cacheNamespace.clear", options, requestOptions)),
+    mark: async (options) =>
+      printMark(await namespace().mark(readOptions("cacheNamespace.mark", options, markOptions))),
+    isCurrent: async (mark, options) =>
+      namespace().isCurrent(parseMark(mark), readOptions("cacheNamespace.isCurrent", options, markOptions)),
+  };
+}
+
+/** An async function would do the same, but makes a near hit much slower. */
+function rejecting<Result>(call: () => Promise<unknown>): Promise<Result> {
+  try {
+    return call() as Promise<Result>;
+  } catch (error) {
+    return Promise.reject(error);
+  }
+}
+
+/** The methods of a namespace, for arguments that have been read. */
+class Namespace {
+  private readonly keys: NamespaceKeys;
+  private readonly parts: NamespaceParts;
+
+  constructor(shared: Omit<NamespaceParts, "stamps">, name: string) {
+    this.keys = new NamespaceKeys(name);
+    this.parts = { ...shared, stamps: new Stamps(shared.cells, this.keys) };
+  }
+
+  get(key: string, options: NamespaceReadOptions): Promise<unknown> {
+    const entryKey = this.keys.entry(key);
+    return this.nearHit(entryKey, [], options) ?? this.read(entryKey, options);
+  }
+
+  getOrLoad(key: string, loader: TaggedLoader<unknown>, options: NamespaceLoadOptions): Promise<unknown> {
+    const entryKey = this.keys.entry(key);
+    return this.nearHit(entryKey, tagsOf(options), options) ?? this.load(entryKey, loader, options);
+  }
+
+  private nearHit(key: EntryKey, tags: readonly string[], { signal }: RequestOptions): Promise<unknown> | undefined {
+    return typeof key === "string" && !signal?.aborted ? this.parts.nearHits?.find(this.keys, key, tags) : undefined;
+  }
+
+  private async read(key: EntryKey, options: NamespaceReadOptions): Promise<unknown> {
+    const { caller, cells, stamps } = this.parts;
+    const budget = this.budget(options);
+    try {
+      const [cell] = await cells.read([await key], budget);
+      const entry = cell && parseEntry(cell.text);
+      if (!cell || !entry || !(await stamps.isCurrent(entry, entry.tags, budget))) return undefined;
+      return valueOf(caller, entry, cell.text);
+    } catch (error) {
+      return survive(options, error);
+    }
+  }
+
+  async set(key: string, value: unknown, options: NamespaceSetOptions): Promise<boolean> {
+    const { caller, cells, stamps } = this.parts;
+    const budget = this.budget(options);
+    const tags = tagsOf(options);
+    const ttl = ttlOf(options);
+    const json = caller.stringify(value);
+    const given = options.mark === undefined ? undefined : parseMark(options.mark);
+    if (given?.generation === VOID_MARK.generation) return false;
+    try {
+      const standing = await stamps.stamp(tags, budget);
+      // The latest stamp can stand for the present, because the next invalidation of any of the tags is later.
+      const since = standing.times.reduce<string>((latest, at = "0") => (at > latest ? at : latest), "0");
+      const mark = given ?? { generation: standing.generation ?? VOID_MARK.generation, since };
+      const isCurrent = counts(mark, standing);
+      // An outdated value must not replace a newer one. A value without a mark always replaces the old one.
+      if (!isCurrent && given !== undefined) return false;
+      await cells.store({ key: await this.keys.entry(key), data: printEntry(mark, tags, json), ttl }, budget);
+      return isCurrent;
+    } catch (error) {
+      return survive(options, error) ?? false;
+    }
+  }
+
+  private async load(key: EntryKey, loader: TaggedLoader<unknown>, options: NamespaceLoadOptions): Promise<unknown> {
+    let { onFailOpen } = options;
+    const request = {
+      loader,
+      tags: tagsOf(options),
+      ttl: ttlOf(options),
+      options,
+      newBudget: () => this.budget(options),
+      survive(error: MufakatError): void {
+        survive({ failOpen: options.failOpen, onFailOpen }, error);
+        onFailOpen = undefined;
+      },
+    };
+    return new TaggedLoad(this.parts, { ...request, key: await key }).run();
+  }
+
+  delete(key: string, options: RequestOptions): Promise<boolean> {
+    return this.change(options, async (budget) => this.parts.cells.remove(await this.keys.entry(key), budget));
+  }
+
+  invalidate(tags: readonly string[], options: RequestOptions): Promise<void> {
+    return this.change(options, (budget) => this.parts.stamps.invalidate(tags, budget));
+  }
+
+  clear(options: RequestOptions): Promise<void> {
+    return this.change(options, (budget) => this.parts.stamps.clear(budget));
+  }
+
+  mark(options: MarkOptions): Promise<Mark> {
+    const marked = this.parts.stamps.mark(tagsOf(options), this.budget(options));
+    return marked.catch((error: unknown) => survive(options, error) ?? VOID_MARK);
+  }
+
+  isCurrent(mark: Mark, options: MarkOptions): Promise<boolean> {
+    const checked = this.parts.stamps.isCurrent(mark, tagsOf(options), this.budget(options));
+    return checked.catch((error: unknown) => survive(options, error) ?? false);
+  }
+
+  /** An invalidation never fails open, even if the application passes that option. `close()` waits for it. */
+  private change<Result>(
+    { signal, timeoutMs }: RequestOptions,
+    run: (budget: Budget) => Promise<Result>,
+  ): Promise<Result> {
+    const { publishers } = this.parts.caller.closers;
+    const running = run(this.budget({ signal, timeoutMs }));
+    const finish = (): Promise<Result> => running;
+    publishers.add(finish);
+    return running.finally(() => publishers.delete(finish));
+  }
+
+  private budget({ signal, failOpen, timeoutMs }: NamespaceReadOptions): Budget {
+    const { caller } = this.parts;
+    const requestMs = failOpen && timeoutMs === undefined ? Math.min(caller.timeoutMs, FAIL_OPEN_MS) : undefined;
+    const dueMs =
+      caller.clock.monotonicMs() + inRange("timeoutMs", timeoutMs ?? caller.timeoutMs, 1, limits.maxRetryMs);
+    return { signal, failOpen, dueMs, requestMs, isPlain: signal === undefined && timeoutMs === undefined };
+  }
+}
+
+/** Throws the error, unless the call fails open and the cause can pass. */
+function survive({ failOpen, onFailOpen }: FailOpenOptions, error: unknown): undefined {
+  if (!failOpen || !(error as MufakatError).retryable) throw error;
+  bindContext(onFailOpen)?.(error as MufakatError);
+}
+
+/** `readOptions` has made a list of them. */
+function tagsOf({ tags }: MarkOptions): readonly string[] {
+  return (tags as readonly string[] | undefined) ?? [];
+}
+
+/** In seconds. */
+function ttlOf({ ttlMs = DEFAULT_TTL_MS }: NamespaceSetOptions): number {
+  return inRange("ttlMs", ttlMs, limits.minCacheTtlMs, limits.maxCacheTtlMs) / 1000;
+}

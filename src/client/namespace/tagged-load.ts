@@ -1,0 +1,146 @@
+import type { LoadSteps } from "../cache/fill.ts";
+import { requireJsonValue } from "../cache/replies.ts";
+import { DEFAULT_WAIT_MS, type LoadOptions, type Loads } from "../cache/loads.ts";
+import type { Caller } from "../caller.ts";
+import { inRange, type MufakatError } from "../errors.ts";
+import type { RawJson } from "../json.ts";
+import { warnOnce } from "../warnings.ts";
+import type { Budget, Cell, Cells } from "./cells.ts";
+import { type Entry, parseEntry, printEntry, valueOf } from "./entries.ts";
+import { distinctTags, readTags } from "./keys.ts";
+import type { NearHits } from "./near-hits.ts";
+import { type Mark, type Stamps, VOID_MARK } from "./stamps.ts";
+
+/** One tag, or several. */
+export type Tags = string | readonly string[] | ReadonlySet<string>;
+
+/**
+ * @param signal aborts if the call is aborted, its time limit passes or the client is closed
+ * @param addTags gives the entry more tags, until the loader has returned
+ */
+export type TaggedLoader<T> = (
+  signal: AbortSignal,
+  addTags: (...tags: Tags[]) => void,
+) => T | RawJson | PromiseLike<T | RawJson>;
+
+export interface NamespaceParts {
+  readonly caller: Caller;
+  readonly loads: Loads;
+  readonly cells: Cells;
+  readonly nearHits: NearHits | undefined;
+  readonly stamps: Stamps;
+}
+
+export interface TaggedLoadRequest {
+  /** The entry's key in the cache. */
+  readonly key: string;
+  readonly loader: TaggedLoader<unknown>;
+  readonly tags: readonly string[];
+  /** In seconds. */
+  readonly ttl: number;
+  readonly options: LoadOptions;
+  /** Starts the time for the requests of one step. */
+  readonly newBudget: () => Budget;
+  /** Throws the error, unless the call fails open. */
+  readonly survive: (error: MufakatError) => void;
+}
+
+/** After this many loads of others that were outdated on arrival, a call runs its own loader. */
+const MAX_OUTDATED = 3;
+
+/** One call of a namespace's `getOrLoad`. */
+export class TaggedLoad implements LoadSteps {
+  /** The tags of an outdated entry. Its successor probably learns them too, so they are stamped in advance. */
+  private expected: readonly string[] = [];
+  /** A mark from after the call began. A load that began later is new enough for this call, whatever its stamps say. */
+  private asked: Mark | undefined;
+  /** Stays void for a loader that runs without a fill token. */
+  private mark = VOID_MARK;
+  /** The tags that the loader has added, and that still need stamps. */
+  private learned: readonly string[] = [];
+
+  constructor(
+    private readonly parts: NamespaceParts,
+    private readonly request: TaggedLoadRequest,
+  ) {}
+
+  async run(): Promise<unknown> {
+    const { caller, cells, loads } = this.parts;
+    const { key, ttl, options, newBudget, survive } = this.request;
+    const untilMs = caller.clock.monotonicMs() + inRange("waitMs", options.waitMs ?? DEFAULT_WAIT_MS, 0, Infinity);
+    const load = (signal: AbortSignal): Promise<RawJson | undefined> => this.load(signal);
+    let waitedFor: Cell | undefined;
+    for (let round = 0; round <= MAX_OUTDATED; round++) {
+      try {
+        const budget = newBudget();
+        const cell = waitedFor ?? (await cells.read([key], budget))[0];
+        const entry = cell && parseEntry(cell.text);
+        if (cell && entry && (await this.isUsable(entry, budget))) return valueOf(caller, entry, cell.text);
+        if (round === MAX_OUTDATED) break;
+        this.expected = entry?.tags ?? [];
+        if (waitedFor) this.asked ??= await this.parts.stamps.mark([], budget);
+        // The condition keeps this delete from voiding the fill of a caller that was faster.
+        if (cell) await cells.removeVersion(key, cell.version, budget);
+      } catch (error) {
+        survive(error as MufakatError);
+        break;
+      }
+      const waitMs = Math.max(0, untilMs - caller.clock.monotonicMs());
+      const result = await loads.getOrLoad(key, load, ttl, { ...options, waitMs, onFailOpen: survive }, this);
+      if (result === undefined) return undefined;
+      const { text } = requireJsonValue(result);
+      // A result without a version comes from a loader of this client that began after this call.
+      if (result.version === undefined) return this.toValue(text);
+      waitedFor = { text, version: result.version, expiresInMs: undefined };
+    }
+    const loaded = await loads.runUncached(key, load, options);
+    return loaded && this.toValue(requireJsonValue(loaded).text);
+  }
+
+  async beforeLoad(): Promise<void> {
+    const { tags, newBudget, survive } = this.request;
+    try {
+      this.mark = await this.parts.stamps.mark([...new Set([...tags, ...this.expected])], newBudget());
+    } catch (error) {
+      survive(error as MufakatError);
+    }
+  }
+
+  async beforeStore(): Promise<boolean> {
+    const { mark, learned } = this;
+    if (mark === VOID_MARK) return false;
+    // Like the store itself, this goes on after the call's signal has aborted.
+    if (learned.length > 0) await this.parts.stamps.stamp(learned, { ...this.request.newBudget(), signal: undefined });
+    return true;
+  }
+
+  /** The call's own tags count too, because the entry may come from an older version of the application. */
+  private isUsable(entry: Entry, budget: Budget): boolean | Promise<boolean> {
+    const { asked } = this;
+    if (asked !== undefined && asked !== VOID_MARK && entry.generation === asked.generation) {
+      if (entry.since >= asked.since) return true;
+    }
+    const more = this.request.tags.filter((tag) => !entry.tags.includes(tag));
+    return this.parts.stamps.isCurrent(entry, more.length === 0 ? entry.tags : [...entry.tags, ...more], budget);
+  }
+
+  private async load(signal: AbortSignal): Promise<RawJson | undefined> {
+    const { loader } = this.request;
+    const given = [...this.request.tags];
+    let hasReturned = false;
+    const value: unknown = await loader(signal, (...more) => {
+      if (hasReturned) warnOnce("addTags was called after its loader had returned, so the entry lacks those tags.");
+      else for (const each of more) given.push(...readTags(each));
+    });
+    hasReturned = true;
+    if (value === undefined) return undefined;
+    const tags = distinctTags(given);
+    const stamped = new Set([...this.request.tags, ...this.expected]);
+    this.learned = tags.filter((tag) => !stamped.has(tag));
+    return printEntry(this.mark, tags, this.parts.caller.stringify(value));
+  }
+
+  private toValue(text: string): unknown {
+    return valueOf(this.parts.caller, JSON.parse(text) as Entry, text);
+  }
+}

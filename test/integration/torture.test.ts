@@ -3,9 +3,11 @@ import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { defaultProgram, sourceProgram } from "../support/cluster/process-cluster.ts";
 import { checkItems } from "../torture/checks/items.ts";
+import { checkTags } from "../torture/checks/tags.ts";
 import { faultKinds, type FaultKind } from "../torture/faults.ts";
 import { type HistoryRecord, NEAR, type OperationName } from "../torture/history.ts";
 import { evidenceOf } from "../torture/judge.ts";
+import { plant as trustingStamps } from "../torture/plants/clients/trusting-stamps.ts";
 import { sweepLeftovers } from "../torture/run-folders.ts";
 import { summaryOf } from "../torture/summary.ts";
 import { torture, type TortureOptions } from "../torture/torture.ts";
@@ -17,12 +19,13 @@ const LIMIT_MS = 1_200_000;
 type Chosen = Pick<TortureOptions, "minutes" | "network" | "faults" | "seed">;
 
 /** How often each operation must succeed. `observation` is a read that waits for a change, and `job` a completion. */
-type Counts = Partial<Record<OperationName | "observation" | "job" | "push" | "near hit", number>>;
+type Counts = Partial<Record<OperationName | "observation" | "job" | "push" | "near hit" | "tagged hit", number>>;
 
 function lacking(records: readonly HistoryRecord[], wanted: Counts): string[] {
   const succeeded = records.flatMap((record): string[] => {
     if (record.type === "job" && record.event === "completed") return ["job"];
     if (record.type === "push" && record.event === "request") return ["push"];
+    if (record.type === "tag" && record.event === "hit") return ["tagged hit"];
     if (record.type !== "operation" || record.outcome !== "ok") return [];
     if (record.node === NEAR) return ["near hit"];
     return record.input["wait"] === undefined ? [record.operation] : [record.operation, "observation"];
@@ -88,11 +91,11 @@ test(
 );
 
 test(
-  "cache clients under faults never read a value older than one already read or written",
+  "cache clients under faults never read a value older than one already read or written, nor an invalidated entry",
   async () => {
     const faults = ["kill", "pause", "partition", "one-way", "clock-step"] as const;
-    const wanted = { "cache.read": 50, "cache.write": 20, "near hit": 50 };
-    await survive({ minutes: 0.25, network: "proxy", faults, seed: 4, load: ["cache"] }, wanted);
+    const wanted = { "cache.read": 50, "cache.write": 20, "near hit": 50, "tagged hit": 50 };
+    await survive({ minutes: 0.25, network: "proxy", faults, seed: 4, load: ["cache", "tags"] }, wanted);
   },
   LIMIT_MS,
 );
@@ -130,6 +133,29 @@ test(
       report.violations.map(({ rule }) => rule),
       summaryOf(report),
     ).toContain("a backup is one moment");
+  },
+  LIMIT_MS,
+);
+
+test(
+  "a client that trusts a missing stamp is found",
+  async () => {
+    const undo = trustingStamps.apply();
+    const report = await torture({
+      minutes: 0.1,
+      isEnough: (records) => checkTags({ records }).length > 0,
+      nodes: 3,
+      clients: 1,
+      seed: 8,
+      load: ["tags"],
+      faults: ["kill"],
+      network: "proxy",
+      program: defaultProgram(),
+      keep: undefined,
+      log: () => {},
+    }).finally(undo);
+    if (report.keptAt !== undefined) rmSync(report.keptAt, { recursive: true });
+    expect(checkTags(report), summaryOf(report)).not.toBeEmpty();
   },
   LIMIT_MS,
 );

@@ -37,6 +37,7 @@ const LONG_FILES = [
   "test/unit/cli/lock-run.test.ts",
   "test/unit/cli/sim-history.test.ts",
   "test/unit/client/ledger-receipts.test.ts",
+  "test/unit/client/namespace-random.test.ts",
   "test/unit/client/queues.test.ts",
   "test/unit/engine/cuts.test.ts",
   "test/unit/engine/shard-losses.test.ts",

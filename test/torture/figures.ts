@@ -29,6 +29,8 @@ export interface Figures {
   readonly deliveries: number;
   readonly jobs: number;
   readonly pushes: number;
+  /** Reads that a cache namespace has answered without a load. */
+  readonly tagged_hits: number;
   /** The confirmed items of the pipelines. */
   readonly items: number;
   /** Reads that a near cache has answered. */
@@ -59,6 +61,7 @@ export function figuresOf(records: readonly HistoryRecord[], violations: readonl
     deliveries: operations.reduce((sum, operation) => sum + receiptsOf(operation).length, 0),
     jobs: records.filter((record) => record.type === "job" && record.event === "kept").length,
     pushes: records.filter((record) => record.type === "push" && record.event === "request").length,
+    tagged_hits: records.filter((record) => record.type === "tag" && record.event === "hit").length,
     items: operations
       .filter(({ operation, outcome }) => operation === "items.put" && outcome === "ok")
       .flatMap(({ input }) => input["items"]).length,

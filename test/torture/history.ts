@@ -1,3 +1,4 @@
+import type { ShopEvent } from "../support/cache/tagged-shop.ts";
 import { readFileSync } from "node:fs";
 
 /** The version of the format described in test/torture/README.md. */
@@ -108,6 +109,14 @@ export interface PushRecord {
   readonly status?: number;
   readonly concurrency?: number;
   readonly timeout_us?: number;
+  readonly from_us: number;
+  readonly to_us: number;
+}
+
+/** A call of an application on a cache namespace. */
+export interface TagRecord extends ShopEvent {
+  readonly type: "tag";
+  readonly n: number;
   readonly from_us: number;
   readonly to_us: number;
 }
@@ -239,6 +248,7 @@ export type HistoryRecord =
   | OperationRecord
   | JobRecord
   | PushRecord
+  | TagRecord
   | CensusRecord
   | FaultRecord
   | ViewRecord

@@ -17,6 +17,7 @@ import { checkMultiLocks, checkNeedlessDeadlocks } from "./checks/multi-locks.ts
 import { checkPermitLimits, checkPermitReads, checkPermitSums } from "./checks/permits.ts";
 import { checkPermitsAreKept, checkPermitReleases, checkSlots } from "./checks/permit-leases.ts";
 import { checkPushConcurrency, checkPushGroups, checkPushLoss } from "./checks/pushes.ts";
+import { checkTags } from "./checks/tags.ts";
 import { checkFifo, checkPermitFifo } from "./checks/queues.ts";
 import { checkReadHolds, checkReadOrder } from "./checks/reads.ts";
 import { checkOneGrant, checkRetries } from "./checks/retries.ts";
@@ -81,6 +82,7 @@ const checks: readonly Check[] = [
   checkPushGroups,
   checkItems,
   checkCachedValues,
+  checkTags,
   checkLeaders,
   checkExits,
   checkRecovery,

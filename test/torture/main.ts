@@ -2,8 +2,9 @@
  * `npm run torture -- --minutes M`: runs real processes under load and faults, then checks their history. Exits with 0
  * only if there is no violation. See test/torture/README.md.
  */
-import { join, resolve } from "node:path";
+import { basename, dirname, join, resolve } from "node:path";
 import { parseArgs } from "node:util";
+import type { Patch } from "../planted/patch.ts";
 import { defaultProgram, sourceProgram } from "../support/cluster/process-cluster.ts";
 import { namespacesMissing } from "../support/cluster/namespace-network.ts";
 import { SmallDisk } from "../support/cluster/small-disk.ts";
@@ -58,9 +59,11 @@ function readOptions(): Omit<TortureOptions, "signal" | "log"> | string {
     const faults = known.filter((kind) => kind !== "disk-full" || SmallDisk.available);
     if (faults.length < known.length) console.warn("SKIPPED disk-full: needs root and permission to mount a tmpfs.");
     if (network !== "proxy" && network !== "namespaces") return refuseUsage("--network: must be proxy or namespaces");
+    const isInClients = values.plant !== undefined && basename(dirname(resolve(values.plant))) === "clients";
+    if (isInClients) (require(resolve(values.plant ?? "")) as { plant: Patch }).plant.apply();
     const preloads = [
       ...(values["small-snapshots"] ? [smallSnapshots] : []),
-      ...(values.plant === undefined ? [] : [resolve(values.plant)]),
+      ...(values.plant === undefined || isInClients ? [] : [resolve(values.plant)]),
     ];
     // Preloads patch the program's modules, which a compiled executable does not expose.
     if (preloads.length > 0 && program !== undefined && program !== "source") {

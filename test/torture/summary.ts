@@ -27,10 +27,11 @@ export function summaryOf({ records, violations, keptAt }: TortureReport): strin
         sqs: "SQS request",
         pipelines: "change of an item",
         push: "push",
+        tags: "invalidation of a tag",
       }[load];
       return `longest time without an acknowledged ${what}: ${longest}; while a majority was up and connected: ${withMajority}`;
     }),
-    `${figures.requests} operations, ${figures.grants} grants, ${figures.deliveries} deliveries, ${figures.near_hits} near hits, ${figures.jobs} jobs, ${figures.pushes} pushes, ${figures.items} items checked`,
+    `${figures.requests} operations, ${figures.grants} grants, ${figures.deliveries} deliveries, ${figures.near_hits} near hits, ${figures.tagged_hits} tagged hits, ${figures.jobs} jobs, ${figures.pushes} pushes, ${figures.items} items checked`,
     ...[...Map.groupBy(violations, ({ rule }) => rule)].map(([rule, broken]) => told(rule, broken, records)),
     ...(keptAt === undefined ? [] : [`history: ${keptAt}/history.jsonl`]),
     violations.length === 0 ? "no violation" : `${violations.length} violations`,

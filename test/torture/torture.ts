@@ -39,6 +39,7 @@ import { Pipelines } from "./workload/pipelines/pipelines.ts";
 import { PushApplication } from "./workload/pushes.ts";
 import { Sentinels } from "./workload/sentinels.ts";
 import { createSqsQueues, drainSqs } from "./workload/sqs/scenarios.ts";
+import { TaggedApplications } from "./workload/tags.ts";
 
 export interface TortureOptions {
   readonly minutes: number;
@@ -263,6 +264,9 @@ class Run {
     {
       await using _readers = options.load.includes("cache")
         ? new NearReaders(urls, history, new Prng(options.seed))
+        : undefined;
+      await using _shops = options.load.includes("tags")
+        ? new TaggedApplications(urls, history, new Prng(options.seed))
         : undefined;
       await this.strike({ cluster, members, observer, pipelines });
     }

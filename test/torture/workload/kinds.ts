@@ -18,7 +18,7 @@ import { sessions } from "./sessions.ts";
 import { sqsConsumers, sqsSenders } from "./sqs/scenarios.ts";
 
 /** The subsystems that clients can exercise. */
-export const loads = ["locks", "queues", "jobs", "cache", "sqs", "pipelines", "push"] as const;
+export const loads = ["locks", "queues", "jobs", "cache", "sqs", "pipelines", "push", "tags"] as const;
 export type Load = (typeof loads)[number];
 
 const kinds: Readonly<Record<Load, readonly WorkloadKind[]>> = {
@@ -35,6 +35,8 @@ const kinds: Readonly<Record<Load, readonly WorkloadKind[]>> = {
   pipelines: [],
   // See pushes.ts.
   push: [],
+  // See tags.ts.
+  tags: [],
 };
 
 /** The scenarios of these loads, each repeated by its weight. */

@@ -163,6 +163,7 @@ const ofCluster: Rows<api.Cluster> = {
   election: undefined,
   queue: undefined,
   cache: undefined,
+  cacheNamespace: undefined,
 };
 
 const ofSemaphore: Rows<api.Semaphore> = {
@@ -280,6 +281,14 @@ const ofQueue: Rows<api.Queue> = {
 };
 
 const ifVersion = optional(word("none"));
+const failOpen: Places<api.NamespaceReadOptions> = { ...request, failOpen: toggle, onFailOpen: listener };
+const load: Places<api.LoadOptions> = {
+  ...failOpen,
+  ttlMs: duration,
+  waitMs: limit,
+  leaseMs: duration,
+  loaderTimeoutMs: limit,
+};
 const ofCache: Rows<api.CacheKey<unknown>> = {
   get: { takes: { a: name }, options: request, call: (cluster, { a }, options) => cluster.cache(a).get(options) },
   read: { takes: { a: name }, options: request, call: (cluster, { a }, options) => cluster.cache(a).read(options) },
@@ -295,16 +304,60 @@ const ofCache: Rows<api.CacheKey<unknown>> = {
   },
   getOrLoad: {
     takes: { a: name, b: handler },
-    options: {
-      ...request,
-      ttlMs: duration,
-      waitMs: limit,
-      leaseMs: duration,
-      failOpen: toggle,
-      onFailOpen: listener,
-    } satisfies Places<api.LoadOptions>,
+    options: load,
     always: { timeoutMs: 20_000 },
     call: (cluster, { a, b }, options) => cluster.cache(a).getOrLoad(b, options),
+  },
+};
+
+const tag = except(word("1"), { "a list": "1" });
+const marking: Places<api.MarkOptions> = { ...failOpen, tags: optional(tag) };
+/** Each call gets a new namespace, so that it sends the same requests. */
+const ofNamespace: Rows<api.CacheNamespace<unknown>> = {
+  get: {
+    takes: { a: name, b: name },
+    options: failOpen,
+    always: { timeoutMs: 20_000 },
+    call: (cluster, { a, b }, options) => cluster.cacheNamespace(a).get(b, options),
+  },
+  set: {
+    takes: { a: ownId, b: name, c: json },
+    options: { ...marking, ttlMs: duration, mark: optional(word("none.0")) } satisfies Places<api.NamespaceSetOptions>,
+    always: { timeoutMs: 20_000 },
+    call: (cluster, { a, b, c }, options) => cluster.cacheNamespace(a).set(b, c, options),
+  },
+  getOrLoad: {
+    takes: { a: ownId, b: name, c: handler },
+    options: { ...load, ...marking } satisfies Places<api.NamespaceLoadOptions>,
+    always: { timeoutMs: 20_000 },
+    call: (cluster, { a, b, c }, options) => cluster.cacheNamespace(a).getOrLoad(b, c, options),
+  },
+  delete: {
+    takes: { a: name },
+    options: request,
+    call: (cluster, { a }, options) => cluster.cacheNamespace("n").delete(a, options),
+  },
+  invalidate: {
+    takes: { a: tag },
+    options: request,
+    call: (cluster, { a }, options) => cluster.cacheNamespace("n").invalidate(a, options),
+  },
+  clear: {
+    takes: { a: name },
+    options: request,
+    call: (cluster, { a }, options) => cluster.cacheNamespace(a).clear(options),
+  },
+  mark: {
+    takes: { a: ownId },
+    options: marking,
+    always: { timeoutMs: 20_000 },
+    call: (cluster, { a }, options) => ignoreResult(cluster.cacheNamespace(a).mark(options)),
+  },
+  isCurrent: {
+    takes: { a: word("none.0") },
+    options: marking,
+    always: { timeoutMs: 20_000 },
+    call: (cluster, { a }, options) => cluster.cacheNamespace("n").isCurrent(a, options),
   },
 };
 
@@ -403,11 +456,14 @@ const others: Record<string, Row> = {
   },
   "hono cached": {
     takes: { a: ownId },
-    always: { ttlMs: 20_000, waitMs: 20_000 },
+    always: { ttlMs: 20_000, waitMs: 20_000, key: (c: { req: { path: string } }) => c.req.path },
     options: {
       ttlMs: number(20_000),
       vary: except(optional(word("accept")), { "a list": "1" }),
       key: optional(exactly((c: { req: { path: string } }) => c.req.path)),
+      tags: optional(tag),
+      namespace: optional(name),
+      cookies: toggle,
       waitMs: duration,
       failOpen: toggle,
       onError: listener,
@@ -430,6 +486,7 @@ const rows = Object.entries({
   election: ofElection,
   queue: ofQueue,
   cache: ofCache,
+  namespace: ofNamespace,
   ledger: ofLedger,
 })
   .flatMap(([owner, own]) => Object.entries(own).map(([method, row]) => [`${owner}.${method}`, row] as const))
@@ -483,6 +540,7 @@ class Observed implements AsyncDisposable {
       return isRandom ? undefined : typeof value === "bigint" ? `${value}n` : value;
     };
     return JSON.stringify([outcome, [...this.sent]], steady)
+      .replaceAll(/"generation":"[^"]*","since":"\w+"|(?<=:~generation","data":)\d+/g, "MARK")
       .replaceAll(String(id / 10), "ID")
       .replaceAll(/"(http:[\w+/]{43}=|mufakat-\d+)"/g, '"RANDOM"');
   }

@@ -1,4 +1,4 @@
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
 import { type Context, Hono } from "hono";
 import { connectionError } from "../../../src/client/errors.ts";
 import { cached, type CachedOptions, requireFence, withLock } from "../../../src/client/hono.ts";
@@ -115,6 +115,83 @@ function sharing(subject: ClientSubject): void {
     expect(await route.text()).toBe(first);
     await cluster.cache(key).delete();
     expect(await route.text()).not.toBe(first);
+  });
+
+  test("a tag of the options, of an inner cached() or of the Cache-Tag header invalidates the response", async () => {
+    await using cluster = subject.connect();
+    const namespace = uniqueName();
+    const options = { ttlMs: 60_000, waitMs: 60_000, namespace };
+    const app = new Hono()
+      .use(cached(cluster, { ...options, tags: async (c) => `path:${c.req.path}` }))
+      .get("/a", cached(cluster, { ...options, tags: ["inner"] }), (c) =>
+        c.text(uniqueName(), 200, { "Cache-Tag": "one, two words" }),
+      );
+    const text = async () => (await app.request("/a")).text();
+    for (const tag of ["path:/a", "inner", "one", "two words"]) {
+      const first = await text();
+      await cluster.cacheNamespace(namespace).invalidate("other");
+      expect(await text()).toBe(first);
+      await cluster.cacheNamespace(namespace).invalidate(tag);
+      expect(await text()).not.toBe(first);
+    }
+  });
+
+  test("an inner cached() with another key inherits the outer tags, or else stores nothing", async () => {
+    await using cluster = subject.connect();
+    using warn = spyOn(console, "warn").mockImplementation(() => {});
+    const namespace = uniqueName();
+    const common = { ttlMs: 60_000, waitMs: 60_000, key: (c: Context) => namespace + c.req.path };
+    const app = new Hono()
+      .use(cached(cluster, { ttlMs: 60_000, namespace, tags: "outer" }))
+      .get("/tagged", cached(cluster, { ...common, namespace }))
+      .get("/plain", cached(cluster, common))
+      .get("*", (c) => c.text(uniqueName()));
+    const text = async (path: string) => (await app.request(path)).text();
+    const first = await text("/tagged");
+    expect(await text("/tagged")).toBe(first);
+    await cluster.cacheNamespace(namespace).invalidate("outer");
+    expect(await text("/tagged")).not.toBe(first);
+    expect(await text("/plain")).not.toBe(await text("/plain"));
+    for (const [message] of warn.mock.calls) expect(message).toContain("lacks the namespace");
+  });
+
+  test("an outer cached() stores nothing if one further in has another key, whatever follows that", async () => {
+    await using cluster = subject.connect();
+    const name = uniqueName();
+    const under = (key: (c: Context) => string) => cached(cluster, { ttlMs: 60_000, waitMs: 100, key });
+    const app = new Hono()
+      .use(
+        under(() => name),
+        under((c) => name + c.req.header("User")),
+        under(() => name),
+      )
+      .get("/", (c) => c.text(c.req.header("User") ?? ""));
+    for (const User of ["ann", "bob"]) expect(await (await app.request("/", { headers: { User } })).text()).toBe(User);
+  });
+
+  test("an outer cached() with cookies does not store what an inner one without them has skipped", async () => {
+    await using cluster = subject.connect();
+    const key = uniqueName();
+    const app = new Hono()
+      .use(cached(cluster, { ttlMs: 60_000, cookies: true, key: () => key }))
+      .get("/", cached(cluster, { ttlMs: 60_000 }), (c) => c.text(c.req.header("Cookie") ?? ""));
+    for (const Cookie of ["user=ann", "user=bob"]) {
+      expect(await (await app.request("/", { headers: { Cookie } })).text()).toBe(Cookie);
+    }
+  });
+
+  test("with cookies, the application's key selects the response", async () => {
+    await using cluster = subject.connect();
+    const prefix = uniqueName();
+    const key = (c: Context) => `${prefix}:${/lang=(\w+)/.exec(c.req.header("Cookie") ?? "")?.[1]}`;
+    const route = site(cluster, (c) => c.text(c.req.header("Cookie") ?? ""), { cookies: true, key, tags: [] });
+    const texts = [];
+    for (const Cookie of ["lang=id; ga=1", "lang=id; ga=2", "lang=en"]) texts.push(await route.text({ Cookie }));
+    expect(texts).toEqual(["lang=id; ga=1", "lang=id; ga=1", "lang=en"]);
+    expect(await route.text({ Cookie: "lang=id", Authorization: "x" })).toBe("lang=id");
+    await cluster.cacheNamespace("http").delete(`${prefix}:id`);
+    expect(await route.text({ Cookie: "lang=id; ga=3" })).toBe("lang=id; ga=3");
+    expect(() => cached(cluster, { ttlMs: 1, cookies: true })).toThrow("needs a `key`");
   });
 }
 

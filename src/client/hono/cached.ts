@@ -1,0 +1,241 @@
+import type { Context, MiddlewareHandler, Next } from "hono";
+import { limits } from "../api/limits.ts";
+import type { LoadOptions } from "../cache/loads.ts";
+import { systemClock } from "../clock.ts";
+import type { Cluster } from "../cluster.ts";
+import { inRange, MufakatError } from "../errors.ts";
+import { readTags } from "../namespace/keys.ts";
+import type { TaggedLoader, Tags } from "../namespace/tagged-load.ts";
+import { type OptionReaders, readOptions } from "../options.ts";
+import { readFlag, readHook, readListener, readNumber, readObject, readText } from "../values.ts";
+import { warnOnce } from "../warnings.ts";
+import { hashedKey } from "./hashed-key.ts";
+import { outlastVisitor } from "./outlast.ts";
+import { type StoredResponse, toStored } from "./stored-response.ts";
+
+export interface CachedOptions {
+  readonly ttlMs: number;
+  /** The request headers that the response depends on. */
+  readonly vary?: readonly string[] | undefined;
+  /** Replaces the URL. Without `vary` it is the key of the response in the cache, or in the namespace. */
+  readonly key?: ((c: Context) => string | Promise<string>) | undefined;
+  /** Keeps the response in a cache namespace, with these tags and those in its `Cache-Tag` header. */
+  readonly tags?: Tags | ((c: Context) => Tags | Promise<Tags>) | undefined;
+  /** The namespace for responses with `tags`. Defaults to "http". */
+  readonly namespace?: string | undefined;
+  /** Also serves requests with cookies. `key` must then tell apart all visitors who get different responses. */
+  readonly cookies?: boolean | undefined;
+  /** How long to wait for the cache, or for another request's response, before running the route. Defaults to 2,000. */
+  readonly waitMs?: number | undefined;
+  /** False makes every request wait for an unavailable cache. By default only those that discover the outage do. */
+  readonly failOpen?: boolean | undefined;
+  /** Receives the failures of the cache, which the request survives. Without it, a lasting one is printed once. */
+  readonly onError?: ((error: unknown, c: Context) => void) | undefined;
+}
+
+/** Where a request's response is kept. */
+interface Place {
+  readonly key: string;
+  /** Undefined without the option `tags`. The response then has a cache key of its own. */
+  readonly namespace: string | undefined;
+  readonly tags: readonly string[];
+}
+
+/** Null stands for a response that could not be stored. */
+type Stored = StoredResponse | null | undefined;
+
+const DEFAULT_WAIT_MS = 2_000;
+/** How long requests skip the cache after a response that could not be stored. Otherwise they would take turns. */
+const PASS_MS = 1_000;
+const BYPASS_HEADERS = ["authorization", "range", "upgrade"];
+const cachedOptions: OptionReaders<CachedOptions> = {
+  ttlMs: readNumber,
+  vary: readHeaderNames,
+  key: readHook,
+  tags: (value) => (typeof value === "function" ? value : readTags(value)),
+  namespace: readText,
+  cookies: readFlag,
+  waitMs: readNumber,
+  failOpen: readFlag,
+  onError: readListener,
+};
+
+/** The place of the latest `cached()` that each request has passed. */
+const servedPlaces = new WeakMap<Context, { readonly id: string }>();
+/** The tags of all `cached()` that each request has passed. The one that stores the response gives it all of them. */
+const collectedTags = new WeakMap<Context, Omit<Place, "key">>();
+/** The requests whose tags are not known, because a `cached()` with tags has skipped them. An inner one must not store them. */
+const untagged = new WeakSet<Context>();
+
+/**
+ * Shares public responses to GET across the cluster. On a miss one request runs the route and the others wait. If the
+ * cache fails, the route runs without it.
+ *
+ * @example
+ * ```ts
+ * const app = new Hono().get("/prices", cached(cluster, { ttlMs: 30_000 }), (c) => c.json([995]));
+ * await app.request("/prices");
+ * ```
+ */
+export function cached(cluster: Cluster, options: CachedOptions): MiddlewareHandler {
+  readObject(cluster, "The cluster");
+  options = readOptions("cached", options, cachedOptions);
+  inRange("ttlMs", options.ttlMs, limits.minCacheTtlMs, limits.maxCacheTtlMs);
+  inRange("waitMs", options.waitMs ?? 1, 1, limits.maxWaitMs);
+  if (options.cookies && !options.key) {
+    throw new MufakatError(
+      "bad_request",
+      "With `cookies`, cached() needs a `key` that tells the visitors' pages apart.",
+    );
+  }
+  return (c, next) => {
+    const served = serveCached(cluster, options, c, next);
+    outlastVisitor(c, served);
+    return served;
+  };
+}
+
+/** Text lists the names as a `Vary` header does. A list may have gaps, as from `"".split(",")`. */
+function readHeaderNames(value: unknown, name: string): string[] {
+  if (Array.isArray(value)) return value.filter(Boolean).flatMap((each) => readHeaderNames(readText(each, name), name));
+  return readText(value, name).match(/[^\s,]+/g) ?? [];
+}
+
+async function serveCached(cluster: Cluster, options: CachedOptions, c: Context, next: Next): Promise<void> {
+  const { method, headers } = c.req.raw;
+  const isPrivate = BYPASS_HEADERS.some((name) => headers.has(name));
+  if (method !== "GET" || isPrivate || /no-store/i.test(headers.get("cache-control") ?? "")) return next();
+  const { ttlMs, vary = [], waitMs = DEFAULT_WAIT_MS, failOpen = true, onError = warnIfLasting } = options;
+  // The client must give up before the request does. Otherwise it would not learn of the outage.
+  const timeoutMs = failOpen ? Math.ceil(waitMs / 2) : waitMs;
+  const place = await findPlace(options, c, onError);
+  if (place === undefined) {
+    // An outer `cached()` must not store what this one would not.
+    servedPlaces.delete(c);
+    return next();
+  }
+  const id = JSON.stringify([place.namespace, place.key]);
+  // An outer `cached()` may be filling the same key for this request, and this one would wait for it.
+  if (servedPlaces.get(c)?.id === id) return next();
+  const served = { id };
+  servedPlaces.set(c, served);
+  const entry = openEntry(cluster, place);
+  const patience = new AbortController();
+  const stopTimer = systemClock.after(waitMs, () => patience.abort(new Error(`No response within ${waitMs} ms.`)));
+  let outage: MufakatError | undefined;
+  const onFailOpen = (error: MufakatError): void => void (outage = error);
+  let running: Promise<StoredResponse | undefined> | undefined;
+  const load: TaggedLoader<Stored> = async (_signal, addTags) => {
+    patience.signal.throwIfAborted();
+    stopTimer();
+    if (outage !== undefined) throw outage;
+    const stored = await (running ??= runRoute(c, next, vary, served));
+    if (stored === undefined) await entry.set(null, { ttlMs: Math.min(ttlMs, PASS_MS), timeoutMs });
+    else addTags(collectedTags.get(c)?.tags ?? [], tagsInHeader(c.res));
+    return stored;
+  };
+  try {
+    const stored = await entry
+      .getOrLoad(load, { ttlMs, timeoutMs, failOpen, onFailOpen, signal: patience.signal })
+      .finally(stopTimer);
+    if (stored && running === undefined) return replay(c, stored);
+  } catch (error) {
+    await running;
+    onError(error, c);
+  }
+  await (running ?? next());
+}
+
+/** @returns undefined if the request must skip the cache */
+async function findPlace(
+  options: CachedOptions,
+  c: Context,
+  onError: (error: unknown, c: Context) => void,
+): Promise<Place | undefined> {
+  const { headers, url } = c.req.raw;
+  const { vary = [], namespace = options.tags === undefined ? undefined : "http" } = options;
+  const isSkipped = untagged.has(c) || (!options.cookies && headers.has("cookie"));
+  if (isSkipped && namespace !== undefined) untagged.add(c);
+  if (isSkipped) return undefined;
+  const subject: unknown = options.key ? await options.key(c) : url;
+  const own = typeof options.tags === "function" ? await options.tags(c) : (options.tags ?? []);
+  try {
+    const outer = collectedTags.get(c);
+    if (outer !== undefined && outer.namespace !== namespace) {
+      warnOnce(
+        "a route runs without the cache, because its inner cached() lacks the namespace of the outer one. Give both `tags`.",
+      );
+      return undefined;
+    }
+    const tags = [...(outer?.tags ?? []), ...readTags(own)];
+    if (namespace !== undefined) collectedTags.set(c, { namespace, tags });
+    const key =
+      options.key && vary.length === 0 ? readText(subject, "The key") : await hashedKey(subject, headers, vary);
+    return { key, namespace, tags };
+  } catch (error) {
+    if (namespace !== undefined) untagged.add(c);
+    onError(error, c);
+    return undefined;
+  }
+}
+
+/** The two methods that a response needs, of its cache key or of its entry in a namespace. */
+function openEntry(
+  cluster: Cluster,
+  { key, namespace, tags }: Place,
+): {
+  set(value: null, options: LoadOptions): Promise<unknown>;
+  getOrLoad(loader: TaggedLoader<Stored>, options: LoadOptions): Promise<Stored>;
+} {
+  if (namespace === undefined) {
+    const entry = cluster.cache<Stored>(key);
+    return {
+      set: (value, options) => entry.set(value, options),
+      getOrLoad: (loader, options) => entry.getOrLoad((signal) => loader(signal, warnOfTags), options),
+    };
+  }
+  const entries = cluster.cacheNamespace<Stored>(namespace);
+  return {
+    set: (value, options) => entries.set(key, value, { ...options, tags }),
+    getOrLoad: (loader, options) => entries.getOrLoad(key, loader, { ...options, tags }),
+  };
+}
+
+function warnOfTags(...lists: Tags[]): void {
+  if (lists.flat().length > 0) warnOnce("cached() ignores the header Cache-Tag, because it lacks the option `tags`.");
+}
+
+/** The header lists its tags with commas between them, as it does for Cloudflare's cache. */
+function tagsInHeader({ headers }: Response): string[] {
+  return headers.get("cache-tag")?.match(/[^\s,]([^,]*[^\s,])?/g) ?? [];
+}
+
+/** A wrong token would otherwise turn the cache off unnoticed. */
+function warnIfLasting(error: unknown): void {
+  if (error instanceof MufakatError && !error.retryable && !/^(aborted|closed|lock_held)$/.test(error.code)) {
+    warnOnce(`cached() runs its route without the cache: ${error.code}. Its option onError receives the details.`);
+  }
+}
+
+async function runRoute(
+  c: Context,
+  next: Next,
+  vary: readonly string[],
+  served: object,
+): Promise<StoredResponse | undefined> {
+  // Headers from earlier middleware, such as a request id, belong to this request alone.
+  const before = c.newResponse(null).headers;
+  await next();
+  // An inner `cached()` with another key may give each user a different page, which this key would share.
+  if (servedPlaces.get(c) !== served) return undefined;
+  return c.finalized && c.error === undefined ? toStored(c.res, before, vary) : undefined;
+}
+
+function replay(c: Context, { headers, base64, storedAtMs }: StoredResponse): void {
+  const text = atob(base64);
+  const bytes = new Uint8Array(text.length);
+  for (let at = 0; at < text.length; at++) bytes[at] = text.charCodeAt(at);
+  for (const [name, value] of headers) c.header(name, value);
+  c.header("Age", String(Math.max(0, Math.floor((systemClock.wallMs() - storedAtMs) / 1000))));
+  c.res = c.body(bytes, 200);
+}

@@ -269,6 +269,8 @@ const OTHER_VARIABLES = [
   "MUFAKAT_URL",
   "MUFAKAT_TOKEN",
   "MUFAKAT_CONFIG",
+  "MUFAKAT_NEXT_NAMESPACE",
+  "MUFAKAT_NEXT_NEAR_CACHE_MB",
   // `lock run` sets these for its command, which may be a node.
   "MUFAKAT_LOCK",
   "MUFAKAT_FENCING_TOKEN",

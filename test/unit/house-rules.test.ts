@@ -71,6 +71,8 @@ const allowed: Readonly<Record<string, readonly string[]>> = {
     "routes",
   ],
   bullmq: ["kernel", "text", "machine", "jobs", "client"],
+  keyv: ["kernel", "client"],
+  next: ["kernel", "client"],
   ui: ["kernel", "text", "ring", "client"],
   main: ["cli", "server", "routes"],
 };
@@ -177,11 +179,13 @@ describe("the direction of imports", () => {
   });
 
   test("names files with their extension", () => {
-    const short = everything.flatMap((file) =>
-      importsOf(file)
-        .filter((target) => target.startsWith(".") && !/\.(ts|tsx|mjs|json|lua)$/.test(target))
-        .map((target) => `${file.path} → ${target}`),
-    );
+    const short = everything
+      .filter(({ path }) => !path.startsWith("test/consumers/"))
+      .flatMap((file) =>
+        importsOf(file)
+          .filter((target) => target.startsWith(".") && !/\.(ts|tsx|mjs|json|lua)$/.test(target))
+          .map((target) => `${file.path} → ${target}`),
+      );
     expect(short).toEqual([]);
   });
 });

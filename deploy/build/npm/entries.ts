@@ -12,15 +12,21 @@ export interface Entry {
   readonly onNode?: string;
 }
 
+const nextEntry: Entry = { subpath: "./next", module: "next/index", onNode: "next/node" };
+
 export const clientEntries: readonly Entry[] = [
   { subpath: ".", module: "client/index", onNode: "client/node" },
   { subpath: "./hono", module: "client/hono" },
+  { subpath: "./keyv", module: "keyv/index" },
+  nextEntry,
   { subpath: "./bullmq", module: "bullmq/index" },
   { subpath: "./bullmq/register", module: "bullmq/register" },
 ];
 
 /** The in-memory cluster runs the server's code, so only the full package has it. */
 export const allEntries: readonly Entry[] = [...clientEntries, { subpath: "./testing", module: "testing/index" }];
+
+const peers = { bullmq: "*", hono: ">=4", keyv: "*", next: "*" };
 
 /** Bundlers for these platforms may set the `node` condition as well. */
 const WEB_CONDITIONS = ["workerd", "edge-light", "browser"];
@@ -38,10 +44,12 @@ export function entryFields(entries: readonly Entry[]): object {
     },
     // The entry for Node completes the client as it loads. Bundlers still drop the functions that a program leaves unused.
     sideEffects: true,
-    // The library imports only types from Hono. In `mufakat`, pnpm and Yarn prefer this peer to the dependency.
-    // `backend` checks BullMQ's version. A range here would keep the package out of projects that use BullMQ 5 with Redis.
-    peerDependencies: { bullmq: "*", hono: ">=4" },
-    peerDependenciesMeta: { bullmq: { optional: true }, hono: { optional: true } },
+    // The library imports only types from Hono and Keyv. In `mufakat`, pnpm and Yarn prefer this peer to the dependency.
+    // The other peers have no range, which would keep the package out of projects that use an older version without it.
+    peerDependencies: peers,
+    peerDependenciesMeta: Object.fromEntries(Object.keys(peers).map((name) => [name, { optional: true }])),
+    // The files of Next.js's handlers import this, so that a bundle for its Edge runtime gets no `node:` modules.
+    imports: { "#next": conditionsOf(nextEntry) },
     exports: {
       ...Object.fromEntries(entries.map((entry) => [entry.subpath, conditionsOf(entry)])),
       "./package.json": "./package.json",

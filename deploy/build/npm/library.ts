@@ -14,6 +14,9 @@ const PACKAGE_NAME = /(?<=node_modules\/)(?:@[^/]+\/)?[^/]+/;
 const TEXT_CODERS =
   'var { TextEncoder, TextDecoder } = globalThis.TextEncoder ? globalThis : globalThis.process.getBuiltinModule("node:util");\n';
 
+/** Next.js loads each of its cache handlers as the default export of a file. */
+const NEXT_HANDLERS = { "page-handler.mjs": "PageCacheHandler", "function-handler.mjs": "functionCacheHandler" };
+
 /** Writes the modules into the package at `folder`. The entries share chunks, so a process loads the client once. */
 export async function buildLibrary(folder: string, entries: readonly Entry[] = allEntries): Promise<void> {
   const sourceOf = (module: string): string => join(root, "src", `${module}.ts`);
@@ -36,6 +39,9 @@ export async function buildLibrary(folder: string, entries: readonly Entry[] = a
     // This step can go once the pattern finds nothing in Bun's output.
     writeFileSync(path, readFileSync(path, "utf8").replace(NUMBERED_CLASS, "$1"));
     writeFileSync(path.replace(/\.js$/, ".cjs"), await asCommonJs(path));
+  }
+  for (const [file, name] of Object.entries(NEXT_HANDLERS)) {
+    writeFileSync(join(folder, LIBRARY, "next", file), `export { ${name} as default } from "#next";\n`);
   }
   const bundled = Object.keys(metafile?.inputs ?? {}).flatMap((input) => PACKAGE_NAME.exec(input) ?? []);
   const notices = noticesOf(libraries(bundled));

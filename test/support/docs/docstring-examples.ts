@@ -8,7 +8,7 @@ export interface DocstringExample {
 
 /** @throws if an `@example` has no TypeScript fence */
 export function docstringExamples(): DocstringExample[] {
-  return sourceFiles("src/client", "src/bullmq", "src/testing").flatMap(({ path, text }) =>
+  return sourceFiles("src/client", "src/bullmq", "src/keyv", "src/next", "src/testing").flatMap(({ path, text }) =>
     [...text.matchAll(/@example.*?\*\//gs)].flatMap(({ 0: comment, index }) => {
       const place = `${path}:${text.slice(0, index).split("\n").length}`;
       const fences = [...comment.replace(/^ *\* ?/gm, "").matchAll(/```ts\n(.*?)```/gs)];
@@ -20,7 +20,7 @@ export function docstringExamples(): DocstringExample[] {
 
 /** A TypeScript program that runs each example against a new cluster, and prints `ok PLACE` or the failure. */
 export async function programOf(examples: readonly DocstringExample[]): Promise<string> {
-  const exported = ["mufakat", "mufakat/bullmq", "mufakat/hono", "mufakat/testing"].map(
+  const exported = ["mufakat", "mufakat/bullmq", "mufakat/hono", "mufakat/keyv", "mufakat/next", "mufakat/testing"].map(
     async (entry) => `import { ${Object.keys(await import(entry)).join(", ")} } from "${entry}";`,
   );
   const runs = examples.map(
@@ -35,6 +35,9 @@ export async function programOf(examples: readonly DocstringExample[]): Promise<
   );
   // Workers and the node log their failures instead of throwing them.
   const silence = "const report = console.log; console.log = () => {}; console.error = report;";
-  const peers = 'import { Hono } from "hono"; import { Queue, setDefaultBackendFactory, Worker } from "bullmq";';
-  return [...(await Promise.all(exported)), peers, silence, ...runs].join("\n");
+  const peers =
+    'import { Hono } from "hono"; import { Keyv } from "keyv"; import { Queue, setDefaultBackendFactory, Worker } from "bullmq";';
+  // With this variable, `mufakat/next` keeps its entries in memory.
+  const building = 'process.env.NEXT_PHASE = "phase-production-build";';
+  return [...(await Promise.all(exported)), peers, building, silence, ...runs].join("\n");
 }

@@ -28,10 +28,12 @@ export function developerPages(): string[] {
   const patterns = ["docs/README.md", "docs/{concepts,guides}/*.md", "docs/reference/{http,client,connection}.md"];
   return patterns
     .flatMap((pattern) => [...new Bun.Glob(pattern).scanSync(projectRoot)])
-    .filter((path) => path !== ORIGIN_PAGE && path !== SQS_PAGE && path !== SQS_DEAD_LETTERS_PAGE)
+    .filter((path) => ![ORIGIN_PAGE, SQS_PAGE, SQS_DEAD_LETTERS_PAGE, NEXT_PAGE].includes(path))
     .toSorted();
 }
 
+/** Its examples are files of a Next.js application. */
+export const NEXT_PAGE = "docs/guides/next.md";
 /** The examples of these two pages need the Python clients. */
 export const SQS_PAGE = "docs/guides/sqs.md";
 export const SQS_DEAD_LETTERS_PAGE = "docs/guides/sqs-dead-letters.md";

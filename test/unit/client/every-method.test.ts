@@ -2,8 +2,18 @@
 import { afterEach, describe, expect, mock, spyOn, test } from "bun:test";
 import { Hono } from "hono";
 import { cached, pushed, rateLimit, requireFence, withLock } from "../../../src/client/hono.ts";
-import type { CacheKey, Cluster, Election, Ledger, Queue, RateLimit, Semaphore } from "../../../src/client/index.ts";
-import { connect, verifyReceipt } from "../../../src/client/index.ts";
+import type {
+  CacheKey,
+  CacheNamespace,
+  Cluster,
+  Election,
+  Ledger,
+  Queue,
+  RateLimit,
+  Semaphore,
+} from "../../../src/client/index.ts";
+import { connect, RawJson, verifyReceipt } from "../../../src/client/index.ts";
+import { keyvStore } from "../../../src/keyv/index.ts";
 import { limits } from "../../../src/kernel/limits.ts";
 import { scripted } from "../../support/client/scripted-nodes.ts";
 
@@ -29,6 +39,7 @@ const ofCluster: Calls<Cluster> = {
   election: undefined,
   queue: undefined,
   cache: undefined,
+  cacheNamespace: undefined,
   nearCacheStats: undefined,
   rateLimit: undefined,
 };
@@ -74,6 +85,17 @@ const ofCache: Calls<CacheKey<unknown>> = {
   delete: (cluster, options) => cluster.cache("k").delete(options),
   getOrLoad: (cluster, options, handler) => cluster.cache("k").getOrLoad(handler, options),
 };
+const ofNamespace: Calls<CacheNamespace<unknown>> = {
+  get: (cluster, options) => cluster.cacheNamespace("n").get("k", options),
+  set: (cluster, options) => cluster.cacheNamespace("n").set("k", 1, options),
+  getOrLoad: (cluster, options, handler) =>
+    cluster.cacheNamespace("n").getOrLoad("k", (_, addTags) => (addTags("t"), handler()), options),
+  delete: (cluster, options) => cluster.cacheNamespace("n").delete("k", options),
+  invalidate: (cluster, options) => cluster.cacheNamespace("n").invalidate("t", options),
+  clear: (cluster, options) => cluster.cacheNamespace("n").clear(options),
+  mark: (cluster, options) => cluster.cacheNamespace("n").mark(options),
+  isCurrent: (cluster, options) => cluster.cacheNamespace("n").isCurrent("none.0", options),
+};
 const ofLedger: Calls<Ledger> = {
   submit: ({ ledger }, options) => ledger.submit({}, options),
   entry: ({ ledger }, options) => ledger.entry(1, options),
@@ -93,6 +115,7 @@ const others: Record<string, Call> = {
   rateLimit: (cluster, options) => cluster.rateLimit("r", { ...RATE, ...options }),
   "hono rateLimit": (cluster, options) => rateLimit(cluster, { ...RATE, key: () => "k", ...options }),
   "hono pushed": (_, options, handler) => pushed({ secret: SECRET, ...options }, handler),
+  keyvStore: (cluster, options) => keyvStore(cluster, options),
   "hono cached": (cluster, options) => new Hono().use(cached(cluster, { ttlMs: 1_000, ...options })),
 };
 
@@ -102,6 +125,7 @@ const tables = {
   election: ofElection,
   queue: ofQueue,
   cache: ofCache,
+  namespace: ofNamespace,
   rateLimit: ofRateLimit,
   ledger: ofLedger,
 };
@@ -177,6 +201,7 @@ describe.each(["silent", "down", "unroutable", "no_leader"] as const)("while all
     const grant = { lock_name: "l", owner: "o", fencing_token: 1, slots: [0] };
     const fill = { status: "granted", fill_token: "t" };
     Object.assign(outputs, { "locks.acquire": grant, "semaphores.acquire": grant, "cache.beginFill": fill });
+    Object.assign(outputs, { "cache.read": { data: RawJson.from("1"), version: "1" } });
     await end(cluster.status());
     const startMs = clock.nowMs;
     const handler = mock(() => (become(fault), 1));

@@ -1,0 +1,61 @@
+// The public interface of `mufakat/next`. It imports nothing from Next.js.
+import { MufakatError } from "../client/errors.ts";
+import { readTags } from "../client/namespace/keys.ts";
+import type { Tags } from "../client/namespace/tagged-load.ts";
+import { readObject } from "../client/values.ts";
+import { revalidate } from "./revalidate.ts";
+import { host } from "./shared-store.ts";
+
+export { functionCacheHandler } from "./function-handler.ts";
+export { PageCacheHandler } from "./page-handler.ts";
+
+const OLDEST_NEXT = "16.4";
+
+/** The settings of Next.js that {@link withCache} makes. */
+export interface CacheSettings {
+  cacheHandler: string;
+  cacheHandlers: Record<string, string>;
+  cacheMaxMemorySize: number;
+}
+
+/**
+ * Adds both cache handlers to the configuration of Next.js.
+ *
+ * @example
+ * ```ts
+ * console.log(withCache({ cacheComponents: true }));
+ * ```
+ */
+export function withCache<Config extends object>(config: Config = {} as Config): Config & CacheSettings {
+  const { cacheHandlers } = readObject(config, "The configuration of Next.js") as Partial<CacheSettings>;
+  if (host.pathOf === undefined) throw new MufakatError("bad_request", "withCache belongs in next.config.");
+  const version = host.nextVersion?.() ?? OLDEST_NEXT;
+  if (version.localeCompare(OLDEST_NEXT, "en", { numeric: true }) < 0) {
+    const why = "With a shared cache, earlier versions answer 404 for some pages and keep others stale";
+    throw new MufakatError(
+      "bad_request",
+      `mufakat/next needs Next.js ${OLDEST_NEXT} or later, not ${version}. ${why}.`,
+    );
+  }
+  const functions = host.pathOf("function-handler.mjs");
+  return {
+    ...config,
+    cacheHandler: host.pathOf("page-handler.mjs"),
+    cacheHandlers: { ...cacheHandlers, default: functions, remote: functions },
+    cacheMaxMemorySize: 0,
+  };
+}
+
+/**
+ * Expires the tags on all servers, and can be awaited. In a Route Handler, `revalidateTag` begins its work only when
+ * the handler has returned, so the response does not show whether it succeeded.
+ *
+ * @example
+ * ```ts
+ * await invalidate("product:7");
+ * ```
+ */
+export async function invalidate(tags: Tags): Promise<void> {
+  // Next.js percent-encodes what a header cannot hold, in the tags of entries and of its own invalidations.
+  return revalidate(readTags(tags).map((tag) => tag.replace(/[^\t -~]+/g, encodeURIComponent)));
+}

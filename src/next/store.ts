@@ -1,0 +1,43 @@
+/** What both cache handlers need of a cache. */
+export interface Store {
+  /** Never fails: an unavailable cache is a miss. */
+  read(key: string, request: ReadRequest): Promise<Hit | undefined>;
+  /** Never fails. The write may go on in the background, and reads of the key then wait for it for a short time. */
+  write(key: string, entry: Promise<NewEntry | undefined>): Promise<void>;
+  /** @param isLazy whether the old entries may be served while they are made again */
+  invalidate(tags: readonly string[], isLazy: boolean): Promise<void>;
+}
+
+export interface ReadRequest {
+  /** Tags that the entry depends on for this request, whether or not it was written with them. */
+  readonly tags: readonly string[];
+  /** Whether Next.js will make the entry again because of its age. */
+  readonly isDue: (value: never) => boolean;
+  /** Whether Next.js hands the result to other requests that ask meanwhile. */
+  readonly isShared?: boolean;
+}
+
+export interface Hit {
+  readonly value: unknown;
+  /** One of its tags was invalidated lazily. */
+  readonly isStale: boolean;
+  readonly mark: string;
+}
+
+export interface NewEntry {
+  readonly value: unknown;
+  readonly tags: readonly string[];
+  /** Next.js's `expire`, in seconds. */
+  readonly expire: number | undefined;
+  /** When its load began, by {@link nowMs}. For a value that was read from the cache, the mark that it had there. */
+  readonly began: number | string;
+  readonly isShared?: boolean;
+}
+
+/** The prefix of the tag that each page has for itself, which only `res.revalidate()` invalidates. */
+export const PAGE_TAG = "_page_:";
+
+/** The clock from which Next.js takes the timestamps of its entries. Within a process it never runs backwards. */
+export function nowMs(): number {
+  return performance.timeOrigin + performance.now();
+}

@@ -1,0 +1,328 @@
+/** Two servers of each built Next.js application share the cache of three nodes. */
+import { afterAll, beforeAll, describe, expect, test } from "bun:test";
+import { cpSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { packClient } from "../../deploy/build/npm/packages.ts";
+import { connect } from "../../src/client/index.ts";
+import { ProcessCluster, SLOW_HEARTBEATS } from "../support/cluster/process-cluster.ts";
+import { codeBlocks, NEXT_PAGE, readPage } from "../support/docs/manual.ts";
+import { eventually } from "../support/eventually.ts";
+import { type Application, buildNext, Database, installNext, Site } from "../support/frameworks/next-site.ts";
+import { has } from "../support/needs.ts";
+import { launchBrowser } from "../support/telemetry/browser.ts";
+import { temporaryDirectory } from "../support/temporary-directory.ts";
+
+const applications: readonly Application[] = ["classic", "components"];
+const [guideConfig = "", guideRoute = ""] = codeBlocks(readPage(NEXT_PAGE), "js").map(({ code }) => code);
+let products = 0;
+const newProduct = (): string => `p${++products}`;
+
+describe.if(has("registry"))("Next.js", () => {
+  const folder = temporaryDirectory();
+  const project = join(folder.path, "project");
+  const database = new Database();
+  beforeAll(async () => installNext(project, `mufakat@file:${await packClient(folder.path)}`), 600_000);
+  afterAll(async () => {
+    await database[Symbol.asyncDispose]();
+    folder[Symbol.dispose]();
+  });
+
+  describe.each([...applications])("the %s application", (application) => {
+    let nodes: ProcessCluster;
+    let one: Site;
+    let other: Site;
+    let start: (more?: Record<string, string>) => Promise<Site>;
+    beforeAll(async () => {
+      const prepare = (path: string): void => {
+        cpSync(join(path, "app/api/revalidate"), join(path, "app/api/webhook"), { recursive: true });
+        writeFileSync(join(path, "app/api/webhook/route.js"), guideRoute);
+        if (application === "components") writeFileSync(join(path, "next.config.ts"), guideConfig);
+      };
+      const built = await buildNext(project, application, database, { prepare });
+      // The Edge runtime cannot read a CA's file.
+      const secure = application === "components";
+      nodes = await ProcessCluster.start({ size: 3, flags: SLOW_HEARTBEATS, secure });
+      await nodes.featureLevelRaised();
+      const variables = {
+        DATABASE: database.url,
+        MUFAKAT_URL: nodes.ids.map((id) => nodes.url(id)).join(),
+        ...(secure && { MUFAKAT_CA: nodes.caFile, MUFAKAT_TOKEN: nodes.adminToken! }),
+      };
+      // The copy shows that the standalone build needs nothing of the project.
+      const copy = join(folder.path, "standalone");
+      if (!secure) cpSync(join(built, ".next/standalone"), copy, { recursive: true });
+      start = (more) =>
+        secure
+          ? Site.withNextStart(built, { ...variables, ...more })
+          : Site.start([join(copy, "classic/server.js")], { ...variables, ...more });
+      one = await start();
+      other = await start({ MUFAKAT_NEXT_NEAR_CACHE_MB: "16" });
+    }, 300_000);
+    afterAll(async () => {
+      for (const part of [one, other, nodes]) await part?.[Symbol.asyncDispose]();
+    });
+
+    /** Waits until both servers show the result of the same query. Next.js may store an entry after its response. */
+    const shared = (path: string) =>
+      eventually(
+        async () => {
+          const [first, second] = [await one.load(path), await other.load(path)];
+          return first.query === second.query && first;
+        },
+        { deadlineMs: 20_000, what: () => `a shared ${path}:\n${one.server.output}${other.server.output}` },
+      );
+    const testIn = (wanted: Application, isPossible = true) =>
+      application === wanted ? test.if(isPossible) : () => {};
+    const routes = application === "classic" ? ["products", "dynamic", "edge"] : ["products", "dynamic"];
+
+    test.each(routes)("/%s is loaded once for both servers, until its tag is invalidated", async (route) => {
+      const id = `${newProduct()},é`;
+      const path = `/${route}/${encodeURIComponent(id)}`;
+      const { query } = await shared(path);
+      await one.revalidate({ awaited: "another" });
+      expect((await other.load(path)).query).toBe(query);
+      for (const how of ["awaited", "tag"]) {
+        // The routes pass the parameter on as they get it, which is encoded for a page.
+        const tags = [`product:${id}`, `product:${encodeURIComponent(id)}`];
+        const version = database.change(id);
+        for (const tag of tags) await one.revalidate({ [how]: tag });
+        expect((await one.load(path)).version).toBe(version);
+        if (how === "awaited") expect((await other.load(path)).version).toBe(version);
+        expect((await shared(path)).version).toBe(version);
+      }
+    });
+
+    test.each(routes)("revalidatePath reaches the data of /%s", async (route) => {
+      const id = newProduct();
+      const path = `/${route}/${id}`;
+      await shared(path);
+      const version = database.change(id);
+      await one.revalidate({ path });
+      await eventually(async () => (await other.load(path)).version === version, { what: "the new version" });
+    });
+
+    test.each(routes)('with the profile "max", /%s is served stale while it is loaded again', async (route) => {
+      const id = newProduct();
+      const path = `/${route}/${id}`;
+      await shared(path);
+      const version = database.change(id);
+      const held = database.holdNextQuery(id);
+      let isLoading = false;
+      void held.started.then(() => (isLoading = true));
+      await one.revalidate({ tag: `product:${id}`, profile: "max" });
+      await eventually(async () => (await other.load(path)).version === 0 && isLoading, { what: "a load" });
+      held.release();
+      await eventually(async () => (await shared(path)).version === version, { what: "the new version" });
+    });
+
+    test.each(routes)("a render of /%s that began before an invalidation is not stored", async (route) => {
+      const id = newProduct();
+      const path = `/${route}/${id}`;
+      const held = database.holdNextQuery(id);
+      const slow = other.load(path);
+      await held.started;
+      const version = database.change(id);
+      await one.server.fetch("/api/webhook", { method: "POST", body: JSON.stringify({ id }) });
+      held.release();
+      await slow;
+      expect([(await one.load(path)).version, (await shared(path)).version]).toEqual([version, version]);
+    });
+
+    test("a page of several megabytes is shared", async () => {
+      const id = newProduct();
+      const text = "😀é€ ".repeat(300_000);
+      database.texts.set(id, text);
+      expect((await shared(`/products/${id}`)).text.includes(text)).toBe(true);
+    }, 60_000);
+
+    test("a program outside of Next.js can invalidate a tag", async () => {
+      const id = newProduct();
+      await shared(`/products/${id}`);
+      const version = database.change(id);
+      await using cluster = connect(nodes.url("node1"), application === "components" ? nodes.credentials : {});
+      await cluster.cacheNamespace("next").invalidate(`product:${id}`);
+      expect((await other.load(`/products/${id}`)).version).toBe(version);
+    });
+
+    testIn("classic")("a page is rendered again after its time, and stays if that fails", async () => {
+      const id = newProduct();
+      const path = `/timed/${id}`;
+      await shared(path);
+      const version = database.change(id);
+      await eventually(async () => (await other.load(path)).version === version, { what: "the new version" });
+      let failures = 0;
+      database.onQuery.set(id, () => Promise.reject(new Error(String(++failures))));
+      await eventually(async () => (await one.load(path)).version === version && failures > 0, { what: "a failure" });
+      expect((await other.load(path)).version).toBe(version);
+    });
+
+    const onDemand = async (path: string): Promise<void> =>
+      expect((await one.server.fetch(`/api/on-demand?path=${path}`)).status).toBe(200);
+
+    testIn("classic")("res.revalidate replaces a page and its data on both servers", async () => {
+      for (const route of ["old", "products"]) {
+        const id = newProduct();
+        const path = `/${route}/${id}`;
+        await shared(path);
+        const version = database.change(id);
+        await other.revalidate({ awaited: "another" });
+        await onDemand(path);
+        await eventually(async () => (await other.load(path)).version === version, { deadlineMs: 5_000, what: path });
+      }
+    });
+
+    testIn("classic")(
+      "res.revalidate stops a render that began before it, and a visitor cannot imitate it",
+      async () => {
+        const id = newProduct();
+        const path = `/old/${id}`;
+        const held = database.holdNextQuery(id);
+        const slow = other.load(path);
+        await held.started;
+        const version = database.change(id);
+        await onDemand(path);
+        held.release();
+        await slow;
+        const { query } = await shared(path);
+        await one.server.fetch(path, { headers: { "x-prerender-revalidate": "guess" } });
+        expect(await other.load(path)).toMatchObject({ version, query });
+      },
+    );
+
+    testIn("classic")(
+      "res.revalidate stores its page before it returns, unless a second one has joined it",
+      async () => {
+        const id = newProduct();
+        const path = `/old/${id}`;
+        await onDemand(path);
+        database.onQuery.set(id, () => Promise.reject(new Error("down")));
+        expect((await other.load(path)).version).toBe(0);
+
+        const held = database.holdNextQuery(id);
+        const first = onDemand(path);
+        await held.started;
+        const version = database.change(id);
+        const second = onDemand(path);
+        // The server has taken the second request once it has served a few later ones.
+        for (let left = 5; left > 0; left--) await one.load("/old-fixed/listed");
+        held.release();
+        await Promise.all([first, second]);
+        expect((await other.load(path)).version).toBe(version);
+      },
+    );
+
+    testIn("classic")("a wrong variable leaves the site up, and fails its revalidations", async () => {
+      await using site = await start({ MUFAKAT_NEXT_NEAR_CACHE_MB: "64MB" });
+      expect([(await site.load("/products/any")).version, await site.revalidate({ awaited: "x" })]).toEqual([0, false]);
+      expect(site.server.output).toContain("MUFAKAT_NEXT_NEAR_CACHE_MB must be");
+    });
+
+    testIn("classic")("routes with a fixed list of paths serve them, and no others", async () => {
+      for (const route of ["fixed", "old-fixed"]) {
+        await shared(`/${route}/listed`);
+        expect((await one.server.fetch(`/${route}/other`)).status).toBe(404);
+      }
+      const version = database.change("listed");
+      await one.revalidate({ awaited: "product:listed" });
+      expect((await other.load("/fixed/listed")).version).toBe(version);
+    });
+
+    testIn("classic")("the 404 of the build does not hide a page that exists by now", async () => {
+      const version = database.change("unborn");
+      database.onQuery.set("unborn", () => Promise.reject(new Error("down")));
+      expect((await one.server.fetch("/old/unborn")).status).toBe(500);
+      database.onQuery.delete("unborn");
+      expect((await one.load("/old/unborn")).version).toBe(version);
+      await onDemand("/old/unborn");
+      expect((await other.load("/old/unborn")).version).toBe(version);
+      await using cluster = connect(nodes.url("node1"));
+      await cluster.cacheNamespace("next").clear();
+      expect((await other.load("/old/unborn")).version).toBe(version);
+    });
+
+    testIn("components", has("chromium"))("a Server Action in Chromium updates both", async () => {
+      const id = newProduct();
+      await shared(`/products/${id}`);
+      await using browser = await launchBrowser();
+      const page = await browser.newPage();
+      const errors: unknown[] = [];
+      page.on("pageerror", (error) => errors.push(error));
+      await page.goto(`${one.server.url}/products/${id}`, { waitUntil: "networkidle" });
+      await page.getByRole("button", { name: "Change" }).click();
+      await page.getByRole("heading", { name: /version 1/ }).waitFor();
+      await page.goto(`${other.server.url}/products/${id}`);
+      expect([await page.getByRole("heading").textContent(), errors]).toEqual([
+        expect.stringMatching(/^version 1/),
+        [],
+      ]);
+    });
+
+    test("no page is older than the last invalidation, while nodes are killed and paused", async () => {
+      const ids = Array.from({ length: 4 }, newProduct);
+      const counts = { invalidations: 0, failures: 0, pages: 0, hits: 0 };
+      const old: string[] = [];
+      let isRunning = true;
+      const loop = async (id: string, at: number): Promise<void> => {
+        const [writer, reader] = at % 2 === 0 ? [one, other] : [other, one];
+        const path = `/${at < 2 ? "products" : "dynamic"}/${id}`;
+        for (let confirmed = 0, lastQuery = 0; isRunning;) {
+          const version = database.change(id);
+          if (await writer.revalidate({ awaited: `product:${id}` })) {
+            confirmed = version;
+            counts.invalidations++;
+          } else counts.failures++;
+          for (const site of [reader, writer, reader]) {
+            const shown = await site.load(path);
+            if (shown.version < confirmed) old.push(`${path} showed ${shown.version} after ${confirmed}`);
+            counts.pages++;
+            if (shown.query === lastQuery) counts.hits++;
+            lastQuery = shown.query;
+          }
+        }
+      };
+      const loops = Promise.all(ids.map(loop));
+      const progress = (): Promise<boolean> => {
+        const goal = counts.invalidations + 12;
+        return eventually(() => counts.invalidations >= goal, { what: "more invalidations" });
+      };
+      try {
+        for (const id of nodes.ids) {
+          await progress();
+          await nodes.kill(id);
+          await progress();
+          nodes.startNode(id);
+          await nodes.ready(id);
+          await progress();
+          const paused = nodes.others(id)[0]!;
+          nodes.signal(paused, "SIGSTOP");
+          await progress().finally(() => nodes.signal(paused, "SIGCONT"));
+        }
+        await progress();
+      } finally {
+        isRunning = false;
+        await loops;
+      }
+      console.log(`${application}: ${JSON.stringify(counts)}`);
+      expect(old).toEqual([]);
+      expect(counts.hits).toBeGreaterThan(counts.pages / 10);
+    }, 180_000);
+
+    test("while the cluster is paused, pages are served, and a failed invalidation is reported and retried", async () => {
+      const id = newProduct();
+      const path = `/products/${id}`;
+      await shared(path);
+      const version = database.change(id);
+      for (const node of nodes.ids) nodes.signal(node, "SIGSTOP");
+      try {
+        expect((await one.load(path)).version).toBe(version);
+        expect(await one.revalidate({ awaited: `product:${id}` })).toBe(false);
+        expect(one.server.output).toContain("Next.js goes on without its cache");
+        expect(one.server.output).toContain("has failed, and will be retried");
+      } finally {
+        for (const node of nodes.ids) nodes.signal(node, "SIGCONT");
+      }
+      await eventually(() => one.server.output.includes("have now succeeded"), { what: "the retry" });
+      expect((await shared(path)).version).toBe(version);
+    }, 90_000);
+  });
+});

@@ -1,4 +1,4 @@
-import { compare, jobs, serverless } from "./commands/compare.ts";
+import { compare, jobs, serverless, tags } from "./commands/compare.ts";
 import { USAGE, UsageError } from "./commands/options.ts";
 import { sizing } from "./commands/sizing.ts";
 import { versions } from "./commands/versions.ts";
@@ -7,6 +7,7 @@ const COMMANDS = new Map([
   ["compare", compare],
   ["jobs", jobs],
   ["serverless", serverless],
+  ["tags", tags],
   ["versions", versions],
   ["sizing", sizing],
 ]);

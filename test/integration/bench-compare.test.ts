@@ -13,7 +13,7 @@ import { has } from "../support/needs.ts";
 const directory = mkdtempSync(join(tmpdir(), "mufakat-compare-"));
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
 const DEADLINE_MS = 300_000;
-/** The test of `versions` runs these workloads, that of `sizing` the ledger's, and that of `compare` all others. */
+/** The test of `versions` runs these workloads, that of `sizing` the ledger's, and that of `compare` all others but Next.js's. */
 const IDLE = ["idle", "idle-queues"];
 const ON_NODE = ["node-locks", "node-messages"];
 
@@ -35,7 +35,7 @@ async function smoke<Results>(command: string, ...flags: string[]): Promise<Resu
 test(
   "compare measures mufakat and every installed peer",
   async () => {
-    const names = WORKLOAD_NAMES.filter((name) => ![...IDLE, ...ON_NODE, "ledger"].includes(name));
+    const names = WORKLOAD_NAMES.filter((name) => ![...IDLE, ...ON_NODE, "ledger", "next-outage"].includes(name));
     const { rows, skipped, versions } = await smoke<Comparison>("compare", "--only", names.join());
     for (const line of skipped) console.warn(`SKIPPED in test/integration/bench-compare.test.ts: ${line}`);
     for (const { title, contenders } of workloadGroups(names).flat()) {
@@ -47,7 +47,7 @@ test(
     const neverStale = rows.filter(
       ({ system, staleReads }) => system.startsWith("mufakat") && staleReads !== undefined,
     );
-    expect(neverStale.map(({ staleReads }) => staleReads)).toEqual([0, 0, 0, 0, 0, 0]);
+    expect(neverStale.map(({ staleReads }) => staleReads)).toEqual([0, 0, 0, 0, 0, 0, 0]);
   },
   DEADLINE_MS,
 );

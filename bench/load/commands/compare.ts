@@ -9,6 +9,7 @@ import { Stage } from "../rounds/stage.ts";
 import { slowDisk } from "../servers/slow-disk.ts";
 import { jobWorkloads } from "../workloads/jobs.ts";
 import { workloadGroups, WORKLOAD_NAMES } from "../workloads/list.ts";
+import { tagWorkloads } from "../workloads/tags/workloads.ts";
 import { readOptions } from "./options.ts";
 
 /** The workloads of the published table. */
@@ -47,6 +48,15 @@ export async function jobs(flags: readonly string[]): Promise<void> {
 export async function serverless(flags: readonly string[]): Promise<void> {
   const comparison = await measure(flags, ["push", "push-latency", "rate-limit", "idle-push"]);
   if (comparison !== undefined) publish("serverless", "serverless-benchmarks", comparison, comparisonText(comparison));
+}
+
+/** Measures cache tags and their adapters, for their separate table. */
+export async function tags(flags: readonly string[]): Promise<void> {
+  const comparison = await measure(
+    flags,
+    tagWorkloads.map(({ name }) => name),
+  );
+  if (comparison !== undefined) publish("tags", "tag-benchmarks", comparison, comparisonText(comparison));
 }
 
 function publish(command: string, page: string, comparison: Comparison, text: string): void {

@@ -1,8 +1,8 @@
 import type { PeerProgram } from "../peers/installed.ts";
 import type { Stage } from "./stage.ts";
 
-/** A rate is better when it is higher, and the other units when they are lower. */
-export type Unit = "/s" | "ms" | "% of a core";
+/** A rate and a share of the entries are better when they are higher, and the other units when they are lower. */
+export type Unit = "/s" | "ms" | "% of a core" | "% of the entries";
 
 /** One kind of load, and the systems that can take it. `compare` runs all contenders, and `versions` only ours. */
 export interface Workload {

@@ -58,8 +58,8 @@ export async function scrapeMetrics({ ports }: Cluster): Promise<string> {
   return pages.join("");
 }
 
-/** The client retries refusals, so only the nodes' counters show them. 499 is a poll that a stopping worker ended. */
+/** The client retries refusals, so only the nodes' counters show them. 499 is a poll that a stopping worker ended, and 404 and 412 are answers of the cache. */
 async function reportRefusals(cluster: Cluster): Promise<void> {
-  const refusals = /^mufakat_requests_total\{.*transport="connection".*status="(?!200|499).*$/gm;
+  const refusals = /^mufakat_requests_total\{.*transport="connection".*status="(?!200|404|412|499).*$/gm;
   for (const [line] of (await scrapeMetrics(cluster)).matchAll(refusals)) console.log(`REFUSED AND RETRIED: ${line}`);
 }

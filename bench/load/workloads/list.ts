@@ -9,6 +9,7 @@ import { messageWorkloads, redisStoreWorkloads, sqsWorkloads } from "./messages/
 import { mixedWorkloads } from "./mixed/crowd.ts";
 import { nodeWorkloads } from "./on-node.ts";
 import { serverlessWorkloads } from "./serverless.ts";
+import { tagWorkloads } from "./tags/workloads.ts";
 
 /** The workloads of a group share their servers, which stop before the next group starts. */
 const GROUPS: readonly (readonly Workload[])[] = [
@@ -19,6 +20,7 @@ const GROUPS: readonly (readonly Workload[])[] = [
   nodeWorkloads,
   redisStoreWorkloads,
   [...cacheWorkloads, ...mixedWorkloads],
+  tagWorkloads,
   ledgerWorkloads,
   idleWorkloads,
   [idlePushWorkload],

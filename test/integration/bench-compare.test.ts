@@ -13,9 +13,11 @@ import { has } from "../support/needs.ts";
 const directory = mkdtempSync(join(tmpdir(), "mufakat-compare-"));
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
 const DEADLINE_MS = 300_000;
-/** The test of `versions` runs these workloads, that of `sizing` the ledger's, and that of `compare` all others but Next.js's. */
+/** The test of `versions` runs these workloads, that of `sizing` the ledger's, and that of `compare` all others. */
 const IDLE = ["idle", "idle-queues"];
 const ON_NODE = ["node-locks", "node-messages"];
+/** Each starts several clusters of its own. `next.test.ts` and `cache-namespaces.test.ts` run the same scenarios. */
+const SLOW_TO_SET_UP = ["tags-crash", "next-outage"];
 
 async function bench(...words: string[]): Promise<[code: number, errors: string]> {
   const child = Bun.spawn([process.execPath, "bench/load/main.ts", ...words], {
@@ -35,7 +37,7 @@ async function smoke<Results>(command: string, ...flags: string[]): Promise<Resu
 test(
   "compare measures mufakat and every installed peer",
   async () => {
-    const names = WORKLOAD_NAMES.filter((name) => ![...IDLE, ...ON_NODE, "ledger", "next-outage"].includes(name));
+    const names = WORKLOAD_NAMES.filter((name) => ![...IDLE, ...ON_NODE, "ledger", ...SLOW_TO_SET_UP].includes(name));
     const { rows, skipped, versions } = await smoke<Comparison>("compare", "--only", names.join());
     for (const line of skipped) console.warn(`SKIPPED in test/integration/bench-compare.test.ts: ${line}`);
     for (const { title, contenders } of workloadGroups(names).flat()) {
@@ -43,7 +45,7 @@ test(
       const measured = rows.filter(({ workload }) => workload === title);
       expect(measured.map(({ system }) => system)).toEqual(runnable.map(({ name }) => name));
     }
-    for (const { result } of rows) expect(result.median).toBeGreaterThan(0);
+    for (const { result, workload } of rows) expect(result.median, workload).toBeGreaterThan(0);
     const neverStale = rows.filter(
       ({ system, staleReads }) => system.startsWith("mufakat") && staleReads !== undefined,
     );

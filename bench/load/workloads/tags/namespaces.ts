@@ -13,7 +13,7 @@ import { drawZipf } from "../cache/zipf.ts";
 const OUTSTANDING = 64;
 const ENTRIES = 100_000;
 /** The tags of one turn. Each is invalidated once. */
-const TAGS = Array.from({ length: 15 }, (_, at) => `t${at}`);
+const TAGS = Array.from({ length: 40 }, (_, at) => `t${at}`);
 const PRODUCTS = 1_000;
 const CATEGORIES = 20;
 const READS_PER_CHANGE = 1_000;
@@ -129,6 +129,9 @@ export function survivors(tagsOf: ((id: number) => string[]) | undefined): Load 
     const cluster = await startMufakat(stage, 3);
     try {
       await using client = connect(cluster.ports.map(loopbackUrl));
+      const probe = (at: number) => client.cache(`probe-${at}`).delete({ repeatable: true });
+      // Until the client has a link to each node, its first node would get all entries.
+      await forEachNumber(10 * OUTSTANDING, probe);
       const run = crypto.randomUUID();
       const namespaceOf = (at: number) => client.cacheNamespace(`${run}-${at % 60}`);
       await forEachNumber(count, (at) =>
@@ -136,7 +139,7 @@ export function survivors(tagsOf: ((id: number) => string[]) | undefined): Load 
       );
       await cluster.kill(cluster.members[turns++ % 3]!);
       // Reads can miss until the nodes have a leader and their leases again. Writes wait for that.
-      await forEachNumber(OUTSTANDING, (at) => client.cache(`probe-${at}`).delete({ repeatable: true }));
+      await forEachNumber(OUTSTANDING, probe);
       let hits = 0;
       await forEachNumber(count, async (at) => {
         const value = await (tagsOf ? namespaceOf(at).get(String(at)) : client.cache(`${run}-${at}`).get());

@@ -45,7 +45,11 @@ test(
       const measured = rows.filter(({ workload }) => workload === title);
       expect(measured.map(({ system }) => system)).toEqual(runnable.map(({ name }) => name));
     }
-    for (const { result, workload } of rows) expect(result.median, workload).toBeGreaterThan(0);
+    for (const { result, workload, unit } of rows) {
+      // Processor time comes in steps of 10 ms, and an idle node may use less than that in a quick round.
+      if (unit === "% of a core") expect(result.median, workload).toBeGreaterThanOrEqual(0);
+      else expect(result.median, workload).toBeGreaterThan(0);
+    }
     const neverStale = rows.filter(
       ({ system, staleReads }) => system.startsWith("mufakat") && staleReads !== undefined,
     );

@@ -10,6 +10,7 @@ export { RawJson } from "./json.ts";
 export type { Input, OperationName, Output } from "./operations.ts";
 export type { Transport } from "./transport.ts";
 export type {
+  ClaimOptions,
   Election,
   HandlerOptions,
   Held,

@@ -4,8 +4,16 @@ import { type LockRequest, permitClaim } from "./locks/claims.ts";
 import { election } from "./locks/election.ts";
 import type { Hold } from "./locks/hold.ts";
 import { Holds } from "./locks/holds.ts";
-import { holdOptions, lockOptions, permitOptions, withLockOptions, withPermitOptions } from "./locks/options.ts";
+import {
+  claimOptions,
+  holdOptions,
+  lockOptions,
+  permitOptions,
+  withLockOptions,
+  withPermitOptions,
+} from "./locks/options.ts";
 import type {
+  ClaimOptions,
   Election,
   HandlerOptions,
   HoldOptions,
@@ -98,6 +106,17 @@ export interface LockMethods {
    * ```
    */
   checkFence(resource: string, token: number, options?: RequestOptions): Promise<void>;
+
+  /**
+   * Resolves to true for the first call with this name, and to false for all others until `keepMs` has passed. A claim
+   * is a lock that is left to expire, so work that has finished early cannot run again on a late replica.
+   *
+   * @example
+   * ```ts
+   * if (await cluster.claim("nightly:2026-12-26", { keepMs: 3_600_000 })) console.log("sending the report");
+   * ```
+   */
+  claim(name: string, options: ClaimOptions): Promise<boolean>;
 }
 
 export function lockMethods(caller: Caller): LockMethods {
@@ -135,6 +154,8 @@ export function lockMethods(caller: Caller): LockMethods {
       const input = { resource: readText(resource, "The resource"), token: readNumber(token, "The token") };
       await caller.call("fences.check", input, { ...options, repeatable: true });
     },
+    claim: async (name, options) =>
+      holds.claim(readText(name, "The claim's name"), readOptions("claim", options, claimOptions)),
   };
 }
 

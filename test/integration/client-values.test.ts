@@ -152,6 +152,12 @@ const ofCluster: Rows<api.Cluster> = {
     options: hold,
     call: (cluster, { a, b, c }, options) => released(cluster.lockAll([a, { name: b, shared: c }], options)),
   },
+  claim: {
+    takes: { a: name },
+    options: { ...request, keepMs: number(20_000) } satisfies Places<api.ClaimOptions>,
+    always: { keepMs: 20_000 },
+    call: (cluster, { a }, options) => ignoreResult(cluster.claim(a, options)),
+  },
   checkFence: {
     takes: { a: name, b: number(7) },
     options: request,

@@ -1,5 +1,6 @@
 import { ChurnMap, ChurnSet } from "../../kernel/churn.ts";
 import { onAbort } from "../abort.ts";
+import { limits } from "../api/limits.ts";
 import { type Caller, CLOSING_WAIT_MS } from "../caller.ts";
 import { randomId } from "../clock.ts";
 import { bindContext } from "../context.ts";
@@ -10,7 +11,7 @@ import { refuseGenerator } from "../values.ts";
 import { type Claim, lockClaim, type LockRequest } from "./claims.ts";
 import { Hold, type Owner, type Part } from "./hold.ts";
 import { Lease, type LeaseHost } from "./lease.ts";
-import type { HandlerOptions, HoldOptions, LockOptions } from "./types.ts";
+import type { ClaimOptions, HandlerOptions, HoldOptions, LockOptions } from "./types.ts";
 
 const DEFAULT_WAIT_MS = 10_000;
 /** Further nested locks get owners of their own. */
@@ -72,7 +73,7 @@ export class Holds implements LeaseHost {
     const { signal, waitMs = DEFAULT_WAIT_MS } = options;
     if (signal?.aborted === true) throw abortError(signal);
     if (isLeadership && caller.isClosing) throw closedError();
-    const id = (this.prefix ??= `${randomId().toString(36)}${randomId().toString(36)}-`) + ++this.count;
+    const id = this.newId();
     // The name is for operators, and need not be unique. A slash would look like the end of a token's label.
     // Nodes know this form, and never drop such an owner's release as late (`mayFreeLaterHold`).
     const owner =
@@ -143,6 +144,44 @@ export class Holds implements LeaseHost {
     if (loss) throw new MufakatError(loss.code, loss.message, { cause: loss.cause, ...outcome, outcome: "unknown" });
     if ("cause" in outcome) throw outcome.cause;
     return outcome.result;
+  }
+
+  /** Takes a lock, and leaves it to expire. A retry re-enters, because it has the same owner. */
+  async claim(lock_name: string, { keepMs, signal, timeoutMs }: ClaimOptions): Promise<boolean> {
+    const { caller } = this;
+    const ttl = Math.ceil(inRange("keepMs", keepMs, limits.minTtlMs, limits.maxTtlMs)) / 1000;
+    const holder = { lock_name, owner: `${caller.name}~${this.newId()}` };
+    const startMs = caller.clock.monotonicMs();
+    try {
+      await caller.call("locks.acquire", { ...holder, ttl, timeout: 0 }, { signal, timeoutMs, repeatable: true });
+    } catch (error) {
+      const { code, outcome } = error as MufakatError;
+      // The caller will not do the work, so an unnoticed grant must not keep another process from it.
+      if (outcome === "unknown") this.giveBackClaim(holder);
+      if (code === "lock_held") return false;
+      throw error;
+    }
+    if (caller.clock.monotonicMs() - startMs < keepMs) return true;
+    const why = "took longer than keepMs, so another may have come and gone: raise keepMs";
+    throw new MufakatError("lock_lost", `The claim of ${JSON.stringify(lock_name)} ${why}.`);
+  }
+
+  /** Releases twice, because the abandoned attempt may be granted after the first release. */
+  private giveBackClaim(holder: { readonly lock_name: string; readonly owner: string }): void {
+    const { caller } = this;
+    const release = (): Promise<unknown> =>
+      caller.call("locks.release", holder, { repeatable: true, retryMs: 0 }).catch(() => {});
+    const released = release();
+    const close = async (): Promise<unknown> => (stopTimer(), released);
+    const stopTimer = caller.clock.after(limits.waiterGraceMs, () => {
+      caller.closers.leases.delete(close);
+      void release();
+    });
+    caller.closers.leases.add(close);
+  }
+
+  private newId(): string {
+    return (this.prefix ??= `${randomId().toString(36)}${randomId().toString(36)}-`) + ++this.count;
   }
 
   private releaseInBackground({ name, lease }: Hold): void {

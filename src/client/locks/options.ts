@@ -1,6 +1,6 @@
 import { type OptionReaders, requestOptions } from "../options.ts";
 import { readFlag, readLimit, readNumber, readText } from "../values.ts";
-import type { HandlerOptions, HoldOptions, LockOptions, PermitOptions } from "./types.ts";
+import type { ClaimOptions, HandlerOptions, HoldOptions, LockOptions, PermitOptions } from "./types.ts";
 
 export const holdOptions: OptionReaders<HoldOptions> = {
   ...requestOptions,
@@ -9,6 +9,7 @@ export const holdOptions: OptionReaders<HoldOptions> = {
   // `Holds` validates `within` itself, because the value must be a lock of the same client.
   within: (value) => value,
 };
+export const claimOptions: OptionReaders<ClaimOptions> = { ...requestOptions, keepMs: readNumber };
 const handlerOptions: OptionReaders<HandlerOptions> = { backgroundRelease: readFlag };
 export const lockOptions: OptionReaders<LockOptions> = { ...holdOptions, shared: readFlag, value: readText };
 export const permitOptions: OptionReaders<PermitOptions> = { ...holdOptions, permits: readNumber };

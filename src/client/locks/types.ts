@@ -25,6 +25,11 @@ export interface PermitOptions extends HoldOptions {
   readonly permits?: number | undefined;
 }
 
+export interface ClaimOptions extends RequestOptions {
+  /** How long other calls with the name get false, from 100 ms to a day. */
+  readonly keepMs: number;
+}
+
 /** The further option of a call that runs a handler. */
 export interface HandlerOptions {
   /**

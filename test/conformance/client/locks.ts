@@ -27,7 +27,8 @@ export function describeArea(subject: ClientSubject): void {
       await using other = subject.connect();
       await body(cluster, uniqueName(), other);
     });
-  for (const group of [acquiring, refusing, losing, nesting, closing, permitsAndElections, company]) group(check);
+  for (const group of [acquiring, claiming, refusing, losing, nesting, closing, permitsAndElections, company])
+    group(check);
 
   test("holders and waiters show the client's name, and two clients with one name exclude each other", async () => {
     const [name, client] = [uniqueName(), `shop/${"é".repeat(61)}`];
@@ -44,6 +45,27 @@ export function describeArea(subject: ClientSubject): void {
     const permits = await first.call("semaphores.inspect", { semaphore: name });
     const names = [...holders, ...permits.holders, ...queue].map(({ owner }) => /(shop\/)?[^/]*(?=~)/.exec(owner)?.[0]);
     expect(names).toEqual([client, client, client, `${hostname()}:${process.pid}`]);
+  });
+}
+
+function claiming(check: Check): void {
+  check("one of many claims wins, and closing its client does not free it", async (cluster, name, other) => {
+    const claims = Array.from({ length: 10 }, () => cluster.claim(name, { keepMs: 60_000 }));
+    expect((await Promise.all(claims)).filter(Boolean)).toEqual([true]);
+    await cluster.close();
+    expect(await other.claim(name, { keepMs: 60_000 })).toBe(false);
+    expect((await stateOf(other, name)).holders[0]?.expires_in_ms).toBeGreaterThan(30_000);
+  });
+
+  check("a claim can be won again after its time", async (cluster, name, other) => {
+    expect(await cluster.claim(name, { keepMs: 2_000 })).toBe(true);
+    await eventually(() => other.claim(name, { keepMs: 60_000 }), { what: "the claim has expired" });
+  });
+
+  check("a claim needs its time", async (cluster, name) => {
+    for (const options of [undefined, {}, { keepMs: 86_400_001 }]) {
+      expect((await failure(cluster.claim(name, options as never)))?.message).toContain("keepMs must be a number");
+    }
   });
 }
 

@@ -34,6 +34,7 @@ const ofCluster: Calls<Cluster> = {
   withLock: (cluster, options, handler) => cluster.withLock("l", handler, options),
   lockAll: (cluster, options) => cluster.lockAll(["l", "m"], options),
   checkFence: (cluster, options) => cluster.checkFence("r", 1, options),
+  claim: (cluster, options) => cluster.claim("c", { keepMs: 1_000, ...options }),
   connectionState: undefined,
   semaphore: undefined,
   election: undefined,

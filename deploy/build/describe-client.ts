@@ -30,6 +30,7 @@ export function clientFiles(): Map<string, string> {
     ...operationFiles(),
     [join(root, "src/client/api/limits.ts"), limitsFile()],
     [join(root, "src/client/api/input-shapes.ts"), shapesFile()],
+    [join(root, "src/python/mufakat/_limits.py"), pythonLimitsFile()],
   ]);
 }
 
@@ -73,6 +74,16 @@ function limitsFile(): string {
   const counts = QUEUE_SETTINGS.flatMap(({ name, unit }) => (unit === "count" ? [`  "${name}",\n`] : []));
   const settings = `/** The queue settings that are not durations. */\n// oxfmt-ignore\nexport const countSettings: readonly string[] = [\n${counts.join("")}];\n`;
   return `${head}\nexport const limits = {\n${lines.join("")}};\n\n${settings}`;
+}
+
+function pythonLimitsFile(): string {
+  const paths = new Bun.Glob("*.py").scanSync({ cwd: join(root, "src/python/mufakat"), absolute: true });
+  const used = new Set([...paths].flatMap((path) => readFileSync(path, "utf8").match(/(?<=\blimits\.)\w+/g) ?? []));
+  const lines = Object.entries(limits).flatMap(([name, value]) => {
+    const constant = name.replaceAll(/[A-Z]/g, "_$&").toUpperCase();
+    return used.has(constant) ? [`${constant} = ${value}\n`] : [];
+  });
+  return `"""Generated from src/kernel/limits.ts by \`npm run openapi\`. Do not edit."""\n\n${lines.join("")}`;
 }
 
 function operationFiles(): Map<string, string> {

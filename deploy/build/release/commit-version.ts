@@ -18,7 +18,7 @@ export function commitVersion(checkout: string, version: string, mode: Mode): vo
   }
   const changelog = (mode === "begin" ? openChangelog : closeChangelog)(read("CHANGELOG.md"), version);
   const current = (JSON.parse(read("package.json")) as { version: string }).version;
-  const changes = git("ls-files", "-z", "*.json", "*.md", "*.yaml")
+  const changes = git("ls-files", "-z", "*.json", "*.md", "*.yaml", "*.toml")
     .split("\0")
     .filter((path) => path !== "")
     .map((path) => ({

@@ -23,6 +23,7 @@ export function replaceVersion(path: string, text: string, from: string, to: str
 function versionPrefix(path: string): string | undefined {
   if (path === "package.json" || path === "package-lock.json") return '"name": "mufakat",\\s+"version": "';
   if (path === "docs/openapi.json" || path === "src/api/examples.json") return '"version": "';
+  if (path === "src/python/pyproject.toml") return '\\nversion = "';
   if (path === "deploy/helm/mufakat/Chart.yaml") return "\\n(?:version|appVersion): ";
   if (/^(README|docs\/|deploy\/).*\.(md|yaml)$/.test(path)) return "\\bmufakat(?::|-(?:[a-z][a-z0-9]*-)*)";
   return undefined;

@@ -23,6 +23,7 @@ describe("a new version", () => {
     "docs/start.md",
     "docs/openapi.json",
     "src/api/examples.json",
+    "src/python/pyproject.toml",
   ])("reaches %s", (path) => expect(rewritten(path)).toContain("99.0.0"));
 
   test("changes only the project's own entries in the lock file", () => {

@@ -1,0 +1,215 @@
+"""Cached values by key, and the fill tokens that let one caller load a missing one."""
+
+from __future__ import annotations
+
+import functools
+import json
+import weakref
+from collections.abc import Awaitable, Callable
+from time import monotonic
+from typing import Any, NamedTuple, TypeVar
+
+from . import _limits as limits
+from ._caller import MAX_WAIT, Call, Caller
+from ._client import Client
+from ._errors import MufakatError, new_error
+from ._leases import Keeper, Lease, now
+from ._outage import Outage
+from ._routes import BEGIN_FILL, CANCEL_FILL, COMPLETE_FILL, DELETE, EXTEND_FILL, READ, WRITE, Fields, Route
+from ._values import Duration, Name, seconds, text, to_json, wait_seconds
+from ._waiting import Waiter
+
+T = TypeVar("T")
+
+FILL_LEASE = 10.0
+MISSES = ("absent", "lost")
+
+_outages: weakref.WeakKeyDictionary[Caller, Outage] = weakref.WeakKeyDictionary()
+
+
+class Cell(NamedTuple):
+    """The value of a cache key."""
+
+    data: Any
+    version: str | None
+    """None if a loader of this call has returned the value."""
+    expires_in_ms: float | None = None
+
+
+class Store:
+    """The requests of a cache. If it fails open, they have a short time limit, and fail at once during an outage."""
+
+    def __init__(self, client: Client, fail_open: bool) -> None:
+        self.client = client
+        self.fail_open = fail_open
+
+    async def call(self, route: Route, fields: Fields, wait: float = 0) -> Fields:
+        keeper = self.client.keeper
+        call = Call(route, fields, wait)
+        if route is BEGIN_FILL and wait == 0:
+            call.undo = functools.partial(_cancel_unread_fill, keeper)
+        if not self.fail_open:
+            return await self.client.call(call)
+        outage = _outages.get(keeper.caller) or _outages.setdefault(keeper.caller, Outage())
+        return await outage.guard(keeper.caller, self.client.waiter, call)
+
+    def survive(self, error: MufakatError) -> None:
+        """Raises the error, unless the cache fails open and the cause can pass."""
+        if not (self.fail_open and error.retryable):
+            raise error
+
+    async def read(self, key: str) -> Cell | None:
+        try:
+            return to_cell(await self.call(READ, {"key": key}))
+        except MufakatError as error:
+            if error.code not in MISSES:
+                raise
+            return None
+
+    async def fill(self, key: str, load: Load, ttl: float | None, until: float) -> Cell:
+        """Waits for one load of another caller. If that leaves no value, all who waited load side by side."""
+        fill_id = None
+        while True:
+            wait = 0 if fill_id is None else min(max(0, until - monotonic()), MAX_WAIT)
+            try:
+                reply = await self.call(BEGIN_FILL, {"key": key, "lease": FILL_LEASE, "fill_id": fill_id}, wait)
+            except MufakatError as error:
+                self.survive(error)
+                break
+            if reply["status"] == "found":
+                return to_cell(reply)
+            if reply["status"] == "granted":
+                return await self._load(key, reply["fill_token"], load, ttl)
+            if fill_id not in (None, reply["fill_id"]):
+                break
+            if monotonic() >= until:
+                raise new_error("lock_held", f"Another caller is still loading {key!r} after the wait.")
+            fill_id = reply["fill_id"]
+        return Cell(await load.run(), None)
+
+    async def _load(self, key: str, token: str, load: Load, ttl: float | None) -> Cell:
+        fill = _Fill(self.client.keeper, key, token)
+        is_used = False
+        try:
+            fill.keeper.add(fill)
+            await load.prepare()
+            data = await load.run()
+            try:
+                if await load.finish():
+                    await self.call(COMPLETE_FILL, {**fill.fields, "data": data, "ttl": ttl})
+                    is_used = True
+            except MufakatError as error:
+                # The caller gets the loaded value, unless the refusal means that it can never be stored.
+                if not error.retryable and error.code not in ("stale_token", "closed"):
+                    raise
+            return Cell(data, None)
+        finally:
+            fill.keeper.remove(fill)
+            if not is_used:
+                fill.caller.clean_up(fill.cancel)
+
+
+class Load:
+    """Runs a loader. A namespace adds steps around a run whose value is to be stored."""
+
+    def __init__(self, waiter: Waiter, loader: Callable[[], object]) -> None:
+        waiter.check_function("The loader", loader)
+        self._waiter = waiter
+        self._loader = loader
+
+    async def prepare(self) -> None:
+        pass
+
+    async def run(self) -> Any:
+        """Returns the value as JSON gives it back, so that a load and a hit look the same."""
+        return json.loads(to_json(await self._waiter.invoke(self._loader)))
+
+    async def finish(self) -> bool:
+        """Returns False to store nothing."""
+        return True
+
+
+class Cache:
+    """JSON values by key. With `fail_open`, an outage makes reads miss and loaders run, and nothing is stored."""
+
+    def __init__(self, client: Client, fail_open: bool) -> None:
+        self._store = Store(client, fail_open)
+
+    async def get(self, key: Name, default: Any = None) -> Any:
+        try:
+            cell = await self._store.read(text("The key", key))
+        except MufakatError as error:
+            self._store.survive(error)
+            return default
+        return default if cell is None else cell.data
+
+    async def set(self, key: Name, value: Any, *, ttl: Duration | None = None) -> bool:
+        """Returns False if the call has failed open. It is not sent again after an unknown outcome."""
+        try:
+            await self._store.call(WRITE, {"key": text("The key", key), "data": value, "ttl": read_ttl(ttl)})
+        except MufakatError as error:
+            self._store.survive(error)
+            return False
+        return True
+
+    async def get_or_load(
+        self,
+        key: Name,
+        loader: Callable[[], Awaitable[T]],
+        *,
+        ttl: Duration | None = None,
+        wait: Duration | None = 60,
+    ) -> T:
+        """On a miss, one caller in the cluster runs its loader, and the others wait for up to `wait`."""
+        load = Load(self._store.client.waiter, loader)
+        until = monotonic() + wait_seconds("wait", wait)
+        value: T = (await self._store.fill(text("The key", key), load, read_ttl(ttl), until)).data
+        return value
+
+    async def delete(self, key: Name) -> bool:
+        """Returns whether there was a value. It never fails open, and a running loader's value will not be stored."""
+        reply = await self._store.client.call(Call(DELETE, {"key": text("The key", key)}))
+        return bool(reply["status"] == "deleted")
+
+
+def read_ttl(ttl: Duration | None) -> float | None:
+    return None if ttl is None else seconds("ttl", ttl, limits.MIN_CACHE_TTL_MS, limits.MAX_CACHE_TTL_MS)
+
+
+def to_cell(found: Fields) -> Cell:
+    if "data" not in found:
+        raise MufakatError("bad_reply", "The cached value is not JSON.")
+    return Cell(found["data"], found["version"], found.get("expires_in_ms"))
+
+
+class _Fill(Lease):
+    is_renewed_after_loss = True
+    lane = "cache"
+
+    def __init__(self, keeper: Keeper, key: str, token: str) -> None:
+        super().__init__(keeper, "A fill token", FILL_LEASE)
+        self.fields = {"key": key, "fill_token": token}
+        self._last_renewal = monotonic() + limits.MAX_FILL_MS / 1000 - FILL_LEASE
+
+    async def renew(self, waiter: Waiter) -> None:
+        """Stops at some time, so that a loader that hangs does not block its key indefinitely."""
+        since = now()
+        try:
+            await self.caller.call(waiter, self.request(EXTEND_FILL, {**self.fields, "lease": FILL_LEASE}))
+            self.since = since
+        except MufakatError as error:
+            if error.retryable:
+                raise
+            self._last_renewal = 0
+        if monotonic() > self._last_renewal:
+            self.keeper.remove(self)
+
+    async def cancel(self, waiter: Waiter) -> None:
+        call = self.request(CANCEL_FILL, self.fields)
+        call.retry_for = 0
+        await self.caller.call(waiter, call)
+
+
+async def _cancel_unread_fill(keeper: Keeper, reply: Fields, waiter: Waiter) -> None:
+    if reply["status"] == "granted":
+        await _Fill(keeper, reply["key"], reply["fill_token"]).cancel(waiter)

@@ -1,0 +1,294 @@
+"""Runs operations on a cluster. `Nodes` chooses the node for each attempt, and `Retries` allows another."""
+
+from __future__ import annotations
+
+import functools
+import json
+import math
+import os
+import threading
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass
+from time import monotonic, time
+
+import h11
+
+from . import _limits as limits
+from ._connection import Connection, Reply
+from ._errors import MufakatError, closed_error, connection_error, copy_error
+from ._nodes import Node, Nodes
+from ._retries import Retries
+from ._routes import Fields, Route, format_request, read_reply
+from ._settings import Settings
+from ._threads import Threads
+from ._values import random_id
+from ._waiting import BLOCKING, Signal, Waiter
+
+TICK = 0.25
+"""The seconds between two looks at an unanswered request. Counting ticks keeps a pause here from blaming the node."""
+PROBE_TICKS = 4
+SILENT_TICKS = 8
+UNSAFE_SILENT_TICKS = 20
+"""A request that cannot be repeated waits longer for a silent node, because giving up fails its call."""
+OPEN_TIMEOUT = 1.0
+MAX_PATIENCE = 4
+BALANCED_ATTEMPT = 6.0
+"""Behind a load balancer, a probe may reach another node than the request. This outlasts a node's wait for a leader."""
+MAX_WAIT = limits.MAX_WAIT_MS / 1000
+HAND_OVER = MAX_WAIT * 0.75
+
+
+@dataclass(slots=True)
+class Call:
+    route: Route
+    fields: Fields
+    wait: float = 0
+    """How long the node may wait. A retry asks only for the rest."""
+    timeout: float | None = None
+    """The time for all attempts, on top of the wait. Defaults to the client's."""
+    attempt_timeout: float = math.inf
+    """The time for an attempt of the first round, on top of the wait."""
+    retry_for: float = math.inf
+    stop: Signal | None = None
+    """Ends the call with the code `closed`. Defaults to the closing of the client."""
+    on_send: Callable[[], None] | None = None
+    """Called just before each attempt. The result belongs to the last one."""
+    on_turn: Callable[[], None] | None = None
+    """Called when the earlier calls of the event loop have made room."""
+    undo: Callable[[Fields, Waiter], Awaitable[object]] | None = None
+    """Gets the result in the background, if the call is cancelled while its reply is on the way."""
+
+
+class Caller:
+    """It belongs to one process. The child of a `fork` gets a new one, with connections and ids of its own."""
+
+    def __init__(self, settings: Settings) -> None:
+        self.pid = os.getpid()
+        self.name = settings.process_name()
+        self.timeout = settings.timeout
+        self.nodes = Nodes(settings)
+        self._may_be_balanced = not settings.discover
+        self.closing = Signal()
+        self.close_by = math.inf
+        self.unfinished: set[Signal] = set()
+        """The work that `close` waits for."""
+        self._clean_ups = (Threads(8), Threads(2))
+        self._ids = _RequestIds()
+
+    async def call(self, waiter: Waiter, call: Call) -> Fields:
+        route = call.route
+        call.stop = call.stop or self.closing
+        if self._may_be_balanced and route.repetition != "unsafe":
+            call.attempt_timeout = min(call.attempt_timeout, BALANCED_ATTEMPT)
+        asked = monotonic()
+        # Each kind has its own turns. Waiters must not delay a release, nor stuck requests a cache that fails open.
+        kind = (call.wait > 0, call.on_turn is None)
+        end_turn = await waiter.take_turn(kind, call.wait + self.timeout)
+        # The time for a turn shortens the wait, but not the timeout, because it says nothing about the nodes.
+        start = monotonic()
+        call.wait = call.wait and max(0.001, call.wait - (start - asked))
+        budget = call.wait + (call.timeout or self.timeout)
+        sequence = self._ids.take() if route.repetition == "deduplicated" else None
+        try:
+            if end_turn is None:
+                raise MufakatError("no_connection", "Too many earlier calls are still under way.", retryable=True)
+            if call.on_turn is not None:
+                call.on_turn()
+            return await self._retry(waiter, call, start, budget, sequence, end_turn)
+        except MufakatError as error:
+            subject = call.fields.get(route.subject)
+            shown = f" {json.dumps(subject[: limits.MAX_SHOWN_NAME], ensure_ascii=False)}" if subject else ""
+            raise copy_error(error, message=f"{error.message} ({route.name}{shown})") from error.__cause__
+        finally:
+            if end_turn is not None:
+                end_turn()
+            if sequence is not None:
+                self._ids.finish(sequence)
+
+    def begin(self, signal: Signal | None = None) -> Callable[[], None]:
+        """Makes `close` wait until the returned function is called."""
+        finished = signal or Signal()
+        self.unfinished.add(finished)
+
+        def finish() -> None:
+            self.unfinished.discard(finished)
+            finished.set()
+
+        return finish
+
+    def clean_up(self, work: Callable[[Waiter], Awaitable[object]], delay: float = 0) -> Signal:
+        """Runs the work in the background, and returns the signal of its end. Closing ends the delay."""
+        finished = Signal()
+        finish = self.begin(finished)
+        due = monotonic() + delay
+
+        async def task() -> None:
+            try:
+                await BLOCKING.wait(self.closing, due - monotonic())
+                await work(BLOCKING)
+            finally:
+                finish()
+
+        self._clean_ups[delay > 0].submit(task)
+        return finished
+
+    async def complete(self, waiter: Waiter, work: Callable[[Waiter], Awaitable[object]]) -> None:
+        """Runs work that can be repeated. After a cancellation or Ctrl-C, it starts again in the background."""
+        try:
+            await work(waiter)
+        except BaseException as error:
+            if not isinstance(error, MufakatError):
+                self.clean_up(work)
+            raise
+
+    async def _retry(
+        self,
+        waiter: Waiter,
+        call: Call,
+        start: float,
+        budget: float,
+        sequence: int | None,
+        end_turn: Callable[[], None],
+    ) -> Fields:
+        retries = Retries(call.route.repetition, budget, call.retry_for)
+        wants_leader = call.route.subject in ("lock_name", "semaphore", "resource")
+        # After a long sleep of this machine, the cluster has forgotten the request id and would execute it again.
+        forgotten_at = time() + call.wait + limits.MAX_RETRY_MS / 1000
+        node = self.nodes.choose(wants_leader)
+        while True:
+            began = monotonic()
+            if sequence is not None:
+                call.fields["request_id"] = self._ids.format(sequence)
+            try:
+                # A slow or distant cluster gets more time in each round.
+                patience = min(1 + retries.count // len(self.nodes.all), MAX_PATIENCE)
+                return await self._attempt(waiter, call, node, start + call.wait, start + budget, patience, end_turn)
+            except MufakatError as error:
+                if error.retryable and error.code != "limit":
+                    self.nodes.fail(node)
+                retries.record(error, node, monotonic() - began)
+            node = self.nodes.choose(wants_leader)
+            pause = retries.pause(node, monotonic() - start)
+            if pause is not None:
+                await waiter.wait(call.stop or self.closing, pause)
+            if pause is None or time() > forgotten_at:
+                raise retries.failure()
+
+    async def _attempt(
+        self,
+        waiter: Waiter,
+        call: Call,
+        node: Node,
+        wait_end: float,
+        end: float,
+        patience: int,
+        end_turn: Callable[[], None],
+    ) -> Fields:
+        """Waits for longer than one request can, if need be.
+
+        The requests of one owner share a place in the queue, so each next one joins before the previous one has ended.
+        """
+        route, nodes = call.route, self.nodes
+        end = min(end, max(wait_end, monotonic()) + call.attempt_timeout * patience)
+        sent: list[Connection] = []
+        has_handed_over = False
+        try:
+            while True:
+                if self.pid != os.getpid() or (call.stop and call.stop.is_set):
+                    raise closed_error()
+                rest = max(0, wait_end - monotonic())
+                if call.wait > 0:
+                    call.fields[route.wait] = math.ceil(min(rest, MAX_WAIT) * 1000) / 1000
+                request = format_request(route, call.fields)
+                open_timeout = max(0.001, min(OPEN_TIMEOUT * patience, end - monotonic()))
+                sent.append(connection := await nodes.take(waiter, node, open_timeout))
+                if call.on_send is not None:
+                    call.on_send()
+                connection.begin(*request)
+                until = monotonic() + HAND_OVER if rest > MAX_WAIT else end
+                reply = await self._receive(waiter, call, node, connection, until, patience, end_turn)
+                if reply is not None:
+                    nodes.give_back(node, sent.pop())
+                    return read_reply(node.url, reply)
+                if rest <= MAX_WAIT:
+                    raise connection_error(node.url, "no reply in time", "unknown")
+                has_handed_over = True
+                if len(sent) > 1:
+                    nodes.discard(sent.pop(0))
+        except BaseException as error:
+            if isinstance(error, MufakatError) and has_handed_over and error.code != "lock_held":
+                # The previous request of the wait may still be granted.
+                error.outcome = "unknown"
+            if call.undo is not None and sent and not isinstance(error, Exception):
+                self.clean_up(functools.partial(self._undo, call.undo, node, sent.pop()))
+            raise
+        finally:
+            # Closing the socket withdraws a request that the node has not begun (rule Q5).
+            for connection in sent:
+                nodes.discard(connection)
+
+    async def _undo(
+        self, undo: Callable[[Fields, Waiter], Awaitable[object]], node: Node, connection: Connection, waiter: Waiter
+    ) -> None:
+        try:
+            reply = await connection.advance(waiter, monotonic() + OPEN_TIMEOUT)
+        except (OSError, h11.ProtocolError):
+            return
+        finally:
+            self.nodes.discard(connection)
+        if reply is not None:
+            await undo(read_reply(node.url, reply), waiter)
+
+    async def _receive(
+        self,
+        waiter: Waiter,
+        call: Call,
+        node: Node,
+        connection: Connection,
+        until: float,
+        patience: int,
+        end_turn: Callable[[], None],
+    ) -> Reply | None:
+        most = UNSAFE_SILENT_TICKS if call.route.repetition == "unsafe" else SILENT_TICKS * patience
+        silent, replies = 0, node.replies
+        try:
+            while (reply := await connection.advance(waiter, min(until, monotonic() + TICK))) is None:
+                if monotonic() >= until:
+                    break
+                if self.pid != os.getpid() or (call.stop and call.stop.is_set):
+                    raise closed_error("unknown")
+                if call.wait > 0:
+                    end_turn()
+                silent, replies = (silent + 1 if node.replies == replies else 0), node.replies
+                if silent >= most:
+                    raise TimeoutError(f"it was silent for {most * TICK:g} s")
+                if silent >= PROBE_TICKS:
+                    self.nodes.probe(node)
+        except (OSError, h11.RemoteProtocolError) as error:
+            raise connection_error(node.url, getattr(error, "strerror", None) or error, "unknown") from error
+        return reply
+
+
+class _RequestIds:
+    """Numbers the changes to queues, so that the cluster executes each once (rule Q1)."""
+
+    def __init__(self) -> None:
+        self._client = random_id()
+        self._last = 0
+        self._unfinished: set[int] = set()
+        self._mutex = threading.RLock()
+
+    def take(self) -> int:
+        with self._mutex:
+            self._last = sequence = self._last + 1
+            self._unfinished.add(sequence)
+            return sequence
+
+    def format(self, sequence: int) -> str:
+        """The cluster forgets the results below the lowest unfinished sequence, and refuses late copies of those."""
+        with self._mutex:
+            return f"{self._client}:{sequence}:{min(self._unfinished)}"
+
+    def finish(self, sequence: int) -> None:
+        with self._mutex:
+            self._unfinished.discard(sequence)

@@ -1,0 +1,101 @@
+"""A message that a worker holds, from its arrival until the cluster confirms its ack or nack."""
+
+from __future__ import annotations
+
+from datetime import datetime, timedelta, timezone
+from typing import Any
+
+from . import _limits as limits
+from ._errors import MufakatError, log
+from ._leases import Keeper, Lease, now
+from ._routes import EXTEND, Fields
+from ._values import Duration
+from ._waiting import Waiter
+
+GONE = ("stale_attempt", "unknown_receipt")
+
+
+class DeadLetterError(Exception):
+    """A handler raises it to make its message a dead letter at once."""
+
+
+class RetryLaterError(Exception):
+    """A handler raises it to replace the queue's back-off with `delay`, up to 30 days. It counts as a failure."""
+
+    def __init__(self, message: str, delay: Duration | None = None) -> None:
+        super().__init__(message)
+        self.delay = delay
+
+
+class Delivery(Lease):
+    code = "delivery_lost"
+    # Lease time stops in an outage, so the cluster may not have delivered the message again.
+    is_renewed_after_loss = True
+
+    def __init__(self, keeper: Keeper, queue: str, message: Fields, since: tuple[float, float]) -> None:
+        super().__init__(keeper, f"Message {message['id']} of queue {queue!r}", message["visibility_ms"] / 1000)
+        self.lane = f"queue {queue}"
+        self.message = message
+        self.token: str = message["ack_token"]
+        self.since = since
+        self.on_lost = lambda error: log.warning("%s It may be delivered again.", error.message)
+
+    async def renew(self, waiter: Waiter) -> None:
+        # A retry may get the first attempt's result (rule Q1), so the extension counts from before the first.
+        since = now()
+        try:
+            await self.caller.call(waiter, self.request(EXTEND, {"ack_token": self.token, "visibility": self.ttl}))
+            self.since = since
+        except MufakatError as error:
+            if error.code not in GONE:
+                raise
+            self.keeper.remove(self)
+            self.lose("has timed out")
+
+
+class Job:
+    """One delivery of a message, as its handler sees it."""
+
+    def __init__(self, delivery: Delivery) -> None:
+        message = delivery.message
+        self._delivery = delivery
+        self.id: str = message["id"]
+        self.data: Any = message["data"]
+        self.attempt: int = message["attempt"]
+        """The number of this delivery, from 1. It includes deliveries that were returned without a failure."""
+        self.failures: int = message.get("failures", 0)
+        self.is_last_attempt: bool = message.get("last_attempt", False)
+        """If this delivery fails, the message becomes a dead letter."""
+        self.group: str | None = message.get("group")
+        self.priority: int = message["priority"]
+        self.published_at = datetime.fromtimestamp(message["published_at_ms"] / 1000, timezone.utc)
+
+    @property
+    def held(self) -> bool:
+        """False once the message may have gone to another worker."""
+        return self._delivery.check()
+
+    def assert_held(self) -> None:
+        """Raises `delivery_lost` unless the message is held."""
+        self._delivery.assert_held()
+
+    def __repr__(self) -> str:
+        return f"<Job {self.id}, attempt {self.attempt}>"
+
+
+def describe_failure(error: BaseException) -> Fields:
+    """Returns the fields of the nack. They must be valid for any error, because a refusal would leave the message."""
+    try:
+        text = f"{type(error).__name__}: {error}"
+    except Exception:
+        text = type(error).__name__
+    fields: Fields = {"reason": text.encode(errors="replace")[: limits.MAX_REASON_BYTES].decode(errors="ignore")}
+    if isinstance(error, DeadLetterError):
+        fields["dead_letter"] = True
+    elif isinstance(error, RetryLaterError):
+        delay = error.delay.total_seconds() if isinstance(error.delay, timedelta) else error.delay
+        # `Retry-After` arrives as text. NaN and other values leave the queue's back-off.
+        delay = int(delay) if isinstance(delay, str) and delay.isdecimal() else delay
+        if isinstance(delay, int | float) and delay == delay:
+            fields["delay"] = min(max(0, delay), limits.MAX_DELAY_MS / 1000)
+    return fields

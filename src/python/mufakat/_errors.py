@@ -1,0 +1,80 @@
+"""The errors of the client. Their codes and outcomes are those of the JavaScript client."""
+
+from __future__ import annotations
+
+import logging
+from typing import Any, Literal
+
+Outcome = Literal["definite", "unknown"]
+
+log = logging.getLogger("mufakat")
+
+
+class MufakatError(Exception):
+    """Every failure that the client reports. Match on `code`, because the wording can change."""
+
+    def __init__(
+        self,
+        code: str,
+        message: str,
+        *,
+        outcome: Outcome = "definite",
+        retryable: bool = False,
+        status: int | None = None,
+        details: dict[str, Any] | None = None,
+        url: str | None = None,
+        trace_id: str | None = None,
+    ) -> None:
+        # Pickle and Celery rebuild an exception from its `args`.
+        super().__init__(code, message)
+        self.code = code
+        self.message = message
+        self.outcome = outcome
+        """`definite`: the call had no effect and never will. `unknown`: it may have taken effect, or still may."""
+        self.retryable = retryable
+        """The cause is temporary. The client has already retried as far as that was safe."""
+        self.status = status
+        self.details = details or {}
+        self.url = url
+        self.trace_id = trace_id
+
+    def __str__(self) -> str:
+        return f"{self.code}: {self.message}"
+
+
+class LockHeldError(MufakatError):
+    """The code `lock_held`: the wait has ended, and the lock is still taken."""
+
+
+class LockLostError(MufakatError):
+    """The code `lock_lost`: the lease has ended, or may have."""
+
+
+class StaleTokenError(MufakatError):
+    """The code `stale_token`: the resource has seen a larger fencing token."""
+
+
+_CLASSES = {"lock_held": LockHeldError, "lock_lost": LockLostError, "stale_token": StaleTokenError}
+
+
+def new_error(code: str, message: str, **facts: Any) -> MufakatError:
+    return _CLASSES.get(code, MufakatError)(code, message, **facts)
+
+
+def copy_error(error: MufakatError, **changes: Any) -> MufakatError:
+    """Raising an exception changes its traceback, so an error that several callers share is copied for each."""
+    copy = new_error(**{**vars(error), **changes})
+    copy.__cause__ = error.__cause__
+    return copy
+
+
+def bad_request(message: str) -> MufakatError:
+    return MufakatError("bad_request", message)
+
+
+def closed_error(outcome: Outcome = "definite") -> MufakatError:
+    return MufakatError("closed", "The client has been closed.", outcome=outcome)
+
+
+def connection_error(url: str, why: object, outcome: Outcome) -> MufakatError:
+    return MufakatError("no_connection", f"{url} does not answer: {why}.", url=url, outcome=outcome, retryable=True)

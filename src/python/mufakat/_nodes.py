@@ -1,0 +1,222 @@
+"""Finds the nodes, keeps connections to them, and chooses the node for each attempt."""
+
+from __future__ import annotations
+
+import contextlib
+import re
+import ssl
+import threading
+from collections import deque
+from time import monotonic
+
+import h11
+
+from ._connection import Connection
+from ._errors import MufakatError, connection_error, copy_error, log
+from ._routes import STATUS, Fields, foreign_reply, format_request, read_reply
+from ._settings import Settings, parse_url
+from ._threads import Threads
+from ._waiting import BLOCKING, MAX_TURNS, Waiter
+
+AVOID = 5.0
+"""The seconds for which a node is not tried as the leader after it has failed."""
+PROBE_TIMEOUT = 2.0
+_READ_VIEW = format_request(STATUS, {"consistency": "local", "detail": "all"})
+
+
+class Node:
+    def __init__(self, url: str, node_id: str | None = None) -> None:
+        self.url = url
+        self.id = node_id
+        self.cluster_id: str | None = None
+        self.works = False
+        """It has shown that it belongs to the cluster, and has not failed since."""
+        self.replies = 0
+        self.failed_at = -AVOID
+        self.is_probed = False
+        self.idle: deque[Connection] = deque()
+
+
+class Nodes:
+    """A connection gets no request until its node has shown that it belongs to the cluster."""
+
+    def __init__(self, settings: Settings) -> None:
+        self.all = [Node(url) for url in settings.urls]
+        """The node that failed last is at the end. The list is replaced and never changed, so reads need no mutex."""
+        self.leader: str | None = None
+        self.generation = 0
+        """Rises when the cluster is replaced, which voids every lease."""
+        self._settings = settings
+        self._tls: ssl.SSLContext | None = None
+        self._cluster_id: str | None = None
+        self._incarnations: dict[str, str] = {}
+        self._open: set[Connection] = set()
+        self._is_closed = False
+        self._probes = Threads(8)
+        self._mutex = threading.RLock()
+
+    def choose(self, wants_leader: bool) -> Node:
+        """A request never waits for an untried leader, because its advertised address may be unreachable from here."""
+        nodes = self.all
+        leader = next((node for node in nodes if node.id == self.leader), None) if wants_leader else None
+        if self.leader is None or leader is None or leader is nodes[0] or monotonic() < leader.failed_at + AVOID:
+            return nodes[0]
+        if not leader.works:
+            self.probe(leader)
+        return leader if leader.works else nodes[0]
+
+    def fail(self, node: Node) -> None:
+        with self._mutex:
+            node.works = False
+            node.failed_at = monotonic()
+            self.all = sorted(self.all, key=lambda other: other is node)
+        self._close_idle(node)
+
+    async def take(self, waiter: Waiter, node: Node, seconds: float, must_verify: bool = False) -> Connection:
+        """Returns a connection for `give_back` or `discard`. An error is definite, because no request was sent."""
+        idle = self._take_idle(node)
+        if idle is not None and not must_verify:
+            return idle
+        # It is made on first use, because a context from before gevent's patching does not work after it.
+        self._tls = self._tls or self._settings.new_tls_context()
+        connection = idle or Connection(node.url, self._settings.token)
+        self._open.add(connection)
+        try:
+            if idle is None:
+                await connection.open(waiter, self._tls, seconds)
+            await self._verify(waiter, node, connection, seconds)
+        except BaseException as error:
+            self.discard(connection)
+            if isinstance(error, MufakatError):
+                raise copy_error(error, outcome="definite") from None
+            if isinstance(error, OSError | h11.RemoteProtocolError):
+                raise connection_error(node.url, _explain(error, node.url), "definite") from error
+            raise
+        return connection
+
+    def give_back(self, node: Node, connection: Connection) -> None:
+        node.replies += 1
+        node.idle.append(connection)
+        if self._is_closed or len(node.idle) > 2 * MAX_TURNS:
+            self._close_idle(node)
+
+    def discard(self, connection: Connection) -> None:
+        self._open.discard(connection)
+        connection.close()
+
+    def probe(self, node: Node) -> None:
+        """Asks in the background whether the node answers, and for its view of the cluster."""
+        if not node.is_probed:
+            node.is_probed = True
+            self._probes.submit(lambda: self._probe(node))
+
+    def close(self) -> None:
+        """Running requests go on, and close their own connections."""
+        self._is_closed = True
+        for node in self.all:
+            self._close_idle(node)
+
+    def disown(self) -> None:
+        """Closes a child's copies of the sockets. Otherwise a node would not notice that the parent has left a wait."""
+        for connection in self._open.copy():
+            connection.close()
+
+    async def _probe(self, node: Node) -> None:
+        try:
+            self.give_back(node, await self.take(BLOCKING, node, PROBE_TIMEOUT, must_verify=True))
+        except MufakatError as error:
+            self.fail(node)
+            # A restore voids the tokens, so this refusal may be all that the client learns of it.
+            if error.code == "unauthorized" and node.cluster_id is not None:
+                self.generation += 1
+        finally:
+            node.is_probed = False
+
+    def _take_idle(self, node: Node) -> Connection | None:
+        with contextlib.suppress(IndexError):
+            while not ((connection := node.idle.pop()).generation == self.generation and connection.is_reusable()):
+                self.discard(connection)
+            return connection
+        return None
+
+    def _close_idle(self, node: Node) -> None:
+        with contextlib.suppress(IndexError):
+            while True:
+                self.discard(node.idle.pop())
+
+    async def _verify(self, waiter: Waiter, node: Node, connection: Connection, seconds: float) -> None:
+        connection.begin(*_READ_VIEW)
+        reply = await connection.advance(waiter, monotonic() + seconds)
+        if reply is None:
+            raise TimeoutError("no reply in time")
+        # A token's rate limit must not block a renewal. Only the same cluster knows the token.
+        if reply.status != 429 or node.cluster_id is None:
+            view = read_reply(node.url, reply)
+            try:
+                with self._mutex:
+                    self._admit(node, view)
+            except (LookupError, TypeError, AttributeError):
+                raise foreign_reply(node.url, reply.status) from None
+        if not connection.is_reusable():
+            # A proxy without keep-alive closes each connection after one reply.
+            connection.close()
+            await connection.open(waiter, self._tls, seconds)
+        connection.generation = self.generation
+        node.works = True
+
+    def _admit(self, node: Node, view: Fields) -> None:
+        """Refuses a node of another cluster. Otherwise two processes could hold the same lock, one in each cluster."""
+        leader = view["groups"][0]["leader"]
+        incarnations = view.get("incarnations") or {}
+        self._cluster_id = self._cluster_id or view["cluster_id"]
+        has_same_id = view["cluster_id"] == self._cluster_id
+        # A recreated cluster has the old id if it has the old names, but a replica keeps its incarnation (rule M1).
+        if not has_same_id or any(self._incarnations.get(replica, own) != own for replica, own in incarnations.items()):
+            # Follow a restored cluster only at a given address of the old one. Follow a recreated one only if it has a
+            # leader, because otherwise this may be a single node that has lost its disk.
+            is_old_address = node.url in self._settings.urls and node.cluster_id == self._cluster_id
+            working = [other for other in self.all if other.works and other is not node]
+            if working or not (leader if has_same_id else is_old_address):
+                for other in working:
+                    self.probe(other)
+                message = f"{node.url} belongs to another cluster."
+                raise MufakatError("wrong_cluster", message, url=node.url, retryable=True)
+            log.warning("The cluster was restored or recreated. All locks, claims and deliveries are lost.")
+            self._cluster_id = view["cluster_id"]
+            self._incarnations = {}
+            self.generation += 1
+        if leader:
+            self.leader = leader
+            self._incarnations.update(incarnations)
+        node.id = view["node_id"]
+        node.cluster_id = self._cluster_id
+        node.works = True
+        if self._settings.discover:
+            self._discover(view)
+
+    def _discover(self, view: Fields) -> None:
+        # One https address is enough. Otherwise a plain node's view could send the token unencrypted to any address.
+        is_secure = self._settings.is_secure
+        # While a cluster moves to TLS, it serves that on a second port.
+        offset = view.get("tls_port_offset", 0) if is_secure else 0
+        members = {}
+        for member in view["members"]:
+            if member["address"]:
+                address = re.sub(r"\d+$", lambda port: str(int(port[0]) + offset), member["address"])
+                members[parse_url(address, is_secure)] = member["node_id"]
+        nodes = [node for node in self.all if node.works or node.url in members or node.url in self._settings.urls]
+        for node in nodes:
+            node.id = node.id or members.get(node.url)
+        urls = {node.url for node in nodes}
+        ids = {node.id for node in nodes if node.works}
+        self.all = nodes + [Node(url, own) for url, own in members.items() if url not in urls and own not in ids]
+
+
+def _explain(error: Exception, url: str) -> str:
+    if isinstance(error, ssl.SSLCertVerificationError):
+        return f"its certificate is not trusted ({error.verify_message}); pass the cluster's ca.pem as `ca`"
+    if isinstance(error, ssl.SSLError):
+        return f"TLS has failed ({error.reason}); if the node has no TLS, use http://"
+    why = str(getattr(error, "strerror", None) or error).lower()
+    is_cut_off = url.startswith("http:") and why.startswith(("the connection closed", "connection reset"))
+    return f"{why}; if the node requires TLS, use https://" if is_cut_off else why

@@ -1,0 +1,61 @@
+"""Publishing to a queue."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Any
+
+from . import _limits as limits
+from ._caller import Call
+from ._client import Client
+from ._delivery import Job
+from ._errors import bad_request
+from ._routes import PUBLISH
+from ._values import Duration, Name, integer, seconds, text, to_json
+from ._worker import Worker
+
+
+@dataclass(frozen=True)
+class Published:
+    id: str
+    duplicate: bool
+    """The queue already knew the `dedupe_id`, and `id` is the original message's."""
+
+
+class Queue:
+    def __init__(self, client: Client, name: str) -> None:
+        self._client = client
+        self._name = text("The queue's name", name)
+        if self._name in ("ack", "nack", "extend"):
+            raise bad_request("A queue cannot be named ack, nack or extend.")
+
+    async def publish(
+        self,
+        data: Any,
+        *,
+        delay: Duration | None = None,
+        priority: int | None = None,
+        group: Name | None = None,
+        dedupe_id: Name | None = None,
+        expires: Duration | None = None,
+    ) -> Published:
+        """Stores a JSON value once, however often the client has to retry."""
+        fields = {
+            "queue": self._name,
+            "data": to_json(data),
+            "delay": None if delay is None else seconds("delay", delay, 0, limits.MAX_DELAY_MS),
+            "priority": None if priority is None else integer("priority", priority, 0, 9),
+            "group": None if group is None else text("group", group),
+            "dedupe_id": None if dedupe_id is None else text("dedupe_id", dedupe_id),
+            "expires": None if expires is None else seconds("expires", expires, 0, limits.MAX_EXPIRES_MS),
+            "echo": False,
+        }
+        reply = await self._client.call(Call(PUBLISH, fields))
+        return Published(reply["id"], reply["duplicate"])
+
+    def worker(
+        self, handler: Callable[[Job], object], *, concurrency: int = 1, visibility: Duration | None = None
+    ) -> Worker:
+        """Returns a worker, which `run` starts. `visibility` is how long a dead worker keeps its messages."""
+        return Worker(self._client, self._name, handler, concurrency, visibility)

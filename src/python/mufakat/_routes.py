@@ -1,0 +1,131 @@
+"""Turns operations into HTTP requests, and replies into results or errors."""
+
+from __future__ import annotations
+
+import json
+import re
+from typing import Any, Literal, NamedTuple
+from urllib.parse import quote
+
+from . import _limits as limits
+from ._connection import Reply
+from ._errors import MufakatError, bad_request, new_error
+from ._values import to_json
+
+Fields = dict[str, Any]
+
+Repetition = Literal["read", "deduplicated", "harmless", "unsafe"]
+"""What a second attempt does if the first one took effect. A `deduplicated` request gets a request id."""
+
+
+class Route(NamedTuple):
+    name: str
+    method: str
+    path: str
+    repetition: Repetition
+    subject: str = ""
+    """The field that replaces the braces in the path."""
+    wait: str = ""
+    """The field that says how long the node may wait."""
+    body: str = ""
+    """The field whose bytes are the whole body."""
+
+
+STATUS = Route("cluster.status", "GET", "/cluster", "read")
+ACQUIRE_LOCK = Route("locks.acquire", "POST", "/lock/{}", "harmless", "lock_name", "timeout")
+RELEASE_LOCK = Route("locks.release", "DELETE", "/lock/{}", "harmless", "lock_name")
+INSPECT_LOCK = Route("locks.inspect", "GET", "/lock/{}", "read", "lock_name", "wait")
+ACQUIRE_PERMITS = Route("semaphores.acquire", "POST", "/semaphore/{}", "harmless", "semaphore", "timeout")
+RELEASE_PERMITS = Route("semaphores.release", "DELETE", "/semaphore/{}", "harmless", "semaphore")
+CHECK_FENCE = Route("fences.check", "POST", "/fence/{}", "harmless", "resource")
+PUBLISH = Route("queues.publish", "POST", "/queue/{}", "deduplicated", "queue", body="data")
+SUBSCRIBE = Route("queues.subscribe", "POST", "/queue/{}/subscribe", "unsafe", "queue", "wait")
+RESUME = SUBSCRIBE._replace(repetition="harmless")
+ACK = Route("queues.ack", "POST", "/queue/ack", "deduplicated")
+NACK = Route("queues.nack", "POST", "/queue/nack", "deduplicated")
+EXTEND = Route("queues.extend", "POST", "/queue/extend", "deduplicated")
+READ = Route("cache.read", "GET", "/cache/{}", "read", "key")
+WRITE = Route("cache.write", "POST", "/cache/{}", "unsafe", "key")
+DELETE = Route("cache.delete", "DELETE", "/cache/{}", "unsafe", "key")
+# The steps of a namespace may be repeated: see docs/reference/own-client.md.
+WRITE_STEP = WRITE._replace(repetition="harmless")
+DELETE_STEP = DELETE._replace(repetition="harmless")
+BATCH = Route("cache.batch", "POST", "/cache", "harmless")
+BEGIN_FILL = Route("cache.beginFill", "POST", "/cache-fill/{}", "harmless", "key", "wait")
+COMPLETE_FILL = Route("cache.completeFill", "PUT", "/cache-fill/{}", "harmless", "key")
+EXTEND_FILL = Route("cache.extendFill", "POST", "/cache-fill/{}/extend", "harmless", "key")
+CANCEL_FILL = Route("cache.cancelFill", "DELETE", "/cache-fill/{}", "harmless", "key")
+TAKE = Route("rateLimits.take", "POST", "/rate-limit/{}/take", "unsafe", "name")
+RESET = Route("rateLimits.reset", "POST", "/rate-limit/{}/reset", "unsafe", "name")
+SUBMIT = Route("ledger.submit", "POST", "/pbft/request", "harmless", body="operation")
+
+
+def format_request(route: Route, given: Fields) -> tuple[str, str, bytes | None]:
+    """Returns the method, the target and the body."""
+    fields = {name: value for name, value in given.items() if value is not None or name == "data"}
+    target = route.path.format(_to_segment(route.subject, fields.pop(route.subject))) if route.subject else route.path
+    body = fields.pop(route.body) if route.body else None
+    if body is None and route.method not in ("GET", "DELETE"):
+        body = to_json(fields)
+    elif fields:
+        target += "?" + "&".join([f"{name}={_to_parameter(value)}" for name, value in fields.items()])
+    # A node may close the connection instead of reading such a body, which would leave the outcome unknown.
+    if body is not None and len(body) > limits.MAX_BODY_BYTES:
+        message = f"The body is too large: the limit is {limits.MAX_BODY_BYTES} bytes."
+        raise MufakatError("too_large", message, details={"max_bytes": limits.MAX_BODY_BYTES})
+    return route.method, target, body
+
+
+def read_reply(url: str, reply: Reply) -> Fields:
+    """Raises the node's refusal. Only 500 and 504 leave its outcome unknown (rule Q2)."""
+    status, headers, body = reply
+    if b"mufakat-served-by" in headers:
+        raise MufakatError("bad_reply", "The cached value is not JSON.", url=url)
+    try:
+        output = json.loads(body)
+    except (ValueError, RecursionError) as cause:
+        if status == 200 and body.startswith(b"{"):
+            message = f"Python cannot parse the reply of {url}: {cause}."
+            # A message's ack token comes before its data, so a worker can still report the failure.
+            token = re.search(rb'"ack_token":"([^"]+)"', body)
+            details = {"ack_token": token[1].decode()} if token else None
+            raise MufakatError("bad_reply", message, url=url, outcome="unknown", details=details) from cause
+        output = None
+    if status == 200 and isinstance(output, dict):
+        return output
+    error = output.get("error") if isinstance(output, dict) else None
+    if not isinstance(error, dict) or not isinstance(code := error.get("code"), str):
+        raise foreign_reply(url, status)
+    raise new_error(
+        code,
+        str(error.get("message")),
+        outcome="unknown" if status in (500, 504) else "definite",
+        retryable=status >= 500 or b"retry-after" in headers or code in ("cancelled", "unreachable"),
+        status=status,
+        details=error.get("details"),
+        url=url,
+        trace_id=error.get("trace_id"),
+    )
+
+
+def foreign_reply(url: str, status: int) -> MufakatError:
+    """A proxy may send its own error page after it has forwarded the request."""
+    message = f"{url} answered {status}, but is not a compatible mufakat node."
+    return MufakatError("bad_reply", message, url=url, outcome="unknown", retryable=status >= 500)
+
+
+def check_name(field: str, name: str) -> str:
+    """Refuses `.` and `..`. Servers drop them from a path even if they are escaped, and would choose another route."""
+    if name in ("", ".", "..") or len(name.encode()) > limits.MAX_NAME_BYTES:
+        raise bad_request(f'{field} must be text of 1 to {limits.MAX_NAME_BYTES} bytes, and not "." or "..".')
+    return name
+
+
+def _to_segment(field: str, name: str) -> str:
+    return quote(check_name(field, name), safe="")
+
+
+def _to_parameter(value: object) -> str:
+    # Nodes refuse the exponent that JSON would give a very short time.
+    value = round(value, 3) if isinstance(value, float) else value
+    return quote(value if isinstance(value, str) else to_json(value), safe="")

@@ -1,0 +1,69 @@
+"""Checks the application's arguments, so that a message has its names and units instead of the API's."""
+
+from __future__ import annotations
+
+import json
+import math
+import reprlib
+import secrets
+from datetime import timedelta
+from typing import Any
+from uuid import UUID
+
+from ._errors import bad_request
+
+Duration = float | timedelta
+"""Seconds, or a timedelta."""
+
+Name = str | int | UUID
+"""A name, key or tag. Another type counts as its text."""
+
+_encoder = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":"))
+
+
+def seconds(name: str, value: object, min_ms: float, max_ms: float) -> float:
+    number = value.total_seconds() if isinstance(value, timedelta) else value
+    if isinstance(number, int | float) and not isinstance(number, bool) and min_ms / 1000 <= number <= max_ms / 1000:
+        return number
+    span = f"{min_ms / 1000:g} or more" if max_ms == math.inf else f"{min_ms / 1000:g} to {max_ms // 1000:.0f}"
+    raise bad_request(f"{name} must be {span} seconds, as a number or a timedelta, not {reprlib.repr(number)}.")
+
+
+def wait_seconds(name: str, value: object) -> float:
+    """None waits indefinitely."""
+    return math.inf if value is None else seconds(name, value, 0, math.inf)
+
+
+def integer(name: str, value: object, least: int, most: int) -> int:
+    if isinstance(value, int) and not isinstance(value, bool) and least <= value <= most:
+        return value
+    raise bad_request(f"{name} must be an integer from {least} to {most}, not {reprlib.repr(value)}.")
+
+
+def text(name: str, value: object) -> str:
+    """Accepts the ids that databases return. Any other object's text could differ between processes."""
+    if isinstance(value, str):
+        try:
+            # This also gives the value of an enum's member, where `str` would give its name.
+            return value.encode().decode()
+        except UnicodeError:
+            raise bad_request(f"{name} contains half of a Unicode surrogate pair.") from None
+    if isinstance(value, int | UUID) and not isinstance(value, bool):
+        return str(value)
+    raise bad_request(f"{name} must be text, not {type(value).__name__}.")
+
+
+def to_json(value: Any) -> bytes:
+    try:
+        return _encoder.encode(value).encode()
+    except (TypeError, ValueError, RecursionError) as error:
+        raise bad_request(f"The value cannot be written as JSON: {error}.") from error
+
+
+def random_id() -> int:
+    """Avoids the module `random`, which applications seed. All their replicas would then draw the same ids."""
+    return 1 + secrets.randbelow(2**53 - 1)
+
+
+def jitter() -> float:
+    return 0.5 + random_id() / 2**54

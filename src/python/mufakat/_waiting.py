@@ -1,0 +1,269 @@
+"""The two ways to wait.
+
+The client is written once, as coroutines that wait only through a `Waiter`. With asyncio they suspend their task.
+With `BLOCKING` they block their thread and never suspend, so `run` can finish a coroutine without an event loop.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import collections
+import contextlib
+import contextvars
+import inspect
+import select
+import socket
+import threading
+from collections.abc import Awaitable, Callable, Coroutine, Iterator
+from typing import Any, TypeVar
+
+from ._errors import bad_request, log
+
+T = TypeVar("T")
+
+MAX_TURNS = 64
+"""The requests of one kind and one event loop that are under way at once. Each needs a socket."""
+
+
+class Signal:
+    """A flag that threads and tasks can wait for. Setting it takes no mutex, so a signal handler may do that."""
+
+    __slots__ = ("_listeners", "is_set")
+
+    def __init__(self) -> None:
+        self.is_set = False
+        self._listeners: set[Callable[[], object]] = set()
+
+    def set(self) -> None:
+        self.is_set = True
+        while self._listeners:
+            with contextlib.suppress(KeyError):
+                self._listeners.pop()()
+
+    @contextlib.contextmanager
+    def calling(self, listener: Callable[[], object]) -> Iterator[None]:
+        """Calls the listener once if the flag is set before the block ends."""
+        try:
+            self._listeners.add(listener)
+            if self.is_set:
+                self.set()
+            yield
+        finally:
+            self._listeners.discard(listener)
+
+
+class Waiter:
+    """Waits by blocking the thread."""
+
+    async def ready(self, sock: socket.socket, is_writing: bool, seconds: float) -> bool:
+        """Returns True when the socket is ready, and False when the time has passed."""
+        return _poll(sock, is_writing, seconds)
+
+    async def wait(self, signal: Signal, seconds: float) -> bool:
+        gate = threading.Lock()
+        gate.acquire()
+        with signal.calling(gate.release):
+            gate.acquire(timeout=max(0, min(seconds, threading.TIMEOUT_MAX)))
+        return signal.is_set
+
+    async def resolve(self, host: str, port: int) -> list[Any]:
+        return socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)
+
+    async def take_turn(self, kind: object, seconds: float) -> Callable[[], None] | None:
+        """Returns the function that ends the turn, or None if the time has passed. Threads need no turns."""
+        return lambda: None
+
+    def check_function(self, name: str, function: object) -> None:
+        if not callable(function):
+            raise bad_request(f"{name} must be a function, not {type(function).__name__}.")
+        if self is BLOCKING and inspect.iscoroutinefunction(function):
+            raise bad_request(f"{name} is an `async def`, which needs the client of mufakat.aio.")
+
+    async def invoke(self, function: Callable[..., Any], *arguments: object) -> Any:
+        """Calls a function of the application."""
+        result = function(*arguments)
+        if inspect.iscoroutine(result):
+            result.close()
+        if inspect.isawaitable(result) or inspect.isgenerator(result) or inspect.isasyncgen(result):
+            raise bad_request("The function has not run: it must not be a generator, and async needs mufakat.aio.")
+        return result
+
+    async def isolate(self, work: Coroutine[Any, Any, object]) -> None:
+        """Runs the work so that it cannot cancel its caller later."""
+        await work
+
+    def start(self, work: Coroutine[Any, Any, None]) -> Callable[[], object]:
+        """Runs the work beside the caller, and returns a function that cancels it if that is possible."""
+        threading.Thread(target=contextvars.copy_context().run, args=(run, work), name="mufakat", daemon=True).start()
+        return lambda: None
+
+    def bind(self, callback: Callable[[T], object]) -> Callable[[T], object]:
+        """Returns a function with which any thread starts the application's callback, without waiting for it."""
+        context = contextvars.copy_context()
+        return lambda value: spawn(lambda: context.run(run, self._call_back(callback, value)))
+
+    async def _call_back(self, callback: Callable[[T], object], value: T) -> None:
+        try:
+            await self.invoke(callback, value)
+        except Exception:
+            log.exception("A callback has failed.")
+
+
+class AsyncioWaiter(Waiter):
+    """Keeps nothing of an event loop that a later one needs, so a client outlives `asyncio.run`."""
+
+    def __init__(self) -> None:
+        self._local = threading.local()
+        # An event loop holds its tasks only weakly.
+        self._tasks: set[asyncio.Task[None]] = set()
+
+    async def ready(self, sock: socket.socket, is_writing: bool, seconds: float) -> bool:
+        loop = asyncio.get_running_loop()
+        woken = loop.create_future()
+        descriptor = sock.fileno()
+        try:
+            (loop.add_writer if is_writing else loop.add_reader)(descriptor, _wake, woken, True)
+        except NotImplementedError:
+            # The default event loop of Windows cannot watch a socket.
+            return await loop.run_in_executor(None, _poll, sock, is_writing, seconds)
+        try:
+            return await _until(woken, seconds)
+        finally:
+            (loop.remove_writer if is_writing else loop.remove_reader)(descriptor)
+
+    async def wait(self, signal: Signal, seconds: float) -> bool:
+        loop = asyncio.get_running_loop()
+        woken = loop.create_future()
+        with signal.calling(lambda: _call_in(loop, _wake, woken)):
+            await _until(woken, seconds)
+        return signal.is_set
+
+    async def resolve(self, host: str, port: int) -> list[Any]:
+        try:
+            return socket.getaddrinfo(host, port, type=socket.SOCK_STREAM, flags=socket.AI_NUMERICHOST)
+        except socket.gaierror:
+            return await asyncio.get_running_loop().getaddrinfo(host, port, type=socket.SOCK_STREAM)
+
+    async def take_turn(self, kind: object, seconds: float) -> Callable[[], None] | None:
+        loop = asyncio.get_running_loop()
+        if getattr(self._local, "loop", None) is not loop:
+            self._local.loop = loop
+            self._local.turns = collections.defaultdict(_Turns)
+        turns: _Turns = self._local.turns[kind]
+        return await turns.take(loop, seconds)
+
+    async def invoke(self, function: Callable[..., Any], *arguments: object) -> Any:
+        result = function(*arguments)
+        if inspect.isawaitable(result):
+            result = await result
+        # An `async def` may return a coroutine without awaiting it. Its work must still be done.
+        while inspect.iscoroutine(result):
+            result = await result
+        return result if inspect.isawaitable(result) else await super().invoke(lambda: result)
+
+    async def isolate(self, work: Coroutine[Any, Any, object]) -> None:
+        async def catch_exit() -> SystemExit | None:
+            # A task that raises it ends the event loop, before its caller can react.
+            try:
+                await work
+            except SystemExit as error:
+                return error
+            return None
+
+        task = asyncio.ensure_future(catch_exit())
+        # A task that is cancelled before its start has not begun the work.
+        task.add_done_callback(lambda _: work.close())
+        if (error := await task) is not None:
+            raise error
+
+    def start(self, work: Coroutine[Any, Any, None]) -> Callable[[], object]:
+        task = asyncio.ensure_future(work)
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
+        return task.cancel
+
+    def bind(self, callback: Callable[[T], object]) -> Callable[[T], object]:
+        loop = asyncio.get_running_loop()
+        context = contextvars.copy_context()
+        return lambda value: _call_in(loop, context.run, lambda: self.start(self._call_back(callback, value)))
+
+
+class _Turns:
+    """A semaphore with a time limit. Before Python 3.12, `asyncio.wait_for` can lose a permit or a cancellation."""
+
+    def __init__(self) -> None:
+        self._holders: set[asyncio.Future[bool]] = set()
+        self._queue: collections.OrderedDict[asyncio.Future[bool], None] = collections.OrderedDict()
+
+    async def take(self, loop: asyncio.AbstractEventLoop, seconds: float) -> Callable[[], None] | None:
+        turn = loop.create_future()
+
+        def end() -> None:
+            self._holders.discard(turn)
+            self._queue.pop(turn, None)
+            while self._queue and len(self._holders) < MAX_TURNS:
+                following, _ = self._queue.popitem(last=False)
+                self._holders.add(following)
+                _wake(following)
+
+        if len(self._holders) < MAX_TURNS:
+            self._holders.add(turn)
+            return end
+        self._queue[turn] = None
+        has_turn = False
+        try:
+            await _until(turn, seconds)
+            has_turn = turn in self._holders
+        finally:
+            if not has_turn:
+                end()
+        return end if has_turn else None
+
+
+BLOCKING = Waiter()
+
+
+def run(work: Awaitable[T]) -> T:
+    """Finishes work that waits only through `BLOCKING`."""
+    try:
+        next(work.__await__())
+    except StopIteration as finished:
+        result: T = finished.value
+        return result
+    raise RuntimeError("The blocking client has waited for an event loop.")
+
+
+def spawn(work: Callable[[], object]) -> bool:
+    """Starts a thread that does not keep the interpreter alive. Python 3.12 starts none once it shuts down."""
+    try:
+        threading.Thread(target=work, name="mufakat", daemon=True).start()
+    except RuntimeError:
+        return False
+    return True
+
+
+def _poll(sock: socket.socket, is_writing: bool, seconds: float) -> bool:
+    if hasattr(select, "poll"):
+        poll = select.poll()
+        poll.register(sock, select.POLLOUT if is_writing else select.POLLIN)
+        return bool(poll.poll(seconds * 1000))
+    return any(select.select([sock] * (not is_writing), [sock] * is_writing, [sock], seconds))
+
+
+def _wake(woken: asyncio.Future[bool], is_ready: bool = False) -> None:
+    if not woken.done():
+        woken.set_result(is_ready)
+
+
+async def _until(woken: asyncio.Future[bool], seconds: float) -> bool:
+    timer = woken.get_loop().call_later(min(seconds, threading.TIMEOUT_MAX), _wake, woken)
+    try:
+        return await woken
+    finally:
+        timer.cancel()
+
+
+def _call_in(loop: asyncio.AbstractEventLoop, callback: Callable[..., object], *arguments: object) -> None:
+    # The loop may have been closed.
+    with contextlib.suppress(RuntimeError):
+        loop.call_soon_threadsafe(callback, *arguments)

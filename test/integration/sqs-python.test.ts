@@ -11,9 +11,8 @@ import { cli } from "../support/cli/cli-context.ts";
 import { eventually } from "../support/eventually.ts";
 import { freePorts } from "../support/free-ports.ts";
 import { has } from "../support/needs.ts";
-import { projectRoot } from "../support/source-files.ts";
 import { awsEnvironment } from "../support/sqs/aws-environment.ts";
-import { PYTHON_BIN } from "../support/sqs/python.ts";
+import { sqsClients } from "../support/python/environments.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
 
 type Environment = Record<string, string>;
@@ -46,10 +45,10 @@ function start(command: string[], env: Environment) {
   };
 }
 
-const python = (code: string, env: Environment) => start([join(PYTHON_BIN, "python"), "-c", code], env);
+const python = (code: string, env: Environment) => start([sqsClients.program("python"), "-c", code], env);
 // Whenever its prefetch is full, Celery pauses its polling for a second.
 const WORKER = "-A tasks worker --concurrency 2 --prefetch-multiplier 50".split(" ");
-const worker = (env: Environment) => start([join(PYTHON_BIN, "celery"), ...WORKER], env);
+const worker = (env: Environment) => start([sqsClients.program("celery"), ...WORKER], env);
 
 describe.if(has("python clients", "haproxy"))("a cluster of three nodes", () => {
   let nodes: ProcessCluster;
@@ -62,7 +61,10 @@ describe.if(has("python clients", "haproxy"))("a cluster of three nodes", () => 
   afterAll(() => nodes[Symbol.asyncDispose]());
 
   test("serves the guide's commands of the aws CLI", async () => {
-    const environment = { ...awsEnvironment(nodes.url("node1")), PATH: `${PYTHON_BIN}:${process.env["PATH"]}` };
+    const environment = {
+      ...awsEnvironment(nodes.url("node1")),
+      PATH: `${sqsClients.program("")}:${process.env["PATH"]}`,
+    };
     await using terminal = new Terminal(ports, folder.path, environment);
     await terminal.paste(codeBlocks(page, "sh")[0]!);
   });
@@ -142,29 +144,9 @@ except queue.meta.client.exceptions.QueueDoesNotExist as error: print(error.resp
     expect(await producer.ended()).toMatchObject({ code: 0 });
     await consumer.prints("Hello, Ani!");
     await using listing = start(
-      [join(PYTHON_BIN, "aws"), "sqs", "list-queues", "--endpoint-url", nodes.url("node1")],
+      [sqsClients.program("aws"), "sqs", "list-queues", "--endpoint-url", nodes.url("node1")],
       env,
     );
     expect((await listing.ended()).output).toContain(`${nodes.url("node1")}/000000000000/celery`);
-  });
-
-  test("lets the Python example hold a lock, which notices a forced release and a silent node", async () => {
-    const path = join(projectRoot, "docs/examples/lock.py");
-    expect(readFileSync(path, "utf8").trimEnd().split("\n").length).toBeLessThan(40);
-    const env = { ...own(), SSL_CERT_FILE: nodes.caFile };
-    const hold = (STEPS: string) => start([join(PYTHON_BIN, "python"), path, nodes.url("node1")], { ...env, STEPS });
-    await using brief = hold("2");
-    expect(await brief.ended()).toEqual({ code: 0, output: expect.stringMatching(/step 1 with fencing token \d+\n$/) });
-    expect((await nodes.client("node1").call("GET", "/locks")).body).toHaveProperty("locks", {});
-    const release = async (output: string) =>
-      success(
-        await nodes.client("node1").call("DELETE", `/lock/report?fencing_token=${/token (\d+)/.exec(output)![1]}`),
-      );
-    for (const disturb of [release, () => nodes.signal("node1", "SIGSTOP")]) {
-      await using holder = hold("600");
-      await holder.prints("step 0");
-      await disturb(holder.output());
-      expect(await holder.ended()).toEqual({ code: 1, output: expect.stringMatching(/\d\nlost the lock\n$/) });
-    }
   });
 });

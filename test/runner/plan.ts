@@ -5,7 +5,7 @@ import type { Job } from "./job.ts";
 const MINUTE_MS = 60_000;
 
 /** These jobs take longest. They start first, so that a run does not end with one of them alone. */
-const LONGEST = /^integration\/(torture|npm|compose|containers|snapshots|upgrade|runbook|released|backup|bench)/;
+const LONGEST = /^integration\/(torture|python|npm|compose|containers|snapshots|upgrade|runbook|released|backup|bench)/;
 
 /**
  * JavaScriptCore's options for processes that live for seconds. By default, they would spend a quarter of their processor

@@ -5,9 +5,9 @@ import { hasMountNamespaces } from "./cluster/read-only-machine.ts";
 import { CopyingDisk, SmallDisk } from "./cluster/small-disk.ts";
 import { hasCompose, hasDocker } from "./containers/docker.ts";
 import { postgresFolder } from "./postgres/postgres-server.ts";
+import { pythonTools, sqsClients } from "./python/environments.ts";
 import { hasHistory } from "./releases/releases.ts";
 import { projectRoot } from "./source-files.ts";
-import { pythonClientsMissing } from "./sqs/python.ts";
 
 /** Returns the reason and the remedy, or false if the machine meets the need. */
 type Check = () => string | false;
@@ -47,7 +47,8 @@ const checks = {
   postgres: () => !postgresFolder() && "PostgreSQL's initdb is missing. Install it (on Debian: postgresql).",
   prometheus: program("prometheus"),
   promtool: program("promtool", "prometheus"),
-  "python clients": pythonClientsMissing,
+  "python clients": () => sqsClients.missing(),
+  "python tools": () => pythonTools.missing(),
   "redis-server": redisServer,
   registry: () =>
     !Bun.spawnSync(["npm", "view", "hono", "name", "--fetch-retries=0", "--no-update-notifier"]).success &&

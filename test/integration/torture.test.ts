@@ -26,6 +26,7 @@ function lacking(records: readonly HistoryRecord[], wanted: Counts): string[] {
     if (record.type === "job" && record.event === "completed") return ["job"];
     if (record.type === "push" && record.event === "request") return ["push"];
     if (record.type === "tag" && record.event === "hit") return ["tagged hit"];
+    if (record.type === "library") return [`${record.client}: ${record.event}`];
     if (record.type !== "operation" || record.outcome !== "ok") return [];
     if (record.node === NEAR) return ["near hit"];
     return record.input["wait"] === undefined ? [record.operation] : [record.operation, "observation"];
@@ -86,6 +87,21 @@ test(
     const faults = ["kill", "pause", "partition"] as const;
     const wanted = { "sqs.send": 30, "sqs.delete": 50, "sqs.release": 20 };
     await survive({ minutes: 0.15, network: "proxy", faults, seed: 5, load: ["sqs"] }, wanted);
+  },
+  LIMIT_MS,
+);
+
+test.if(has("python tools"))(
+  "Python and JavaScript clients under faults share locks, claims, a queue and a namespace",
+  async () => {
+    const faults = ["kill", "pause", "partition"] as const;
+    const events = ["blocking", "asyncio"].flatMap((kind) =>
+      ["held", "claimed", "published", "handled"].map((event) => [`Python, ${kind}: ${event}`, 5] as const),
+    );
+    await survive(
+      { minutes: 0.25, network: "proxy", faults, seed: 8, load: ["locks", "tags", "python"] },
+      Object.fromEntries(events),
+    );
   },
   LIMIT_MS,
 );

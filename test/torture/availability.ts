@@ -37,6 +37,11 @@ function gapsOf(records: readonly HistoryRecord[], load: Load): Gap[] {
     const adds = records.flatMap((record) => (record.type === "job" && record.event === "added" ? [record] : []));
     return [...Map.groupBy(adds, ({ queue }) => queue).values()].flatMap(between);
   }
+  if (load === "python") {
+    const calls = records.filter((record) => record.type === "library");
+    const publishes = calls.filter(({ event }) => event === "published");
+    return [...Map.groupBy(publishes, ({ client }) => client).values()].flatMap(between);
+  }
   if (load === "tags") {
     return between(
       records.flatMap((record) => (record.type === "tag" && record.event === "invalidated" ? [record] : [])),

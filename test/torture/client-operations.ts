@@ -12,6 +12,7 @@ import { numberOf, principalOf } from "./holds.ts";
 import type { Fields, HistoryRecord } from "./history.ts";
 import { isPart, partsOf, wantedBy } from "./multi-locks.ts";
 import { type TortureRequest, requestsOf } from "./requests.ts";
+import { LIBRARY_PREFIX } from "./workload/names.ts";
 
 type TortureOperation = ClientOperation<TortureRequest>;
 
@@ -69,13 +70,15 @@ function listed(request: TortureRequest, locks: ReadonlySet<string>): TortureOpe
   const states = output["locks"] as Record<string, Fields>;
   const whole = output["next"] === undefined && Object.keys(input).length === 0;
   const names = whole ? new Set([...locks, ...Object.keys(states)]) : Object.keys(states);
-  return [...names].map((lock) => ({
-    source: request,
-    input: { type: "read", lock },
-    output: shown(states[lock] ?? { owners: [] }),
-    invokedUs,
-    returnedUs,
-  }));
+  return [...names]
+    .filter((lock) => !lock.startsWith(LIBRARY_PREFIX))
+    .map((lock) => ({
+      source: request,
+      input: { type: "read", lock },
+      output: shown(states[lock] ?? { owners: [] }),
+      invokedUs,
+      returnedUs,
+    }));
 }
 
 function inputOf(request: TortureRequest): ClientRequest | undefined {

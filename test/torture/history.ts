@@ -121,6 +121,24 @@ export interface TagRecord extends ShopEvent {
   readonly to_us: number;
 }
 
+/** What a client library has told its application. */
+export interface LibraryRecord {
+  readonly type: "library";
+  readonly n: number;
+  readonly client: string;
+  readonly event: "held" | "claimed" | "published" | "handled";
+  /** The lock, the claim, or the number of the message. */
+  readonly name: string;
+  /** For `handled`: the message's id. */
+  readonly id?: string;
+  /** For `held`: it was granted by `granted_us`, and the client still vouched for it after `held_us`. */
+  readonly token?: number;
+  readonly shared?: boolean;
+  readonly granted_us?: number;
+  readonly held_us?: number;
+  readonly to_us: number;
+}
+
 /** Every item of the pipelines that the cluster has, after a restore or at the end. No client runs meanwhile. */
 export interface CensusRecord {
   readonly type: "census";
@@ -249,6 +267,7 @@ export type HistoryRecord =
   | JobRecord
   | PushRecord
   | TagRecord
+  | LibraryRecord
   | CensusRecord
   | FaultRecord
   | ViewRecord

@@ -7,6 +7,7 @@ import { checkFences } from "./checks/fences.ts";
 import { checkItems } from "./checks/items.ts";
 import { checkJobCompletions, checkJobLoss, checkParents } from "./checks/jobs.ts";
 import { checkHoldsAreKept, checkLeases, checkReleases } from "./checks/leases.ts";
+import { checkLibraries } from "./checks/libraries.ts";
 import { checkCampaigns, checkRevisions, checkObservers } from "./checks/campaigns.ts";
 import { checkCounts, checkDeadLetters, checkLoss, checkReasons } from "./checks/messages/accounts.ts";
 import { checkBodies, checkDropped, checkDuplicates, checkRefusedPublishes } from "./checks/messages/identity.ts";
@@ -83,6 +84,7 @@ const checks: readonly Check[] = [
   checkItems,
   checkCachedValues,
   checkTags,
+  checkLibraries,
   checkLeaders,
   checkExits,
   checkRecovery,

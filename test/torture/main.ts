@@ -8,6 +8,7 @@ import type { Patch } from "../planted/patch.ts";
 import { defaultProgram, sourceProgram } from "../support/cluster/process-cluster.ts";
 import { namespacesMissing } from "../support/cluster/namespace-network.ts";
 import { SmallDisk } from "../support/cluster/small-disk.ts";
+import { pythonTools } from "../support/python/environments.ts";
 import { everyFault, faultKinds } from "./faults.ts";
 import { readHistory } from "./history.ts";
 import { sweepLeftovers } from "./run-folders.ts";
@@ -35,7 +36,7 @@ function readOptions(): Omit<TortureOptions, "signal" | "log"> | string {
         minutes: { type: "string", default: "2" },
         nodes: { type: "string", default: "3" },
         clients: { type: "string", default: "16" },
-        load: { type: "string", default: loads.join(",") },
+        load: { type: "string", default: loads.filter((kind) => kind !== "python").join(",") },
         seed: { type: "string", default: String(Math.floor(Math.random() * 1_000_000)) },
         faults: { type: "string", default: faultKinds.join(",") },
         network: { type: "string", default: "proxy" },
@@ -54,6 +55,8 @@ function readOptions(): Omit<TortureOptions, "signal" | "log"> | string {
     const asked = values.load.split(",");
     const load = loads.filter((kind) => asked.includes(kind));
     if (load.length !== asked.length) return refuseUsage(`--load: choose from ${loads.join(", ")}`);
+    const withoutPython = load.includes("python") && pythonTools.missing();
+    if (withoutPython !== false) return refuseUsage(`--load python: ${withoutPython}`);
     const conflict = conflictIn({ load, faults: known });
     if (conflict !== undefined) return refuseUsage(conflict);
     const faults = known.filter((kind) => kind !== "disk-full" || SmallDisk.available);

@@ -28,6 +28,7 @@ export function summaryOf({ records, violations, keptAt }: TortureReport): strin
         pipelines: "change of an item",
         push: "push",
         tags: "invalidation of a tag",
+        python: "publish of a client library",
       }[load];
       return `longest time without an acknowledged ${what}: ${longest}; while a majority was up and connected: ${withMajority}`;
     }),

@@ -32,6 +32,7 @@ import { verdictOn } from "./verdict.ts";
 import { JobApplications } from "./workload/jobs.ts";
 import type { WorkloadKind } from "./workload/kind.ts";
 import { type Load, lotsOf } from "./workload/kinds.ts";
+import { LibraryApplications } from "./workload/libraries.ts";
 import { setQueues } from "./workload/messages/ends.ts";
 import { residue } from "./workload/names.ts";
 import { NearReaders } from "./workload/near-readers.ts";
@@ -261,15 +262,7 @@ class Run {
     const isPushing = options.load.includes("push") && options.network === "proxy";
     await using push = isPushing ? await new PushApplication(urls, history, new Prng(options.seed)).start() : undefined;
     supervisor.begin("the phase of faults", options.minutes * 60_000 + OVERTIME_MS + STEP_MS);
-    {
-      await using _readers = options.load.includes("cache")
-        ? new NearReaders(urls, history, new Prng(options.seed))
-        : undefined;
-      await using _shops = options.load.includes("tags")
-        ? new TaggedApplications(urls, history, new Prng(options.seed))
-        : undefined;
-      await this.strike({ cluster, members, observer, pipelines });
-    }
+    await this.withApplications(urls, () => this.strike({ cluster, members, observer, pipelines }));
     const healedUs = history.nowUs();
 
     supervisor.begin("the recovery", RECOVERY_MS);
@@ -294,6 +287,23 @@ class Run {
     await counters.end();
     supervisor.begin("closing the applications", STEP_MS);
     return healedUs;
+  }
+
+  /** Runs the applications that end with the faults. */
+  private async withApplications(urls: readonly string[], strike: () => Promise<void>): Promise<void> {
+    const { history } = this;
+    const { load, seed } = this.options;
+    await using _readers = load.includes("cache") ? new NearReaders(urls, history, new Prng(seed)) : undefined;
+    await using libraries = load.includes("python")
+      ? new LibraryApplications(urls, history, new Prng(seed))
+      : undefined;
+    const pythons = libraries?.pythons ?? [];
+    this.stops.push(() => pythons.map((python) => python.kill()));
+    const guests = pythons.map(({ namespace }) => namespace);
+    await using _shops = load.includes("tags")
+      ? new TaggedApplications(urls, history, new Prng(seed), guests)
+      : undefined;
+    await strike();
   }
 
   /** Runs the fault lanes concurrently until the time is up, then heals the cluster. */

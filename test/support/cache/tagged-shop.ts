@@ -12,6 +12,10 @@ export interface ShopEvent {
   readonly versions: Versions;
 }
 
+/** The Python client has no marks. */
+export type ShopNamespace = Pick<CacheNamespace<Versions>, "get" | "getOrLoad" | "invalidate" | "clear"> &
+  Partial<Pick<CacheNamespace<Versions>, "mark" | "set">>;
+
 const ALL = "*";
 
 export class TaggedShop {
@@ -31,7 +35,7 @@ export class TaggedShop {
   }
 
   /** Makes one random call. A temporary failure leaves no event. */
-  async step(namespace: CacheNamespace<Versions>, prng: Prng): Promise<void> {
+  async step(namespace: ShopNamespace, prng: Prng): Promise<void> {
     const end = this.begin();
     try {
       const event = await (prng.chance(0.15) ? this.change(namespace, prng) : this.read(namespace, prng));
@@ -41,7 +45,7 @@ export class TaggedShop {
     }
   }
 
-  private async change(namespace: CacheNamespace<Versions>, prng: Prng): Promise<ShopEvent> {
+  private async change(namespace: ShopNamespace, prng: Prng): Promise<ShopEvent> {
     const isAll = prng.chance(0.02);
     const tags = isAll ? [ALL] : Array.from({ length: 1 + prng.int(2) }, () => prng.pick(this.tags));
     for (const tag of tags) this.database.set(tag, (this.database.get(tag) ?? 0) + 1);
@@ -51,7 +55,7 @@ export class TaggedShop {
   }
 
   /** A page has a tag that is known in advance, and another that its load learns from a cached fragment. */
-  private async read(namespace: CacheNamespace<Versions>, prng: Prng): Promise<ShopEvent | undefined> {
+  private async read(namespace: ShopNamespace, prng: Prng): Promise<ShopEvent | undefined> {
     const page = prng.int(this.size.pages);
     const key = `page${page}`;
     const known = this.tags[page % this.tags.length]!;
@@ -75,7 +79,7 @@ export class TaggedShop {
       return Object.fromEntries([known, learned, ALL].map((tag) => [tag, oldest(tag)]));
     };
     const how = prng.int(4);
-    if (how === 0) {
+    if (how === 0 && namespace.mark && namespace.set) {
       const mark = await namespace.mark({ ...options, tags: known });
       await namespace.set(key, await render(), { ...options, mark, tags: [known, learned] });
       return undefined;

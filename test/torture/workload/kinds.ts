@@ -18,7 +18,7 @@ import { sessions } from "./sessions.ts";
 import { sqsConsumers, sqsSenders } from "./sqs/scenarios.ts";
 
 /** The subsystems that clients can exercise. */
-export const loads = ["locks", "queues", "jobs", "cache", "sqs", "pipelines", "push", "tags"] as const;
+export const loads = ["locks", "queues", "jobs", "cache", "sqs", "pipelines", "push", "tags", "python"] as const;
 export type Load = (typeof loads)[number];
 
 const kinds: Readonly<Record<Load, readonly WorkloadKind[]>> = {
@@ -37,6 +37,8 @@ const kinds: Readonly<Record<Load, readonly WorkloadKind[]>> = {
   push: [],
   // See tags.ts.
   tags: [],
+  // See libraries.ts.
+  python: [],
 };
 
 /** The scenarios of these loads, each repeated by its weight. */

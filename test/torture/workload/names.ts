@@ -12,6 +12,8 @@ export const resources = ["x", "y", "z"] as const;
 export const bundled = ["u", "v", "w", "uv"] as const;
 /** Locks for leader election, which carry a value. */
 export const led = ["led-1", "led-2"] as const;
+/** Begins the locks of libraries.ts, whose requests are not recorded. It sorts last, so they fill no page of a listing. */
+export const LIBRARY_PREFIX = "~library-";
 export const semaphores: readonly Semaphore[] = [
   { semaphore: "gpu", limit: 3 },
   { semaphore: "pool", limit: 5 },

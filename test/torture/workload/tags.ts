@@ -1,6 +1,6 @@
 import { connect } from "../../../src/client/index.ts";
 import { Prng } from "../../../src/kernel/prng.ts";
-import { type ShopEvent, TaggedShop, type Versions } from "../../support/cache/tagged-shop.ts";
+import { type ShopEvent, type ShopNamespace, TaggedShop, type Versions } from "../../support/cache/tagged-shop.ts";
 import type { History, TagRecord } from "../history.ts";
 
 const PROCESSES = 4;
@@ -10,7 +10,7 @@ const SIZE = { tags: 24, pages: 200 };
 /** A client that was slow once keeps no copies for a minute, so a new one takes over after at most this many calls. */
 const MAX_CALLS = 500;
 
-/** Applications that share a cache namespace (rule C10): with a near cache, without one, and over HTTP. */
+/** Applications that share a cache namespace (rule C10): with a near cache, without one, over HTTP, and guests in Python. */
 export class TaggedApplications {
   private readonly running: Promise<void>[];
   private isStopping = false;
@@ -19,6 +19,7 @@ export class TaggedApplications {
     private readonly urls: readonly string[],
     history: History,
     prng: Prng,
+    guests: readonly ShopNamespace[],
   ) {
     const begin = () => {
       const from_us = history.nowUs();
@@ -27,6 +28,7 @@ export class TaggedApplications {
     };
     const shop = new TaggedShop(SIZE, begin, () => Bun.sleep(prng.next() * THINK_MS));
     this.running = Array.from({ length: PROCESSES }, (_, at) => this.run(shop, at, new Prng(prng.uint32())));
+    this.running.push(...guests.map((namespace) => this.shop(shop, namespace, Infinity, new Prng(prng.uint32()))));
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -43,11 +45,14 @@ export class TaggedApplications {
         transport: at === 0 ? "http" : "connection",
         nearCache: at >= 2 ? { maxBytes: 1_000_000 } : undefined,
       });
-      const namespace = cluster.cacheNamespace<Versions>("shop");
-      for (let left = prng.int(MAX_CALLS); left > 0 && !this.isStopping; left--) {
-        await shop.step(namespace, prng);
-        await Bun.sleep(prng.next() * THINK_MS);
-      }
+      await this.shop(shop, cluster.cacheNamespace<Versions>("shop"), prng.int(MAX_CALLS), prng);
+    }
+  }
+
+  private async shop(shop: TaggedShop, namespace: ShopNamespace, calls: number, prng: Prng): Promise<void> {
+    for (let left = calls; left > 0 && !this.isStopping; left--) {
+      await shop.step(namespace, prng);
+      await Bun.sleep(prng.next() * THINK_MS);
     }
   }
 }

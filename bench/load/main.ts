@@ -1,4 +1,4 @@
-import { compare, jobs, serverless, tags } from "./commands/compare.ts";
+import { compare, jobs, python, serverless, tags } from "./commands/compare.ts";
 import { USAGE, UsageError } from "./commands/options.ts";
 import { sizing } from "./commands/sizing.ts";
 import { versions } from "./commands/versions.ts";
@@ -8,6 +8,7 @@ const COMMANDS = new Map([
   ["jobs", jobs],
   ["serverless", serverless],
   ["tags", tags],
+  ["python", python],
   ["versions", versions],
   ["sizing", sizing],
 ]);

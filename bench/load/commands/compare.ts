@@ -59,6 +59,12 @@ export async function tags(flags: readonly string[]): Promise<void> {
   if (comparison !== undefined) publish("tags", "tag-benchmarks", comparison, comparisonText(comparison));
 }
 
+/** Measures the Python client, for its separate table. */
+export async function python(flags: readonly string[]): Promise<void> {
+  const comparison = await measure(flags, ["python-lock"]);
+  if (comparison !== undefined) publish("python", "python-benchmarks", comparison, comparisonText(comparison));
+}
+
 function publish(command: string, page: string, comparison: Comparison, text: string): void {
   writeJson(`${import.meta.dir}/../../results/${command}.json`, comparison);
   writeMeasured(`reference/${page}.md`, command, text);

@@ -7,6 +7,7 @@ export const USAGE = `npm run bench:load -- COMMAND [FLAGS]
   jobs [--write]               BullMQ's Queue and Worker on mufakat, Redis and PostgreSQL
   serverless [--write]         push and rate limits, beside BullMQ and rate-limiter-flexible
   tags [--write]               cache tags beside Keyv on Redis, and Next.js without a cluster
+  python [--write]             the Python client beside the JavaScript one and redis-py
   versions --before CHECKOUT   this checkout beside another one; build both first
   sizing [--write]             memory, disk and restart time of a node
 

@@ -1,6 +1,7 @@
 import { join } from "node:path";
 import manifest from "../../../package.json" with { type: "json" };
 import { postgresFolder } from "../../../test/support/postgres/postgres-server.ts";
+import { pythonTools } from "../../../test/support/python/environments.ts";
 import { commandOutput } from "../report/circumstances.ts";
 
 /** Figures need the `current` version, since an old peer would flatter mufakat. A smoke test needs a `working` one. */
@@ -15,6 +16,7 @@ const PEERS = [
   },
   { program: "nats-server", name: "NATS", current: "2.15", working: "2.11", clients: ["@nats-io/jetstream"] },
   { program: "postgres", name: "PostgreSQL", current: "15", working: "14", clients: ["pg", "bullmq"] },
+  { program: "python3", name: "Python, with access to PyPI", current: "3.11", working: "3.11", clients: [] },
 ] as const;
 
 export type PeerProgram = (typeof PEERS)[number]["program"];
@@ -49,6 +51,7 @@ export function findPeers(
 }
 
 function installedVersion(program: string): string | undefined {
+  if (program === "python3" && pythonTools.missing() !== false) return undefined;
   const path = program === "postgres" ? join(postgresFolder() ?? "", program) : program;
   return /\d+\.\d+(\.\d+)?/.exec(commandOutput([path, "--version"]))?.[0];
 }

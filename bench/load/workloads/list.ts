@@ -8,6 +8,7 @@ import { lockWorkloads } from "./locks.ts";
 import { messageWorkloads, redisStoreWorkloads, sqsWorkloads } from "./messages/workloads.ts";
 import { mixedWorkloads } from "./mixed/crowd.ts";
 import { nodeWorkloads } from "./on-node.ts";
+import { pythonWorkload } from "./python.ts";
 import { serverlessWorkloads } from "./serverless.ts";
 import { tagWorkloads } from "./tags/workloads.ts";
 
@@ -17,7 +18,7 @@ const GROUPS: readonly (readonly Workload[])[] = [
   [...messageWorkloads, ...sqsWorkloads],
   jobWorkloads,
   serverlessWorkloads,
-  nodeWorkloads,
+  [...nodeWorkloads, pythonWorkload],
   redisStoreWorkloads,
   [...cacheWorkloads, ...mixedWorkloads],
   tagWorkloads,

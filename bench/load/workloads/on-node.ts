@@ -9,13 +9,15 @@ import { CONNECTION_SINCE, threeNodes } from "../servers/mufakat.ts";
 type Run = (name: string, size: number, seconds: number) => Promise<Sample>;
 
 /** Starts the `node` on the PATH with the library that the stage's checkout has built. It lives as long as the stage. */
-async function startClient(stage: Stage): Promise<Run> {
+export async function startClient(stage: Stage, transport?: "http"): Promise<Run> {
   const library = join(stage.checkout, "dist/npm/library/client");
   if (!existsSync(library)) throw new Error(`${library} is missing: run \`npm run prepare\` in ${stage.checkout}`);
   const entrypoints = [join(import.meta.dir, "../clients/library.ts")];
   const { outputs } = await Bun.build({ entrypoints, outdir: stage.newDirectory(), naming: "loads.mjs" });
   // Older versions have no entry for Node, and were fastest with the `ws` package.
-  const options = existsSync(join(library, "node.js")) ? "{}" : '{ WebSocket: (await import("ws")).WebSocket }';
+  const options = existsSync(join(library, "node.js"))
+    ? JSON.stringify({ transport })
+    : '{ WebSocket: (await import("ws")).WebSocket }';
   const program = `
     import { createInterface } from "node:readline";
     import { connect } from "mufakat";

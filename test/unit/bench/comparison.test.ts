@@ -133,7 +133,9 @@ describe("the report", () => {
     (name) => name !== "sizing.json",
   );
   test.each(files)("in the manual matches the stored %s", async (name) => {
-    const prefix = { "jobs.json": "job-", "serverless.json": "serverless-", "tags.json": "tag-" }[name] ?? "";
+    const prefix =
+      { "jobs.json": "job-", "serverless.json": "serverless-", "tags.json": "tag-", "python.json": "python-" }[name] ??
+      "";
     const page = await read(`docs/reference/${prefix}benchmarks.md`).text();
     const stored = (await read(`bench/results/${name}`).json()) as Comparison;
     const text = name === "compare.json" ? comparisonPage(stored) : comparisonText(stored);

@@ -9,7 +9,7 @@ import sys
 import threading
 
 import mufakat
-from support import Awaited
+import support
 
 kind, urls = sys.argv[1:]
 logging.disable()
@@ -18,7 +18,9 @@ if kind == "blocking":
 else:
     loop = asyncio.new_event_loop()
     threading.Thread(target=loop.run_forever, daemon=True).start()
-    cluster = Awaited(mufakat.aio.connect(urls, discover=False, timeout=2), loop)
+    # The call that runs the worker lasts for the whole run.
+    support.DEADLINE = 10**7
+    cluster = support.Awaited(mufakat.aio.connect(urls, discover=False, timeout=2), loop)
 
 output = threading.Lock()
 numbers = itertools.count()

@@ -67,7 +67,7 @@ class Store:
             return None
 
     async def fill(self, key: str, load: Load, ttl: float | None, until: float) -> Cell:
-        """Waits for one load of another caller. If that leaves no value, all who waited load side by side."""
+        """Waits for one load of another caller. If that leaves no value, each waiting call runs its own loader."""
         fill_id = None
         while True:
             wait = 0 if fill_id is None else min(max(0, until - monotonic()), MAX_WAIT)

@@ -68,11 +68,21 @@ export const blockingCollector: Collector = {
 /** The runtime collects everything once the old objects have grown by this multiple of the live ones. */
 const CLAIM_FACTOR = 3;
 const MAX_BUFFER_BYTES = 2 ** 31;
+/** Failed claims add up. It may take several, because none is larger than the memory limit. */
+const MAX_CLAIM_ATTEMPTS = 5;
+
+/** Empty buffers that count as part of the heap until a full collection. */
+interface Claim {
+  readonly bytes: number;
+  /** The heap with the claim. The runtime changes that figure only at the end of a collection. */
+  readonly heapBytes: number;
+  /** The claims so far that were made for this collection. */
+  readonly attempts: number;
+}
 
 /** Collects on another thread, so that the event loop keeps running. */
 export class BackgroundCollector implements Collector {
-  /** The heap is at least this large until the last claim has been collected. */
-  private claimedBytes = Number.POSITIVE_INFINITY;
+  private claim: Claim | undefined;
 
   /** @param limitBytes the memory that the process may use. The runtime refuses buffers far beyond it */
   constructor(private readonly limitBytes: number) {}
@@ -86,7 +96,7 @@ export class BackgroundCollector implements Collector {
   }
 
   collectYoung(): void {
-    Bun.gc(false);
+    if (!this.isCollecting()) Bun.gc(false);
   }
 
   /**
@@ -98,7 +108,25 @@ export class BackgroundCollector implements Collector {
    */
   collectAll(): void {
     // Otherwise `edenGC` would wait for the end of that collection.
-    if (this.isCollecting()) return;
+    if (!this.isCollecting()) this.startCollection(1);
+  }
+
+  /**
+   * Call this regularly, because it also repeats a claim that has failed. That happens if the runtime collects everything
+   * while the claim is alive. It then takes the claim for live data, and would let the garbage grow to a multiple of it.
+   */
+  isCollecting(): boolean {
+    const { claim } = this;
+    if (claim === undefined) return false;
+    const heapBytes = this.heapBytes();
+    if (heapBytes === claim.heapBytes) return true;
+    this.claim = undefined;
+    const hasFailed = heapBytes >= claim.heapBytes - claim.bytes / 2;
+    if (hasFailed && claim.attempts < MAX_CLAIM_ATTEMPTS) this.startCollection(claim.attempts + 1);
+    return this.claim !== undefined;
+  }
+
+  private startCollection(attempts: number): void {
     const bytes = Math.min(CLAIM_FACTOR * this.heapBytes(), this.limitBytes);
     const count = Math.ceil(bytes / MAX_BUFFER_BYTES);
     const each = Math.ceil(bytes / count);
@@ -106,16 +134,11 @@ export class BackgroundCollector implements Collector {
       const claims = Array.from({ length: count }, () => new ArrayBuffer(each, { maxByteLength: each }));
       edenGC();
       for (const claim of claims) claim.resize(0);
-      this.claimedBytes = this.heapBytes() - bytes / 2;
+      this.claim = { bytes, heapBytes: this.heapBytes(), attempts };
       Bun.gc(false);
     } catch {
       // The allocation fails if the system limits the process's address space.
       blockingCollector.collectAll();
     }
-  }
-
-  isCollecting(): boolean {
-    if (this.heapBytes() < this.claimedBytes) this.claimedBytes = Number.POSITIVE_INFINITY;
-    return this.claimedBytes < Number.POSITIVE_INFINITY;
   }
 }

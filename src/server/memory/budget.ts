@@ -6,7 +6,10 @@ const URGENT_SHARE = 0.9;
 /** The cache may grow up to the first share. It shrinks back to that if a collection leaves more than the second. */
 const CACHE_SHARE = 0.65;
 const CACHE_YIELDS_SHARE = RECOVERED_SHARE;
-/** The runtime returns freed memory to the system within this time after a collection in the background. */
+/**
+ * Bun 1.4.5 returns freed memory to the system within this time after a collection. After a blocking one it usually does so
+ * at once, but not always. Without that wait, "a full cache gives way" in test/integration/memory-budget.test.ts fails often.
+ */
 const SETTLE_MS = 500;
 /** A collection takes a core, so it is followed by a pause of this length, or of several times its own duration. */
 const MIN_PAUSE_MS = 1_000;
@@ -56,15 +59,21 @@ export interface YieldingCache {
  */
 export class MemoryBudget {
   pressure: Pressure = "none";
-  /** The start of the collection that is running. */
+  /** The start of the last collection, until a check notices its end. */
   private startedAtMs: number | undefined;
   private collectAtMs = Number.NEGATIVE_INFINITY;
   /** When the result of the last collection will show. Undefined once it has been judged. */
   private settledAtMs: number | undefined;
-  /** What the last collection left resident. */
+  /** Whether the last collection ran on the loop. */
+  private wasBlocking = false;
+  /** The least lasting memory, without the cache, since a blocking collection that has not been judged yet. */
+  private leastBytes = 0;
+  /** What the last collection left resident. Growth is measured from here. */
   private collectedBytes = 0;
   /** What the cache evicts stays resident until a later collection, so nothing is judged before that one has ended. */
   private eviction: "none" | "evicting" | "collecting" = "none";
+  /** The cache's size when the last eviction began. */
+  private evictedFromBytes = 0;
 
   /** @param growthBytes growth by this much ends the pause after a collection */
   constructor(
@@ -86,18 +95,30 @@ export class MemoryBudget {
     const limitBytes = (isShort ? RECOVERED_SHARE : SHORT_SHARE) * bytes;
     const residentBytes = this.collect(nowMs, limitBytes - copyBytes);
     const usedBytes = residentBytes + copyBytes;
-    const isSettled = this.settledAtMs !== undefined && nowMs >= this.settledAtMs;
-    if (isSettled) {
-      this.settledAtMs = undefined;
-      this.collectedBytes = residentBytes;
+    const isUrgent = residentBytes >= URGENT_SHARE * bytes;
+    let lastingBytes = usedBytes - requestBytes;
+    let isSettled = this.settledAtMs !== undefined && nowMs >= this.settledAtMs;
+    if (this.wasBlocking && this.settledAtMs !== undefined) {
+      // Garbage that has appeared since the collection is not part of its result.
+      this.leastBytes = Math.min(this.leastBytes, lastingBytes - cache.bytes);
+      if (!isUrgent) lastingBytes = this.leastBytes + cache.bytes;
+      // Waiting for more memory to return serves only to avoid an eviction or a shortage, and needs room.
+      const isHarmless = lastingBytes < (cache.canShrink ? CACHE_YIELDS_SHARE * bytes : limitBytes);
+      // Without the wait, evicted bytes that are still resident would make the cache give way a second time.
+      const awaitsEvicted = this.eviction === "collecting" && cache.canShrink;
+      isSettled ||= isHarmless || isShort || (isUrgent && !awaitsEvicted);
     }
-    if ((isSettled && this.eviction === "collecting") || (usedBytes < limitBytes && !cache.isShrinking)) {
-      this.eviction = "none";
-    }
-    const isCertain = this.eviction === "none" && (isSettled || residentBytes >= URGENT_SHARE * bytes);
-    const lastingBytes = usedBytes - requestBytes;
+    if (this.wasBlocking) this.collectedBytes = Math.min(this.collectedBytes, residentBytes);
+    else if (isSettled) this.collectedBytes = residentBytes;
+    if (isSettled) this.startedAtMs = this.settledAtMs = undefined;
+    const isEvictionOver = isSettled && this.eviction === "collecting";
+    if (isEvictionOver || (usedBytes < limitBytes && !cache.isShrinking)) this.eviction = "none";
+    // An eviction that freed nothing waits for someone else. Repeating it must not hold off the refusal.
+    const isStuck = isEvictionOver && cache.bytes >= this.evictedFromBytes;
+    const isCertain = this.eviction === "none" && (isSettled || isUrgent);
     const cacheBytes = cache.bytes + CACHE_SHARE * bytes - lastingBytes;
-    if (isCertain && lastingBytes >= CACHE_YIELDS_SHARE * bytes && cache.canShrink) {
+    if (isCertain && lastingBytes >= CACHE_YIELDS_SHARE * bytes && cache.canShrink && !isStuck) {
+      this.evictedFromBytes = cache.bytes;
       cache.lowerLimit(cacheBytes);
       this.eviction = "evicting";
       this.pressure = isShort ? "short" : "tight";
@@ -118,18 +139,23 @@ export class MemoryBudget {
       this.startedAtMs = undefined;
     }
     const residentBytes = memory.residentBytes();
-    if (residentBytes < limitBytes || this.settledAtMs !== undefined) return residentBytes;
+    if (residentBytes < limitBytes) return residentBytes;
     const hasGrown = residentBytes >= this.collectedBytes + this.growthBytes;
-    if (this.eviction === "evicting" && !this.cache.isShrinking) this.eviction = "collecting";
-    else if (!hasGrown && nowMs < this.collectAtMs) return residentBytes;
-    memory.collectAll(hasGrown || !this.isShort);
-    if (memory.isCollecting()) {
+    if (this.settledAtMs !== undefined) {
+      if (!this.wasBlocking || !hasGrown) return residentBytes;
+      // Peers keep sending during the wait. It does not begin again, or it might never end.
+      memory.collectAll(true);
+    } else {
+      if (this.eviction === "evicting" && !this.cache.isShrinking) this.eviction = "collecting";
+      else if (!hasGrown && nowMs < this.collectAtMs) return residentBytes;
+      memory.collectAll(hasGrown || !this.isShort);
+      this.wasBlocking = !memory.isCollecting();
       this.startedAtMs = nowMs;
-      this.settledAtMs = Number.POSITIVE_INFINITY;
-      return residentBytes;
+      this.settledAtMs = this.leastBytes = Number.POSITIVE_INFINITY;
+      if (!this.wasBlocking) return residentBytes;
     }
-    this.settledAtMs = nowMs;
     this.collectAtMs = nowMs + MIN_PAUSE_MS;
-    return memory.residentBytes();
+    this.collectedBytes = memory.residentBytes();
+    return this.collectedBytes;
   }
 }

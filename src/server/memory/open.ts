@@ -113,6 +113,8 @@ class MemoryWatch {
 
   tick(): void {
     const { budget, collector } = this;
+    // Notice the end of a collection now. Later, a heap that has grown again would look like a failed one.
+    collector.isCollecting();
     // The checks cost a tenth of an idle node's time. They can find nothing while a small process keeps its size.
     const residentBytes = collector.residentBytes();
     const isSteady = Math.abs(residentBytes - this.checkedBytes) < MIB;
@@ -201,7 +203,7 @@ class MemoryWatch {
   }
 }
 
-/** Collects a small heap on the loop, because only that returns the memory to the system at once. */
+/** Collects a small heap on the loop, because only that can return the memory to the system at once. */
 function toProcessMemory(collector: BackgroundCollector): ProcessMemory {
   return {
     residentBytes: () => collector.residentBytes(),

@@ -1,5 +1,7 @@
 /**
  * Discards buffers as the log's cache does, while a `GarbageLimit` watches the heap. Prints the peak heap size in MiB.
+ * With `--race`, the runtime collects everything while the first claim is alive, and so takes the claim for live data.
+ * With `--small`, the process may use 1 GiB, which limits the size of a claim.
  */
 import { edenGC } from "bun:jsc";
 import { totalmem } from "node:os";
@@ -8,7 +10,18 @@ import { eventually } from "../eventually.ts";
 
 const MIB = 2 ** 20;
 
-const collector = new BackgroundCollector(totalmem());
+if (process.argv.includes("--race")) {
+  const { prototype } = ArrayBuffer;
+  const original = Object.getOwnPropertyDescriptors(prototype).resize;
+  prototype.resize = function (this: ArrayBuffer, bytes: number) {
+    Bun.gc(true);
+    Object.defineProperty(prototype, "resize", original);
+    this.resize(bytes);
+    return this;
+  };
+}
+
+const collector = new BackgroundCollector(process.argv.includes("--small") ? 1024 * MIB : totalmem());
 const limit = new GarbageLimit(collector);
 const live = Array.from({ length: 200 }, () => new ArrayBuffer(MIB));
 Bun.gc(true);

@@ -87,7 +87,7 @@ describe.skipIf(!available)("in containers", () => {
     const [first = "", second = ""] = cluster.others(leader);
     const grant = success(await cluster.client(first).acquire("orders", { owner: "a", ttl: 60 }));
 
-    await (await cluster.container(leader)).kill({ signal: "SIGKILL" });
+    await cluster.signal(leader, "SIGKILL");
     expect(await cluster.leader(cluster.others(leader))).not.toBe(leader);
 
     expect(success(await cluster.client(second).inspect("orders"))).toMatchObject({ status: "held", owners: ["a"] });
@@ -101,11 +101,10 @@ describe.skipIf(!available)("in containers", () => {
     await using cluster = await ContainerCluster.start(IMAGE, 4);
     const leader = await cluster.leader();
     const others = cluster.others(leader);
-    const container = await cluster.container(leader);
-    await container.pause();
+    await cluster.signal(leader, "SIGSTOP");
     const successor = await cluster.leader(others);
     const grant = success(await cluster.client(successor).acquire("orders", { owner: "a", ttl: 60 }));
-    await container.unpause();
+    await cluster.signal(leader, "SIGCONT");
     await cluster.leader();
     const seen = success(await cluster.client(leader).inspect("orders"));
     expect(seen).toMatchObject({ owners: ["a"], fencing_token: grant.fencing_token });

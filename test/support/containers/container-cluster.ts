@@ -1,5 +1,4 @@
 import {
-  GenericContainer,
   getContainerRuntimeClient,
   Network,
   type StartedNetwork,
@@ -7,6 +6,7 @@ import {
   Wait,
 } from "testcontainers";
 import { disableRyukWhereAbsent } from "./docker.ts";
+import { LoopbackContainer } from "./loopback-container.ts";
 import { eventually } from "../eventually.ts";
 import { freePorts } from "../free-ports.ts";
 import { NodeClient } from "../cluster/node-client.ts";
@@ -63,9 +63,13 @@ export class ContainerCluster implements AsyncDisposable {
     return eventually(agreed, { deadlineMs: 60_000, what: `a leader among ${ids.join(", ")}` });
   }
 
-  /** Returns Docker's handle for the container. */
-  async container(id: string) {
-    return (await getContainerRuntimeClient()).container.getById(this.containers.get(id)?.getId() ?? "");
+  /**
+   * Sends a signal to a node. To pause one, send SIGSTOP: under cgroup v1, `docker pause` sometimes fails on a busy
+   * machine with "unable to freeze" (moby/moby#48205), and can hang if a health check starts at the same moment.
+   */
+  async signal(id: string, signal: "SIGKILL" | "SIGSTOP" | "SIGCONT"): Promise<void> {
+    const container = (await getContainerRuntimeClient()).container.getById(this.containers.get(id)?.getId() ?? "");
+    await container.kill({ signal });
   }
 
   /** Disconnects a node from the network, which also makes its published port unreachable. */
@@ -87,11 +91,11 @@ export class ContainerCluster implements AsyncDisposable {
 
   private async startNode(image: string, id: string): Promise<void> {
     const peers = this.ids.map((peer) => `${peer}=${peer}:9001`).join(",");
-    const container = await new GenericContainer(image)
+    const container = await new LoopbackContainer(image)
       .withEnvironment({ MUFAKAT_ID: id, MUFAKAT_PEERS: peers, MUFAKAT_INSECURE: "1" })
       .withNetwork(this.network)
       .withNetworkAliases(id)
-      .withExposedPorts({ container: 8001, host: this.ports.get(id) ?? 0 })
+      .withLoopbackPort(8001, this.ports.get(id) ?? 0)
       .withWaitStrategy(Wait.forHealthCheck())
       .withStartupTimeout(90_000)
       .start();

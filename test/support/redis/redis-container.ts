@@ -1,5 +1,6 @@
-import { GenericContainer, getContainerRuntimeClient, type StartedTestContainer, Wait } from "testcontainers";
+import { getContainerRuntimeClient, type StartedTestContainer, Wait } from "testcontainers";
 import { disableRyukWhereAbsent, hasDocker, redisImage } from "../containers/docker.ts";
+import { LoopbackContainer } from "../containers/loopback-container.ts";
 import { freePorts } from "../free-ports.ts";
 import { RedisServer } from "./redis-server.ts";
 
@@ -53,9 +54,9 @@ class RedisContainer implements FaultyRedis {
     disableRyukWhereAbsent();
     // A port that Docker assigns changes on restart.
     const [port = 0] = freePorts(1);
-    const container = await new GenericContainer(redisImage())
+    const container = await new LoopbackContainer(redisImage())
       .withCommand(["redis-server", "--protected-mode", "no", "--save", "", ...settings])
-      .withExposedPorts({ container: 6379, host: port })
+      .withLoopbackPort(6379, port)
       .withWaitStrategy(Wait.forLogMessage(/Ready to accept connections/))
       .start();
     return new RedisContainer(`redis://127.0.0.1:${port}`, container);
@@ -69,16 +70,16 @@ class RedisContainer implements FaultyRedis {
     await (await this.handle()).kill({ signal: "SIGKILL" });
   }
 
+  /** Sends a signal, because under cgroup v1 `docker pause` sometimes fails on a busy machine. */
   async pause(): Promise<void> {
-    await (await this.handle()).pause();
+    await (await this.handle()).kill({ signal: "SIGSTOP" });
   }
 
   async resume(): Promise<void> {
-    await (await this.handle()).unpause();
+    await (await this.handle()).kill({ signal: "SIGCONT" });
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    await this.resume().catch(() => {});
     await this.container.stop({ timeout: 0 });
   }
 

@@ -1,15 +1,19 @@
 /** Reads the JUnit report and the output of `bun test`. */
 
+const MESSAGE_CHARACTERS = 300;
+
 export interface Report {
   readonly passed: number;
-  /** Tests are named `file: group > name`. */
+  /** Tests are named `file: group > name`. The start of a failure's message follows on a second line. */
   readonly failed: readonly string[];
   readonly skipped: readonly string[];
 }
 
 export function readReport(xml: string): Report {
-  const failed = testsWith(xml, "failure|error");
-  const skipped = testsWith(xml, "skipped");
+  const failed = testsWith(xml, "failure|error").map(({ name, message }) =>
+    message === "" ? name : `${name}\n  ${message.replaceAll(/\s+/g, " ").trim().slice(0, MESSAGE_CHARACTERS)}`,
+  );
+  const skipped = testsWith(xml, "skipped").map(({ name }) => name);
   const all = xml.match(/<testcase /g)?.length ?? 0;
   return { passed: all - failed.length - skipped.length, failed, skipped };
 }
@@ -32,16 +36,24 @@ export function explainSkips(skipped: readonly string[], output: string): string
   return [...groups, ...skipped.filter((name) => !explained.includes(name)).map((name) => `SKIPPED ${name}`)];
 }
 
-function testsWith(xml: string, outcome: string): string[] {
-  const cases = xml.matchAll(new RegExp(`<testcase ([^>]*[^/])>\\s*<(?:${outcome})\\b`, "g"));
-  return [...cases].map(([, attributes = ""]) => {
-    const value = (name: string) => unescaped(new RegExp(`(?:^| )${name}="([^"]*)"`).exec(attributes)?.[1] ?? "");
-    const group = value("classname");
-    return `${value("file")}: ${group === "" ? "" : `${group} > `}${value("name")}`;
+function testsWith(xml: string, outcome: string): { name: string; message: string }[] {
+  const cases = xml.matchAll(new RegExp(`<testcase ([^>]*[^/])>\\s*<(?:${outcome})\\b([^>]*)>`, "g"));
+  return [...cases].map(([, test = "", result = ""]) => {
+    const group = attribute(test, "classname");
+    return {
+      name: `${attribute(test, "file")}: ${group === "" ? "" : `${group} > `}${attribute(test, "name")}`,
+      message: attribute(result, "message"),
+    };
   });
+}
+
+function attribute(attributes: string, name: string): string {
+  return unescaped(new RegExp(`(?:^| )${name}="([^"]*)"`).exec(attributes)?.[1] ?? "");
 }
 
 function unescaped(text: string): string {
   const characters: Readonly<Record<string, string>> = { lt: "<", gt: ">", quot: '"', apos: "'", amp: "&" };
-  return text.replaceAll(/&(lt|gt|quot|apos|amp);/g, (whole, name: string) => characters[name] ?? whole);
+  return text.replaceAll(/&(?:(lt|gt|quot|apos|amp)|#(\d+));/g, (_, name: string, code: string) => {
+    return characters[name] ?? String.fromCodePoint(Number(code));
+  });
 }

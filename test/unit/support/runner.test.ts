@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { jobsOf } from "../../runner/plan.ts";
-import { explainSkips } from "../../runner/report.ts";
+import { explainSkips, readReport } from "../../runner/report.ts";
 import { staleNames, testFiles, tierOf, tiers } from "../../runner/tiers.ts";
 import { sourceFiles } from "../../support/source-files.ts";
 
@@ -33,4 +33,19 @@ test("skipped tests are counted under their reason, or named if they have none",
     "  b.ts: some of its tests",
     "SKIPPED c.ts: three",
   ]);
+});
+
+test("a failed test is reported with the start of its message, if it has one", () => {
+  const xml = `
+    <testcase name="one" classname="group" file="a.ts">
+      <failure type="Error" message="cannot &lt;pause&gt;&#10;&#10;  ${"x".repeat(400)}">the stack</failure>
+    </testcase>
+    <testcase name="two" classname="" file="a.ts"><failure type="SuppressedError" /></testcase>
+    <testcase name="three" classname="" file="a.ts"><skipped /></testcase>
+    <testcase name="four" classname="" file="a.ts" />`;
+  expect(readReport(xml)).toEqual({
+    passed: 1,
+    failed: [`a.ts: group > one\n  cannot <pause> ${"x".repeat(285)}`, "a.ts: two"],
+    skipped: ["a.ts: three"],
+  });
 });

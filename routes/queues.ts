@@ -1,8 +1,10 @@
 import {
+  changeDefaults,
   changeSettings,
   deleteQueue,
   pauseQueue,
   purgeQueue,
+  readDefaults,
   readSettings,
   redriveQueue,
   resumeQueue,
@@ -37,6 +39,8 @@ export const queueRoutes: readonly Route[] = [
   route("GET", "/queue/:name/browse", browseMessages, ["queue"]),
   route("GET", "/queues", listQueues),
 
+  route("GET", "/queues/defaults", readDefaults),
+  route("PUT", "/queues/defaults", changeDefaults),
   route("GET", "/queue/:name/settings", readSettings, ["queue"]),
   route("PUT", "/queue/:name/settings", changeSettings, ["queue"]),
   route("POST", "/queue/:name/purge", purgeQueue, ["queue"]),

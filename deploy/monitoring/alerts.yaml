@@ -112,6 +112,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Queue {{ $labels.queue }} has a ready message older than 15 minutes."
+      - alert: MufakatQueueNearBound
+        expr: max by (job, queue) (mufakat_queue_fill_ratio) > 0.8
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "Queue {{ $labels.queue }} has used more than 80 % of its bound. A full queue refuses publishes."
       - alert: MufakatDeadLetters
         expr: max by (job, queue) (mufakat_queue_dead_messages) > 0
         for: 15m

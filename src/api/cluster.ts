@@ -291,7 +291,7 @@ export const health = operation({
 
 export const readiness = operation({
   name: "node.readiness",
-  summary: "Check that the node is ready: it knows a leader and can propose.",
+  summary: "Check that the node is ready: it has replayed its shards, knows a leader and can propose.",
   input: Nothing,
   output: z.strictObject({ status: z.literal("ready") }),
   errors: ["not_ready", "group_stopped"],

@@ -412,6 +412,14 @@ const knownSettings: Readonly<Record<keyof QueueSettings, true>> = {
   rateLimit: true,
   rateIntervalMs: true,
   expiresMs: true,
+  maxMessages: true,
+  maxBytes: true,
+};
+
+/** For the other counts, 0 means no limit. For these it means the cluster's default. */
+const unbounded: Readonly<Record<string, number>> = {
+  maxMessages: limits.maxMessages,
+  maxBytes: limits.maxQueuedBytes,
 };
 
 /** The node checks each setting's own range, and refuses unknown names. */
@@ -425,8 +433,7 @@ function settingsInput(settings: Partial<QueueSettings>): Record<string, number 
       const field = name.replace(/Ms$/, "").replace(/[A-Z]/g, "_$&").toLowerCase();
       if (value === undefined || value === null) return [field, undefined];
       if (name.endsWith("Ms")) return [field, seconds(name, readNumber(value, name), 0, limits.maxExpiresMs)];
-      // For each count, 0 means no limit.
-      return [field, value === Infinity ? 0 : readNumber(value, name)];
+      return [field, value === Infinity ? (unbounded[name] ?? 0) : readNumber(value, name)];
     }),
   );
 }

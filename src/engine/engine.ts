@@ -33,6 +33,7 @@ import type { ShardReport } from "./shards/shard-reports.ts";
 import { Shards } from "./shards/shards.ts";
 import { ChunkQueue } from "./snapshots/chunk-queue.ts";
 import type { SnapshotEvent, SnapshotPorts } from "./snapshots/group-snapshots.ts";
+import { keepReplayBudget } from "./snapshots/replay-budget.ts";
 import { EngineStatistics } from "./statistics.ts";
 import { TickSchedule } from "./tick-schedule.ts";
 import { type TurnKind, turnKinds } from "./turn-kind.ts";
@@ -253,6 +254,10 @@ export class Engine implements PeerEvents, GroupServices {
   private tidy(nowMs: number): void {
     this.reports.tick(nowMs);
     for (const group of this.hosts) group.tidy(nowMs);
+    keepReplayBudget(
+      this.hosts.map(({ snapshots }) => snapshots),
+      nowMs,
+    );
     this.shards.tick(nowMs);
     this.gossip.tick(nowMs);
   }
@@ -394,7 +399,6 @@ export class Engine implements PeerEvents, GroupServices {
     this.flushes.dropDeferred(group);
   }
 
-  /** Nodes that frames can be sent to. */
   peers(): Iterable<ReplicaId> {
     return this.frames.peers();
   }

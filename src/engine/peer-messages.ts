@@ -86,6 +86,7 @@ export type PeerMessage =
   | ({ readonly type: "disk" } & DiskReport)
   /** The sender is short of memory. The receiver must support `CONTINUITY_LEVEL`, and `MOMENT_LEVEL` for `holders`. */
   | { readonly type: "memoryShort"; readonly holders?: string }
+  | ReplayMessage
   /** The sender's state hash at `index` (rule R8). Only hashes with the same `formula` are comparable. */
   | {
       readonly type: "stateHash";
@@ -94,6 +95,13 @@ export type PeerMessage =
       readonly index: number;
       readonly hash: number;
     };
+
+/** The messages that bound a restart (rule D11). The receiver must support `MOMENT_LEVEL`. */
+type ReplayMessage =
+  /** Asks the leader for a `point` entry, unless the log has one after this index. */
+  | { readonly type: "pointRequest"; readonly group: GroupId; readonly after: number }
+  /** Asks a node to hold its clients' writes to the group back. */
+  | { readonly type: "writePause"; readonly group: GroupId; readonly pauseMs: number };
 
 export type CacheHostMessage = Extract<PeerMessage, { type: "cache" | "leaseRequest" | "leaseGrant" }>;
 type LedgerMessage = Extract<PeerMessage, { type: "ledger" | "pastLedger" | "validator" }>;
@@ -179,6 +187,8 @@ const CUT = 32;
 const HOLDINGS = 33;
 const MEMORY_HOLDERS = 34;
 const STOP = 35;
+const POINT_REQUEST = 36;
+const WRITE_PAUSE = 37;
 const LEDGER = 40;
 const VALIDATOR = 41;
 const PAST_LEDGER = 42;
@@ -218,15 +228,8 @@ export function writePeerMessage(writer: ByteWriter, message: PeerMessage): void
       writer.u8(transferRefusals.indexOf(message.reason));
       return;
     case "membershipRequest":
-      writeHead(writer, MEMBERSHIP_REQUEST, message);
-      writer.varint(message.term);
-      writer.varint(message.triedFrom);
-      return writeChange(writer, message.change);
     case "membershipReply":
-      writeHead(writer, MEMBERSHIP_REPLY, message);
-      writer.varint(message.term);
-      writeEnd(writer, message.end);
-      return;
+      return writeMembershipMessage(writer, message);
     case "features":
       writer.u8(FEATURES);
       writer.varint(message.level);
@@ -255,11 +258,26 @@ export function writePeerMessage(writer: ByteWriter, message: PeerMessage): void
       return writeStopMessage(writer, message);
     case "knowsStop":
       return writePeerMessage(writer, KNOWS_STOP);
+    case "pointRequest":
+      return writeHead(writer, POINT_REQUEST, { group: message.group, id: message.after });
+    case "writePause":
+      return writeHead(writer, WRITE_PAUSE, { group: message.group, id: message.pauseMs });
     case "stateHash":
       return writeStateHash(writer, message);
     default:
       writeShardMessage(writer, message);
   }
+}
+
+function writeMembershipMessage(
+  writer: ByteWriter,
+  message: Extract<PeerMessage, { readonly type: "membershipRequest" | "membershipReply" }>,
+): void {
+  writeHead(writer, message.type === "membershipRequest" ? MEMBERSHIP_REQUEST : MEMBERSHIP_REPLY, message);
+  writer.varint(message.term);
+  if (message.type === "membershipReply") return writeEnd(writer, message.end);
+  writer.varint(message.triedFrom);
+  writeChange(writer, message.change);
 }
 
 function writeDiskReport(writer: ByteWriter, { state, medianSyncUs }: DiskReport): void {
@@ -381,11 +399,8 @@ function readPeerMessage(reader: ByteReader): PeerMessage {
       const to = { group: reader.varint(), id: reader.varint(), term: reader.varint(), triedFrom: reader.varint() };
       return { type: "membershipRequest", ...to, change: readChange(reader) };
     }
-    case MEMBERSHIP_REPLY: {
-      const to = { group: reader.varint(), id: reader.varint(), term: reader.varint() };
-      const type = readOneOf(reader, membershipEnds);
-      return { type: "membershipReply", ...to, end: { type, replica: reader.varint() } };
-    }
+    case MEMBERSHIP_REPLY:
+      return readMembershipReply(reader);
     case LEDGER:
       return { type: "ledger", payload: reader.blob() };
     case PAST_LEDGER:
@@ -418,6 +433,10 @@ function readPeerMessage(reader: ByteReader): PeerMessage {
       return { type: "memoryShort", holders: reader.string() };
     case STOP:
       return readStopMessage(reader);
+    case POINT_REQUEST:
+      return { type: "pointRequest", group: reader.varint(), after: reader.varint() };
+    case WRITE_PAUSE:
+      return { type: "writePause", group: reader.varint(), pauseMs: reader.varint() };
     case STATE_HASH:
       return readStateHash(reader);
     default: {
@@ -426,6 +445,12 @@ function readPeerMessage(reader: ByteReader): PeerMessage {
       return message;
     }
   }
+}
+
+function readMembershipReply(reader: ByteReader): PeerMessage {
+  const to = { group: reader.varint(), id: reader.varint(), term: reader.varint() };
+  const type = readOneOf(reader, membershipEnds);
+  return { type: "membershipReply", ...to, end: { type, replica: reader.varint() } };
 }
 
 function readTransferRefused(reader: ByteReader): PeerMessage {

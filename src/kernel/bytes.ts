@@ -40,6 +40,11 @@ export class ByteWriter {
     return this.bytes.subarray(0, this.length);
   }
 
+  /** The whole buffer, of which the first {@link length} bytes are written. Short values are copied without a view. */
+  get buffer(): Uint8Array {
+    return this.bytes;
+  }
+
   /** A copy of the written bytes. */
   copy(): Uint8Array {
     return this.bytes.slice(0, this.length);
@@ -101,15 +106,30 @@ export class ByteWriter {
 
   /** A varint of the length in bytes, then UTF-8. */
   string(value: string): void {
+    if (value.length < 0x80 && this.shortAscii(value)) return;
     const size = utf8Length(value);
     this.varint(size);
     this.reserve(size);
     this.length = writeUtf8(this.bytes, this.length, value);
   }
 
+  /** Writes text whose length takes one byte, in one pass. @returns false if it is not ASCII, and has written nothing */
+  private shortAscii(value: string): boolean {
+    this.reserve(1 + value.length);
+    const { bytes, length } = this;
+    let bits = 0;
+    for (let i = 0; i < value.length; i++) bits |= bytes[length + 1 + i] = value.charCodeAt(i);
+    if (bits >= 0x80) return false;
+    bytes[length] = value.length;
+    this.length = length + 1 + value.length;
+    return true;
+  }
+
   private reserve(size: number): void {
-    const needed = this.length + size;
-    if (needed <= this.bytes.length) return;
+    if (this.length + size > this.bytes.length) this.grow(this.length + size);
+  }
+
+  private grow(needed: number): void {
     const grown = new Uint8Array(Math.max(needed, this.bytes.length * 2));
     grown.set(this.bytes.subarray(0, this.length));
     this.bytes = grown;
@@ -140,9 +160,7 @@ export class ByteReader {
 
   u32(): number {
     // Creating a DataView per reader would cost more than decoding a whole command.
-    let value = 0;
-    for (let i = 0; i < 4; i++) value += this.u8() * 2 ** (8 * i);
-    return value;
+    return (this.u8() | (this.u8() << 8) | (this.u8() << 16) | (this.u8() << 24)) >>> 0;
   }
 
   varint(): number {
@@ -162,6 +180,11 @@ export class ByteReader {
       return high * 2 ** 28 + low;
     }
     throw new DecodeError("varint is longer than 8 bytes");
+  }
+
+  skip(size: number): void {
+    this.need(size);
+    this.offset += size;
   }
 
   /** A view on `size` bytes, without a copy. */

@@ -446,9 +446,20 @@ export const limits = {
   snapshotEveryBytes: 32 * 1024 * 1024,
   /** A state of this many records takes half as many snapshots, and one of twice as many a quarter. */
   largeStateRecords: 50_000,
-  /** The largest state that the loop encodes itself (rule D10). */
+  /**
+   * The changes of state, in all groups of a node together, after which it asks for a snapshot (rule D11). A new process
+   * replays them in a few seconds of processor time. From twice as many that no snapshot covers, it slows the writers down.
+   */
+  maxReplayWork: 500_000,
+  /** The longest that a node holds writes back at a time for another's snapshot, in ms. */
+  maxWritePauseMs: 1_500,
+  /** The segments of the log that a group may keep on disk before the node asks for its snapshot. */
+  maxHeldSegments: 32,
+  /** The pages of a shard's checkpoints that a start verifies, in bytes. It verifies the others while it serves. */
+  maxStartVerifiedBytes: 16 * 1024 * 1024,
+  /** The largest state, apart from jobs, that the loop encodes itself (rule D10). */
   maxCaptureRecords: 3_000,
-  maxCaptureBytes: 1024 * 1024,
+  maxCaptureBytes: 8 * 1024 * 1024,
   /** The time between two replicas' starts of the same snapshot. */
   maxSnapshotSlotMs: 3_000,
   /** Entries and bytes covered by a snapshot that stay in the log for slightly lagging followers. */

@@ -11,6 +11,8 @@ const FULL_BYTES = limits.maxSnapshotChunkBytes / 4;
 
 /** The incremental output of a snapshot writer. */
 export type Pieces<Piece = Uint8Array> = Generator<Piece, void>;
+/** Writes a part of a state once, as it was when this function was made. Entries may be applied meanwhile. */
+export type Frozen<Piece = Uint8Array> = (out: BlockWriter) => Pieces<Piece>;
 /** A decoder that yields when it needs the next block. */
 export type Steps<Value = void> = Generator<undefined, Value>;
 

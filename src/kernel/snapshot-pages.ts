@@ -1,5 +1,6 @@
 import { assert } from "./assert.ts";
 import { demand } from "./bytes.ts";
+import { crc32c } from "./crc32c.ts";
 import { limits } from "./limits.ts";
 import { BLOCK_LENGTH_BYTES, type BlockReader, type Pieces, type Steps } from "./snapshot-blocks.ts";
 
@@ -16,11 +17,43 @@ export interface SnapshotPage {
 /** One item of a state machine's snapshot output. */
 export type SnapshotPiece = Uint8Array | SnapshotPage;
 
+/** The length and the CRC-32C of a page's blocks. */
+export interface PageSum {
+  readonly bytes: number;
+  readonly crc: number;
+}
+
+/** Where a page's content lies in a file that this process has open. */
+export interface PageExtent {
+  readonly fd: number;
+  readonly length: number;
+  readonly blocks: readonly number[];
+}
+
+/** A page as plain data, by which another thread finds and verifies it. */
+export interface PagePlace extends PageSum {
+  readonly id: number;
+  /** Absent if only a stored snapshot has the page. */
+  readonly source?: Uint8Array | PageExtent;
+}
+
+/** A state at one entry, which stays readable while later entries are applied. */
+export interface FrozenState {
+  /** The snapshot's first pieces. They must be read before the next entry is applied. */
+  readonly live: Iterable<SnapshotPiece>;
+  /** Its other pieces, which can be read at any time before {@link release}. */
+  readonly frozen: Iterator<SnapshotPiece>;
+  placeOf(page: number): PagePlace;
+  /** Lets the state delete the pages that it no longer needs. Call it once. */
+  release(): void;
+}
+
 /** Access to the pages of a stored snapshot. */
 export interface KeptPages {
   has(id: number): boolean;
   /** @throws if the page is damaged; the process must exit, and the next start detects the damage */
   get(id: number): Uint8Array;
+  placeOf(id: number): PagePlace;
   /** Releases a page that the state no longer refers to. It remains in the snapshot. */
   delete(id: number): void;
   close(): void;
@@ -40,6 +73,20 @@ export function pageBlocks(content: Uint8Array): Uint8Array {
     to += BLOCK_LENGTH_BYTES + part.length;
   }
   return blocks;
+}
+
+/** Measures what {@link pageBlocks} would return, without a copy. */
+export function pageSum(content: Uint8Array): PageSum {
+  const length = new Uint8Array(BLOCK_LENGTH_BYTES);
+  let crc = 0;
+  let bytes = 0;
+  for (let at = 0; at < content.length; at += BLOCK_BYTES) {
+    const size = Math.min(BLOCK_BYTES, content.length - at);
+    for (let i = 0; i < BLOCK_LENGTH_BYTES; i++) length[i] = size >> (8 * i);
+    crc = crc32c(content, at, at + size, crc32c(length, 0, BLOCK_LENGTH_BYTES, crc));
+    bytes += BLOCK_LENGTH_BYTES + size;
+  }
+  return { bytes, crc };
 }
 
 /** @param blocks trusted output of {@link pageBlocks}; it is not validated */

@@ -83,8 +83,32 @@ const ASCII_UNITS = /* @__PURE__ */ Array.from({ length: MAX_UNITS + 1 }, (_, le
   Array.from({ length }, () => 0),
 );
 
+/** The short ASCII texts that were decoded last, by hash. Names, owners and tokens recur in entry after entry. */
+const RECENT_TEXTS = 512;
+const recentTexts = /* @__PURE__ */ Array.from({ length: RECENT_TEXTS }, () => "");
+const recentBytes = /* @__PURE__ */ new Uint8Array(RECENT_TEXTS * MAX_UNITS);
+
 /** Decodes UTF-8. Returns undefined for overlong, surrogate, truncated or otherwise malformed sequences. */
 export function readUtf8(source: Uint8Array, start: number, end: number): string | undefined {
+  const size = end - start;
+  if (size > MAX_UNITS) return decodeUtf8(source, start, end);
+  let hash = size;
+  // Texts of one kind mostly differ in their last characters.
+  for (let at = Math.max(start, end - 8); at < end; at++) hash = (Math.imul(hash, 31) + (source[at] as number)) | 0;
+  const place = hash & (RECENT_TEXTS - 1);
+  const offset = place * MAX_UNITS;
+  const recent = recentTexts[place] as string;
+  let same = 0;
+  while (same < size && recentBytes[offset + same] === source[start + same]) same++;
+  if (same === size && recent.length === size) return recent;
+  const text = decodeUtf8(source, start, end);
+  if (text?.length !== size) return text;
+  recentTexts[place] = text;
+  for (; same < size; same++) recentBytes[offset + same] = source[start + same] as number;
+  return text;
+}
+
+function decodeUtf8(source: Uint8Array, start: number, end: number): string | undefined {
   let text = "";
   for (let at = start; at < end; at += MAX_UNITS) {
     const units = ASCII_UNITS[Math.min(MAX_UNITS, end - at)] ?? [];

@@ -80,6 +80,7 @@ const KIND_CODES: Readonly<Record<MachineEntry["kind"], number>> = {
   configuration: 3,
   feature: 4,
   roster: 5,
+  point: 6,
 };
 
 /**
@@ -147,6 +148,11 @@ export abstract class ReplicatedMachine<T extends MachineTypes, State extends Ma
   /** A cheap hash of all changes so far, in 0…2⁵³−1. Once it differs between replicas, it stays different (rule R8). */
   stateHash(): number {
     return this.state.transitions.hash;
+  }
+
+  /** See `StateMachine.changes`. A restore starts it again. */
+  get changes(): number {
+    return this.state.transitions.count;
   }
 
   get stateHashFormula(): number {

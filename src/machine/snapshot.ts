@@ -1,6 +1,6 @@
 import { encodeHead, type SnapshotFormat } from "../kernel/block-restoration.ts";
 import { type ByteReader, demand } from "../kernel/bytes.ts";
-import { type BlockReader, BlockWriter, type Pieces, type Steps } from "../kernel/snapshot-blocks.ts";
+import { type BlockReader, BlockWriter, type Frozen, type Pieces, type Steps } from "../kernel/snapshot-blocks.ts";
 import { IngressRecord } from "./deduplication.ts";
 import type { IngressOf, MachineState, MachineTypes, ResultOf } from "./state.ts";
 
@@ -28,18 +28,43 @@ export interface SnapshotCodec<T extends MachineTypes, State> {
   readResult(input: BlockReader): Steps<ResultOf<T>>;
   /** @param ingresses in snapshot order, so that tables can refer to them by index */
   writeTables(out: BlockWriter, state: State, ingresses: readonly IngressOf<T>[]): Pieces<Uint8Array | T["page"]>;
+  /** Fixes the tables that follow those of `writeTables`, if they can be written while the state changes. */
+  freezeTables?(state: State): Frozen<Uint8Array | T["page"]> | undefined;
   readTables(input: BlockReader, state: State, ingresses: readonly IngressOf<T>[]): Steps;
 }
 
 /** More than any real counter reaches, and low enough that incrementing it stays exact. */
 const MAX_COUNTER = 2 ** 52;
 
+/** A snapshot in two parts. No entry may be applied until `live` has ended, and `frozen` is read after that. */
+export function snapshotParts<T extends MachineTypes, State extends MachineState<T>>(
+  codec: SnapshotCodec<T, State>,
+  state: State,
+): Record<"live" | "frozen", Pieces<Uint8Array | T["page"]>> {
+  const out = new BlockWriter();
+  const writeFrozen = codec.freezeTables?.(state);
+  function* frozen(): Pieces<Uint8Array | T["page"]> {
+    if (writeFrozen !== undefined) yield* writeFrozen(out);
+    yield out.take();
+  }
+  return { live: writeLive(codec, state, out), frozen: frozen() };
+}
+
 export function* writeSnapshot<T extends MachineTypes, State extends MachineState<T>>(
   codec: SnapshotCodec<T, State>,
   state: State,
 ): Pieces<Uint8Array | T["page"]> {
+  const { live, frozen } = snapshotParts(codec, state);
+  yield* live;
+  yield* frozen;
+}
+
+function* writeLive<T extends MachineTypes, State extends MachineState<T>>(
+  codec: SnapshotCodec<T, State>,
+  state: State,
+  out: BlockWriter,
+): Pieces<Uint8Array | T["page"]> {
   yield encodeHead({ ...codec.format, format: codec.formatOf?.(state) ?? codec.format.format });
-  const out = new BlockWriter();
   out.bytes.varint(state.appliedIndex);
   out.bytes.varint(state.nowMs);
   out.bytes.varint(state.undecodable);
@@ -48,7 +73,6 @@ export function* writeSnapshot<T extends MachineTypes, State extends MachineStat
   for (const lane of state.transitions.lanes) out.bytes.u32(lane);
   const ingresses = yield* writeIngresses(codec, out, state);
   yield* codec.writeTables(out, state, ingresses);
-  yield out.take();
 }
 
 /** Reads everything after the magic and format number into an empty state. */

@@ -5,6 +5,8 @@
  * them equal again. It does not allocate, and it is not cryptographic.
  */
 export class TransitionHash<Change extends number> {
+  /** The number of notes that this object has taken. It is no part of the state. */
+  count = 0;
   private low = 0x2545f491;
   private high = 0x9e3779b9 | 0;
 
@@ -13,6 +15,7 @@ export class TransitionHash<Change extends number> {
    * @param a, b, c integers in −2³¹…2⁵³−1
    */
   note(change: Change, a = 0, b = 0, c = 0): void {
+    this.count++;
     let { low, high } = this;
     low = Math.imul(low ^ a, 0x9e3779b1);
     high = Math.imul(high ^ (a + change), 0x5f356495);

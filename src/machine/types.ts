@@ -1,7 +1,7 @@
 /** The part of a log entry that a state machine reads. */
 export interface MachineEntry {
   readonly index: number;
-  readonly kind: "noop" | "command" | "time" | "configuration" | "feature" | "roster";
+  readonly kind: "noop" | "command" | "time" | "configuration" | "feature" | "roster" | "point";
   readonly leaseTimeMs: number;
   readonly payload: Uint8Array;
 }

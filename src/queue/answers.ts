@@ -14,6 +14,7 @@ import {
 } from "../machine/fields.ts";
 import { decode, encode, union, variant } from "../machine/variants.ts";
 import { sentAttributes } from "./attributes.ts";
+import { queueBounds } from "./bounds.ts";
 import { schedule, storedRecord } from "./fields.ts";
 import { moveTasks } from "./move-fields.ts";
 import { pushHealth } from "./push-fields.ts";
@@ -44,10 +45,12 @@ const viewFields = {
 };
 const queueView: Field<QueueView> = struct(viewFields);
 /** Only a shard at `MOMENT_LEVEL` has these figures, so no earlier release gets them. */
-const viewWithSqs: Field<QueueView> = struct({
+const fullView: Field<QueueView> = struct({
   ...viewFields,
   sqs: optional(struct({ retentionMs: varint, deadLetterQueue: optional(string), moved: varint })),
+  bounds: optional(queueBounds),
 });
+const isPlain = ({ sqs, bounds }: QueueView): boolean => sqs === undefined && bounds === undefined;
 const described = { record: optional(storedRecord), isUsed: flag };
 
 const scheduleTimes = struct({ schedule, setAtMs: varint, firedAtMs: varint });
@@ -106,7 +109,7 @@ const answers = union([
     type: "queues",
     code: 0,
     fields: { queues: list(queueView) },
-    when: ({ queues }) => queues.every(({ sqs }) => sqs === undefined),
+    when: ({ queues }) => queues.every(isPlain),
   }),
   messagesAnswer(1, false),
   variant({ type: "schedules", code: 2, fields: { isCut: flag, schedules: list(scheduleState) } }),
@@ -117,13 +120,14 @@ const answers = union([
     type: "record",
     code: 32,
     fields: { ...described, view: queueView, firstClusterId: constant<string | undefined>(undefined) },
-    when: ({ view }) => view.sqs === undefined,
+    when: ({ view }) => isPlain(view),
   }),
   variant({ type: "names", code: 33, fields: { names: list(string) } }),
-  variant({ type: "queues", code: 34, fields: { queues: list(viewWithSqs) } }),
-  variant({ type: "record", code: 35, fields: { ...described, view: viewWithSqs, firstClusterId: optional(string) } }),
+  variant({ type: "queues", code: 34, fields: { queues: list(fullView) } }),
+  variant({ type: "record", code: 35, fields: { ...described, view: fullView, firstClusterId: optional(string) } }),
   variant({ type: "moveTasks", code: 36, fields: { tasks: moveTasks } }),
   variant({ type: "push", code: 37, fields: { found: optional(foundPush) } }),
+  variant({ type: "defaultBounds", code: 38, fields: { bounds: queueBounds } }),
   variant({ type: "jobs", code: 64, fields: { answer: jobAnswer } }),
 ]);
 

@@ -20,7 +20,7 @@ import { singleMessageCommands } from "./single.ts";
 import { endsDeliveries, type Subscribe, subscribe, subscribeWithReport } from "./subscribe.ts";
 import { isReservedBatch, type JobBatch, runJobs } from "./jobs.ts";
 
-/** The commands that do one thing to one queue. Codes up to 35 are taken; a duplicate code fails at start. */
+/** The commands that do one thing, mostly to one queue. Codes up to 36 are taken; a duplicate code fails at start. */
 const basicCommands = [
   publish,
   send,

@@ -1,5 +1,7 @@
 import type { QueueSettings } from "./queue-settings.ts";
-import { flag, name } from "../machine/fields.ts";
+import { MOMENT_LEVEL } from "../kernel/feature-level.ts";
+import { limits } from "../kernel/limits.ts";
+import { flag, name, optional, upTo } from "../machine/fields.ts";
 import { changeQueue, command } from "./command.ts";
 import type { Queue } from "./queue.ts";
 import { adjustRate } from "./rate-limit.ts";
@@ -36,7 +38,23 @@ export const pause = command({
     }),
 });
 
-export const configureCommands = [configure, pause];
+/** Changes the shard's default bounds. An omitted one stays. */
+export const setDefaultBounds = command({
+  type: "setDefaultBounds",
+  code: 36,
+  since: MOMENT_LEVEL,
+  keyed: false,
+  fields: { maxMessages: optional(upTo(limits.maxMessages)), maxBytes: optional(upTo(limits.maxQueuedBytes)) },
+  result: done,
+  execute(state, request) {
+    const { maxMessages = state.defaultBounds.maxMessages, maxBytes = state.defaultBounds.maxBytes } = request;
+    state.transitions.note(changes.defaultBounds, maxMessages, maxBytes);
+    state.defaultBounds = { maxMessages, maxBytes };
+    return { type: "done" };
+  },
+});
+
+export const configureCommands = [configure, pause, setDefaultBounds];
 
 export function changeSettings(state: QueueState, queue: Queue, changed: Partial<QueueSettings>): void {
   const before = queue.settings;

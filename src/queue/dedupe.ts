@@ -13,9 +13,19 @@ import { changes } from "./transitions.ts";
 export function publishedUnder(state: QueueState, queue: Queue, id: string): number | undefined {
   const record = queue.dedupe.get(id);
   if (record === undefined) return undefined;
-  if (record.serial > queue.deletedAt && !wasPurged(state, record)) return record.message;
+  if (isValid(state, record)) return record.message;
   endWindow(state, record);
   return undefined;
+}
+
+/** Whether a message with this id would be a duplicate. Unlike {@link publishedUnder}, it changes nothing. */
+export function isKnownId(state: QueueState, queue: Queue | undefined, id: string): boolean {
+  const record = queue?.dedupe.get(id);
+  return record !== undefined && isValid(state, record);
+}
+
+function isValid(state: QueueState, record: DedupeRecord): boolean {
+  return record.serial > record.queue.deletedAt && !wasPurged(state, record);
 }
 
 export function rememberId(state: QueueState, queue: Queue, id: string, message: number): void {

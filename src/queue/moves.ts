@@ -85,6 +85,7 @@ export const offerMove = command({
     const isAccepted = queue?.record !== undefined && arrivals.length > 0;
     if (isAccepted) {
       const messages = arrivals.map(({ message }) => message);
+      // The source has checked the queue's bounds. If they held here too, producers could starve an open move (rule U9).
       const refusal = checkCapacity(state, messages, queue);
       if (refusal !== undefined) return refusal;
       for (const { message, reason } of arrivals) sendOne(state, queue, message, arrivals.length, wallMs, reason);

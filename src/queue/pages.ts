@@ -1,6 +1,6 @@
 import { ByteReader, ByteWriter, demand } from "../kernel/bytes.ts";
 import type { MessageAttributes } from "./message-attributes.ts";
-import type { KeptPages } from "../kernel/snapshot-pages.ts";
+import { type KeptPages, type PagePlace, pageSum } from "../kernel/snapshot-pages.ts";
 import { attributeBits, readAttributes, REASON_BIT, writeAttributes } from "./attributes.ts";
 import { type Body, bytesOf } from "./bodies.ts";
 
@@ -8,6 +8,8 @@ import { type Body, bytesOf } from "./bodies.ts";
 export interface PageStore {
   put(id: number, content: Uint8Array): void;
   get(id: number): Uint8Array;
+  /** The place is valid until the page is deleted or the store is closed. */
+  placeOf(id: number): PagePlace;
   delete(id: number): void;
   /** Discards all pages. */
   close(): void;
@@ -25,6 +27,11 @@ export class MemoryPages implements PageStore {
     const content = this.pages.get(id);
     if (content === undefined) throw new Error(`page ${id} does not exist`);
     return content;
+  }
+
+  placeOf(id: number): PagePlace {
+    const source = this.get(id);
+    return { id, ...pageSum(source), source };
   }
 
   delete(id: number): void {
@@ -130,6 +137,10 @@ export class PagesOverSnapshot implements PageStore {
 
   get(id: number): Uint8Array {
     return this.kept.has(id) ? this.kept.get(id) : this.own.get(id);
+  }
+
+  placeOf(id: number): PagePlace {
+    return this.kept.has(id) ? this.kept.placeOf(id) : this.own.placeOf(id);
   }
 
   delete(id: number): void {

@@ -4,14 +4,16 @@ import { limits } from "../kernel/limits.ts";
 import { type Field, list, name, type Values, varint } from "../machine/fields.ts";
 import { limitReached } from "../machine/types.ts";
 import { attributesOf, levelOfMessages } from "./attributes.ts";
+import { boundsInForce, exceededBound } from "./bounds.ts";
 import { changeQueue, command } from "./command.ts";
-import { publishedUnder, rememberId } from "./dedupe.ts";
+import { isKnownId, publishedUnder, rememberId } from "./dedupe.ts";
 import { hashMessage, newMessage } from "./fields.ts";
 import { makeDelayed, makeReady } from "./messages.ts";
 import type { Queue } from "./queue.ts";
 import { Message } from "./records.ts";
 import { published, type PublishedMessage, type QueueRefusal } from "./results.ts";
 import { markPublished } from "./retention.ts";
+import { DEFAULT_SETTINGS } from "./settings.ts";
 import type { QueueState } from "./state.ts";
 import { changes } from "./transitions.ts";
 import type { NewMessage } from "./types.ts";
@@ -50,7 +52,7 @@ export const publish = command({
   // A retry has another wall time.
   fingerprint: (hash, { queue, messages }) => messages.reduce(hashMessage, hash.text(queue)),
   execute: (state, { queue: key, wallMs, messages }) =>
-    checkCapacity(state, messages, state.queues.find(key)) ??
+    checkRoom(state, messages, state.queues.find(key)) ??
     changeQueue(state, key, (queue) => ({
       type: "published",
       messages: messages.map((message) => publishOne(state, queue, detached(message, messages.length), wallMs)),
@@ -69,7 +71,7 @@ export const send = command({
   execute(state, { queue: key, wallMs, messages }) {
     const queue = state.queues.find(key);
     if (queue?.record === undefined) return { type: "published", messages: [] };
-    const refusal = checkCapacity(state, messages, queue);
+    const refusal = checkRoom(state, messages, queue);
     if (refusal !== undefined) return refusal;
     state.touched.add(queue);
     return {
@@ -95,8 +97,50 @@ export function sendOne(
   return publishOne(state, queue, detached(inTurn, batchLength), wallMs, reason);
 }
 
+/** Returns a refusal if the messages would exceed a limit of the shard or a bound of the queue (rule U9). */
+function checkRoom(
+  state: QueueState,
+  messages: readonly NewMessage[],
+  queue: Queue | undefined,
+): QueueRefusal | undefined {
+  return checkCapacity(state, messages, queue) ?? checkBounds(state, messages, queue);
+}
+
 /**
- * Returns a refusal if the messages would exceed a limit.
+ * Like {@link checkRoom}, but a queue has one spare place for each of its schedules. Otherwise a producer that keeps it
+ * full would take every free place first.
+ */
+export function checkRoomForSchedule(state: QueueState, message: NewMessage, queue: Queue): QueueRefusal | undefined {
+  const bounds = boundsInForce(queue.settings, state.defaultBounds);
+  const others = queue.schedules.size - 1;
+  const beyondSpare = { messages: queue.messageCount - others, bytes: queue.bytes - others * message.body.length };
+  const bound = bounds && exceededBound(bounds, beyondSpare);
+  return checkCapacity(state, [message], queue) ?? (bound && limitReached(bound));
+}
+
+/** A duplicate takes no room. Otherwise the retry of a stored message would be told that it was refused. */
+function checkBounds(
+  state: QueueState,
+  messages: readonly NewMessage[],
+  queue: Queue | undefined,
+): QueueRefusal | undefined {
+  const { settings = DEFAULT_SETTINGS, messageCount = 0, bytes = 0 } = queue ?? {};
+  const bounds = boundsInForce(settings, state.defaultBounds);
+  if (bounds === undefined) return undefined;
+  const after = { messages: messageCount, bytes };
+  const ids = new Set<string>();
+  for (const { body, dedupeId } of messages) {
+    if (dedupeId !== undefined && (ids.has(dedupeId) || isKnownId(state, queue, dedupeId))) continue;
+    if (dedupeId !== undefined && settings.dedupeWindowMs > 0) ids.add(dedupeId);
+    after.messages += 1;
+    after.bytes += body.length;
+  }
+  const bound = after.messages === messageCount ? undefined : exceededBound(bounds, after);
+  return bound && limitReached(bound);
+}
+
+/**
+ * Returns a refusal if the messages would exceed a limit of the shard.
  *
  * @param queue the queue that may already have their dedupe ids
  */

@@ -3,6 +3,7 @@ import { limits } from "../kernel/limits.ts";
 import { constant, optional, string, type ValueOf, varint } from "../machine/fields.ts";
 import { decode, encode, union, variant } from "../machine/variants.ts";
 import { type FoundPush, messageState, type QueueAnswer } from "./answers.ts";
+import type { QueueBounds } from "./bounds.ts";
 import type { MoveTask } from "./move-fields.ts";
 import type { MessageState, StoredRecord, WorkerView } from "./types.ts";
 import type { QueueView, ScheduleState, StoredMessageView } from "./views.ts";
@@ -42,6 +43,7 @@ const questions = union([
   }),
   variant({ type: "moveTasks", code: 34, since: MOMENT_LEVEL, fields: { queue: string } }),
   variant({ type: "push", code: 35, since: MOMENT_LEVEL, fields: { queue: string } }),
+  variant({ type: "defaultBounds", code: 36, since: MOMENT_LEVEL, fields: {} }),
   variant({ type: "jobs", code: 64, since: JOBS_LEVEL, fields: { prefix: string, question: jobQuestion } }),
 ]);
 
@@ -67,6 +69,7 @@ export function decodeQuestion(bytes: Uint8Array): QueueQuestion {
 interface ShardReader {
   readonly leaseTimeMs: number;
   readonly featureLevel: number;
+  readonly defaultBounds: QueueBounds;
   view(name: string): QueueView;
   page(options: { prefix: string; after: string; limit: number }): QueueView[];
   messages(name: string, where: MessageState, after: number, limit: number): StoredMessageView[];
@@ -112,6 +115,8 @@ export function answerTo(machine: ShardReader, question: QueueQuestion, nowMs: n
       return { type: "moveTasks", tasks: machine.moveTasks(question.queue) };
     case "push":
       return { type: "push", found: machine.describePush(question.queue) };
+    case "defaultBounds":
+      return { type: "defaultBounds", bounds: machine.defaultBounds };
     case "recorded":
       return { type: "names", names: machine.recorded(question, question.deadLetterQueue) };
     case "jobs":

@@ -5,12 +5,14 @@ import type { BlockRestoration } from "../kernel/block-restoration.ts";
 import { crc32c } from "../kernel/crc32c.ts";
 import { CORRECTIONS_LEVEL, MOMENT_LEVEL } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
-import { type KeptPages, snapshotBytes } from "../kernel/snapshot-pages.ts";
+import { type FrozenState, type KeptPages, snapshotBytes } from "../kernel/snapshot-pages.ts";
 import { type MachineRules, ReplicatedMachine } from "../machine/replicated-machine.ts";
+import { snapshotParts } from "../machine/snapshot.ts";
 import type { Emit } from "../machine/state.ts";
 import type { MachineEntry } from "../machine/types.ts";
 import { afterEntry } from "./after-entry.ts";
 import { encodeAnswer, type FoundPush } from "./answers.ts";
+import type { QueueBounds } from "./bounds.ts";
 import { cancelWait, retire, revokeGrant } from "./cancel.ts";
 import { queueCommands, usesReserve } from "./commands.ts";
 import { expire } from "./expiry.ts";
@@ -119,8 +121,21 @@ export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
     const pages = Math.ceil((state.messages - state.hotMessages) / this.bounds.pageMessages);
     const remembered = state.ingresses.results + state.keys.size + state.dedupeIds + state.requestResults;
     const consumers = state.clients.size + state.subscriptions + state.receivers;
-    const jobs = state.jobs.store.pageCount + Math.ceil(state.jobs.store.rows / JOB_ROWS_PER_RECORD);
-    return 4 * state.queues.size + state.hotMessages + pages + remembered + consumers + jobs;
+    return 4 * state.queues.size + state.hotMessages + pages + remembered + consumers + this.frozenRecords;
+  }
+
+  /** See `StateMachine.frozenRecords`. */
+  get frozenRecords(): number {
+    const { store } = this.state.jobs;
+    return store.pageCount + Math.ceil(store.rows / JOB_ROWS_PER_RECORD);
+  }
+
+  /** See `StateMachine.freeze`. The jobs are the frozen part. */
+  freeze(): FrozenState {
+    const { state } = this;
+    const { pages } = state;
+    const parts = snapshotParts(queueSnapshot, state);
+    return { ...parts, placeOf: (page) => pages.placeOf(page), release: pages.pin(state.pageCounter) };
   }
 
   /** See `StateMachine.countsTime`. Rate limits, and the ages, locks and deduplication ids of jobs, set no deadline. */
@@ -183,6 +198,10 @@ export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
   /** Records whose state a new cluster takes over. Every replica must start from the next snapshot. */
   inheritFrom(clusterId: string): void {
     if (this.state.keepsMoves) this.state.firstClusterId ??= clusterId;
+  }
+
+  get defaultBounds(): QueueBounds {
+    return this.state.defaultBounds;
   }
 
   /** An unknown queue appears empty. */
@@ -256,7 +275,7 @@ export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
   *loads(pageSize: number, wallMs: number): Generator<QueueLoad[]> {
     const queues = [...this.state.queues.values()].filter((queue) => !queue.isDeleted);
     for (let start = 0; start < queues.length; start += pageSize) {
-      yield queues.slice(start, start + pageSize).map((queue) => loadOf(queue, wallMs));
+      yield queues.slice(start, start + pageSize).map((queue) => loadOf(queue, this.state.defaultBounds, wallMs));
     }
   }
 

@@ -1,3 +1,4 @@
+import { MOMENT_LEVEL } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 
 /**
@@ -96,6 +97,22 @@ export const QUEUE_SETTINGS = [
     range: [0, limits.maxExpiresMs],
     since: 1,
     brief: "Seconds until an unreceived message is dead-lettered; 0: never",
+  }),
+  setting({
+    name: "maxMessages",
+    unit: "count",
+    default: 0,
+    range: [0, limits.maxMessages],
+    since: MOMENT_LEVEL,
+    brief: "The most messages that the queue holds, in any state; 0: the cluster's default",
+  }),
+  setting({
+    name: "maxBytes",
+    unit: "count",
+    default: 0,
+    range: [0, limits.maxQueuedBytes],
+    since: MOMENT_LEVEL,
+    brief: "The most bytes of messages that the queue holds; 0: the cluster's default",
   }),
 ] as const;
 

@@ -106,7 +106,7 @@ export function shapeOf(command: NumberedCommand["command"]): number {
   const kind = command.type === "settle" ? command.settlement.type : command.type;
   const items =
     command.type === "publish" ? command.messages.length : command.type === "settle" ? command.receipts.length : 0;
-  return (Math.imul(hashText(kind), 31) + hashText(command.queue) + items) & 0x7fff_ffff;
+  return (Math.imul(hashText(kind), 31) + hashText("queue" in command ? command.queue : "") + items) & 0x7fff_ffff;
 }
 
 export function keepResult(state: QueueState, client: RequestClient, sequence: number, kept: KeptResult): void {

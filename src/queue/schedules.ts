@@ -6,7 +6,7 @@ import { levelOfMessages } from "./attributes.ts";
 import { changeQueue, command } from "./command.ts";
 import { hashMessage, schedule as scheduleField } from "./fields.ts";
 import { intervalMsOf } from "./intervals.ts";
-import { checkCapacity, publishNew } from "./publish.ts";
+import { checkRoomForSchedule, publishNew } from "./publish.ts";
 import { counted, done } from "./results.ts";
 import { findLive } from "./single.ts";
 import { changes } from "./transitions.ts";
@@ -96,7 +96,7 @@ const fireSchedule = command({
         return { type: "counted", count: 0 };
       }
       const message = { ...record.schedule.message, dedupeId: undefined };
-      const refusal = checkCapacity(state, [message]);
+      const refusal = checkRoomForSchedule(state, message, queue);
       if (refusal !== undefined) return refusal;
       record.firedAtMs = instantMs;
       const number = publishNew(state, queue, message, instantMs);

@@ -17,11 +17,13 @@ import { Deadlines } from "../machine/deadlines.ts";
 import { KeyTable } from "../machine/deduplication.ts";
 import { type MachineLimits, MachineState, type MachineTypes } from "../machine/state.ts";
 import type { MachineOutcome } from "../machine/types.ts";
+import { NO_BOUNDS, type QueueBounds } from "./bounds.ts";
 import type { OwnQueueCommand } from "./commands.ts";
 import { MoveTable } from "./move-table.ts";
 import { noteResult, type QueueResult } from "./results.ts";
 import type { PageHost } from "./paged-list.ts";
 import type { PageStore } from "./pages.ts";
+import { PinnedPages } from "./pinned-pages.ts";
 import { Queue } from "./queue.ts";
 import {
   type DedupeRecord,
@@ -94,6 +96,8 @@ export class QueueState extends MachineState<QueueTypes> implements PageHost, Jo
   subscriptions = 0;
   /** The results kept for request ids. A long result counts as several. */
   requestResults = 0;
+  /** The bounds of the queues that have none of their own. Every shard has a copy. */
+  defaultBounds: QueueBounds = NO_BOUNDS;
   /** Set by the first restore or recovery. The ids of SQS messages derive from it, and so outlast the cluster. */
   firstClusterId: string | undefined = undefined;
 
@@ -113,6 +117,7 @@ export class QueueState extends MachineState<QueueTypes> implements PageHost, Jo
   /** By number. */
   readonly inFlight = new ChurnMap<number, Message>();
 
+  readonly pages: PinnedPages;
   readonly jobs: JobTable;
 
   /** The queues that the current entry has changed, for `afterEntry`. Empty between entries. */
@@ -124,9 +129,10 @@ export class QueueState extends MachineState<QueueTypes> implements PageHost, Jo
 
   constructor(
     readonly limits: QueueLimits,
-    readonly pages: PageStore,
+    pages: PageStore,
   ) {
     super();
+    this.pages = new PinnedPages(pages);
     this.jobs = new JobTable(this);
   }
 

@@ -55,6 +55,7 @@ export const changes = {
   moveTask: 55,
   moveWithdrawn: 56,
   push: 57,
+  defaultBounds: 58,
   jobs: 64,
 } as const;
 export type Change = (typeof changes)[keyof typeof changes];

@@ -1,3 +1,4 @@
+import type { QueueBounds } from "./bounds.ts";
 import type { MessageAttributes } from "./message-attributes.ts";
 
 /** Types shared by all queue backends. Their snake_case wire forms are in `api/`. Durations are integer ms. */
@@ -164,6 +165,8 @@ export interface QueueStatistics {
   readonly purged: number;
   /** Set if the queue has a record, from `MOMENT_LEVEL` on. */
   readonly sqs?: SqsFigures | undefined;
+  /** The bounds in force, if it has any. */
+  readonly bounds?: QueueBounds | undefined;
 }
 
 export interface SqsFigures extends Omit<QueueRecord, "content"> {

@@ -1,6 +1,7 @@
 import { limits } from "../kernel/limits.ts";
 import { type MessageAttributes, withAttributes } from "./message-attributes.ts";
 import { bytesOf } from "./bodies.ts";
+import { boundsInForce, type QueueBounds } from "./bounds.ts";
 import type { PagedList } from "./paged-list.ts";
 import { COUNTERS, type Queue, type QueueCounters } from "./queue.ts";
 import { Message } from "./records.ts";
@@ -24,10 +25,14 @@ export interface QueueView extends Readonly<QueueCounters> {
   /** Wall time at which the oldest ready message was published, if there is one. */
   readonly oldestReadyAtMs: number | undefined;
   readonly sqs?: QueueStatistics["sqs"];
+  readonly bounds?: QueueStatistics["bounds"];
 }
 
 /** The figures by which metrics rank a queue. They cost much less than a view. */
-export type QueueLoad = Pick<QueueStatistics, "queue" | "ready" | "delayed" | "inFlight" | "dead" | "oldestReadyMs">;
+export type QueueLoad = Pick<
+  QueueStatistics,
+  "queue" | "ready" | "delayed" | "inFlight" | "dead" | "bytes" | "bounds" | "oldestReadyMs"
+>;
 
 /** A message in one replica's state. */
 export interface StoredMessageView extends MessageAttributes {
@@ -57,8 +62,13 @@ export interface ScheduleState {
 
 const NO_COUNTERS = Object.fromEntries(COUNTERS.map((name) => [name, 0])) as unknown as QueueCounters;
 
-export function viewOf(state: Pick<QueueState, "keepsMoves">, name: string, queue: Queue | undefined): QueueView {
+export function viewOf(
+  state: Pick<QueueState, "keepsMoves" | "defaultBounds">,
+  name: string,
+  queue: Queue | undefined,
+): QueueView {
   const { settings = DEFAULT_SETTINGS, paused = false, counters = NO_COUNTERS } = queue ?? {};
+  const bounds = boundsInForce(settings, state.defaultBounds);
   return {
     ...counters,
     queue: name,
@@ -71,6 +81,7 @@ export function viewOf(state: Pick<QueueState, "keepsMoves">, name: string, queu
     bytes: queue?.bytes ?? 0,
     receivers: queue?.receivers.size ?? 0,
     oldestReadyAtMs: queue === undefined ? undefined : oldestReady(queue),
+    ...(bounds && { bounds }),
     ...(state.keepsMoves &&
       queue?.record !== undefined && {
         sqs: {
@@ -82,10 +93,11 @@ export function viewOf(state: Pick<QueueState, "keepsMoves">, name: string, queu
   };
 }
 
-export function loadOf(queue: Queue, wallMs: number): QueueLoad {
-  const { key, readyCount: ready, delayed, inFlight, dead } = queue;
+export function loadOf(queue: Queue, defaults: QueueBounds, wallMs: number): QueueLoad {
+  const { key, readyCount: ready, delayed, inFlight, dead, bytes } = queue;
+  const bounds = boundsInForce(queue.settings, defaults);
   const oldestReadyMs = ready === 0 ? undefined : ageMs(oldestReady(queue), wallMs);
-  return { queue: key, ready, delayed: delayed.size, inFlight, dead: dead.size, oldestReadyMs };
+  return { queue: key, ready, delayed: delayed.size, inFlight, dead: dead.size, bytes, bounds, oldestReadyMs };
 }
 
 /** Never negative, although another node's clock may have stamped the message. */

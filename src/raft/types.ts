@@ -9,7 +9,7 @@ export type GroupId = number;
 /** Identifies a replica. A small positive integer; 0 means "none". */
 export type ReplicaId = number;
 
-export type EntryKind = "noop" | "command" | "time" | "configuration" | "feature" | "roster";
+export type EntryKind = "noop" | "command" | "time" | "configuration" | "feature" | "roster" | "point";
 
 export interface Entry {
   readonly index: number;

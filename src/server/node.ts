@@ -10,6 +10,7 @@ import type { HostPort } from "../text/addresses.ts";
 import { assert } from "../kernel/assert.ts";
 import type { Configuration, GroupId, ReplicaId } from "../raft/types.ts";
 import type { CreateApplication } from "./application.ts";
+import { CatchUp, describeBehind } from "./cluster/catch-up.ts";
 import { EngineControlGroup } from "./cluster/engine-control-group.ts";
 import { CONTROL_GROUP } from "./cluster/group-kinds.ts";
 import type { HostedGroups } from "./cluster/hosted-groups.ts";
@@ -29,7 +30,9 @@ import { openEndpoints } from "./startup/open-endpoints.ts";
 import { explainDamage } from "./startup/open-node-log.ts";
 import { openStores, openTracer } from "./startup/open-services.ts";
 import { canRepair, explaining, hostControlGroup, openStorage, type Storage } from "./startup/open-storage.ts";
+import { StartProgress } from "./startup/start-progress.ts";
 import { answerStarting, runWithPauses } from "./startup/starting.ts";
+import { verifyPages } from "./startup/verify-pages.ts";
 import { Subsystems } from "./subsystems.ts";
 import { loggedEvents } from "./telemetry/engine-log.ts";
 import { HttpStatistics } from "./telemetry/http-statistics.ts";
@@ -56,6 +59,8 @@ interface Started {
 const SUBSYSTEM_TICK_MS = 250;
 /** How long a shutdown lets requests in flight finish before it closes their connections. */
 const DRAIN_MS = 2_000;
+/** A restarted node waits this many election timeouts for a shard's leader before it is ready without that shard. */
+const ELECTIONS_OF_PATIENCE = 4;
 
 /**
  * Starts a node. The caller handles signals and the exit code.
@@ -92,6 +97,7 @@ class Node implements RunningNode {
   private peers: NodePeers | undefined;
   private http: HttpServer | undefined;
   private groups: HostedGroups | undefined;
+  private catchUp: CatchUp | undefined;
   private started: Started | undefined;
   private stopping: Promise<void> | undefined;
   /** Set after a fatal error. Shutdown then skips the leadership transfer. */
@@ -130,7 +136,9 @@ class Node implements RunningNode {
     const stores = await openStores(configuration, directory.identity.clusterName, log, onClose);
 
     const founders = this.foundersOf(directory);
-    const opening = { configuration, directory, founders, log, signal, onClose };
+    const progress = new StartProgress(log);
+    onClose(() => progress.stop());
+    const opening = { configuration, directory, founders, log, signal, onClose, progress };
     const storage = await explaining(directory, () => openStorage(opening));
     const engine = this.createEngine(self, directory, peers, storage);
     const { ledger: keys } = configuration;
@@ -172,9 +180,29 @@ class Node implements RunningNode {
     const app = this.parts.createApp(applicationOptions(context, subsystems, opened, { files, peers, tracer }));
 
     this.started = { directory, peers, http, groups, group, monitor: opened.dashboard.monitor, stopWait };
+    this.finishLoading(engine, groups, storage, progress);
     http.answerWith((request, server) => app.fetch(request, server));
     peers.start(engine);
     this.startTimers(engine, this.started);
+  }
+
+  /** Starts what a node does after its start: the shards' catch-up, and the verification of their old pages. */
+  private finishLoading(engine: Engine, groups: HostedGroups, { snapshots }: Storage, progress: StartProgress): void {
+    const isUp = (replica: ReplicaId): boolean => replica === groups.control.raft.self || engine.isConnected(replica);
+    const catchUp = new CatchUp(() => groups.all, isUp, ELECTIONS_OF_PATIENCE * this.configuration.electionTimeoutMs);
+    this.catchUp = catchUp;
+    progress.begin(() => {
+      const behind = catchUp.behind(systemClock.monotonicMs());
+      const { control } = groups;
+      if (catchUp.isDone && control.ingress.isRegistered) progress.end();
+      if (control.raft.leader === 0) return undefined;
+      const { appliedIndex, lastIndex } = control.raft.log;
+      if (control.ingress.isRegistered) return behind.length === 0 ? undefined : behind.map(describeBehind).join("; ");
+      return control.isApplying ? `the locks are catching up, at entry ${appliedIndex} of ${lastIndex}` : undefined;
+    });
+    const { checkpoints } = snapshots.store;
+    const isReplaying = (): boolean => catchUp.behind(systemClock.monotonicMs()).length > 0;
+    if (checkpoints !== undefined) this.onClose(verifyPages(checkpoints, isReplaying, (error) => this.fail(error)));
   }
 
   reload(): Reloaded {
@@ -325,6 +353,7 @@ class Node implements RunningNode {
       disk: engine.disk,
       isShortOfMemory: engine.memory.isShort,
       isWaitingToStop: this.started?.stopWait.isWaiting === true,
+      behind: this.catchUp?.behind(systemClock.monotonicMs()),
       isConnected: (replica) => peers.network.isConnected(replica),
       queueStore: peers.stores.own,
       queueStoreOf: (replica) => peers.network.queueStoreOf(replica),

@@ -147,7 +147,7 @@ export function drawProfile(random: Prng, nodes: number | undefined): Profile {
 
 function drawSnapshotLimits(random: Prng): Profile["snapshotLimits"] {
   const maxSnapshotChunkBytes = random.pick([200, 350, 600]);
-  return {
+  const drawn = {
     maxSnapshotChunkBytes,
     maxSnapshotWindowBytes: maxSnapshotChunkBytes * random.pick([1, 2, 4]),
     maxTrailingEntries: random.pick([0, 0, 6]),
@@ -158,4 +158,6 @@ function drawSnapshotLimits(random: Prng): Profile["snapshotLimits"] {
     maxCaptureRecords: random.pick([0, 20, 1_000]),
     maxSnapshotSlotMs: random.pick([20, 3_000]),
   };
+  // This takes no draw of its own, which would change the runs of the recorded seeds.
+  return drawn.snapshotEveryEntries === 8 ? { ...drawn, maxReplayWork: 40 } : drawn;
 }

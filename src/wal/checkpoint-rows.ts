@@ -33,6 +33,9 @@ export interface CheckpointDatabases {
   open(name: string): CheckpointRows;
   /** Not durable: the database may reappear after a power cut. Open connections can still read it. */
   remove(name: string): void;
+  /** Notes for the next start that a read has found damage, or that there is none. It never throws. */
+  setSuspect?(name: string, isSuspect: boolean): void;
+  isSuspect?(name: string): boolean;
   /** Whether the database, which never shrinks, is much larger than the `usedBytes` that it holds. */
   isWasteful(name: string, usedBytes: number): boolean;
 }

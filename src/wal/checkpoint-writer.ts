@@ -34,7 +34,8 @@ export class CheckpointWriter {
   private readonly old: Outline[] = [];
   private nextOwn = -1;
   private totalBytes = 0;
-  private crc = 0;
+  /** The CRC-32C of the content so far. */
+  crc = 0;
   private uncommittedBytes = 0;
   private committing = 0;
   private committed: (() => void) | undefined;

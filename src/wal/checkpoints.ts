@@ -1,5 +1,6 @@
 import { assert } from "../kernel/assert.ts";
 import { crc32c } from "../kernel/crc32c.ts";
+import { limits } from "../kernel/limits.ts";
 import { type KeptPages, pageContent } from "../kernel/snapshot-pages.ts";
 import type { Steps } from "../kernel/steps.ts";
 import type { GroupId, Snapshot } from "../raft/types.ts";
@@ -13,7 +14,7 @@ const EMPTY = new Uint8Array(0);
 
 /** The checkpoints found in one database at startup. */
 export interface FoundCheckpoints {
-  /** Fully verified checkpoints, oldest first. */
+  /** The checkpoints in which no damage was found, oldest first. */
   readonly whole: readonly Snapshot[];
   readonly isDamaged: boolean;
 }
@@ -24,10 +25,19 @@ export class Checkpoints {
   /** Caches the last outline and piece, because transfers and backups read sequentially. */
   private last: { readonly database: string; readonly outline: Outline; bytes: Uint8Array; place: number } | undefined;
 
-  /** @param isFor selects the groups with paged state; other groups use snapshot files */
+  /** The pages that {@link check} has left for {@link verifyRest}, by database. */
+  private readonly unverified = new Map<string, readonly Piece[]>();
+  /** The databases whose pages a state uses. Damage in another must not stop the node. */
+  private readonly restored = new Set<string>();
+
+  /**
+   * @param isFor selects the groups with paged state; other groups use snapshot files
+   * @param startBytes how much of each database {@link check} reads
+   */
   constructor(
     readonly databases: CheckpointDatabases,
     readonly isFor: (group: GroupId) => boolean,
+    private readonly startBytes: number = limits.maxStartVerifiedBytes,
   ) {}
 
   rows(database: string): CheckpointRows {
@@ -37,13 +47,16 @@ export class Checkpoints {
   }
 
   /**
-   * Verifies a database at startup, reading each row once.
+   * Verifies a database at startup, reading each row once. It leaves the oldest pages of a large one for later, unless
+   * the previous process has found damage. It reads every page that only the newest checkpoint has, because the other
+   * checkpoint could replace a damaged one.
    *
    * @throws {SnapshotFormatError} if a newer release wrote it
    */
   *check(database: string, group: GroupId, path: string): Steps<FoundCheckpoints> {
     const sound = new Map<number, number>();
     const outlines: Outline[] = [];
+    const later: Piece[] = [];
     let isDamaged = false;
     try {
       this.databases.makeDurable(database);
@@ -55,9 +68,18 @@ export class Checkpoints {
         if (outline?.group === group && outline.snapshot.index === index) outlines.push(outline);
         else isDamaged = true;
       }
-      for (const id of new Set(outlines.flatMap(({ pieces }) => pieces.map((piece) => piece.id)))) {
-        const bytes = rows.read("piece", id);
-        if (bytes !== undefined) sound.set(id, crc32c(bytes));
+      outlines.sort((a, b) => a.snapshot.index - b.snapshot.index);
+      const pieces = new Map(outlines.flatMap((outline) => outline.pieces.map((piece) => [piece.id, piece] as const)));
+      const inOldest = new Set(outlines[0]?.pieces.map(({ id }) => id));
+      let leftBytes = this.databases.isSuspect?.(database) === true ? Infinity : this.startBytes;
+      for (const piece of [...pieces.values()].sort((a, b) => b.id - a.id)) {
+        if (piece.id > 0 && (leftBytes -= piece.bytes) < 0 && inOldest.has(piece.id)) {
+          later.push(piece);
+          sound.set(piece.id, piece.crc);
+          continue;
+        }
+        const bytes = rows.read("piece", piece.id);
+        if (bytes !== undefined) sound.set(piece.id, crc32c(bytes));
         yield;
       }
     } catch (error) {
@@ -69,7 +91,53 @@ export class Checkpoints {
     }
     const whole = outlines.filter(({ pieces }) => pieces.every(({ id, crc }) => sound.get(id) === crc));
     isDamaged ||= whole.length < outlines.length;
-    return { whole: whole.map(({ snapshot }) => snapshot).toSorted((a, b) => a.index - b.index), isDamaged };
+    if (!isDamaged) this.databases.setSuspect?.(database, false);
+    // The state is restored from the newest checkpoint. A page that only the other has is verified if it is ever read.
+    const needed = new Set(whole.at(-1)?.pieces.map(({ id }) => id));
+    this.unverified.set(
+      database,
+      later.filter(({ id }) => needed.has(id)),
+    );
+    return { whole: whole.map(({ snapshot }) => snapshot), isDamaged };
+  }
+
+  /**
+   * Verifies the pages that the start has left out, one in each step, in the order in which a queue needs them.
+   *
+   * @throws {DatabaseDamagedError} after which the next start verifies that database whole
+   */
+  *verifyRest(): Steps<void> {
+    for (const [database, pieces] of this.unverified) {
+      if (!this.restored.has(database)) continue;
+      for (const piece of pieces.toReversed()) {
+        if (!this.unverified.has(database)) break;
+        this.verifyListed(database, piece);
+        yield;
+      }
+      this.unverified.delete(database);
+    }
+  }
+
+  /** A later checkpoint may have deleted the page. If the state still needs a missing page, its read notices that. */
+  private verifyListed(database: string, piece: Piece): void {
+    const rows = this.rows(database);
+    this.noticingDamage(database, () => {
+      const bytes = rows.read("piece", piece.id);
+      if (bytes !== undefined) checkPiece(bytes, piece);
+    });
+  }
+
+  private noticingDamage<Value>(database: string, read: () => Value): Value {
+    try {
+      return read();
+    } catch (error) {
+      if (error instanceof DatabaseDamagedError) this.databases.setSuspect?.(database, true);
+      throw error;
+    }
+  }
+
+  private readPiece(database: string, rows: CheckpointRows, piece: Piece): Uint8Array {
+    return this.noticingDamage(database, () => checkPiece(rows.read("piece", piece.id), piece));
   }
 
   /** Reads a byte range of the content. @throws {DatabaseDamagedError} */
@@ -94,7 +162,7 @@ export class Checkpoints {
   /** The content in order, with pages as ids, for restoring local state. @throws {DatabaseDamagedError} */
   *parts(database: string, snapshot: Snapshot): Generator<Uint8Array | number> {
     const { pieces } = this.outline(database, snapshot);
-    for (const piece of pieces) yield piece.id > 0 ? piece.id : readPiece(this.rows(database), piece);
+    for (const piece of pieces) yield piece.id > 0 ? piece.id : this.readPiece(database, this.rows(database), piece);
   }
 
   /**
@@ -102,10 +170,15 @@ export class Checkpoints {
    */
   pages(database: string, snapshot: Snapshot): KeptPages | undefined {
     const pages = this.outline(database, snapshot).pieces.filter(({ id }) => id > 0);
-    return pages.length === 0 ? undefined : new PagesOfCheckpoint(this.databases.open(database), pages);
+    if (pages.length === 0) return undefined;
+    this.restored.add(database);
+    const rows = this.databases.open(database);
+    return new PagesOfCheckpoint(rows, pages, (piece) => this.readPiece(database, rows, piece));
   }
 
   remove(database: string): void {
+    this.unverified.delete(database);
+    this.restored.delete(database);
     this.release(database);
     this.databases.remove(database);
   }
@@ -136,7 +209,7 @@ export class Checkpoints {
     const { last } = this;
     assert(last !== undefined && last.outline.snapshot.index === snapshot.index, "checkpoint outline is not loaded");
     if (last.place !== place) {
-      last.bytes = readPiece(this.rows(database), piece);
+      last.bytes = this.readPiece(database, this.rows(database), piece);
       last.place = place;
     }
     return last.bytes;
@@ -149,6 +222,7 @@ class PagesOfCheckpoint implements KeptPages {
   constructor(
     private readonly rows: CheckpointRows,
     pieces: readonly Piece[],
+    private readonly read: (piece: Piece) => Uint8Array,
   ) {
     this.pieces = new Map(pieces.map((piece) => [piece.id, piece]));
   }
@@ -158,9 +232,13 @@ class PagesOfCheckpoint implements KeptPages {
   }
 
   get(id: number): Uint8Array {
+    return pageContent(this.read(this.placeOf(id)));
+  }
+
+  placeOf(id: number): Piece {
     const piece = this.pieces.get(id);
     assert(piece !== undefined, `page ${id} is not in the checkpoint`);
-    return pageContent(readPiece(this.rows, piece));
+    return piece;
   }
 
   delete(id: number): void {
@@ -174,8 +252,7 @@ class PagesOfCheckpoint implements KeptPages {
   }
 }
 
-function readPiece(rows: CheckpointRows, { id, bytes: size, crc }: Piece): Uint8Array {
-  const bytes = rows.read("piece", id);
+function checkPiece(bytes: Uint8Array | undefined, { id, bytes: size, crc }: Piece): Uint8Array {
   if (bytes?.length === size && crc32c(bytes) === crc) return bytes;
   throw new DatabaseDamagedError(`piece ${id} of a checkpoint is ${bytes === undefined ? "missing" : "damaged"}`);
 }

@@ -19,7 +19,7 @@ export interface FoundDatabase extends FoundCheckpoints {
 }
 
 /**
- * Lists each group's databases, oldest first, and verifies all their checkpoints.
+ * Lists each group's databases, oldest first, and checks their checkpoints as `Checkpoints.check` says.
  *
  * @throws {SnapshotFormatError}
  */

@@ -156,6 +156,13 @@ export class SegmentedLog implements WriteAheadLog, LogRoom {
     return { excerpt, release: this.cleaner.pin(excerpt.segments[0]?.number ?? 0) };
   }
 
+  heldSegments(group: GroupId): number {
+    const { entries, segment } = this;
+    return (
+      segment.number - (entries.segmentAfter(group, entries.groups.get(group)?.start.index ?? 0) ?? segment.number)
+    );
+  }
+
   flush(records: readonly LogRecord[], onDurable: (error?: Error) => void): void {
     assert(!this.failed, "cannot flush after a disk error");
     assert(!this.flushing, "cannot flush before the previous flush is durable");

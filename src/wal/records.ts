@@ -42,6 +42,8 @@ export interface WriteAheadLog extends EntryReader {
   flush(records: readonly LogRecord[], onDurable: (error?: Error) => void): void;
   /** Pins the committed, durable entries `from`…`to`, so another thread can read them until the pin is released. */
   pin(group: GroupId, from: number, to: number): PinnedExcerpt;
+  /** How many segments before the active one stay on disk for the group's entries. Absent without segments. */
+  heldSegments?(group: GroupId): number;
   /** Called when the log is idle. Writes the last flush's mark without syncing. */
   settle(): void;
 }

@@ -49,7 +49,7 @@ export interface FoundStore {
 }
 
 /**
- * Verifies every stored snapshot and deletes leftovers. This takes minutes for a large backlog on a slow volume.
+ * Verifies the stored snapshots, all but the old pages of large checkpoints, and deletes leftovers.
  *
  * @throws {SnapshotFormatError} for a snapshot of a newer release
  */

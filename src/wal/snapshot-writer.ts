@@ -23,7 +23,8 @@ export class SnapshotWriter {
   private syncing = 0;
   /** Runs when no sync is in flight. */
   private synced: (() => void) | undefined;
-  private crc = 0;
+  /** The CRC-32C of the content so far. */
+  crc = 0;
   private failure: Error | undefined;
   private ended = false;
 

@@ -64,6 +64,8 @@ const scenarios: readonly (readonly [what: string, series: Series, ...alerts: st
   ["a message waits", { queue_oldest_ready_age_seconds: 1000, queue_paused: 0 }, "QueueStalled"],
   ["a message waits in a paused queue", { queue_oldest_ready_age_seconds: 1000, queue_paused: 1 }],
   ["a queue has dead letters", { queue_dead_messages: 1 }, "DeadLetters"],
+  ["a bounded queue fills", { queue_fill_ratio: 0.9 }, "QueueNearBound"],
+  ["a bounded queue is half full", { queue_fill_ratio: 0.5 }],
   ["a job waits", { job_queue_oldest_waiting_age_seconds: 1000, job_queue_paused: 0 }, "JobsWaiting"],
   ["a job waits in a paused queue", { job_queue_oldest_waiting_age_seconds: 1000, job_queue_paused: 1 }],
   ["the endpoint of a push stays down", { push_stall_seconds: 400 }, "PushStalled"],

@@ -2,11 +2,11 @@ import { afterAll, beforeAll, describe } from "bun:test";
 import { readFileSync } from "node:fs";
 import { connect } from "../../src/client/index.ts";
 import { clientSuites } from "../conformance/client/subject.ts";
-import { ProcessCluster } from "../support/cluster/process-cluster.ts";
+import { ProcessCluster, SLOW_HEARTBEATS } from "../support/cluster/process-cluster.ts";
 
 let nodes: ProcessCluster;
 beforeAll(async () => {
-  nodes = await ProcessCluster.start({ size: 3, ledger: true });
+  nodes = await ProcessCluster.start({ size: 3, ledger: true, flags: SLOW_HEARTBEATS });
   await nodes.featureLevelRaised();
 });
 afterAll(() => nodes[Symbol.asyncDispose]());

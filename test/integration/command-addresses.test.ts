@@ -98,6 +98,7 @@ const cases: Readonly<Record<string, string | (() => Promise<string[]>)>> = {
   "queue delete": "q",
   "queue redrive": "q",
   "queue settings": "q --visibility 5",
+  "queue defaults": "",
   "queue pause": "q",
   "queue resume": "q",
   "queue schedule set": async () => ["q", "daily", "1", "--cron", "0 0 * * *"],

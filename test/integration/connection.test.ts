@@ -6,7 +6,7 @@ import { answered } from "../support/answered.ts";
 import { success } from "../support/cluster/node-client.ts";
 import { readPage } from "../support/docs/manual.ts";
 import { eventually } from "../support/eventually.ts";
-import { ProcessCluster } from "../support/cluster/process-cluster.ts";
+import { ProcessCluster, SLOW_HEARTBEATS } from "../support/cluster/process-cluster.ts";
 import { TcpProxy } from "../support/cluster/tcp-proxy.ts";
 import { unreadSocket, WireClient } from "../support/http/wire-client.ts";
 
@@ -279,22 +279,21 @@ test("a stopping node closes with 1001, and the client's waiter continues elsewh
 });
 
 test("no write fails because it crosses the close of a stopping node", async () => {
-  await using own = await ProcessCluster.start({ size: 3 });
+  await using own = await ProcessCluster.start({ size: 3, flags: SLOW_HEARTBEATS });
   await own.featureLevelRaised();
-  const held: string[] = [];
-  let isHolding = false;
-  /** Stands for a network on which a request is still travelling when the node closes the connection. */
+  let stopped: Promise<unknown> | undefined;
+  /** Stands for a network on which a write is still travelling when its node closes the connection. */
   class SlowSocket extends WebSocket {
     override send(text: string): void {
-      if (isHolding && held.length === 0) held.push(text);
-      else super.send(text);
+      if (stopped !== undefined || !text.includes("cache.write")) return super.send(text);
+      // The client may have moved on from a node that was not ready.
+      stopped = own.stop(own.ids.find((id) => new URL(own.url(id)).port === new URL(this.url).port)!);
     }
   }
   await using cluster = connect(own.url("node1"), { followLeaders: false, WebSocket: SlowSocket });
   await cluster.cache("crossing").get();
-  isHolding = true;
-  await Promise.all([cluster.cache("crossing").set(1), own.stop("node1")]);
-  expect(held[0]).toContain("cache.write");
+  await cluster.cache("crossing").set(1);
+  expect(await stopped).toBe(0);
   expect(await cluster.cache("crossing").get()).toBe(1);
 });
 

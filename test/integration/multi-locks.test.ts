@@ -1,10 +1,11 @@
 /** Tests multi-lock requests on real clusters, with requests spread over all nodes. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
+import { answered } from "../support/answered.ts";
 import { startWaitingClient } from "../support/programs/client-process.ts";
 import { eventually } from "../support/eventually.ts";
 import { faultsOf, type Hold } from "../support/locks/lock-history.ts";
 import { type NodeClient, success } from "../support/cluster/node-client.ts";
-import { ProcessCluster } from "../support/cluster/process-cluster.ts";
+import { ProcessCluster, SLOW_HEARTBEATS } from "../support/cluster/process-cluster.ts";
 
 let cluster: ProcessCluster;
 let one: NodeClient;
@@ -160,10 +161,10 @@ test("a client that is killed while it waits leaves every queue", async () => {
 
 // Rule L6.
 test("a waiting multi-lock request keeps its queue positions when the leader is killed, and is granted", async () => {
-  await using own = await ProcessCluster.start({ size: 3 });
+  await using own = await ProcessCluster.start({ size: 3, flags: SLOW_HEARTBEATS });
+  success(await answered(() => own.client("node1").acquire("b", { owner: "h", ttl: 600 })));
   const leader = await own.leader();
   const [first, second] = own.others(leader).map((id) => own.client(id));
-  success(await first!.acquire("b", { owner: "h", ttl: 600 }));
   const bundle = first!.acquireAll(["a", "b"], { owner: "m", ttl: 600, timeout: 60 }, { timeoutMs: 70_000 });
   await waiters(second!, "b", "m");
   const behind = second!.acquire("b", { owner: "behind", ttl: 600, timeout: 60 }, { timeoutMs: 70_000 });

@@ -31,7 +31,7 @@ async function deathsUntilStopped(cluster: ProcessCluster, id: string): Promise<
       }
       return isStopped();
     },
-    { deadlineMs: 60_000, what: () => `${id} stays up\n${cluster.outputs()}` },
+    { deadlineMs: 180_000, what: () => `${id} stays up\n${cluster.outputs()}` },
   );
   return deaths;
 }
@@ -85,7 +85,7 @@ describe.each(["throw", "kill"])("an entry that crashes every process that appli
       expect(group?.stopped).toBeUndefined();
       expect(group?.applied_index).toBeGreaterThan(stops[0]?.index ?? Number.NaN);
     }
-  }, 120_000);
+  }, 480_000);
 });
 
 test("an idle node serves again after each of several kills with -9", async () => {

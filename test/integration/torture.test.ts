@@ -35,7 +35,10 @@ function lacking(records: readonly HistoryRecord[], wanted: Counts): string[] {
   return Object.entries(wanted).flatMap(([name, count]) => ((groups.get(name)?.length ?? 0) < count ? [name] : []));
 }
 
-async function survive(options: Chosen & Pick<TortureOptions, "load">, wanted: Counts): Promise<void> {
+async function survive(
+  options: Chosen & Pick<TortureOptions, "load" | "isCalmWhenExtended">,
+  wanted: Counts,
+): Promise<void> {
   sweepLeftovers();
   const lines: string[] = [];
   const log = (line: string) => void lines.push(line);
@@ -111,7 +114,10 @@ test(
   async () => {
     const faults = ["kill", "pause", "partition", "one-way", "clock-step"] as const;
     const wanted = { "cache.read": 50, "cache.write": 20, "near hit": 50, "tagged hit": 50 };
-    await survive({ minutes: 0.25, network: "proxy", faults, seed: 4, load: ["cache", "tags"] }, wanted);
+    await survive(
+      { minutes: 0.25, network: "proxy", faults, seed: 4, load: ["cache", "tags"], isCalmWhenExtended: true },
+      wanted,
+    );
   },
   LIMIT_MS,
 );

@@ -142,11 +142,12 @@ describe("up", () => {
   });
 
   test("stops all nodes when one refuses its first start, and prints the reason", async () => {
-    const cluster = up({ FAKE_REFUSE: "node2" });
+    // Only node1 would lead. Otherwise the cluster could count as started before a slow node refuses.
+    const cluster = up({ FAKE_REFUSE: "node1" });
     expect(await cluster.ended()).toBe(78);
-    await cluster.prints("mufakat: node2 cannot start: change the moon first.\n");
+    await cluster.prints("mufakat: node1 cannot start: change the moon first.\n");
     expect(cluster.output).not.toContain("restarting");
-    await eventually(async () => (await cluster.childId(1)) === undefined, { what: "the end of node1" });
+    await eventually(async () => (await cluster.childId(2)) === undefined, { what: "the end of node2" });
   });
 
   test("leaves no node running when it is killed with -9", async () => {

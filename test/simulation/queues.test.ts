@@ -81,7 +81,7 @@ describe("a simulated cluster with queues", () => {
     let changes = 0;
     for (let seed = 1; seed <= Math.max(QUEUE_SEEDS, seeds / 10); seed++) {
       const simulation = new Simulation(seed, undefined, {}, { queues: true });
-      expect(() => simulation.run(5_000), `npm run sim -- --seed ${seed} --queues`).not.toThrow();
+      expect(() => simulation.run(7_000), `npm run sim -- --seed ${seed} --queues`).not.toThrow();
       messages.published += simulation.shardJudge.published;
       messages.delivered += simulation.shardJudge.deliveries;
       messages.acked += simulation.shardJudge.acked;

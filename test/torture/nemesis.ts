@@ -15,10 +15,14 @@ export function heal(cluster: ProcessCluster, members: Members): void {
   }
 }
 
+/** A calm cluster has time to elect a leader and to wait out the cache's leases between two faults. */
+const CALM_GAP_MS = 8_000;
+
 /** Injects the planned faults one at a time. */
 export class Nemesis implements Striker {
   private stopping = false;
   private isGivenUp = false;
+  private isCalm = false;
   private done = 0;
 
   /** @param atLeast the minimum number of faults to inject, even after the time is up */
@@ -30,11 +34,16 @@ export class Nemesis implements Striker {
   /** Runs until {@link stop} is called, which also shortens the fault in progress. */
   async run(plan: Iterable<PlannedFault>): Promise<void> {
     for (const fault of plan) {
-      await this.wait(fault.afterMs);
+      await this.wait(fault.afterMs + (this.isCalm && this.done >= this.atLeast ? CALM_GAP_MS : 0));
       if (this.isOver) return;
       await this.carryOut(fault);
       this.done++;
     }
+  }
+
+  /** Leaves longer gaps, once `atLeast` faults have run. */
+  calmDown(): void {
+    this.isCalm = true;
   }
 
   stop(): void {

@@ -46,6 +46,8 @@ export interface TortureOptions {
   readonly minutes: number;
   /** Extends the run until it returns true, so that a slow machine also collects enough operations. */
   readonly isEnough?: (records: readonly HistoryRecord[]) => boolean;
+  /** Makes faults rarer in that extension. At their usual rate, almost no operation may succeed for minutes. */
+  readonly isCalmWhenExtended?: boolean;
   readonly nodes: number;
   readonly clients: number;
   readonly seed: number;
@@ -317,10 +319,12 @@ class Run {
       clocks,
       onFault: (what: string) => this.log(what),
     };
-    const timeIsUp = this.timeIsUp();
+    const plannedEnd = Bun.sleep(options.minutes * 60_000);
+    const timeIsUp = plannedEnd.then(() => this.hasEnough());
     const striking = lanes.map((lane) => {
       const kinds = lane.filter((kind) => options.faults.includes(kind));
       const nemesis = new Nemesis(tools, kinds.length);
+      if (options.isCalmWhenExtended === true) void plannedEnd.then(() => nemesis.calmDown());
       void timeIsUp.then(() => nemesis.stop());
       this.overtime.signal.addEventListener("abort", () => nemesis.giveUp());
       return nemesis.run(planFaults(kinds, new Prng(this.prng.uint32())));
@@ -332,9 +336,8 @@ class Run {
     this.log("healed: the cluster must now recover");
   }
 
-  private async timeIsUp(): Promise<void> {
-    const { minutes, isEnough = () => true } = this.options;
-    await Bun.sleep(minutes * 60_000);
+  private async hasEnough(): Promise<void> {
+    const { isEnough = () => true } = this.options;
     while (!isEnough(this.history.records) && !this.overtime.signal.aborted) await Bun.sleep(250);
   }
 

@@ -253,6 +253,11 @@ export const documentedLimits: Readonly<Record<string, Rows>> = {
     maxTokenlessSockets: ["such sockets from all addresses", "the same"],
   },
   Nodes: {
+    maxReplayWork: [
+      "changes of state after which a node asks for a snapshot",
+      "from twice as many, writers are slowed",
+    ],
+    maxWritePauseMs: ["one pause of slowed writers", "their writes pass for a moment"],
     maxConnections: ["connections", `${REFUSED} at the upgrade`],
     maxGreetingConnections: [
       "connections whose required token is not accepted yet",
@@ -336,6 +341,7 @@ ${Object.entries(documentedLimits).map(section).join("\n\n")}
 
 ## How they apply
 
+- **You set a queue's [bounds](../guides/managing-queues.md#bounds) yourself.** Their names in a 429 are \`queueMaxMessages\` and \`queueMaxBytes\`.
 - **A waiting request is under way.** A fleet with more waiting workers than one token allows needs several tokens.
 - **Reserved requests** are renewals, releases, acks and revocations. A client at its limit can still keep and free what it holds.
 - **A valid token counts as itself, not as its address**, so a faulty client cannot lock out others behind the same proxy or NAT. Only a token

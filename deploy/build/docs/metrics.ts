@@ -99,6 +99,7 @@ async function scrapeEverything(): Promise<string> {
   await nodes.ready("node1");
   await using cluster = connect(nodes.url("node1"), { transport: "http", token: nodes.adminToken });
   await cluster.call("tokens.create", { role: "reader", expires: 3600 });
+  await cluster.queue("example").configure({ maxMessages: 10 });
   await cluster.queue("example").publish(1);
   await failJob(cluster, "example", "", "");
   const scrape = async (): Promise<string | false> => {

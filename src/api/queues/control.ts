@@ -1,7 +1,7 @@
 import { z } from "zod";
-import { SQS_LEVEL } from "../../kernel/feature-level.ts";
+import { MOMENT_LEVEL, SQS_LEVEL } from "../../kernel/feature-level.ts";
 import { integer } from "../names.ts";
-import { operation } from "../operation.ts";
+import { EVERY_NAME, operation } from "../operation.ts";
 import { confirmed, numbered, numberedErrors, QueueName, readErrors, sqsOutputs } from "./fields.ts";
 import { settingInputs, settingOutputs } from "./declared.ts";
 
@@ -36,6 +36,39 @@ export const changeSettings = operation({
   retry: "request_id",
   overwrites: true,
   audit: false,
+});
+
+const Defaults = z.strictObject({
+  node: z.string(),
+  /** 0 stands for no bound. */
+  max_messages: z.int(),
+  max_bytes: z.int(),
+  /** Present if an interrupted change has reached only some shards. Repeat that change. */
+  partial: z.literal(true).optional(),
+});
+
+export const readDefaults = operation({
+  name: "queues.defaults",
+  summary: "Get the bounds of the queues that have none of their own.",
+  input: z.strictObject({}),
+  output: Defaults,
+  errors: readErrors,
+  access: { role: "reader", scope: "queues", names: () => [] },
+  retry: "read",
+  audit: false,
+});
+
+export const changeDefaults = operation({
+  name: "queues.setDefaults",
+  summary: "Bound every queue that has no bound of its own. 0 removes a bound, and an omitted one stays.",
+  input: z.strictObject({ max_messages: settingInputs.max_messages, max_bytes: settingInputs.max_bytes }),
+  output: Defaults,
+  errors: numberedErrors.filter((code) => code !== "stale_request"),
+  access: { role: "operator", scope: "queues", names: () => [EVERY_NAME] },
+  retry: "unsafe",
+  overwrites: true,
+  audit: ["max_messages", "max_bytes"],
+  since: MOMENT_LEVEL,
 });
 
 export const purgeQueue = operation({

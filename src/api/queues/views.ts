@@ -43,6 +43,9 @@ const figures = {
   /** The messages that an SQS queue has moved to another queue: dead letters, or those of a move task. */
   moved: z.int().optional(),
   ...sqsOutputs,
+  /** Present if the queue is bounded, by its own settings or by the cluster's default. 0 stands for no bound. */
+  max_messages: z.int().optional(),
+  max_bytes: z.int().optional(),
 };
 
 export const queueStatistics = operation({

@@ -1,5 +1,6 @@
 import { buildRouteMap } from "@stricli/core";
 import {
+  defaultsCommand,
   deleteCommand,
   dropCommand,
   pauseCommand,
@@ -31,6 +32,7 @@ export const queueRoutes = buildRouteMap({
     delete: deleteCommand,
     redrive: redriveCommand,
     settings: settingsCommand,
+    defaults: defaultsCommand,
     pause: pauseCommand,
     resume: resumeCommand,
     push: buildRouteMap({

@@ -25,7 +25,7 @@ export interface ClusterOperations {
     input: Record<string, never>;
     output: { status: "ok" };
   };
-  /** Check that the node is ready: it knows a leader and can propose. */
+  /** Check that the node is ready: it has replayed its shards, knows a leader and can propose. */
   "node.readiness": {
     input: Record<string, never>;
     output: { status: "ready" };

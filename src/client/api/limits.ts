@@ -12,6 +12,8 @@ export const limits = {
   maxVisibilityMs: 43200000,
   maxReasonBytes: 1024,
   maxPublishMessages: 1000,
+  maxMessages: 20000000,
+  maxQueuedBytes: 17179869184,
   minPushTimeoutMs: 100,
   maxPushTimeoutMs: 3600000,
   maxPushAgeMs: 300000,
@@ -50,4 +52,6 @@ export const countSettings: readonly string[] = [
   "maxDeliveries",
   "maxInFlight",
   "rateLimit",
+  "maxMessages",
+  "maxBytes",
 ];

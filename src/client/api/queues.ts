@@ -283,6 +283,8 @@ export interface QueueOperations {
       fifo?: boolean;
       retention_ms?: number;
       dead_letter_queue?: string;
+      max_messages?: number;
+      max_bytes?: number;
       node: string;
       durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
     };
@@ -384,11 +386,23 @@ export interface QueueOperations {
         fifo?: boolean;
         retention_ms?: number;
         dead_letter_queue?: string;
+        max_messages?: number;
+        max_bytes?: number;
       }[];
       next?: string;
       node: string;
       durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
     };
+  };
+  /** Get the bounds of the queues that have none of their own. */
+  "queues.defaults": {
+    input: Record<string, never>;
+    output: { node: string; max_messages: number; max_bytes: number; partial?: true };
+  };
+  /** Bound every queue that has no bound of its own. 0 removes a bound, and an omitted one stays. */
+  "queues.setDefaults": {
+    input: { max_messages?: number | undefined; max_bytes?: number | undefined };
+    output: { node: string; max_messages: number; max_bytes: number; partial?: true };
   };
   /** Get a queue's settings. */
   "queues.settings": {
@@ -406,6 +420,8 @@ export interface QueueOperations {
       rate_limit: number;
       rate_interval_ms: number;
       expires_ms: number;
+      max_messages?: number;
+      max_bytes?: number;
       fifo?: boolean;
       retention_ms?: number;
       dead_letter_queue?: string;
@@ -431,6 +447,8 @@ export interface QueueOperations {
       rate_interval?: number | undefined;
       /** In seconds. */
       expires?: number | undefined;
+      max_messages?: number | undefined;
+      max_bytes?: number | undefined;
       request_id?: string | undefined;
     };
     output: {
@@ -446,6 +464,8 @@ export interface QueueOperations {
       rate_limit: number;
       rate_interval_ms: number;
       expires_ms: number;
+      max_messages?: number;
+      max_bytes?: number;
     };
   };
   /** Drop all ready and delayed messages, or all dead letters. Messages in flight are kept. */
@@ -731,6 +751,8 @@ export interface QueueOperations {
         fifo?: boolean;
         retention_ms?: number;
         dead_letter_queue?: string;
+        max_messages?: number;
+        max_bytes?: number;
       }[];
       next?: string;
       node: string;
@@ -803,6 +825,8 @@ export const queueRoutes: Record<keyof QueueOperations, Route> = {
     returns: { messages: { data: true } },
   },
   "queues.list": { method: "GET", path: "/queues", isRead: true },
+  "queues.defaults": { method: "GET", path: "/queues/defaults", isRead: true },
+  "queues.setDefaults": { method: "PUT", path: "/queues/defaults" },
   "queues.settings": { method: "GET", path: "/queue/{queue}/settings", isRead: true },
   "queues.configure": { method: "PUT", path: "/queue/{queue}/settings", takesId: true },
   "queues.purge": { method: "POST", path: "/queue/{queue}/purge", takesId: true },

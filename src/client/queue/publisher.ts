@@ -31,7 +31,18 @@ interface Outbox {
   stopSweep?: (() => void) | undefined;
 }
 
-/** Requests under way per queue. Further publishes wait and then share a request. */
+/** What the calls of one refused request have learnt about a bounded queue. */
+interface FullQueue {
+  /** The last refusal of a single call. */
+  error?: MufakatError;
+  /** That call's number of messages. */
+  messages?: number | undefined;
+}
+
+/**
+ * Requests under way per queue. Further publishes wait and then share a request. A request that a full queue has refused
+ * is split into up to as many again.
+ */
 const MAX_REQUESTS = 16;
 /** After a call's deadline, its request gets this long to report its own error, which says more. */
 const SWEEP_MS = 20;
@@ -159,17 +170,22 @@ export class Publisher {
     this.flushSoon(outbox);
   }
 
-  private async send(outbox: Outbox, given: readonly Publish[]): Promise<void> {
+  private async send(outbox: Outbox, given: readonly Publish[], full: FullQueue = {}): Promise<void> {
     const batch = given.filter(({ parts }) => parts.length > 0);
-    if (batch.length === 0) return;
-    const error = await this.request(outbox.queue, batch).catch(asSendError);
+    const [first] = batch;
+    if (first === undefined) return;
+    if (full.error !== undefined && batch.length > 1) return this.sendSingly(outbox, batch, full);
+    const error = knownRefusal(full, first) ?? (await this.request(outbox.queue, batch).catch(asSendError));
     if (error === undefined) return;
     const isInvalid = error.outcome === "definite" && /^(bad_request|too_large)$/.test(error.code);
-    if (isInvalid && batch.length > 1 && !error.message.startsWith("queue:")) {
-      // The node refuses the whole request. Halving it finds the invalid messages and keeps the order of the others.
-      await this.send(outbox, batch.splice(0, batch.length >> 1));
-      return this.send(outbox, batch);
+    const isFull = error.outcome === "definite" && String(error.details?.["limit"]).startsWith("queueMax");
+    if ((isInvalid || isFull) && batch.length > 1 && !error.message.startsWith("queue:")) {
+      // The node refuses the whole request. Halving it finds the invalid messages, or those that still fit into a bounded
+      // queue, and keeps the order of the others.
+      await this.send(outbox, batch.splice(0, batch.length >> 1), full);
+      return this.send(outbox, batch, full);
     }
+    if (isFull && error !== full.error) Object.assign(full, { error, messages: first.parts[0]?.messages.length });
     for (const publish of batch) publish.end(error);
     const groups = new Set(batch.flatMap((publish) => publish.groups));
     if (isInvalid || groups.size === 0) return;
@@ -177,6 +193,20 @@ export class Publisher {
     // The group's next request must have a floor above this one (rule Q1). Otherwise a delayed copy could be
     // stored after the group's next message.
     if (error.outcome === "unknown") await this.caller.floorRaised();
+  }
+
+  /** Once the queue is full, only small calls and duplicates may fit. Calls that share no group are sent together. */
+  private async sendSingly(outbox: Outbox, batch: Publish[], full: FullQueue): Promise<void> {
+    while (batch.length > 0) {
+      const groups = new Set<string>();
+      const end = batch.findIndex((publish, at) => {
+        if (at === MAX_REQUESTS || publish.groups.some((group) => groups.has(group))) return true;
+        for (const group of publish.groups) groups.add(group);
+        return false;
+      });
+      const together = batch.splice(0, end === -1 ? batch.length : end);
+      await Promise.all(together.map((publish) => this.send(outbox, [publish], full)));
+    }
   }
 
   private async request(queue: string, batch: readonly Publish[]): Promise<undefined> {
@@ -224,6 +254,16 @@ function nextBatch({ queue, publishes, busy }: Outbox, nowMs: number): Publish[]
     batch.push(publish);
   }
   return batch;
+}
+
+/**
+ * Skips the request if a call with as many messages or fewer was just refused. A call with a dedupe id is sent, because
+ * a duplicate needs no room.
+ */
+function knownRefusal({ error, messages = 0 }: FullQueue, { parts: [own] }: Publish): MufakatError | undefined {
+  if (error?.details?.["limit"] !== "queueMaxMessages" || own === undefined) return undefined;
+  const isHopeless = own.messages.length >= messages && own.messages.every(({ dedupe_id: id }) => id === undefined);
+  return isHopeless ? error : undefined;
 }
 
 /** Fails the calls that wait behind a failed request, so that their caller can repeat them all in order. */

@@ -25,7 +25,7 @@ export interface ApplierOptions<Result> {
   /** Called after the entry at `index` is applied. May call {@link Applier.stop}. */
   onCheckpoint(index: number): void;
   /** Called after each entry, with {@link Applier.appliedBytes}. */
-  onApplied?(index: number, appliedBytes: number): void;
+  onApplied?(entry: Entry, appliedBytes: number): void;
   onStopped(stop: GroupStop): void;
   onOutcome(outcome: Outcome<Result>): void;
   readonly nowMs: () => number;
@@ -121,7 +121,7 @@ export class Applier<Result> {
         log.appliedIndex = entry.index;
         this.appliedBytes += ENTRY_BYTES + entry.payload.length;
         if (entry.kind === "feature" && this.isOutdated(entry.index)) return;
-        this.options.onApplied?.(entry.index, this.appliedBytes);
+        this.options.onApplied?.(entry, this.appliedBytes);
         if (entry.index % checkpointEvery !== 0) continue;
         this.options.onCheckpoint(entry.index);
         if (this.stopped !== undefined) return;

@@ -1,3 +1,4 @@
+import { MOMENT_LEVEL } from "../../kernel/feature-level.ts";
 import { generationOf } from "../../raft/group-generation.ts";
 import type { ChunkOrder, Effects } from "../../raft/outbox.ts";
 import type { FlushMark, Raft } from "../../raft/raft.ts";
@@ -22,7 +23,7 @@ import type { Answered } from "./questions.ts";
 import type { BarrierDone, ReadBarriers } from "./read-barriers.ts";
 import { GroupReplica } from "./replica.ts";
 import { Router } from "./router.ts";
-import { StateExchange } from "./state-agreement.ts";
+import { type ExchangeOptions, StateExchange } from "./state-agreement.ts";
 import type { StateMachine } from "./state-machine.ts";
 import type { TransferResult, Transfers } from "./transfers.ts";
 
@@ -64,7 +65,7 @@ export class GroupHost<Command, Result> {
   /** Whether the snapshots of the host that this one replaced still have to be deleted. */
   private hasLeftovers = false;
   private readonly applier: Applier<Result>;
-  private readonly snapshots: GroupSnapshots;
+  readonly snapshots: GroupSnapshots;
   private readonly exchange: StateExchange;
   private readonly captures: StateCaptures;
   private readonly membership: Membership;
@@ -91,21 +92,18 @@ export class GroupHost<Command, Result> {
     const replica = new GroupReplica(group, raft, machine, this.disks, this.entries, services);
     this.router = new Router(ingress, barriers, replica, services);
     this.refilling = raft.repairing;
-    this.exchange = new StateExchange({
+    const link: Pick<ExchangeOptions, "group" | "self" | "send"> = {
       group,
       self: services.self,
+      send: (peer, message) => services.send(peer, message),
+    };
+    this.exchange = new StateExchange({
+      ...link,
       formula: machine.stateHashFormula,
       every,
-      send: (peer, message) => services.send(peer, message),
       onDecided: (stop) => this.applier.stop(stop),
     });
-    this.captures = new StateCaptures({
-      group,
-      self: services.self,
-      machine,
-      pace,
-      send: (peer, message) => services.send(peer, message),
-    });
+    this.captures = new StateCaptures({ ...link, machine, pace });
     this.applier = new Applier({
       group,
       log: raft.log,
@@ -115,7 +113,7 @@ export class GroupHost<Command, Result> {
       supportedLevel: services.features.own,
       onOutcome: this.router.deliverOutcome,
       onCheckpoint: (index) => this.exchange.checkpoint(index, machine.stateHash(), raft.log.commitIndex),
-      onApplied: (index, appliedBytes) => this.snapshots.applied(index, appliedBytes),
+      onApplied: (entry, appliedBytes) => this.snapshots.applied(entry, appliedBytes),
       onStopped: (stop) => this.stop(stop),
       nowMs: () => services.nowMs(),
     });
@@ -137,7 +135,10 @@ export class GroupHost<Command, Result> {
       appliedBytes: () => this.applier.appliedBytes,
       nowMs: () => services.nowMs(),
       wake: () => services.wake(),
+      isOutside: () => this.isOutside,
       news: (news) => services.snapshotEvent(group, news),
+      askForPoint: (after) => this.askForPoint(after),
+      pauseWriters: (pauseMs) => this.pauseWriters(pauseMs),
       jumped: () => this.jumped(),
       failed: (error) => services.fail(error),
     });
@@ -164,7 +165,9 @@ export class GroupHost<Command, Result> {
 
   /** Whether {@link pump} or {@link apply} may have something to do. */
   get hasWork(): boolean {
-    return this.isWaiting || this.router.isReading || this.isApplying || this.entries.isTimeDue;
+    return (
+      this.isWaiting || this.router.isReading || this.isApplying || this.snapshots.isEncoding || this.entries.isTimeDue
+    );
   }
 
   /** Whether a request has not been answered, and may have to be sent again. Those in a lock's queue do not count. */
@@ -217,6 +220,12 @@ export class GroupHost<Command, Result> {
       case "stateHash":
         this.exchange.heard(peer, message);
         this.captures.exchange.heard(peer, message);
+        return;
+      case "pointRequest":
+        this.proposePoint(message.after);
+        return;
+      case "writePause":
+        this.router.pause(message.pauseMs, this.services.nowMs());
         return;
       case "transferRequest":
         this.transferFor(peer, message.id, message.to);
@@ -318,6 +327,7 @@ export class GroupHost<Command, Result> {
    * forgot its vote, it could rejoin under the same id and vote for another candidate in the same term.
    */
   renewed(): GroupHost<Command, Result> {
+    this.snapshots.close();
     const next = this.options.renew(this);
     next.hasLeftovers = true;
     return next;
@@ -450,6 +460,25 @@ export class GroupHost<Command, Result> {
         return to !== 0;
       },
     };
+  }
+
+  private askForPoint(after: number): void {
+    const { raft, services, group } = this;
+    if (raft.leader === services.self) this.proposePoint(after);
+    else services.send(raft.leader, { type: "pointRequest", group, after });
+  }
+
+  private proposePoint(after: number): void {
+    if (this.stopped === undefined && after >= this.snapshots.pointIndex) this.entries.proposePoint(after);
+  }
+
+  private pauseWriters(pauseMs: number): void {
+    const { services, group } = this;
+    if (this.isOutside || !this.router.pause(pauseMs, services.nowMs())) return;
+    services.statistics.writePauseMs += pauseMs;
+    for (const peer of services.peers()) {
+      if (services.features.knows(peer, MOMENT_LEVEL)) services.send(peer, { type: "writePause", group, pauseMs });
+    }
   }
 
   /** Called when a snapshot from the leader has replaced the state. */

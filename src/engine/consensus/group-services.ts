@@ -34,6 +34,8 @@ export interface GroupServices {
   clusterChanged(): void;
   /** Adds the message to this turn's frame for the peer. */
   send(peer: ReplicaId, message: PeerMessage): void;
+  /** Nodes that frames can be sent to. */
+  peers(): Iterable<ReplicaId>;
   isConnected(peer: ReplicaId): boolean;
   /** When the peer's last message was read, or 0. */
   heardAtMs(peer: ReplicaId): number;

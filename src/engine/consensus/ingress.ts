@@ -237,8 +237,8 @@ export class Ingress<Command, Result> {
     this.submitCancels(nowMs);
   }
 
-  /** Calls `propose` for each operation that is due to be sent. */
-  pump(nowMs: number, propose: Propose): void {
+  /** Calls `propose` for each operation that is due to be sent. @param isPaused leaves out those that are not reserved */
+  pump(nowMs: number, propose: Propose, isPaused = false): void {
     this.register(nowMs);
     this.submitCancels(nowMs);
     if (this.unsent.size === 0) return;
@@ -246,6 +246,11 @@ export class Ingress<Command, Result> {
       // The state machine refuses everything else until this process is registered.
       const registration = this.outstanding.get(this.registering);
       if (registration !== undefined && this.unsent.delete(registration)) this.offer(registration, nowMs, propose);
+      return;
+    }
+    if (isPaused) {
+      const reserved = [...this.unsent].filter((operation) => operation.reserved);
+      for (const operation of reserved) if (this.unsent.delete(operation)) this.offer(operation, nowMs, propose);
       return;
     }
     const batch = this.unsent;

@@ -3,6 +3,7 @@ import {
   encodeWallTime,
   FIRST_FEATURE_LEVEL,
   LEDGER_LEVEL,
+  MOMENT_LEVEL,
   RESTORE_LEVEL,
 } from "../../kernel/feature-level.ts";
 import type { Raft } from "../../raft/raft.ts";
@@ -17,11 +18,13 @@ const TIME_ENTRY_MS = 5_000;
 const FIRST_LEVEL_MS = 2_000;
 const EMPTY = new Uint8Array(0);
 
-/** The entries that a leader proposes on its own: time entries and feature-level increases. */
+/** The entries that a leader proposes on its own: time entries, points and feature-level increases. */
 export class LeaderEntries {
   /** The index of this leader's last time entry. */
   private timeIndex = 0;
   private timeLeaseMs = 0;
+  /** The index of this leader's last point entry. */
+  private pointIndex = 0;
   /** The index of this leader's last feature entry. */
   private levelIndex = 0;
   /** When this replica first knew a leader. */
@@ -39,6 +42,7 @@ export class LeaderEntries {
   leaderChanged(nowMs: number): void {
     this.timeIndex = 0;
     this.levelIndex = 0;
+    this.pointIndex = 0;
     this.isLevelPostponed = this.raft.role === "leader";
     if (this.raft.leader !== 0) this.ledSinceMs = Math.min(this.ledSinceMs, nowMs);
   }
@@ -70,6 +74,13 @@ export class LeaderEntries {
     if (!this.isTimeDue || this.raft.propose("time", EMPTY, true) !== "accepted") return;
     this.timeIndex = log.lastIndex;
     this.timeLeaseMs = leaseTime.nowMs;
+  }
+
+  /** Makes every replica take a snapshot, unless this leader has proposed a point later than `after` (rule D11). */
+  proposePoint(after: number): void {
+    const { raft, machine } = this;
+    if (!raft.established || this.pointIndex > after || machine.featureLevel < MOMENT_LEVEL) return;
+    if (raft.propose("point", EMPTY, true) === "accepted") this.pointIndex = raft.log.lastIndex;
   }
 
   /**

@@ -1,5 +1,6 @@
 import { unreachable } from "../../kernel/assert.ts";
 import { DecodeError } from "../../kernel/bytes.ts";
+import { limits } from "../../kernel/limits.ts";
 import type { ReplicaId } from "../../raft/types.ts";
 import type { PeerMessage } from "../peer-messages.ts";
 import type { RelayedOutcome } from "../shards/shard-messages.ts";
@@ -20,6 +21,8 @@ type RouterMessage = Extract<
 
 /** A message of forwarded proposals is sent once its payloads reach this size. */
 const FORWARD_BYTES = 256 * 1024;
+/** Writes pass for at least this long between two pauses, however many replicas ask for one. */
+const BETWEEN_PAUSES_MS = 50;
 
 /**
  * The middle stage of ingress → router → replica: takes a group's proposals and reads to its leader, and their results
@@ -43,6 +46,8 @@ export class Router<Command, Result> {
   private held: { readonly peer: ReplicaId; readonly proposals: readonly Proposal[] }[] = [];
   /** The reported leader. Set only while this node is outside the group. */
   private outside: ShardLeader | undefined;
+  /** Until then, only reserved proposals leave the ingress. */
+  private pausedUntilMs = Number.NEGATIVE_INFINITY;
 
   constructor(
     private readonly ingress: Ingress<Command, Result>,
@@ -84,6 +89,13 @@ export class Router<Command, Result> {
 
   // Requests of this node, on their way to the leader.
 
+  /** Holds this node's writes back while a replica's snapshots catch up (rule D11). @returns false if it is too soon */
+  pause(pauseMs: number, nowMs: number): boolean {
+    if (nowMs < this.pausedUntilMs + BETWEEN_PAUSES_MS) return false;
+    this.pausedUntilMs = nowMs + Math.min(pauseMs, limits.maxWritePauseMs);
+    return true;
+  }
+
   pump(nowMs: number): void {
     const { services, replica } = this;
     this.updateOutside(nowMs);
@@ -94,7 +106,7 @@ export class Router<Command, Result> {
   }
 
   private pumpHere(nowMs: number): void {
-    if (!this.replica.raft.isPaused) this.ingress.pump(nowMs, this.proposeHere);
+    if (!this.replica.raft.isPaused) this.ingress.pump(nowMs, this.proposeHere, nowMs < this.pausedUntilMs);
     this.barriers.pump(nowMs, this.readHere);
     // Questions can be left over from when this node was outside.
     this.questions.pump(nowMs, this.answerHere);
@@ -124,7 +136,7 @@ export class Router<Command, Result> {
       proposals = [];
       bytes = 0;
     };
-    this.ingress.pump(nowMs, (proposal) => {
+    const forward = (proposal: Proposal): AttemptResult => {
       services.statistics.forwarded++;
       const { sequence, sender } = proposal;
       if (sender !== undefined) this.recalls.note({ peer: leader, sequence, sender, atMs: nowMs });
@@ -132,7 +144,8 @@ export class Router<Command, Result> {
       bytes += proposal.payload.length;
       if (bytes >= FORWARD_BYTES) flush();
       return "sent";
-    });
+    };
+    this.ingress.pump(nowMs, forward, nowMs < this.pausedUntilMs);
     flush();
     this.questions.pump(nowMs, (id, question) => services.send(leader, { type: "question", group, id, question }));
     if (isOutside) return;

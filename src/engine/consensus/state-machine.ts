@@ -1,4 +1,4 @@
-import type { KeptPages, SnapshotPiece } from "../../kernel/snapshot-pages.ts";
+import type { FrozenState, KeptPages, SnapshotPiece } from "../../kernel/snapshot-pages.ts";
 import type { Entry } from "../../raft/types.ts";
 
 /** Identifies an operation across retries (rule Q1). */
@@ -42,6 +42,10 @@ export interface StateMachine<Result> {
    * without it is never encoded on the loop.
    */
   readonly records?: number | undefined;
+  /** Those of the {@link records} that {@link freeze} leaves to be encoded later. */
+  readonly frozenRecords?: number | undefined;
+  /** Grows with each change of the state, and so with the time that a replay takes. It starts anywhere. */
+  readonly changes?: number | undefined;
   /** The bytes of clients' data that the state keeps in memory beside its records. */
   readonly bodyBytes?: number | undefined;
   /**
@@ -50,6 +54,8 @@ export interface StateMachine<Result> {
    * they got there by replay or from a snapshot.
    */
   snapshot(): Iterable<SnapshotPiece>;
+  /** Like {@link snapshot}, for a state that has pages or can be encoded in several turns. */
+  freeze?(): FrozenState;
   /**
    * Starts to restore a snapshot. The current state stays in force until {@link StateRestoration.finish}.
    *

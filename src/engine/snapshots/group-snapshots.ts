@@ -1,15 +1,18 @@
+import { MOMENT_LEVEL } from "../../kernel/feature-level.ts";
+import { limits } from "../../kernel/limits.ts";
 import type { Effects } from "../../raft/outbox.ts";
 import type { Raft } from "../../raft/raft.ts";
-import type { GroupId, ReplicaId, Snapshot } from "../../raft/types.ts";
+import type { Entry, GroupId, ReplicaId, Snapshot } from "../../raft/types.ts";
 import { LogDamageError } from "../../wal/errors.ts";
 import type { WriteAheadLog } from "../../wal/records.ts";
 import type { SnapshotStore } from "../../wal/snapshot-store.ts";
 import type { StateMachine } from "../consensus/state-machine.ts";
 import type { EngineStatistics } from "../statistics.ts";
+import { type BudgetedGroup, LiveWork, WritePacer } from "./replay-budget.ts";
 import { SnapshotInstaller } from "./snapshot-installer.ts";
 import type { SnapshotFailure, SnapshotMaker } from "./snapshot-maker.ts";
 import type { SnapshotMark } from "./snapshot-marks.ts";
-import { type SnapshotPace, SnapshotPoints } from "./snapshot-points.ts";
+import { type Applied, type SnapshotPace, SnapshotPoints, workOf } from "./snapshot-points.ts";
 import { SnapshotScheduler } from "./snapshot-scheduler.ts";
 import type { StateCaptures } from "./state-captures.ts";
 
@@ -39,28 +42,52 @@ export interface GroupSnapshotsOptions extends SnapshotPorts {
   readonly appliedBytes: () => number;
   readonly nowMs: () => number;
   readonly wake: () => void;
+  /** Whether this node is no longer a member of the group. */
+  readonly isOutside: () => boolean;
   readonly news: (news: SnapshotEvent) => void;
+  /** Asks the leader for a point, unless it knows one after this index. */
+  readonly askForPoint: (after: number) => void;
+  /** Asks all nodes to hold the group's writes back. */
+  readonly pauseWriters: (pauseMs: number) => void;
   /** Called when an installed snapshot has replaced the state. */
   readonly jumped: () => void;
   /** The disk failed (rule D9). */
   readonly failed: (error: Error) => void;
 }
 
+/** After its replay, a replica asks for no point for this long, so that no build delays the replicas that still replay. */
+const AFTER_REPLAY_MS = 3_000;
+
 /**
  * One group's snapshots on one node. {@link SnapshotScheduler} has local snapshots built off the loop so that the log
  * can be compacted. {@link SnapshotInstaller} installs the leader's snapshot when this replica is too far behind.
  */
-export class GroupSnapshots {
+export class GroupSnapshots implements BudgetedGroup {
+  readonly budget: number;
+  /** The newest point that this replica has applied, or 0. A snapshot that it has restored may be of another entry. */
+  pointIndex = 0;
   private readonly points: SnapshotPoints;
   private readonly scheduler: SnapshotScheduler;
   private readonly installer: SnapshotInstaller;
+  private readonly pacer: WritePacer;
+  private readonly live = new LiveWork();
+  /** The last entry to replay: the log's end at the start, lowered if a leader cuts the log. */
+  private startIndex: number;
+  private asksFromMs = Number.NEGATIVE_INFINITY;
+  private serves = true;
+  /** The segments that the group held at its last point. */
+  private pointedSegments = 0;
 
   constructor(private readonly options: GroupSnapshotsOptions) {
-    const { machine, raft, pace, appliedBytes } = options;
-    this.points = new SnapshotPoints(pace, machine);
+    const { machine, raft, pace } = options;
+    this.budget = pace.maxReplayWork ?? limits.maxReplayWork;
+    this.startIndex = raft.log.lastIndex;
+    this.pacer = new WritePacer(this.budget);
+    this.points = new SnapshotPoints(pace, machine, raft.log.appliedIndex);
     this.scheduler = new SnapshotScheduler({
       ...options,
-      present: () => ({ index: raft.log.appliedIndex, stateHash: machine.stateHash(), appliedBytes: appliedBytes() }),
+      present: () => ({ index: raft.log.appliedIndex, stateHash: machine.stateHash(), applied: this.appliedSoFar }),
+      holdsLog: () => this.holdsLog,
       taken: (snapshot, durationMs, isCaptured) => this.taken(snapshot, durationMs, isCaptured),
       failed: (index, failure, isUnrecoverable) => this.takeFailed(index, failure, isUnrecoverable),
     });
@@ -69,6 +96,7 @@ export class GroupSnapshots {
       installed: (snapshot) => this.installed(snapshot),
       refused: (snapshot, error) => this.refused(snapshot, error),
     });
+    this.countFromHere();
   }
 
   /** Whether a snapshot is being built. */
@@ -78,9 +106,94 @@ export class GroupSnapshots {
 
   /** Starts a snapshot if one is due and the group `serves`, and deletes an abandoned incoming one. */
   tick(nowMs: number, serves: boolean): void {
+    this.serves = serves;
+    const { appliedIndex, lastIndex } = this.options.raft.log;
+    // A leader may have replaced uncommitted entries with fewer. In a quiet group, the replay would then never end.
+    this.startIndex = Math.min(this.startIndex, lastIndex);
+    if (appliedIndex < this.startIndex) this.asksFromMs = nowMs + AFTER_REPLAY_MS;
+    this.live.count(this.appliedSoFar.work, nowMs, appliedIndex > this.startIndex);
     if (serves) this.scheduler.tick(nowMs);
     else this.scheduler.stop();
     this.installer.tidy();
+    // Ask only when no build runs. Otherwise the capture would be replaced before it is written.
+    if (!this.scheduler.isFree(nowMs)) return;
+    if (this.points.hasEnoughBytes(this.options.appliedBytes()) || this.needsPointForLog()) this.askForPoint();
+  }
+
+  /** Lets go of what the next snapshot would have needed, because the state is being discarded. */
+  close(): void {
+    this.scheduler.forget();
+  }
+
+  /** Whether {@link proceed} has a capture to encode. */
+  get isEncoding(): boolean {
+    return this.scheduler.isEncoding;
+  }
+
+  get workSincePoint(): number {
+    return this.canGetPoint ? this.beyondRecords(this.appliedSoFar.work - this.points.previous.work) : 0;
+  }
+
+  get workSinceSnapshot(): number {
+    const { scheduler, options } = this;
+    if (!this.canGetPoint || scheduler.isStuck(options.nowMs())) return 0;
+    return this.beyondRecords(this.live.total - scheduler.covered.liveWork);
+  }
+
+  askForPoint(): void {
+    if (this.canGetPoint) this.options.askForPoint(this.points.previousIndex);
+  }
+
+  limitRate(workPerSecond: number, nowMs: number): void {
+    this.scheduler.isUrgent = workPerSecond !== Infinity;
+    const pauseMs = this.pacer.pauseMs(this.live.total, workPerSecond, nowMs);
+    if (pauseMs > 0 && this.isBudgeted) this.options.pauseWriters(pauseMs);
+  }
+
+  /** Earlier releases know neither `point` entries nor pauses. */
+  private get isBudgeted(): boolean {
+    return this.serves && this.options.machine.featureLevel >= MOMENT_LEVEL;
+  }
+
+  /**
+   * A group gets no snapshot while it has no leader, or until shortly after its replay. Its work must not count then,
+   * or it would slow the other groups' writers.
+   */
+  private get canGetPoint(): boolean {
+    const { raft, isOutside, nowMs } = this.options;
+    return this.isBudgeted && raft.leader !== 0 && nowMs() >= this.asksFromMs && !isOutside();
+  }
+
+  private get appliedSoFar(): Applied {
+    const bytes = this.options.appliedBytes();
+    return { bytes, work: workOf(this.options.machine.changes ?? 0, bytes), liveWork: this.live.total };
+  }
+
+  /** A larger state makes a snapshot cost more, so every four records allow one more unit of work. */
+  private beyondRecords(work: number): number {
+    return work === 0 ? 0 : Math.max(0, work - (this.options.machine.records ?? 0) / 4);
+  }
+
+  private get heldSegments(): number {
+    return this.options.log.heldSegments?.(this.options.group) ?? 0;
+  }
+
+  private get holdsLog(): boolean {
+    return this.heldSegments >= (this.options.pace.maxHeldSegments ?? limits.maxHeldSegments);
+  }
+
+  /**
+   * A quiet group would otherwise keep the segments that the other groups have filled since. It needs two snapshots to
+   * compact, and asks for one with each new segment.
+   */
+  private needsPointForLog(): boolean {
+    return this.holdsLog && this.heldSegments !== this.pointedSegments;
+  }
+
+  private countFromHere(): void {
+    this.live.count(this.appliedSoFar.work, this.options.nowMs(), false);
+    this.points.restart(this.options.raft.log.appliedIndex, this.appliedSoFar);
+    this.scheduler.restart();
   }
 
   get hasMarks(): boolean {
@@ -93,9 +206,19 @@ export class GroupSnapshots {
   }
 
   /** Called after each applied entry. */
-  applied(index: number, appliedBytes: number): void {
-    if (this.points.advance(index, appliedBytes)) this.scheduler.reached();
-    if (this.scheduler.hasMarks) this.scheduler.noteMarks(index);
+  applied(entry: Entry, appliedBytes: number): void {
+    this.live.applied(entry.leaseTimeMs);
+    if (this.points.isPoint(entry, appliedBytes)) this.reached(entry.index);
+    if (this.scheduler.hasMarks) this.scheduler.noteMarks(entry.index);
+  }
+
+  private reached(index: number): void {
+    this.pointIndex = index;
+    // A build would slow the replay after a start. The work stays counted, so this replica asks for a new point.
+    if (index <= this.startIndex && this.isBudgeted) return this.points.restart(index, this.points.previous);
+    this.points.restart(index, this.appliedSoFar);
+    this.pointedSegments = this.heldSegments;
+    this.scheduler.reached();
   }
 
   carryOut({ chunksToStore, install }: Effects): void {
@@ -110,7 +233,8 @@ export class GroupSnapshots {
 
   /** @returns false when another turn should follow */
   proceed(share: number): boolean {
-    return this.installer.proceed(share);
+    const isEncoded = this.scheduler.proceed();
+    return this.installer.proceed(share) && isEncoded;
   }
 
   /** Reads a chunk for a follower. Returns undefined if the snapshot is gone or unreadable. */
@@ -147,8 +271,7 @@ export class GroupSnapshots {
   private installed(snapshot: Snapshot): void {
     const { statistics, news, jumped } = this.options;
     statistics.snapshotsInstalled++;
-    this.points.restart(this.options.appliedBytes());
-    this.scheduler.restart();
+    this.countFromHere();
     // Checkpoints share pages by id, and the state hash does not prove that the leader's ids mean the same pages.
     this.options.store.closeTarget(this.options.group);
     this.prune();

@@ -11,7 +11,7 @@ export function takePart(restoration: StateRestoration, part: Uint8Array | numbe
 }
 
 /**
- * Restores a snapshot at startup, in one go because the node is not serving yet. The store has verified every byte.
+ * Restores a snapshot at startup, in one go because the node is not serving yet. The store has verified all but its pages.
  *
  * @throws {SnapshotFormatError} if this release cannot read it
  */

@@ -1,5 +1,12 @@
+import { assert } from "../../kernel/assert.ts";
 import { DecodeError } from "../../kernel/bytes.ts";
-import { snapshotBytes } from "../../kernel/snapshot-pages.ts";
+import {
+  type KeptPages,
+  type PageExtent,
+  type PagePlace,
+  type SnapshotPiece,
+  snapshotBytes,
+} from "../../kernel/snapshot-pages.ts";
 import type { EntryReader } from "../../raft/storage.ts";
 import { CheckpointWriter } from "../../wal/checkpoint-writer.ts";
 import { DatabaseDamagedError, isNoRoom, LogCorruptError } from "../../wal/errors.ts";
@@ -8,7 +15,7 @@ import type { SnapshotFiles } from "../../wal/snapshot-files.ts";
 import { SnapshotWriter, type SnapshotWritten } from "../../wal/snapshot-writer.ts";
 import type { StateMachine } from "../consensus/state-machine.ts";
 import { takePart } from "./restore-newest.ts";
-import type { SnapshotFailure, SnapshotMade, SnapshotOrder } from "./snapshot-maker.ts";
+import type { CapturedState, SnapshotFailure, SnapshotMade, SnapshotOrder } from "./snapshot-maker.ts";
 
 export interface BuildParts extends SnapshotPlaces {
   /** A second instance of the loop's state machine. Without a base, it must be at the entry before the excerpt. */
@@ -16,6 +23,8 @@ export interface BuildParts extends SnapshotPlaces {
   readonly files: SnapshotFiles;
   /** Reads the order's log excerpt. */
   readonly entries: EntryReader;
+  /** Reads a captured page from the loop's file. Absent if all pages are in memory. */
+  readonly readExtent?: (extent: PageExtent) => Uint8Array;
 }
 
 /** The size of the entries read and applied in one step. */
@@ -24,6 +33,8 @@ const STEP_BYTES = 256 * 1024;
 /** Writes a snapshot to a file or a database. */
 interface Writer<Piece> {
   readonly error: Error | undefined;
+  /** The CRC-32C of the pieces so far. */
+  readonly crc: number;
   write(piece: Piece): void;
   finish(done: SnapshotWritten): void;
   abandon(): void;
@@ -40,13 +51,15 @@ class BuildError extends Error {
 
 /**
  * Builds one snapshot in small steps, on any thread: loads the previous snapshot, applies the entries after it,
- * compares the state hash with the loop's, and writes the result. A captured state takes the place of the previous
- * snapshot, so bytes that do not decode never reach the disk.
+ * compares the state hash with the loop's, and writes the result. A captured state is loaded instead, so that bytes which do
+ * not decode never reach the disk, and is then written as it came.
  */
 export class SnapshotBuild {
   private readonly steps: Iterator<undefined>;
   private writer: Pick<Writer<never>, "abandon"> | undefined;
   private ended = false;
+  /** The base's pages, once a capture has needed one. */
+  private basePages: KeptPages | undefined;
 
   constructor(
     private readonly order: SnapshotOrder,
@@ -66,6 +79,7 @@ export class SnapshotBuild {
       this.writer?.abandon();
       this.done(toSnapshotFailure(error), undefined);
     }
+    if (this.ended) this.basePages?.close();
     return !this.ended;
   }
 
@@ -81,7 +95,7 @@ export class SnapshotBuild {
     const content =
       captured === undefined
         ? base && contentOf(parts, group, base, order.baseDatabase)
-        : { parts: () => captured, pages: undefined };
+        : { parts: () => captured.pieces.map(toPart), pages: undefined };
     if (content === undefined) return;
     const restoration = parts.machine.restore(content.pages);
     for (const part of content.parts()) {
@@ -112,14 +126,37 @@ export class SnapshotBuild {
   }
 
   private *write(): Generator<undefined, void> {
-    const { group, point, target } = this.order;
+    const { group, point, target, captured } = this.order;
     const { machine, files, checkpoints } = this.parts;
+    const pieces = captured === undefined ? machine.snapshot() : this.piecesOf(captured);
     if (target === undefined || checkpoints === undefined) {
-      yield* this.fill(new SnapshotWriter(files, group, point), snapshotBytes(machine.snapshot()));
+      yield* this.fill(new SnapshotWriter(files, group, point), snapshotBytes(pieces));
     } else {
-      const writer = new CheckpointWriter(checkpoints.rows(target.database), group, point, target.kept);
-      yield* this.fill(writer, machine.snapshot());
+      yield* this.fill(new CheckpointWriter(checkpoints.rows(target.database), group, point, target.kept), pieces);
     }
+  }
+
+  private *piecesOf({ pieces }: CapturedState): Generator<SnapshotPiece> {
+    for (const piece of pieces) {
+      if (piece instanceof Uint8Array) yield piece;
+      else if (typeof piece === "number") yield { id: piece, load: () => this.loadFromBase(piece) };
+      else yield { id: piece.id, load: () => this.loadFromLoop(piece) };
+    }
+  }
+
+  private loadFromBase(id: number): Uint8Array {
+    const { group, base, baseDatabase } = this.order;
+    this.basePages ??= base && contentOf(this.parts, group, base, baseDatabase).pages;
+    if (this.basePages?.has(id) !== true) throw new BuildError("died", `the previous snapshot has no page ${id}`);
+    return this.basePages.get(id);
+  }
+
+  /** The comparison of the whole content's checksum verifies the page. */
+  private loadFromLoop({ id, source }: PagePlace): Uint8Array {
+    assert(source !== undefined, `page ${id} has no source`);
+    if (source instanceof Uint8Array) return source;
+    assert(this.parts.readExtent !== undefined, "a build must be able to read the pages of its node");
+    return this.parts.readExtent(source);
   }
 
   private *fill<Piece>(writer: Writer<Piece>, pieces: Iterable<Piece>): Generator<undefined, void> {
@@ -129,8 +166,16 @@ export class SnapshotBuild {
       if (writer.error !== undefined) throw writer.error;
       yield;
     }
+    const { captured } = this.order;
+    if (captured !== undefined && writer.crc !== captured.checksum) {
+      throw new BuildError("diverged", "the written state differs from the one that a majority has confirmed");
+    }
     writer.finish((error, snapshot) => this.done(error && writeFailure(error), snapshot));
   }
+}
+
+function toPart(piece: CapturedState["pieces"][number]): Uint8Array | number {
+  return typeof piece === "number" || piece instanceof Uint8Array ? piece : piece.id;
 }
 
 function toSnapshotFailure(error: unknown): SnapshotFailure {
@@ -145,6 +190,7 @@ function toSnapshotFailure(error: unknown): SnapshotFailure {
 
 function writeFailure(error: Error): SnapshotFailure {
   const { message } = error;
+  if (error instanceof BuildError) return { reason: error.reason, message };
   if (error instanceof DatabaseDamagedError) return { reason: "damaged", message };
   return { reason: isNoRoom(error) ? "noRoom" : "disk", message };
 }

@@ -1,6 +1,14 @@
+import type { PagePlace } from "../../kernel/snapshot-pages.ts";
 import type { Configuration, GroupId, LogPoint, Snapshot } from "../../raft/types.ts";
 import type { CheckpointTarget } from "../../wal/checkpoint-writer.ts";
 import type { LogExcerpt } from "../../wal/excerpt.ts";
+
+/** A state that the loop has encoded, and whose checksum a majority has confirmed (rule R8). */
+export interface CapturedState {
+  /** A number stands for that page of the base. */
+  readonly pieces: readonly (Uint8Array | PagePlace | number)[];
+  readonly checksum: number;
+}
 
 /** A request to build a snapshot. It is plain data, so it can be sent to another thread. */
 export interface SnapshotOrder {
@@ -11,8 +19,8 @@ export interface SnapshotOrder {
   readonly baseDatabase?: string | undefined;
   /** The database to write to. If absent, the snapshot gets its own file. */
   readonly target?: CheckpointTarget | undefined;
-  /** The encoded state at `point`. If present, there is no `base` and the excerpt is empty. */
-  readonly captured?: readonly Uint8Array[] | undefined;
+  /** The encoded state at `point`. If present, `base` only supplies pages, and the excerpt is empty. */
+  readonly captured?: CapturedState | undefined;
   /** The entries after `base`, up to `point`. Their segments are pinned until the build ends. */
   readonly excerpt: LogExcerpt;
   readonly point: LogPoint & { readonly configuration: Configuration };

@@ -1,12 +1,13 @@
 import type { Snapshot } from "../../raft/types.ts";
 import type { SnapshotFailure, SnapshotMade } from "./snapshot-maker.ts";
+import type { Applied } from "./snapshot-points.ts";
 
 /** An applied index with a known state hash. */
 export interface Checkpoint {
   readonly index: number;
   readonly stateHash: number;
-  /** The size of the entries applied from startup to this index. */
-  readonly appliedBytes: number;
+  /** What was applied from startup to this index. */
+  readonly applied: Applied;
 }
 
 export const OVERTAKEN: SnapshotFailure = { reason: "overtaken", message: "the replica has passed the marked entry" };

@@ -1,4 +1,6 @@
+import { MOMENT_LEVEL } from "../../kernel/feature-level.ts";
 import { limits } from "../../kernel/limits.ts";
+import type { Entry } from "../../raft/types.ts";
 import type { StateMachine } from "../consensus/state-machine.ts";
 
 /** When and how snapshots are taken. `limits` explains the fields and supplies the defaults; tests use smaller ones. */
@@ -9,43 +11,66 @@ export interface SnapshotPace {
   readonly maxCaptureRecords?: number;
   readonly maxSnapshotSlotMs?: number;
   readonly maxTrailingBytes?: number;
+  readonly maxReplayWork?: number;
+  readonly maxHeldSegments?: number;
+}
+
+/** What a replica has applied since its start. */
+export interface Applied {
+  readonly bytes: number;
+  /** Measures the time that a replay takes: see {@link workOf}. */
+  readonly work: number;
+  /** The part of it that `LiveWork` has counted. */
+  readonly liveWork: number;
+}
+
+/** Copying and checksumming this many bytes takes about as long as one change of the state. */
+const BYTES_PER_CHANGE = 128;
+
+export function workOf(changes: number, bytes: number): number {
+  return changes + Math.floor(bytes / BYTES_PER_CHANGE);
 }
 
 /**
- * Selects the *points*, the entries of which every replica takes a snapshot. A point is a multiple of
- * `snapshotEveryEntries`, or completes `snapshotEveryBytes` since the previous point. The choice depends on the log and
- * the state, and not on when this replica's builds end. Otherwise the replicas' snapshots would differ, and a change of
- * leader would make a follower discard the part that it has received.
+ * Selects the *points*, the entries of which every replica takes a snapshot. The choice depends on the log and the state,
+ * and not on when this replica's builds end. Otherwise the replicas could not confirm each other's captures, and a change
+ * of leader would make a follower discard the part of a snapshot that it has received.
  *
- * A replica that starts from a backup's snapshot, which is no point, counts bytes differently until the next multiple.
+ * A point is a multiple of `snapshotEveryEntries`, or a `point` entry, which a leader proposes when a replica asks for it.
+ * Below `MOMENT_LEVEL` there are no such entries, and the entry that completes `snapshotEveryBytes` is a point instead.
+ * A replica that starts from a backup's snapshot then counts bytes differently until the next multiple.
  */
 export class SnapshotPoints {
-  /** The applied bytes at the previous point. */
-  private previousBytes = 0;
+  /** What had been applied at the previous point. */
+  previous: Applied = { bytes: 0, work: 0, liveWork: 0 };
 
+  /** @param previousIndex the previous point, or the snapshot from which the replica has started */
   constructor(
     private readonly pace: SnapshotPace,
-    private readonly machine: Pick<StateMachine<unknown>, "records">,
+    private readonly machine: Pick<StateMachine<unknown>, "records" | "featureLevel">,
+    public previousIndex: number,
   ) {}
 
-  /** Call after each entry. @returns whether the entry is a point */
-  advance(index: number, appliedBytes: number): boolean {
-    const bytes = appliedBytes - this.previousBytes;
+  /** Call after each entry. @param appliedBytes the size of the entries applied since the start */
+  isPoint({ index, kind }: Pick<Entry, "index" | "kind">, appliedBytes: number): boolean {
+    if (kind === "point") return true;
+    const { snapshotEveryEntries } = this.pace;
     // The first test spares most entries the counting of records.
-    if (!this.isDue(index, bytes, 1) || !this.isDue(index, bytes, this.stretch())) return false;
-    this.previousBytes = appliedBytes;
-    return true;
+    if (index % snapshotEveryEntries === 0 && index % (this.stretch() * snapshotEveryEntries) === 0) return true;
+    return this.machine.featureLevel < MOMENT_LEVEL && this.hasEnoughBytes(appliedBytes);
   }
 
-  /** Counts from a snapshot that has replaced the state. */
-  restart(appliedBytes: number): void {
-    this.previousBytes = appliedBytes;
+  /** Counts from a point, or from a snapshot that has replaced the state. */
+  restart(index: number, applied: Applied): void {
+    this.previousIndex = index;
+    this.previous = applied;
   }
 
-  /** The bytes stretch at most twofold, because they bound the size of the log and the time of a restart. */
-  private isDue(index: number, bytes: number, stretch: number): boolean {
-    const { snapshotEveryEntries, snapshotEveryBytes } = this.pace;
-    return index % (stretch * snapshotEveryEntries) === 0 || bytes >= Math.min(stretch, 2) * snapshotEveryBytes;
+  /** The bytes stretch at most twofold, because they bound the size of the log. */
+  hasEnoughBytes(appliedBytes: number): boolean {
+    const { snapshotEveryBytes } = this.pace;
+    const bytes = appliedBytes - this.previous.bytes;
+    return bytes >= snapshotEveryBytes && bytes >= Math.min(this.stretch(), 2) * snapshotEveryBytes;
   }
 
   /** A large state costs more to load and write than its entries cost to replay, so its points are further apart. */

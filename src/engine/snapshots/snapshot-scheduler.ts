@@ -1,17 +1,19 @@
 import { assert } from "../../kernel/assert.ts";
 import { limits } from "../../kernel/limits.ts";
+import type { PagePlace } from "../../kernel/snapshot-pages.ts";
 import type { Raft } from "../../raft/raft.ts";
 import type { GroupId, ReplicaId, Snapshot } from "../../raft/types.ts";
 import type { WriteAheadLog } from "../../wal/records.ts";
 import type { SnapshotStore } from "../../wal/snapshot-store.ts";
-import type { SnapshotFailure, SnapshotMaker, SnapshotOrder } from "./snapshot-maker.ts";
+import type { Capture } from "./capture.ts";
+import type { CapturedState, SnapshotFailure, SnapshotMaker, SnapshotOrder } from "./snapshot-maker.ts";
 import { type Checkpoint, OVERTAKEN, SnapshotMark } from "./snapshot-marks.ts";
-import type { SnapshotPace } from "./snapshot-points.ts";
+import type { Applied, SnapshotPace } from "./snapshot-points.ts";
 import type { StateCaptures } from "./state-captures.ts";
 
-/** The newest point that has no snapshot yet. */
+/** A point that has no snapshot yet. */
 interface Pending extends Checkpoint {
-  readonly captured: readonly Uint8Array[] | undefined;
+  capture: Capture | undefined;
   /** When this replica starts to replay, unless a capture has been confirmed by then. */
   readonly replayAtMs: number;
 }
@@ -27,6 +29,8 @@ export interface SchedulerOptions {
   readonly pace: SnapshotPace;
   /** The checkpoint at the last applied entry. */
   readonly present: () => Checkpoint;
+  /** Whether the group's entries keep too many segments of the node's log on disk. */
+  readonly holdsLog: () => boolean;
   readonly nowMs: () => number;
   readonly taken: (snapshot: Snapshot, durationMs: number, isCaptured: boolean) => void;
   /** @param isUnrecoverable neither of the two kept snapshots is usable, because it or the log after it is unreadable */
@@ -41,6 +45,8 @@ const LAST_RETRY_MS = 60_000;
  * by gigabytes, which a restart has to read.
  */
 const MAX_REST_MS = 5_000;
+/** A build that takes longer counts as hanging, and writers no longer wait for it. */
+const HANGING_MS = 60_000;
 
 /**
  * Decides when and how to build the snapshot of a point. A confirmed capture is written at once. Otherwise the worker
@@ -48,11 +54,19 @@ const MAX_REST_MS = 5_000;
  * that falls behind skips to the newest point.
  */
 export class SnapshotScheduler {
+  /** Set while the node's writers wait for its snapshots. A build then starts without a rest. */
+  isUrgent = false;
+  /** What had been applied at the newest snapshot. */
+  covered: Applied = { bytes: 0, work: 0, liveWork: 0 };
+  /** The newest point, until a majority has confirmed its capture or a build has begun. */
   private pending: Pending | undefined;
+  /** The newest point with a confirmed capture. */
+  private confirmed: Pending | undefined;
   private previousPointMs: number;
-  /** `appliedBytes` at the newest snapshot. */
-  private snapshotBytes = 0;
-  private isMaking = false;
+  /** When the running build began. */
+  private makingSinceMs: number | undefined;
+  /** The last checkpoint that was made from a capture. A later capture's pages up to `lastPage` are in it already. */
+  private written: { readonly snapshot: Snapshot; readonly lastPage: number } | undefined;
   private notBeforeMs = Number.NEGATIVE_INFINITY;
   private retryMs = FIRST_RETRY_MS;
   /** The newest snapshot, if it was unreadable. The next build starts from the previous one. */
@@ -67,7 +81,21 @@ export class SnapshotScheduler {
   }
 
   get making(): boolean {
-    return this.isMaking;
+    return this.makingSinceMs !== undefined;
+  }
+
+  /** Whether every point so far has its snapshot, and the rest after the last build is over. */
+  isFree(nowMs: number): boolean {
+    return !this.making && this.pending === undefined && this.confirmed === undefined && nowMs >= this.notBeforeMs;
+  }
+
+  /** Whether builds fail or hang, or wait for a backup. */
+  isStuck(nowMs: number): boolean {
+    return this.hasFailed || this.hasMarks || nowMs - (this.makingSinceMs ?? nowMs) > HANGING_MS;
+  }
+
+  private get hasFailed(): boolean {
+    return this.retryMs > FIRST_RETRY_MS;
   }
 
   /** Called when the entry just applied is a point. */
@@ -78,23 +106,58 @@ export class SnapshotScheduler {
     // A node that joined later does not know the members before the first change in its log. A snapshot of this point
     // would pass an empty configuration to other replicas.
     if (voters.length === 0) return;
+    this.noticeConfirmation();
+    this.pending?.capture?.release();
     // A sole voter has no peer to confirm its capture.
-    const captured = raft.configuration.voters.length > 1 ? captures.take(point.index) : undefined;
+    const capture = raft.configuration.voters.length > 1 ? captures.take(point.index) : undefined;
     const nowMs = this.options.nowMs();
     const { maxSnapshotSlotMs = limits.maxSnapshotSlotMs } = pace;
     const slotMs = Math.min((nowMs - this.previousPointMs) / voters.length, maxSnapshotSlotMs);
-    // The peers get one slot to confirm a capture.
-    const slots = voters.filter((voter) => voter < self).length + (captured === undefined ? 0 : 1);
+    // The peers get one slot to confirm a capture, plus `maxSnapshotSlotMs` if its encoding takes several turns.
+    const confirmMs = capture === undefined ? 0 : slotMs + (capture.isComplete ? 0 : maxSnapshotSlotMs);
+    const waitMs = voters.filter((voter) => voter < self).length * slotMs + confirmMs;
     // Keep an earlier time. Otherwise each new point would postpone the replay, and the log would never be compacted.
-    const replayAtMs = Math.min(nowMs + slots * slotMs, this.pending?.replayAtMs ?? Infinity);
-    this.pending = { ...point, captured, replayAtMs };
+    const replayAtMs = Math.min(nowMs + waitMs, this.pending?.replayAtMs ?? Infinity);
+    this.pending = { ...point, capture, replayAtMs };
     this.previousPointMs = nowMs;
+  }
+
+  /** Encodes a turn's share of the newest capture. @returns false if another turn should follow */
+  proceed(): boolean {
+    const { pending } = this;
+    if (pending?.capture?.isComplete !== false) return true;
+    if (this.options.captures.proceed(pending.capture)) return pending.capture.isComplete;
+    dropCapture(pending);
+    return true;
+  }
+
+  get isEncoding(): boolean {
+    return this.pending?.capture?.isComplete === false;
+  }
+
+  private noticeConfirmation(): void {
+    const { pending } = this;
+    // A retry replays, in case the capture was at fault.
+    if (pending?.capture === undefined || this.hasFailed || !this.options.captures.isConfirmed(pending.capture)) return;
+    this.confirmed?.capture?.release();
+    this.confirmed = pending;
+    this.pending = undefined;
+  }
+
+  /** Drops the points up to `index`, and lets their pages go. */
+  forget(index: number = Infinity): void {
+    for (const slot of ["pending", "confirmed"] as const) {
+      const point = this[slot];
+      if (point === undefined || point.index > index) continue;
+      dropCapture(point);
+      this[slot] = undefined;
+    }
   }
 
   /** Resets the counters after a snapshot from the leader has replaced the state. */
   restart(): void {
-    this.pending = undefined;
-    this.snapshotBytes = this.options.present().appliedBytes;
+    this.forget();
+    this.covered = this.options.present().applied;
     for (const mark of this.marks) if (mark.index <= this.options.raft.log.appliedIndex) mark.end(OVERTAKEN);
   }
 
@@ -123,20 +186,21 @@ export class SnapshotScheduler {
 
   /** Fails the marks, because the group has stopped applying. */
   stop(): void {
+    this.forget();
     for (const mark of this.marks.splice(0)) mark.end({ reason: "died", message: "the group has stopped" });
   }
 
   tick(nowMs: number): void {
-    const { raft, captures } = this.options;
-    if (this.isMaking || raft.snapshots.isInstalling) return;
+    this.noticeConfirmation();
+    if (this.making || this.options.raft.snapshots.isInstalling) return;
     if (this.hasMarks && this.serveMarks(nowMs)) return;
-    const { pending } = this;
-    if (pending === undefined || nowMs < this.notBeforeMs) return;
-    // A retry replays, in case the capture was at fault.
-    const hasFailed = this.retryMs > FIRST_RETRY_MS;
-    if (pending.captured !== undefined && !hasFailed && captures.isConfirmed(pending.index)) {
-      this.make(pending, nowMs, pending.captured);
-    } else if (nowMs >= pending.replayAtMs) this.make(pending, nowMs);
+    const { pending, confirmed } = this;
+    const mayHurry = this.isUrgent && !this.hasFailed;
+    if (nowMs < this.notBeforeMs && !mayHurry) return;
+    if (confirmed !== undefined && !this.hasFailed) this.make(confirmed, nowMs, confirmed.capture);
+    else if (pending === undefined) {
+      if (confirmed !== undefined) this.make(confirmed, nowMs);
+    } else if (nowMs >= pending.replayAtMs || (mayHurry && pending.capture === undefined)) this.make(pending, nowMs);
   }
 
   /** Answers the marks of the newest snapshot, and builds the next one. @returns whether later snapshots must wait */
@@ -150,11 +214,11 @@ export class SnapshotScheduler {
     return true;
   }
 
-  private make(checkpoint: Checkpoint, startMs: number, captured?: readonly Uint8Array[]): void {
+  private make(checkpoint: Checkpoint, startMs: number, capture?: Capture): void {
     const { group, raft, log, store, maker } = this.options;
-    const { index, stateHash, appliedBytes } = checkpoint;
-    const base = captured === undefined ? this.base() : undefined;
-    const pinned = captured === undefined ? log.pin(group, (base?.index ?? 0) + 1, index) : undefined;
+    const { index, stateHash, applied } = checkpoint;
+    const base = this.base();
+    const pinned = capture === undefined ? log.pin(group, (base?.index ?? 0) + 1, index) : undefined;
     const excerpt = pinned?.excerpt ?? { group, from: index + 1, to: index, segments: [], positions: [] };
     const release = base === undefined ? (): void => {} : store.pin(group, base);
     const configuration = raft.log.configurations.at(index);
@@ -162,22 +226,40 @@ export class SnapshotScheduler {
     const point = { ...raft.log.point(index), configuration };
     const baseDatabase = base && store.database(group, base);
     const target = store.target(group);
+    const captured = capture && this.toOrder(capture, base);
     const order: SnapshotOrder = { group, base, baseDatabase, target, captured, excerpt, point, stateHash };
-    const { pending } = this;
-    if (pending !== undefined && pending.index <= index) this.pending = undefined;
-    this.isMaking = true;
+    const covered = [this.pending, this.confirmed].find((each) => each !== undefined && each.index <= index);
+    // The build has the capture now.
+    if (capture !== undefined) this.confirmed = undefined;
+    this.forget(index);
+    this.makingSinceMs = startMs;
     maker.make(order, (failure, snapshot) => {
-      this.isMaking = false;
+      this.makingSinceMs = undefined;
       pinned?.release();
       release();
-      const durationMs = this.options.nowMs() - startMs;
-      if (snapshot !== undefined) return this.made(snapshot, order, appliedBytes, durationMs);
+      capture?.release();
+      if (snapshot !== undefined) {
+        const isShared = capture !== undefined && target !== undefined;
+        this.written = isShared ? { snapshot, lastPage: capture.lastPage } : undefined;
+        return this.made(snapshot, order, applied, this.options.nowMs() - startMs);
+      }
       // Retry the point, unless an installed snapshot has passed it.
-      if (pending !== undefined && pending.index > (raft.log.snapshot?.index ?? 0)) {
-        this.pending ??= pending;
+      if (covered !== undefined && covered.index > (raft.log.snapshot?.index ?? 0) && this.confirmed === undefined) {
+        this.pending ??= { ...covered, capture: undefined };
       }
       this.failed(order, failure);
     });
+  }
+
+  /** Names the pages that the base has by their ids alone. Copying all places to the worker would take a long turn. */
+  private toOrder({ pieces, checksum }: Capture, base: Snapshot | undefined): CapturedState {
+    const { written } = this;
+    const lastPage = written !== undefined && written.snapshot === base ? written.lastPage : 0;
+    const isInBase = ({ id, source }: PagePlace): boolean => id <= lastPage || source === undefined;
+    return {
+      pieces: pieces.map((piece) => (piece instanceof Uint8Array || !isInBase(piece) ? piece : piece.id)),
+      checksum,
+    };
   }
 
   /** The snapshot from which the next build starts. */
@@ -189,8 +271,8 @@ export class SnapshotScheduler {
     return (previous?.index ?? 0) >= raft.log.compacted.index ? previous : newest;
   }
 
-  private made(snapshot: Snapshot, order: SnapshotOrder, appliedBytes: number, durationMs: number): void {
-    const { group, raft, store, nowMs, taken, pace } = this.options;
+  private made(snapshot: Snapshot, order: SnapshotOrder, applied: Applied, durationMs: number): void {
+    const { group, raft, store, nowMs, taken, pace, holdsLog } = this.options;
     store.adopt(group, snapshot, order.target?.database);
     // Pause for as long as the build took, so that builds use about half a core under full load.
     this.notBeforeMs = nowMs() + Math.min(durationMs, MAX_REST_MS);
@@ -199,10 +281,10 @@ export class SnapshotScheduler {
     const { maxTrailingBytes = limits.maxTrailingBytes } = pace;
     // Bound the trailing entries by size. Otherwise thousands of large batches would make a restart read gigabytes.
     const entryBytes =
-      Math.max(1, appliedBytes - this.snapshotBytes) / Math.max(1, snapshot.index - (raft.log.snapshot?.index ?? 0));
-    const trailing = Math.floor(maxTrailingBytes / entryBytes);
+      Math.max(1, applied.bytes - this.covered.bytes) / Math.max(1, snapshot.index - (raft.log.snapshot?.index ?? 0));
+    const trailing = holdsLog() ? 0 : Math.floor(maxTrailingBytes / entryBytes);
     if (!raft.snapshots.taken(snapshot, store.compactableIndex(group), trailing)) return;
-    this.snapshotBytes = appliedBytes;
+    this.covered = applied;
     taken(snapshot, durationMs, order.captured !== undefined);
   }
 
@@ -219,4 +301,9 @@ export class SnapshotScheduler {
     failed(point.index, found, this.unreadable > 1);
     for (const mark of this.marks) if (mark.index === point.index) mark.end(found);
   }
+}
+
+function dropCapture(point: Pending): void {
+  point.capture?.release();
+  point.capture = undefined;
 }

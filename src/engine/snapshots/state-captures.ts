@@ -1,7 +1,7 @@
-import { crc32c } from "../../kernel/crc32c.ts";
 import { limits } from "../../kernel/limits.ts";
 import { type ExchangeOptions, StateExchange } from "../consensus/state-agreement.ts";
 import type { StateMachine } from "../consensus/state-machine.ts";
+import { Capture, freezeState } from "./capture.ts";
 import type { SnapshotPace } from "./snapshot-points.ts";
 
 /** Marks a `stateHash` message as the checksum of a capture. Releases without captures ignore this formula. */
@@ -13,7 +13,7 @@ export interface CaptureOptions extends Pick<ExchangeOptions, "group" | "self" |
 }
 
 /**
- * Encodes a small state on the loop, which saves the worker from applying every entry a second time. The bytes may be
+ * Encodes a state on the loop, which saves the worker from applying every entry a second time. The bytes may be
  * written only if a majority has captured the same ones (rule R8). The state hash cannot show that, because it covers
  * the changes and not the memory. If a bit flipped in an idle hold, the hashes would still agree, and the snapshot
  * would carry the damage across a restart and to the next new follower.
@@ -26,38 +26,41 @@ export class StateCaptures {
     this.exchange = new StateExchange({ ...options, formula: CAPTURE_FORMULA, every: 1, onDecided: () => {} });
   }
 
-  /** Captures the state and sends its checksum to the peers. @returns undefined if the state is not small */
-  take(index: number): readonly Uint8Array[] | undefined {
-    let pieces: Uint8Array[] | undefined;
-    try {
-      pieces = this.encode();
-    } catch {
-      // The applier would blame the next entry (rule R7). The replay reports the error if it recurs.
-    }
-    if (pieces === undefined) return undefined;
-    const checksum = pieces.reduce((crc, piece) => crc32c(piece, 0, piece.length, crc), 0);
-    this.exchange.checkpoint(index, checksum, index);
-    return pieces;
-  }
-
-  /** Whether a majority has confirmed the newest capture, which was taken at `index`. */
-  isConfirmed(index: number): boolean {
-    return this.exchange.agreement.agreedIndex === index;
-  }
-
-  /** The records are counted first, because the encoder sorts whole tables before it yields (rule D10). */
-  private encode(): Uint8Array[] | undefined {
+  /** Begins a capture, which the caller must release. @returns undefined if too much would take a single turn */
+  take(index: number): Capture | undefined {
     const { machine, pace } = this.options;
-    if ((machine.records ?? Infinity) > (pace.maxCaptureRecords ?? limits.maxCaptureRecords)) return undefined;
-    const pieces: Uint8Array[] = [];
-    let bytes = 0;
-    for (const piece of machine.snapshot()) {
-      // A page would have to be read from the disk.
-      if (!(piece instanceof Uint8Array)) return undefined;
-      bytes += piece.length;
-      if (bytes > limits.maxCaptureBytes) return undefined;
-      pieces.push(piece);
-    }
-    return pieces;
+    // The records are counted first, because the encoder sorts whole tables before it yields (rule D10).
+    const liveRecords = (machine.records ?? Infinity) - (machine.frozenRecords ?? 0);
+    if (liveRecords > (pace.maxCaptureRecords ?? limits.maxCaptureRecords)) return undefined;
+    if ((machine.bodyBytes ?? 0) > limits.maxCaptureBytes) return undefined;
+    const capture = unlessThrown(() => new Capture(index, freezeState(machine)));
+    if (capture === undefined) return undefined;
+    if (unlessThrown(() => capture.encodeLive()) === true && this.proceed(capture)) return capture;
+    capture.release();
+    return undefined;
+  }
+
+  /** Encodes a turn's share, and sends the checksum to the peers after the last. @returns false if that failed */
+  proceed(capture: Capture): boolean {
+    const isEncoded = unlessThrown(() => {
+      capture.encodeFrozen();
+      if (capture.isComplete) this.exchange.checkpoint(capture.index, capture.checksum, capture.index);
+      return true;
+    });
+    return isEncoded === true;
+  }
+
+  /** Whether a majority has confirmed this capture, which must be the newest. */
+  isConfirmed({ index, isComplete }: Capture): boolean {
+    return isComplete && this.exchange.agreement.agreedIndex === index;
+  }
+}
+
+function unlessThrown<Value>(encode: () => Value): Value | undefined {
+  try {
+    return encode();
+  } catch {
+    // The applier would blame the next entry (rule R7). The replay reports the error if it recurs.
+    return undefined;
   }
 }

@@ -1,15 +1,11 @@
 import { closeSync, openSync, readSync, unlinkSync, writeSync } from "node:fs";
-import { crc32c } from "../../kernel/crc32c.ts";
+import { type PageExtent, type PagePlace, pageSum } from "../../kernel/snapshot-pages.ts";
 import type { PageStore } from "../../queue/pages.ts";
 
 /** A page occupies whole blocks, which need not be contiguous. */
 const BLOCK_BYTES = 16 * 1024;
 
-interface Stored {
-  readonly length: number;
-  readonly crc: number;
-  readonly blocks: readonly number[];
-}
+type Stored = PagePlace & { readonly source: PageExtent };
 
 /**
  * Stores pages in a temporary file, so long backlogs use disk instead of memory. The file is unlinked on creation and
@@ -39,41 +35,29 @@ export class FilePages implements PageStore {
   put(id: number, content: Uint8Array): void {
     const blocks = this.allocate(Math.ceil(content.length / BLOCK_BYTES));
     try {
-      const fd = this.open();
-      for (const [place, block] of blocks.entries()) {
-        const piece = content.subarray(place * BLOCK_BYTES, (place + 1) * BLOCK_BYTES);
-        for (let at = 0; at < piece.length;) {
-          at += writeSync(fd, piece, at, piece.length - at, block * BLOCK_BYTES + at);
-        }
-      }
+      const source = { fd: this.open(), length: content.length, blocks };
+      transfer(source, content, writeSync);
+      this.stored.set(id, { id, ...pageSum(content), source });
     } catch {
       // A full disk is not fatal here. The log reports it and rejects writes that need space.
       this.free.push(...blocks);
       this.kept.set(id, content);
-      return;
     }
-    this.stored.set(id, { length: content.length, crc: crc32c(content, 0, content.length), blocks });
   }
 
   /** @throws if the page is damaged; the process must then restart from its snapshot and log */
   get(id: number): Uint8Array {
     const kept = this.kept.get(id);
     if (kept !== undefined) return kept;
-    const page = this.stored.get(id);
-    if (page === undefined) throw new Error(`page ${id} does not exist`);
-    const fd = this.open();
-    const content = new Uint8Array(page.length);
-    for (const [place, block] of page.blocks.entries()) {
-      const start = place * BLOCK_BYTES;
-      const end = Math.min(page.length, start + BLOCK_BYTES);
-      for (let at = start; at < end;) {
-        const read = readSync(fd, content, at, end - at, block * BLOCK_BYTES + at - start);
-        if (read === 0) throw new Error(`page ${id} is truncated`);
-        at += read;
-      }
-    }
-    if (crc32c(content, 0, content.length) !== page.crc) throw new Error(`page ${id} is damaged`);
+    const page = this.find(id);
+    const content = readExtent(page.source);
+    if (pageSum(content).crc !== page.crc) throw new Error(`page ${id} is damaged`);
     return content;
+  }
+
+  placeOf(id: number): PagePlace {
+    const source = this.kept.get(id);
+    return source === undefined ? this.find(id) : { id, ...pageSum(source), source };
   }
 
   delete(id: number): void {
@@ -81,7 +65,7 @@ export class FilePages implements PageStore {
     const page = this.stored.get(id);
     if (page === undefined) return;
     this.stored.delete(id);
-    this.free.push(...page.blocks);
+    this.free.push(...page.source.blocks);
   }
 
   close(): void {
@@ -89,6 +73,12 @@ export class FilePages implements PageStore {
     this.kept.clear();
     if (this.fd !== undefined) closeSync(this.fd);
     this.fd = undefined;
+  }
+
+  private find(id: number): Stored {
+    const page = this.stored.get(id);
+    if (page === undefined) throw new Error(`page ${id} does not exist`);
+    return page;
   }
 
   private open(): number {
@@ -102,6 +92,32 @@ export class FilePages implements PageStore {
   private allocate(count: number): number[] {
     const blocks: number[] = [];
     for (let i = 0; i < count; i++) blocks.push(this.free.pop() ?? this.blocks++);
-    return blocks;
+    return blocks.sort((a, b) => a - b);
+  }
+}
+
+/** Reads a page of a {@link FilePages} on any thread. The caller verifies it. */
+export function readExtent(extent: PageExtent): Uint8Array {
+  const content = new Uint8Array(extent.length);
+  transfer(extent, content, readSync);
+  return content;
+}
+
+/** Reads or writes the content, with one call for each run of adjacent blocks. */
+function transfer(
+  { fd, blocks }: PageExtent,
+  content: Uint8Array,
+  move: (fd: number, content: Uint8Array, at: number, length: number, position: number) => number,
+): void {
+  for (let first = 0, next = 1; first < blocks.length; first = next++) {
+    const block = blocks[first] ?? 0;
+    while (blocks[next] === block + next - first) next++;
+    const start = first * BLOCK_BYTES;
+    const end = Math.min(content.length, next * BLOCK_BYTES);
+    for (let at = start; at < end;) {
+      const moved = move(fd, content, at, end - at, block * BLOCK_BYTES + at - start);
+      if (moved === 0) throw new Error("a page is truncated");
+      at += moved;
+    }
   }
 }

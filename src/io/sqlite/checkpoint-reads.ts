@@ -22,6 +22,11 @@ export class SqliteCheckpointReads implements CheckpointDatabases {
 
   remove(): void {}
 
+  /** A command that reads a stopped node has no later time at which to verify. */
+  isSuspect(): boolean {
+    return true;
+  }
+
   isWasteful(): boolean {
     return false;
   }

@@ -1,5 +1,5 @@
 import { type Database, SQLiteError, type Statement } from "bun:sqlite";
-import { existsSync, readdirSync, rmSync } from "node:fs";
+import { existsSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { CheckpointDatabases, CheckpointRows, RowTable } from "../../wal/checkpoint-rows.ts";
 import { DatabaseDamagedError, isNoRoom } from "../../wal/errors.ts";
@@ -15,6 +15,8 @@ const BUSY_MS = 10_000;
 /** Smaller databases are not worth rewriting. */
 const MIN_WASTE_BYTES = 64 * 1024 * 1024;
 const WASTE_FACTOR = 4;
+/** Ends the name of the empty file that marks a database as suspect. */
+const SUSPECT = ".suspect";
 
 export function isCheckpoints(name: string): boolean {
   return name.endsWith(".checkpoints");
@@ -57,7 +59,21 @@ export class SqliteCheckpoints implements CheckpointDatabases {
 
   remove(name: string): void {
     this.frozen.delete(name);
-    for (const end of ["", "-wal", "-shm"]) rmSync(join(this.directory, name + end), { force: true });
+    for (const end of ["", "-wal", "-shm", SUSPECT]) rmSync(join(this.directory, name + end), { force: true });
+  }
+
+  setSuspect(name: string, isSuspect: boolean): void {
+    const path = join(this.directory, name + SUSPECT);
+    try {
+      if (isSuspect) writeFileSync(path, "", { mode: 0o600 });
+      else rmSync(path, { force: true });
+    } catch {
+      // Without the file, the next process finds the damage again.
+    }
+  }
+
+  isSuspect(name: string): boolean {
+    return existsSync(join(this.directory, name + SUSPECT));
   }
 
   isWasteful(name: string, usedBytes: number): boolean {

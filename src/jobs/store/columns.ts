@@ -6,7 +6,10 @@ const SEGMENT_MASK = (1 << SEGMENT_BITS) - 1;
 
 /** It reads as zero where it was not written. */
 export class IntColumn {
-  private readonly segments: Int32Array[] = [];
+  /** Whether a frozen copy has the segment too, so that a write must replace it first. */
+  private readonly isShared: boolean[] = [];
+
+  constructor(private readonly segments: Int32Array[] = []) {}
 
   get(index: number): number {
     if (index >> SEGMENT_BITS >= this.segments.length) return 0;
@@ -14,13 +17,30 @@ export class IntColumn {
   }
 
   set(index: number, value: number): void {
-    while (index >> SEGMENT_BITS >= this.segments.length) this.segments.push(new Int32Array(SEGMENT_MASK + 1));
-    (this.segments[index >> SEGMENT_BITS] as Int32Array)[index & SEGMENT_MASK] = value;
+    const { segments, isShared } = this;
+    const number = index >> SEGMENT_BITS;
+    while (number >= segments.length) {
+      segments.push(new Int32Array(SEGMENT_MASK + 1));
+      isShared.push(false);
+    }
+    if (isShared[number] === true) {
+      segments[number] = (segments[number] as Int32Array).slice();
+      isShared[number] = false;
+    }
+    (segments[number] as Int32Array)[index & SEGMENT_MASK] = value;
+  }
+
+  /** A copy that later writes do not reach. It copies no segment. */
+  freeze(): Pick<IntColumn, "get"> {
+    this.isShared.fill(true);
+    return new IntColumn(this.segments.slice());
   }
 }
 
 export class FloatColumn {
-  private readonly segments: Float64Array[] = [];
+  private readonly isShared: boolean[] = [];
+
+  constructor(private readonly segments: Float64Array[] = []) {}
 
   /** The index must have been written. */
   get(index: number): number {
@@ -28,7 +48,21 @@ export class FloatColumn {
   }
 
   set(index: number, value: number): void {
-    while (index >> SEGMENT_BITS >= this.segments.length) this.segments.push(new Float64Array(SEGMENT_MASK + 1));
-    (this.segments[index >> SEGMENT_BITS] as Float64Array)[index & SEGMENT_MASK] = value;
+    const { segments, isShared } = this;
+    const number = index >> SEGMENT_BITS;
+    while (number >= segments.length) {
+      segments.push(new Float64Array(SEGMENT_MASK + 1));
+      isShared.push(false);
+    }
+    if (isShared[number] === true) {
+      segments[number] = (segments[number] as Float64Array).slice();
+      isShared[number] = false;
+    }
+    (segments[number] as Float64Array)[index & SEGMENT_MASK] = value;
+  }
+
+  freeze(): Pick<FloatColumn, "get"> {
+    this.isShared.fill(true);
+    return new FloatColumn(this.segments.slice());
   }
 }

@@ -1,6 +1,6 @@
 import { ByteWriter } from "../../kernel/bytes.ts";
 import { MOMENT_LEVEL } from "../../kernel/feature-level.ts";
-import type { BlockReader, BlockWriter, Pieces, Steps } from "../../kernel/snapshot-blocks.ts";
+import type { BlockReader, Frozen, Steps } from "../../kernel/snapshot-blocks.ts";
 import type { SnapshotPiece } from "../../kernel/snapshot-pages.ts";
 import type { Field } from "../../machine/fields.ts";
 import { readCounter } from "../../machine/snapshot.ts";
@@ -68,7 +68,7 @@ export class Events<Event> {
     const extent = this.extentOf(scope);
     const number = (extent?.last ?? this.total) + scratch.length + 1;
     this.total += scratch.length + 1;
-    rows.put({ scope, id: String(number), list: "ring", score: number, head: event });
+    rows.add(scope, String(number), "ring", number, event);
     if (extent === undefined) return number;
     extent.count += 1;
     extent.last = number;
@@ -109,9 +109,13 @@ export class Events<Event> {
     return excess > 0 ? this.drop({ scope }, Math.min(excess, limit)) : 0;
   }
 
-  *write(out: BlockWriter): Pieces<SnapshotPiece> {
-    out.bytes.varint(this.total);
-    yield* this.rows.write(out);
+  freeze(): Frozen<SnapshotPiece> {
+    const { total } = this;
+    const writeRows = this.rows.freeze();
+    return function* (out) {
+      out.bytes.varint(total);
+      yield* writeRows(out);
+    };
   }
 
   *read(input: BlockReader, maxScope: number, pageIds: Set<number>): Steps {

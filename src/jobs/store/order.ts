@@ -10,6 +10,11 @@ const INDEX_MASK = CHUNK_SLOTS - 1;
 /** A chunk's number and an index into it. It is valid until the order changes. */
 export type Cursor = number;
 
+/** The order at one moment. */
+export interface FrozenOrder extends Record<"lines" | "scores" | "sequences", Pick<FloatColumn, "get">> {
+  readonly chunks: Iterable<Int32Array>;
+}
+
 /**
  * The slots of a table, sorted by line, score and sequence. A *line* is one list of one scope, so a list costs nothing
  * but its rows. The slots lie in chunks of known sizes, and no result depends on where the chunks split.
@@ -22,9 +27,14 @@ export class Order {
   private readonly chunks = [new Int32Array(CHUNK_SLOTS)];
   /** The sizes of the chunks. They share one array, so that counting a million rows takes a few microseconds. */
   private readonly sizes = [0];
+  /** Whether a frozen order has the chunk too, so that a change must replace it first. */
+  private readonly isShared = [false];
 
   /** The place of the first slot whose key is not less than this one. */
   seek(line: number, score: number, sequence: number): Cursor {
+    const { end } = this;
+    // Most rows of events and jobs are added at the end of their table.
+    if (end === 0 || this.isBefore(this.slotAt(end - 1), line, score, sequence)) return end;
     let low = 0;
     for (let high = this.chunks.length - 1; low < high;) {
       const middle = (low + high) >> 1;
@@ -33,9 +43,7 @@ export class Order {
     }
     const slots = this.chunk(low);
     const size = this.size(low);
-    // Most changes are at the ends of a table.
-    if (size === 0 || !this.isBefore(slots[0] ?? 0, line, score, sequence)) return low << CHUNK_BITS;
-    if (this.isBefore(slots[size - 1] ?? 0, line, score, sequence)) return (low << CHUNK_BITS) | size;
+    if (!this.isBefore(slots[0] ?? 0, line, score, sequence)) return low << CHUNK_BITS;
     let index = 0;
     for (let high = size; index < high;) {
       const middle = (index + high) >> 1;
@@ -49,6 +57,12 @@ export class Order {
   get end(): Cursor {
     const last = this.chunks.length - 1;
     return (last << CHUNK_BITS) | this.size(last);
+  }
+
+  /** The slot at a place that {@link seek} has returned, or 0 at the end. */
+  slotAt(at: Cursor): Slot {
+    const number = at >> CHUNK_BITS;
+    return (at & INDEX_MASK) < this.size(number) ? (this.chunk(number)[at & INDEX_MASK] as Slot) : 0;
   }
 
   isBefore(slot: Slot, line: number, score: number, sequence: number): boolean {
@@ -65,27 +79,39 @@ export class Order {
     const number = at >> CHUNK_BITS;
     const index = at & INDEX_MASK;
     const size = this.size(number);
-    if (index < size) this.chunk(number).copyWithin(index + 1, index, size);
-    this.chunk(number)[index] = slot;
+    const slots = this.ownChunk(number);
+    if (index < size) slots.copyWithin(index + 1, index, size);
+    slots[index] = slot;
     this.sizes[number] = size + 1;
     if (size + 1 < CHUNK_SLOTS) return;
     this.chunks.splice(number + 1, 0, new Int32Array(CHUNK_SLOTS));
     this.sizes.splice(number + 1, 0, 0);
+    this.isShared.splice(number + 1, 0, false);
     this.transfer(number, CHUNK_SLOTS / 2, number + 1);
   }
 
   remove(slot: Slot): void {
     const at = this.seek(this.lines.get(slot), this.scores.get(slot), this.sequences.get(slot));
+    assert(this.slotAt(at) === slot, "a row is not in its place");
+    this.removeRun(at, 1);
+  }
+
+  /** Removes the `count` slots that begin at a place. */
+  removeRun(at: Cursor, count: number): void {
+    if (count === 0) return;
     const number = at >> CHUNK_BITS;
     const index = at & INDEX_MASK;
-    const size = this.size(number) - 1;
-    assert(this.chunk(number)[index] === slot, "a row is not in its place");
-    if (index < size) this.chunk(number).copyWithin(index, index + 1, size + 1);
+    const removed = Math.min(count, this.size(number) - index);
+    // The later chunks go first, because this one may merge or vanish.
+    this.removeRun((number + 1) << CHUNK_BITS, count - removed);
+    const size = this.size(number) - removed;
+    if (index < size) this.ownChunk(number).copyWithin(index, index + removed, size + removed);
     this.sizes[number] = size;
     if (number > 0 && this.size(number - 1) + size < CHUNK_SLOTS / 2) this.transfer(number, 0, number - 1);
     if (this.size(number) > 0 || this.chunks.length === 1) return;
     this.chunks.splice(number, 1);
     this.sizes.splice(number, 1);
+    this.isShared.splice(number, 1);
   }
 
   /** The number of slots from `from` up to, but not including, `to`. */
@@ -128,14 +154,21 @@ export class Order {
     }
   }
 
-  *all(): Generator<Slot> {
-    for (const [number, slots] of this.chunks.entries()) yield* slots.subarray(0, this.size(number));
+  /** Later changes do not reach the result. It copies no chunk and no segment. */
+  freeze(): FrozenOrder {
+    this.isShared.fill(true);
+    return {
+      lines: this.lines.freeze(),
+      scores: this.scores.freeze(),
+      sequences: this.sequences.freeze(),
+      chunks: filledParts(this.chunks.slice(), this.sizes.slice()),
+    };
   }
 
   /** Moves the slots of chunk `from`, from `start` on, to the end of chunk `to`. */
   private transfer(from: number, start: number, to: number): void {
     const moved = this.chunk(from).subarray(start, this.size(from));
-    this.chunk(to).set(moved, this.size(to));
+    this.ownChunk(to).set(moved, this.size(to));
     this.sizes[to] = this.size(to) + moved.length;
     this.sizes[from] = start;
   }
@@ -144,7 +177,19 @@ export class Order {
     return this.chunks[number] as Int32Array;
   }
 
+  private ownChunk(number: number): Int32Array {
+    if (this.isShared[number] === true) {
+      this.chunks[number] = this.chunk(number).slice();
+      this.isShared[number] = false;
+    }
+    return this.chunk(number);
+  }
+
   private size(number: number): number {
     return this.sizes[number] as number;
   }
+}
+
+function* filledParts(chunks: readonly Int32Array[], sizes: readonly number[]): Generator<Int32Array> {
+  for (const [number, slots] of chunks.entries()) yield slots.subarray(0, sizes[number]);
 }

@@ -1,7 +1,7 @@
 import { assert } from "../../kernel/assert.ts";
 import { ByteReader, ByteWriter, demand } from "../../kernel/bytes.ts";
 import { hashNumber, hashText } from "../../kernel/hash-table.ts";
-import type { BlockReader, BlockWriter, Pieces, Steps } from "../../kernel/snapshot-blocks.ts";
+import type { BlockReader, Frozen, Steps } from "../../kernel/snapshot-blocks.ts";
 import type { SnapshotPiece } from "../../kernel/snapshot-pages.ts";
 import type { Field } from "../../machine/fields.ts";
 import { readCounter } from "../../machine/snapshot.ts";
@@ -128,6 +128,13 @@ export class Rows<Head, List extends string = string> {
     this.fill(slot, id, head, body);
   }
 
+  /** Like {@link put}, for a key that is known to be new. */
+  add(scope: number, id: string, list: List, score: number, head: Head): void {
+    const slot = this.slots.add(hashOf(scope, id));
+    this.place(slot, this.lineOf(scope, list), score, false);
+    this.fill(slot, id, head, undefined);
+  }
+
   /** Changes a row, which keeps its place. */
   update(row: RowKey, head: Head, body?: Uint8Array): void {
     this.fill(this.slotOf(row), row.id, head, body);
@@ -143,14 +150,19 @@ export class Rows<Head, List extends string = string> {
   /** @returns whether the row existed */
   delete(scope: number, id: string): boolean {
     const slot = this.find(scope, id);
-    if (slot !== 0) this.remove(slot);
-    return slot !== 0;
+    if (slot === 0) return false;
+    this.order.remove(slot);
+    this.clear(slot);
+    return true;
   }
 
   /** Deletes up to `limit` rows from the start of a range, without reading them. @returns how many */
   deleteFirst(range: Range<List>, limit: number): number {
-    const slots = this.slice(range, 0, limit, false);
-    for (const slot of slots) this.remove(slot);
+    if (this.size === 0) return 0;
+    const start = this.startOf(range);
+    const slots = this.order.slice(start, this.endOf(range), 0, limit, false);
+    for (const slot of slots) this.clear(slot);
+    this.order.removeRun(start, slots.length);
     return slots.length;
   }
 
@@ -163,7 +175,8 @@ export class Rows<Head, List extends string = string> {
   }
 
   first(range: Range<List>): Row<Head, List> | undefined {
-    return this.range(range, { limit: 1 })[0];
+    const slot = this.firstSlot(range);
+    return slot === 0 ? undefined : this.rowAt(slot);
   }
 
   last(range: Range<List>): Row<Head, List> | undefined {
@@ -201,8 +214,8 @@ export class Rows<Head, List extends string = string> {
 
   /** Reads no page. */
   firstScore(range: Range<List>): number | undefined {
-    const [slot] = this.slice(range, 0, 1, false);
-    return slot === undefined ? undefined : this.order.scores.get(slot);
+    const slot = this.firstSlot(range);
+    return slot === 0 ? undefined : this.order.scores.get(slot);
   }
 
   lastScore(range: Range<List>): number | undefined {
@@ -210,26 +223,36 @@ export class Rows<Head, List extends string = string> {
     return slot === undefined ? undefined : this.order.scores.get(slot);
   }
 
-  /** Writes the rows in their order, so neither slots nor chunks show. */
-  *write(out: BlockWriter): Pieces<SnapshotPiece> {
-    const { order, heads, bodies } = this;
-    const { bytes } = out;
-    yield* heads.writePages(out);
-    yield* bodies.writePages(out);
-    bytes.varint(this.sequence);
-    bytes.varint(this.size);
-    for (const slot of order.all()) {
-      if (out.isFull) yield out.take();
-      const sequence = order.sequences.get(slot);
-      bytes.varint(order.lines.get(slot));
-      bytes.varint(order.scores.get(slot));
+  /** Fixes the table as it is now. The result writes the rows in their order, so neither slots nor chunks show. */
+  freeze(): Frozen<SnapshotPiece> {
+    const { sequence: latest, size } = this;
+    const { lines, scores, sequences, chunks } = this.order.freeze();
+    const hashes = this.slots.freezeHashes();
+    const heads = this.heads.freeze();
+    const bodies = this.bodies.freeze();
+    const writeRow = (bytes: ByteWriter, slot: Slot): void => {
+      const sequence = sequences.get(slot);
+      bytes.varint(lines.get(slot));
+      bytes.varint(scores.get(slot));
       bytes.varint(2 * Math.abs(sequence) + (sequence < 0 ? 1 : 0));
-      bytes.u32(this.slots.hashOf(slot));
+      bytes.u32(hashes.get(slot));
       heads.writeReference(bytes, slot);
       bodies.writeReference(bytes, slot);
-    }
-    yield* heads.writeContents(out);
-    yield* bodies.writeContents(out);
+    };
+    return function* (out) {
+      yield* heads.writePages(out);
+      yield* bodies.writePages(out);
+      out.bytes.varint(latest);
+      out.bytes.varint(size);
+      for (const slots of chunks) {
+        for (let at = 0; at < slots.length; at++) {
+          if (out.isFull) yield out.take();
+          writeRow(out.bytes, slots[at] as Slot);
+        }
+      }
+      yield* heads.writeContents(out);
+      yield* bodies.writeContents(out);
+    };
   }
 
   /** Fills an empty table. @param pageIds collects the ids of all tables' pages */
@@ -239,7 +262,9 @@ export class Rows<Head, List extends string = string> {
     yield* bodies.readPages(input, pageIds);
     this.sequence = readCounter(input.bytes);
     let slot: Slot = 0;
-    for (let left = input.bytes.varint(); left > 0; left--) {
+    const count = input.bytes.varint();
+    this.slots.reserve(count);
+    for (let left = count; left > 0; left--) {
       if (input.isEmpty) yield;
       const { bytes } = input;
       const line = bytes.varint();
@@ -275,6 +300,7 @@ export class Rows<Head, List extends string = string> {
 
   /** Reads a page only if a row has the key's hash, so a new key almost never costs a read. */
   private find(scope: number, id: string): Slot {
+    if (this.size === 0) return 0;
     const { recentSlot } = this;
     if (recentSlot !== 0 && id === this.recentId && scopeOf(this.order.lines.get(recentSlot)) === scope) {
       return recentSlot;
@@ -324,19 +350,26 @@ export class Rows<Head, List extends string = string> {
     scratch.reset();
     scratch.string(id);
     this.field.write(scratch, head);
-    const value = scratch.written();
-    this.heads.set(slot, value);
+    this.heads.set(slot, scratch.buffer, scratch.length);
     if (body !== undefined) this.bodies.set(slot, body);
-    this.host.note(this.slots.hashOf(slot), checksum(value), body?.length ?? -1);
+    this.host.note(this.slots.hashOf(slot), checksum(scratch), body?.length ?? -1);
   }
 
-  private remove(slot: Slot): void {
+  /** Frees a row's slot. The caller removes it from the order. */
+  private clear(slot: Slot): void {
     this.host.note(this.slots.hashOf(slot), -1, -1);
     if (slot === this.recentSlot) this.recentSlot = 0;
     this.heads.delete(slot);
     this.bodies.delete(slot);
-    this.order.remove(slot);
     this.slots.remove(slot);
+  }
+
+  /** Needs one search, where a slice needs two. */
+  private firstSlot(range: Range<List>): Slot {
+    if (this.size === 0) return 0;
+    const { maxScore = Infinity, maxSequence = Infinity } = range;
+    const slot = this.order.slotAt(this.startOf(range));
+    return slot !== 0 && this.order.isBefore(slot, this.lastLineOf(range), maxScore, maxSequence + 1) ? slot : 0;
   }
 
   private slice(range: Range<List>, offset: number, limit: number, reverse: boolean): Slot[] {
@@ -347,9 +380,13 @@ export class Rows<Head, List extends string = string> {
     return this.order.seek(list === undefined ? scope * MAX_LISTS : this.lineOf(scope, list), minScore, minSequence);
   }
 
-  private endOf({ scope, list, maxScore = Infinity, maxSequence = Infinity }: Range<List>): Cursor {
-    const line = list === undefined ? (scope + 1) * MAX_LISTS - 1 : this.lineOf(scope, list);
-    return this.order.seek(line, maxScore, maxSequence + 1);
+  private endOf(range: Range<List>): Cursor {
+    const { maxScore = Infinity, maxSequence = Infinity } = range;
+    return this.order.seek(this.lastLineOf(range), maxScore, maxSequence + 1);
+  }
+
+  private lastLineOf({ scope, list }: Range<List>): number {
+    return list === undefined ? (scope + 1) * MAX_LISTS - 1 : this.lineOf(scope, list);
   }
 
   private lineOf(scope: number, list: List): number {
@@ -362,9 +399,9 @@ function scopeOf(line: number): number {
 }
 
 /** FNV-1a, which is faster than CRC32C for a short head. */
-function checksum(bytes: Uint8Array): number {
+function checksum({ buffer: bytes, length }: ByteWriter): number {
   let hash = 0x811c9dc5 | 0;
-  for (let i = 0; i < bytes.length; i++) hash = Math.imul(hash ^ (bytes[i] ?? 0), 0x01000193);
+  for (let i = 0; i < length; i++) hash = Math.imul(hash ^ (bytes[i] ?? 0), 0x01000193);
   return hash;
 }
 

@@ -1,8 +1,12 @@
+import { assert } from "../../kernel/assert.ts";
 import { bucketOf } from "../../kernel/hash-table.ts";
 import { IntColumn } from "./columns.ts";
 
 /** A row's index in the columns of its table, or 0 for no row. Slots differ between replicas. */
 export type Slot = number;
+
+/** A damaged snapshot may give any count, so `reserve` is capped at 16 MiB of buckets. */
+const MAX_RESERVED_BUCKETS = 2 ** 22;
 
 /**
  * Hands out slots and finds them by the hash of a row's key. It is the linear hashing of `HashTable` without an object
@@ -19,8 +23,20 @@ export class RowSlots {
   private level = 8;
   private firstFree: Slot = 0;
 
+  /** Prepares an empty table for this many rows. Splitting buckets would take a third of a restore. */
+  reserve(count: number): void {
+    assert(this.size === 0, "only an empty table can change its buckets at once");
+    this.bucketCount = Math.max(this.bucketCount, Math.min(count, MAX_RESERVED_BUCKETS));
+    while (2 * this.level <= this.bucketCount) this.level *= 2;
+  }
+
   hashOf(slot: Slot): number {
     return this.hashes.get(slot);
+  }
+
+  /** The hashes by slot, as they are now. */
+  freezeHashes(): Pick<IntColumn, "get"> {
+    return this.hashes.freeze();
   }
 
   /** The first slot with this hash, or the one that follows `after`. */

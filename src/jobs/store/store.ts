@@ -1,4 +1,4 @@
-import type { BlockReader, BlockWriter, Pieces, Steps } from "../../kernel/snapshot-blocks.ts";
+import type { BlockReader, Frozen, Steps } from "../../kernel/snapshot-blocks.ts";
 import type { SnapshotPiece } from "../../kernel/snapshot-pages.ts";
 import { readUpTo } from "../../machine/codec.ts";
 import type { Field } from "../../machine/fields.ts";
@@ -11,7 +11,7 @@ export type { StoreHost };
 /** More than any real serial reaches, and low enough that a scope with its list is an exact number. */
 const MAX_SERIAL = 2 ** 48;
 
-type Part = Pick<Rows<unknown>, "size" | "bytes" | "pageCount" | "write" | "read">;
+type Part = Pick<Rows<unknown>, "size" | "bytes" | "pageCount" | "freeze" | "read">;
 
 /**
  * All job state of a shard: a counter and some tables. The store pages their rows, notes their changes in the state
@@ -63,9 +63,14 @@ export class JobStore {
     return events;
   }
 
-  *write(out: BlockWriter): Pieces<SnapshotPiece> {
-    out.bytes.varint(this.serial);
-    for (const part of this.storedParts()) yield* part.write(out);
+  /** Fixes all tables as they are now. The host must keep their pages until the result has been written. */
+  freeze(): Frozen<SnapshotPiece> {
+    const { serial } = this;
+    const parts = this.storedParts().map((part) => part.freeze());
+    return function* (out) {
+      out.bytes.varint(serial);
+      for (const writePart of parts) yield* writePart(out);
+    };
   }
 
   /** Fills an empty store that has the same tables. */

@@ -78,10 +78,11 @@ export class Values {
     return new ByteReader(content, offset + HEADER_BYTES, offset + size);
   }
 
-  set(slot: Slot, value: Uint8Array): void {
-    assert(value.length <= limits.maxJobValueBytes, "a value is too large");
+  /** The value is the first `length` of the bytes. */
+  set(slot: Slot, bytes: Uint8Array, length: number = bytes.length): void {
+    assert(length <= limits.maxJobValueBytes, "a value is too large");
     this.delete(slot);
-    if (value.length > 0) this.append(slot, value);
+    if (length > 0) this.append(slot, bytes, 0, length);
   }
 
   delete(slot: Slot): void {
@@ -99,15 +100,16 @@ export class Values {
     this.rewrite(emptiest, content);
   }
 
-  /** The sizes of the sealed pages. A snapshot has these, then the rows with their references, then the contents. */
-  *writePages(out: BlockWriter): Pieces {
-    out.bytes.varint(this.open.size);
-    out.bytes.varint(this.sealed.size);
-    for (const { id, size } of this.sealed.values()) {
-      if (out.isFull) yield out.take();
-      out.bytes.varint(id);
-      out.bytes.varint(size);
-    }
+  /** The values as they are now, for a snapshot. Later changes do not reach the result. */
+  freeze(): FrozenValues {
+    const { host, open, buffer, sealed, positions, sizes } = this;
+    return new FrozenValues(
+      host,
+      buffer.subarray(0, open.size),
+      [...sealed.values()],
+      positions.freeze(),
+      sizes.freeze(),
+    );
   }
 
   /** @param ids the ids of the pages that other tables have */
@@ -133,16 +135,6 @@ export class Values {
     this.open.size = openBytes;
   }
 
-  writeReference(bytes: ByteWriter, slot: Slot): void {
-    const size = this.sizes.get(slot);
-    bytes.varint(size);
-    if (size === 0) return;
-    const position = this.positions.get(slot);
-    const page = this.pageAt(position);
-    bytes.varint(page.id);
-    bytes.varint(position - page.number * PAGE_SPAN);
-  }
-
   /** @returns whether the row has a value */
   readReference(bytes: ByteReader, slot: Slot): boolean {
     const size = bytes.varint();
@@ -156,23 +148,14 @@ export class Values {
     return true;
   }
 
-  *writeContents(out: BlockWriter): Pieces<SnapshotPiece> {
-    yield* writeBytes(out, this.buffer.subarray(0, this.open.size));
-    if (this.sealed.size === 0) return;
-    yield out.take();
-    for (const { id } of this.sealed.values()) yield { id, load: () => this.host.load(id) };
-    // Otherwise the snapshot's last block could be empty.
-    out.bytes.u8(0);
-  }
-
   /** @param check validates a value. It is not called for pages that the snapshot passes by reference */
   *readContents(input: BlockReader, check: (slot: Slot, value: Uint8Array) => void): Steps {
     const verify = (page: Page, content: Uint8Array): void => {
       let liveBytes = 0;
-      this.forEachLive(page, content, (slot, value, size) => {
-        demand(size === this.sizes.get(slot) && value.length > 0, "a value does not match its reference");
-        liveBytes += size;
-        check(slot, value);
+      this.forEachLive(page, content, (slot, start, length) => {
+        demand(HEADER_BYTES + length === this.sizes.get(slot) && length > 0, "a value does not match its reference");
+        liveBytes += HEADER_BYTES + length;
+        check(slot, content.subarray(start, start + length));
       });
       demand(liveBytes === page.liveBytes, "a row refers to no value");
     };
@@ -212,14 +195,14 @@ export class Values {
     this.bytes -= size;
   }
 
-  private append(slot: Slot, value: Uint8Array): void {
+  private append(slot: Slot, bytes: Uint8Array, start: number, length: number): void {
     const { open } = this;
     const offset = open.size;
-    open.size += HEADER_BYTES + value.length;
+    open.size += HEADER_BYTES + length;
     if (open.size > this.buffer.length) this.grow(open.size);
     putU32(this.buffer, offset, this.slots.hashOf(slot));
-    putU32(this.buffer, offset + 4, value.length);
-    this.buffer.set(value, offset + HEADER_BYTES);
+    putU32(this.buffer, offset + 4, length);
+    copy(bytes, start, length, this.buffer, offset + HEADER_BYTES);
     this.hold(slot, open, offset, open.size - offset);
     if (open.size < this.pageBytes) return;
     const content = this.buffer.subarray(0, open.size);
@@ -248,29 +231,84 @@ export class Values {
   }
 
   private rewrite(page: Page, content: Uint8Array): void {
-    this.forEachLive(page, content, (slot, value) => {
+    this.forEachLive(page, content, (slot, start, length) => {
       this.release(slot, page);
-      this.append(slot, value);
+      this.append(slot, content, start, length);
     });
   }
 
   private forEachLive(
     page: Page,
     content: Uint8Array,
-    visit: (slot: Slot, value: Uint8Array, size: number) => void,
+    visit: (slot: Slot, start: number, length: number) => void,
   ): void {
     const { slots, sizes, positions } = this;
     for (const reader = new ByteReader(content); reader.remaining > 0;) {
       const offset = reader.position;
       const hash = reader.u32() | 0;
-      const value = reader.raw(reader.u32());
+      const length = reader.u32();
+      reader.skip(length);
       for (let slot = slots.find(hash); slot !== 0; slot = slots.find(hash, slot)) {
         if (sizes.get(slot) === 0 || positions.get(slot) !== page.number * PAGE_SPAN + offset) continue;
-        visit(slot, value, reader.position - offset);
+        visit(slot, offset + HEADER_BYTES, length);
         break;
       }
     }
   }
+}
+
+/** Writes {@link Values} into a snapshot: first the pages' sizes, then each row's reference, then the contents. */
+export class FrozenValues {
+  /** The ids of the sealed pages by their numbers. */
+  private readonly ids = new Map<number, number>();
+
+  constructor(
+    private readonly host: StoreHost,
+    private readonly open: Uint8Array,
+    private readonly sealed: readonly Pick<Page, "number" | "id" | "size">[],
+    private readonly positions: Pick<FloatColumn, "get">,
+    private readonly sizes: Pick<IntColumn, "get">,
+  ) {}
+
+  *writePages(out: BlockWriter): Pieces {
+    out.bytes.varint(this.open.length);
+    out.bytes.varint(this.sealed.length);
+    for (const { number, id, size } of this.sealed) {
+      if (out.isFull) yield out.take();
+      out.bytes.varint(id);
+      out.bytes.varint(size);
+      this.ids.set(number, id);
+    }
+  }
+
+  writeReference(bytes: ByteWriter, slot: Slot): void {
+    const size = this.sizes.get(slot);
+    bytes.varint(size);
+    if (size === 0) return;
+    const position = this.positions.get(slot);
+    const number = Math.floor(position / PAGE_SPAN);
+    // The open page has the id 0.
+    bytes.varint(this.ids.get(number) ?? 0);
+    bytes.varint(position - number * PAGE_SPAN);
+  }
+
+  *writeContents(out: BlockWriter): Pieces<SnapshotPiece> {
+    yield* writeBytes(out, this.open);
+    if (this.sealed.length === 0) return;
+    yield out.take();
+    for (const { id } of this.sealed) yield { id, load: () => this.host.load(id) };
+    // Otherwise the snapshot's last block could be empty.
+    out.bytes.u8(0);
+  }
+}
+
+/** A loop is faster than a view and a native copy up to this size. */
+const SHORT_BYTES = 128;
+
+function copy(source: Uint8Array, start: number, length: number, target: Uint8Array, offset: number): void {
+  if (length > SHORT_BYTES)
+    target.set(length === source.length ? source : source.subarray(start, start + length), offset);
+  else for (let i = 0; i < length; i++) target[offset + i] = source[start + i] as number;
 }
 
 function putU32(bytes: Uint8Array, offset: number, value: number): void {

@@ -5,6 +5,7 @@ import type { BlockReader, BlockWriter, Pieces, Steps } from "../../kernel/snaps
 import type { SnapshotPiece } from "../../kernel/snapshot-pages.ts";
 import { readText, readUpTo } from "../../machine/codec.ts";
 import type { SnapshotCodec } from "../../machine/snapshot.ts";
+import { queueBounds } from "../bounds.ts";
 import { nodeId } from "../fields.ts";
 import { QueueKey } from "../records.ts";
 import { readResult, writeResult } from "../results.ts";
@@ -31,6 +32,7 @@ export const queueSnapshot: SnapshotCodec<QueueTypes, QueueState> = {
   writeResult,
   readResult,
   writeTables,
+  freezeTables: (state) => (state.keepsJobs ? state.jobs.store.freeze() : undefined),
   readTables,
 };
 
@@ -48,15 +50,20 @@ function formatOf(state: QueueState): number {
 function* writeTables(out: BlockWriter, state: QueueState): Pieces<SnapshotPiece> {
   yield* writeKeys(out, state);
   if (state.tracksClients) yield* writeClients(out, state);
-  if (state.keepsMoves) yield* writeShardMoves(out, state);
+  if (state.keepsMoves) {
+    yield* writeShardMoves(out, state);
+    queueBounds.write(out.bytes, state.defaultBounds);
+  }
   yield* writeQueues(out, state);
-  if (state.keepsJobs) yield* state.jobs.store.write(out);
 }
 
 function* readTables(input: BlockReader, state: QueueState): Steps {
   yield* readKeys(input, state);
   if (state.tracksClients) yield* readClients(input, state);
-  if (state.keepsMoves) yield* readShardMoves(input, state);
+  if (state.keepsMoves) {
+    yield* readShardMoves(input, state);
+    state.defaultBounds = queueBounds.read(input.bytes);
+  }
   yield* readQueues(input, state);
   if (state.keepsJobs) yield* state.jobs.store.read(input);
 }

@@ -8,6 +8,7 @@ import type { LockReader } from "../../locks/lock-reader.ts";
 import type { ControlCommand, ControlResult } from "../../control/types.ts";
 import type { Role } from "../../raft/types.ts";
 import type { SecurityConfiguration } from "../configuration.ts";
+import type { ShardBehind } from "./catch-up.ts";
 import type { StoppedGroup } from "./stopped-group.ts";
 import type { ClientPortStatus } from "../tls/client-port.ts";
 import type { TlsStatus } from "../tls/node-tls.ts";
@@ -201,6 +202,8 @@ export interface NodeStatus extends GroupStatus {
    * other shards keep working while one shard is unavailable.
    */
   readonly ready: boolean;
+  /** The shards that keep a restarted node from being ready. */
+  readonly behind?: readonly ShardBehind[];
   readonly startedAtMs: number;
 }
 

@@ -60,5 +60,5 @@ export function checkingMachine(): QueueMachine {
   const get = (id: number): never => {
     throw new Error(`page ${id} was discarded`);
   };
-  return new QueueMachine(limits, () => ({ put: ignore, get, delete: ignore, close: ignore }));
+  return new QueueMachine(limits, () => ({ put: ignore, get, placeOf: get, delete: ignore, close: ignore }));
 }

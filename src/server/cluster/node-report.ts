@@ -19,6 +19,7 @@ import type {
   RemnantStatus,
   RepairStatus,
 } from "./control-group.ts";
+import type { ShardBehind } from "./catch-up.ts";
 import type { Member } from "./membership.ts";
 import type { StoppedGroup } from "./stopped-group.ts";
 import { version } from "../version.ts";
@@ -52,6 +53,7 @@ export interface ReportSources {
   readonly disk: Pick<DiskWatch, "report" | "peerReport">;
   readonly isShortOfMemory?: boolean;
   readonly isWaitingToStop?: boolean;
+  readonly behind?: readonly ShardBehind[] | undefined;
   isConnected(replica: ReplicaId): boolean;
   /** The peer's queue store, or undefined until it reports one. */
   queueStoreOf(replica: ReplicaId): string | undefined;
@@ -60,7 +62,7 @@ export interface ReportSources {
 }
 
 export function nodeStatus(sources: ReportSources): NodeStatus {
-  const { members, identity } = sources;
+  const { members, identity, behind = [] } = sources;
   const { nodeId, clusterName, clusterId, incarnation } = identity;
   const [control] = sources.groups;
   assert(control !== undefined, "every node hosts the control group");
@@ -83,7 +85,13 @@ export function nodeStatus(sources: ReportSources): NodeStatus {
     disk: sources.disk.report,
     members: members.map((member) => memberStatus(sources, raft, member)),
     nextReplica: raft.configuration.facts?.nextReplica ?? 0,
-    ready: raft.leader !== 0 && ingress.isRegistered && control.stopped === undefined && !raft.repairing,
+    ready:
+      raft.leader !== 0 &&
+      ingress.isRegistered &&
+      control.stopped === undefined &&
+      !raft.repairing &&
+      behind.length === 0,
+    behind,
     startedAtMs: sources.startedAtMs,
     tls: sources.tls,
     clientPort: sources.clientPort,

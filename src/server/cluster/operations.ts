@@ -6,6 +6,7 @@ import { unreachable } from "../../kernel/assert.ts";
 import { CONTINUITY_LEVEL } from "../../kernel/feature-level.ts";
 import { NO_SECURITY } from "../configuration.ts";
 import { redisStatus } from "../redis-health.ts";
+import { describeBehind } from "./catch-up.ts";
 import type { ControlGroup, GroupStatus, NodeStatus, RemnantStatus } from "./control-group.ts";
 import { incarnationsOf } from "./incarnations.ts";
 import { stoppedError } from "./stopped-group.ts";
@@ -62,12 +63,13 @@ export function clusterOperations(
   register(health, async () => ({ status: "ok" as const }));
 
   register(readiness, async () => {
-    const { ready, leader, stopped, repair } = group.status();
+    const { ready, leader, stopped, repair, behind = [] } = group.status();
     if (ready) return { status: "ready" as const };
     if (stopped !== undefined) throw stoppedError(stopped);
     const reasons: string[] = [];
     if (repair !== undefined) reasons.push("the node is repairing its damaged log from the other nodes");
     if (leader === undefined) reasons.push("no leader is known");
+    else if (behind.length > 0) reasons.push(...behind.map(describeBehind));
     else if (repair === undefined) reasons.push("the node is not yet registered with the leader");
     throw new ApiError("not_ready", { details: { reasons } });
   });

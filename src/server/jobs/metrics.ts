@@ -107,5 +107,5 @@ function sourceOf(shards: readonly TimedShard[], wallMs: () => number): QueueSou
 }
 
 function loadOf({ queue, waiting, delayed, active, failed, oldest_waiting_ms }: JobQueueFigures): QueueLoad {
-  return { queue, ready: waiting, delayed, inFlight: active, dead: failed, oldestReadyMs: oldest_waiting_ms };
+  return { queue, ready: waiting, delayed, inFlight: active, dead: failed, bytes: 0, oldestReadyMs: oldest_waiting_ms };
 }

@@ -2,6 +2,7 @@ import type { RedisDurability } from "../../io/redis/server-checks.ts";
 import type { CancelSignal, Sender } from "../../kernel/interrupt.ts";
 import type { QueueSettings } from "../../queue/queue-settings.ts";
 import type { QueueAnswer } from "../../queue/answers.ts";
+import type { QueueBounds } from "../../queue/bounds.ts";
 import type { Declared } from "../../queue/command.ts";
 import type { BasicCommand } from "../../queue/commands.ts";
 import type { MoveTask, MoveTerms } from "../../queue/move-fields.ts";
@@ -241,6 +242,10 @@ export interface QueueBackend<Body extends Uint8Array = Uint8Array> {
 
   /** Changes only the given settings. @returns all settings */
   configure(queue: string, changes: Partial<QueueSettings>, options?: ChangeOptions): Promise<QueueSettings>;
+  /** The bounds of the queues that have none of their own: one copy, or one for each shard. */
+  defaultBounds(): Promise<readonly QueueBounds[]>;
+  /** Changes only the given bounds. A call that fails may have changed some copies, and is safe to repeat. */
+  setDefaultBounds(changes: Partial<QueueBounds>, options?: Pick<ChangeOptions, "sender">): Promise<void>;
   /** A paused queue delivers nothing. All other operations still work. */
   pause(queue: string, paused: boolean, options?: ChangeOptions): Promise<void>;
   /**

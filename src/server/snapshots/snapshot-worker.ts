@@ -1,10 +1,11 @@
 /**
- * The worker thread that builds snapshots, one at a time. It reads the previous snapshot and the log, both pinned, and
- * writes a new file. It is the executable's second entry point, next to `main.ts`.
+ * The worker thread that builds snapshots, one at a time. It reads the previous snapshot, and the log or the loop's pages,
+ * all pinned, and writes a new snapshot. It is the executable's second entry point, next to `main.ts`.
  */
 import { getPriority, setPriority } from "node:os";
 import { SnapshotBuild } from "../../engine/snapshots/snapshot-build.ts";
 import type { SnapshotFailure, SnapshotOrder } from "../../engine/snapshots/snapshot-maker.ts";
+import { readExtent } from "../../io/disk/file-pages.ts";
 import { FileReads } from "../../io/disk/file-reads.ts";
 import { SnapshotDirectory } from "../../io/disk/snapshot-directory.ts";
 import { SqliteCheckpoints } from "../../io/sqlite/checkpoints.ts";
@@ -23,6 +24,8 @@ export interface WorkerOrder {
   readonly snapshotDirectory: string;
   /** The memory budget of the whole process. */
   readonly budgetBytes: number | undefined;
+  /** The build keeps the loop's priority, and does not rest. */
+  readonly hurries: boolean;
 }
 
 /** The worker's reply, sent once per order. */
@@ -49,9 +52,9 @@ function identityOf(group: number, snapshot: Snapshot | undefined): string {
 }
 
 self.onmessage = ({ data }: MessageEvent<WorkerOrder>): void => {
+  const { kind, logDirectory, snapshotDirectory, hurries } = data;
   // A node that was started with an even lower priority may not raise it.
-  if (process.platform === "linux" && getPriority(0) < NICE) setPriority(0, NICE);
-  const { kind, logDirectory, snapshotDirectory } = data;
+  if (!hurries && process.platform === "linux" && getPriority(0) < NICE) setPriority(0, NICE);
   const { group, base, captured } = data.order;
   const loaded = captured === undefined && kept?.of === identityOf(group, base) ? kept.machine : undefined;
   if (kind === "control") kept = undefined;
@@ -61,7 +64,7 @@ self.onmessage = ({ data }: MessageEvent<WorkerOrder>): void => {
   const checkpoints = openCheckpoints(new SqliteCheckpoints(snapshotDirectory));
   const reads = new FileReads(logDirectory);
   const entries = new ExcerptReader(reads, order.excerpt, (name) => `${logDirectory}/${name}`);
-  const build = new SnapshotBuild(order, { machine, files, checkpoints, entries }, (failure, snapshot) => {
+  const build = new SnapshotBuild(order, { machine, files, checkpoints, entries, readExtent }, (failure, snapshot) => {
     reads.close();
     if (kind === "control" && snapshot !== undefined) kept = { of: identityOf(group, snapshot), machine };
     else machine.close?.();
@@ -77,7 +80,7 @@ self.onmessage = ({ data }: MessageEvent<WorkerOrder>): void => {
   for (let restAtMs = performance.now() + WORK_MS; build.step();) {
     if (performance.now() < restAtMs) continue;
     garbage.check();
-    Bun.sleepSync(REST_MS);
+    if (!hurries) Bun.sleepSync(REST_MS);
     restAtMs = performance.now() + WORK_MS;
   }
 };

@@ -60,6 +60,10 @@ export class WorkerSnapshotMaker implements SnapshotMaker {
     const { logDirectory, snapshotDirectory, budgetBytes, deadlineMs = DEADLINE_MS } = this.options;
     const kind = (this.options.kindOf ?? kindOf)(order.group);
     clearTimeout(this.retiring);
+    // At a low priority, a large capture's build falls behind under load, and a restart replays the difference.
+    const hurries = order.captured !== undefined && (order.base?.totalBytes ?? 0) > MAX_KEPT_BYTES;
+    // A thread that has lowered its priority may not raise it again.
+    if (hurries) this.shrink();
     const maker = (this.maker ??= this.start());
     const timer = setTimeout(() => maker.end?.(died(`timed out after ${deadlineMs} ms`)), deadlineMs);
     timer.unref();
@@ -72,8 +76,13 @@ export class WorkerSnapshotMaker implements SnapshotMaker {
       if (failure?.reason === "died") this.sweep();
       done(failure, snapshot);
     };
-    const told: WorkerOrder = { order, kind, logDirectory, snapshotDirectory, budgetBytes };
-    maker.worker.postMessage(told);
+    const told: WorkerOrder = { order, kind, logDirectory, snapshotDirectory, budgetBytes, hurries };
+    // Each block of a capture has a buffer of its own, which the loop does not read again.
+    const blocks = order.captured?.pieces.filter((piece) => piece instanceof Uint8Array) ?? [];
+    maker.worker.postMessage(
+      told,
+      blocks.map(({ buffer }) => buffer as ArrayBuffer),
+    );
   }
 
   shrink(): void {

@@ -11,7 +11,7 @@ import { runWithPauses } from "./starting.ts";
 import { WorkerSnapshotMaker } from "../snapshots/worker-snapshot-maker.ts";
 
 /**
- * Opens the snapshot store and verifies every byte of the snapshots in use.
+ * Opens the snapshot store and verifies the snapshots in use. `verifyPages` later verifies the older pages of large ones.
  *
  * @param opened registers a cleanup function
  * @param log receives a warning for each damaged file

@@ -23,6 +23,7 @@ import type { Logger, OnClose } from "../running-node.ts";
 import { commit, version } from "../version.ts";
 import { openNodeLog } from "./open-node-log.ts";
 import { openSnapshots } from "./open-snapshots.ts";
+import type { StartProgress } from "./start-progress.ts";
 
 /** What each step of a start needs. */
 export interface Opening {
@@ -34,6 +35,7 @@ export interface Opening {
   /** Aborts loading. */
   readonly signal: AbortSignal | undefined;
   readonly onClose: OnClose;
+  readonly progress: StartProgress;
 }
 
 export interface Storage {
@@ -57,9 +59,11 @@ export function canRepair(directory: DataDirectory, { voters }: Configuration): 
 }
 
 export async function openStorage(opening: Opening): Promise<Storage> {
-  const { configuration, directory, founders, signal, onClose } = opening;
+  const { configuration, directory, founders, signal, onClose, progress } = opening;
   const syncTimes = new SyncTimes();
+  progress.begin(() => "verifying the snapshots");
   const snapshots = await openSnapshots(directory, onClose, opening.log, signal, budgetBytesOf(configuration));
+  progress.begin(() => "reading the log");
   const log = await openNodeLog(directory, {
     nodeId: configuration.nodeId,
     groups: groupsOf(directory.identity.shards),
@@ -70,6 +74,7 @@ export async function openStorage(opening: Opening): Promise<Storage> {
     onSynced: (durationMs) => syncTimes.observe(durationMs),
     signal,
   });
+  progress.begin(() => "loading the snapshots");
   return { snapshots, log, syncTimes };
 }
 

@@ -81,6 +81,12 @@ function storageFigures(status: NodeStatus, statistics: NodeStatistics): Figure[
       statistics.snapshotsFailed,
     ],
     [
+      "mufakat_write_pause_seconds_total",
+      "counter",
+      "Time for which this node had the writers of a group wait, because its snapshots were behind.",
+      statistics.writePauseMs / 1000,
+    ],
+    [
       "mufakat_snapshots_installed_total",
       "counter",
       "Snapshots installed from a leader because this node lagged too far.",

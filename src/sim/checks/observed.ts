@@ -1,5 +1,6 @@
 import type { Outcome, StateMachine, StateRestoration } from "../../engine/consensus/state-machine.ts";
-import type { KeptPages, SnapshotPiece } from "../../kernel/snapshot-pages.ts";
+import { freezeState } from "../../engine/snapshots/capture.ts";
+import type { FrozenState, KeptPages, SnapshotPiece } from "../../kernel/snapshot-pages.ts";
 import type { GroupLog } from "../../raft/storage.ts";
 import { assert } from "../../kernel/assert.ts";
 import type { Entry, GroupId, ReplicaId } from "../../raft/types.ts";
@@ -49,6 +50,10 @@ export class ObservedLog implements WriteAheadLog {
       if (error === undefined) for (const { checks } of this.groups.values()) checks.durable(this.node);
       onDurable(error);
     });
+  }
+
+  heldSegments(group: GroupId): number {
+    return this.log.heldSegments?.(group) ?? 0;
   }
 
   settle(): void {
@@ -118,6 +123,14 @@ export class ObservedMachine<
     return this.machine.records;
   }
 
+  get frozenRecords(): number | undefined {
+    return this.machine.frozenRecords;
+  }
+
+  get changes(): number | undefined {
+    return this.machine.changes;
+  }
+
   get featureLevel(): number {
     return this.machine.featureLevel;
   }
@@ -134,6 +147,10 @@ export class ObservedMachine<
 
   snapshot(): Iterable<SnapshotPiece> {
     return this.machine.snapshot();
+  }
+
+  freeze(): FrozenState {
+    return freezeState(this.machine);
   }
 
   restore(kept?: KeptPages): StateRestoration {

@@ -1,10 +1,12 @@
 import type { SnapshotMade, SnapshotMaker, SnapshotOrder } from "../../engine/snapshots/snapshot-maker.ts";
+import { takePart } from "../../engine/snapshots/restore-newest.ts";
 import { SnapshotBuild } from "../../engine/snapshots/snapshot-build.ts";
 import type { StateMachine } from "../../engine/consensus/state-machine.ts";
 import type { Prng } from "../../kernel/prng.ts";
 import type { GroupId } from "../../raft/types.ts";
 import type { Checkpoints } from "../../wal/checkpoints.ts";
 import { ExcerptReader } from "../../wal/entry-source.ts";
+import { contentOf } from "../../wal/snapshot-content.ts";
 import type { SnapshotFiles } from "../../wal/snapshot-files.ts";
 import type { Volume } from "../../wal/volume.ts";
 
@@ -39,6 +41,13 @@ export class SimSnapshotMaker implements SnapshotMaker {
     const checkpoints = this.options.checkpoints();
     const entries = new ExcerptReader(volume, order.excerpt);
     const build = new SnapshotBuild(order, { machine, files, checkpoints, entries }, (failure, snapshot) => {
+      // A capture's build has decoded the state without its pages, so the check reads what it has written.
+      if (snapshot !== undefined && order.captured !== undefined) {
+        const content = contentOf({ files, checkpoints }, order.group, snapshot, order.target?.database);
+        const restoration = machine.restore(content.pages);
+        for (const part of content.parts()) takePart(restoration, part);
+        restoration.finish();
+      }
       if (snapshot !== undefined) made();
       // A message from another thread arrives between turns.
       this.options.later(0, () => done(failure, snapshot));

@@ -1,5 +1,6 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
+import { isFull } from "../../kernel/full-queue.ts";
 import type { Output } from "../../client/operations.ts";
 import { POLL } from "../data/feed.ts";
 import { useReading, useView } from "../data/hooks.ts";
@@ -35,6 +36,7 @@ export function QueuePage({ name: queue }: { name: string }): VNode {
         <h2>
           <a href="#queues">All queues</a> / <bdi>{visible(queue)}</bdi> <SqsBadge fifo={figures?.fifo} />{" "}
           {figures?.paused && <Badge tone="warn">Paused</Badge>}
+          {figures !== undefined && isFull(figures) && <Badge tone="warn">Full</Badge>}
         </h2>
         {figures && <Controls figures={figures} hasSources={sources.length > 0} />}
       </div>

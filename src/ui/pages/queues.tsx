@@ -1,5 +1,6 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
+import { isFull } from "../../kernel/full-queue.ts";
 import { limits } from "../../kernel/limits.ts";
 import { POLL } from "../data/feed.ts";
 import { useReading, useView } from "../data/hooks.ts";
@@ -13,9 +14,10 @@ import { QueueFigures } from "../pictures/queue-figures.tsx";
 const COLUMNS: readonly Column<RatedQueue>[] = [
   [
     "Queue",
-    ({ queue, paused, fifo }) => (
+    (each) => (
       <>
-        <QueueLink queue={queue} /> <SqsBadge fifo={fifo} /> {paused && <Badge tone="warn">Paused</Badge>}
+        <QueueLink queue={each.queue} /> <SqsBadge fifo={each.fifo} />{" "}
+        {each.paused && <Badge tone="warn">Paused</Badge>} {isFull(each) && <Badge tone="warn">Full</Badge>}
       </>
     ),
   ],

@@ -89,20 +89,25 @@ export function useSources(queue: string, isSqs: boolean): readonly string[] {
 
 export function Settings({ queue, sources }: { queue: string; sources: readonly string[] }): VNode {
   const { caller } = useView();
-  const reading = useReading(() => caller.call("queues.settings", { queue }, POLL), [queue], useSlowRevision());
+  // Only the statistics have the bounds in force, which may be the cluster's default.
+  const read = () =>
+    Promise.all([caller.call("queues.settings", { queue }, POLL), caller.call("queues.stats", { queue }, POLL)]);
+  const reading = useReading(read, [queue], useSlowRevision());
   return (
     <Card title="Settings" note="Change them with mufakat queue settings" isHalf>
       <Loaded from={reading}>
-        {(settings) => (
+        {([settings, figures]) => (
           <dl class="facts">
-            {[...describeSettings(settings), ...deadLetterLinks(settings.dead_letter_queue, sources)].map(
-              ([label, value]) => (
-                <div key={label}>
-                  <dt>{label}</dt>
-                  <dd>{value}</dd>
-                </div>
-              ),
-            )}
+            {[
+              ...describeSettings(settings),
+              describeBounds(figures),
+              ...deadLetterLinks(settings.dead_letter_queue, sources),
+            ].map(([label, value]) => (
+              <div key={label}>
+                <dt>{label}</dt>
+                <dd>{value}</dd>
+              </div>
+            ))}
           </dl>
         )}
       </Loaded>
@@ -125,6 +130,11 @@ function describeSettings(settings: Output<"queues.settings">): Fact[] {
     ["Messages expire", describeExpiry(expiresMs, settings.retention_ms ?? 0)],
     ["Dedupe window", settings.dedupe_window_ms === 0 ? "None" : exact(settings.dedupe_window_ms)],
   ];
+}
+
+function describeBounds({ max_messages: messages = 0, max_bytes: bytes = 0 }: Output<"queues.stats">): Fact {
+  const bounds = [messages > 0 && plural(messages, "message"), bytes > 0 && plural(bytes, "byte")].filter(Boolean);
+  return ["Full at", bounds.length === 0 ? "No limit" : bounds.join(" or ")];
 }
 
 /** An expired message becomes a dead letter, but the retention of SQS drops it. */

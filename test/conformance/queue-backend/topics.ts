@@ -1,4 +1,5 @@
 import { anyBytes, publishing } from "./topics/publishing.ts";
+import { bounds } from "./topics/bounds.ts";
 import { concurrency } from "./topics/concurrency.ts";
 import { control } from "./topics/control.ts";
 import { dedupeIds, idempotencyKeys, purgedIds } from "./topics/dedupe.ts";
@@ -44,6 +45,7 @@ export const topics: readonly Topic[] = [
   suspects,
   workers,
   settings,
+  bounds,
   rateLimits,
   control,
   singleMessages,

@@ -174,6 +174,7 @@ export class EchoMachine implements StateMachine<string> {
   deadlineMs: number | undefined;
   featureLevel = 1;
   records: number | undefined;
+  changes = 0;
   /** Called for each entry, before it is applied. */
   onApply: (entry: Entry) => void = () => {};
 

@@ -280,6 +280,7 @@ export const emptyStatistics: NodeStatistics = {
   longTurns: { flush: 3, apply: 0 },
   turnWaitMs: { bounds: [1, 10], buckets: [10, 0, 0], count: 10, sum: 5 },
   longestTurnWaitMs: 2,
+  writePauseMs: 0,
   snapshotsTaken: 3,
   snapshotsFailed: 0,
   snapshotsInstalled: 1,

@@ -145,7 +145,7 @@ export class TestTable {
 
   snapshot(): Buffer {
     const out = new BlockWriter();
-    return Buffer.concat([encodeHead(FORMAT), ...snapshotBytes(this.table.store.write(out)), out.take()]);
+    return Buffer.concat([encodeHead(FORMAT), ...snapshotBytes(this.table.store.freeze()(out)), out.take()]);
   }
 
   restored(): TestTable {

@@ -99,4 +99,6 @@ export const peerMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
   fc.record({ type: fc.constant("memoryShort" as const), holders: fc.string() }, { requiredKeys: ["type"] }),
   fc.record({ type: fc.constant("disk" as const), state: fc.constantFrom(...diskStates), medianSyncUs: whole }),
   fc.record({ type: fc.constant("stateHash" as const), group: whole, formula: whole, index: whole, hash: whole }),
+  fc.record({ type: fc.constant("pointRequest" as const), group: whole, after: whole }),
+  fc.record({ type: fc.constant("writePause" as const), group: whole, pauseMs: whole }),
 );

@@ -3,7 +3,9 @@ import { ApiError, type ErrorBody } from "../../../src/api/errors.ts";
 import { type JsonBytes, JsonText, printJson } from "../../../src/api/json-text.ts";
 import type { Operation, OperationOutput } from "../../../src/api/operation.ts";
 import {
+  changeDefaults,
   changeSettings,
+  readDefaults,
   pauseQueue,
   purgeQueue,
   readSettings,
@@ -237,8 +239,21 @@ export class HttpQueues implements QueueBackend {
       rate_limit: changes.rateLimit,
       rate_interval: seconds(changes.rateIntervalMs),
       expires: seconds(changes.expiresMs),
+      max_messages: changes.maxMessages,
+      max_bytes: changes.maxBytes,
     };
     return settingsOf((await this.ask(changeSettings, "PUT", path(queue, "settings"), { ...options, body })).output);
+  }
+
+  async defaultBounds() {
+    const { output } = await this.ask(readDefaults, "GET", "/queues/defaults", {});
+    return [{ maxMessages: output.max_messages, maxBytes: output.max_bytes }];
+  }
+
+  async setDefaultBounds({ maxMessages, maxBytes }: Partial<QueueSettings>): Promise<void> {
+    await this.ask(changeDefaults, "PUT", "/queues/defaults", {
+      body: { max_messages: maxMessages, max_bytes: maxBytes },
+    });
   }
 
   async pause(queue: string, paused: boolean, options?: ChangeOptions): Promise<void> {
@@ -337,7 +352,6 @@ const failures: ReadonlySet<string> = new Set<QueueFailure>([
   "store_unavailable",
   "store_full",
   "disk_full",
-  "limit",
   "outcome_unknown",
 ]);
 
@@ -444,6 +458,8 @@ function settingsOf(output: OperationOutput<typeof readSettings>): QueueSettings
     rateLimit: output.rate_limit,
     rateIntervalMs: output.rate_interval_ms,
     expiresMs: output.expires_ms,
+    maxMessages: output.max_messages ?? 0,
+    maxBytes: output.max_bytes ?? 0,
   };
 }
 
@@ -470,5 +486,8 @@ function statisticsOf(output: OperationOutput<typeof listQueues>["queues"][numbe
     deadLettered: output.dead_lettered,
     redriven,
     purged,
+    ...(output.max_messages !== undefined && {
+      bounds: { maxMessages: output.max_messages, maxBytes: output.max_bytes! },
+    }),
   };
 }

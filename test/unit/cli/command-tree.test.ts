@@ -52,6 +52,7 @@ describe("every command", () => {
       "queue delete",
       "queue redrive",
       "queue settings",
+      "queue defaults",
       "queue pause",
       "queue resume",
       "queue push set",

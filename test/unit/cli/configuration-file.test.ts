@@ -238,7 +238,12 @@ describe("a configuration file is refused for", () => {
     ["two peers in one", '[peers]\nnode1 = "a:1,node2=b:1"', /^peers in FILE:1 must be a table/],
     ["two ids in one", '[peers]\n"node1=127.0.0.1:9001,x" = "a:1"', /^peers in FILE:1 must be a table/],
     ["an invalid peer address", 'peers.node1 = "x"', /^peers in FILE:1 must be HOST:PORT/],
-    ["peers without this node", '[peers]\nnode9 = "127.0.0.1:1"', /^peers in FILE:1 does not list this node node1/],
+    [
+      "peers without this node",
+      // Only a new node needs the entry, and `npm start` may have filled the default data directory.
+      `data = '${join(directory.path, "new")}'\n[peers]\nnode9 = "127.0.0.1:1"`,
+      /^peers in FILE:2 does not list this node node1/,
+    ],
     [
       "inconsistent timeouts",
       "heartbeat-ms = 200",

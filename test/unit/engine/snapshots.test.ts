@@ -236,10 +236,21 @@ describe("the replicas of a group", () => {
     expect(buildAll(nodes)).toEqual([false, true, true]);
   });
 
+  test("write a state with a few large records, such as the replies to workers that took large jobs", () => {
+    const { nodes, leader } = withRecords(1);
+    for (const { machine } of nodes.nodes) {
+      const small = machine.snapshot.bind(machine);
+      const padding = new Uint8Array(65_536).fill(32);
+      Object.assign(machine, { snapshot: () => [...small(), ...Array.from({ length: 20 }, () => padding)] });
+    }
+    runTo(nodes, leader, 15);
+    expect(buildAll(nodes)).toEqual([true, true, true]);
+  });
+
   test.each([
     ["too many records", { records: defaults.maxCaptureRecords + 1 }],
     ["too many bytes", { snapshot: () => [new Uint8Array(defaults.maxCaptureBytes + 1)] }],
-    ["a page", { snapshot: () => [{ id: 1, load: () => new Uint8Array(1) }] }],
+    ["too many bytes of messages", { bodyBytes: defaults.maxCaptureBytes + 1 }],
     ["an encoder that throws", { snapshot: () => [new Uint8Array(-1)] }],
   ])("replay a state with %s (rule D10)", (_, traits) => {
     const { nodes, leader } = withRecords(1);

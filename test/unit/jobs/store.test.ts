@@ -45,7 +45,7 @@ class Subject {
 
   snapshot(): Buffer {
     const out = new BlockWriter();
-    return Buffer.concat([encodeHead(FORMAT), ...snapshotBytes(this.store.write(out)), out.take()]);
+    return Buffer.concat([encodeHead(FORMAT), ...snapshotBytes(this.store.freeze()(out)), out.take()]);
   }
 
   restored(bytes: Uint8Array = this.snapshot()): Subject {
@@ -121,6 +121,43 @@ describe("a table", () => {
       if (round % 4 !== 3) continue;
       expect(copy.snapshot().equals(original.snapshot())).toBe(true);
       copy = original.restored();
+    }
+  });
+
+  test("writes a frozen table as it was, whatever changes while it is written (rule R8)", () => {
+    const prng = new Prng(2);
+    const model = new Map<string, Kept>();
+    const subject = new Subject();
+    // A shard pins its pages instead.
+    subject.host.drop = () => true as never;
+    subject.store.nextSerial();
+    const open: { write: ReturnType<Subject["store"]["freeze"]>; wanted: Buffer }[] = [];
+    for (let round = 0; round < 24; round++) {
+      open.push({ wanted: subject.snapshot(), write: subject.store.freeze() });
+      for (let i = 0; i < 1_000; i++) change(prng, model, [subject], 3_000, round % 16 < 8);
+      for (let i = 0; i < 50; i++) subject.events.append(1, `event ${i}`, 100);
+      compare(prng, model, subject);
+      if (round % 3 !== 2) continue;
+      for (const { write, wanted } of open.splice(0)) {
+        const out = new BlockWriter();
+        expect(Buffer.concat([encodeHead(FORMAT), ...snapshotBytes(write(out)), out.take()]).equals(wanted)).toBe(true);
+      }
+    }
+  });
+
+  test("deletes a run of rows across chunks", () => {
+    const prng = new Prng(3);
+    const { rows } = new Subject();
+    let scores = Array.from({ length: 5_000 }, (_, score) => score);
+    for (const score of scores) rows.put({ scope: 0, id: `${score}`, list: "done", score, head: "" });
+    while (scores.length > 0) {
+      const from = prng.int(scores.length);
+      const limit = 1 + prng.int(900);
+      const removed = scores.slice(from, from + limit);
+      expect(rows.deleteFirst({ scope: 0, list: "done", minScore: scores[from] }, limit)).toBe(removed.length);
+      scores = scores.toSpliced(from, limit);
+      expect(rows.range({ scope: 0 }, { limit: Infinity }).map(({ score }) => score)).toEqual(scores);
+      expect(rows.get(0, `${removed[0]}`)).toBeUndefined();
     }
   });
 

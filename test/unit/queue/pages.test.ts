@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { DecodeError } from "../../../src/kernel/bytes.ts";
 import { CONTINUITY_LEVEL } from "../../../src/kernel/feature-level.ts";
-import type { KeptPages, SnapshotPage } from "../../../src/kernel/snapshot-pages.ts";
+import { pageSum, type KeptPages, type SnapshotPage } from "../../../src/kernel/snapshot-pages.ts";
 import type { MemoryPages } from "../../../src/queue/pages.ts";
 import { QueueMachine } from "../../../src/queue/queue-machine.ts";
 import formerContent from "./format-1.json";
@@ -33,6 +33,10 @@ class Kept implements KeptPages {
   get(id: number): Uint8Array {
     this.read.push(id);
     return this.pages.get(id)!.load();
+  }
+
+  placeOf(id: number) {
+    return { id, ...pageSum(this.pages.get(id)!.load()) };
   }
 
   delete(id: number): void {
@@ -134,7 +138,7 @@ describe("the bodies of waiting messages", () => {
   const cramped = { ...small, maxHotBytes: 4_000, pageBytes: 2_000 };
   const BODIES = Array.from({ length: 100 }, (_, i) => `${i}`.padEnd(1_000, "."));
   const hotBytes = ({ machine }: Harness): number => machine["state"].hotBytes;
-  const storedPages = ({ machine }: Harness): number => (machine["state"].pages as MemoryPages)["pages"].size;
+  const storedPages = ({ machine }: Harness): number => (machine["state"].pages["pages"] as MemoryPages)["pages"].size;
 
   /** Each makes one message wait in its own way. */
   const KINDS: Record<string, (harness: Harness, body: string, i: number) => unknown> = {

@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
 import fc from "fast-check";
 import type { QueueStatistics } from "../../../src/queue/types.ts";
+import { NO_BOUNDS } from "../../../src/queue/bounds.ts";
 import { viewOf } from "../../../src/queue/views.ts";
 import { Exposition } from "../../../src/server/telemetry/exposition.ts";
 import { addQueues } from "../../../src/server/queues/metrics/queue-metrics.ts";
@@ -9,7 +10,11 @@ import { QueueSurvey } from "../../../src/server/queues/metrics/queue-survey.ts"
 import { samplesOf, valuesOf } from "../../support/telemetry/metrics-text.ts";
 
 function queue(name: string, figures: Partial<QueueStatistics> = {}): QueueStatistics {
-  return { ...viewOf({ keepsMoves: true }, name, undefined), oldestReadyMs: undefined, ...figures };
+  return {
+    ...viewOf({ keepsMoves: true, defaultBounds: NO_BOUNDS }, name, undefined),
+    oldestReadyMs: undefined,
+    ...figures,
+  };
 }
 
 const busy = Array.from({ length: 300 }, (_, i) => queue(`busy${100 + i}`, { ready: 100 + i, oldestReadyMs: 5 }));

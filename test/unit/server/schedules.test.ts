@@ -1,5 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { CORRECTIONS_LEVEL } from "../../../src/kernel/feature-level.ts";
+import { limitReached } from "../../../src/machine/types.ts";
 import type { QueueCommand } from "../../../src/queue/commands.ts";
 import { intervalText } from "../../../src/queue/intervals.ts";
 import type { QueueResult } from "../../../src/queue/results.ts";
@@ -98,6 +99,15 @@ describe("schedules fire", () => {
     expect(instants()).toHaveLength(2);
   });
 
+  test("less and less often while their queue has no room, with one warning", async () => {
+    const { look, instants, answers, warned } = firer("once");
+    for (let n = 0; n < 9; n++) answers.push(() => limitReached("queueMaxMessages"));
+    for (let ms = 60_000; ms < 70_000; ms += 250) await look(ms);
+    expect([instants().length, warned.length]).toEqual([8, 1]);
+    for (let ms = 70_000; ms < 110_000; ms += 250) await look(ms);
+    expect(instants()).toEqual(Array(10).fill(60_000));
+  });
+
   test("at the multiples of an interval, however late the last one fired", async () => {
     const { look, instants } = firer("once", intervalText(1_001));
     for (const ms of [1_000, 1_900, 2_001, 2_002, 3_250]) await look(ms);
@@ -128,7 +138,7 @@ describe("schedules fire", () => {
     answers.push(() => ({ type: "error", code: "limit", limit: "maxMessages" }));
     for (const ms of [60_000, 60_250, 60_500, 60_750]) await look(ms);
     expect(instants()).toEqual([60_000, 60_000, 60_000]);
-    expect(warned).toHaveLength(1);
+    expect(warned).toEqual([expect.stringContaining("could not fire"), expect.stringContaining("is full")]);
   });
 
   test("missed instants once or not at all, as configured", async () => {

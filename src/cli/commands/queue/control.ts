@@ -1,5 +1,5 @@
 import { knownFields } from "../../../api/parse-reply.ts";
-import { changeSettings, readSettings, redriveQueue } from "../../../api/queues/control.ts";
+import { changeDefaults, changeSettings, readSettings, redriveQueue } from "../../../api/queues/control.ts";
 import type { Input, OperationName, Output } from "../../../client/operations.ts";
 import { CliError } from "../../support/cli-error.ts";
 import { once } from "../../support/cluster/cluster-client.ts";
@@ -105,6 +105,24 @@ export const settingsCommand = clientCommand({
         ? await readAllSettings(context, queue)
         : await context.call("queues.configure", { queue, ...fields }, { repeatable: true });
     context.print(settings, () => settingsText(knownFields(readSettings.output, settings)));
+  },
+});
+
+export const defaultsCommand = clientCommand({
+  brief: "Show or change the bounds of all queues that have none of their own",
+  details: ["A full queue refuses publishes, and loses nothing. Job queues are not bounded."],
+  flags: {
+    maxMessages: numberFlag(changeDefaults.input, "max_messages", "Messages per queue, in any state; 0: no bound", "N"),
+    maxBytes: numberFlag(changeDefaults.input, "max_bytes", "Bytes of all messages per queue; 0: no bound", "N"),
+  },
+  async run(context) {
+    const { maxMessages: max_messages, maxBytes: max_bytes } = context.flags;
+    const found =
+      (max_messages ?? max_bytes) === undefined
+        ? await context.call("queues.defaults", {})
+        : await context.call("queues.setDefaults", { max_messages, max_bytes }, { repeatable: true });
+    const bounds = settingsText({ max_messages: found.max_messages || "", max_bytes: found.max_bytes || "" });
+    context.print(found, found.partial ? `${bounds}Some shards have other bounds: repeat the last change.\n` : bounds);
   },
 });
 

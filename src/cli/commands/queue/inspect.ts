@@ -1,3 +1,4 @@
+import { isFull } from "../../../kernel/full-queue.ts";
 import { knownFields } from "../../../api/parse-reply.ts";
 import { browseMessages, listQueues, queueStatistics } from "../../../api/queues/views.ts";
 import type { Input, Output } from "../../../client/operations.ts";
@@ -131,9 +132,12 @@ function formatQueueTable(context: CliContext, queues: readonly Figures[]): stri
   return tableText(context, head, rows);
 }
 
-function remarksOn({ paused, fifo, dead_letter_queue: target }: Figures): string {
+function remarksOn(figures: Figures): string {
+  const { paused, fifo, dead_letter_queue: target } = figures;
   const kind = fifo !== undefined && (fifo ? "SQS FIFO" : "SQS");
-  return [paused && "paused", kind, target && `dead letters go to ${target}`].filter(Boolean).join(", ");
+  return [paused && "paused", isFull(figures) && "full", kind, target && `dead letters go to ${target}`]
+    .filter(Boolean)
+    .join(", ");
 }
 
 function workersText(context: CliContext, { queue, workers, truncated }: Output<"queues.workers">): string {

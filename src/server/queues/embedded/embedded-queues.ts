@@ -1,21 +1,23 @@
-import type {
-  QueryOptions,
-  BrowseRequest,
-  ChangeOptions,
-  QueueBackend,
-  QueueCapabilities,
-  QueueCommands,
-  QueueRecords,
-  ReceiveRequest,
-  Subscribed,
-  SubscribeOptions,
-  SubscribeRequest,
+import {
+  type BrowseRequest,
+  type ChangeOptions,
+  type QueryOptions,
+  type QueueBackend,
+  type QueueCapabilities,
+  type QueueCommands,
+  QueueError,
+  type QueueRecords,
+  type ReceiveRequest,
+  type Subscribed,
+  type SubscribeOptions,
+  type SubscribeRequest,
 } from "../backend.ts";
 import { ApiError } from "../../../api/errors.ts";
 import { assert } from "../../../kernel/assert.ts";
 import { MOMENT_LEVEL, SQS_LEVEL, WORKER_LEVEL } from "../../../kernel/feature-level.ts";
+import { NO_BOUNDS, type QueueBounds } from "../../../queue/bounds.ts";
 import { withAttributes } from "../../../queue/message-attributes.ts";
-import { configure, pause } from "../../../queue/configure.ts";
+import { configure, pause, setDefaultBounds } from "../../../queue/configure.ts";
 import { deleteQueue, purgeAll } from "../../../queue/delete.ts";
 import { endMoveTask, ONE_TASK, startMoveTask } from "../../../queue/move-tasks.ts";
 import { publish, send } from "../../../queue/publish.ts";
@@ -237,6 +239,26 @@ export class EmbeddedQueues implements QueueBackend {
 
   async configure(queue: string, changes: Partial<QueueSettings>, options: ChangeOptions = {}): Promise<QueueSettings> {
     return (await this.commands.execute(configure, { queue, changes }, options)).settings;
+  }
+
+  defaultBounds(): Promise<readonly QueueBounds[]> {
+    const asked = this.options.shards.map(async (shard) => {
+      if (!(await hasLevel(shard, MOMENT_LEVEL))) return NO_BOUNDS;
+      return (await query(shard, { type: "defaultBounds" }, "defaultBounds")).bounds;
+    });
+    return Promise.all(asked);
+  }
+
+  async setDefaultBounds({ maxMessages, maxBytes }: Partial<QueueBounds>, options?: ChangeOptions): Promise<void> {
+    const { shards } = this.options;
+    // The reads refuse the change as a whole if a shard is down or below the level.
+    await Promise.all(shards.map((shard) => reachLevel(shard, MOMENT_LEVEL)));
+    await this.defaultBounds();
+    const ends = await Promise.allSettled(
+      shards.map((shard) => submit(shard, setDefaultBounds, { maxMessages, maxBytes }, { sender: options?.sender })),
+    );
+    if (ends.every(({ status }) => status === "fulfilled")) return;
+    throw new QueueError("outcome_unknown", "Some shards may not have the new default: repeat the request.");
   }
 
   async pause(queue: string, paused: boolean, options: ChangeOptions = {}): Promise<void> {

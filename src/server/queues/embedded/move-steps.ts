@@ -1,11 +1,13 @@
 import { assert } from "../../../kernel/assert.ts";
 import { MOMENT_LEVEL } from "../../../kernel/feature-level.ts";
 import { limits } from "../../../kernel/limits.ts";
+import { contentsOf, exceededBound, type QueueBounds, type QueueContents } from "../../../queue/bounds.ts";
 import type { MoveTask, OpenMove, TaskEnd } from "../../../queue/move-fields.ts";
 import { endMoveTask } from "../../../queue/move-tasks.ts";
 import { beginMove, finishMove, offerMove } from "../../../queue/moves.ts";
 import type { DueMove, QueueMachine } from "../../../queue/queue-machine.ts";
 import { dropMoved } from "../../../queue/single.ts";
+import type { NewMessage } from "../../../queue/types.ts";
 import type { StoredMessageView } from "../../../queue/views.ts";
 import type { QueueBackend, QueueRecords } from "../backend.ts";
 import { commandsFor, recordsFor } from "../capabilities.ts";
@@ -39,6 +41,10 @@ const MOVE_BYTES = limits.maxBodyBytes / 2;
 /** The steps by which a shard's leader moves messages to other queues (rule U6). */
 export class MoveSteps {
   private readonly passed = new Map<string, SkippedMessages>();
+  /** What the moves that this node has begun will add to bounded queues, by source. */
+  private readonly underWay = new Map<string, QueueContents & { readonly target: string }>();
+  /** The dead-letter queues that were full in this tick. Their other sources need not ask. */
+  private readonly full = new Set<string>();
 
   constructor(private readonly parts: MoveParts) {}
 
@@ -47,13 +53,17 @@ export class MoveSteps {
     if ("move" in due) return this.finish(shard, due.queue, due.move);
     if ("task" in due) return this.advance(shard, due.queue, due.task);
     if (shard.machine.featureLevel < MOMENT_LEVEL) return this.publishAndDrop(shard, due.queue, due.target);
+    if (this.full.has(due.target)) return false;
     const letters = shard.machine.messages(due.queue, "dead", 0, limits.maxMoveMessages);
     return this.begin(shard, due.queue, due.target, 0, letters);
   }
 
-  /** Forgets the skipped messages of every queue that is not in `queues`. */
+  /** Call it in each tick. It forgets what it knows of every queue that is not in `queues`. */
   keepOnly(queues: ReadonlySet<string>): void {
-    for (const queue of this.passed.keys()) if (!queues.has(queue)) this.passed.delete(queue);
+    this.full.clear();
+    for (const known of [this.passed, this.underWay]) {
+      for (const queue of known.keys()) if (!queues.has(queue)) known.delete(queue);
+    }
   }
 
   private get records(): QueueRecords {
@@ -68,9 +78,40 @@ export class MoveSteps {
     letters: readonly StoredMessageView[],
   ): Promise<boolean> {
     this.parts.admit();
+    this.underWay.delete(queue);
+    // A move that ends during the next call may be missing from its reply.
+    const earlier = [...this.underWay.values()];
     // An open move hides its messages until the target's shard answers, so none begins while that shard is down.
-    await this.records.describe(target);
-    const messages = fitting(letters, MOVE_BYTES).map(({ message }) => message);
+    const { statistics } = await this.records.describe(target);
+    const candidates = fitting(letters, MOVE_BYTES);
+    if (statistics.bounds === undefined) return this.open(shard, queue, target, task, candidates);
+    const arrivals = candidates.map((letter) => arrivalOf(shard, queue, task, letter).message);
+    const others = [...new Set([...earlier, ...this.underWay.values()])].filter((move) => move.target === target);
+    const stored = contentsOf(statistics);
+    const fits = countFitting(statistics.bounds, [stored, ...others].reduce(added), arrivals);
+    // An empty queue takes one message of any size. For a task, dead letters do not count: they may be waiting for room
+    // in the task's queue, and each queue would wait for the other.
+    const isEmpty = others.length === 0 && stored.messages === (task === 0 ? 0 : statistics.dead);
+    const count = Math.max(fits, isEmpty ? 1 : 0);
+    if (count === 0) {
+      if (exceededBound(statistics.bounds, added(stored, { messages: 1, bytes: 1 }))) this.full.add(target);
+      return false;
+    }
+    const bytes = arrivals.slice(0, count).reduce((sum, { body }) => sum + body.length, 0);
+    this.underWay.set(queue, { target, messages: count, bytes });
+    const isOpen = await this.open(shard, queue, target, task, candidates.slice(0, count));
+    if (!isOpen) this.underWay.delete(queue);
+    return isOpen;
+  }
+
+  private async open(
+    shard: MovedShard,
+    queue: string,
+    target: string,
+    task: number,
+    letters: readonly StoredMessageView[],
+  ): Promise<boolean> {
+    const messages = letters.map(({ message }) => message);
     const after = this.passed.get(queue)?.last ?? 0;
     const fields = { queue, wallMs: this.parts.wallMs(), target, task, after, messages };
     return (await submit(shard, beginMove, fields)).count > 0;
@@ -85,12 +126,11 @@ export class MoveSteps {
     const arrivals = offered.map((number) => {
       const letter = shard.machine.message(queue, number);
       assert(letter !== undefined, "a queue holds the messages of its open move");
-      return task === 0
-        ? { message: asDeadLetter(queue, idOf(shard, number), letter, true), reason: letter.reason }
-        : { message: asRedriven(letter), reason: undefined };
+      return arrivalOf(shard, queue, task, letter);
     });
     const offer = { queue: target, wallMs: this.parts.wallMs(), shard: shard.group, slot, id, arrivals };
     const verdict = await commandsFor(this.parts.backend, "move").execute(offerMove, offer);
+    this.underWay.delete(queue);
     await submit(shard, finishMove, { queue, id, verdict });
     return true;
   }
@@ -136,6 +176,36 @@ export class MoveSteps {
     await this.parts.backend.publish(target, moved);
     return (await submit(shard, dropMoved, { queue, messages: letters.slice(0, moved.length) })).count > 0;
   }
+}
+
+function arrivalOf(
+  shard: MovedShard,
+  queue: string,
+  task: number,
+  letter: StoredMessageView,
+): { readonly message: NewMessage; readonly reason: string | undefined } {
+  return task === 0
+    ? { message: asDeadLetter(queue, idOf(shard, letter.message), letter, true), reason: letter.reason }
+    : { message: asRedriven(letter), reason: undefined };
+}
+
+function added(one: QueueContents, other: QueueContents): QueueContents {
+  return { messages: one.messages + other.messages, bytes: one.bytes + other.bytes };
+}
+
+/** How many of the messages the queue has room for (rule U9). */
+function countFitting(
+  bounds: QueueBounds,
+  { messages, bytes }: QueueContents,
+  arrivals: readonly NewMessage[],
+): number {
+  const after = { messages, bytes };
+  const count = arrivals.findIndex(({ body }) => {
+    after.messages += 1;
+    after.bytes += body.length;
+    return exceededBound(bounds, after) !== undefined;
+  });
+  return count === -1 ? arrivals.length : count;
 }
 
 /** The first message, and as many of the next as fit with it. */

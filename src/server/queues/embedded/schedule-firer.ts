@@ -22,6 +22,10 @@ const SKIP_AFTER_MS = 10_000;
  */
 const AHEAD_MS = 60_000;
 
+/** Bounds of the pause after a limit has refused a schedule's message. Each attempt costs an entry in the log. */
+const FIRST_RETRY_MS = 250;
+const LAST_RETRY_MS = 2_000;
+
 interface Known {
   readonly cron: string;
   readonly zone: string;
@@ -31,6 +35,8 @@ interface Known {
   /** The cached next instant. */
   notBeforeMs: number;
   firing: boolean;
+  /** The pause after the last refusal, or 0 if the last attempt was not refused. */
+  retryMs: number;
   /** The last tick that found the schedule. */
   seenIn: number;
 }
@@ -85,7 +91,7 @@ export class ScheduleFirer {
       known.notBeforeMs = known.next(due) ?? Number.POSITIVE_INFINITY;
       return;
     }
-    this.submit(shard, known, { type: "fireSchedule", queue, id: state.schedule.id, instantMs: due });
+    this.submit(shard, known, { type: "fireSchedule", queue, id: state.schedule.id, instantMs: due }, wallMs);
   }
 
   private correct(shard: FiredShard, queue: string, state: ScheduleState, known: Known, wallMs: number): void {
@@ -96,20 +102,22 @@ export class ScheduleFirer {
       "a schedule was set or fired by a clock that was ahead; resetting it to this node's clock",
     );
     const lastMs = dueInstant(known.next, 0, wallMs) ?? 0;
-    this.submit(shard, known, { type: "correctSchedule", queue, id: schedule.id, firedAtMs, lastMs, wallMs });
+    this.submit(shard, known, { type: "correctSchedule", queue, id: schedule.id, firedAtMs, lastMs, wallMs }, wallMs);
   }
 
   private submit(
     shard: FiredShard,
     known: Known,
     command: Extract<QueueCommand, { type: "fireSchedule" | "correctSchedule" }>,
+    wallMs: number,
   ): void {
     known.firing = true;
     shard.client.submit(command).then(
       (result) => {
         known.firing = false;
-        // A schedule rejected by a limit is retried, and then fires for its latest due instant.
-        if (result.type !== "counted" || command.type !== "fireSchedule") return;
+        if (command.type !== "fireSchedule") return;
+        if (result.type !== "counted") return this.retryLater(command, known, wallMs);
+        known.retryMs = 0;
         known.sinceMs = Math.max(known.sinceMs, command.instantMs);
       },
       (error: unknown) => {
@@ -120,13 +128,21 @@ export class ScheduleFirer {
     );
   }
 
+  /** A schedule that a limit has refused fires later, for its latest due instant. */
+  private retryLater({ queue, id }: { queue: string; id: string }, known: Known, wallMs: number): void {
+    if (known.retryMs === 0)
+      this.log.warn({ queue, schedule: id }, "a schedule waits, because its queue or shard is full");
+    known.retryMs = Math.min(Math.max(2 * known.retryMs, FIRST_RETRY_MS), LAST_RETRY_MS);
+    known.notBeforeMs = wallMs + known.retryMs;
+  }
+
   private knownOf(queue: string, { schedule, setAtMs, firedAtMs }: ScheduleState): Known {
     const { id, cron, zone } = schedule;
     const key = `${queue}\n${id}`;
     let known = this.known.get(key);
     const sinceMs = Math.max(setAtMs, firedAtMs);
     if (known?.cron !== cron || known.zone !== zone) {
-      known = { cron, zone, next: readNext(cron, zone), sinceMs, notBeforeMs: 0, firing: false, seenIn: 0 };
+      known = { cron, zone, next: readNext(cron, zone), sinceMs, notBeforeMs: 0, firing: false, retryMs: 0, seenIn: 0 };
       this.known.set(key, known);
     }
     if (sinceMs > known.sinceMs) {

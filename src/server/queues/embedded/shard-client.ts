@@ -126,6 +126,12 @@ function rethrow(error: unknown): never {
   throw error;
 }
 
+/** Whether a queue's own bound has refused the messages (rule U9). */
+export function isQueueFull(error: unknown): boolean {
+  const limit = error instanceof ApiError ? error.details?.["limit"] : undefined;
+  return limit === "queueMaxMessages" || limit === "queueMaxBytes";
+}
+
 export function refusal(error: QueueRefusal): QueueError | ApiError {
   switch (error.code) {
     case "limit":

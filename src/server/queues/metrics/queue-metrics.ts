@@ -1,3 +1,4 @@
+import { fillOf } from "../../../queue/bounds.ts";
 import type { QueueStatistics } from "../../../queue/types.ts";
 import { type Exposition, seriesBy } from "../../telemetry/exposition.ts";
 import type { QueueReport, QueueSurvey } from "./queue-survey.ts";
@@ -86,4 +87,10 @@ export function addQueues(
       series.map(([labels, queue]) => [labels, read(queue)]),
     );
   }
+  page.add(
+    "mufakat_queue_fill_ratio",
+    "gauge",
+    "The used share of the nearer of `maxMessages` and `maxBytes`. Only bounded queues have it.",
+    series.flatMap(([labels, queue]) => (queue.bounds === undefined ? [] : [[labels, fillOf(queue) ?? 0] as const])),
+  );
 }

@@ -1,13 +1,19 @@
+import { fillOf } from "../../../queue/bounds.ts";
 import type { QueueLoad } from "../../../queue/views.ts";
 
+/** With a default bound, every queue has some fill. Only a high one earns a place. */
+const NOTABLE_FILL = 0.5;
+
 /**
- * Chooses up to `limit` queues by taking turns among the oldest ready message, the most live messages and the most dead
- * letters. By size alone, a hundred busy queues would hide the one whose only message has been stuck for a day.
+ * Chooses up to `limit` queues by taking turns among the oldest ready message, the most live messages, the most dead
+ * letters and the nearest bound. By size alone, a hundred busy queues would hide the one whose only message has been stuck
+ * for a day.
  */
 export class QueueRanking<Load extends QueueLoad> {
   private readonly oldest: Load[] = [];
   private readonly largest: Load[] = [];
   private readonly mostDead: Load[] = [];
+  private readonly fullest: Load[] = [];
 
   constructor(private readonly limit: number) {}
 
@@ -15,10 +21,16 @@ export class QueueRanking<Load extends QueueLoad> {
     if (load.ready > 0) this.insert(this.oldest, load, ageOf);
     this.insert(this.largest, load, sizeOf);
     if (load.dead > 0) this.insert(this.mostDead, load, deadOf);
+    if (fullnessOf(load) >= NOTABLE_FILL) this.insert(this.fullest, load, fullnessOf);
   }
 
   chosen(): Load[] {
-    const inTurns = this.largest.flatMap((load, at) => [this.oldest[at] ?? load, load, this.mostDead[at] ?? load]);
+    const inTurns = this.largest.flatMap((load, at) => [
+      this.oldest[at] ?? load,
+      load,
+      this.mostDead[at] ?? load,
+      this.fullest[at] ?? load,
+    ]);
     return [...new Set(inTurns)].slice(0, this.limit);
   }
 
@@ -35,3 +47,4 @@ export class QueueRanking<Load extends QueueLoad> {
 const ageOf = (load: QueueLoad): number => load.oldestReadyMs ?? 0;
 const sizeOf = (load: QueueLoad): number => load.ready + load.delayed + load.inFlight;
 const deadOf = (load: QueueLoad): number => load.dead;
+const fullnessOf = (load: QueueLoad): number => fillOf(load) ?? 0;

@@ -18,6 +18,8 @@ export interface QueueStore {
   confirmed(): { readonly node: string; readonly durability: Durability };
   /** Set if nodes of an earlier release could share the store. A shard checks its own level instead. */
   readonly workerLevel: Pick<LevelGate, "pass"> | undefined;
+  /** Set if nodes of an earlier release could share the store, because they would ignore the bounds of queues. */
+  readonly boundsLevel: Pick<LevelGate, "pass"> | undefined;
   readonly wallMs: () => number;
   /** Counts and audits the denials that only a handler can find. */
   readonly gate?: Pick<AccessGate, "denied"> | undefined;
@@ -30,11 +32,13 @@ export interface QueueParts {
   /** Returns the reason if queues cannot be served at present. */
   readonly conflict?: (() => string | undefined) | undefined;
   readonly workerLevel?: QueueStore["workerLevel"];
+  readonly boundsLevel?: QueueStore["boundsLevel"];
   readonly wallMs?: QueueStore["wallMs"];
   readonly gate?: QueueStore["gate"];
 }
 
-export function queueStore({ nodeId, queues, conflict, workerLevel, gate, wallMs = Date.now }: QueueParts): QueueStore {
+export function queueStore(parts: QueueParts): QueueStore {
+  const { nodeId, queues, conflict, workerLevel, boundsLevel, gate, wallMs = Date.now } = parts;
   const kept = (): JsonQueues => {
     // The cast is safe: a store returns the bytes that it was given, and only these handlers give it any.
     if (queues !== undefined) return queues as JsonQueues;
@@ -53,6 +57,7 @@ export function queueStore({ nodeId, queues, conflict, workerLevel, gate, wallMs
     },
     confirmed: () => ({ node: nodeId, durability: kept().durability }),
     workerLevel,
+    boundsLevel,
     wallMs,
     gate,
   };

@@ -1,3 +1,4 @@
+import { isOfSecondRelease } from "../../../api/first-release.ts";
 import type { JsonBytes } from "../../../api/json-text.ts";
 import { browseMessages, deadMessages, listQueues, listWorkers, queueStatistics } from "../../../api/queues/views.ts";
 import type { BrowseRequest } from "../backend.ts";
@@ -97,7 +98,7 @@ function workerOutput({ name, subscription, inFlight, capacity, isStopping, last
 
 function figures(of: QueueStatistics, context: RunContext) {
   const sqs = sqsFields(of, context);
-  const { queue, paused, ready, delayed, dead, bytes, receivers } = of;
+  const { queue, paused, ready, delayed, dead, bytes, receivers, bounds } = of;
   const { published, duplicates, delivered, acked, nacked, returned, redriven, purged } = of;
   return {
     queue,
@@ -119,6 +120,9 @@ function figures(of: QueueStatistics, context: RunContext) {
     dead_lettered: of.deadLettered,
     redriven,
     purged,
+    // The commands of the first two releases refuse a reply with an unknown field.
+    ...(bounds !== undefined &&
+      !isOfSecondRelease(context.request) && { max_messages: bounds.maxMessages, max_bytes: bounds.maxBytes }),
     ...(sqs && { moved: of.sqs?.moved ?? 0, ...sqs }),
   };
 }

@@ -1,4 +1,4 @@
-import { RESTORE_LEVEL } from "../../../kernel/feature-level.ts";
+import { MOMENT_LEVEL } from "../../../kernel/feature-level.ts";
 import { limits } from "../../../kernel/limits.ts";
 import { QUEUE_SETTINGS, type SettingKey, settingKey } from "../../../queue/queue-settings.ts";
 import { COUNTERS } from "../../../queue/queue.ts";
@@ -7,6 +7,7 @@ import { QUEUE_KEYS } from "./keys.ts";
 import { type LuaFunction, luaFunction } from "../../../io/redis/lua-function.ts";
 import advance from "./lua/advance.lua" with { type: "text" };
 import arrange from "./lua/arrange.lua" with { type: "text" };
+import bounds from "./lua/bounds.lua" with { type: "text" };
 import browse from "./lua/browse.lua" with { type: "text" };
 import configure from "./lua/configure.lua" with { type: "text" };
 import correctSchedule from "./lua/correct-schedule.lua" with { type: "text" };
@@ -42,7 +43,7 @@ import views from "./lua/views.lua" with { type: "text" };
 import worker from "./lua/worker.lua" with { type: "text" };
 
 /** The scripts implement the settings and message attributes up to this feature level, and know no later ones. */
-export const SCRIPTS_LEVEL = RESTORE_LEVEL;
+export const SCRIPTS_LEVEL = MOMENT_LEVEL;
 export const SETTING_NAMES: readonly SettingKey[] = QUEUE_SETTINGS.filter(({ since }) => since <= SCRIPTS_LEVEL).map(
   settingKey,
 );
@@ -80,12 +81,12 @@ const bodies = {
   drop,
   forget,
   arrange,
-  publish: [publishing, publish],
+  publish: [bounds, publishing, publish],
   receive: [rate, receiving, receive],
   configure: [rate, configure],
   look: [views, look],
   browse: [places, views, browse],
-  statistics: [places, statistics],
+  statistics: [bounds, places, statistics],
   purgePage: [places, purgePage],
   settle: [settling, settle],
   subscribe: [rate, receiving, settling, holding, subscribe],
@@ -93,7 +94,7 @@ const bodies = {
   setSchedule,
   removeSchedule,
   correctSchedule,
-  fireSchedule: [publishing, fireSchedule],
+  fireSchedule: [bounds, publishing, fireSchedule],
 };
 
 export type QueueFunction = keyof typeof bodies;

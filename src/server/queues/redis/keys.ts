@@ -29,12 +29,15 @@ export class RedisKeys {
   readonly queues: string;
   /** The set of queues that may have schedules. */
   readonly scheduled: string;
+  /** The hash of the default bounds. */
+  readonly defaultBounds: string;
   readonly news: string;
   private readonly known = new Map<string, readonly string[]>();
 
   constructor(private readonly cluster: string) {
     this.queues = `${cluster}:queues`;
     this.scheduled = `${cluster}:scheduled`;
+    this.defaultBounds = `${cluster}:default-bounds`;
     this.news = newsChannel(cluster);
   }
 

@@ -1,6 +1,7 @@
 import { type ChangeOptions, QueueError } from "../backend.ts";
 import type { Effect, RedisArgument } from "../../../io/redis/connection.ts";
 import type { RedisRouter } from "../../../io/redis/router.ts";
+import { DefaultBounds } from "./default-bounds.ts";
 import { type QueueFunction, queueFunctions } from "./functions.ts";
 import type { RedisKeys } from "./keys.ts";
 import { type BasicCommand, fingerprint } from "../../../queue/commands.ts";
@@ -27,8 +28,12 @@ const KEPT: ReadonlySet<QueueFunction> = new Set([
   ...(["setSchedule", "removeSchedule", "fireSchedule"] as const),
 ]);
 
+/** These include bounds.lua. */
+const BOUNDED: ReadonlySet<QueueFunction> = new Set(["publish", "fireSchedule", "statistics"]);
+
 /** Calls queue scripts, and handles idempotency keys, the queue index and leftover work. */
 export class QueueCalls {
+  readonly defaultBounds: DefaultBounds;
   private readonly upkeep: Upkeep;
 
   constructor(
@@ -38,6 +43,7 @@ export class QueueCalls {
     /** Returns a cluster-wide unique id for an index rebuild. */
     nextMark: () => string,
   ) {
+    this.defaultBounds = new DefaultBounds(router, keys);
     this.upkeep = new Upkeep((name, queue, inputs) => this.invoke(name, queue, inputs, {}), nextMark);
   }
 
@@ -85,6 +91,7 @@ export class QueueCalls {
     const keys = [...this.keys.of(queue), ...own, ...places];
     try {
       const all = [this.keys.news, print, ...inputs];
+      if (BOUNDED.has(name)) all.push(...this.defaultBounds.inputs);
       const effect = isRead ? "read" : KEPT.has(name) ? "kept" : "change";
       const sender = idempotency?.options.sender;
       const answer = await asStep("redis", this.router.run(queueFunctions[name], keys, all, effect, sender));

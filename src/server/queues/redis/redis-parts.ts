@@ -87,12 +87,14 @@ export class RedisParts {
   /** @throws {StartError} if Redis is reachable but misconfigured */
   async start(): Promise<void> {
     await this.router.start();
+    await this.calls.defaultBounds.refresh();
     this.timers.push(
       setInterval(() => this.firer.tick(this.schedules.nowMs), FIRE_MS),
       setInterval(() => void this.schedules.load(), LOAD_MS),
       setInterval(() => {
         this.schedules.fillGap();
         void this.index.renew();
+        void this.calls.defaultBounds.refresh();
       }, REPAIR_MS),
       setInterval(() => void this.index.sweep().catch(() => {}), SWEEP_MS),
     );

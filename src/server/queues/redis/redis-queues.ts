@@ -15,6 +15,7 @@ import {
 import type { RedisArgument } from "../../../io/redis/connection.ts";
 import type { RedisRouter } from "../../../io/redis/router.ts";
 import { encodeRecord } from "./records.ts";
+import type { QueueBounds } from "../../../queue/bounds.ts";
 import type { BasicCommand } from "../../../queue/commands.ts";
 import { COUNTERS, type QueueCounters } from "../../../queue/queue.ts";
 import { DEFAULT_SETTINGS } from "../../../queue/settings.ts";
@@ -174,6 +175,14 @@ export class RedisQueues implements QueueBackend {
     return settingsOf(await this.change("configure", queue, inputs, options, { type: "configure", queue, changes }));
   }
 
+  async defaultBounds(): Promise<readonly QueueBounds[]> {
+    return [await this.parts.calls.defaultBounds.read()];
+  }
+
+  setDefaultBounds(changes: Partial<QueueBounds>): Promise<void> {
+    return this.parts.calls.defaultBounds.write(changes);
+  }
+
   async pause(queue: string, paused: boolean, options: ChangeOptions = {}): Promise<void> {
     await this.change("pause", queue, [paused ? 1 : 0], options, { type: "pause", queue, paused });
   }
@@ -319,6 +328,8 @@ function statisticsOf(queue: string, reply: readonly number[]): QueueStatistics 
     bytes = 0,
     receivers = 0,
     oldestReadyMs = -1,
+    maxMessages = 0,
+    maxBytes = 0,
     ...counts
   ] = reply;
   const counters = Object.fromEntries(COUNTERS.map((name, index) => [name, counts[index] ?? 0]));
@@ -333,5 +344,6 @@ function statisticsOf(queue: string, reply: readonly number[]): QueueStatistics 
     bytes,
     receivers,
     oldestReadyMs: oldestReadyMs < 0 ? undefined : oldestReadyMs,
+    ...(maxMessages + maxBytes > 0 && { bounds: { maxMessages, maxBytes } }),
   };
 }

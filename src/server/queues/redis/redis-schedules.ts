@@ -5,6 +5,8 @@ import type { QueueResult } from "../../../queue/results.ts";
 import type { Schedule } from "../../../queue/types.ts";
 import type { ScheduleState } from "../../../queue/views.ts";
 import type { FiredShard } from "../embedded/schedule-firer.ts";
+import { limitReached } from "../../../machine/types.ts";
+import { isQueueFull } from "../embedded/shard-client.ts";
 import type { QueueCalls } from "./queue-calls.ts";
 import type { QueueIndex } from "./queue-index.ts";
 
@@ -101,7 +103,13 @@ export class RedisSchedules implements FiredShard {
   }
 
   private async fire(command: QueueCommand): Promise<QueueResult> {
-    const count = await this.runScheduleScript(command);
+    let count: unknown;
+    try {
+      count = await this.runScheduleScript(command);
+    } catch (error) {
+      if (!isQueueFull(error)) throw error;
+      return limitReached("queueMaxMessages");
+    }
     // Reload, or the correction would repeat until the next periodic reload.
     if (command.type === "correctSchedule") await this.load();
     return { type: "counted", count: Number(count) };

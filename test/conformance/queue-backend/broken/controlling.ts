@@ -1,4 +1,5 @@
 import type { QueueStatistics } from "../../../../src/queue/types.ts";
+import { bounds } from "../topics/bounds.ts";
 import { control } from "../topics/control.ts";
 import { deadLetters } from "../topics/failures.ts";
 import { rateLimits } from "../topics/rate-limits.ts";
@@ -15,6 +16,16 @@ export const brokenControlling: readonly BrokenBackend[] = [
     changes: (right) => ({
       configure: async (queue, changes, options) => ({
         ...(await right.configure(queue, { ...changes, rateLimit: 0 }, options)),
+        ...changes,
+      }),
+    }),
+  },
+  {
+    name: "ignores the bounds of a queue",
+    caughtBy: [bounds],
+    changes: (right) => ({
+      configure: async (queue, changes, options) => ({
+        ...(await right.configure(queue, { ...changes, maxMessages: 0, maxBytes: 0 }, options)),
         ...changes,
       }),
     }),

@@ -38,6 +38,19 @@ async function skipsAnother({ backend, name, patienceMs }: TestQueue): Promise<v
 export const schedules: Topic = {
   name: "a schedule",
   promises: {
+    "has one spare place in a queue that its producers keep full (rule U9)": async (queue) => {
+      await queue.configure({ maxMessages: 1 });
+      await queue.publish("a");
+      await withSchedule(queue, interval, async () => {
+        await eventually(async () => (await queue.statistics()).ready === 2, { what: "the schedule's message" });
+        const witness = queue.another();
+        await withSchedule(witness, interval, async () => {
+          await eventually(async () => (await witness.statistics()).ready >= 2, { what: "two further instants" });
+        });
+        expect(await queue.texts("ready")).toEqual(["a", "tick"]);
+      });
+    },
+
     "can be set, read, replaced and removed": async (queue) => {
       const { backend, name } = queue;
       const options = { priority: 4, groupKey: "g", delayMs: HOUR_MS, expiresMs: 2 * HOUR_MS };

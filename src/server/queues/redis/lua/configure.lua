@@ -35,6 +35,8 @@ return once(function()
   if isSame then return reply end
   -- Delete first: a full Redis allows that, and then all later writes.
   call('HDEL', state, 'settings')
+  -- Without bounds, the settings are stored as earlier releases store them.
+  if changed.maxMessages + changed.maxBytes == 0 then changed.maxMessages, changed.maxBytes = nil, nil end
   if not isDefault then call('HSET', state, 'settings', cmsgpack.pack(changed)) end
   adjustRate(changed)
   sooner = true

@@ -2,7 +2,7 @@
 Publishes messages atomically.
 
 KEYS      one key per message with a dedupe id, in order; it holds the message's number for the dedupe window
-ARGV[3…]  per message: its record, its delay in ms, and 1 if it has a dedupe id
+ARGV[3…]  per message: its record, its delay in ms, and 1 if it has a dedupe id; then see bounds.lua
 returns   per message: its number, and 1 if it is a duplicate
 ]]
 -- Maps each dedupe key to its message's number.
@@ -38,7 +38,7 @@ end
 
 -- Messages without a delay, TTL, group or dedupe id need fewer checks.
 local isPlain = ids == 0 and settings.expiresMs == 0
-for i = 3, #ARGV, 3 do
+for i = 3, LAST_ARG, 3 do
   local _, lifeMs, group = struct.unpack(RECORD, ARGV[i])
   isPlain = isPlain and lifeMs + group == 0 and ARGV[i + 1] == '0'
 end
@@ -48,10 +48,27 @@ if not isPlain then
   hashes, sorted = { records, heads }, { ready, behind, places, named }
 end
 
+-- A duplicate takes no room.
+local function checkBounds()
+  local messages, bytes, id, seen = 0, 0, OWN_KEYS, {}
+  for i = 3, LAST_ARG, 3 do
+    local isNew = true
+    if ARGV[i + 2] == '1' then
+      id = id + 1
+      isNew = not numbers[KEYS[id]] and not seen[KEYS[id]]
+      seen[KEYS[id]] = settings.dedupeWindowMs > 0
+    end
+    if isNew then messages, bytes = messages + 1, bytes + bodyBytes(ARGV[i]) end
+  end
+  return messages > 0 and refuseBeyondBounds(messages, bytes)
+end
+
 return once(function()
   advance()
+  local refusal = maxMessages + maxBytes > 0 and checkBounds()
+  if refusal then return refusal end
   local reply, id = {}, OWN_KEYS
-  for i = 3, #ARGV, 3 do
+  for i = 3, LAST_ARG, 3 do
     local place = nil
     if ARGV[i + 2] == '1' then
       id = id + 1

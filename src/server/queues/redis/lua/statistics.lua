@@ -1,8 +1,9 @@
 --[[
 Reads a queue's statistics.
 
+ARGV     see bounds.lua
 returns  paused, ready, delayed, in flight, dead, bytes, receivers, the age in ms of the oldest ready message
-         (-1: none), then the counters in the order of COUNTERS
+         (-1: none), the two bounds in force, then the counters in the order of COUNTERS
 ]]
 local function oldestReady()
   local oldest = math.huge
@@ -32,11 +33,9 @@ return once(function()
   advance()
   isGap = isGap or not hasPlaces()
   local out, had = call('ZCARD', flight), call('ZCARD', ready) + call('ZCARD', behind)
-  local bytes = call('HMGET', state, 'bytes', 'deadBytes')
   local reply = {
     known[3] and 1 or 0, had, call('HLEN', records) - had - out, out, call('ZCARD', dead),
-    (bytes[1] or 0) + (bytes[2] or 0) + (counted.bytes or 0) + (counted.deadBytes or 0),
-    waiting(), oldestReady(),
+    storedBytes(), waiting(), oldestReady(), maxMessages, maxBytes,
   }
   for i, by in ipairs(call('HMGET', state, unpack(COUNTERS))) do
     reply[#reply + 1] = (by or 0) + (counted[COUNTERS[i]] or 0)

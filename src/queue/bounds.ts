@@ -1,0 +1,44 @@
+import { limits } from "../kernel/limits.ts";
+import { struct, upTo, type ValueOf } from "../machine/fields.ts";
+
+// The bounds of a queue (rule U9). They count its messages in every state, because all of them take disk space.
+
+export const queueBounds = struct({ maxMessages: upTo(limits.maxMessages), maxBytes: upTo(limits.maxQueuedBytes) });
+/** 0 stands for no bound. */
+export type QueueBounds = ValueOf<typeof queueBounds>;
+
+export const NO_BOUNDS: QueueBounds = { maxMessages: 0, maxBytes: 0 };
+
+export interface QueueContents {
+  readonly messages: number;
+  readonly bytes: number;
+}
+
+/** The bounds in force: each is the queue's own, or else the default. @returns undefined if there is none */
+export function boundsInForce(own: QueueBounds | undefined, defaults: QueueBounds): QueueBounds | undefined {
+  const maxMessages = own?.maxMessages || defaults.maxMessages;
+  const maxBytes = own?.maxBytes || defaults.maxBytes;
+  return maxMessages === 0 && maxBytes === 0 ? undefined : { maxMessages, maxBytes };
+}
+
+/** The bound that these contents would exceed, by its name in a `limit` error. */
+export function exceededBound(
+  { maxMessages, maxBytes }: QueueBounds,
+  { messages, bytes }: QueueContents,
+): "queueMaxMessages" | "queueMaxBytes" | undefined {
+  if (maxMessages > 0 && messages > maxMessages) return "queueMaxMessages";
+  return maxBytes > 0 && bytes > maxBytes ? "queueMaxBytes" : undefined;
+}
+
+type Counted = Readonly<Record<"ready" | "delayed" | "inFlight" | "dead" | "bytes", number>>;
+
+export function contentsOf({ ready, delayed, inFlight, dead, bytes }: Counted): QueueContents {
+  return { messages: ready + delayed + inFlight + dead, bytes };
+}
+
+/** The used share of the nearer bound, or undefined for a queue without bounds. It exceeds 1 after a bound was lowered. */
+export function fillOf(queue: Counted & { readonly bounds?: QueueBounds | undefined }): number | undefined {
+  if (queue.bounds === undefined) return undefined;
+  const { messages, bytes } = contentsOf(queue);
+  return Math.max(messages / (queue.bounds.maxMessages || Infinity), bytes / (queue.bounds.maxBytes || Infinity));
+}

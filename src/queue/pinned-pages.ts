@@ -1,0 +1,56 @@
+import type { PagePlace } from "../kernel/snapshot-pages.ts";
+import type { PageStore } from "./pages.ts";
+
+interface Pin {
+  /** The pin keeps the pages up to this id. */
+  readonly lastId: number;
+  /** The pages that were deleted while this was the newest pin, or that a newer pin has passed on. */
+  readonly deleted: number[];
+}
+
+/** Postpones the deletion of pages that a frozen state may still read, possibly on another thread. */
+export class PinnedPages implements PageStore {
+  /** Oldest first. */
+  private readonly pins: Pin[] = [];
+  private isClosed = false;
+
+  constructor(private readonly pages: PageStore) {}
+
+  /** Keeps the present pages, whose ids end at `lastId`. @returns a function to call once to let them go */
+  pin(lastId: number): () => void {
+    const pin: Pin = { lastId, deleted: [] };
+    this.pins.push(pin);
+    return () => {
+      const at = this.pins.indexOf(pin);
+      this.pins.splice(at, 1);
+      for (const id of pin.deleted) this.deleteUnless(this.pins[at - 1], id);
+      if (this.isClosed) this.close();
+    };
+  }
+
+  put(id: number, content: Uint8Array): void {
+    this.pages.put(id, content);
+  }
+
+  get(id: number): Uint8Array {
+    return this.pages.get(id);
+  }
+
+  placeOf(id: number): PagePlace {
+    return this.pages.placeOf(id);
+  }
+
+  delete(id: number): void {
+    this.deleteUnless(this.pins.at(-1), id);
+  }
+
+  close(): void {
+    this.isClosed = true;
+    if (this.pins.length === 0) this.pages.close();
+  }
+
+  private deleteUnless(pin: Pin | undefined, id: number): void {
+    if (pin !== undefined && id <= pin.lastId) pin.deleted.push(id);
+    else this.pages.delete(id);
+  }
+}

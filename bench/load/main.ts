@@ -1,4 +1,6 @@
 import { compare, jobs, python, serverless, tags } from "./commands/compare.ts";
+import { costs } from "./commands/costs.ts";
+import { growth } from "./commands/growth.ts";
 import { USAGE, UsageError } from "./commands/options.ts";
 import { sizing } from "./commands/sizing.ts";
 import { versions } from "./commands/versions.ts";
@@ -10,7 +12,9 @@ const COMMANDS = new Map([
   ["tags", tags],
   ["python", python],
   ["versions", versions],
+  ["costs", costs],
   ["sizing", sizing],
+  ["growth", growth],
 ]);
 
 // Without these handlers, a signal would skip the exit handlers that stop the servers.
@@ -27,4 +31,4 @@ try {
   process.exit(error instanceof UsageError ? 64 : 1);
 }
 // Third-party clients keep timers after they are closed.
-process.exit(0);
+process.exit();

@@ -2,13 +2,17 @@ import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { afterAll, expect, test } from "bun:test";
-import type { Changes } from "../../bench/load/report/changes.ts";
+import { growthLoads } from "../../bench/load/growth/loads.ts";
+import { type Changes, CPU_FIGURE } from "../../bench/load/report/changes.ts";
 import type { Comparison } from "../../bench/load/report/comparison.ts";
+import { hasRisen } from "../../bench/load/report/costs.ts";
+import type { Growth } from "../../bench/load/report/growth.ts";
 import type { Sizes } from "../../bench/load/report/sizes.ts";
 import { slowDisk } from "../../bench/load/servers/slow-disk.ts";
 import { workloadGroups, WORKLOAD_NAMES } from "../../bench/load/workloads/list.ts";
 import { root } from "../../deploy/build/command.ts";
 import { has } from "../support/needs.ts";
+import { hasHistory, releases } from "../support/releases/releases.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "mufakat-compare-"));
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
@@ -18,6 +22,8 @@ const IDLE = ["idle", "idle-queues"];
 const ON_NODE = ["node-locks", "node-messages"];
 /** Each starts several clusters of its own. `next.test.ts` and `cache-namespaces.test.ts` run the same scenarios. */
 const SLOW_TO_SET_UP = ["tags-crash", "next-outage"];
+/** They differ from `job-bulk` and `job-restart` only in their size. */
+const LARGE = ["job-bulk-large", "job-restart-large"];
 
 async function bench(...words: string[]): Promise<[code: number, errors: string]> {
   const child = Bun.spawn([process.execPath, "bench/load/main.ts", ...words], {
@@ -37,7 +43,9 @@ async function smoke<Results>(command: string, ...flags: string[]): Promise<Resu
 test(
   "compare measures mufakat and every installed peer",
   async () => {
-    const names = WORKLOAD_NAMES.filter((name) => ![...IDLE, ...ON_NODE, "ledger", ...SLOW_TO_SET_UP].includes(name));
+    const names = WORKLOAD_NAMES.filter(
+      (name) => ![...IDLE, ...ON_NODE, "ledger", ...SLOW_TO_SET_UP, ...LARGE].includes(name),
+    );
     const { rows, skipped, versions } = await smoke<Comparison>("compare", "--only", names.join());
     for (const line of skipped) console.warn(`SKIPPED in test/integration/bench-compare.test.ts: ${line}`);
     for (const { title, contenders } of workloadGroups(names).flat()) {
@@ -65,6 +73,36 @@ test.if(has("linux") && existsSync(join(root, "dist/mufakat")))(
     expect(changes.map(({ figure }) => figure)).toEqual(IDLE.flatMap(() => ["% of a core", "MiB per node"]));
     for (const { ratio } of changes.filter(({ figure }) => figure === "MiB per node")) {
       expect(ratio.median).toBeWithin(0.5, 2);
+    }
+  },
+  DEADLINE_MS,
+);
+
+test.if(has("linux") && hasHistory() && existsSync(join(root, "dist/mufakat")))(
+  "costs measures this checkout beside the last release, and its exit code says whether a cost has risen",
+  async () => {
+    const json = join(directory, "costs.json");
+    const [code, errors] = await bench("costs", "--only", "cache-get,rate-limit", "--quick", "--json", json);
+    expect(errors).toBe("");
+    const { changes, versions, skipped } = (await Bun.file(json).json()) as Changes;
+    const costs = changes.filter(({ figure }) => figure === CPU_FIGURE);
+    expect(versions["before"]).toStartWith(`${releases.at(-1)!.version} (${releases.at(-1)!.commit}`);
+    expect(costs.length + skipped.length).toBe(2);
+    for (const { before, after } of costs) expect(Math.min(before.median, after.median)).toBeGreaterThan(0);
+    expect(code).toBe(costs.some(hasRisen) ? 2 : 0);
+  },
+  DEADLINE_MS,
+);
+
+test.if(has("linux"))(
+  "growth measures each role of each load",
+  async () => {
+    const { rows, skipped } = await smoke<Growth>("growth");
+    expect(rows.map(({ workload }) => workload)).toEqual(growthLoads.map(({ title }) => title));
+    for (const { busiestLoopUs, medianLoopUs, measuredToPredicted } of rows) {
+      expect(medianLoopUs).toBeGreaterThan(0);
+      expect(busiestLoopUs).toBeGreaterThanOrEqual(medianLoopUs);
+      if (skipped.length === 0) expect(measuredToPredicted!.median).toBeGreaterThan(0);
     }
   },
   DEADLINE_MS,

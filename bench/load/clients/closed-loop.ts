@@ -2,7 +2,7 @@ import { quantile } from "../rounds/summary.ts";
 import type { Sample } from "../rounds/workload.ts";
 
 /** The sample of a period of load. Its value is operations per second. */
-export type Rate = Required<Omit<Sample, "staleReads">>;
+export type Rate = Required<Pick<Sample, "value" | "operations" | "p50Ms" | "p99Ms">>;
 
 /** Runs each client's step in a loop for `seconds`. */
 export async function repeat(

@@ -7,6 +7,7 @@ import { writeJson, writeMeasured, writePicture } from "../report/files.ts";
 import { takeTurns } from "../rounds/rounds.ts";
 import { Stage } from "../rounds/stage.ts";
 import { slowDisk } from "../servers/slow-disk.ts";
+import { jobFillWorkloads } from "../workloads/job-fill.ts";
 import { jobWorkloads } from "../workloads/jobs.ts";
 import { workloadGroups, WORKLOAD_NAMES } from "../workloads/list.ts";
 import { tagWorkloads } from "../workloads/tags/workloads.ts";
@@ -20,6 +21,7 @@ const PUBLISHED = [
   "open-loop",
   "messages",
   "batches",
+  "sqs",
   "cache-1000",
   "cache-100",
   "cache-20",
@@ -39,7 +41,7 @@ export async function compare(flags: readonly string[]): Promise<void> {
 export async function jobs(flags: readonly string[]): Promise<void> {
   const comparison = await measure(
     flags,
-    jobWorkloads.map(({ name }) => name),
+    [...jobWorkloads, ...jobFillWorkloads].map(({ name }) => name),
   );
   if (comparison !== undefined) publish("jobs", "job-benchmarks", comparison, comparisonText(comparison));
 }

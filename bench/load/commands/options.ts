@@ -3,13 +3,15 @@ import type { Effort } from "../rounds/rounds.ts";
 
 export const USAGE = `npm run bench:load -- COMMAND [FLAGS]
 
-  compare [--write]            mufakat beside etcd, Redis, BullMQ and NATS
+  compare [--write]            mufakat beside etcd, Redis, BullMQ, NATS and ElasticMQ
   jobs [--write]               BullMQ's Queue and Worker on mufakat, Redis and PostgreSQL
   serverless [--write]         push and rate limits, beside BullMQ and rate-limiter-flexible
   tags [--write]               cache tags beside Keyv on Redis, and Next.js without a cluster
   python [--write]             the Python client beside the JavaScript one and redis-py
   versions --before CHECKOUT   this checkout beside another one; build both first
+  costs                        processor time per operation beside the last release; build first
   sizing [--write]             memory, disk and restart time of a node
+  growth [--write]             what three, five and seven nodes with their own cores can carry
 
   --only A,B    the workloads to run, or "all"
   --rounds N    turns of each contender (not for sizing)

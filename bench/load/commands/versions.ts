@@ -2,15 +2,15 @@ import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { projectRoot } from "../../../test/support/source-files.ts";
 import { findPeers } from "../peers/installed.ts";
-import { type Change, compareTurns, changesText } from "../report/changes.ts";
+import { type Change, type Changes, compareTurns, changesText } from "../report/changes.ts";
 import { recordCircumstances, versionOfBuild } from "../report/circumstances.ts";
 import { writeJson } from "../report/files.ts";
-import { takeTurns } from "../rounds/rounds.ts";
+import { type Effort, takeTurns, type Turn } from "../rounds/rounds.ts";
 import { Stage } from "../rounds/stage.ts";
-import type { Contender } from "../rounds/workload.ts";
+import type { Contender, Workload } from "../rounds/workload.ts";
 import { slowDisk } from "../servers/slow-disk.ts";
 import { workloadGroups, WORKLOAD_NAMES } from "../workloads/list.ts";
-import { readOptions, UsageError } from "./options.ts";
+import { type Options, readOptions, UsageError } from "./options.ts";
 
 /** Measures this checkout's executable beside another one's. This checkout's clients drive both, except under Node. */
 export async function versions(flags: readonly string[]): Promise<void> {
@@ -23,9 +23,25 @@ export async function versions(flags: readonly string[]): Promise<void> {
     seconds: 2,
   });
   if (options.before === undefined) throw new UsageError("versions needs --before CHECKOUT, another version's folder.");
-  const checkout = resolve(options.before);
+  const results = await compareVersions(resolve(options.before), options);
+  console.log(`\n${changesText(results)}`);
+  if (options.json !== undefined) writeJson(options.json, results);
+}
+
+const FURTHER_RUNS = 2;
+
+/** Judges the first turns of the two versions. If it says yes, the workload runs twice more. */
+export type NeedsMoreRounds = (older: readonly Turn[], newer: readonly Turn[]) => boolean;
+
+/** @param commit the commit of `checkout`, if that has no history of its own */
+export async function compareVersions(
+  checkout: string,
+  options: Options,
+  needsMoreRounds: NeedsMoreRounds = () => false,
+  commit?: string,
+): Promise<Changes> {
   const programs = { before: [executableOf(checkout)], after: [executableOf(projectRoot)] };
-  const builds = { before: versionOfBuild(programs.before, checkout), after: versionOfBuild(programs.after) };
+  const builds = { before: versionOfBuild(programs.before, checkout, commit), after: versionOfBuild(programs.after) };
   const circumstances = recordCircumstances(builds, options);
   const disk = slowDisk(options.diskMs);
 
@@ -42,16 +58,33 @@ export async function versions(flags: readonly string[]): Promise<void> {
           skipped.push(`${title}: ${obstacle}`);
           continue;
         }
-        const entries = [before, after].map((stage) => ({ contender, stage }));
-        const [older, newer] = await takeTurns(workload, entries, options);
-        changes.push(...compareTurns(title, workload.unit, older?.turns ?? [], newer?.turns ?? []));
+        const turns = await takeTurnsOn([before, after], workload, contender, options);
+        // Two clusters of one version can differ by a tenth for as long as they run, so further rounds need new ones.
+        for (let run = needsMoreRounds(...turns) ? FURTHER_RUNS : 0; run > 0; run--) {
+          await using older = before.fresh();
+          await using newer = after.fresh();
+          const further = await takeTurnsOn([older, newer], workload, contender, options);
+          for (const [at, each] of further.entries()) turns[at]?.push(...each);
+        }
+        changes.push(...compareTurns(title, workload.unit, ...turns));
       }
     }
   }
+  return { ...circumstances, changes, skipped };
+}
 
-  const results = { ...circumstances, changes, skipped };
-  console.log(`\n${changesText(results)}`);
-  if (options.json !== undefined) writeJson(options.json, results);
+async function takeTurnsOn(
+  stages: readonly [Stage, Stage],
+  workload: Workload,
+  contender: Contender,
+  effort: Effort,
+): Promise<[older: Turn[], newer: Turn[]]> {
+  const [older, newer] = await takeTurns(
+    workload,
+    stages.map((stage) => ({ contender, stage })),
+    effort,
+  );
+  return [[...(older?.turns ?? [])], [...(newer?.turns ?? [])]];
 }
 
 function executableOf(checkout: string): string {

@@ -3,6 +3,7 @@ import manifest from "../../../package.json" with { type: "json" };
 import { postgresFolder } from "../../../test/support/postgres/postgres-server.ts";
 import { pythonTools } from "../../../test/support/python/environments.ts";
 import { commandOutput } from "../report/circumstances.ts";
+import { ELASTICMQ_JAR } from "./elasticmq.ts";
 
 /** Figures need the `current` version, since an old peer would flatter mufakat. A smoke test needs a `working` one. */
 const PEERS = [
@@ -15,6 +16,7 @@ const PEERS = [
     clients: ["redlock", "bullmq"],
   },
   { program: "nats-server", name: "NATS", current: "2.15", working: "2.11", clients: ["@nats-io/jetstream"] },
+  { program: "elasticmq", name: "ElasticMQ", current: "1.6", working: "1.5", clients: [] },
   { program: "postgres", name: "PostgreSQL", current: "15", working: "14", clients: ["pg", "bullmq"] },
   { program: "python3", name: "Python, with access to PyPI", current: "3.11", working: "3.11", clients: [] },
 ] as const;
@@ -38,7 +40,9 @@ export function findPeers(
   const skipped: string[] = [];
   for (const peer of PEERS.filter(({ program }) => wanted.includes(program))) {
     const version = versionOf(peer.program);
-    if (version === undefined) {
+    if (version === undefined && peer.program === "elasticmq") {
+      skipped.push("ElasticMQ: it needs `java` on the PATH, and the path of its server's jar in ELASTICMQ_JAR");
+    } else if (version === undefined) {
       skipped.push(`${peer.name}: there is no \`${peer.program}\` on the PATH`);
     } else if (version.localeCompare(peer[oldest], "en", { numeric: true }) >= 0) {
       versions[peer.program] = version;
@@ -51,6 +55,11 @@ export function findPeers(
 }
 
 function installedVersion(program: string): string | undefined {
+  if (program === "elasticmq") {
+    return Bun.which("java") === null
+      ? undefined
+      : /elasticmq-server[^/]*-(\d+\.\d+\.\d+)\.jar/.exec(ELASTICMQ_JAR)?.[1];
+  }
   if (program === "python3" && pythonTools.missing() !== false) return undefined;
   const path = program === "postgres" ? join(postgresFolder() ?? "", program) : program;
   return /\d+\.\d+(\.\d+)?/.exec(commandOutput([path, "--version"]))?.[0];

@@ -1,4 +1,5 @@
 import { Redis } from "ioredis";
+import { eventually } from "../../../test/support/eventually.ts";
 import { freePorts } from "../../../test/support/free-ports.ts";
 import type { Stage } from "../rounds/stage.ts";
 import { HOST } from "../servers/cluster.ts";
@@ -6,16 +7,48 @@ import { HOST } from "../servers/cluster.ts";
 /** No persistence, or an append-only file that is synced before each reply. */
 export type Persistence = "nothing" | "always";
 
+const LOAD_MS = 300_000;
+
+/** One Redis, which keeps its port and its data when it is started again. */
+export class RedisServer {
+  readonly port: number = freePorts(1)[0] ?? 0;
+  private readonly command: readonly string[];
+  private server: Bun.Subprocess | undefined;
+
+  constructor(
+    private readonly stage: Stage,
+    persistence: Persistence,
+  ) {
+    const address = ["--bind", HOST, "--port", String(this.port)];
+    const appendOnly = persistence === "nothing" ? ["no"] : ["yes", "--appendfsync", persistence];
+    const storage = ["--dir", stage.newDirectory(), "--save", "", "--appendonly", ...appendOnly];
+    this.command = ["redis-server", ...address, ...storage];
+  }
+
+  /** Resolves once the server has loaded its data. */
+  async start(): Promise<void> {
+    this.server = this.stage.spawn(this.command);
+    // With its own check, ioredis would sleep for as long as Redis expects the loading to take.
+    const redis = new Redis({ host: HOST, port: this.port, enableReadyCheck: false, retryStrategy: () => 10 });
+    redis.on("error", () => {});
+    await eventually(() => redis.dbsize().then(() => true), { deadlineMs: LOAD_MS, what: "Redis to load" });
+    redis.disconnect();
+  }
+
+  /** Also kills the child that may be rewriting the append-only file, as a power cut would. */
+  async kill(): Promise<void> {
+    const { server } = this;
+    if (server === undefined) return;
+    const children = await Bun.file(`/proc/${server.pid}/task/${server.pid}/children`).text();
+    for (const child of children.split(" ").filter((pid) => pid !== "")) process.kill(Number(child), "SIGKILL");
+    server.kill("SIGKILL");
+    await server.exited;
+  }
+}
+
 /** Resolves with the port once the server answers. Give each contender its own, so that leftovers slow no other. */
 export async function startRedis(stage: Stage, persistence: Persistence): Promise<number> {
-  const [port = 0] = freePorts(1);
-  const address = ["--bind", HOST, "--port", String(port)];
-  const appendOnly = persistence === "nothing" ? ["no"] : ["yes", "--appendfsync", persistence];
-  stage.spawn(["redis-server", ...address, "--dir", stage.newDirectory(), "--save", "", "--appendonly", ...appendOnly]);
-  const redis = new Redis({ host: HOST, port });
-  // ioredis reconnects until the server listens.
-  redis.on("error", () => {});
-  await redis.ping();
-  redis.disconnect();
-  return port;
+  const redis = new RedisServer(stage, persistence);
+  await redis.start();
+  return redis.port;
 }

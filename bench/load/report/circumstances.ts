@@ -40,8 +40,11 @@ export function circumstancesText({ versions, machine, diskMs }: Circumstances):
 }
 
 /** The program's version, its checkout's commit, and whether it is an executable. */
-export function versionOfBuild(program: Program, checkout: string = projectRoot): string {
-  const commit = commandOutput(["git", "-C", checkout, "rev-parse", "--short", "HEAD"]) || "unknown commit";
+export function versionOfBuild(
+  program: Program,
+  checkout: string = projectRoot,
+  commit: string = commandOutput(["git", "-C", checkout, "rev-parse", "--short", "HEAD"]) || "unknown commit",
+): string {
   return `${commandOutput([...program, "--version"])} (${commit}, ${program.length === 1 ? "executable" : "sources"})`;
 }
 

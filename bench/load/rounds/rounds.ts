@@ -17,9 +17,7 @@ export interface Entry {
 
 /** A sample, with the processor time and memory that mufakat's nodes used to produce it. */
 export interface Turn extends Sample {
-  /** The processor time of all nodes together. */
   readonly cpuSeconds: number;
-  /** The median node's memory after the turn. */
   readonly residentMiB: number;
 }
 
@@ -30,8 +28,8 @@ export interface Result {
 }
 
 /** A turn that overruns by this much has lost a message or a reply. */
-const STALLED_MS = 120_000;
-/** The peers' servers are compiled ahead of time, so only their clients need a warm-up. */
+const STALLED_MS = 600_000;
+/** Most peers' servers are compiled ahead of time, so only their clients need a warm-up. */
 const PEER_WARM_SHARE = 1 / 3;
 
 /**
@@ -40,7 +38,7 @@ const PEER_WARM_SHARE = 1 / 3;
  */
 export async function takeTurns(workload: Workload, entries: readonly Entry[], effort: Effort): Promise<Result[]> {
   console.log(`${workload.title}: ${[...new Set(entries.map(({ contender }) => contender.name))].join("; ")}`);
-  if (effort.warmSeconds > 0) for (const entry of entries) await warmUp(entry, effort);
+  if (effort.warmSeconds > 0 && workload.startsCold !== true) for (const entry of entries) await warmUp(entry, effort);
   const results = entries.map((entry) => ({ ...entry, turns: [] as Turn[] }));
   for (let round = 0; round < effort.rounds; round++) {
     for (const result of round % 2 === 0 ? results : results.toReversed()) {
@@ -55,7 +53,7 @@ async function warmUp(entry: Entry, { warmSeconds, seconds }: Effort): Promise<v
   const { contender, stage } = entry;
   let lengthSeconds = Math.min(seconds, warmSeconds);
   await stage.once(`warm-up of ${contender.name}`, async () => {
-    lengthSeconds = contender.isOurs ? warmSeconds : warmSeconds * PEER_WARM_SHARE;
+    lengthSeconds = contender.warmSeconds ?? (contender.isOurs ? warmSeconds : warmSeconds * PEER_WARM_SHARE);
   });
   await takeTurn(entry, lengthSeconds);
 }
@@ -70,5 +68,5 @@ async function takeTurn({ contender, stage }: Entry, seconds: number): Promise<T
   // A snapshot that outlasts the turn counts towards it. Otherwise it would slow down the next contender.
   if (contender.isOurs) await untilQuiet(stage.nodePids, seconds);
   const pids = stage.nodePids;
-  return { ...sample, cpuSeconds: cpuSecondsOf(pids) - cpuBefore, residentMiB: residentMiBOf(pids) };
+  return { cpuSeconds: cpuSecondsOf(pids) - cpuBefore, residentMiB: residentMiBOf(pids), ...sample };
 }

@@ -31,6 +31,11 @@ export class Stage implements AsyncDisposable {
     readonly checkout: string = projectRoot,
   ) {}
 
+  /** Another stage for the same program, for a turn that needs servers of its own. */
+  fresh(): Stage {
+    return new Stage(this.program, this.disk, this.isQuick, this.checkout);
+  }
+
   /** Calls `start` on the first use of the key, so that turns, contenders and workloads can share its result. */
   once<Value>(key: string, start: () => Promise<Value>): Promise<Value> {
     if (!this.started.has(key)) this.started.set(key, start());

@@ -10,6 +10,8 @@ export interface Workload {
   readonly name: string;
   readonly title: string;
   readonly unit: Unit;
+  /** Each turn starts its own servers and takes as long as its work, so there is no warm-up. */
+  readonly startsCold?: boolean;
   /** Each peer is compared with the first contender, unless it sets `against`. */
   readonly contenders: readonly Contender[];
 }
@@ -23,6 +25,10 @@ export interface Sample {
   readonly p99Ms?: number;
   /** Reads that started after a write had returned, and saw an older value. */
   readonly staleReads?: number;
+  /** The processor time of all nodes together. Only a turn with servers of its own has to measure it. */
+  readonly cpuSeconds?: number;
+  /** The median node's memory after such a turn. */
+  readonly residentMiB?: number;
 }
 
 /** Runs the load for one turn. It gets its servers from the stage, which starts them on first use. */
@@ -36,6 +42,8 @@ export interface Contender {
   readonly needs: readonly PeerProgram[];
   /** The first release of mufakat that can take the load. */
   readonly since?: string;
+  /** The length of its first warm-up, if the usual one is too short. */
+  readonly warmSeconds?: number;
   /** The name of our contender that this one is compared with. */
   readonly against?: string;
 }

@@ -25,6 +25,11 @@ export function cpuSecondsOf(pids: readonly number[]): number {
   return ticks / 100;
 }
 
+/** The CPU time of a process's main thread, which runs a node's loop. */
+export function loopSecondsOf(pid: number): number {
+  return Number(readProc(pid, `task/${pid}/schedstat`).split(" ")[0]) / 1e9;
+}
+
 /** The resident memory of the median process. It includes the executable's pages, which processes share. */
 export function residentMiBOf(pids: readonly number[]): number {
   return median(pids.map((pid) => statusMiB(pid, "VmRSS")));

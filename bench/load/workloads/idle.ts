@@ -1,4 +1,5 @@
 import { connect } from "../../../src/client/index.ts";
+import { eventually } from "../../../test/support/eventually.ts";
 import { jsonBodyOfSize } from "../clients/body.ts";
 import { HttpClients } from "../clients/http-clients.ts";
 import { type Load, ours, type Sample, type Workload } from "../rounds/workload.ts";
@@ -17,8 +18,9 @@ export function idleWith(queues: number): Load {
     const { ports, pids } = await threeNodes(stage);
     await stage.once(`${queues} queues`, async () => {
       using clients = await HttpClients.open(ports, 64);
+      // A new cluster on a busy machine may time out. A second message in a queue does not change the result.
       await clients.share(stage.sized(queues), (connection, i) =>
-        connection.call("POST", `/queue/idle-${i}`, jsonBodyOfSize(100)),
+        eventually(() => connection.call("POST", `/queue/idle-${i}`, jsonBodyOfSize(100)), { what: "a publish" }),
       );
     });
     await stage.once("the first minute", () => Bun.sleep(stage.sized(REST_MS)));

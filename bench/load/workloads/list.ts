@@ -2,6 +2,7 @@ import type { Workload } from "../rounds/workload.ts";
 import { cacheWorkloads } from "./cache/workloads.ts";
 import { failoverWorkloads } from "./failover/workloads.ts";
 import { idlePushWorkload, idleWorkloads } from "./idle.ts";
+import { jobFillWorkloads } from "./job-fill.ts";
 import { jobWorkloads } from "./jobs.ts";
 import { ledgerWorkloads } from "./ledger.ts";
 import { lockWorkloads } from "./locks.ts";
@@ -17,6 +18,7 @@ const GROUPS: readonly (readonly Workload[])[] = [
   lockWorkloads,
   [...messageWorkloads, ...sqsWorkloads],
   jobWorkloads,
+  jobFillWorkloads,
   serverlessWorkloads,
   [...nodeWorkloads, pythonWorkload],
   redisStoreWorkloads,

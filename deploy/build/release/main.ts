@@ -1,8 +1,9 @@
 /**
- * `npm run release -- VERSION` commits the version, builds dist/release and tries the result in empty projects. It never
- * tags, pushes or publishes. See docs/internals/releasing.md.
+ * `npm run release -- VERSION` commits the version, builds dist/release, tries the result in empty projects, and compares
+ * its processor time with the last release's. It never tags, pushes or publishes. See docs/internals/releasing.md.
  */
 import { join } from "node:path";
+import { RISEN_EXIT_CODE } from "../../../bench/load/report/costs.ts";
 import { output, root } from "../command.ts";
 import { ownTarget } from "../targets.ts";
 import { commitVersion, type Mode } from "./commit-version.ts";
@@ -34,7 +35,22 @@ async function release([version, flag, ...rest]: readonly string[]): Promise<voi
   await tryRelease(join(root, "dist/release"), version, target);
   console.log(`\nRelease ${version} works on ${target.name}. The other executables were built, but not run.`);
   if (mode === "tagged") return;
+  compareCosts();
   console.log(`Nothing is published. To publish: git tag v${version} && git push --atomic origin HEAD v${version}`);
+}
+
+/** Runs the comparison with the last release, which prints its own findings. */
+function compareCosts(): void {
+  output(process.execPath, "deploy/build/build.ts");
+  const command = [process.execPath, "bench/load/main.ts", "costs"];
+  const { exitCode } = Bun.spawnSync(command, { cwd: root, stdio: ["ignore", "inherit", "inherit"] });
+  if (exitCode === 0) return;
+  process.exitCode = 1;
+  console.error(
+    exitCode === RISEN_EXIT_CODE
+      ? "\nMend what has become dearer, or name it in CHANGELOG.md before you publish."
+      : "\nThe costs were not compared. Run `npm run bench:load -- costs` on Linux before you publish.",
+  );
 }
 
 try {

@@ -11,6 +11,7 @@ import {
   comparisonRows,
 } from "../../../bench/load/report/comparison.ts";
 import { withMeasured } from "../../../bench/load/report/files.ts";
+import { type Growth, growthText } from "../../../bench/load/report/growth.ts";
 import { joinedSizes, type Sizes, sizesText } from "../../../bench/load/report/sizes.ts";
 import { takeTurns, type Turn } from "../../../bench/load/rounds/rounds.ts";
 import { Stage } from "../../../bench/load/rounds/stage.ts";
@@ -130,7 +131,7 @@ describe("the report", () => {
   });
 
   const files = readdirSync(new URL("../../../bench/results", import.meta.url)).filter(
-    (name) => name !== "sizing.json",
+    (name) => name !== "sizing.json" && name !== "growth.json",
   );
   test.each(files)("in the manual matches the stored %s", async (name) => {
     const prefix =
@@ -140,6 +141,12 @@ describe("the report", () => {
     const stored = (await read(`bench/results/${name}`).json()) as Comparison;
     const text = name === "compare.json" ? comparisonPage(stored) : comparisonText(stored);
     expect(page).toBe(withMeasured(page, name.replace(".json", ""), text));
+  });
+
+  test("of growth matches the stored rows", async () => {
+    const page = await read("docs/operating/growth.md").text();
+    const stored = (await read("bench/results/growth.json").json()) as Growth;
+    expect(page).toBe(withMeasured(page, "growth", growthText(stored)));
   });
 
   test("of sizes has its place in docs/operating/checklist.md", async () => {

@@ -1,6 +1,7 @@
 import { HttpClients } from "../../clients/http-clients.ts";
 import { libraryMessages } from "../../clients/library.ts";
 import { bullmqMessages } from "../../peers/bullmq.ts";
+import { startElasticMq } from "../../peers/elasticmq.ts";
 import { natsMessages } from "../../peers/nats.ts";
 import { startRedis } from "../../peers/redis.ts";
 import { startRoutes } from "../../peers/routes.ts";
@@ -66,18 +67,31 @@ export const messageWorkloads: readonly Workload[] = [
   },
 ];
 
-function sqsMessages(batch: number): Load {
+/** Java compiles its hot code slowly on two cores. */
+const JAVA_WARM_SECONDS = 60;
+
+async function elasticMq(stage: Stage): Promise<number[]> {
+  return [await stage.once("ElasticMQ", () => startElasticMq(stage))];
+}
+
+function sqsMessages(batch: number, portsOf: (stage: Stage) => Promise<readonly number[]>): Load {
   const routes = sqsRoutes(batch);
   return async (stage, seconds) => {
-    using clients = await HttpClients.open(await embeddedStore(stage), OUTSTANDING);
-    await stage.once("the SQS queue", () => createSqsQueue(clients.at(0)));
+    const ports = await portsOf(stage);
+    using clients = await HttpClients.open(ports, OUTSTANDING);
+    await stage.once(`the SQS queue at ${ports[0]}`, () => createSqsQueue(clients.at(0)));
     return await repeatPasses(batch, seconds, (client) => httpPass(clients.at(client), routes));
   };
 }
 
 function bothProtocols(batch: number): Contender[] {
-  const sqs = ours("SQS", sqsMessages(batch), { since: SQS_SINCE });
-  return [sqs, ours("HTTP", httpMessages(batch, embeddedStore), { against: sqs.name })];
+  const sqs = ours("SQS", sqsMessages(batch, embeddedStore), { since: SQS_SINCE });
+  const java = peer("ElasticMQ, in memory", sqsMessages(batch, elasticMq), { needs: ["elasticmq"] });
+  return [
+    sqs,
+    ours("HTTP", httpMessages(batch, embeddedStore), { against: sqs.name }),
+    { ...java, warmSeconds: JAVA_WARM_SECONDS },
+  ];
 }
 
 export const sqsWorkloads: readonly Workload[] = [

@@ -1,0 +1,41 @@
+import { executableOf, releases, sourceOf } from "../../../test/support/releases/releases.ts";
+import { compareTurns, CPU_FIGURE } from "../report/changes.ts";
+import { hasRisen, RISEN_EXIT_CODE, risenText } from "../report/costs.ts";
+import { writeJson } from "../report/files.ts";
+import { workloadGroups, WORKLOAD_NAMES } from "../workloads/list.ts";
+import { readOptions, UsageError } from "./options.ts";
+import { compareVersions, type NeedsMoreRounds } from "./versions.ts";
+
+/**
+ * The workloads that count operations. Those of a million jobs take half an hour, and run only with `--only`. Those under
+ * Node give the nodes the same work as `locks` and `messages`. `invalidate` spends its time on entries that it does not count.
+ */
+const COUNTING = workloadGroups(WORKLOAD_NAMES)
+  .flat()
+  .filter(({ name, unit }) => (unit === "/s" || name === "job-restart") && !/^node-|-large$|^invalidate$/.test(name))
+  .map(({ name }) => name);
+
+/** A workload that looks dearer after five rounds gets ten more on new clusters, to rule out noise. */
+const looksDearer: NeedsMoreRounds = (older, newer) =>
+  compareTurns("", "/s", older, newer).some((change) => change.figure === CPU_FIGURE && hasRisen(change));
+
+/** Compares the processor time per operation with the last release's. */
+export async function costs(flags: readonly string[]): Promise<void> {
+  const options = readOptions(flags, {
+    known: WORKLOAD_NAMES,
+    only: COUNTING,
+    flags: ["rounds"],
+    warmSeconds: 8,
+    rounds: 5,
+    seconds: 1.5,
+  });
+  if (process.platform !== "linux") throw new UsageError("costs reads processor times from /proc, so it needs Linux.");
+  const release = releases.at(-1) as (typeof releases)[number];
+  console.log(`Building ${release.version}, the last release`);
+  executableOf(release);
+  const all = await compareVersions(sourceOf(release), options, looksDearer, release.commit);
+  const results = { ...all, changes: all.changes.filter(({ figure }) => figure === CPU_FIGURE) };
+  console.log(`\n${risenText(results, release.version)}`);
+  if (options.json !== undefined) writeJson(options.json, all);
+  if (results.changes.some(hasRisen)) process.exitCode = RISEN_EXIT_CODE;
+}

@@ -43,7 +43,7 @@ spec:
         - name: files
           args: [backups, wait]
           workingDir: /backups
-          image: "mufakat:0.4.0"
+          image: "mufakat:0.5.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -99,7 +99,7 @@ spec:
           initContainers:
             - name: download
               args: [backup, /backups/new.backup, --force, --unconfirmed]
-              image: "mufakat:0.4.0"
+              image: "mufakat:0.5.0"
               imagePullPolicy: IfNotPresent
               securityContext:
                 allowPrivilegeEscalation: false
@@ -123,7 +123,7 @@ spec:
                 - { name: keys, mountPath: /etc/mufakat, readOnly: true }
             - name: check
               args: [restore, /backups/new.backup, --check]
-              image: "mufakat:0.4.0"
+              image: "mufakat:0.5.0"
               imagePullPolicy: IfNotPresent
               securityContext:
                 allowPrivilegeEscalation: false
@@ -142,7 +142,7 @@ spec:
           containers:
             - name: confirm
               args: [backup, /backups/new.backup, --confirm, --keep, "14"]
-              image: "mufakat:0.4.0"
+              image: "mufakat:0.5.0"
               imagePullPolicy: IfNotPresent
               securityContext:
                 allowPrivilegeEscalation: false

@@ -1,15 +1,20 @@
 /**
- * Runs a tier of tests as jobs side by side, and prints their sum: `bun test/run.ts quick|long [PART …] [-- FLAGS]`.
+ * Runs a suite of tests as jobs side by side, and prints their sum:
+ * `bun test/run.ts quick|gate|long|all [--failed] [PART …] [-- FLAGS]`.
  *
- * With parts, such as `unit/raft`, only the tier's files whose paths contain one of them run. Flags go to `bun test`, as
- * in `-- -t "a name"`. MUFAKAT_TEST_JOBS sets how many jobs run at once.
+ * With parts, such as `unit/raft`, only the suite's files whose paths contain one of them run. Flags go to `bun test`, as
+ * in `-- -t "a name"`. MUFAKAT_TEST_JOBS sets how many jobs run at once. `.ci/full` sets MUFAKAT_TEST_FULL, with which
+ * nodes have production's timeouts, an unexpected skip fails its job, and the runner remembers what has not passed.
  */
 import { existsSync, mkdtempSync, rmSync, statfsSync } from "node:fs";
 import { availableParallelism } from "node:os";
+import { join } from "node:path";
+import { choose } from "./runner/choice.ts";
 import { type Job, killJobs, type Outcome, runJob } from "./runner/job.ts";
+import { OpenFiles } from "./runner/open-files.ts";
 import { jobsOf } from "./runner/plan.ts";
-import { explainSkips } from "./runner/report.ts";
-import { staleNames, testFiles, tierOf, tiers } from "./runner/tiers.ts";
+import { explainSkips, unexpectedSkips } from "./runner/report.ts";
+import { staleNames, testFiles, tierOf } from "./runner/tiers.ts";
 import { projectRoot } from "./support/source-files.ts";
 
 /** Integration tests often wait for elections and timeouts, so more jobs than cores can run. */
@@ -18,30 +23,40 @@ const DEFAULT_JOBS = Math.min(availableParallelism() + 1, 8);
 const SILENCE_MS = 15_000;
 /** How much of a failed job's output is printed again at the end. */
 const REPEATED_CHARACTERS = 8_000;
+const SLOWEST_JOBS = 10;
 const MEMORY_FOLDER = "/dev/shm";
 const MIN_MEMORY_BYTES = 4 * 2 ** 30;
 
-const [given, ...inputs] = process.argv.slice(2);
-const tier = tiers.find((name) => name === given) ?? refuse(`name a tier: ${tiers.join(" or ")}`);
-const separator = inputs.includes("--") ? inputs.indexOf("--") : inputs.length;
-const [parts, flags] = [inputs.slice(0, separator), inputs.slice(separator + 1)];
+const isFull = process.env["MUFAKAT_TEST_FULL"] === "1";
 const lanes = Number(process.env["MUFAKAT_TEST_JOBS"] ?? DEFAULT_JOBS);
 if (!Number.isInteger(lanes) || lanes < 1) refuse("MUFAKAT_TEST_JOBS must be a positive integer");
-const files = testFiles().filter(
-  (file) => tierOf(file) === tier && (parts.length === 0 || parts.some((part) => file.includes(part))),
-);
-if (files.length === 0) refuse(`no path in the ${tier} tier contains ${parts.join(" or ")}; see test/runner/tiers.ts`);
+const openFiles = new OpenFiles(join(projectRoot, "dist/open-tests.json"));
+const earlierSeeds = openFiles.seeds();
+const choice = choose(process.argv.slice(2), testFiles(), [...earlierSeeds.keys()]);
+if (typeof choice === "string") refuse(choice);
+const { suite, files, flags, isRepeat, isPlan } = choice;
 for (const line of staleNames(testFiles())) console.warn(line);
+
+// A flag such as `-t` runs only some of a file's tests, which says nothing about the others.
+const isRecorded = isFull && flags.length === 0;
+const bySeed = [...Map.groupBy(files, seedOf)];
+if (isRecorded) for (const [seed, own] of bySeed) openFiles.open(own, seed);
+if (isPlan) process.exit(0);
 
 process.on("exit", killJobs);
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, () => process.exit(130));
 
 keepClusterDataInMemory();
-const jobs = jobsOf(files, tier === "long");
-const running = new Set<string>();
+const isPatient = !isFull && (suite === "quick" || suite === "gate");
+const jobs = bySeed.flatMap(([seed, own]) => jobsOf(own, { seed, isPatient }));
+const running = new Set<Pick<Job, "name">>();
 const outcomes: Outcome[] = [];
-console.log(`Running the ${tier} tier: ${files.length} files in ${jobs.length} jobs, ${lanes} at a time.`);
-const silence = setInterval(() => console.log(`still running: ${[...running].join(", ")}`), SILENCE_MS);
+console.log(`Running the suite ${suite}: ${files.length} files in ${jobs.length} jobs, ${lanes} at a time.`);
+console.log(seedsLine());
+const silence = setInterval(
+  () => console.log(`still running: ${[...running].map(({ name }) => name).join(", ")}`),
+  SILENCE_MS,
+);
 await runAll();
 clearInterval(silence);
 process.exitCode = printSum() ? 0 : 1;
@@ -49,6 +64,15 @@ process.exitCode = printSum() ? 0 : 1;
 function refuse(reason: string): never {
   console.error(`test/run.ts: ${reason}`);
   process.exit(64);
+}
+
+/** The seed is empty if the file runs with its fixed seeds. */
+function seedOf(file: string): string {
+  return process.env["MUFAKAT_TEST_SEED"] || (isRepeat && earlierSeeds.get(file)) || "";
+}
+
+function seedsLine(): string {
+  return `Seeds: ${bySeed.map(([seed]) => (seed === "" ? "fixed" : `MUFAKAT_TEST_SEED=${seed}`)).join(", ")}`;
 }
 
 /** On a shared disk, one job's large writes stall another job's syncs for long enough to cause elections. */
@@ -62,42 +86,52 @@ function keepClusterDataInMemory(): void {
 }
 
 /**
- * One lane prefers the jobs that compute, and the others prefer those that start nodes and often wait for them.
- * The quick tier's computing lane starts during the build. The long tier's needs the releases' sources.
+ * One lane prefers the jobs that compute, and the others prefer those that start nodes and often wait for them. A further
+ * lane runs the background jobs, and the others join it when they have nothing left.
  */
 async function runAll(): Promise<void> {
+  const background = jobs.filter((job) => job.isBackground);
   const [withNodes, others] = [true, false].map((wanted) =>
     jobs.filter((job) => !job.isBackground && job.name.startsWith("integration/") === wanted),
   ) as [Job[], Job[]];
-  const built = tier === "long" || withNodes.length > 0 ? build() : Promise.resolve();
+  // Outside the quick tier, also unit tests may need the releases' sources.
+  const isQuick = files.every((file) => tierOf(file) === "quick");
+  const built = !isQuick || withNodes.length > 0 ? build(isQuick ? "quick" : suite) : Promise.resolve();
   const drain = async (queue: Job[], ready?: Promise<void>): Promise<void> => {
     await ready;
     for (let job = queue.shift(); job !== undefined; job = queue.shift()) await run(job);
   };
   const lane = async (_: unknown, number: number): Promise<void> => {
-    if (number === 0) await drain(others, tier === "long" ? built : undefined);
+    if (number === 0) await drain(others, isQuick ? undefined : built);
     await drain(withNodes, built);
     await drain(others);
+    await drain(background);
   };
-  await Promise.all([...jobs.filter((job) => job.isBackground).map(run), ...Array.from({ length: lanes }, lane)]);
+  await Promise.all([drain(background), ...Array.from({ length: lanes }, lane)]);
 }
 
-async function build(): Promise<void> {
-  running.add("the build");
-  const child = Bun.spawn([process.execPath, "test/runner/prepare.ts", tier], { cwd: projectRoot, stderr: "pipe" });
+async function build(extent: string): Promise<void> {
+  const step = { name: "the build" };
+  running.add(step);
+  const child = Bun.spawn([process.execPath, "test/runner/prepare.ts", extent], { cwd: projectRoot, stderr: "pipe" });
   const [code, errors] = await Promise.all([child.exited, new Response(child.stderr).text()]);
   if (code !== 0) throw new Error(`cannot build what the tests need:\n${errors}`);
-  running.delete("the build");
+  running.delete(step);
 }
 
 async function run(job: Job): Promise<void> {
-  running.add(job.name);
+  running.add(job);
   // A name filter leaves most jobs without a test.
   const extra = flags.length === 0 ? [] : ["--pass-with-no-tests", ...flags];
-  const outcome = await runJob({ ...job, inputs: [...job.inputs, ...extra] });
-  running.delete(job.name);
+  const ended = await runJob({ ...job, flags: [...job.flags, ...extra] });
+  running.delete(job);
+  // Bun reports the tests that a name filter leaves out as skipped.
+  const skipped = flags.length === 0 ? ended.skipped : [];
+  const failed = [...ended.failed, ...(isFull ? unexpectedSkips(skipped, ended.output) : [])];
+  const outcome = { ...ended, skipped, failed };
   outcomes.push(outcome);
-  if (outcome.failed.length > 0) console.log(outcome.output);
+  if (failed.length > 0) console.log(outcome.output);
+  else if (isRecorded) openFiles.close(job.files);
   console.log(`${String(outcomes.length).padStart(3)}/${jobs.length} ${lineOf(outcome)}`);
   silence.refresh();
 }
@@ -107,7 +141,7 @@ function lineOf({ name, passed, failed, skipped, seconds, processorSeconds }: Ou
   const [tests, wall, processor] = [passed + failed.length, seconds, processorSeconds].map((figure) =>
     figure.toFixed(0).padStart(4),
   );
-  const note = skipped.length > 0 && flags.length === 0 ? `, ${skipped.length} skipped (reasons at the end)` : "";
+  const note = skipped.length > 0 ? `, ${skipped.length} skipped (reasons at the end)` : "";
   return `${verdict.padEnd(4)} ${name.padEnd(32)} ${tests} tests ${wall} s ${processor} s CPU${note}`;
 }
 
@@ -118,11 +152,15 @@ function printSum(): boolean {
   }
   const sum = (figure: "passed" | "processorSeconds") => outcomes.reduce((total, each) => total + each[figure], 0);
   const failures = outcomes.flatMap((outcome) => outcome.failed);
-  // Bun reports the tests that a name filter leaves out as skipped.
-  const skipped = flags.length === 0 ? outcomes.flatMap((outcome) => outcome.skipped) : [];
+  const skipped = outcomes.flatMap((outcome) => outcome.skipped);
   console.log();
+  if (isFull) {
+    const slowest = outcomes.toSorted((a, b) => b.seconds - a.seconds).slice(0, SLOWEST_JOBS);
+    console.log(["The slowest jobs:", ...slowest.map(lineOf)].join("\n  "));
+  }
   for (const line of explainSkips(skipped, outcomes.map(({ output }) => output).join("\n"))) console.log(line);
   for (const name of failures) console.log(`FAILED ${name}`);
+  if (failures.length > 0) console.log(seedsLine());
   console.log(`The jobs took ${process.uptime().toFixed(0)} s, and ${sum("processorSeconds").toFixed(0)} s of CPU.`);
   console.log(
     `${sum("passed")} passed, ${failures.length} failed${skipped.length === 0 ? "" : `, ${skipped.length} skipped`}`,

@@ -1,3 +1,4 @@
+# Runs the gate for each change. The nightly run and the release call this workflow with .ci/full.
 name: CI
 
 on:
@@ -6,10 +7,14 @@ on:
   pull_request:
   workflow_call:
     inputs:
-      seeds:
-        description: The number of simulated runs
-        type: number
+      script:
+        description: .ci/run or .ci/full
+        type: string
         required: true
+      seeds:
+        description: The number of simulated runs in .ci/full
+        type: number
+        default: 200
 
 permissions:
   contents: read
@@ -17,7 +22,7 @@ permissions:
 jobs:
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 180
+    timeout-minutes: ${{ inputs.script == '.ci/full' && 300 || 45 }}
     steps:
       - uses: actions/checkout@v5
         with:
@@ -30,12 +35,13 @@ jobs:
           init-shell: none
       # The script installs Debian's packages, and needs root for network namespaces, mounts and its own Docker daemon.
       # /tmp is a volume because that daemon cannot keep its layers on the container's overlay file system.
-      - name: Run .ci/run on Debian
+      - name: Run the script on Debian
         env:
+          SCRIPT: ${{ inputs.script || '.ci/run' }}
           MUFAKAT_SIM_SEEDS: ${{ inputs.seeds || 200 }}
         run: |
-          docker run --rm --init --privileged --cgroupns host --shm-size 6g --env MUFAKAT_SIM_SEEDS \
+          docker run --rm --init --privileged --cgroupns host --shm-size 6g --env SCRIPT --env MUFAKAT_SIM_SEEDS \
             --volume /tmp \
             --volume "$PWD:/checkout:ro" \
             --volume "$RUNNER_TEMP/bin/micromamba:/usr/local/bin/micromamba:ro" \
-            node:20-bookworm sh -c 'cp -R /checkout /mufakat && exec /mufakat/.ci/run'
+            node:20-bookworm sh -c 'cp -R /checkout /mufakat && exec "/mufakat/$SCRIPT"'

@@ -14,6 +14,7 @@ jobs:
   test:
     uses: ./.github/workflows/ci.yml
     with:
+      script: .ci/full
       seeds: 2000
 
   build:

@@ -12,7 +12,7 @@ import { success } from "../support/cluster/node-client.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 import { eventually } from "../support/eventually.ts";
 
-/** `MUFAKAT_TEST_FULL=1` runs the circulation with 10,000 messages and twenty backups. */
+/** `.ci/full` runs the large circulation. */
 const [MESSAGES, BACKUPS] = process.env["MUFAKAT_TEST_FULL"] === "1" ? [10_000, 20] : [2_000, 4];
 const SHARDS = 8;
 const names = Array.from({ length: 100 }, (_, i) => `stage-${i}`);

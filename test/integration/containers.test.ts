@@ -2,6 +2,7 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { buildImage } from "../../deploy/build/build-image.ts";
 import packageJson from "../../package.json" with { type: "json" };
+import { answered } from "../support/answered.ts";
 import { ContainerCluster } from "../support/containers/container-cluster.ts";
 import { baseImage, removeImage } from "../support/containers/docker.ts";
 import { eventually } from "../support/eventually.ts";
@@ -12,6 +13,8 @@ const available = has("docker");
 
 const IMAGE = `mufakat-test/node:${process.pid}`;
 const MEGABYTE = 1_000_000;
+/** A busy machine can cause another election at any time, so the tests repeat this request. It is safe to repeat. */
+const HOLD = { owner: "a", ttl: 300 };
 
 beforeAll(() => {
   if (available) buildImage({ tags: [IMAGE], base: baseImage() });
@@ -103,10 +106,10 @@ describe.skipIf(!available)("in containers", () => {
     const others = cluster.others(leader);
     await cluster.signal(leader, "SIGSTOP");
     const successor = await cluster.leader(others);
-    const grant = success(await cluster.client(successor).acquire("orders", { owner: "a", ttl: 60 }));
+    const grant = success(await answered(() => cluster.client(successor).acquire("orders", HOLD)));
     await cluster.signal(leader, "SIGCONT");
     await cluster.leader();
-    const seen = success(await cluster.client(leader).inspect("orders"));
+    const seen = success(await answered(() => cluster.client(leader).inspect("orders")));
     expect(seen).toMatchObject({ owners: ["a"], fencing_token: grant.fencing_token });
   }, 180_000);
 
@@ -116,10 +119,10 @@ describe.skipIf(!available)("in containers", () => {
     const others = cluster.others(leader);
     await cluster.disconnect(leader);
     const successor = await cluster.leader(others);
-    const grant = success(await cluster.client(successor).acquire("orders", { owner: "a", ttl: 60 }));
+    const grant = success(await answered(() => cluster.client(successor).acquire("orders", HOLD)));
     await cluster.connect(leader);
     await cluster.leader();
-    const seen = success(await cluster.client(leader).inspect("orders"));
+    const seen = success(await answered(() => cluster.client(leader).inspect("orders")));
     expect(seen).toMatchObject({ owners: ["a"], fencing_token: grant.fencing_token });
   }, 180_000);
 });

@@ -10,7 +10,7 @@ import { expectPytest, PYTEST_MS, SLOW_PYTEST_FILES } from "../support/python/py
 import { projectRoot } from "../support/source-files.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
 
-/** .ci/run supplies the oldest version that the package supports. */
+/** .ci/full supplies the oldest version that the package supports. */
 const OLDEST_PYTHON = process.env["MUFAKAT_TEST_OLDEST_PYTHON"] || "python3";
 
 async function run(cwd: string, ...command: string[]): Promise<string> {

@@ -7,8 +7,10 @@ import { readReport, type Report } from "./report.ts";
 
 export interface Job {
   readonly name: string;
-  /** Paths and flags for `bun test`. */
-  readonly inputs: readonly string[];
+  /** Paths from the project's root. */
+  readonly files: readonly string[];
+  /** Flags for `bun test`. */
+  readonly flags: readonly string[];
   /** When the job counts as hung. */
   readonly deadlineMs: number;
   /** Runs at low priority, on the processor time that other jobs leave. */
@@ -34,7 +36,7 @@ const groups = new Set<number>();
  * Each job gets its own session. Its leftover nodes can then be killed as a group, and Linux shares the processor between
  * sessions, so one job's load cannot starve the low-priority snapshot threads of another.
  */
-export async function runJob({ name, inputs, deadlineMs, isBackground, environment }: Job): Promise<Outcome> {
+export async function runJob({ name, files, flags, deadlineMs, isBackground, environment }: Job): Promise<Outcome> {
   using folder = temporaryDirectory();
   const log = join(folder.path, "log");
   const xml = join(folder.path, "report.xml");
@@ -42,7 +44,7 @@ export async function runJob({ name, inputs, deadlineMs, isBackground, environme
   if (isBackground) command.unshift("nice", "-n", BACKGROUND_NICENESS);
   const startMs = performance.now();
   const file = openSync(log, "a");
-  const child = Bun.spawn([...command, ...inputs], {
+  const child = Bun.spawn([...command, ...files.map((path) => `./${path}`), ...flags], {
     cwd: projectRoot,
     env: { ...environment, ...process.env },
     stdio: ["ignore", file, file],

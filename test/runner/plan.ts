@@ -1,5 +1,6 @@
 /** Splits test files into jobs, and puts the jobs in order. */
 import type { Job } from "./job.ts";
+import { tierOf } from "./tiers.ts";
 
 // Deadlines catch hangs. They leave room for a machine that is several times slower than usual.
 const MINUTE_MS = 60_000;
@@ -30,17 +31,30 @@ const MOSTLY_IDLE = {
 /** These jobs run nodes with the options that they have in production. */
 const AS_IN_PRODUCTION = /^integration\/(torture|executable|up|demo)$/;
 
-export function jobsOf(files: readonly string[], isLong: boolean): Job[] {
-  const jobs = [...Map.groupBy(files, (file) => jobName(file, isLong))].map(([name, own]): Job => {
+export interface Conditions {
+  /** The value of MUFAKAT_TEST_SEED, or nothing for the fixed seeds. */
+  readonly seed: string;
+  /** Whether test clusters wait longer than in production before they hold an election. */
+  readonly isPatient: boolean;
+}
+
+export function jobsOf(files: readonly string[], { seed, isPatient }: Conditions): Job[] {
+  const shared = { ...(seed !== "" && { MUFAKAT_TEST_SEED: seed }), ...(isPatient && { MUFAKAT_TEST_PATIENT: "1" }) };
+  // A job has the same files whichever suite runs it, so that it behaves the same.
+  const groups = Map.groupBy(files, (file) => `${tierOf(file)} ${jobName(file)}`);
+  const jobs = [...groups.values()].map((own): Job => {
+    const [first = ""] = own;
+    const [name, tier] = [jobName(first), tierOf(first)];
     // Simulated time does not depend on the machine's load.
-    const isBackground = isLong && name === "simulation";
+    const isBackground = tier !== "quick" && name.startsWith("simulation/");
     return {
       name,
-      inputs: [...own.map((file) => `./${file}`), `--timeout=${(isBackground ? 20 : 2) * MINUTE_MS}`],
-      deadlineMs: (isBackground ? 80 : 20) * MINUTE_MS,
+      files: own,
+      flags: [`--timeout=${(isBackground ? 20 : 2) * MINUTE_MS}`],
+      deadlineMs: (isBackground ? 80 : tier === "long" ? 40 : 20) * MINUTE_MS,
       isBackground,
-      // The long simulation computes for minutes, which repays every optimization.
-      environment: isBackground ? {} : environmentOf(name),
+      // The long simulations compute for minutes, which repays every optimization.
+      environment: { ...shared, ...(!isBackground && environmentOf(name)) },
     };
   });
   return jobs.toSorted((a, b) => Number(LONGEST.test(b.name)) - Number(LONGEST.test(a.name)));
@@ -52,8 +66,8 @@ function environmentOf(name: string): Job["environment"] {
 }
 
 /** The files of a job share a process, which loads and compiles the sources only once. */
-function jobName(file: string, isLong: boolean): string {
-  const [, suite = "", first = "", ...rest] = file.replace(/\.test\.tsx?$/, "").split("/");
-  if (suite === "integration") return [suite, first, ...rest].join("/");
-  return rest.length === 0 || (isLong && suite === "simulation") ? suite : `${suite}/${first}`;
+function jobName(file: string): string {
+  const [, kind = "", first = "", ...rest] = file.replace(/\.test\.tsx?$/, "").split("/");
+  if (kind === "integration" || kind === "simulation") return [kind, first, ...rest].join("/");
+  return rest.length === 0 ? kind : `${kind}/${first}`;
 }

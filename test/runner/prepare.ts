@@ -1,4 +1,4 @@
-/** Builds what several jobs of a tier share, before they could race for it: `bun test/runner/prepare.ts quick|long`. */
+/** Builds what several jobs of a suite share, before they could race for it: `bun test/runner/prepare.ts SUITE`. */
 import { baseImage, hasDocker, redisImage } from "../support/containers/docker.ts";
 import { executableOf, hasHistory, releases } from "../support/releases/releases.ts";
 import { projectRoot } from "../support/source-files.ts";
@@ -6,7 +6,6 @@ import { projectRoot } from "../support/source-files.ts";
 const built = Bun.spawnSync([process.execPath, "deploy/build/build.ts", "--if-older"], { cwd: projectRoot });
 if (!built.success) throw new Error(`cannot build the executable: ${built.stderr.toString()}`);
 
-if (process.argv[2] === "long") {
-  if (hasHistory()) for (const release of releases) executableOf(release);
-  if (hasDocker()) for (const image of [baseImage, redisImage]) image();
-}
+const suite = process.argv[2];
+if (suite !== "quick" && hasHistory()) for (const release of releases) executableOf(release);
+if (suite !== "quick" && suite !== "gate" && hasDocker()) for (const image of [baseImage, redisImage]) image();

@@ -1,12 +1,22 @@
 /**
- * Puts each test file into one tier: `npm test` runs the quick one, and `npm run test:long` the other.
+ * Puts each test file into one tier. `npm test` runs the quick tier, `.ci/run` adds the gate's, and `.ci/full` runs all.
  *
- * Files in `LONG_FOLDERS` are long, and all others are quick. The two lists name the exceptions.
+ * Files in `LONG_FOLDERS` are long, and all others are quick. The three lists name the exceptions.
  */
 import { projectRoot } from "../support/source-files.ts";
 
-export const tiers = ["quick", "long"] as const;
-export type Tier = (typeof tiers)[number];
+export type Tier = "quick" | "gate" | "long";
+
+/** What one command runs. The suite `long` has everything that `npm test` leaves out, so it includes the gate's tier. */
+export const suites = ["quick", "gate", "long", "all"] as const;
+export type Suite = (typeof suites)[number];
+
+const SUITE_TIERS: Readonly<Record<Suite, readonly Tier[]>> = {
+  quick: ["quick"],
+  gate: ["gate"],
+  long: ["gate", "long"],
+  all: ["quick", "gate", "long"],
+};
 
 const LONG_FOLDERS = ["test/integration/", "test/simulation/", "test/conformance/bullmq/"];
 
@@ -24,33 +34,59 @@ const QUICK_FILES = [
   "test/simulation/short.test.ts",
 ];
 
-/** Each of these takes more than about two seconds of processor time, or needs the releases or a responsive machine. */
-const LONG_FILES = [
-  "test/conformance/queue-backend/broken.test.ts",
+/** Too slow for `npm test`. Each must give the same result on a busy machine, and need nothing from a registry. */
+const GATE_FILES = [
+  // Real processes: the executable, kills, recorded data and the examples.
+  "test/integration/client-examples.test.ts",
+  "test/integration/executable.test.ts",
+  "test/integration/kills.test.ts",
+  "test/integration/readme.test.ts",
+  "test/integration/recorded-data.test.ts",
+  "test/integration/restarts.test.ts",
+  // Simulations.
+  "test/simulation/cache.test.ts",
+  "test/simulation/client-lock-races.test.ts",
+  "test/simulation/client-locks.test.ts",
+  "test/simulation/cluster.test.ts",
+  "test/simulation/ledger.test.ts",
+  "test/simulation/queues.test.ts",
+  "test/simulation/upgrades.test.ts",
+  // Seeded searches and other slow unit tests.
   "test/unit/bullmq/queue.test.ts",
   "test/unit/bullmq/worker.test.ts",
-  "test/unit/cache/model.test.ts",
   "test/unit/cache/random.test.ts",
-  "test/unit/cli/certs.test.ts",
-  "test/unit/cli/files.test.ts",
-  "test/unit/cli/kubernetes-keys.test.ts",
-  "test/unit/cli/lock-run.test.ts",
-  "test/unit/cli/sim-history.test.ts",
   "test/unit/client/ledger-receipts.test.ts",
   "test/unit/client/namespace-random.test.ts",
   "test/unit/client/queues.test.ts",
   "test/unit/engine/cuts.test.ts",
   "test/unit/engine/shard-losses.test.ts",
   "test/unit/engine/shard-moves.test.ts",
-  "test/unit/io/peer-tls.test.ts",
   "test/unit/locks/model.test.ts",
   "test/unit/locks/transitions.test.ts",
-  "test/unit/planted/command.test.ts",
-  "test/unit/push/delivery.test.ts",
   "test/unit/queue/model.test.ts",
   "test/unit/queue/request-ids.test.ts",
   "test/unit/raft/snapshot-random.test.ts",
   "test/unit/routes/routing.test.ts",
+  "test/unit/sim/linearizability/machine-histories.test.ts",
+  "test/unit/sim/linearizability/permit-histories.test.ts",
+  "test/unit/wal/checkpoint-crashes.test.ts",
+  "test/unit/wal/crashes.test.ts",
+  "test/unit/wal/snapshot-crashes.test.ts",
+  "test/unit/wal/snapshot-store.test.ts",
+];
+
+/** Each of these takes more than about two seconds of processor time, or needs the releases or a responsive machine. */
+const LONG_FILES = [
+  "test/conformance/queue-backend/broken.test.ts",
+  "test/unit/cache/model.test.ts",
+  "test/unit/cli/certs.test.ts",
+  "test/unit/cli/files.test.ts",
+  "test/unit/cli/kubernetes-keys.test.ts",
+  "test/unit/cli/lock-run.test.ts",
+  "test/unit/cli/sim-history.test.ts",
+  "test/unit/io/peer-tls.test.ts",
+  "test/unit/planted/command.test.ts",
+  "test/unit/push/delivery.test.ts",
   "test/unit/server/chaos-loading.test.ts",
   "test/conformance/queue-backend/redis-topologies.test.ts",
   "test/conformance/queue-backend/valkey.test.ts",
@@ -62,12 +98,6 @@ const LONG_FILES = [
   "test/unit/server/renewable-port.test.ts",
   "test/unit/server/redis-versions.test.ts",
   "test/unit/server/worker-snapshot-maker.test.ts",
-  "test/unit/sim/linearizability/machine-histories.test.ts",
-  "test/unit/sim/linearizability/permit-histories.test.ts",
-  "test/unit/wal/checkpoint-crashes.test.ts",
-  "test/unit/wal/crashes.test.ts",
-  "test/unit/wal/snapshot-crashes.test.ts",
-  "test/unit/wal/snapshot-store.test.ts",
 ];
 
 export function testFiles(): string[] {
@@ -76,12 +106,17 @@ export function testFiles(): string[] {
 
 export function tierOf(file: string): Tier {
   if (QUICK_FILES.includes(file)) return "quick";
+  if (GATE_FILES.includes(file)) return "gate";
   return LONG_FILES.includes(file) || LONG_FOLDERS.some((folder) => file.startsWith(folder)) ? "long" : "quick";
+}
+
+export function isInSuite(file: string, suite: Suite): boolean {
+  return SUITE_TIERS[suite].includes(tierOf(file));
 }
 
 /** Says which listed names are not among `files`. */
 export function staleNames(files: readonly string[]): string[] {
-  return [...QUICK_FILES, ...LONG_FILES]
+  return [...QUICK_FILES, ...GATE_FILES, ...LONG_FILES]
     .filter((name) => !files.includes(name))
     .map((name) => `test/runner/tiers.ts lists ${name}, which does not exist. Correct the name or remove it.`);
 }

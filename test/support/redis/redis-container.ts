@@ -1,7 +1,8 @@
 import { getContainerRuntimeClient, type StartedTestContainer, Wait } from "testcontainers";
-import { disableRyukWhereAbsent, hasDocker, redisImage } from "../containers/docker.ts";
+import { disableRyukWhereAbsent, redisImage } from "../containers/docker.ts";
 import { LoopbackContainer } from "../containers/loopback-container.ts";
 import { freePorts } from "../free-ports.ts";
+import { has } from "../needs.ts";
 import { RedisServer } from "./redis-server.ts";
 
 /** A Redis that a test can kill, pause and restart from its disk. */
@@ -14,9 +15,9 @@ export interface FaultyRedis extends AsyncDisposable {
   resume(): Promise<void>;
 }
 
-/** Starts Redis in a container if Docker is available, otherwise as a process. */
+/** Starts Redis in a container. Without Docker it starts a process, and the run reports the unmet need. */
 export function startFaultyRedis(...settings: readonly string[]): Promise<FaultyRedis> {
-  return hasDocker() ? RedisContainer.launch(settings) : RedisProcess.launch(settings);
+  return has("docker") ? RedisContainer.launch(settings) : RedisProcess.launch(settings);
 }
 
 class RedisProcess implements FaultyRedis {

@@ -1,17 +1,31 @@
 import { describe, expect, test } from "bun:test";
+import { join } from "node:path";
+import { choose } from "../../runner/choice.ts";
+import { OpenFiles } from "../../runner/open-files.ts";
 import { jobsOf } from "../../runner/plan.ts";
-import { explainSkips, readReport } from "../../runner/report.ts";
-import { staleNames, testFiles, tierOf, tiers } from "../../runner/tiers.ts";
+import { explainSkips, readReport, unexpectedSkips } from "../../runner/report.ts";
+import { isInSuite, staleNames, type Suite, testFiles, tierOf } from "../../runner/tiers.ts";
 import { sourceFiles } from "../../support/source-files.ts";
+import { temporaryDirectory } from "../../support/temporary-directory.ts";
+
+const FIXED = { seed: "", isPatient: false };
+const plannedIn = (suite: Suite) =>
+  jobsOf(
+    testFiles().filter((file) => isInSuite(file, suite)),
+    FIXED,
+  ).flatMap(({ files }) => files);
 
 describe("the tiers", () => {
-  test("run each file that has tests exactly once", () => {
-    const planned = tiers.flatMap((tier) => {
-      const files = testFiles().filter((file) => tierOf(file) === tier);
-      return jobsOf(files, tier === "long").flatMap(({ inputs }) => inputs.filter((input) => input.startsWith("./")));
-    });
-    const files = sourceFiles("src", "routes", "bench", "deploy", "test").map(({ path }) => `./${path}`);
-    expect(planned.toSorted()).toEqual(files.filter((path) => /[._](test|spec)\.tsx?$/.test(path)));
+  test("run each file that has tests exactly once in a full run", () => {
+    const paths = sourceFiles("src", "routes", "bench", "deploy", "test").map(({ path }) => path);
+    const tests = paths.filter((path) => /[._](test|spec)\.tsx?$/.test(path));
+    expect([...plannedIn("quick"), ...plannedIn("long")].toSorted()).toEqual(tests);
+    expect(plannedIn("all").toSorted()).toEqual(tests);
+  });
+
+  test("run no file twice in the gate", () => {
+    const files = [...plannedIn("quick"), ...plannedIn("gate")];
+    expect(new Set(files).size).toBe(files.length);
   });
 
   test("take a new file by its folder", () => {
@@ -47,5 +61,67 @@ test("a failed test is reported with the start of its message, if it has one", (
     passed: 1,
     failed: [`a.ts: group > one\n  cannot <pause> ${"x".repeat(285)}`, "a.ts: two"],
     skipped: ["a.ts: three"],
+  });
+});
+
+test("a job passes its seed and the nodes' patience to its processes", () => {
+  const [job] = jobsOf(["test/integration/kills.test.ts"], { seed: "7", isPatient: true });
+  expect(job!.environment).toMatchObject({ MUFAKAT_TEST_SEED: "7", MUFAKAT_TEST_PATIENT: "1" });
+  const [plain] = jobsOf(["test/integration/kills.test.ts"], FIXED);
+  expect(Object.keys(plain!.environment).filter((name) => name.startsWith("MUFAKAT_"))).toEqual([]);
+});
+
+describe("the runner's arguments", () => {
+  const [raft, wal, sqs] = ["test/unit/raft/a.test.ts", "test/unit/wal/b.test.ts", "test/integration/sqs.test.ts"];
+  const chosen = (line: string, open: string[] = []) => choose(line.split(" "), [raft, wal, sqs], open);
+
+  test("choose a suite's files by parts of their paths", () => {
+    expect(chosen("quick")).toMatchObject({ files: [raft, wal], flags: [] });
+    expect(chosen("all raft ./test/integration/ -- -t --failed")).toMatchObject({
+      files: [raft, sqs],
+      flags: ["-t", "--failed"],
+      isRepeat: false,
+    });
+  });
+
+  test("choose only the open files with --failed", () => {
+    expect(chosen("all --failed", [wal, sqs, "test/gone.test.ts"])).toMatchObject({ files: [wal, sqs] });
+    expect(chosen("all unit --failed", [wal, sqs])).toMatchObject({ files: [wal], isRepeat: true });
+  });
+
+  test.each([
+    ["slow", "name a suite"],
+    ["all raft rfat", `no test file's path contains "rfat"`],
+    ["quick sqs", "are not in the suite quick"],
+    ["all --faild", "unknown option --faild"],
+    ["all --failed", "nothing to repeat"],
+  ])("refuse %s", (line, reason) => {
+    expect(chosen(line)).toContain(reason);
+  });
+});
+
+test("a file stays open with its newest seed until it passes", () => {
+  using folder = temporaryDirectory();
+  const record = () => new OpenFiles(join(folder.path, "dist/open.json"));
+  expect(record().seeds().size).toBe(0);
+  record().open(["a", "b", "c"], "1");
+  record().close(["a"]);
+  record().open(["c"], "2");
+  expect(Object.fromEntries(record().seeds())).toEqual({ b: "1", c: "2" });
+});
+
+describe("the full run", () => {
+  test("fails for an unmet need, and for a test that is skipped without a reason", () => {
+    const output = "SKIPPED in a.ts: No Docker. Start it.";
+    expect(unexpectedSkips(["a.ts: one", "a.ts: two", "c.ts: three"], output)).toEqual([
+      "a.ts: skipped tests that the full run needs\n  No Docker. Start it.",
+      "c.ts: three\n  It was skipped, but the full run needs it.",
+    ]);
+  });
+
+  test("accepts a missing optional peer, which excuses no other skip in its file", () => {
+    const output = "SKIPPED in a.ts: NATS: there is no `nats-server` on the PATH";
+    expect(unexpectedSkips([], output)).toEqual([]);
+    expect(unexpectedSkips(["a.ts: one"], output)).toHaveLength(1);
   });
 });

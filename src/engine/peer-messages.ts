@@ -96,7 +96,7 @@ export type PeerMessage =
       readonly hash: number;
     };
 
-/** The messages that bound a restart (rule D11). The receiver must support `MOMENT_LEVEL`. */
+/** The messages that bound a restart (rule D11). The receiver must support `LEVEL_0_5`. */
 type ReplayMessage =
   /** Asks the leader for a `point` entry, unless the log has one after this index. */
   | { readonly type: "pointRequest"; readonly group: GroupId; readonly after: number }

@@ -9,11 +9,12 @@ import { ByteReader, ByteWriter, DecodeError } from "./bytes.ts";
  * 8: identifiers that start from the clock, and the record of a restore. 9: control over failures, named workers and
  * interval schedules. 10: changes of validators, a successor genesis, and paged bodies of all messages. 11: job queues.
  * 12: what the SQS protocol needs of a queue. 13: the near cache. 14: all that release 0.4.0 adds.
+ * 15: all that release 0.5.0 adds.
  *
  * The control group begins at level 1 and shards at level 2. Every release supports at least level 5, so groups rise
  * straight to 5 or higher, and the control group never runs at levels 2–4.
  */
-export const FEATURE_LEVEL = 14;
+export const FEATURE_LEVEL = 15;
 
 /** From this level on, a group's configuration can change and records facts about its nodes. */
 export const MEMBERSHIP_LEVEL = 2;
@@ -68,6 +69,9 @@ export const NEAR_CACHE_LEVEL = 13;
 
 /** The level of release 0.4.0. From this level on, a backup is one moment of the cluster (rule M2). */
 export const MOMENT_LEVEL = 14;
+
+/** The level of release 0.5.0. From this level on, restarts are bounded (rule D11) and queues can be (rule U9). */
+export const LEVEL_0_5 = 15;
 
 /** The control group's level until an entry raises it. */
 export const FIRST_FEATURE_LEVEL = 1;

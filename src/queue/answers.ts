@@ -44,13 +44,13 @@ const viewFields = {
   oldestReadyAtMs: optional(varint),
 };
 const queueView: Field<QueueView> = struct(viewFields);
+const sqsFigures = optional(struct({ retentionMs: varint, deadLetterQueue: optional(string), moved: varint }));
 /** Only a shard at `MOMENT_LEVEL` has these figures, so no earlier release gets them. */
-const fullView: Field<QueueView> = struct({
-  ...viewFields,
-  sqs: optional(struct({ retentionMs: varint, deadLetterQueue: optional(string), moved: varint })),
-  bounds: optional(queueBounds),
-});
-const isPlain = ({ sqs, bounds }: QueueView): boolean => sqs === undefined && bounds === undefined;
+const viewWithSqs: Field<QueueView> = struct({ ...viewFields, sqs: sqsFigures });
+/** Only a shard at `LEVEL_0_5` has bounds. */
+const viewWithBounds: Field<QueueView> = struct({ ...viewFields, sqs: sqsFigures, bounds: optional(queueBounds) });
+const isUnbounded = ({ bounds }: QueueView): boolean => bounds === undefined;
+const isPlain = (view: QueueView): boolean => view.sqs === undefined && isUnbounded(view);
 const described = { record: optional(storedRecord), isUsed: flag };
 
 const scheduleTimes = struct({ schedule, setAtMs: varint, firedAtMs: varint });
@@ -123,11 +123,27 @@ const answers = union([
     when: ({ view }) => isPlain(view),
   }),
   variant({ type: "names", code: 33, fields: { names: list(string) } }),
-  variant({ type: "queues", code: 34, fields: { queues: list(fullView) } }),
-  variant({ type: "record", code: 35, fields: { ...described, view: fullView, firstClusterId: optional(string) } }),
+  variant({
+    type: "queues",
+    code: 34,
+    fields: { queues: list(viewWithSqs) },
+    when: ({ queues }) => queues.every(isUnbounded),
+  }),
+  variant({
+    type: "record",
+    code: 35,
+    fields: { ...described, view: viewWithSqs, firstClusterId: optional(string) },
+    when: ({ view }) => isUnbounded(view),
+  }),
   variant({ type: "moveTasks", code: 36, fields: { tasks: moveTasks } }),
   variant({ type: "push", code: 37, fields: { found: optional(foundPush) } }),
   variant({ type: "defaultBounds", code: 38, fields: { bounds: queueBounds } }),
+  variant({ type: "queues", code: 39, fields: { queues: list(viewWithBounds) } }),
+  variant({
+    type: "record",
+    code: 40,
+    fields: { ...described, view: viewWithBounds, firstClusterId: optional(string) },
+  }),
   variant({ type: "jobs", code: 64, fields: { answer: jobAnswer } }),
 ]);
 

@@ -1,4 +1,11 @@
-import { CORRECTIONS_LEVEL, JOBS_LEVEL, MOMENT_LEVEL, SQS_LEVEL, WORKER_LEVEL } from "../kernel/feature-level.ts";
+import {
+  CORRECTIONS_LEVEL,
+  JOBS_LEVEL,
+  LEVEL_0_5,
+  MOMENT_LEVEL,
+  SQS_LEVEL,
+  WORKER_LEVEL,
+} from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import { constant, optional, string, type ValueOf, varint } from "../machine/fields.ts";
 import { decode, encode, union, variant } from "../machine/variants.ts";
@@ -43,7 +50,7 @@ const questions = union([
   }),
   variant({ type: "moveTasks", code: 34, since: MOMENT_LEVEL, fields: { queue: string } }),
   variant({ type: "push", code: 35, since: MOMENT_LEVEL, fields: { queue: string } }),
-  variant({ type: "defaultBounds", code: 36, since: MOMENT_LEVEL, fields: {} }),
+  variant({ type: "defaultBounds", code: 36, since: LEVEL_0_5, fields: {} }),
   variant({ type: "jobs", code: 64, since: JOBS_LEVEL, fields: { prefix: string, question: jobQuestion } }),
 ]);
 

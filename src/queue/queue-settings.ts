@@ -1,4 +1,4 @@
-import { MOMENT_LEVEL } from "../kernel/feature-level.ts";
+import { LEVEL_0_5 } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 
 /**
@@ -103,7 +103,7 @@ export const QUEUE_SETTINGS = [
     unit: "count",
     default: 0,
     range: [0, limits.maxMessages],
-    since: MOMENT_LEVEL,
+    since: LEVEL_0_5,
     brief: "The most messages that the queue holds, in any state; 0: the cluster's default",
   }),
   setting({
@@ -111,7 +111,7 @@ export const QUEUE_SETTINGS = [
     unit: "count",
     default: 0,
     range: [0, limits.maxQueuedBytes],
-    since: MOMENT_LEVEL,
+    since: LEVEL_0_5,
     brief: "The most bytes of messages that the queue holds; 0: the cluster's default",
   }),
 ] as const;

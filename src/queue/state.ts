@@ -6,6 +6,7 @@ import {
   CORRECTIONS_LEVEL,
   JOBS_LEVEL,
   MEMBERSHIP_LEVEL,
+  LEVEL_0_5,
   MOMENT_LEVEL,
   SQS_LEVEL,
   WORKER_LEVEL,
@@ -199,6 +200,11 @@ export class QueueState extends MachineState<QueueTypes> implements PageHost, Jo
   /** Whether the oldest message of a run can be delivered again while later ones are in flight. */
   get redeliversWithinRuns(): boolean {
     return this.featureLevel >= MOMENT_LEVEL;
+  }
+
+  /** Whether the shard has reached {@link LEVEL_0_5}, from which its queues can have bounds. */
+  get keepsBounds(): boolean {
+    return this.featureLevel >= LEVEL_0_5;
   }
 
   get minPagedBodyBytes(): number {

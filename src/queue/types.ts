@@ -165,7 +165,7 @@ export interface QueueStatistics {
   readonly purged: number;
   /** Set if the queue has a record, from `MOMENT_LEVEL` on. */
   readonly sqs?: SqsFigures | undefined;
-  /** The bounds in force, if it has any. */
+  /** The bounds in force, if it has any. Only `LEVEL_0_5` has them. */
   readonly bounds?: QueueBounds | undefined;
 }
 

@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { MOMENT_LEVEL, SQS_LEVEL } from "../../kernel/feature-level.ts";
+import { LEVEL_0_5, SQS_LEVEL } from "../../kernel/feature-level.ts";
 import { integer } from "../names.ts";
 import { EVERY_NAME, operation } from "../operation.ts";
 import { confirmed, numbered, numberedErrors, QueueName, readErrors, sqsOutputs } from "./fields.ts";
@@ -68,7 +68,7 @@ export const changeDefaults = operation({
   retry: "unsafe",
   overwrites: true,
   audit: ["max_messages", "max_bytes"],
-  since: MOMENT_LEVEL,
+  since: LEVEL_0_5,
 });
 
 export const purgeQueue = operation({

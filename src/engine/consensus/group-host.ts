@@ -1,4 +1,4 @@
-import { MOMENT_LEVEL } from "../../kernel/feature-level.ts";
+import { LEVEL_0_5 } from "../../kernel/feature-level.ts";
 import { generationOf } from "../../raft/group-generation.ts";
 import type { ChunkOrder, Effects } from "../../raft/outbox.ts";
 import type { FlushMark, Raft } from "../../raft/raft.ts";
@@ -477,7 +477,7 @@ export class GroupHost<Command, Result> {
     if (this.isOutside || !this.router.pause(pauseMs, services.nowMs())) return;
     services.statistics.writePauseMs += pauseMs;
     for (const peer of services.peers()) {
-      if (services.features.knows(peer, MOMENT_LEVEL)) services.send(peer, { type: "writePause", group, pauseMs });
+      if (services.features.knows(peer, LEVEL_0_5)) services.send(peer, { type: "writePause", group, pauseMs });
     }
   }
 

@@ -3,7 +3,7 @@ import {
   encodeWallTime,
   FIRST_FEATURE_LEVEL,
   LEDGER_LEVEL,
-  MOMENT_LEVEL,
+  LEVEL_0_5,
   RESTORE_LEVEL,
 } from "../../kernel/feature-level.ts";
 import type { Raft } from "../../raft/raft.ts";
@@ -79,7 +79,7 @@ export class LeaderEntries {
   /** Makes every replica take a snapshot, unless this leader has proposed a point later than `after` (rule D11). */
   proposePoint(after: number): void {
     const { raft, machine } = this;
-    if (!raft.established || this.pointIndex > after || machine.featureLevel < MOMENT_LEVEL) return;
+    if (!raft.established || this.pointIndex > after || machine.featureLevel < LEVEL_0_5) return;
     if (raft.propose("point", EMPTY, true) === "accepted") this.pointIndex = raft.log.lastIndex;
   }
 

@@ -1,3 +1,4 @@
+import { assert } from "../../kernel/assert.ts";
 import { combineCrc32c, crc32c } from "../../kernel/crc32c.ts";
 import { limits } from "../../kernel/limits.ts";
 import { type FrozenState, type PagePlace, pageSum, type SnapshotPiece } from "../../kernel/snapshot-pages.ts";
@@ -24,6 +25,18 @@ export function freezeState(machine: StateMachine<unknown>): FrozenState {
     return { id, ...pageSum(source), source };
   };
   return { live: live(), frozen: [].values(), placeOf, release: () => {} };
+}
+
+/** Encodes a whole state at once. @returns undefined if it has a page or more than `maxBytes` */
+export function encodeSmallState(machine: StateMachine<unknown>, maxBytes: number): FrozenState | undefined {
+  const live: Uint8Array[] = [];
+  let bytes = 0;
+  for (const piece of machine.snapshot()) {
+    if (!(piece instanceof Uint8Array) || (bytes += piece.length) > maxBytes) return undefined;
+    live.push(piece);
+  }
+  const placeOf = (): never => assert(false, "a small state has no pages") as never;
+  return { live, frozen: [].values(), placeOf, release: () => {} };
 }
 
 /** A snapshot that the loop encodes from its own state. Its pages stay where they are until {@link release}. */

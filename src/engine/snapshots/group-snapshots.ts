@@ -1,4 +1,4 @@
-import { MOMENT_LEVEL } from "../../kernel/feature-level.ts";
+import { LEVEL_0_5 } from "../../kernel/feature-level.ts";
 import { limits } from "../../kernel/limits.ts";
 import type { Effects } from "../../raft/outbox.ts";
 import type { Raft } from "../../raft/raft.ts";
@@ -152,7 +152,7 @@ export class GroupSnapshots implements BudgetedGroup {
 
   /** Earlier releases know neither `point` entries nor pauses. */
   private get isBudgeted(): boolean {
-    return this.serves && this.options.machine.featureLevel >= MOMENT_LEVEL;
+    return this.serves && this.options.machine.featureLevel >= LEVEL_0_5;
   }
 
   /**
@@ -179,7 +179,7 @@ export class GroupSnapshots implements BudgetedGroup {
   }
 
   private get holdsLog(): boolean {
-    return this.heldSegments >= (this.options.pace.maxHeldSegments ?? limits.maxHeldSegments);
+    return this.isBudgeted && this.heldSegments >= (this.options.pace.maxHeldSegments ?? limits.maxHeldSegments);
   }
 
   /**

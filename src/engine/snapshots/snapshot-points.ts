@@ -1,4 +1,4 @@
-import { MOMENT_LEVEL } from "../../kernel/feature-level.ts";
+import { LEVEL_0_5 } from "../../kernel/feature-level.ts";
 import { limits } from "../../kernel/limits.ts";
 import type { Entry } from "../../raft/types.ts";
 import type { StateMachine } from "../consensus/state-machine.ts";
@@ -37,7 +37,7 @@ export function workOf(changes: number, bytes: number): number {
  * of leader would make a follower discard the part of a snapshot that it has received.
  *
  * A point is a multiple of `snapshotEveryEntries`, or a `point` entry, which a leader proposes when a replica asks for it.
- * Below `MOMENT_LEVEL` there are no such entries, and the entry that completes `snapshotEveryBytes` is a point instead.
+ * Below `LEVEL_0_5` there are no such entries, and the entry that completes `snapshotEveryBytes` is a point instead.
  * A replica that starts from a backup's snapshot then counts bytes differently until the next multiple.
  */
 export class SnapshotPoints {
@@ -57,7 +57,7 @@ export class SnapshotPoints {
     const { snapshotEveryEntries } = this.pace;
     // The first test spares most entries the counting of records.
     if (index % snapshotEveryEntries === 0 && index % (this.stretch() * snapshotEveryEntries) === 0) return true;
-    return this.machine.featureLevel < MOMENT_LEVEL && this.hasEnoughBytes(appliedBytes);
+    return this.machine.featureLevel < LEVEL_0_5 && this.hasEnoughBytes(appliedBytes);
   }
 
   /** Counts from a point, or from a snapshot that has replaced the state. */

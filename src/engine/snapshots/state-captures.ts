@@ -1,11 +1,15 @@
+import { LEVEL_0_5 } from "../../kernel/feature-level.ts";
 import { limits } from "../../kernel/limits.ts";
+import type { FrozenState } from "../../kernel/snapshot-pages.ts";
 import { type ExchangeOptions, StateExchange } from "../consensus/state-agreement.ts";
 import type { StateMachine } from "../consensus/state-machine.ts";
-import { Capture, freezeState } from "./capture.ts";
+import { Capture, encodeSmallState, freezeState } from "./capture.ts";
 import type { SnapshotPace } from "./snapshot-points.ts";
 
 /** Marks a `stateHash` message as the checksum of a capture. Releases without captures ignore this formula. */
 const CAPTURE_FORMULA = 1_000;
+/** Release 0.4.0 captures no larger state, and none with pages, so its nodes would never confirm such a capture. */
+const SMALL_STATE_BYTES = 1024 * 1024;
 
 export interface CaptureOptions extends Pick<ExchangeOptions, "group" | "self" | "send"> {
   readonly machine: StateMachine<unknown>;
@@ -28,13 +32,9 @@ export class StateCaptures {
 
   /** Begins a capture, which the caller must release. @returns undefined if too much would take a single turn */
   take(index: number): Capture | undefined {
-    const { machine, pace } = this.options;
-    // The records are counted first, because the encoder sorts whole tables before it yields (rule D10).
-    const liveRecords = (machine.records ?? Infinity) - (machine.frozenRecords ?? 0);
-    if (liveRecords > (pace.maxCaptureRecords ?? limits.maxCaptureRecords)) return undefined;
-    if ((machine.bodyBytes ?? 0) > limits.maxCaptureBytes) return undefined;
-    const capture = unlessThrown(() => new Capture(index, freezeState(machine)));
-    if (capture === undefined) return undefined;
+    const state = unlessThrown(() => this.freeze());
+    if (state === undefined) return undefined;
+    const capture = new Capture(index, state);
     if (unlessThrown(() => capture.encodeLive()) === true && this.proceed(capture)) return capture;
     capture.release();
     return undefined;
@@ -53,6 +53,18 @@ export class StateCaptures {
   /** Whether a majority has confirmed this capture, which must be the newest. */
   isConfirmed({ index, isComplete }: Capture): boolean {
     return isComplete && this.exchange.agreement.agreedIndex === index;
+  }
+
+  /** The records are counted first, because the encoder sorts whole tables before it yields (rule D10). */
+  private freeze(): FrozenState | undefined {
+    const { machine, pace } = this.options;
+    const { records = Infinity, frozenRecords = 0, bodyBytes = 0 } = machine;
+    const { maxCaptureRecords = limits.maxCaptureRecords } = pace;
+    if (machine.featureLevel < LEVEL_0_5) {
+      return records > maxCaptureRecords ? undefined : encodeSmallState(machine, SMALL_STATE_BYTES);
+    }
+    if (records - frozenRecords > maxCaptureRecords || bodyBytes > limits.maxCaptureBytes) return undefined;
+    return freezeState(machine);
   }
 }
 

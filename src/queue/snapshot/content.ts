@@ -14,7 +14,8 @@ import { readClients, writeClients } from "./clients.ts";
 import { readShardMoves, writeShardMoves } from "./moves.ts";
 import { readQueues, writeQueues } from "./queues.ts";
 
-const FORMAT = 9;
+const FORMAT = 10;
+const MOMENT_FORMAT = 9;
 const SQS_FORMAT = 8;
 const JOBS_FORMAT = 7;
 const CONTINUITY_FORMAT = 6;
@@ -38,7 +39,8 @@ export const queueSnapshot: SnapshotCodec<QueueTypes, QueueState> = {
 
 /** A shard writes the format of its feature level, so that every replica's release can read it. */
 function formatOf(state: QueueState): number {
-  if (state.keepsMoves) return FORMAT;
+  if (state.keepsBounds) return FORMAT;
+  if (state.keepsMoves) return MOMENT_FORMAT;
   if (state.keepsRecords) return SQS_FORMAT;
   if (state.keepsJobs) return JOBS_FORMAT;
   if (state.pagesBodies) return CONTINUITY_FORMAT;
@@ -50,20 +52,16 @@ function formatOf(state: QueueState): number {
 function* writeTables(out: BlockWriter, state: QueueState): Pieces<SnapshotPiece> {
   yield* writeKeys(out, state);
   if (state.tracksClients) yield* writeClients(out, state);
-  if (state.keepsMoves) {
-    yield* writeShardMoves(out, state);
-    queueBounds.write(out.bytes, state.defaultBounds);
-  }
+  if (state.keepsMoves) yield* writeShardMoves(out, state);
+  if (state.keepsBounds) queueBounds.write(out.bytes, state.defaultBounds);
   yield* writeQueues(out, state);
 }
 
 function* readTables(input: BlockReader, state: QueueState): Steps {
   yield* readKeys(input, state);
   if (state.tracksClients) yield* readClients(input, state);
-  if (state.keepsMoves) {
-    yield* readShardMoves(input, state);
-    state.defaultBounds = queueBounds.read(input.bytes);
-  }
+  if (state.keepsMoves) yield* readShardMoves(input, state);
+  if (state.keepsBounds) state.defaultBounds = queueBounds.read(input.bytes);
   yield* readQueues(input, state);
   if (state.keepsJobs) yield* state.jobs.store.read(input);
 }

@@ -244,7 +244,7 @@ export interface QueueBackend<Body extends Uint8Array = Uint8Array> {
   configure(queue: string, changes: Partial<QueueSettings>, options?: ChangeOptions): Promise<QueueSettings>;
   /** The bounds of the queues that have none of their own: one copy, or one for each shard. */
   defaultBounds(): Promise<readonly QueueBounds[]>;
-  /** Changes only the given bounds. A call that fails may have changed some copies, and is safe to repeat. */
+  /** Changes only the given bounds. Needs `LEVEL_0_5`. A failed call may have changed some copies, and is safe to repeat. */
   setDefaultBounds(changes: Partial<QueueBounds>, options?: Pick<ChangeOptions, "sender">): Promise<void>;
   /** A paused queue delivers nothing. All other operations still work. */
   pause(queue: string, paused: boolean, options?: ChangeOptions): Promise<void>;

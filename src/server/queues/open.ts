@@ -1,4 +1,4 @@
-import { MOMENT_LEVEL, WORKER_LEVEL } from "../../kernel/feature-level.ts";
+import { LEVEL_0_5, WORKER_LEVEL } from "../../kernel/feature-level.ts";
 import type { Steps } from "../../kernel/steps.ts";
 import { shardDefinitions } from "../cluster/hosted-groups.ts";
 import { clusterLevel } from "../cluster/level-gate.ts";
@@ -33,7 +33,7 @@ export function* openQueues(context: NodeContext): Steps<QueueSubsystem> {
   const mover = queues && shards.mover(engine, { backend: queues, wallMs, admit }, context.log);
   const source = redis === undefined ? shards.metricsSource(engine, wallMs) : redisSource(redis);
   const workerLevel = redis && clusterLevel(context, WORKER_LEVEL);
-  const boundsLevel = redis && clusterLevel(context, MOMENT_LEVEL);
+  const boundsLevel = redis && clusterLevel(context, LEVEL_0_5);
   const parts = {
     nodeId,
     queues,

@@ -1,4 +1,5 @@
 import { describe, expect, test } from "bun:test";
+import { LEVEL_0_5 } from "../../../src/kernel/feature-level.ts";
 import { limits } from "../../../src/kernel/limits.ts";
 import { type FakeNode, FakeNodes } from "../../support/engine/engine-fakes.ts";
 
@@ -13,7 +14,7 @@ const pace = {
   maxHeldSegments: 4,
 };
 
-function started(level = 14, maxTrailingEntries = 0) {
+function started(level = LEVEL_0_5, maxTrailingEntries = 0) {
   const nodes = new FakeNodes(3, [level, level, level], { ...pace, maxTrailingEntries });
   nodes.pass(2_000);
   for (const { machine } of nodes.nodes) machine.onApply = () => void (machine.changes += CHANGES_PER_ENTRY);
@@ -131,7 +132,7 @@ describe("the replay budget", () => {
   });
 
   test("pauses no writer for a follower that applies what it has missed", () => {
-    const { nodes, leader, follower, other } = started(14, 100_000);
+    const { nodes, leader, follower, other } = started(LEVEL_0_5, 100_000);
     nodes.isolate(follower.self);
     write(nodes, [leader], [leader, other], 5_000);
     nodes.connect();
@@ -158,8 +159,8 @@ describe("the replay budget", () => {
     expect(taken(other)).toHaveLength(before + 1);
   });
 
-  test("sends and logs nothing new below level 14", () => {
-    const { nodes, leader } = started(13);
+  test.each([13, 14])("sends and logs nothing new at level %i", (level) => {
+    const { nodes, leader } = started(level);
     write(nodes, [leader], [], 6_000);
     expect(nodes.nodes.map(({ maker, engine }) => maker.orders.length + engine.statistics.writePauseMs)).toEqual([
       0, 0, 0,

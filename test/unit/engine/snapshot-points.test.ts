@@ -4,12 +4,12 @@ import { SnapshotPoints } from "../../../src/engine/snapshots/snapshot-points.ts
 const pace = { snapshotEveryEntries: 100, snapshotEveryBytes: 1_000, largeStateRecords: 50 };
 
 /** The points up to entry 400 of a process that starts from the snapshot of entry `start`. */
-function pointsAfter(start: number, bytesOf: (index: number) => number, records = 0, featureLevel = 13): number[] {
+function pointsAfter(start: number, bytesOf: (index: number) => number, records = 0, featureLevel = 14): number[] {
   const points = new SnapshotPoints(pace, { records, featureLevel }, start);
   const found: number[] = [];
   for (let index = start + 1, bytes = 0; index <= 400; index++) {
     bytes += bytesOf(index);
-    if (!points.isPoint({ index, kind: index === 333 && featureLevel > 13 ? "point" : "command" }, bytes)) continue;
+    if (!points.isPoint({ index, kind: index === 333 && featureLevel > 14 ? "point" : "command" }, bytes)) continue;
     points.restart(index, { bytes, work: 0, liveWork: 0 });
     found.push(index);
   }
@@ -34,8 +34,8 @@ describe("snapshot points", () => {
     for (const [i, start] of all.entries()) expect(pointsAfter(start, uneven)).toEqual(all.slice(i + 1));
   });
 
-  test("are the leader's entries in place of counted bytes from level 14, so no start shifts them", () => {
-    for (const start of [0, 7]) expect(pointsAfter(start, uneven, 0, 14)).toEqual([100, 200, 300, 333, 400]);
+  test("are the leader's entries in place of counted bytes from level 15, so no start shifts them", () => {
+    for (const start of [0, 7]) expect(pointsAfter(start, uneven, 0, 15)).toEqual([100, 200, 300, 333, 400]);
   });
 
   test("are the same from the next multiple on after a restart from a backup's snapshot", () => {

@@ -1,4 +1,5 @@
 import { describe, expect, test } from "bun:test";
+import { LEVEL_0_5, MOMENT_LEVEL } from "../../../src/kernel/feature-level.ts";
 import { limits as defaults } from "../../../src/kernel/limits.ts";
 import { FakeNode, FakeNodes, nodeFactsOf } from "../../support/engine/engine-fakes.ts";
 
@@ -13,8 +14,11 @@ const tiny = {
 };
 
 /** A cluster of three that node 1 leads. */
-function started(limits: typeof tiny & { maxTrailingBytes?: number } = tiny): { nodes: FakeNodes; leader: FakeNode } {
-  const nodes = new FakeNodes(3, [], limits);
+function started(
+  limits: typeof tiny & { maxTrailingBytes?: number } = tiny,
+  level = 1,
+): { nodes: FakeNodes; leader: FakeNode } {
+  const nodes = new FakeNodes(3, [level, level, level], limits);
   nodes.pass(1_000);
   const leader = nodes.nodes.find(({ host }) => host.raft.role === "leader");
   if (leader === undefined) throw new Error("there is no leader");
@@ -185,8 +189,10 @@ describe("the replicas of a group", () => {
     while (leader.host.raft.log.appliedIndex < index) run(nodes, leader, 1);
   }
 
-  function withRecords(records: number): { nodes: FakeNodes; leader: FakeNode } {
-    const cluster = started();
+  function withRecords(records: number, level = LEVEL_0_5): { nodes: FakeNodes; leader: FakeNode } {
+    const cluster = started(tiny, level);
+    cluster.nodes.pass(1_000);
+    expect(cluster.leader.machine.featureLevel).toBe(level);
     for (const { machine } of cluster.nodes.nodes) machine.records = records;
     return cluster;
   }
@@ -201,17 +207,20 @@ describe("the replicas of a group", () => {
     return nodes.nodes.map(({ news }) => news.some((each) => each.type === "taken" && each.isCaptured));
   }
 
-  test("write a small state as it was at the point, without the log", () => {
-    const { nodes, leader } = withRecords(1);
-    runTo(nodes, leader, 15);
-    nodes.pass(110);
-    expect(nodes.nodes.map(({ maker, log }) => [maker.orders[0]?.order.point.index, log.pins])).toEqual([
-      [10, 0],
-      [10, 0],
-      [10, 0],
-    ]);
-    expect(buildAll(nodes)).toEqual([true, true, true]);
-  });
+  test.each([1, MOMENT_LEVEL, LEVEL_0_5])(
+    "write a small state as it was at the point, without the log, at level %i",
+    (level) => {
+      const { nodes, leader } = withRecords(1, level);
+      runTo(nodes, leader, 15);
+      nodes.pass(110);
+      expect(nodes.nodes.map(({ maker, log }) => [maker.orders[0]?.order.point.index, log.pins])).toEqual([
+        [10, 0],
+        [10, 0],
+        [10, 0],
+      ]);
+      expect(buildAll(nodes)).toEqual([true, true, true]);
+    },
+  );
 
   test("do not write damaged memory that the state hash misses (rule R8)", () => {
     const { nodes, leader } = withRecords(1);
@@ -257,6 +266,19 @@ describe("the replicas of a group", () => {
     for (const { machine } of nodes.nodes) Object.assign(machine, traits);
     runTo(nodes, leader, 15);
     expect(buildAll(nodes)).toEqual([false, false, false]);
+  });
+
+  test.each([
+    ["large job tables", { records: 10_000, frozenRecords: 9_999 }],
+    ["more than 1 MiB", { snapshot: () => [new Uint8Array(1024 * 1024 + 1)] }],
+    ["a page", { snapshot: () => [{ id: 1, load: () => new Uint8Array(9) }] }],
+  ])("replay a state with %s at level 14, as release 0.4.0 does (rule R7)", (_, traits) => {
+    const { nodes, leader } = withRecords(1, MOMENT_LEVEL);
+    for (const { machine } of nodes.nodes) Object.assign(machine, traits);
+    runTo(nodes, leader, 15);
+    nodes.pass(2_000);
+    const orders = nodes.nodes.map(({ maker }) => maker.orders[0]!.order);
+    expect(orders.map(({ captured }) => captured !== undefined)).toEqual([false, false, false]);
   });
 
   test("replay one after the other", () => {

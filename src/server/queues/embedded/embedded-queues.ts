@@ -14,7 +14,7 @@ import {
 } from "../backend.ts";
 import { ApiError } from "../../../api/errors.ts";
 import { assert } from "../../../kernel/assert.ts";
-import { MOMENT_LEVEL, SQS_LEVEL, WORKER_LEVEL } from "../../../kernel/feature-level.ts";
+import { LEVEL_0_5, MOMENT_LEVEL, SQS_LEVEL, WORKER_LEVEL } from "../../../kernel/feature-level.ts";
 import { NO_BOUNDS, type QueueBounds } from "../../../queue/bounds.ts";
 import { withAttributes } from "../../../queue/message-attributes.ts";
 import { configure, pause, setDefaultBounds } from "../../../queue/configure.ts";
@@ -243,7 +243,7 @@ export class EmbeddedQueues implements QueueBackend {
 
   defaultBounds(): Promise<readonly QueueBounds[]> {
     const asked = this.options.shards.map(async (shard) => {
-      if (!(await hasLevel(shard, MOMENT_LEVEL))) return NO_BOUNDS;
+      if (!(await hasLevel(shard, LEVEL_0_5))) return NO_BOUNDS;
       return (await query(shard, { type: "defaultBounds" }, "defaultBounds")).bounds;
     });
     return Promise.all(asked);
@@ -252,7 +252,7 @@ export class EmbeddedQueues implements QueueBackend {
   async setDefaultBounds({ maxMessages, maxBytes }: Partial<QueueBounds>, options?: ChangeOptions): Promise<void> {
     const { shards } = this.options;
     // The reads refuse the change as a whole if a shard is down or below the level.
-    await Promise.all(shards.map((shard) => reachLevel(shard, MOMENT_LEVEL)));
+    await Promise.all(shards.map((shard) => reachLevel(shard, LEVEL_0_5)));
     await this.defaultBounds();
     const ends = await Promise.allSettled(
       shards.map((shard) => submit(shard, setDefaultBounds, { maxMessages, maxBytes }, { sender: options?.sender })),

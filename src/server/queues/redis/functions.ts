@@ -1,4 +1,4 @@
-import { MOMENT_LEVEL } from "../../../kernel/feature-level.ts";
+import { LEVEL_0_5 } from "../../../kernel/feature-level.ts";
 import { limits } from "../../../kernel/limits.ts";
 import { QUEUE_SETTINGS, type SettingKey, settingKey } from "../../../queue/queue-settings.ts";
 import { COUNTERS } from "../../../queue/queue.ts";
@@ -43,7 +43,7 @@ import views from "./lua/views.lua" with { type: "text" };
 import worker from "./lua/worker.lua" with { type: "text" };
 
 /** The scripts implement the settings and message attributes up to this feature level, and know no later ones. */
-export const SCRIPTS_LEVEL = MOMENT_LEVEL;
+export const SCRIPTS_LEVEL = LEVEL_0_5;
 export const SETTING_NAMES: readonly SettingKey[] = QUEUE_SETTINGS.filter(({ since }) => since <= SCRIPTS_LEVEL).map(
   settingKey,
 );

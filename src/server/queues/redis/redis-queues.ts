@@ -315,7 +315,8 @@ function valueOf(settlement: Settlement): number | "" {
 
 function settingsOf(reply: unknown): QueueSettings {
   const values = reply as readonly number[];
-  return { ...DEFAULT_SETTINGS, ...Object.fromEntries(SETTING_NAMES.map((name, index) => [name, values[index]])) };
+  const found = SETTING_NAMES.slice(0, values.length).map((name, index) => [name, values[index]] as const);
+  return { ...DEFAULT_SETTINGS, ...Object.fromEntries(found) };
 }
 
 function statisticsOf(queue: string, reply: readonly number[]): QueueStatistics {

@@ -2,7 +2,7 @@
 Changes the given settings and keeps the others.
 
 ARGV[3…]  pairs of name and value
-returns   all settings, in the order of SETTING_NAMES
+returns   all settings, in the order of SETTING_NAMES, without the last two if the queue has no bounds of its own
 ]]
 
 -- Deliveries made under a slower rate delay the new rate by at most its own interval.
@@ -32,11 +32,14 @@ return once(function()
     isDefault = isDefault and changed[name] == DEFAULT_SETTINGS[name]
     isSame = isSame and changed[name] == settings[name]
   end
+  -- Without bounds, the settings and a kept reply are stored as release 0.4.0 stores them.
+  if changed.maxMessages + changed.maxBytes == 0 then
+    changed.maxMessages, changed.maxBytes = nil, nil
+    reply = { unpack(reply, 1, #reply - 2) }
+  end
   if isSame then return reply end
   -- Delete first: a full Redis allows that, and then all later writes.
   call('HDEL', state, 'settings')
-  -- Without bounds, the settings are stored as earlier releases store them.
-  if changed.maxMessages + changed.maxBytes == 0 then changed.maxMessages, changed.maxBytes = nil, nil end
   if not isDefault then call('HSET', state, 'settings', cmsgpack.pack(changed)) end
   adjustRate(changed)
   sooner = true

@@ -77,8 +77,11 @@ test("a long backlog survives kill -9 of all nodes, a lost database and a node t
     const messages = Array.from({ length: BATCH_SIZE }, () => messageOf(published++));
     shard = /"ids":\["(\d+)-/.exec(await change(connection, "/queue/long/batch", { messages }))?.[1] ?? "";
   };
+  await inParallel(cluster, [leader], publish);
+  // The first compaction may remove only entries that the killed node has. That node would then need no checkpoint.
+  const missedIndex = await metric(cluster, leader, "mufakat_raft_last_index", shard);
   const isCompacted = async (id: string): Promise<boolean> =>
-    (await metric(cluster, id, "mufakat_raft_compacted_index", shard)) > 0;
+    (await metric(cluster, id, "mufakat_raft_compacted_index", shard)) > missedIndex;
   while (published < MESSAGES) await inParallel(cluster, [leader, other], publish);
   await eventually(
     async () => {

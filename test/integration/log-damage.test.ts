@@ -6,6 +6,7 @@ import { startThatEnds } from "../support/cluster/failed-start.ts";
 import { success } from "../support/cluster/node-client.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 import { fetchUnlessLate } from "../support/late-refusals.ts";
+import { seededBytes } from "../support/seed.ts";
 
 /** Returns the node's active segment and the offset at which its last flush ends, ignoring padding. */
 function lastSegment(cluster: ProcessCluster, id: string): { readonly path: string; readonly end: number } {
@@ -64,7 +65,7 @@ describe("a node whose log is damaged after kill -9", () => {
     await cluster.kill("node1");
     const { path, end } = lastSegment(cluster, "node1");
     // Simulate a flush torn by a power failure.
-    const garbage = crypto.getRandomValues(new Uint8Array(3_000));
+    const garbage = seededBytes(3_000);
     overwrite(path, Math.ceil(end / 32) * 32, garbage);
     await hasCaughtUp(cluster, "node1", token);
     await cluster.kill("node1");
@@ -77,7 +78,7 @@ describe("a node whose log is damaged after kill -9", () => {
     await everywhere(cluster, "last");
     await Promise.all(cluster.ids.map((id) => cluster.kill(id)));
     const garbled = lastSegment(cluster, "node1");
-    overwrite(garbled.path, garbled.end - 8, crypto.getRandomValues(new Uint8Array(8)));
+    overwrite(garbled.path, garbled.end - 8, seededBytes(8));
     cluster.startNode("node2");
     cluster.startNode("node3");
     await hasCaughtUp(cluster, "node1", token);
@@ -134,7 +135,7 @@ describe("a node whose log is damaged after kill -9", () => {
     const token = await fill(cluster, "a");
     const follower = await killedFollower(cluster);
     const copy = join(cluster.node(follower).dataDirectory, "votes", "hard-state");
-    overwrite(copy, 0, crypto.getRandomValues(new Uint8Array(8_192)));
+    overwrite(copy, 0, seededBytes(8_192));
     await hasCaughtUp(cluster, follower, token);
     expect(await metric(cluster, follower, "repairs_total")).toBe(0);
     await cluster.kill(follower);

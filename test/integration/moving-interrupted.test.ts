@@ -6,8 +6,8 @@ import { addBacklog, pictureOf } from "../support/jobs/moving/backlog.ts";
 import { moveUntil } from "../support/jobs/moving/interrupt.ts";
 import { DIRECTIONS, type Kind, Sites, VERSIONS } from "../support/jobs/moving/sites.ts";
 import { has } from "../support/needs.ts";
+import { fixedSeeds, variedSeeds } from "../support/seed.ts";
 
-const FIRST_SEED = Number(process.env["MUFAKAT_JOBS_SEED"] ?? 0);
 const RUNS = Number(process.env["MUFAKAT_JOBS_RUNS"] ?? 1);
 /** A seed takes some hundred moves, which a starved machine does not finish within the usual limit. */
 const TIMEOUT_MS = RUNS * 600_000;
@@ -43,10 +43,13 @@ describe.if(has("redis-server")).each(VERSIONS)("with the %s BullMQ, an interrup
   test.each(DIRECTIONS)(
     "from %s to %s loses and doubles nothing",
     async (from, to) => {
-      for (let seed = FIRST_SEED; seed < FIRST_SEED + RUNS; seed++) {
-        const prng = new Prng(seed);
+      for (const seed of fixedSeeds(0, RUNS)) {
         const writes = await moveInRuns([from, to], seed, [Infinity]);
         expect(new Set(writes).size, "kinds of writes").toBe(from === "redis" ? 12 : 10);
+      }
+      for (const seed of variedSeeds(0, RUNS)) {
+        const prng = new Prng(seed);
+        const writes = await moveInRuns([from, to], seed, [Infinity]);
         for (const at of writes.keys()) {
           await moveInRuns([from, to], seed, [at + 1, 1 + prng.int(writes.length - at + 10)]);
         }

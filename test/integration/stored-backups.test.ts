@@ -1,6 +1,5 @@
 /** The commands that an operator runs on stored backups in a container without a shell. */
 import { expect, test } from "bun:test";
-import { randomBytes } from "node:crypto";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { runCli } from "../../src/cli/application.ts";
@@ -12,6 +11,7 @@ import { defaultProgram, ProcessCluster } from "../support/cluster/process-clust
 import { onlyWritable } from "../support/cluster/read-only-machine.ts";
 import { eventually } from "../support/eventually.ts";
 import { has } from "../support/needs.ts";
+import { seededBytes } from "../support/seed.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
 
 /** Runs a line in which `"$@"` is the program. */
@@ -42,7 +42,7 @@ test("list sorts by the time in the header, and skips other files", async () => 
 test("cat gives a slow reader every byte, and fails for a lost reader, a missing file or a terminal", async () => {
   using folder = temporaryDirectory();
   const file = join(folder.path, "file");
-  writeFileSync(file, randomBytes(3_000_001));
+  writeFileSync(file, seededBytes(3_000_001));
   expect(await shell(folder.path, '"$@" backups cat file | dd bs=16 | cmp - file')).toMatchObject({ code: 0 });
   expect(await shell(folder.path, '"$@" backups cat file | head -c 1')).toMatchObject({ code: 1 });
   for (const path of [folder.path, `${file}2`]) expect(await cli(["backups", "cat", path])).toMatchObject({ code: 78 });

@@ -12,6 +12,7 @@ import { sweepLeftovers } from "../torture/run-folders.ts";
 import { summaryOf } from "../torture/summary.ts";
 import { torture, type TortureOptions } from "../torture/torture.ts";
 import { has } from "../support/needs.ts";
+import { variedSeed } from "../support/seed.ts";
 
 /** Longer than all of a run's own deadlines together, so that a stuck run still shows its verdict. */
 const LIMIT_MS = 1_200_000;
@@ -35,19 +36,26 @@ function lacking(records: readonly HistoryRecord[], wanted: Counts): string[] {
   return Object.entries(wanted).flatMap(([name, count]) => ((groups.get(name)?.length ?? 0) < count ? [name] : []));
 }
 
+function faultsIn(records: readonly HistoryRecord[]): Set<string> {
+  return new Set(records.flatMap((record) => (record.type === "fault" ? [record.fault] : [])));
+}
+
+/** The run goes on until it has had every fault and the wanted operations, so no seed misses one by chance. */
 async function survive(
   options: Chosen & Pick<TortureOptions, "load" | "isCalmWhenExtended">,
   wanted: Counts,
 ): Promise<void> {
   sweepLeftovers();
+  const seed = variedSeed(options.seed);
   const lines: string[] = [];
   const log = (line: string) => void lines.push(line);
   const common = { nodes: 3, clients: 12, program: defaultProgram(), keep: undefined, log };
-  const report = await torture({ ...common, ...options, isEnough: (records) => lacking(records, wanted).length === 0 });
+  const isEnough = (records: readonly HistoryRecord[]) =>
+    lacking(records, wanted).length === 0 && faultsIn(records).isSupersetOf(new Set(options.faults));
+  const report = await torture({ ...common, ...options, seed, isEnough });
   const summary = `${lines.join("\n")}\n${summaryOf(report)}`;
   expect(report.violations, summary).toEqual([]);
-  const done = new Set(report.records.flatMap((record) => (record.type === "fault" ? [record.fault] : [])));
-  expect(done, summary).toEqual(new Set(options.faults));
+  expect(faultsIn(report.records), summary).toEqual(new Set(options.faults));
   expect(lacking(report.records, wanted), summary).toEqual([]);
 }
 

@@ -1,5 +1,6 @@
 import { afterAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { Totals } from "../../src/sim/report/totals.ts";
+import { fixedAndVariedSeeds } from "../support/seed.ts";
 import { PATIENCE_MS, run, seeds } from "./runs.ts";
 
 setDefaultTimeout(PATIENCE_MS);
@@ -9,9 +10,9 @@ afterAll(() => console.log(totals.text()));
 
 describe("a simulated cluster with a cache", () => {
   const count = Math.ceil(seeds / 10);
-  test(`never serves a stale value and recovers, seeds 1 to ${count}`, () => {
+  test(`never serves a stale value and recovers, ${count} seeds`, () => {
     const cached = { hits: 0, nearHits: 0, misses: 0, changes: 0 };
-    for (let seed = 1; seed <= count; seed++) {
+    for (const seed of fixedAndVariedSeeds(1, count)) {
       const result = run({ seed, cache: true });
       totals.add(result);
       cached.hits += result.figures.cached.hits;

@@ -1,13 +1,14 @@
 import { expect, test } from "bun:test";
 import { Lease } from "../../src/client/locks/lease.ts";
 import { type Patch, patch, patchGetter } from "../planted/patch.ts";
+import { fixedAndVariedSeeds, variedSeeds } from "../support/seed.ts";
 import { Run } from "./client-locks/run.ts";
 
 const SEEDS = 2_000;
 
 test(`no handler trusts an expired lease in ${SEEDS} runs with faults (rule T2)`, async () => {
   let [kept, expired] = [0, 0];
-  for (let seed = 1; seed <= SEEDS; seed++) {
+  for (const seed of fixedAndVariedSeeds(1, SEEDS)) {
     const { violations, counts } = await new Run(seed, false).finish();
     expect({ seed, violations: [...violations] }).toEqual({ seed, violations: [] });
     kept += counts.kept;
@@ -18,7 +19,7 @@ test(`no handler trusts an expired lease in ${SEEDS} runs with faults (rule T2)`
 });
 
 test("drift, latency and one silent node cost no lock", async () => {
-  for (let seed = 1; seed <= 300; seed++) {
+  for (const seed of variedSeeds(1, 300)) {
     const { violations, counts } = await new Run(seed, true).finish();
     expect({ seed, violations: [...violations], ...counts }).toMatchObject({ seed, violations: [], kept: 3 });
   }

@@ -1,6 +1,7 @@
 import { afterAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import type { SimResult } from "../../src/sim/run-seed.ts";
 import { Totals } from "../../src/sim/report/totals.ts";
+import { fixedSeeds, variedSeeds } from "../support/seed.ts";
 import { batches, PATIENCE_MS, run, seeds } from "./runs.ts";
 
 setDefaultTimeout(PATIENCE_MS);
@@ -27,7 +28,7 @@ describe("a simulated cluster", () => {
   }
 
   test("keeps every invariant with one and with seven nodes", () => {
-    for (let seed = 1; seed <= 15; seed++) {
+    for (const seed of variedSeeds(1, 15)) {
       run({ seed, nodes: 1, events: 1500 });
       run({ seed, nodes: 7 });
     }
@@ -45,7 +46,7 @@ describe("a simulated cluster", () => {
     let installs = 0;
     const changes = { joins: 0, leaves: 0 };
     let undecided = 0;
-    for (let seed = 1; seed <= 100; seed++) {
+    for (const seed of fixedSeeds(1, 100)) {
       const met = figuresOf(seed);
       elections += met.elections;
       crashes += met.crashes.process + met.crashes.power;
@@ -68,9 +69,9 @@ describe("a simulated cluster", () => {
     expect(installs).toBeGreaterThan(30);
     expect(Math.min(changes.joins, changes.leaves)).toBeGreaterThan(15);
     // Only about 2 % of runs lose a vote or replace a disk, so these checks need many runs.
-    if (figures.size >= 200) {
-      expect([...figures.values()].some((each) => each.amnesiacs > 0)).toBe(true);
-      expect([...figures.values()].some((each) => each.changes.replacements > 0)).toBe(true);
+    if (seeds >= 200) {
+      expect(fixedSeeds(1, seeds).some((seed) => figuresOf(seed).amnesiacs > 0)).toBe(true);
+      expect(fixedSeeds(1, seeds).some((seed) => figuresOf(seed).changes.replacements > 0)).toBe(true);
     }
     // An undecided history would be an unchecked one.
     expect(undecided).toBe(0);

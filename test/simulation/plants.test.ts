@@ -4,6 +4,7 @@ import { findPlanted } from "../planted/find-planted.ts";
 import { runPlanted } from "../planted/plant.ts";
 import { plants } from "../planted/plants.ts";
 import { readTable, TABLE_PAGE } from "../planted/table.ts";
+import { variedSeeds } from "../support/seed.ts";
 import { passed, PATIENCE_MS, seeds } from "./runs.ts";
 
 /** A harmless planted fault must pass this many seeds. */
@@ -23,6 +24,6 @@ describe("the simulator's checks", () => {
   });
 
   test.each(names(true))("find nothing in %s, which the rules allow", (name) => {
-    for (let seed = 1; seed <= HARMLESS_SEEDS; seed++) passed(runPlanted({ seed }, name, plants[name]!));
+    for (const seed of variedSeeds(1, HARMLESS_SEEDS)) passed(runPlanted({ seed }, name, plants[name]!));
   });
 });

@@ -1,7 +1,8 @@
 import { afterAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { Simulation } from "../../src/sim/simulation.ts";
 import { Totals } from "../../src/sim/report/totals.ts";
-import { PATIENCE_MS, run, seeds } from "./runs.ts";
+import { fixedAndVariedSeeds, variedSeeds } from "../support/seed.ts";
+import { PATIENCE_MS, run, seeds, seedsUntil } from "./runs.ts";
 
 setDefaultTimeout(PATIENCE_MS);
 
@@ -35,11 +36,7 @@ describe("a simulated cluster with queues", () => {
       "emptied",
     ];
     const isCovered = () => wanted.every((name) => covered.has(name));
-    for (
-      let seed = 1;
-      seed <= Math.max(WORKER_SEEDS, seeds / 20) || (!isCovered() && seed <= MAX_WORKER_SEEDS);
-      seed++
-    ) {
+    for (const seed of seedsUntil(isCovered, Math.max(WORKER_SEEDS, seeds / 20), MAX_WORKER_SEEDS)) {
       const simulation = new Simulation(seed, undefined, {}, { workers: true });
       const replay = `npm run sim -- --seed ${seed} --events ${WORKER_EVENTS} --workers`;
       expect(() => simulation.run(WORKER_EVENTS), replay).not.toThrow();
@@ -55,9 +52,12 @@ describe("a simulated cluster with queues", () => {
 
   test("loses no job, completes none twice, and starts no parent before its children (rules J1–J3)", () => {
     const covered = new Set<string>();
-    for (let seed = 1; seed <= Math.max(JOB_SEEDS, seeds / 40); seed++) {
+    for (const seed of fixedAndVariedSeeds(1, Math.max(JOB_SEEDS, seeds / 40))) {
       const simulation = new Simulation(seed, undefined, {}, { jobs: true });
-      expect(() => simulation.run(WORKER_EVENTS), `npm run sim -- --seed ${seed} --jobs`).not.toThrow();
+      expect(
+        () => simulation.run(WORKER_EVENTS),
+        `npm run sim -- --seed ${seed} --events ${WORKER_EVENTS} --jobs`,
+      ).not.toThrow();
       for (const [name, count] of Object.entries(simulation.shardJudge.jobs.counts)) if (count > 0) covered.add(name);
     }
     expect([...covered].sort()).toEqual([
@@ -72,14 +72,14 @@ describe("a simulated cluster with queues", () => {
 
   // Rule R6.
   test("survives the permanent loss of a shard's majority, and the shard resumes once an operator accepts the loss", () => {
-    for (let seed = 1; seed <= Math.ceil(seeds / 50); seed++) totals.add(run({ seed, queues: true, losses: true }));
+    for (const seed of variedSeeds(1, Math.ceil(seeds / 50))) totals.add(run({ seed, queues: true, losses: true }));
   });
 
   test("loses nothing and keeps its order through acks, redeliveries, abandoned requests, lost replies and shard moves", () => {
     const messages = { published: 0, delivered: 0, acked: 0 };
     const ends = new Map<string, number>();
     let changes = 0;
-    for (let seed = 1; seed <= Math.max(QUEUE_SEEDS, seeds / 10); seed++) {
+    for (const seed of fixedAndVariedSeeds(1, Math.max(QUEUE_SEEDS, seeds / 10))) {
       const simulation = new Simulation(seed, undefined, {}, { queues: true });
       expect(() => simulation.run(7_000), `npm run sim -- --seed ${seed} --queues`).not.toThrow();
       messages.published += simulation.shardJudge.published;

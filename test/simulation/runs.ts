@@ -1,5 +1,6 @@
 import { type LedgerRunOptions, type LedgerRunResult, runLedgerSeed } from "../../src/sim/ledger/run-ledger-seed.ts";
 import { runSeed, type SimOptions, type SimResult } from "../../src/sim/run-seed.ts";
+import { variedSeed, variedSeeds } from "../support/seed.ts";
 
 export const seeds = Number(process.env["MUFAKAT_SIM_SEEDS"] ?? 200);
 /** The timeout allows for a busy machine. Each run has its own bounds on events and virtual time. */
@@ -12,7 +13,14 @@ const BATCH = 100;
 export function batches(count: number): (readonly [first: number, last: number])[] {
   const ranges: (readonly [number, number])[] = [];
   for (let first = 1; first <= count; first += BATCH) ranges.push([first, Math.min(first + BATCH - 1, count)]);
-  return ranges;
+  return ranges.map(([first, last]) => [variedSeed(first), variedSeed(last)]);
+}
+
+/** Yields `count` varied seeds, and then fixed seeds up to `max` until the runs have reached the rare cases too. */
+export function* seedsUntil(isCovered: () => boolean, count: number, max: number): Generator<number> {
+  const varied = variedSeeds(1, count);
+  yield* varied;
+  for (let seed = 1; seed <= max && !isCovered(); seed++) if (!varied.includes(seed)) yield seed;
 }
 
 /** Runs a seed. A failure throws with the events, the stack and the replay command. */

@@ -11,7 +11,7 @@ import { releaseLevels } from "../../src/sim/release-levels.ts";
 import { defaultEvents } from "../../src/sim/run-seed.ts";
 import { Simulation } from "../../src/sim/simulation.ts";
 import { releases } from "../support/releases/releases.ts";
-import { PATIENCE_MS, seeds } from "./runs.ts";
+import { PATIENCE_MS, seeds, seedsUntil } from "./runs.ts";
 
 setDefaultTimeout(PATIENCE_MS);
 
@@ -58,7 +58,7 @@ test.each([...releaseLevels])("an upgrade from %s keeps every invariant under al
   const parts = { workers: true, jobs: true, cache: true, upgradeFrom: version };
   const unseen = new Set(workloads.map(({ name }) => `${name} after`));
   for (const { name, since } of workloads) if (since <= level) unseen.add(`${name} before`);
-  for (let seed = 1; seed <= seeds / 100 || (unseen.size > 0 && seed <= MAX_SEEDS); seed++) {
+  for (const seed of seedsUntil(() => unseen.size === 0, seeds / 100, MAX_SEEDS)) {
     const run = new WatchedUpgrade(seed, undefined, {}, parts);
     const replay = `npm run sim -- --seed ${seed} --workers --jobs --cache --upgrade-from ${version}`;
     expect(() => run.run(defaultEvents(parts)), replay).not.toThrow();

@@ -2,11 +2,11 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import type { BackendFactory, IQueueBackend } from "bullmq";
 import { has } from "../../support/needs.ts";
+import { variedSeeds } from "../../support/seed.ts";
 import { compare } from "./comparison.ts";
 import { startStores, type Stores } from "./stores.ts";
 import { VERSIONS } from "./versions.ts";
 
-const FIRST_SEED = Number(process.env["MUFAKAT_JOBS_SEED"] ?? 0);
 const RUNS = Number(process.env["MUFAKAT_JOBS_RUNS"] ?? 16);
 
 /** A fault for each thing that is compared: a step's result, the jobs, or the events. */
@@ -38,12 +38,9 @@ describe.if(has("redis-server")).each(VERSIONS)("Redis and mufakat with the %s B
   });
   afterAll(() => stores[Symbol.asyncDispose]());
 
-  test.each(Array.from({ length: version === "newest" ? RUNS : Math.ceil(RUNS / 4) }, (_, run) => FIRST_SEED + run))(
-    "agree with seed %d",
-    async (seed) => {
-      expect(await compare(bullmq, [stores.redis, stores.ours], seed)).toBeUndefined();
-    },
-  );
+  test.each(variedSeeds(0, version === "newest" ? RUNS : Math.ceil(RUNS / 4)))("agree with seed %d", async (seed) => {
+    expect(await compare(bullmq, [stores.redis, stores.ours], seed)).toBeUndefined();
+  });
 
   if (version === "oldest") return;
   test.each(PLANTS)("differ if a backend %s", async (_, plant, place) => {

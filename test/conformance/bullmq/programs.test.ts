@@ -2,12 +2,12 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import fc from "fast-check";
 import { has } from "../../support/needs.ts";
+import { variedSeeds } from "../../support/seed.ts";
 import { Program } from "./programs/program.ts";
 import { scenes } from "./programs/scenes.ts";
 import { startStores, type Stores } from "./stores.ts";
 import { VERSIONS } from "./versions.ts";
 
-const FIRST_SEED = Number(process.env["MUFAKAT_JOBS_SEED"] ?? 0);
 const RUNS = Number(process.env["MUFAKAT_JOBS_RUNS"] ?? 3);
 
 describe.if(has("redis-server")).each(VERSIONS)("whole programs with the %s BullMQ", (_, bullmq) => {
@@ -17,7 +17,7 @@ describe.if(has("redis-server")).each(VERSIONS)("whole programs with the %s Bull
   });
   afterAll(() => stores[Symbol.asyncDispose]());
 
-  test.each(Array.from({ length: RUNS }, (_unused, run) => FIRST_SEED + run))("agree with seed %d", async (seed) => {
+  test.each(variedSeeds(0, RUNS))("agree with seed %d", async (seed) => {
     await using redis = new Program(bullmq, stores.redis, `program${seed}`);
     await using ours = new Program(bullmq, stores.ours, `program${seed}`);
     for (const scene of fc.sample(scenes, { seed, numRuns: 1, unbiased: true }).flat()) {

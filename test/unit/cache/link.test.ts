@@ -5,6 +5,7 @@ import { Prng } from "../../../src/kernel/prng.ts";
 import { explore } from "../../model/explore.ts";
 import { linkModel } from "../../model/link-model.ts";
 import { patch, withPatches } from "../../planted/patch.ts";
+import { variedSeeds } from "../../support/seed.ts";
 
 function packetOf(epoch: number): Packet {
   return { epoch, message: { type: "entered" } };
@@ -46,7 +47,7 @@ describe("a link", () => {
   });
 
   test("eventually delivers everything over a lossy network and empties its buffer", () => {
-    for (let seed = 1; seed <= 50; seed++) {
+    for (const seed of variedSeeds(1, 50)) {
       const random = new Prng(seed);
       const [a, b] = [new Link(1, 2), new Link(2, 1)];
       const arrived: number[] = [];

@@ -6,8 +6,11 @@ import { Lender, NearCopies } from "../../../src/cache/near-copies.ts";
 import { limits } from "../../../src/kernel/limits.ts";
 import { Prng } from "../../../src/kernel/prng.ts";
 import { CacheCluster } from "../../support/cache/cache-cluster.ts";
+import { fixedAndVariedSeeds, fixedSeeds } from "../../support/seed.ts";
 
-const SEEDS = Array.from({ length: Number(process.env["MUFAKAT_LOAN_RUNS"] ?? 8) }, (_, seed) => seed);
+const RUNS = Number(process.env["MUFAKAT_LOAN_RUNS"] ?? 8);
+const SEEDS = fixedAndVariedSeeds(0, RUNS);
+const FIXED_SEEDS = fixedSeeds(0, RUNS);
 const STEPS = 1_500;
 const HUGE = Number.MAX_SAFE_INTEGER;
 const KEYS = ["1a", "1b", "2a", "2b", "2c"];
@@ -93,7 +96,7 @@ test.each(SEEDS)("seed %d: a node counts its loans, ends them all and answers ea
     node.loans.answerDue(LEASE_MS);
     cluster.settle();
   }
-  expect(node.loans.counts.loans).toBeGreaterThan(0);
+  if (FIXED_SEEDS.includes(seed)) expect(node.loans.counts.loans).toBeGreaterThan(0);
   expect([node.loans.copies, node.loans.clients, node.lines.oldestLent]).toEqual([0, 0, undefined]);
   expect(cluster.answeredPolls.toSorted((a, b) => a - b)).toEqual(
     Array.from({ length: clients.polls }, (_, at) => at + 1),
@@ -129,7 +132,7 @@ test.each(SEEDS)("seed %d: a near cache keeps to its size whatever the nodes rep
     replies.splice(prng.int(replies.length + 1), 1)[0]?.();
     expect(copies.bytes).toBeLessThanOrEqual(maxBytes);
   }
-  expect(copies.counts.invalidations).toBeGreaterThan(0);
+  if (FIXED_SEEDS.includes(seed)) expect(copies.counts.invalidations).toBeGreaterThan(0);
   const refusal = { borrower: 0, recalled: [], recalls: 0, leaseMs: 0, barredMs: 0 };
   for (const lender of lenders)
     copies.polled(lender, copies.poll(lender, "leaving"), { monotonicMs: 0, wallMs: 0 }, refusal);

@@ -3,11 +3,12 @@ import { RateCounts } from "../../../src/cache/rate-counts.ts";
 import { RateHost } from "../../../src/engine/cache/rate-host.ts";
 import type { RateMessage } from "../../../src/engine/cache/rate-messages.ts";
 import { Prng } from "../../../src/kernel/prng.ts";
+import { variedSeeds } from "../../support/seed.ts";
 
 const rate = (key: string, limit: number, windowMs: number) => ({ name: "n", key, limit, windowMs });
 
 test("no span admits more than the limit and its share of the rate, and a retry at the stated time is allowed", () => {
-  for (let seed = 1; seed <= 100; seed++) {
+  for (const seed of variedSeeds(1, 100)) {
     const prng = new Prng(seed);
     const { limit, windowMs } = { limit: 1 + prng.int(50), windowMs: 1 + prng.int(10_000) };
     const counts = new RateCounts(1_000_000);

@@ -8,6 +8,7 @@ import { requestBytes } from "../../../src/pbft/statement.ts";
 import type { Client } from "../../../src/pbft/types.ts";
 import { NotProvenError, TextVerifier } from "../../../src/server/ledger/verify-text.ts";
 import { LedgerHosts } from "../../support/ledger/ledger-hosts.ts";
+import { fixedAndVariedSeeds, fixedSeeds } from "../../support/seed.ts";
 
 // With five validators the quorum is 4, not 2f+1 (rule P1).
 const hosts = new LedgerHosts(5, { runs: true, bounds: { checkpointEvery: 2 } });
@@ -100,8 +101,9 @@ test("a change to any field of a receipt is detected", async () => {
 });
 
 test("the client and the node agree on tampered receipts", async () => {
+  const fixed = new Set(fixedSeeds(1, 1_000));
   let refused = 0;
-  for (let seed = 1; seed <= 1_000; seed++) {
+  for (const seed of fixedAndVariedSeeds(1, 1_000)) {
     const random = new Prng(seed);
     const document = random.pick(documents);
     const path = random.pick(pathsIn(document));
@@ -111,7 +113,7 @@ test("the client and the node agree on tampered receipts", async () => {
     const [value] = random.pick([...variantsOf(memberAt(document, path)), foreign, null].map((each) => [each]));
     const [client, node] = await verdicts(replaced(document, path, value));
     expect(client, `seed ${seed}: ${path.join(".")} = ${JSON.stringify(value)}`).toBe(node);
-    if (client === false) refused++;
+    if (client === false && fixed.has(seed)) refused++;
   }
   expect(refused).toBeWithin(700, 1_000);
 });

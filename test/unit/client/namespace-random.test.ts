@@ -14,6 +14,7 @@ import { type ShopEvent, TaggedShop, type Versions } from "../../support/cache/t
 import { checkTags } from "../../torture/checks/tags.ts";
 import type { TagRecord } from "../../torture/history.ts";
 import { plant as trustingStamps } from "../../torture/plants/clients/trusting-stamps.ts";
+import { fixedAndVariedSeeds } from "../../support/seed.ts";
 
 interface Request {
   readonly key: string;
@@ -112,16 +113,16 @@ async function simulate(seed: number): Promise<TagRecord[]> {
   return records;
 }
 
-const SEEDS = Array.from({ length: Number(process.env["MUFAKAT_SIM_SEEDS"] ?? 200) / 4 }, (_, at) => at + 1);
+const RUNS = Math.floor(Number(process.env["MUFAKAT_SIM_SEEDS"] ?? 200) / 4);
 
 test("no invalidated entry returns, also inside another entry", async () => {
   let hits = 0;
-  for (const seed of SEEDS) {
+  for (const seed of fixedAndVariedSeeds(1, RUNS)) {
     const records = await simulate(seed);
     expect(checkTags({ records }), `seed ${seed}`).toEqual([]);
     hits += records.filter(({ event }) => event === "hit").length;
   }
-  expect(hits).toBeGreaterThan(10 * SEEDS.length);
+  expect(hits).toBeGreaterThan(10 * RUNS);
 }, 600_000);
 
 describe("a planted fault is found", () => {

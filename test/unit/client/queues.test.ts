@@ -3,6 +3,7 @@ import type { MufakatError } from "../../../src/client/index.ts";
 import type { Job } from "../../../src/client/queue/delivery.ts";
 import { limits } from "../../../src/kernel/limits.ts";
 import { type Fate, LossyQueues } from "../../support/queues/lossy-queues.ts";
+import { fixedAndVariedSeeds } from "../../support/seed.ts";
 
 const range = (length: number) => Array.from({ length }, (_, at) => at);
 const batchOf = (length: number) => range(length).map((data) => ({ data }));
@@ -68,7 +69,7 @@ async function runSeed(seed: number, faults: readonly Fate[], visibilityMs: numb
 }
 
 describe("under seeded faults", () => {
-  const seeds = range(Math.ceil(Number(process.env["MUFAKAT_SIM_SEEDS"] ?? 200) / 5));
+  const seeds = fixedAndVariedSeeds(0, Math.ceil(Number(process.env["MUFAKAT_SIM_SEEDS"] ?? 200) / 5));
 
   test("lost requests, lost replies and late copies repeat no publish and no started message (rule U4)", async () => {
     let returned = 0;

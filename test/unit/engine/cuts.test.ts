@@ -5,6 +5,7 @@ import { MOMENT_LEVEL } from "../../../src/kernel/feature-level.ts";
 import { limits } from "../../../src/kernel/limits.ts";
 import { Prng } from "../../../src/kernel/prng.ts";
 import { type EchoMachine, type FakeNode, FakeNodes } from "../../support/engine/engine-fakes.ts";
+import { fixedAndVariedSeeds } from "../../support/seed.ts";
 
 const GROUPS = [0, 1, 2];
 
@@ -261,9 +262,8 @@ function contentsUnderFaults(seed: number): { made: number; failed: number } {
 
 // Rule M3.
 test("a cut that contains a write contains every write that had returned before it, in any group", () => {
-  const runs = Array.from({ length: Math.ceil(Number(process.env["MUFAKAT_SIM_SEEDS"] ?? 200) / 34) }, (_, seed) =>
-    contentsUnderFaults(seed),
-  );
+  const count = Math.ceil(Number(process.env["MUFAKAT_SIM_SEEDS"] ?? 200) / 34);
+  const runs = fixedAndVariedSeeds(0, count).map(contentsUnderFaults);
   expect(runs.reduce((sum, { made }) => sum + made, 0)).toBeGreaterThan(50);
   expect(runs.reduce((sum, { failed }) => sum + failed, 0)).toBeGreaterThan(5);
 }, 600_000);

@@ -3,6 +3,7 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { FilePages } from "../../../src/io/disk/file-pages.ts";
 import { Prng } from "../../../src/kernel/prng.ts";
+import { variedSeed } from "../../support/seed.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
 
 function content(seed: number, length: number): Uint8Array {
@@ -14,7 +15,7 @@ describe("pages in a file", () => {
   test("read back unchanged under random writes and deletes", () => {
     using temporary = temporaryDirectory();
     const pages = new FilePages(join(temporary.path, "pages"));
-    const random = new Prng(1);
+    const random = new Prng(variedSeed(1));
     const known = new Map<number, Uint8Array>();
     for (let id = 1; id <= 400; id++) {
       const page = content(id, 1 + random.int(80_000));

@@ -12,6 +12,7 @@ import {
   TestNode,
   type TestNodeOptions,
 } from "../../support/peers/peer-nodes.ts";
+import { seededBytes } from "../../support/seed.ts";
 
 const { stops, stopLater, startedPair } = nodesOfThisFile();
 
@@ -68,7 +69,7 @@ describe("two nodes", () => {
   test("exchange empty and maximum-size frames unchanged", async () => {
     const [a, b] = startedPair();
     await connected(a, b);
-    const large = crypto.getRandomValues(new Uint8Array(65_536));
+    const large = seededBytes(65_536);
     const largest = new Uint8Array(8 * 1024 * 1024);
     for (let at = 0; at < largest.length; at += large.length) largest.set(large, at);
     for (const frame of [new Uint8Array(0), largest, Uint8Array.of(9)]) expect(a.network.send(2, frame)).toBe(true);

@@ -10,8 +10,8 @@ import { FEATURE_LEVEL, MOMENT_LEVEL } from "../../../src/kernel/feature-level.t
 import { Prng } from "../../../src/kernel/prng.ts";
 import { RandomJobs } from "../../support/jobs/random-jobs.ts";
 import { TestTable } from "../../support/jobs/test-table.ts";
+import { variedSeeds } from "../../support/seed.ts";
 
-const FIRST_SEED = Number(process.env["MUFAKAT_JOBS_SEED"] ?? 0);
 const SEEDS = Number(process.env["MUFAKAT_JOBS_RUNS"] ?? 9);
 /** The feature levels in the first and second half of a run: 0.3.0 throughout, an upgrade, or the current level. */
 const LEVELS = [
@@ -19,10 +19,7 @@ const LEVELS = [
   [MOMENT_LEVEL - 1, FEATURE_LEVEL],
   [FEATURE_LEVEL, FEATURE_LEVEL],
 ] as const;
-const RUNS = Array.from({ length: SEEDS }, (_, at) => FIRST_SEED + at).map((seed): [number, number, number] => [
-  seed,
-  ...LEVELS[seed % LEVELS.length]!,
-]);
+const RUNS = variedSeeds(0, SEEDS).map((seed): [number, number, number] => [seed, ...LEVELS[seed % LEVELS.length]!]);
 const STEPS = 500;
 const ALL = { limit: Infinity };
 

@@ -9,6 +9,7 @@ import { BlockWriter } from "../../../src/kernel/snapshot-blocks.ts";
 import { snapshotBytes } from "../../../src/kernel/snapshot-pages.ts";
 import { string } from "../../../src/machine/fields.ts";
 import { memoryHost } from "../../support/jobs/memory-host.ts";
+import { variedSeed } from "../../support/seed.ts";
 
 const LISTS = ["waiting", "active", "done"] as const;
 type List = (typeof LISTS)[number];
@@ -109,7 +110,7 @@ function compare(prng: Prng, model: Map<string, Kept>, { rows }: Subject): void 
 
 describe("a table", () => {
   test("agrees with a sorted array as it grows and shrinks, and a restored copy stays equal", () => {
-    const prng = new Prng(1);
+    const prng = new Prng(variedSeed(1));
     const model = new Map<string, Kept>();
     const original = new Subject();
     original.store.nextSerial();
@@ -125,7 +126,7 @@ describe("a table", () => {
   });
 
   test("writes a frozen table as it was, whatever changes while it is written (rule R8)", () => {
-    const prng = new Prng(2);
+    const prng = new Prng(variedSeed(2));
     const model = new Map<string, Kept>();
     const subject = new Subject();
     // A shard pins its pages instead.
@@ -146,7 +147,7 @@ describe("a table", () => {
   });
 
   test("deletes a run of rows across chunks", () => {
-    const prng = new Prng(3);
+    const prng = new Prng(variedSeed(3));
     const { rows } = new Subject();
     let scores = Array.from({ length: 5_000 }, (_, score) => score);
     for (const score of scores) rows.put({ scope: 0, id: `${score}`, list: "done", score, head: "" });

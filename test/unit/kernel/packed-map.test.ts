@@ -2,6 +2,7 @@ import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
 import { PackedMap } from "../../../src/cache/packed-map.ts";
 import { Prng } from "../../../src/kernel/prng.ts";
+import { variedSeed } from "../../support/seed.ts";
 
 const utf8 = new TextEncoder();
 
@@ -100,7 +101,7 @@ describe("PackedMap", () => {
 
   test("visits every surviving entry in an incremental scan", () => {
     const map = new PackedMap();
-    const random = new Prng(7);
+    const random = new Prng(variedSeed(7));
     for (let i = 0; i < 2_000; i++) map.add(`stays-${i}`, new Uint8Array(random.int(300)));
     for (let i = 0; i < 2_000; i++) map.add(`goes-${i}`, new Uint8Array(random.int(300)));
     const seen = new Set<string>();

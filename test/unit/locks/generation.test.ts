@@ -3,6 +3,7 @@ import { limits } from "../../../src/kernel/limits.ts";
 import { Prng } from "../../../src/kernel/prng.ts";
 import { firstEpochAt, raiseGeneration } from "../../../src/control/generation.ts";
 import { ControlState } from "../../../src/control/state.ts";
+import { variedSeeds } from "../../support/seed.ts";
 
 const AT = Date.UTC(2026, 5, 1, 23, 59, 0);
 const MINUTE_MS = 60_000;
@@ -28,7 +29,7 @@ describe("tokens of a restored cluster", () => {
 
   // Rule M2.
   test("exceed all earlier tokens, for any backup, number of restores and token rate", () => {
-    for (let seed = 1; seed <= 200; seed++) {
+    for (const seed of variedSeeds(1, 200)) {
       const random = new Prng(seed);
       let nowMs = AT + random.int(400 * DAY_MS);
       let state = new ControlState(limits);

@@ -3,6 +3,7 @@ import fc from "fast-check";
 import type { ControlMachine } from "../../../src/control/control-machine.ts";
 import type { ControlResult } from "../../../src/control/types.ts";
 import type { LockGrant } from "../../../src/locks/results.ts";
+import { fixedAndVariedSeeds } from "../../support/seed.ts";
 import type { LockModel } from "./model.ts";
 import type { ModelEnd } from "./model-records.ts";
 import { acquireStep, LOCKS, principals, Run, SEMAPHORES, step, type Step } from "./model-run.ts";
@@ -149,22 +150,20 @@ describe("the lock machine (L1–L8, Q1, T2)", () => {
 
   test("reports a deadlock as a cycle of stuck claimants, each waiting for the next (L4)", () => {
     const found = { locks: 0, semaphores: 0 };
-    fc.assert(
-      fc.property(steps(acquireStep, 40), (asked) => {
-        const [all, run] = contendedRun(7, true, asked);
-        for (const next of all) run.take(next);
-        for (const [operation, result] of run.results) {
-          if (result.type !== "error" || result.code !== "deadlock") continue;
-          const { cycle } = result;
-          expect(cycle.length).toBeGreaterThan(1);
-          cycle.forEach((edge, i) => expect(edge.blockedBy).toBe(cycle[(i + 1) % cycle.length]?.owner as string));
-          const stuck = run.model.ends.get(operation)?.stuck;
-          for (const edge of cycle) expect(stuck).toContain(edge.owner);
-          found[cycle.some((edge) => edge.mode === "semaphore") ? "semaphores" : "locks"] += 1;
-        }
-      }),
-      { numRuns: 100 },
-    );
+    const property = fc.property(steps(acquireStep, 40), (asked) => {
+      const [all, run] = contendedRun(7, true, asked);
+      for (const next of all) run.take(next);
+      for (const [operation, result] of run.results) {
+        if (result.type !== "error" || result.code !== "deadlock") continue;
+        const { cycle } = result;
+        expect(cycle.length).toBeGreaterThan(1);
+        cycle.forEach((edge, i) => expect(edge.blockedBy).toBe(cycle[(i + 1) % cycle.length]?.owner as string));
+        const stuck = run.model.ends.get(operation)?.stuck;
+        for (const edge of cycle) expect(stuck).toContain(edge.owner);
+        found[cycle.some((edge) => edge.mode === "semaphore") ? "semaphores" : "locks"] += 1;
+      }
+    });
+    for (const seed of fixedAndVariedSeeds(1, 1)) fc.assert(property, { seed, numRuns: 100 });
     expect(found.locks).toBeGreaterThan(10);
     expect(found.semaphores).toBeGreaterThan(10);
   });

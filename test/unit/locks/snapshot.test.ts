@@ -3,6 +3,7 @@ import { limits } from "../../../src/kernel/limits.ts";
 import { Prng } from "../../../src/kernel/prng.ts";
 import { ControlMachine } from "../../../src/control/control-machine.ts";
 import type { LockOutcome } from "../../../src/locks/state.ts";
+import { variedSeeds } from "../../support/seed.ts";
 import { Harness, NODE1, once, owner, session } from "./harness.ts";
 import { encodeEntry, type RandomEntry, logOfLevel } from "./random-log.ts";
 import { contentOf, restoreInto } from "./snapshots.ts";
@@ -60,7 +61,7 @@ function viewsOf(machine: ControlMachine): unknown {
 describe("a restored machine", () => {
   // Rule R7.
   test("behaves exactly like the original, regardless of its previous state", () => {
-    for (let seed = 1; seed <= SEEDS; seed++) {
+    for (const seed of variedSeeds(1, SEEDS)) {
       const random = new Prng(seed);
       const bounds = random.chance(0.5) ? tight : limits;
       const log = logOfLevel(seed, ENTRIES);

@@ -14,6 +14,7 @@ import type { DeliveryId } from "../../../src/queue/fields.ts";
 import type { QueueResult } from "../../../src/queue/results.ts";
 import { QueueMachine } from "../../../src/queue/queue-machine.ts";
 import type { MessageState, NewMessage } from "../../../src/queue/types.ts";
+import { variedSeeds } from "../../support/seed.ts";
 import { bodyOf, Harness, message, small, snapshotOf, subscribing } from "./harness.ts";
 import { Model, STALE_VERSION } from "./model.ts";
 
@@ -250,7 +251,7 @@ function compare(harness: Harness, model: Model): void {
 
 describe("the queue machine matches the reference model", () => {
   // Rules U1 and U5.
-  test.each(Array.from({ length: 40 }, (_, seed) => seed))("with the random commands of seed %i", (seed) => {
+  test.each(variedSeeds(0, 40))("with the random commands of seed %i", (seed) => {
     run(seed, 400);
   });
 
@@ -263,16 +264,16 @@ describe("the queue machine matches the reference model", () => {
     expect(run(50, 1_500, MOMENT_LEVEL - 1).model.isolations).toBeGreaterThan(1);
   });
 
-  test.each([0, 1, 2, 3, 4])("below WORKER_LEVEL, with seed %i", (seed) => {
+  test.each(variedSeeds(0, 5))("below WORKER_LEVEL, with seed %i", (seed) => {
     run(seed, 400, WORKER_LEVEL - 1);
   });
 
-  test.each(Array.from({ length: 15 }, (_, seed) => seed))("below CORRECTIONS_LEVEL, with seed %i", (seed) => {
+  test.each(variedSeeds(0, 15))("below CORRECTIONS_LEVEL, with seed %i", (seed) => {
     run(seed, 400, CORRECTIONS_LEVEL - 1);
   });
 
   test("and writes the same snapshot whether or not it was restored", () => {
-    for (let seed = 100; seed < 110; seed++) expectSameAfterReplay(run(seed, 300).harness);
+    for (const seed of variedSeeds(100, 10)) expectSameAfterReplay(run(seed, 300).harness);
   });
 
   test("and has the same state hash however much it pages out", () => {
@@ -312,7 +313,7 @@ describe.each([CORRECTIONS_LEVEL, WORKER_LEVEL, CONTINUITY_LEVEL, SQS_LEVEL, MOM
   "a group that reaches feature level %i",
   (level) => {
     test("has the same state on replicas that were restored before, meanwhile and never", () => {
-      for (let seed = 200; seed < 215; seed++) {
+      for (const seed of variedSeeds(200, 15)) {
         const random = new Prng(seed);
         const source = new RandomCommands(random, level - 1);
         const harness = new Harness(seed % 2 === 0 ? CRAMPED : small, 1, level - 1);

@@ -49,7 +49,7 @@ describe("a rate limit", () => {
         }
         expect(deliveries({ rateLimit, rateIntervalMs }, timesMs)).toEqual(plain);
       }),
-      { seed: 14, numRuns: 200 },
+      { numRuns: 200 },
     );
   });
 
@@ -69,7 +69,7 @@ describe("a rate limit", () => {
           );
         }
       }),
-      { seed: 15, numRuns: 200 },
+      { numRuns: 200 },
     );
   });
 

@@ -7,6 +7,7 @@ import { Prng } from "../../../src/kernel/prng.ts";
 import { limitReached } from "../../../src/machine/types.ts";
 import { type BasicCommand, decodeCommand, encodeCommand, type QueueCommand } from "../../../src/queue/commands.ts";
 import { decodeResult, encodeResult, type QueueResult } from "../../../src/queue/results.ts";
+import { variedSeeds } from "../../support/seed.ts";
 import { bytesOf, Harness, message, snapshotOf, subscribing } from "./harness.ts";
 
 const PUBLISH = { type: "publish", queue: "q", wallMs: 1, messages: [message("a")] } as const;
@@ -62,7 +63,7 @@ test("a refused request executes when it is retried", () => {
 });
 
 test("seeded copies in any order execute once, on a replica that is restored and on one that is not", () => {
-  for (let seed = 1; seed <= 20; seed++) {
+  for (const seed of variedSeeds(1, 20)) {
     const random = new Prng(seed);
     const [steady, restored] = [new Harness(), new Harness()];
     const floors = [0, 1, 1, 1];

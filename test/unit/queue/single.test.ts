@@ -1,6 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { CORRECTIONS_LEVEL } from "../../../src/kernel/feature-level.ts";
 import { Prng } from "../../../src/kernel/prng.ts";
+import { variedSeed } from "../../support/seed.ts";
 import { bodyOf, Harness, message, small, snapshotOf } from "./harness.ts";
 
 const drop = (harness: Harness, number: number) => harness.ask({ type: "dropMessage", queue: "q", message: number });
@@ -19,7 +20,7 @@ function longQueue(count: number): Harness {
 describe("one message of a long backlog", () => {
   test("is dropped from the middle of a page without reordering the rest", () => {
     const harness = longQueue(600);
-    const random = new Prng(7);
+    const random = new Prng(variedSeed(7));
     const left = Array.from({ length: 600 }, (_, i) => i + 1);
     for (let i = 0; i < 300; i++) {
       const [number] = left.splice(random.int(left.length), 1);
@@ -37,7 +38,7 @@ describe("one message of a long backlog", () => {
 
   test("is redriven or dropped from the dead letters, regardless of their order", () => {
     const harness = longQueue(400);
-    const random = new Prng(9);
+    const random = new Prng(variedSeed(9));
     const dead: number[] = [];
     while (dead.length < 400) {
       const out = [...harness.receive("q", { max: 40 })!];

@@ -6,6 +6,7 @@ import { limitReached } from "../../../src/machine/types.ts";
 import type { QueueCommand } from "../../../src/queue/commands.ts";
 import { decodeResult, encodeResult, type TakenMessage } from "../../../src/queue/results.ts";
 import type { Subscribe } from "../../../src/queue/subscribe.ts";
+import { fixedAndVariedSeeds, fixedSeeds } from "../../support/seed.ts";
 import { Harness, message, small, snapshotOf, subscribing } from "./harness.ts";
 
 test("a cancel returns the deliveries and keeps the acks", () => {
@@ -92,7 +93,8 @@ class Workers {
 }
 
 test("seeded workers never lose a started message, and their resumes return all others", () => {
-  for (let seed = 1; seed <= 30; seed++) {
+  const fixed = fixedSeeds(1, 30);
+  for (const seed of fixedAndVariedSeeds(1, 30)) {
     const run = new Workers(new Prng(seed));
     for (let step = 0; step < 300; step++) {
       run.step();
@@ -108,7 +110,7 @@ test("seeded workers never lose a started message, and their resumes return all 
       );
     }
     expect(run.inFlight).toEqual(run.started);
-    expect(run.steady.machine.view("q").returned).toBeGreaterThan(0);
+    if (fixed.includes(seed)) expect(run.steady.machine.view("q").returned).toBeGreaterThan(0);
     for (const shard of [run.steady, run.restored]) shard.pass(limits.requestClientKeepMs);
     expect(snapshotOf(run.restored.machine)).toBe(snapshotOf(run.steady.machine));
     expect(run.steady.machine.nextDeadlineMs()).toBeUndefined();

@@ -7,6 +7,7 @@ import { expect, test } from "bun:test";
 import { Prng } from "../../../src/kernel/prng.ts";
 import type { Message } from "../../../src/raft/types.ts";
 import { ELECTION_MS, RaftCluster, type Replica } from "../../support/raft/raft-cluster.ts";
+import { fixedAndVariedSeeds } from "../../support/seed.ts";
 
 const SEEDS = 150;
 const STEPS = 600;
@@ -237,7 +238,7 @@ function check(condition: boolean, promise: string): void {
 // Rule R2.
 test("replicas converge despite message loss, compaction, crashes and snapshot installation", () => {
   const events = new Map<string, number>();
-  for (let seed = 1; seed <= SEEDS; seed++) {
+  for (const seed of fixedAndVariedSeeds(1, SEEDS)) {
     const history = new History(new Prng(seed), events);
     try {
       for (let i = 0; i < STEPS; i++) history.step();

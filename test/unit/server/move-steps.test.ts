@@ -14,6 +14,7 @@ import { EmbeddedQueues } from "../../../src/server/queues/embedded/embedded-que
 import type { MovedShard } from "../../../src/server/queues/embedded/move-steps.ts";
 import { decodeEnvelope } from "../../../src/server/queues/envelope.ts";
 import { Harness, message, small, snapshotOf } from "../queue/harness.ts";
+import { variedSeeds } from "../../support/seed.ts";
 
 const BOUNDS = { ...small, headMessages: 2, maxHotMessages: 4, maxMessages: 500 };
 const QUEUES = ["far", "near", "dead"];
@@ -287,7 +288,7 @@ describe("a move between queues", () => {
     expect(world.of("far").machine.view("far")).toMatchObject({ ready: 3, bytes, sqs: { moved: 3 } });
   });
 
-  const seeds = Array.from({ length: Number(process.env["MUFAKAT_SIM_SEEDS"] ?? 200) / 20 }, (_, seed) => seed);
+  const seeds = variedSeeds(0, Number(process.env["MUFAKAT_SIM_SEEDS"] ?? 200) / 20);
   test.each(seeds)("loses and doubles nothing, with the faults of seed %i", async (seed) => {
     const random = new Prng(seed);
     const world = new World();

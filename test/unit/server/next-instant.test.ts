@@ -1,6 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { Prng } from "../../../src/kernel/prng.ts";
 import { nextInstantOf } from "../../../src/server/queues/schedules/next-instant.ts";
+import { variedSeed } from "../../support/seed.ts";
 
 const MINUTE = 60_000;
 const DAY = 1_440 * MINUTE;
@@ -78,7 +79,7 @@ describe("the instants of a cron expression", () => {
   test(`match a minute-by-minute model around each clock change, in ${cases} cases`, () => {
     const clocks = ZONES.flatMap(wallClocks);
     expect(clocks.length).toBeGreaterThan(ZONES.length);
-    const random = new Prng(13);
+    const random = new Prng(variedSeed(13));
     for (let i = 0; i < cases; i++) {
       const clock = random.pick(clocks);
       const minutes = random.chance(0.03) ? undefined : randomList(random, 60);

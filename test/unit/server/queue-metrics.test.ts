@@ -75,5 +75,5 @@ test("any queue name stays one label value", () => {
     addQueues(page, { queues: [queue(name, { ready: 7 })], omitted: 0, ageMs: 0 }, () => true);
     expect(valuesOf(samplesOf(page.finish()), "mufakat_queue_ready_messages", { queue: name })).toEqual([7]);
   });
-  fc.assert(property, { seed: 1 });
+  fc.assert(property);
 });

@@ -8,6 +8,7 @@ import { openRedisQueues } from "../../support/redis/redis-queues.ts";
 import { RedisServer } from "../../support/redis/redis-server.ts";
 import { bodyOf, message } from "../queue/harness.ts";
 import { has } from "../../support/needs.ts";
+import { variedSeeds } from "../../support/seed.ts";
 
 const STEPS = 400;
 
@@ -110,7 +111,7 @@ describe.if(has("redis-server", "history")).each(releases)(
       await server?.[Symbol.asyncDispose]();
     });
 
-    test.each([1, 2])("deliver every message once under mixed operations (seed %d)", async (seed) => {
+    test.each(variedSeeds(1, 2))("deliver every message once under mixed operations (seed %d)", async (seed) => {
       const load = new MixedLoad(`random-${seed}`, nodes, new Prng(seed));
       for (let i = 0; i < STEPS; i++) await load.step();
       await load.drain();

@@ -24,7 +24,6 @@ describe("parseExactly", () => {
       fc.property(fc.jsonValue(), (value) =>
         expect(parseExactly(JSON.stringify(value))).toEqual(JSON.parse(JSON.stringify(value))),
       ),
-      { seed: 1 },
     );
   });
 });

@@ -31,7 +31,7 @@ test("documents are split correctly for any layout and chunk boundaries", async 
         expect(found.map(({ text }) => JSON.parse(text))).toEqual(JSON.parse(JSON.stringify(list)));
       },
     ),
-    { seed: 1, numRuns: 300 },
+    { numRuns: 300 },
   );
 });
 

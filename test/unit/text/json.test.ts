@@ -120,6 +120,6 @@ test("findJsonFault rejects exactly the texts that JSON.parse rejects", () => {
       const text = json.slice(0, at) + added + json.slice(at + removed);
       expect([text, findJsonFault(text) === undefined]).toEqual([text, isJson(text)]);
     }),
-    { numRuns: 3_000, seed: 1 },
+    { numRuns: 3_000 },
   );
 });

@@ -3,6 +3,7 @@ import { Prng } from "../../../src/kernel/prng.ts";
 import { MemoryCheckpoints } from "../../../src/sim/fakes/memory-checkpoints.ts";
 import { MemorySnapshotFiles } from "../../../src/sim/fakes/memory-snapshot-files.ts";
 import { SnapshotStore } from "../../../src/wal/snapshot-store.ts";
+import { fixedAndVariedSeeds } from "../../support/seed.ts";
 import {
   contentOf,
   factsOf,
@@ -74,7 +75,7 @@ class Node {
 // Rule D8.
 test("no process crash or power cut loses a durable checkpoint or its pages", () => {
   let taken = 0;
-  for (let seed = 1; seed <= 80; seed++) {
+  for (const seed of fixedAndVariedSeeds(1, 80)) {
     const node = new Node(new Prng(seed));
     try {
       for (let life = 0; life < 10; life++) node.live();

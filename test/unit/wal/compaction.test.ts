@@ -9,6 +9,7 @@ import type { SegmentedLog } from "../../../src/wal/log.ts";
 import { openLog } from "../../../src/wal/open-log.ts";
 import { Recovery } from "../../../src/wal/recovery.ts";
 import { segmentName } from "../../../src/wal/segment.ts";
+import { variedSeed } from "../../support/seed.ts";
 import { countingIdentity, entries, entry, filler, flush, hardState, logStart } from "../../support/storage/wal.ts";
 import { open as openWith, readAll, truncate } from "../../support/storage/wal.ts";
 import format1 from "./format-1.json";
@@ -383,7 +384,7 @@ describe("a log in format 1", () => {
 
 // Rule D6.
 test("a crash at any step of writing, compacting or deleting preserves acknowledged data", () => {
-  const random = new Prng(7);
+  const random = new Prng(variedSeed(7));
   /** Runs a fixed history for `steps` disk completions. @returns the last acknowledged state */
   function run(volume: MemoryVolume, steps: number): { start: number; last: number; vote: number; ended: boolean } {
     let log: SegmentedLog | undefined;

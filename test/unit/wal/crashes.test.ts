@@ -7,6 +7,7 @@ import type { SegmentedLog } from "../../../src/wal/log.ts";
 import { openLog } from "../../../src/wal/open-log.ts";
 import { segmentName } from "../../../src/wal/segment.ts";
 import type { LogRecord } from "../../../src/wal/records.ts";
+import { fixedAndVariedSeeds } from "../../support/seed.ts";
 import { entries, entry, filler, hardState, logStart, readAll, truncate } from "../../support/storage/wal.ts";
 
 const GROUPS = [0, 1, 2];
@@ -155,7 +156,7 @@ class Node {
 // Rule D6.
 test("no process crash or power cut, even during recovery, loses durable data or exposes a partial flush", () => {
   const totals = { flushes: 0, torn: 0, opens: 0, crashesWhileOpening: 0, withoutFirst: 0 };
-  for (let seed = 1; seed <= 250; seed++) {
+  for (const seed of fixedAndVariedSeeds(1, 250)) {
     const node = new Node(new Prng(seed));
     try {
       for (let life = 0; life < 6; life++) node.run(node.start());

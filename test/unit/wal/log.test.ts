@@ -7,6 +7,7 @@ import { HardStateCopy } from "../../../src/wal/hard-state-copy.ts";
 import { openLog } from "../../../src/wal/open-log.ts";
 import { type RecordVisitor, readRecords } from "../../../src/wal/record-codec.ts";
 import { SEGMENT_HEAD_BYTES, decodeSegmentHead } from "../../../src/wal/segment.ts";
+import { variedSeeds } from "../../support/seed.ts";
 import {
   countingIdentity,
   entries,
@@ -466,7 +467,7 @@ describe("a full copy-on-write disk", () => {
 });
 
 test("any history of appends and truncations reads back as a plain list would", () => {
-  for (let seed = 0; seed < 40; seed++) {
+  for (const seed of variedSeeds(0, 40)) {
     const random = new Prng(seed);
     const volume = new MemoryVolume();
     const options = { segmentBytes: 512 * (8 + random.int(200)) };

@@ -7,6 +7,7 @@ import { HARD_STATE_FILE, HARD_STATE_SLOT_BYTES, HardStateCopy } from "../../../
 import type { SegmentedLog } from "../../../src/wal/log.ts";
 import { type LogOptions, openLog } from "../../../src/wal/open-log.ts";
 import { SEGMENT_HEAD_BYTES, segmentName } from "../../../src/wal/segment.ts";
+import { variedSeed } from "../../support/seed.ts";
 import {
   countingIdentity,
   entries,
@@ -301,7 +302,7 @@ describe("a crash while a log is repaired", () => {
   test.each(["power, which keeps everything", "power, which keeps nothing", "power, which keeps some", "the process"])(
     "of %s, at any step, leaves either the old log or the reset one",
     (kind) => {
-      const random = new Prng(7);
+      const random = new Prng(variedSeed(7));
       const base = damaged();
       let steps = 0;
       for (let isDone = false; !isDone; steps++) {

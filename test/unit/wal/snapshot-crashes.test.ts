@@ -5,6 +5,7 @@ import type { Snapshot } from "../../../src/raft/types.ts";
 import { MemorySnapshotFiles } from "../../../src/sim/fakes/memory-snapshot-files.ts";
 import { SnapshotStore } from "../../../src/wal/snapshot-store.ts";
 import { SnapshotWriter } from "../../../src/wal/snapshot-writer.ts";
+import { fixedAndVariedSeeds } from "../../support/seed.ts";
 import { filler } from "../../support/storage/wal.ts";
 
 const contents = new Map<number, Uint8Array>();
@@ -118,7 +119,7 @@ class Node {
 // Rule D8.
 test("no process crash or power cut loses a durable snapshot, exposes a partial one or leaks files", () => {
   const totals = { taken: 0, received: 0, resumed: 0, crashes: 0 };
-  for (let seed = 1; seed <= 200; seed++) {
+  for (const seed of fixedAndVariedSeeds(1, 200)) {
     const node = new Node(new Prng(seed));
     try {
       for (let life = 0; life < 12; life++) node.live();

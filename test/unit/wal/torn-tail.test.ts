@@ -7,6 +7,7 @@ import { SEGMENT_HEAD_BYTES, segmentName } from "../../../src/wal/segment.ts";
 import type { SegmentedLog } from "../../../src/wal/log.ts";
 import { openLog } from "../../../src/wal/open-log.ts";
 import type { LogRecord } from "../../../src/wal/records.ts";
+import { variedSeeds } from "../../support/seed.ts";
 import {
   countingIdentity,
   entries,
@@ -164,7 +165,7 @@ describe("opening (rule D5)", () => {
     const opening = volume.clone({ delayed: true });
     openLog(opening, { identity: countingIdentity() }, () => {});
     // Power fails while the last flush is being synced. No surviving mark may declare it durable.
-    for (let seed = 0; seed < 100; seed++) {
+    for (const seed of variedSeeds(0, 100)) {
       const random = new Prng(seed);
       const cut = opening.clone();
       cut.crashPower(() => random.next());
@@ -181,7 +182,7 @@ function flushWithoutSync(log: SegmentedLog, volume: MemoryVolume, ...records: L
 }
 
 test("a flush torn by a power cut is recovered completely or not at all", () => {
-  for (let seed = 0; seed < 300; seed++) {
+  for (const seed of variedSeeds(0, 300)) {
     const random = new Prng(seed);
     const volume = new MemoryVolume();
     const log = open(volume, { segmentBytes: 16384 });

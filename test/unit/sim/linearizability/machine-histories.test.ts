@@ -10,6 +10,7 @@ import type {
 } from "../../../../src/sim/checks/linearizability/lock-operation.ts";
 import { Partition } from "../../../../src/sim/checks/linearizability/partition.ts";
 import { linearize } from "../../../../src/sim/checks/linearizability/search.ts";
+import { fixedAndVariedSeeds, variedSeeds } from "../../../support/seed.ts";
 import { isLinearizable } from "./brute-force.ts";
 import { machineHistory } from "./machine-histories.ts";
 import { referenceLock } from "./reference-lock.ts";
@@ -64,7 +65,7 @@ const refusals = {
 
 describe("histories of the real lock machine", () => {
   test("are linearizable despite overlaps, expiry and lost answers", () => {
-    for (let seed = 1; seed <= 800; seed++) {
+    for (const seed of variedSeeds(1, 800)) {
       const options = { commands: 10 + (seed % 60), overlapMs: (seed % 7) * 50 };
       const faults = faultsOf(machineHistory(seed, options));
       expect([seed, faults]).toEqual([seed, []]);
@@ -74,7 +75,7 @@ describe("histories of the real lock machine", () => {
   // Rule H1.
   test("get the same verdict as brute force on the reference model, even with one answer changed", () => {
     const counts = { linearizable: 0, violation: 0 };
-    for (let seed = 1; seed <= 2_000; seed++) {
+    for (const seed of fixedAndVariedSeeds(1, 2_000)) {
       const random = new Prng(seed);
       for (const part of shortLocks(seed, 7)) {
         const at = random.int(part.length);

@@ -9,6 +9,7 @@ import type {
   SemaphoreOperation,
   SemaphoreOutput,
 } from "../../../../src/sim/checks/linearizability/semaphore-operation.ts";
+import { fixedAndVariedSeeds, variedSeeds } from "../../../support/seed.ts";
 import { isLinearizable } from "./brute-force.ts";
 import { machineHistory } from "./machine-histories.ts";
 import { referenceSemaphore } from "./reference-semaphore.ts";
@@ -74,7 +75,7 @@ function tokensIn(history: readonly SemaphoreOperation[]): number[] {
 
 describe("semaphore histories of the real lock machine", () => {
   test("are linearizable despite overlaps, expiry and lost answers", () => {
-    for (let seed = 1; seed <= 800; seed++) {
+    for (const seed of variedSeeds(1, 800)) {
       const options = { commands: 10 + (seed % 60), overlapMs: (seed % 7) * 50, permits: true };
       const judged = judgeLinearizability(machineHistory(seed, options), BUDGET);
       const faults = judged.filter(({ verdict }) => verdict !== "linearizable");
@@ -87,7 +88,7 @@ describe("semaphore histories of the real lock machine", () => {
     ["with lost answers", 0.25],
   ])("%s get the same verdict as brute force on the reference model, even with one answer changed", (_what, lost) => {
     const counts = { linearizable: 0, violation: 0 };
-    for (let seed = 1; seed <= 2_000; seed++) {
+    for (const seed of fixedAndVariedSeeds(1, 2_000)) {
       const random = new Prng(seed);
       for (const part of shortHistories(seed, 6, lost)) {
         const at = random.int(part.length);

@@ -1,6 +1,7 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import fc from "fast-check";
 import { linearize } from "../../../../src/sim/checks/linearizability/search.ts";
+import { fixedAndVariedSeeds } from "../../../support/seed.ts";
 import { isLinearizable } from "./brute-force.ts";
 import { never, read, type RegisterOperation, registerModel, swap, write } from "./register.ts";
 
@@ -93,14 +94,12 @@ describe("the search, with random histories,", () => {
 
   test("agrees with brute force on short histories", () => {
     let violations = 0;
-    fc.assert(
-      fc.property(fc.array(operation, { maxLength: 7 }), (history) => {
-        const expected = isLinearizable(registerModel, history) ? "linearizable" : "violation";
-        if (expected === "violation") violations++;
-        expect(verdictOf(...history)).toBe(expected);
-      }),
-      { numRuns: 6_000 },
-    );
+    const property = fc.property(fc.array(operation, { maxLength: 7 }), (history) => {
+      const expected = isLinearizable(registerModel, history) ? "linearizable" : "violation";
+      if (expected === "violation") violations++;
+      expect(verdictOf(...history)).toBe(expected);
+    });
+    for (const seed of fixedAndVariedSeeds(1, 1)) fc.assert(property, { seed, numRuns: 6_000 });
     expect(violations).toBeGreaterThan(500);
   });
 

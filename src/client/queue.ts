@@ -290,7 +290,11 @@ function queueOf<Data>(caller: Caller, publisher: Publisher, givenName: string):
     stats: async (options) => fieldsOf(await ask("queues.stats", "stats", options)),
     async configure(settings, options) {
       const input = { ...settingsInput(settings), queue: queue() };
-      return fieldsOf(await caller.call("queues.configure", input, checked("configure", options)));
+      let call = caller.call("queues.configure", input, checked("configure", options));
+      if ((settings.maxMessages ?? settings.maxBytes) !== undefined) {
+        call = call.catch(adviseUpgrade("bad_request", "maxMessages or maxBytes"));
+      }
+      return fieldsOf(await call);
     },
     pause: async (options) => void (await ask("queues.pause", "pause", options)),
     resume: async (options) => void (await ask("queues.resume", "resume", options)),

@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, test } from "bun:test";
-import { ApiError, type ErrorCode } from "../../../src/api/errors.ts";
+import { ApiError, badField, type ErrorCode } from "../../../src/api/errors.ts";
 import { callCluster, clusterClient } from "../../../src/cli/support/cluster/cluster-client.ts";
 import type { Caller } from "../../../src/client/caller.ts";
 import { cli } from "../../support/cli/cli-context.ts";
@@ -52,6 +52,15 @@ describe("the client of the commands", () => {
   test("says that a node is too old to list semaphores", async () => {
     const { url } = fake("node1", { answer: () => refusal("not_found") });
     expect((await cli(["semaphore", "ls", "--url", url])).stderr).toContain("upgrade it to 0.4.0");
+  });
+
+  test.each([
+    ["defaults", new ApiError("not_found")],
+    ["defaults --max-bytes 5", new ApiError("not_found")],
+    ["settings q --max-messages 5", badField("max_messages", "unknown field")],
+  ])("says that a node is too old for queue %s", async (line, error) => {
+    const { url } = fake("node1", { answer: () => Response.json(error.body(), { status: error.status }) });
+    expect((await cli(["queue", ...line.split(" "), "--url", url])).stderr).toContain("upgrade all nodes to 0.5.0");
   });
 
   test("stays with the node that answers", async () => {

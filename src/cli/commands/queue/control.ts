@@ -103,7 +103,7 @@ export const settingsCommand = clientCommand({
     const settings =
       changes.length === 0
         ? await readAllSettings(context, queue)
-        : await context.call("queues.configure", { queue, ...fields }, { repeatable: true });
+        : await context.call("queues.configure", { queue, ...fields }, { repeatable: true }).catch(explainUnknownBound);
     context.print(settings, () => settingsText(knownFields(readSettings.output, settings)));
   },
 });
@@ -117,14 +117,27 @@ export const defaultsCommand = clientCommand({
   },
   async run(context) {
     const { maxMessages: max_messages, maxBytes: max_bytes } = context.flags;
-    const found =
+    const call =
       (max_messages ?? max_bytes) === undefined
-        ? await context.call("queues.defaults", {})
-        : await context.call("queues.setDefaults", { max_messages, max_bytes }, { repeatable: true });
+        ? context.call("queues.defaults", {})
+        : context.call("queues.setDefaults", { max_messages, max_bytes }, { repeatable: true });
+    const found = await call.catch(explainUnknownDefaults);
     const bounds = settingsText({ max_messages: found.max_messages || "", max_bytes: found.max_bytes || "" });
     context.print(found, found.partial ? `${bounds}Some shards have other bounds: repeat the last change.\n` : bounds);
   },
 });
+
+/** It names no node, because the command may have moved on from one that refused with `feature_level`. */
+const LACKS_BOUNDS = "A node's release has no bounds for queues: upgrade all nodes to 0.5.0 or later.";
+
+function explainUnknownBound(error: unknown): never {
+  const isOld = error instanceof CliError && /\bmax_(messages|bytes): unknown field/.test(error.message);
+  throw isOld ? new CliError("feature_level", LACKS_BOUNDS) : error;
+}
+
+function explainUnknownDefaults(error: unknown): never {
+  throw error instanceof CliError && error.code === "not_found" ? new CliError("feature_level", LACKS_BOUNDS) : error;
+}
 
 /** Says what a redrive has left in a dead-letter queue, if anything. */
 async function describeRest(context: ClientContext, queue: string): Promise<string> {

@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
 import { SQS } from "@aws-sdk/client-sqs";
 import { connect, type MufakatError } from "../../src/client/index.ts";
+import { MOMENT_LEVEL } from "../../src/kernel/feature-level.ts";
 import { runCommand } from "../support/cli/run-command.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 import { eventually } from "../support/eventually.ts";
@@ -85,6 +86,37 @@ test.if(has("redis-server"))(
     await checkDefault(cluster);
   },
   120_000,
+);
+
+async function checkRefusals(flags: readonly string[]): Promise<void> {
+  await using cluster = await ProcessCluster.start({ size: 1, flags: [...flags, `--hold-level=${MOMENT_LEVEL}`] });
+  await cluster.featureLevelRaised();
+  await using client = connect(urlsOf(cluster));
+  const node = cluster.client("node1");
+  for (const path of ["/queue/a/settings", "/queues/defaults"]) {
+    for (const body of [{ max_messages: 1 }, { max_bytes: 1 }]) {
+      expect(await node.call("PUT", path, { body })).toMatchObject({
+        status: 503,
+        body: { error: { code: "feature_level" } },
+      });
+    }
+  }
+  expect(await client.call("queues.defaults", {})).toMatchObject({ max_messages: 0, max_bytes: 0 });
+  const settings = await client.queue("a").configure({ maxDeliveries: 2 });
+  expect([settings.maxDeliveries, "maxMessages" in settings]).toEqual([2, false]);
+  for (const body of ["one", "two"]) await client.queue("a").publish(body);
+}
+
+// Rule R7.
+test("bounds are refused at level 14, where a node of 0.4.0 would not keep them", () => checkRefusals([]), 60_000);
+
+test.if(has("redis-server"))(
+  "bounds are refused at level 14 for queues in Redis too",
+  async () => {
+    await using redis = await RedisServer.start();
+    await checkRefusals(["--queue-store=redis", `--redis=${redis.url}`]);
+  },
+  60_000,
 );
 
 test("SQS refuses a send to a full queue, and dead letters wait while their target is full", async () => {

@@ -72,3 +72,11 @@ export const MOVE_COMMANDS: readonly QueueCommand[] = [
   { type: "finishMove", queue: "q", id: 2, verdict: { id: 2, isAccepted: false } },
   { type: "endMoveTask", queue: "q", task: 1, end: "cancelled" },
 ];
+
+/** Those that need `LEVEL_0_5`. */
+export const BOUNDS_COMMANDS: readonly QueueCommand[] = [
+  { type: "configure", queue: "q", changes: { maxMessages: 12 } },
+  { type: "configure", queue: "q", changes: { maxDeliveries: 2, maxBytes: 0 } },
+  { type: "setDefaultBounds", maxMessages: 20, maxBytes: undefined },
+  { type: "setDefaultBounds", maxMessages: 0, maxBytes: limits.maxQueuedBytes },
+];

@@ -6,9 +6,15 @@ import { limits } from "../../../src/kernel/limits.ts";
 import { decodeCommand, encodeCommand, type QueueCommand } from "../../../src/queue/commands.ts";
 import { QueueMachine } from "../../../src/queue/queue-machine.ts";
 import { bytesOf, Harness, message, small } from "./harness.ts";
-import { COMMANDS as EARLIER, MOVE_COMMANDS, plain, SQS_COMMANDS } from "../../support/queues/queue-commands.ts";
+import {
+  BOUNDS_COMMANDS,
+  COMMANDS as EARLIER,
+  MOVE_COMMANDS,
+  plain,
+  SQS_COMMANDS,
+} from "../../support/queues/queue-commands.ts";
 
-const COMMANDS = [...EARLIER, ...SQS_COMMANDS, ...MOVE_COMMANDS];
+const COMMANDS = [...EARLIER, ...SQS_COMMANDS, ...MOVE_COMMANDS, ...BOUNDS_COMMANDS];
 
 function encoded(command: QueueCommand): Uint8Array {
   return encodeCommand({ ingress: 5, sequence: 6, floor: 6, idempotencyKey: "k", command });

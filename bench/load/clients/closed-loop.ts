@@ -12,7 +12,7 @@ export async function repeat(
 ): Promise<Rate> {
   const latencies: number[] = [];
   const start = performance.now();
-  const end = start + seconds * 1000;
+  let end = start + seconds * 1000;
   const client = async (id: number): Promise<void> => {
     for (let before = start; before < end;) {
       await step(id);
@@ -21,7 +21,12 @@ export async function repeat(
       before = now;
     }
   };
-  await Promise.all(Array.from({ length: clients }, (_, id) => client(id)));
+  try {
+    await Promise.all(Array.from({ length: clients }, (_, id) => client(id)));
+  } finally {
+    // After a failure, the other clients must not go on into the next contender's turn.
+    end = start;
+  }
   return summarizeLatencies(latencies, (performance.now() - start) / 1000);
 }
 

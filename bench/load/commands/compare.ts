@@ -2,7 +2,15 @@ import { defaultProgram } from "../../../test/support/cluster/process-cluster.ts
 import { findPeers } from "../peers/installed.ts";
 import { drawBars } from "../report/charts.ts";
 import { recordCircumstances, versionOfBuild } from "../report/circumstances.ts";
-import { type Comparison, comparisonPage, comparisonText, type Row, comparisonRows } from "../report/comparison.ts";
+import {
+  type Comparison,
+  comparisonPage,
+  comparisonText,
+  type Failure,
+  failuresIn,
+  type Row,
+  comparisonRows,
+} from "../report/comparison.ts";
 import { writeJson, writeMeasured, writePicture } from "../report/files.ts";
 import { takeTurns } from "../rounds/rounds.ts";
 import { Stage } from "../rounds/stage.ts";
@@ -72,7 +80,7 @@ function publish(command: string, page: string, comparison: Comparison, text: st
   writeMeasured(`reference/${page}.md`, command, text);
 }
 
-/** Prints the results, and returns them if `--write` asks to publish them. */
+/** Prints the results, and returns them if `--write` asks to publish them. If a peer has failed, the exit code is 1. */
 async function measure(flags: readonly string[], only: readonly string[]): Promise<Comparison | undefined> {
   const options = readOptions(flags, {
     known: WORKLOAD_NAMES,
@@ -93,17 +101,26 @@ async function measure(flags: readonly string[], only: readonly string[]): Promi
     options,
   );
 
+  // A peer's client that has timed out may reject further promises, which would end the process before the table.
+  process.on("unhandledRejection", (error) => {
+    console.error(error);
+    process.exitCode = 1;
+  });
   const rows: Row[] = [];
+  const failures: Failure[] = [];
   for (const group of groups) {
     await using stage = new Stage(program, disk, options.isQuick);
     for (const workload of group) {
       const contenders = workload.contenders.filter(({ needs }) => needs.every((peer) => peer in versions));
       const entries = contenders.map((contender) => ({ contender, stage }));
-      rows.push(...comparisonRows(workload, await takeTurns(workload, entries, options)));
+      const results = await takeTurns(workload, entries, options);
+      rows.push(...comparisonRows(workload, results));
+      failures.push(...failuresIn(workload, results));
     }
   }
 
-  const comparison: Comparison = { ...circumstances, rows, skipped };
+  const comparison: Comparison = { ...circumstances, rows, failures, skipped };
+  if (failures.length > 0) process.exitCode = 1;
   console.log(`\n${comparisonText(comparison)}`);
   if (options.json !== undefined) writeJson(options.json, comparison);
   return options.write ? comparison : undefined;

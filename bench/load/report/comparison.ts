@@ -19,30 +19,48 @@ export interface Row {
   readonly lead?: number | undefined;
 }
 
+/** A peer that has no figures in a workload, because it failed. */
+export interface Failure {
+  readonly workload: string;
+  readonly system: string;
+  readonly reason: string;
+}
+
 export interface Comparison extends Circumstances {
   readonly rows: readonly Row[];
+  readonly failures?: readonly Failure[];
   readonly skipped: readonly string[];
+}
+
+export function failuresIn({ title }: Workload, results: readonly Result[]): Failure[] {
+  return results.flatMap(({ contender, failure }) =>
+    failure === undefined ? [] : { workload: title, system: contender.name, reason: failure },
+  );
 }
 
 export function comparisonRows({ title, unit }: Workload, results: readonly Result[]): Row[] {
   const valuesOf = (result: Result | undefined): number[] => result?.turns.map(({ value }) => value) ?? [];
-  return results.map((result) => {
-    const { contender, turns } = result;
-    const own = valuesOf(result);
-    const ours = valuesOf(results.find((other) => other.contender.name === contender.against) ?? results[0]);
-    const lead = unit === "/s" ? ratioByRound(ours, own) : ratioByRound(own, ours);
-    return {
-      workload: title,
-      system: contender.name,
-      result: summarize(own),
-      unit,
-      p50Ms: combine(turns, "p50Ms", median),
-      p99Ms: combine(turns, "p99Ms", median),
-      operations: combine(turns, "operations", sum),
-      staleReads: combine(turns, "staleReads", sum),
-      lead: contender.isOurs && contender.against === undefined ? undefined : lead.median,
-    };
-  });
+  return results
+    .filter(({ failure }) => failure === undefined)
+    .map((result) => {
+      const { contender, turns } = result;
+      const own = valuesOf(result);
+      const base = results.find((other) => other.contender.name === contender.against) ?? results[0];
+      const ours = valuesOf(base);
+      const hasLead = base?.failure === undefined && (!contender.isOurs || contender.against !== undefined);
+      const lead = unit === "/s" ? ratioByRound(ours, own) : ratioByRound(own, ours);
+      return {
+        workload: title,
+        system: contender.name,
+        result: summarize(own),
+        unit,
+        p50Ms: combine(turns, "p50Ms", median),
+        p99Ms: combine(turns, "p99Ms", median),
+        operations: combine(turns, "operations", sum),
+        staleReads: combine(turns, "staleReads", sum),
+        lead: hasLead ? lead.median : undefined,
+      };
+    });
 }
 
 /** Returns nothing if the workload does not measure the field. */
@@ -56,19 +74,23 @@ function sum(values: readonly number[]): number {
 }
 
 export function comparisonText(comparison: Comparison): string {
-  const { rows, skipped } = comparison;
+  const { rows, failures = [], skipped } = comparison;
   const head = ["workload", "system", "median (range)", "p50 ms", "p99 ms", "mufakat's speed", "stale reads"];
   const columns = rows.some(({ staleReads }) => staleReads !== undefined) ? head.length : -1;
-  const lines = rows.map(({ workload, system, result, unit, p50Ms, p99Ms, lead, staleReads, operations }, at) =>
-    [
-      workload === rows[at - 1]?.workload ? "" : workload,
-      system,
-      range(result, { unit: unit === "/s" ? unit : ` ${unit}` }),
-      latency(p50Ms),
-      latency(p99Ms),
-      lead === undefined ? "" : `${figure(lead, 2)}×`,
-      staleReads === undefined ? "" : `${figure(staleReads)} in ${figure(operations)}`,
-    ].slice(0, columns),
+  const measured = rows.map(({ workload, system, result, unit, p50Ms, p99Ms, lead, staleReads, operations }) => [
+    workload,
+    system,
+    range(result, { unit: unit === "/s" ? unit : ` ${unit}` }),
+    latency(p50Ms),
+    latency(p99Ms),
+    lead === undefined ? "" : `${figure(lead, 2)}×`,
+    staleReads === undefined ? "" : `${figure(staleReads)} in ${figure(operations)}`,
+  ]);
+  const failed = failures.map(({ workload, system, reason }) => {
+    return [workload, system, `failed: ${reason.replaceAll("|", "\\|")}`, "", "", "", ""];
+  });
+  const lines = [...Map.groupBy([...measured, ...failed], ([workload]) => workload).values()].flatMap((group) =>
+    group.map((cells, at) => (at === 0 ? cells : cells.with(0, "")).slice(0, columns)),
   );
   return [circumstancesText(comparison), table(head.slice(0, columns), lines), ...notMeasured(skipped)].join("\n\n");
 }

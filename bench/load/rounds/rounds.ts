@@ -25,6 +25,13 @@ export interface Result {
   readonly contender: Contender;
   /** The contender has one turn in each round. */
   readonly turns: readonly Turn[];
+  /** Why a peer has failed. It took no further turns. */
+  readonly failure?: string;
+}
+
+interface Progress extends Entry {
+  readonly turns: Turn[];
+  failure?: string;
 }
 
 /** A turn that overruns by this much has lost a message or a reply. */
@@ -34,18 +41,40 @@ const PEER_WARM_SHARE = 1 / 3;
 
 /**
  * Warms up each entry, then lets the entries take turns. Every second round runs in reverse order, so that no entry
- * always follows the same one.
+ * always follows the same one. A peer that fails drops out, and the others go on.
+ *
+ * @throws if one of our contenders fails
  */
 export async function takeTurns(workload: Workload, entries: readonly Entry[], effort: Effort): Promise<Result[]> {
   console.log(`${workload.title}: ${[...new Set(entries.map(({ contender }) => contender.name))].join("; ")}`);
-  if (effort.warmSeconds > 0 && workload.startsCold !== true) for (const entry of entries) await warmUp(entry, effort);
-  const results = entries.map((entry) => ({ ...entry, turns: [] as Turn[] }));
+  const results = entries.map((entry): Progress => ({ ...entry, turns: [] }));
+  if (effort.warmSeconds > 0 && workload.startsCold !== true) {
+    for (const result of results) await unlessFailed(result, () => warmUp(result, effort));
+  }
   for (let round = 0; round < effort.rounds; round++) {
     for (const result of round % 2 === 0 ? results : results.toReversed()) {
-      result.turns.push(await takeTurn(result, effort.seconds));
+      await unlessFailed(result, async () => result.turns.push(await takeTurn(result, effort.seconds)));
     }
   }
   return results;
+}
+
+async function unlessFailed(progress: Progress, work: () => Promise<unknown>): Promise<void> {
+  if (progress.failure !== undefined) return;
+  try {
+    await work();
+  } catch (error) {
+    if (progress.contender.isOurs) throw error;
+    console.error(`${progress.contender.name} has failed:`, error);
+    progress.failure = reasonOf(error);
+    progress.stage.hasFailedPeer = true;
+  }
+}
+
+/** The first line of the first error. Closing a client after a timeout often raises a second one. */
+function reasonOf(error: unknown): string {
+  if (error instanceof SuppressedError) return reasonOf(error.suppressed);
+  return (error instanceof Error ? error.message || error.name : String(error)).split("\n")[0] ?? "";
 }
 
 /** A contender that has run an earlier workload on its stage needs only a short warm-up. */
@@ -68,5 +97,10 @@ async function takeTurn({ contender, stage }: Entry, seconds: number): Promise<T
   // A snapshot that outlasts the turn counts towards it. Otherwise it would slow down the next contender.
   if (contender.isOurs) await untilQuiet(stage.nodePids, seconds);
   const pids = stage.nodePids;
-  return { cpuSeconds: cpuSecondsOf(pids) - cpuBefore, residentMiB: residentMiBOf(pids), ...sample };
+  const usage = { cpuSeconds: cpuSecondsOf(pids) - cpuBefore, residentMiB: residentMiBOf(pids) };
+  const turn = { ...usage, ...sample };
+  // Processor time comes in steps of 10 ms, and a short turn on a busy machine may get less. Without /proc, memory is 0 too.
+  const isTooShort =
+    contender.isOurs && turn.operations !== undefined && turn.cpuSeconds === 0 && usage.residentMiB > 0;
+  return isTooShort && sample.cpuSeconds === undefined ? takeTurn({ contender, stage }, 2 * seconds) : turn;
 }

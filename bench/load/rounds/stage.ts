@@ -8,11 +8,14 @@ import { onExit } from "../servers/on-exit.ts";
 
 /** A smoke test divides the sizes of states by this number. */
 const QUICK_DIVISOR = 100;
+const CLOSE_AFTER_FAILURE_MS = 10_000;
 
 /** Owns the servers, clients and files of some workloads, and removes them when it is disposed or the process exits. */
 export class Stage implements AsyncDisposable {
   /** Clients that live longer than a turn. They close before the servers stop. */
   readonly clients = new AsyncDisposableStack();
+  /** Set when a peer has failed. Its clients may then throw or hang when they close. */
+  hasFailedPeer = false;
   private readonly root = mkdtempSync(join(tmpdir(), "mufakat-bench-"));
   private readonly logs = new Map<Bun.Subprocess, string>();
   private readonly nodes: Bun.Subprocess[] = [];
@@ -81,7 +84,10 @@ export class Stage implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    await this.clients.disposeAsync();
+    const closed = this.clients.disposeAsync();
+    await (this.hasFailedPeer
+      ? Promise.race([closed.catch(console.error), Bun.sleep(CLOSE_AFTER_FAILURE_MS)])
+      : closed);
     for (const server of this.logs.keys()) server.kill("SIGKILL");
     await Promise.all([...this.logs.keys()].map((server) => server.exited));
     this.remove();

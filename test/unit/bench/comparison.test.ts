@@ -9,6 +9,7 @@ import {
   comparisonPage,
   comparisonText,
   comparisonRows,
+  failuresIn,
 } from "../../../bench/load/report/comparison.ts";
 import { withMeasured } from "../../../bench/load/report/files.ts";
 import { type Growth, growthText } from "../../../bench/load/report/growth.ts";
@@ -166,5 +167,45 @@ describe("the report", () => {
       `# Title\n\n<!-- measured by \`npm run bench:load -- compare --write\` -->\n\n${figures}\n\n<!-- end of what was measured -->\n\nrest\n`;
     expect(withMeasured(page("old"), "compare", "new")).toBe(page("new"));
     expect(() => withMeasured(page("old"), "sizing", "new")).toThrow("lacks the markers");
+  });
+});
+
+describe("a contender that times out", () => {
+  const effort = { warmSeconds: 1, rounds: 3, seconds: 1 };
+
+  /** A load that times out from the given call on. Its first call is the warm-up. */
+  function timingOut(fromCall: number): { load: Load; calls: () => number } {
+    let calls = 0;
+    const failing: Load = async () => {
+      if (++calls >= fromCall) throw new Error("timeout | no reply\nthe server's log");
+      return { value: 1 };
+    };
+    return { load: failing, calls: () => calls };
+  }
+
+  test.each([1, 3])("in call %d is named in the table if it is a peer, and the others go on", async (fromCall) => {
+    await using stage = new Stage([], [], true);
+    const nats = timingOut(fromCall);
+    const contenders = [ours("", load), peer("NATS", nats.load, { needs: [] }), peer("Redis", load, { needs: [] })];
+    const entries = contenders.map((contender) => ({ contender, stage }));
+    const measured = await takeTurns(pairs, entries, effort);
+    const [others, failures] = [comparisonRows(pairs, measured), failuresIn(pairs, measured)];
+    expect(others.map(({ system, result }) => `${system} ${result.runs}`)).toEqual(["mufakat 3", "Redis 3"]);
+    expect(nats.calls()).toBe(fromCall);
+    expect(comparisonText({ ...circumstances, rows: others, failures, skipped: [] })).toEndWith(
+      "| 1.00× |\n|  | NATS | failed: timeout \\| no reply |  |  |  |",
+    );
+  });
+
+  test("ends the run if it is ours", async () => {
+    await using stage = new Stage([], [], true);
+    const entries = [{ contender: ours("", timingOut(2).load), stage }];
+    await expect(takeTurns(pairs, entries, effort)).rejects.toThrow("timeout");
+  });
+
+  test("does not end the run with a client that cannot close", async () => {
+    await using stage = new Stage([], [], true);
+    stage.clients.defer(() => Promise.reject(new Error("the connection is gone")));
+    await takeTurns(pairs, [{ contender: peer("NATS", timingOut(1).load, { needs: [] }), stage }], effort);
   });
 });

@@ -16,7 +16,8 @@ import { hasHistory, releases } from "../support/releases/releases.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "mufakat-compare-"));
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
-const DEADLINE_MS = 300_000;
+/** Catches a hang. The longest test alone takes minutes of processor time. */
+const DEADLINE_MS = 900_000;
 /** The test of `versions` runs these workloads, that of `sizing` the ledger's, and that of `compare` all others. */
 const IDLE = ["idle", "idle-queues"];
 const ON_NODE = ["node-locks", "node-messages"];

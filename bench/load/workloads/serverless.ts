@@ -39,7 +39,8 @@ const circulate: Drive = (publish, arrived, seconds) =>
 
 const oneByOne: Drive = async (publish, arrived, seconds) => {
   const latencies: number[] = [];
-  for (const endMs = performance.now() + seconds * 1000; performance.now() < endMs; await Bun.sleep(GAP_MS)) {
+  const endMs = performance.now() + seconds * 1000;
+  for (; latencies.length === 0 || performance.now() < endMs; await Bun.sleep(GAP_MS)) {
     const startMs = performance.now();
     await Promise.all([publish(), arrived.take(1).then(() => latencies.push(performance.now() - startMs))]);
   }

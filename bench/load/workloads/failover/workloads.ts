@@ -34,14 +34,15 @@ function failOver(start: Start, electionMs: number, fault: Fault): Load {
   return async (stage) => {
     const { cluster, connect } = await start(stage);
     using probe = new Probe(cluster.ports, connect);
-    await probe.untilSteady(20, 400);
+    // A smoke test waits for one pair, because it must not demand a rate.
+    await probe.untilSteady(stage.sized(20), 400);
     const leader = await cluster.leader();
     const fromMs = performance.now();
     await fault.inject(cluster, leader);
     // This wait is long enough for an election without a split vote.
     await Bun.sleep(2 * electionMs + 300);
     // Two of three nodes answer.
-    await probe.untilSteady(10, 250);
+    await probe.untilSteady(stage.sized(10), 250);
     const value = longestGapMs(probe.successes, fromMs, performance.now());
     fault.heal(cluster, leader);
     // Otherwise a restarting node would take processor time from the next contender.

@@ -8,6 +8,8 @@ import { type Send, TASKS } from "./tasks.ts";
 
 const USERS = 64;
 const RECONNECT_MS = 50;
+/** A turn without any reply goes on for up to this long, because a short one may fall into an election. */
+const FIRST_REPLY_MS = 60_000;
 
 export interface CrowdRate extends Rate {
   /** Requests that got no reply, or a status of 500 or more. The rate does not count them. */
@@ -22,6 +24,8 @@ export async function crowd(ports: readonly number[], seconds: number): Promise<
   const latencies: number[] = [];
   const repliesAtMs: number[] = [];
   let failures = 0;
+  const isOver = (): boolean =>
+    performance.now() >= startMs + seconds * 1000 + (latencies.length === 0 ? FIRST_REPLY_MS : 0);
 
   const user = async (number: number): Promise<void> => {
     const prng = new Prng(number + 1);
@@ -46,7 +50,7 @@ export async function crowd(ports: readonly number[], seconds: number): Promise<
         return undefined;
       }
     };
-    while (performance.now() < startMs + seconds * 1000) await prng.pick(TASKS)(send, prng, `user-${number}`);
+    while (!isOver()) await prng.pick(TASKS)(send, prng, `user-${number}`);
     connection?.close();
   };
 

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { packClient } from "../../deploy/build/npm/packages.ts";
 import { type CommandRun, runCommand } from "../support/cli/run-command.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";
-import { runIn, writeJson } from "../support/consumer-projects.ts";
+import { installLocked, runIn, writeJson } from "../support/consumer-projects.ts";
 import { freePorts } from "../support/free-ports.ts";
 import { has } from "../support/needs.ts";
 import { installedNodes } from "../support/runtimes/runtimes.ts";
@@ -256,8 +256,7 @@ describe("with the line", () => {
 test.if(has("registry"))("BullMQ 5 stops with the name of the upgrade, with register and with the line", async () => {
   createApp("five", {});
   const folder = join(root.path, "five");
-  writeJson(folder, "package.json", {});
-  await runIn(folder, "npm", "install", "--prefer-offline", "--ignore-scripts", "--omit=optional", "bullmq@5.81.6");
+  await installLocked(folder, "bullmq-5", "--ignore-scripts", "--omit=optional");
   const upgrade = stopped(/not with 5\.81\.6.*npm install bullmq@6/);
   expect(await run("five", ["node", "shop.mjs"])).toEqual(upgrade);
   expect(await run("five", [...PRELOADING_BUN, "add-mail.cjs"])).toEqual(upgrade);

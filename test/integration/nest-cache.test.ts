@@ -4,7 +4,7 @@ import { cpSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { packClient } from "../../deploy/build/npm/packages.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";
-import { runIn, writeJson } from "../support/consumer-projects.ts";
+import { installLocked, runIn, writeJson } from "../support/consumer-projects.ts";
 import { readPage } from "../support/docs/manual.ts";
 import { eventually } from "../support/eventually.ts";
 import { has } from "../support/needs.ts";
@@ -12,22 +12,9 @@ import { Server } from "../support/runtimes/runtimes.ts";
 import { projectRoot } from "../support/source-files.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
 
-const PACKAGES = [
-  "@nestjs/cache-manager@12.0.5",
-  "@nestjs/common@12.6.3",
-  "@nestjs/core@12.6.3",
-  "@nestjs/platform-express@12.6.3",
-  "@types/node@20.19.43",
-  "cache-manager@7.2.9",
-  "keyv@5.6.0",
-  "reflect-metadata@0.2.2",
-  "rxjs@7.8.2",
-];
-
 async function build(project: string): Promise<void> {
-  writeJson(project, "package.json", { type: "module" });
   const tarball = `mufakat@file:${await packClient(project)}`;
-  await runIn(project, "npm", "install", "--prefer-offline", "--ignore-scripts", tarball, ...PACKAGES);
+  await installLocked(project, "nest-cache", "--ignore-scripts", tarball);
   cpSync(join(projectRoot, "test/consumers/nest-cache"), join(project, "src"), { recursive: true });
   const [, example = ""] = /```ts\n(.*?)```/s.exec(readPage("docs/guides/keyv.md")) ?? [];
   writeFileSync(join(project, "src/shared-cache.ts"), example);

@@ -6,6 +6,7 @@ import { version } from "../../src/server/version.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 import { codeBlocks, missing, readPage, withPorts } from "../support/docs/manual.ts";
 import { has } from "../support/needs.ts";
+import { WHEEL_CONSTRAINTS } from "../support/python/environments.ts";
 import { expectPytest, PYTEST_MS, SLOW_PYTEST_FILES } from "../support/python/pytest.ts";
 import { projectRoot } from "../support/source-files.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
@@ -14,7 +15,9 @@ import { temporaryDirectory } from "../support/temporary-directory.ts";
 const OLDEST_PYTHON = process.env["MUFAKAT_TEST_OLDEST_PYTHON"] || "python3";
 
 async function run(cwd: string, ...command: string[]): Promise<string> {
-  const env = { ...process.env, PIP_DISABLE_PIP_VERSION_CHECK: "1" };
+  // From version 25.3 on, pip has a separate setting for the packages that build a wheel.
+  const pinned = { PIP_CONSTRAINT: WHEEL_CONSTRAINTS, PIP_BUILD_CONSTRAINT: WHEEL_CONSTRAINTS };
+  const env = { ...process.env, ...pinned, PIP_DISABLE_PIP_VERSION_CHECK: "1" };
   const child = Bun.spawn(command, { cwd, env, stdout: "pipe", stderr: "pipe" });
   const [code, output, errors] = await Promise.all([
     child.exited,

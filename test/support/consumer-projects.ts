@@ -2,12 +2,15 @@
  * Two applications that depend on mufakat by a git URL. Each file in test/consumers/jest or test/consumers/vitest becomes
  * a test file of one of them, so only that application's compiler checks it.
  */
-import { cpSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { runCommand } from "./cli/run-command.ts";
 import { projectRoot } from "./source-files.ts";
 
 const TESTS = join(projectRoot, "test/consumers");
+/** Each folder here holds the package.json and the lock file of one application. */
+export const LOCKED_PROJECTS: string = join(TESTS, "packages");
+const MUFAKAT = "node_modules/mufakat";
 const INSTALL_DEADLINE_MS = 600_000;
 
 export interface ConsumerProjects {
@@ -15,6 +18,15 @@ export interface ConsumerProjects {
   readonly jest: string;
   /** ES modules, with this project's TypeScript, the newest Hono and Vitest. */
   readonly vitest: string;
+}
+
+interface Manifest {
+  readonly dependencies: Record<string, string | undefined>;
+}
+
+export interface LockFile {
+  /** By path. The empty path is the application itself. */
+  readonly packages: Record<string, { version?: string; optional?: boolean; dependencies?: object } | undefined>;
 }
 
 /** Runs a command in a folder, with the programs that the folder has installed. @throws unless it succeeds */
@@ -36,28 +48,52 @@ export function writeJson(folder: string, name: string, value: object): void {
   writeFileSync(join(folder, name), JSON.stringify(value));
 }
 
+export function readJson<Value>(folder: string, name: string): Value {
+  return JSON.parse(readFileSync(join(folder, name), "utf8")) as Value;
+}
+
+/**
+ * Installs the packages of a folder in {@link LOCKED_PROJECTS}, in their locked versions. A mufakat that the project
+ * already has stays. `npm ci` cannot do this, because no lock file knows the checksum of the mufakat under test.
+ *
+ * @param inputs flags for `npm install`, and where mufakat comes from
+ * @throws if npm had to choose a version, which a later run might choose differently
+ */
+export async function installLocked(project: string, name: string, ...inputs: readonly string[]): Promise<void> {
+  const manifest = readJson<Manifest>(join(LOCKED_PROJECTS, name), "package.json");
+  const lock = readJson<LockFile>(join(LOCKED_PROJECTS, name), "package-lock.json");
+  if (existsSync(join(project, MUFAKAT))) {
+    manifest.dependencies["mufakat"] = readJson<Manifest>(project, "package.json").dependencies["mufakat"];
+    lock.packages[MUFAKAT] = readJson<LockFile>(project, "package-lock.json").packages[MUFAKAT];
+  }
+  writeJson(project, "package.json", manifest);
+  writeJson(project, "package-lock.json", lock);
+  await runIn(project, "npm", "install", "--prefer-offline", ...inputs);
+  const unlocked = unlockedPackages(lock, readJson(project, "package-lock.json"));
+  if (unlocked.length === 0) return;
+  throw new Error(`Run \`npm run lock:consumers\`: the lock file of ${name} lacks ${unlocked.join(", ")}.`);
+}
+
+/** Leaves out mufakat itself, and optional packages, which a registry may have lacked when the lock file was written. */
+export function unlockedPackages(lock: LockFile, installed: LockFile): string[] {
+  const specOf = (path: string, version = ""): string => `${path.split("node_modules/").at(-1)}@${version}`;
+  const locked = new Set(Object.entries(lock.packages).map(([path, entry]) => specOf(path, entry?.version)));
+  return Object.entries(installed.packages)
+    .filter(([path, entry]) => path !== "" && path !== MUFAKAT && entry?.optional !== true)
+    .map(([path, entry]) => specOf(path, entry?.version))
+    .filter((spec) => !locked.has(spec));
+}
+
 /** Creates both projects in `folder`, from the working tree. */
 export async function installConsumerProjects(folder: string): Promise<ConsumerProjects> {
   const jest = join(folder, "jest");
   const vitest = join(folder, "vitest");
-  const dependencies = { mufakat: `git+file://${await commitWorkingTree(join(folder, "repository"))}` };
-  const install = (project: string, ...packages: string[]): Promise<string> =>
-    runIn(project, "npm", "install", "--prefer-offline", ...packages);
-  writeJson(jest, "package.json", { dependencies });
-  await install(jest, "hono@4.13.21");
+  const fromGit = `mufakat@git+file://${await commitWorkingTree(join(folder, "repository"))}`;
+  await installLocked(jest, "git", fromGit);
   // npm prepares a git dependency by installing all of its tools. Copying the first project avoids doing that twice.
   await runIn(folder, "cp", "-R", jest, vitest);
-  writeJson(vitest, "package.json", { type: "module", dependencies });
-  const linters = ["publint@0.3.25", "@arethetypeswrong/cli@0.18.5"];
-  await install(
-    jest,
-    "--ignore-scripts",
-    "typescript@5.9.3",
-    "jest@30.5.2",
-    "jest-environment-jsdom@30.5.2",
-    ...linters,
-  );
-  await install(vitest, "--ignore-scripts", "hono@5.0.5", "vitest@5.1.2");
+  await installLocked(jest, "jest", "--ignore-scripts");
+  await installLocked(vitest, "vitest", "--ignore-scripts");
 
   const checks = { strict: true, target: "es2022", skipLibCheck: true, types: [] };
   writeJson(jest, "tsconfig.json", {

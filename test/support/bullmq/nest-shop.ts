@@ -4,41 +4,18 @@ import { cpSync } from "node:fs";
 import { join } from "node:path";
 import type { Browser, Page } from "playwright-core";
 import { cleanEnvironment } from "../cluster/process-cluster.ts";
-import { runIn, writeJson } from "../consumer-projects.ts";
+import { installLocked, runIn, writeJson } from "../consumer-projects.ts";
 import { readPage, withPorts } from "../docs/manual.ts";
 import { eventually } from "../eventually.ts";
 import { freePorts } from "../free-ports.ts";
 import { projectRoot } from "../source-files.ts";
 import { DESKTOP } from "../telemetry/browser.ts";
 
-const PACKAGES = [
-  "@bull-board/api@9.10.1",
-  "@bull-board/express@9.10.1",
-  "@nestjs/bullmq@12.0.0",
-  "@nestjs/common@12.6.3",
-  "@nestjs/core@12.6.3",
-  "@nestjs/platform-express@12.6.3",
-  "@types/node@20.19.43",
-  "bullmq@6.9.0",
-  "ioredis@6.0.0",
-  "reflect-metadata@0.2.2",
-  "rxjs@7.8.2",
-];
 const CUSTOMERS = 8;
 
 /** Creates the project, with the tarball of `mufakat`, and compiles it. */
 export async function installShop(project: string, tarball: string): Promise<void> {
-  writeJson(project, "package.json", { type: "module" });
-  await runIn(
-    project,
-    "npm",
-    "install",
-    "--prefer-offline",
-    "--ignore-scripts",
-    "--omit=optional",
-    tarball,
-    ...PACKAGES,
-  );
+  await installLocked(project, "nest", "--ignore-scripts", "--omit=optional", tarball);
   cpSync(join(projectRoot, "test/consumers/nest"), join(project, "src"), { recursive: true });
   const decorators = { experimentalDecorators: true, emitDecoratorMetadata: true };
   const checks = { strict: true, target: "es2022", module: "nodenext", skipLibCheck: true, types: ["node"] };

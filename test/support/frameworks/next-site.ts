@@ -1,14 +1,12 @@
 /** Installs, builds and serves the Next.js applications in test/consumers/next. */
 import { cpSync } from "node:fs";
 import { join } from "node:path";
-import { runIn, writeJson } from "../consumer-projects.ts";
+import { installLocked, runIn } from "../consumer-projects.ts";
 import { Server } from "../runtimes/runtimes.ts";
 import { projectRoot } from "../source-files.ts";
 
-/** Set MUFAKAT_TEST_NEXT to try another version. */
-const NEXT_VERSION = process.env["MUFAKAT_TEST_NEXT"] ?? "16.5.3";
-const PACKAGES = [`next@${NEXT_VERSION}`, "react@19.3.1", "react-dom@19.3.1"];
-const TYPES = ["typescript@5.9.3", "@types/react@19.2.2", "@types/node@20.19.43"];
+/** Set MUFAKAT_TEST_NEXT to try another version than the locked one. */
+const OTHER_NEXT = process.env["MUFAKAT_TEST_NEXT"];
 const QUIET = { NEXT_TELEMETRY_DISABLED: "1" };
 
 /** `classic` has `fetch`, the Pages Router and the Edge runtime. `components` has `"use cache"`. */
@@ -79,8 +77,8 @@ export class Database implements AsyncDisposable {
 
 /** Installs Next.js and the tarball of `mufakat`. The applications are folders within the project. */
 export async function installNext(project: string, tarball: string): Promise<void> {
-  writeJson(project, "package.json", {});
-  await runIn(project, "npm", "install", "--prefer-offline", "--ignore-scripts", tarball, ...PACKAGES, ...TYPES);
+  await installLocked(project, "next", "--ignore-scripts", tarball);
+  if (OTHER_NEXT) await runIn(project, "npm", "install", "--prefer-offline", "--ignore-scripts", `next@${OTHER_NEXT}`);
 }
 
 /**

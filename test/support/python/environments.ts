@@ -19,20 +19,36 @@ class VirtualEnvironment {
     return join(this.link, "bin", name);
   }
 
-  /** Installs the packages unless they are there. @returns the reason and the remedy, or false if they can be used */
+  /**
+   * Installs the packages unless they are there.
+   *
+   * @returns the reason and the remedy if the machine lacks Python or PyPI, or false if the packages can be used
+   * @throws if the installation fails for another reason, which must not pass as a skipped test
+   */
   missing(): string | false {
     if (existsSync(this.link)) return false;
     mkdirSync(CACHE, { recursive: true });
     // Several test jobs may install at once, so each has its own folder until it is complete.
     const folder = mkdtempSync(`${this.link}-`);
-    const reason = this.install(folder);
+    let isLinked = false;
     try {
-      if (reason === false) symlinkSync(folder, this.link);
-      else rmSync(folder, { recursive: true });
-    } catch {
-      rmSync(folder, { recursive: true, force: true });
+      const reason = this.install(folder);
+      if (reason === false) isLinked = this.linkTo(folder);
+      return reason;
+    } finally {
+      if (!isLinked) rmSync(folder, { recursive: true, force: true });
     }
-    return reason;
+  }
+
+  /** @returns false if another job was first */
+  private linkTo(folder: string): boolean {
+    try {
+      symlinkSync(folder, this.link);
+      return true;
+    } catch (error) {
+      if (existsSync(this.link)) return false;
+      throw error;
+    }
   }
 
   private install(folder: string): string | false {
@@ -40,9 +56,16 @@ class VirtualEnvironment {
     if (Bun.which("python3") === null || !succeeds("python3", "-m", "venv", folder)) {
       return "Python cannot create a virtual environment. Install it (on Debian: python3-venv).";
     }
-    const install = ["install", "--disable-pip-version-check", "--no-deps", "-r", this.requirements];
-    if (succeeds(join(folder, "bin/pip"), ...install)) return false;
-    return `pip cannot install ${this.requirements}. Use Python 3.11 or later, with access to PyPI.`;
+    if (!succeeds("python3", "-c", "import sys; sys.exit(sys.version_info < (3, 11))")) {
+      return "Python is too old. Install 3.11 or later.";
+    }
+    const pip = [join(folder, "bin/pip"), "--disable-pip-version-check"];
+    const installation = Bun.spawnSync([...pip, "install", "--no-deps", "-r", this.requirements], { cwd: projectRoot });
+    if (installation.success) return false;
+    if (!succeeds(...pip, "--retries=0", "--no-cache-dir", "index", "versions", "h11")) {
+      return "pip cannot reach PyPI. Connect to the network, or configure a mirror.";
+    }
+    throw new Error(`pip cannot install ${this.requirements}:\n${installation.stderr.toString()}`);
   }
 }
 
@@ -50,6 +73,9 @@ class VirtualEnvironment {
 export const sqsClients: VirtualEnvironment = new VirtualEnvironment("test/support/sqs/requirements.txt");
 /** What checks, tests and measures the Python client. The client itself comes from {@link PYTHON_VARIABLES}. */
 export const pythonTools: VirtualEnvironment = new VirtualEnvironment("test/python/requirements.txt");
+
+/** Pins what pip fetches to build and install the client's wheel. `npm run lock:consumers` writes it. */
+export const WHEEL_CONSTRAINTS: string = join(projectRoot, "test/consumers/packages/wheel-constraints.txt");
 
 /** Lets a Python program import the client from the sources, without leaving files there. */
 export const PYTHON_VARIABLES: Readonly<Record<string, string>> = {

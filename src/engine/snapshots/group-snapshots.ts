@@ -111,7 +111,8 @@ export class GroupSnapshots implements BudgetedGroup {
     // A leader may have replaced uncommitted entries with fewer. In a quiet group, the replay would then never end.
     this.startIndex = Math.min(this.startIndex, lastIndex);
     if (appliedIndex < this.startIndex) this.asksFromMs = nowMs + AFTER_REPLAY_MS;
-    this.live.count(this.appliedSoFar.work, nowMs, appliedIndex > this.startIndex);
+    // Work that was done without a budget must not count, or a rise of the feature level would stop the writers.
+    this.live.count(this.appliedSoFar.work, nowMs, appliedIndex > this.startIndex && this.isBudgeted);
     if (serves) this.scheduler.tick(nowMs);
     else this.scheduler.stop();
     this.installer.tidy();

@@ -15,7 +15,9 @@ const pace = {
 };
 
 function started(level = LEVEL_0_5, maxTrailingEntries = 0) {
-  const nodes = new FakeNodes(3, [level, level, level], { ...pace, maxTrailingEntries });
+  const nodes = new FakeNodes(3, [LEVEL_0_5, LEVEL_0_5, LEVEL_0_5], { ...pace, maxTrailingEntries });
+  const held = { hold: level, controlLevel: () => level, isFirstLevelDue: () => false, wallMs: () => 0 };
+  if (level < LEVEL_0_5) for (const { engine } of nodes.nodes) engine.features.policy = held;
   nodes.pass(2_000);
   for (const { machine } of nodes.nodes) machine.onApply = () => void (machine.changes += CHANGES_PER_ENTRY);
   const leader = nodes.nodes.find(({ host }) => host.raft.role === "leader")!;
@@ -157,6 +159,21 @@ describe("the replay budget", () => {
     Object.assign(other.log, { heldSegments: () => 4 });
     write(nodes, [], nodes.nodes, 3_000);
     expect(taken(other)).toHaveLength(before + 1);
+  });
+
+  test("pauses no writer for the work that was done before the level rose, and takes a snapshot of it", () => {
+    const { nodes, leader } = started(LEVEL_0_5 - 1);
+    write(nodes, [leader], [], 8_000);
+    expect(replayed(leader)).toBeGreaterThan(4 * BUDGET);
+    for (const { engine } of nodes.nodes) {
+      engine.features.policy = undefined;
+      for (const { self } of nodes.nodes) engine.features.heard(self, LEVEL_0_5);
+    }
+    write(nodes, [leader], [], 500);
+    expect(leader.machine.featureLevel).toBe(LEVEL_0_5);
+    expect(nodes.nodes.map(({ engine }) => engine.statistics.writePauseMs)).toEqual([0, 0, 0]);
+    write(nodes, [leader], nodes.nodes, 2_000);
+    expect(replayed(leader)).toBeLessThan(2 * BUDGET);
   });
 
   test.each([13, 14])("sends and logs nothing new at level %i", (level) => {

@@ -1,28 +1,43 @@
-import { createHash } from "node:crypto";
+/** The record of the last exhaustive run: a hash of all that decides the model checker's result. */
+import { hash } from "node:crypto";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { sourceFiles } from "../support/source-files.ts";
+import { limits } from "../../src/kernel/limits.ts";
 
 const RECORD = join(import.meta.dir, "explored.txt");
-/** The files that determine the state space. */
-const DECIDES =
-  /^(src\/cache\/|src\/control\/roster\.ts|test\/model\/(cache-model|near-model|configurations|explore|clone|state-key)\.ts)/;
+const ENTRIES = ["configurations.ts", "explore.ts"].map((name) => join(import.meta.dir, name));
 
-/** Hashes the transpiled code, so that comments and types can change without a new run. */
-function digest(): string {
-  const transpiler = new Bun.Transpiler({ loader: "ts", minifyWhitespace: true });
-  const hash = createHash("sha256");
-  for (const { path, text } of sourceFiles("src/cache", "src/control", "test/model")) {
-    if (DECIDES.test(path)) hash.update(`${path}\n${transpiler.transformSync(text)}`);
-  }
-  return `${hash.digest("hex")}\n`;
+/**
+ * Hashes the code that the entries reach, as a bundle without comments, types and unused exports. Only the limits that
+ * this code names count, because all subsystems keep theirs in one object.
+ */
+export async function digestOf(entries: readonly string[], values: object = limits): Promise<string> {
+  const withoutLimits: Bun.BunPlugin = {
+    name: "without limits",
+    setup: (build) =>
+      void build.onLoad({ filter: /kernel\/limits\.ts$/ }, () => ({ contents: "export const limits = {};" })),
+  };
+  const { outputs } = await Bun.build({
+    entrypoints: [...entries],
+    target: "bun",
+    minify: { whitespace: true },
+    plugins: [withoutLimits],
+  });
+  const code = (await Promise.all(outputs.map((output) => output.text()))).toSorted().join("\n");
+  const words = new Set(code.match(/\w+/g));
+  const named = Object.entries(values).filter(([name]) => words.has(name));
+  return hash("sha256", code + JSON.stringify(named.toSorted(([a], [b]) => (a < b ? -1 : 1))));
 }
 
-/** Whether `npm run model` has fully explored every configuration with the current code. */
-export function isExplored(): boolean {
-  return existsSync(RECORD) && readFileSync(RECORD, "utf8") === digest();
+export function currentDigest(): Promise<string> {
+  return digestOf(ENTRIES);
 }
 
-export function recordExplored(): void {
-  writeFileSync(RECORD, digest());
+/** The digest with which `npm run model` last explored every configuration fully. */
+export function recordedDigest(): string | undefined {
+  return existsSync(RECORD) ? readFileSync(RECORD, "utf8").trim() : undefined;
+}
+
+export function recordDigest(digest: string): void {
+  writeFileSync(RECORD, `${digest}\n`);
 }

@@ -10,7 +10,7 @@ import { cliContext } from "../support/cli/cli-context.ts";
 import { withPatches } from "../planted/patch.ts";
 import { configurations, modelOf } from "./configurations.ts";
 import { type Exploration, explore } from "./explore.ts";
-import { recordExplored } from "./explored.ts";
+import { currentDigest, recordDigest } from "./explored.ts";
 import { modelPlants } from "./plants.ts";
 import { withProtocol } from "./protocol-page.ts";
 
@@ -53,7 +53,7 @@ const modelCommand = buildCommand<ModelFlags, [], CliContext>({
       },
     },
   },
-  func({ states, only = "", plant, document }) {
+  async func({ states, only = "", plant, document }) {
     if (document) {
       writeFileSync(PAGE, withProtocol(readFileSync(PAGE, "utf8")));
       return;
@@ -64,6 +64,8 @@ const modelCommand = buildCommand<ModelFlags, [], CliContext>({
       if (!names.map((name) => isFound(name, states, write)).every(Boolean)) this.process.exitCode = exitCode.failure;
       return;
     }
+    // The sources may change during the minutes that follow.
+    const digest = await currentDigest();
     let isWhole = only === "";
     for (const { about, ...options } of configurations.filter((each) => each.about.includes(only))) {
       const startMs = performance.now();
@@ -74,7 +76,7 @@ const modelCommand = buildCommand<ModelFlags, [], CliContext>({
       write([result.violation.message, ...result.violation.trace].join("\n  "));
       this.process.exitCode = exitCode.failure;
     }
-    if (isWhole) recordExplored();
+    if (isWhole) recordDigest(digest);
   },
 });
 

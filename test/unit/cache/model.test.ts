@@ -2,16 +2,22 @@ import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import { withPatches } from "../../planted/patch.ts";
 import { configurations, modelOf } from "../../model/configurations.ts";
 import { explore } from "../../model/explore.ts";
-import { isExplored } from "../../model/explored.ts";
+import { currentDigest, recordedDigest } from "../../model/explored.ts";
 import { modelPlants } from "../../model/plants.ts";
 
-/** If `npm run model` has covered the current code, a part of each large configuration suffices here. */
-const isKnown = isExplored();
-const MAX_STATES = isKnown ? 1_000 : Infinity;
-setDefaultTimeout(isKnown ? 120_000 : 1_200_000);
-if (!isKnown) console.log("the cache has changed since `npm run model`: exploring all states, which takes minutes");
+/** `npm run model` explores all states, and a test below requires that. A part of each large configuration suffices here. */
+const MAX_STATES = 1_000;
+setDefaultTimeout(120_000);
 
 describe("the cache model checker", () => {
+  test("has explored all states of the current code", async () => {
+    if ((await currentDigest()) === recordedDigest()) return;
+    throw new Error(
+      "The cache's code or its model has changed since the last exhaustive check. " +
+        "Run `npm run model`, which takes some minutes, and commit test/model/explored.txt.",
+    );
+  });
+
   // Rule C1 and rule C8.
   test.each(configurations.map((each) => [each.about, each] as const))(
     "finds no violation with %s",

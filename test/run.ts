@@ -4,8 +4,12 @@
  *
  * With parts, such as `unit/raft`, only the suite's files whose paths contain one of them run. Flags go to `bun test`, as
  * in `-- -t "a name"`. MUFAKAT_TEST_JOBS sets how many jobs run at once. `.ci/full` sets MUFAKAT_TEST_FULL, with which
- * nodes have production's timeouts, an unexpected skip fails its job, and the runner remembers what has not passed.
+ * seeds are fresh, nodes have production's timeouts, an unexpected skip fails its job, and the runner remembers what has
+ * not passed.
+ *
+ * The npm scripts start this file with `exec`, because Debian's shell would not pass a signal on to it.
  */
+import { randomInt } from "node:crypto";
 import { existsSync, mkdtempSync, rmSync, statfsSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
@@ -15,6 +19,7 @@ import { OpenFiles } from "./runner/open-files.ts";
 import { jobsOf } from "./runner/plan.ts";
 import { explainSkips, unexpectedSkips } from "./runner/report.ts";
 import { staleNames, testFiles, tierOf } from "./runner/tiers.ts";
+import { testSeed } from "./support/seed.ts";
 import { projectRoot } from "./support/source-files.ts";
 
 /** Integration tests often wait for elections and timeouts, so more jobs than cores can run. */
@@ -31,16 +36,18 @@ const isFull = process.env["MUFAKAT_TEST_FULL"] === "1";
 const lanes = Number(process.env["MUFAKAT_TEST_JOBS"] ?? DEFAULT_JOBS);
 if (!Number.isInteger(lanes) || lanes < 1) refuse("MUFAKAT_TEST_JOBS must be a positive integer");
 const openFiles = new OpenFiles(join(projectRoot, "dist/open-tests.json"));
-const earlierSeeds = openFiles.seeds();
-const choice = choose(process.argv.slice(2), testFiles(), [...earlierSeeds.keys()]);
+const openSeeds = openFiles.seeds();
+const freshSeed = String(randomInt(1, 2 ** 30));
+const choice = choose(process.argv.slice(2), testFiles(), [...openSeeds.keys()]);
 if (typeof choice === "string") refuse(choice);
-const { suite, files, flags, isRepeat, isPlan } = choice;
+const { suite, files, flags, isPlan } = choice;
 for (const line of staleNames(testFiles())) console.warn(line);
 
 // A flag such as `-t` runs only some of a file's tests, which says nothing about the others.
 const isRecorded = isFull && flags.length === 0;
 const bySeed = [...Map.groupBy(files, seedOf)];
 if (isRecorded) for (const [seed, own] of bySeed) openFiles.open(own, seed);
+console.log(`Seeds: ${bySeed.map(([seed]) => nameOf(seed)).join(", ")}`);
 if (isPlan) process.exit(0);
 
 process.on("exit", killJobs);
@@ -51,8 +58,9 @@ const isPatient = !isFull && (suite === "quick" || suite === "gate");
 const jobs = bySeed.flatMap(([seed, own]) => jobsOf(own, { seed, isPatient }));
 const running = new Set<Pick<Job, "name">>();
 const outcomes: Outcome[] = [];
+/** By seed. */
+const failedJobs = new Map<string, string[]>();
 console.log(`Running the suite ${suite}: ${files.length} files in ${jobs.length} jobs, ${lanes} at a time.`);
-console.log(seedsLine());
 const silence = setInterval(
   () => console.log(`still running: ${[...running].map(({ name }) => name).join(", ")}`),
   SILENCE_MS,
@@ -66,13 +74,14 @@ function refuse(reason: string): never {
   process.exit(64);
 }
 
-/** The seed is empty if the file runs with its fixed seeds. */
+/** The seed is empty for the fixed seeds. An open file keeps its seed, so that a luckier one cannot hide a failure. */
 function seedOf(file: string): string {
-  return process.env["MUFAKAT_TEST_SEED"] || (isRepeat && earlierSeeds.get(file)) || "";
+  if ("MUFAKAT_TEST_SEED" in process.env) return String(testSeed);
+  return isFull ? (openSeeds.get(file) ?? freshSeed) : "";
 }
 
-function seedsLine(): string {
-  return `Seeds: ${bySeed.map(([seed]) => (seed === "" ? "fixed" : `MUFAKAT_TEST_SEED=${seed}`)).join(", ")}`;
+function nameOf(seed: string): string {
+  return seed === "" ? "fixed" : `MUFAKAT_TEST_SEED=${seed}`;
 }
 
 /** On a shared disk, one job's large writes stall another job's syncs for long enough to cause elections. */
@@ -114,6 +123,7 @@ async function build(extent: string): Promise<void> {
   const step = { name: "the build" };
   running.add(step);
   const child = Bun.spawn([process.execPath, "test/runner/prepare.ts", extent], { cwd: projectRoot, stderr: "pipe" });
+  process.on("exit", () => child.kill());
   const [code, errors] = await Promise.all([child.exited, new Response(child.stderr).text()]);
   if (code !== 0) throw new Error(`cannot build what the tests need:\n${errors}`);
   running.delete(step);
@@ -130,8 +140,11 @@ async function run(job: Job): Promise<void> {
   const failed = [...ended.failed, ...(isFull ? unexpectedSkips(skipped, ended.output) : [])];
   const outcome = { ...ended, skipped, failed };
   outcomes.push(outcome);
-  if (failed.length > 0) console.log(outcome.output);
-  else if (isRecorded) openFiles.close(job.files);
+  if (failed.length > 0) {
+    console.log(outcome.output);
+    const seed = job.environment["MUFAKAT_TEST_SEED"] ?? "";
+    failedJobs.set(seed, [...(failedJobs.get(seed) ?? []), job.name]);
+  } else if (isRecorded) openFiles.close(job.files);
   console.log(`${String(outcomes.length).padStart(3)}/${jobs.length} ${lineOf(outcome)}`);
   silence.refresh();
 }
@@ -160,7 +173,7 @@ function printSum(): boolean {
   }
   for (const line of explainSkips(skipped, outcomes.map(({ output }) => output).join("\n"))) console.log(line);
   for (const name of failures) console.log(`FAILED ${name}`);
-  if (failures.length > 0) console.log(seedsLine());
+  for (const [seed, names] of failedJobs) console.log(`Failed jobs (seeds: ${nameOf(seed)}): ${names.join(", ")}`);
   console.log(`The jobs took ${process.uptime().toFixed(0)} s, and ${sum("processorSeconds").toFixed(0)} s of CPU.`);
   console.log(
     `${sum("passed")} passed, ${failures.length} failed${skipped.length === 0 ? "" : `, ${skipped.length} skipped`}`,

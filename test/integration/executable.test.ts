@@ -5,6 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import packageJson from "../../package.json" with { type: "json" };
 import { plants } from "../planted/plants.ts";
+import { TIMEOUTS } from "../support/cluster/process-cluster.ts";
 import { eventually } from "../support/eventually.ts";
 import { freePorts } from "../support/free-ports.ts";
 import { projectRoot } from "../support/source-files.ts";
@@ -146,7 +147,7 @@ describe("the executable", () => {
     const [port = 0] = freePorts(3);
     const cluster = Bun.spawn([executable, "up", "--nodes", "3", "--port", String(port)], {
       cwd: folder,
-      env: environment(),
+      env: { ...environment(), ...TIMEOUTS },
       stdio: ["ignore", "pipe", "pipe"],
     });
     try {

@@ -3,7 +3,7 @@ import { afterAll, beforeAll, expect, test } from "bun:test";
 import { cpSync, lstatSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { buildLibrary } from "../../deploy/build/npm/library.ts";
-import { cleanEnvironment, defaultProgram } from "../support/cluster/process-cluster.ts";
+import { cleanEnvironment, defaultProgram, TIMEOUTS } from "../support/cluster/process-cluster.ts";
 import { codeBlocks, readPage, withPorts } from "../support/docs/manual.ts";
 import { Terminal } from "../support/docs/terminal.ts";
 import { eventually } from "../support/eventually.ts";
@@ -28,7 +28,11 @@ beforeAll(async () => {
   );
   await buildLibrary(checkout);
   const command = [...defaultProgram(), "up", "--port", String(first)];
-  up = Bun.spawn(command, { cwd: checkout, env: cleanEnvironment(), stdio: ["ignore", "ignore", "ignore"] });
+  up = Bun.spawn(command, {
+    cwd: checkout,
+    env: { ...cleanEnvironment(), ...TIMEOUTS },
+    stdio: ["ignore", "ignore", "ignore"],
+  });
   for (const port of ports)
     await eventually(async () => (await fetch(`http://127.0.0.1:${port}/readyz`)).ok, { what: `port ${port}` });
 });

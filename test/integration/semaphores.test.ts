@@ -72,7 +72,7 @@ describe("a semaphore", () => {
   });
 
   test("renews a holder's permits and refuses to change their number", async () => {
-    const first = success(await one.acquirePermits("mine", { limit: 3, permits: 2, owner: "a", ttl: 5 }));
+    const first = success(await one.acquirePermits("mine", { limit: 3, permits: 2, owner: "a", ttl: 30 }));
     const again = success(await two.acquirePermits("mine", { limit: 3, permits: 2, owner: "a", ttl: 60 }));
     expect(again).toMatchObject({ slots: first.slots, fencing_token: first.fencing_token, expires_in_ms: 60_000 });
     const more = await three.acquirePermits("mine", { limit: 3, permits: 3, owner: "a" });

@@ -6,13 +6,11 @@ export interface Choice {
   readonly files: readonly string[];
   /** Flags for `bun test`. */
   readonly flags: readonly string[];
-  /** `--failed`: only the files that a full run has left open, each with the seed that it had. */
-  readonly isRepeat: boolean;
   /** `--plan`: note the files as open, and run nothing. */
   readonly isPlan: boolean;
 }
 
-/** @returns the choice, or the reason why the arguments are refused */
+/** `--failed` chooses only among `openFiles`. @returns the choice, or the reason why the arguments are refused */
 export function choose(
   [given, ...inputs]: readonly string[],
   allFiles: readonly string[],
@@ -39,7 +37,7 @@ export function choose(
   const files = isRepeat ? named.filter((file) => openFiles.includes(file)) : named;
   if (files.length === 0)
     return "there is nothing to repeat: no full run in this checkout has left such a job failed or unfinished";
-  return { suite, files, flags, isRepeat, isPlan: words.includes("--plan") };
+  return { suite, files, flags, isPlan: words.includes("--plan") };
 }
 
 /** A shell completes a path with `./` in front. */

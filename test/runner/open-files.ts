@@ -5,7 +5,7 @@ import { dirname } from "node:path";
 export class OpenFiles {
   constructor(private readonly path: string) {}
 
-  /** The seed of each open file. It is empty for the fixed seeds. */
+  /** The seed of each open file. */
   seeds(): Map<string, string> {
     if (!existsSync(this.path)) return new Map();
     return new Map(Object.entries(JSON.parse(readFileSync(this.path, "utf8")) as Record<string, string>));

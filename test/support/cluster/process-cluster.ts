@@ -59,7 +59,7 @@ export interface ClusterOptions {
 /** test/run.ts asks for patient nodes in `npm test` and in the gate, where a stalled machine must not cause an election. */
 const IS_PATIENT = process.env["MUFAKAT_TEST_PATIENT"] === "1";
 /** These are variables, so that a test's own flags override them. */
-const TIMEOUTS = IS_PATIENT ? { MUFAKAT_HEARTBEAT_MS: "150", MUFAKAT_ELECTION_TIMEOUT_MS: "1500" } : {};
+export const TIMEOUTS = IS_PATIENT ? { MUFAKAT_HEARTBEAT_MS: "150", MUFAKAT_ELECTION_TIMEOUT_MS: "1500" } : {};
 
 /** Flags for a long-lived cluster on a busy machine: its nodes tick a third as often, and a stall causes no election. */
 export const SLOW_HEARTBEATS: readonly string[] = IS_PATIENT

@@ -80,13 +80,12 @@ describe("the runner's arguments", () => {
     expect(chosen("all raft ./test/integration/ -- -t --failed")).toMatchObject({
       files: [raft, sqs],
       flags: ["-t", "--failed"],
-      isRepeat: false,
     });
   });
 
   test("choose only the open files with --failed", () => {
     expect(chosen("all --failed", [wal, sqs, "test/gone.test.ts"])).toMatchObject({ files: [wal, sqs] });
-    expect(chosen("all unit --failed", [wal, sqs])).toMatchObject({ files: [wal], isRepeat: true });
+    expect(chosen("all unit --failed", [wal, sqs])).toMatchObject({ files: [wal] });
   });
 
   test.each([

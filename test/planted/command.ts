@@ -45,7 +45,7 @@ const simulateCommand = buildCommand<PlantFlags, [], CliContext>({
       table: {
         kind: "boolean",
         default: false,
-        brief: "Find every planted fault, or only that of --plant, and update test/planted/README.md",
+        brief: "Replace the outdated seeds in test/planted/README.md, or only that of --plant",
         withNegated: false,
       },
       list: { kind: "boolean", default: false, brief: "Print the planted faults", withNegated: false },
@@ -87,17 +87,22 @@ export const simRoutes = buildRouteMap({
   docs: { brief: "The simulator with planted faults" },
 });
 
-/** Updates the rows of the `measured` faults and keeps the others. @returns whether all were found */
-function tabulate(measured: Plants, write: (line: string) => void): boolean {
-  const lines = readTable(readFileSync(TABLE_PAGE, "utf8"));
+/**
+ * Updates the rows of the `measured` faults and keeps the others. A seed that still finds its fault stays, so an
+ * interrupted run loses no work.
+ *
+ * @returns whether all were found
+ */
+export function tabulate(measured: Plants, write: (line: string) => void, page: string = TABLE_PAGE): boolean {
+  const lines = readTable(readFileSync(page, "utf8"));
   let foundAll = true;
   for (const [name, plant] of Object.entries(measured)) {
-    const seeds = plant.harmless === true ? undefined : findPlanted(name, plant);
+    const seeds = plant.harmless === true ? undefined : findPlanted(name, plant, lines.get(name)?.seeds);
     const line = lineOf(name, plant, seeds);
     foundAll &&= seeds !== undefined || plant.harmless === true;
     lines.set(name, line);
     write(`${name}: ${line.check}, ${seeds ?? "not found"}`);
-    writeFileSync(TABLE_PAGE, writeTable(readFileSync(TABLE_PAGE, "utf8"), lines, plants));
+    writeFileSync(page, writeTable(readFileSync(page, "utf8"), lines, plants));
   }
   return foundAll;
 }

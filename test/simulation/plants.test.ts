@@ -1,6 +1,6 @@
-import { describe, expect, setDefaultTimeout, test } from "bun:test";
+import { describe, setDefaultTimeout, test } from "bun:test";
 import { readFileSync } from "node:fs";
-import { findPlanted } from "../planted/find-planted.ts";
+import { replayPlanted } from "../planted/find-planted.ts";
 import { runPlanted } from "../planted/plant.ts";
 import { plants } from "../planted/plants.ts";
 import { readTable, TABLE_PAGE } from "../planted/table.ts";
@@ -19,8 +19,7 @@ describe("the simulator's checks", () => {
 
   // Rules D7, D8, H1, M1, P1, R5, R7.
   test.each(names(false))("find the planted fault %s", (name) => {
-    const plant = plants[name]!;
-    expect(findPlanted(name, plant, table.get(name)?.seeds)).toBeDefined();
+    replayPlanted(name, plants[name]!, table.get(name)?.seeds);
   });
 
   test.each(names(true))("find nothing in %s, which the rules allow", (name) => {

@@ -1,6 +1,13 @@
 import { describe, expect, test } from "bun:test";
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { cli } from "../../support/cli/cli-context.ts";
-import { simRoutes } from "../../planted/command.ts";
+import { temporaryDirectory } from "../../support/temporary-directory.ts";
+import { simRoutes, tabulate } from "../../planted/command.ts";
+import { replayPlanted } from "../../planted/find-planted.ts";
+import { ruleBroken } from "../../planted/plant.ts";
+import { plants } from "../../planted/plants.ts";
+import { lineOf, readTable, TABLE_PAGE, writeTable } from "../../planted/table.ts";
 
 const sim = (...inputs: readonly string[]) => cli(["sim", ...inputs], {}, simRoutes);
 
@@ -20,6 +27,23 @@ describe("npm run sim", () => {
     expect({ code, stdout }).toEqual({ code: 1, stdout: expect.stringContaining("no check failed") });
   });
 
+  test("with --table replaces an outdated seed, whose replay names that command", () => {
+    const name = "lying-disk";
+    const plant = plants[name]!;
+    let outdated = 1;
+    while (ruleBroken(outdated, name, plant) === plant.check) outdated++;
+    for (const seed of [outdated, undefined]) {
+      expect(() => replayPlanted(name, plant, seed)).toThrow("Run `npm run sim -- --table`");
+    }
+
+    using folder = temporaryDirectory();
+    const page = join(folder.path, "README.md");
+    const rows = new Map([[name, lineOf(name, plant, outdated)]]);
+    writeFileSync(page, writeTable(readFileSync(TABLE_PAGE, "utf8"), rows, plants));
+    expect(tabulate({ [name]: plant }, () => {}, page)).toBe(true);
+    replayPlanted(name, plant, readTable(readFileSync(page, "utf8")).get(name)?.seeds);
+  });
+
   test("prints the same hash for the same seeds", async () => {
     const hashes = [7, 7, 9].map(async (seed) => {
       const { stdout } = await sim("--seed", String(seed), "--seeds", "2", "--events", "300");
@@ -33,8 +57,8 @@ describe("npm run sim", () => {
 
   test("lists the planted faults as text or JSON", async () => {
     expect((await sim("--list")).stdout).toContain("lying-disk");
-    const { plants } = JSON.parse((await sim("--list", "--json")).stdout) as { plants: object[] };
-    expect(plants).toContainEqual({
+    const listed = JSON.parse((await sim("--list", "--json")).stdout) as { plants: object[] };
+    expect(listed.plants).toContainEqual({
       name: "lying-disk",
       rules: ["D5"],
       breaks: "a sync returns before the disk has the bytes",

@@ -322,7 +322,7 @@ export const nodeSettings = {
     default: FEATURE_LEVEL,
     unset: "no hold",
     example: 7,
-    brief: "Hold the feature level, to allow a rollback (5 for 0.1.0, 7 for 0.2.0, 13 for 0.3.0)",
+    brief: "Hold the feature level, to allow a rollback (5 for 0.1.0, 7 for 0.2.0, 13 for 0.3.0, 14 for 0.4.0)",
   },
   chaos: {
     type: "switch",

@@ -3,4 +3,5 @@ export const releaseLevels: ReadonlyMap<string, number> = new Map([
   ["0.1.0", 5],
   ["0.2.0", 7],
   ["0.3.0", 13],
+  ["0.4.0", 14],
 ]);

@@ -9,8 +9,11 @@ import { commandsOf, currentCommands } from "../support/releases/command-tour.ts
 import { NodeClient, success } from "../support/cluster/node-client.ts";
 import { defaultProgram } from "../support/cluster/process-cluster.ts";
 import { adoptKeys, type RecordedNode, type Samples, unpack, withNode } from "../support/releases/recorded-data.ts";
-import { isAfterFirst, isAfterSecond, releases } from "../support/releases/releases.ts";
+import { isAtLeast, type Release, releases } from "../support/releases/releases.ts";
+import { expectFlows, finishFlows } from "../support/releases/sample-flows.ts";
 import { expectJobs, finishJobs } from "../support/releases/sample-jobs.ts";
+import { expectMoves, finishMoves } from "../support/releases/sample-moves.ts";
+import { Endpoint, expectPush, finishPush } from "../support/releases/sample-push.ts";
 import { drainSqs, expectSqs, sendAgain } from "../support/releases/sample-sqs.ts";
 import { eventually } from "../support/eventually.ts";
 import { runCommand } from "../support/cli/run-command.ts";
@@ -98,20 +101,34 @@ function clientsOf({ client, ca, variables }: RecordedNode, { keyPair }: Samples
   return { ...clients, [Symbol.asyncDispose]: () => admin.close() };
 }
 
-/** Reads the jobs and the SQS queues, and changes nothing. */
-async function expectSamples(node: RecordedNode, samples: Samples): Promise<void> {
+/** Reads the jobs, the SQS queues and the push, and changes nothing that is stored. */
+async function expectSamples(release: Release, node: RecordedNode, samples: Samples): Promise<void> {
   await using clients = clientsOf(node, samples);
   await expectJobs(clients.bullmq, samples.jobs);
   await expectSqs(clients.sqs, samples.sqs);
+  if (!isAtLeast(release, "0.4.0")) return;
+  await expectFlows(currentLibrary, clients.admin, samples.flows);
+  await expectMoves(clients.admin, clients.sqs, samples.moves);
+  await expectPush(clients.admin, samples.push);
+  await using limited = connect(node.client.url, { ca: node.ca, token: samples.rateToken });
+  const take = (name: string) => limited.rateLimit(name, { limit: 9, windowMs: 1_000 }).take("ani");
+  expect(await take("api")).toMatchObject({ allowed: true });
+  expect(await take("other").catch((error: unknown) => error)).toMatchObject({ code: "forbidden" });
 }
 
-/** Works off the jobs and the SQS messages. @returns the ids of the messages by body */
-async function finishSamples(node: RecordedNode, samples: Samples): Promise<Record<string, string>> {
+/** Works off the jobs and the messages. @returns the ids of the SQS messages by body */
+async function finishSamples(release: Release, node: RecordedNode, samples: Samples): Promise<Record<string, string>> {
   await using clients = clientsOf(node, samples);
   await finishJobs(clients.bullmq, samples.jobs);
   const repeated = await sendAgain(clients.sqs, samples.sqs);
   const ids = await drainSqs(clients.sqs, samples.sqs);
   expect(repeated).toBe(ids["second"]!);
+  if (isAtLeast(release, "0.4.0")) {
+    await using endpoint = new Endpoint();
+    await finishFlows(currentLibrary, clients.admin, samples.flows);
+    await finishMoves(clients.sqs, samples.moves);
+    await finishPush(clients.admin, endpoint, samples.push);
+  }
   return ids;
 }
 
@@ -161,8 +178,8 @@ async function expectLedgers({ variables }: RecordedNode, path: string, stage: S
 }
 
 describe.each(releases)("the recording of $version", (release) => {
-  const stages: readonly Stage[] = isAfterFirst(release) ? ["early", "late"] : [];
-  const sampled = isAfterSecond(release) ? stages : [];
+  const stages: readonly Stage[] = isAtLeast(release, "0.2.0") ? ["early", "late"] : [];
+  const sampled = isAtLeast(release, "0.3.0") ? stages : [];
 
   test("has a data directory that opens with all its state", async () => {
     using data = temporaryDirectory();
@@ -173,7 +190,7 @@ describe.each(releases)("the recording of $version", (release) => {
       expect(known).toContain(issued(data.path, stage).valid.id);
       expect(known).not.toContain(issued(data.path, stage).revoked.id);
     }
-    expect(existsSync(file("node1/has-lent"))).toBe(isAfterSecond(release));
+    expect(existsSync(file("node1/has-lent"))).toBe(isAtLeast(release, "0.3.0"));
     // The second start also reads the data that this version appended.
     for (const start of [1, 2]) {
       await withNode(program, data.path, "node1", async (node) => {
@@ -183,11 +200,11 @@ describe.each(releases)("the recording of $version", (release) => {
         for (const stage of stages) await expectWork(client, data.path, stage, 1 + start);
         for (const stage of stages) await expectTokens(node, data.path, stage);
         for (const samples of sampled.map((stage) => samplesOf(data.path, stage))) {
-          await expectSamples(node, samples);
+          await expectSamples(release, node, samples);
           if (start === 1) await expectNearCache(node, samples);
-          else expect(samples.sqs.ids).toMatchObject(await finishSamples(node, samples));
+          else expect(samples.sqs.ids).toMatchObject(await finishSamples(release, node, samples));
         }
-        if (isAfterSecond(release)) {
+        if (isAtLeast(release, "0.3.0")) {
           await expectLedgers(node, data.path, "late");
           await succeed(variables, "ledger", "rotate", "node1", "--dir", data.path);
         }
@@ -204,8 +221,8 @@ describe.each(releases)("the recording of $version", (release) => {
     const genesis = ["--genesis", file("genesis.json")];
     for (const proof of ["receipt.json", "ledger.jsonl"])
       await succeed({}, "ledger", "verify", file(proof), ...genesis);
-    if (!isAfterFirst(release)) return;
-    const earlier = isAfterSecond(release) ? ["--earlier-ledger", file("earlier/ledger.jsonl")] : [];
+    if (!isAtLeast(release, "0.2.0")) return;
+    const earlier = isAtLeast(release, "0.3.0") ? ["--earlier-ledger", file("earlier/ledger.jsonl")] : [];
     const ledgers = ["--ledger", file("ledger.jsonl"), ...earlier];
     await succeed({}, "audit", "verify", "--data", file("node1"), ...genesis, ...ledgers);
     expect(await succeed({}, "audit", "tail", "--data", file("node1"), "--lines", "100")).toContain("tokens.revoke");
@@ -220,7 +237,7 @@ describe.each(releases)("the recording of $version", (release) => {
     await withNode(program, data.path, "new", async (node) => {
       await expectLocks(node.client, data.path);
       await expectQueues(node.client);
-      if (isAfterFirst(release)) {
+      if (isAtLeast(release, "0.2.0")) {
         await expectWork(node.client, data.path, "early", 2);
         await expectTokens(node, data.path, "early");
       }
@@ -228,15 +245,15 @@ describe.each(releases)("the recording of $version", (release) => {
         const { code, stderr } = await commandsOf(release)(line.split(" "), node.variables);
         expect(code, `${line}: ${stderr}`).toBe(0);
       }
-      if (!isAfterSecond(release)) return;
+      if (!isAtLeast(release, "0.3.0")) return;
       const samples = samplesOf(data.path, "early");
-      await expectSamples(node, samples);
-      await finishSamples(node, samples);
+      await expectSamples(release, node, samples);
+      await finishSamples(release, node, samples);
       await expectNearCache(node, samples);
       await expectLedgers(node, data.path, "early");
       await succeed(node.variables, "ledger", "continue", join(data.path, "next"), "--dir", data.path);
     });
-    if (!isAfterSecond(release)) return;
+    if (!isAtLeast(release, "0.3.0")) return;
     adoptKeys(join(data.path, "next"), data.path);
     await withNode(program, data.path, "new", async ({ variables }) => {
       await succeed(variables, "ledger", "submit", "{}");

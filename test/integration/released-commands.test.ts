@@ -5,7 +5,7 @@ import { commandsOf, commandTour, currentCommands } from "../support/releases/co
 import { eventually } from "../support/eventually.ts";
 import { success } from "../support/cluster/node-client.ts";
 import { defaultProgram, ProcessCluster } from "../support/cluster/process-cluster.ts";
-import { executableOf, isAfterFirst, releases } from "../support/releases/releases.ts";
+import { executableOf, isAtLeast, releases } from "../support/releases/releases.ts";
 import { has } from "../support/needs.ts";
 
 const current = defaultProgram();
@@ -24,7 +24,7 @@ describe.if(has("history")).each(releases)("release $version", (release) => {
 
   test("joins a cluster of this version that holds its level", async () => {
     const environment = (id: string) => (id === "node1" ? { MUFAKAT_HOLD_LEVEL: String(release.level) } : {});
-    const secure = isAfterFirst(release);
+    const secure = isAtLeast(release, "0.2.0");
     await using cluster = await ProcessCluster.start({ size: 2, founders: 1, secure, environment });
     await cluster.ready("node1");
     const { fencing_token } = success(await cluster.client("node1").acquire("held", { owner: "a", ttl: 600 }));

@@ -5,16 +5,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { ApiDocument, tourOf } from "../support/http/api-tour.ts";
 import { brokenFields } from "../support/releases/broken-fields.ts";
+import { pushFlags } from "../support/releases/command-tour.ts";
 import { defaultProgram, executableProgram, ProcessCluster, type Program } from "../support/cluster/process-cluster.ts";
-import {
-  executableOf,
-  importFrom,
-  isAfterFirst,
-  isAfterSecond,
-  type Release,
-  releases,
-  sourceOf,
-} from "../support/releases/releases.ts";
+import { executableOf, importFrom, isAtLeast, type Release, releases, sourceOf } from "../support/releases/releases.ts";
 import { runCommand } from "../support/cli/run-command.ts";
 import { eventually } from "../support/eventually.ts";
 import { has } from "../support/needs.ts";
@@ -25,7 +18,8 @@ async function tour(release: Release, program: Program, hasTokens: boolean) {
   const script = await importFrom<{ tourOf: typeof tourOf }>(release, "test/support/http/api-tour.ts");
   const document = JSON.parse(readFileSync(join(source, "docs/openapi.json"), "utf8")) as ApiDocument;
   const access = hasTokens && ({ tokens: "accept" } as const);
-  await using cluster = await ProcessCluster.start({ size: 3, program, ledger: true, flags: ["--chaos"], ...access });
+  const flags = ["--chaos", ...pushFlags(release)];
+  await using cluster = await ProcessCluster.start({ size: 3, program, ledger: true, flags, ...access });
   // The tour reads the ledger's first entry. With tokens, the audit log's anchor would race the tour's own entry for it.
   const hasEntry = async () => (await cluster.client("node2").call("GET", "/pbft/log/1")).status === 200;
   if (hasTokens) await eventually(hasEntry, { what: "the first anchor" });
@@ -39,27 +33,27 @@ async function tour(release: Release, program: Program, hasTokens: boolean) {
 }
 
 /**
- * Test files that every release after the first has, and a pattern for the names of the tests to run. They start the
- * nodes that MUFAKAT_PROGRAM names, and use the release's own client.
+ * The releases' own test files: the first release that has each, and a pattern for the names of the tests to run. They
+ * start the nodes that MUFAKAT_PROGRAM names, and use the release's own client.
  */
-const OWN_TESTS: [what: string, file: string, names: string][] = [
+const OWN_TESTS: [what: string, since: string, file: string, names: string][] = [
   // The excluded test sends a frame that can stall a busy node. The node then refuses the test's lock release as late
   // (rule Q5), and the test's bare client never retries.
-  ["the connection", "connection", "^(?! *too many requests under way|.*the short form of a cache read)"],
-  ["exit codes", "exit-codes", "exits"],
-  ["its client, over HTTP and the connection", "client-conformance", "."],
-  ["its built client, under Node", "client-examples", "docs/examples.*Node"],
+  ["the connection", "0.2.0", "connection", "^(?! *too many requests under way|.*the short form of a cache read)"],
+  ["exit codes", "0.2.0", "exit-codes", "exits"],
+  ["its client, over HTTP and the connection", "0.2.0", "client-conformance", "."],
+  ["its built client, under Node", "0.2.0", "client-examples", "docs/examples.*Node"],
   // The test of `status` is excluded, because it expects the release's own feature level.
-  ["its client with TLS and tokens", "client-tls", "with TLS and tokens required (?!.*the feature level)"],
+  ["its client with TLS and tokens", "0.2.0", "client-tls", "with TLS and tokens required (?!.*the feature level)"],
+  ["its backend for BullMQ", "0.3.0", "bullmq", "three nodes that require tokens"],
+  ["its near cache", "0.3.0", "near-cache", "with TLS and tokens"],
+  // It runs alone, because the other tests of its file can stall the node, and it does not notice a refused write.
+  ["the short cache read", "0.3.0", "connection", "the short form of a cache read"],
+  ["push and rate limits", "0.4.0", "push", "a request verifies|a rate limit is exact"],
+  ["cache tags", "0.4.0", "cache-namespaces", "a near hit needs no request|the grant of its name"],
 ];
 
-/** Like `OWN_TESTS`, for the test files that releases have from 0.3.0 on. */
-const LATER_TESTS: typeof OWN_TESTS = [
-  ["its backend for BullMQ", "bullmq", "three nodes that require tokens"],
-  ["its near cache", "near-cache", "with TLS and tokens"],
-  // It runs alone, because the other tests of its file can stall the node, and it does not notice a refused write.
-  ["the short cache read", "connection", "the short form of a cache read"],
-];
+const withClient = releases.filter((release) => isAtLeast(release, "0.2.0"));
 
 const DATA = process.env["MUFAKAT_TEST_DATA"] ?? tmpdir();
 
@@ -71,7 +65,7 @@ test("the comparison of replies finds missing and changed fields, and allows new
 describe.if(has("history"))("this version", () => {
   test.each([
     ...releases.map((release) => [release.version, "without", release] as const),
-    ...releases.filter(isAfterFirst).map((release) => [release.version, "with", release] as const),
+    ...withClient.map((release) => [release.version, "with", release] as const),
   ])("gives the API tour of %s %s tokens every field, status and metric", async (_version, tokens, release) => {
     const earlier = await tour(release, [executableOf(release)], tokens === "with");
     const now = await tour(release, defaultProgram(), tokens === "with");
@@ -81,10 +75,10 @@ describe.if(has("history"))("this version", () => {
     expect(earlier.metrics.filter((name) => !now.metrics.includes(name))).toEqual([]);
   });
 
-  describe.each(releases.filter(isAfterFirst))("passes the tests of $version", (release) => {
-    test.each([...OWN_TESTS, ...(isAfterSecond(release) ? LATER_TESTS : [])])(
+  describe.each(withClient)("passes the tests of $version", (release) => {
+    test.each(OWN_TESTS.filter(([, since]) => isAtLeast(release, since)))(
       "for %s",
-      async (_what, file, names) => {
+      async (_what, _since, file, names) => {
         const variables = [`MUFAKAT_PROGRAM=${executableProgram[0]}`, `MUFAKAT_TEST_DATA=${DATA}`];
         const flags = ["--only-failures", "--timeout=120000", "-t", names];
         const command = [process.execPath, `--cwd=${sourceOf(release)}`, "test", `./test/integration/${file}.test.ts`];

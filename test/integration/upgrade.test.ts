@@ -7,5 +7,5 @@ import { has } from "../support/needs.ts";
 test.if(has("history")).each(releases)(
   "a cluster of $version loses nothing in an upgrade and a rollback under load",
   (release) => roundTrip(release, { size: 4 }),
-  500_000,
+  1_200_000,
 );

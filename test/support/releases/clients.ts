@@ -1,6 +1,6 @@
 /** The clients with which the tests of releases reach a cluster: those of a release, or those of this version. */
 import { withBackend } from "bullmq";
-import { backend } from "../../../src/bullmq/index.ts";
+import { backend, moveJobs } from "../../../src/bullmq/index.ts";
 import { type Cluster, connect } from "../../../src/client/index.ts";
 import { type KeyPair, signed, sqsHeaders } from "../sqs/signer.ts";
 import type { SqsReply } from "../sqs/sqs-requests.ts";
@@ -12,15 +12,17 @@ export interface Library {
   readonly connect: typeof connect;
   /** BullMQ's classes, which keep their jobs in the cluster. */
   readonly bullmq: (cluster: Cluster) => Bullmq;
+  /** Releases before 0.4.0 lack it. */
+  readonly moveJobs: typeof moveJobs;
 }
 
-export const currentLibrary: Library = { connect, bullmq: (cluster) => withBackend(backend(cluster)) };
+export const currentLibrary: Library = { connect, bullmq: (cluster) => withBackend(backend(cluster)), moveJobs };
 
 /** The library of a release that has jobs. */
 export async function libraryOf(release: Release): Promise<Library> {
   const client = await importFrom<{ connect: typeof connect }>(release, "src/client/index.ts");
-  const jobs = await importFrom<{ backend: typeof backend }>(release, "src/bullmq/index.ts");
-  return { connect: client.connect, bullmq: (cluster) => withBackend(jobs.backend(cluster)) };
+  const jobs = await importFrom<{ backend: typeof backend; moveJobs: typeof moveJobs }>(release, "src/bullmq/index.ts");
+  return { connect: client.connect, bullmq: (cluster) => withBackend(jobs.backend(cluster)), moveJobs: jobs.moveJobs };
 }
 
 /** @throws unless the action succeeds */

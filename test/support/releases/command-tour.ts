@@ -8,8 +8,10 @@ import { freePorts } from "../free-ports.ts";
 import { ProcessCluster, type Program, SLOW_HEARTBEATS } from "../cluster/process-cluster.ts";
 import { currentLibrary, keyPairOf, sqsAt } from "./clients.ts";
 import { adoptKeys } from "./recorded-data.ts";
-import { executableOf, isAfterFirst, isAfterSecond, type Release } from "./releases.ts";
+import { executableOf, isAtLeast, type Release } from "./releases.ts";
 import { storeJobs } from "./sample-jobs.ts";
+import { storeMoves } from "./sample-moves.ts";
+import { Endpoint, PUSH_SECRET, PUSH_TO } from "./sample-push.ts";
 import { storeSqs } from "./sample-sqs.ts";
 import { type CommandRun, runCommand } from "../cli/run-command.ts";
 
@@ -86,19 +88,24 @@ class Shell {
   }
 }
 
+/** Lets the nodes push to the tests' endpoints, if the release has push. */
+export function pushFlags(release: Release): string[] {
+  return isAtLeast(release, "0.4.0") ? ["--push-to", PUSH_TO] : [];
+}
+
 /**
  * Runs the commands that `release` has on a new cluster, with TLS and tokens if it has them.
  *
  * @returns what the commands printed while all nodes were up
  */
 export async function commandTour(release: Release, commands: Commands, nodes: Program): Promise<object> {
-  const isFull = isAfterFirst(release);
+  const isFull = isAtLeast(release, "0.2.0");
   await using cluster = await ProcessCluster.start({
     size: 4,
     program: nodes,
     ledger: true,
     secure: isFull,
-    flags: SLOW_HEARTBEATS,
+    flags: [...SLOW_HEARTBEATS, ...pushFlags(release)],
   });
   for (const id of cluster.ids) await cluster.ready(id);
   await cluster.featureLevelRaised();
@@ -110,16 +117,18 @@ export async function commandTour(release: Release, commands: Commands, nodes: P
   if (isFull) await eventually(isAnchored, { deadlineMs: 60_000, intervalMs: 100, what: "an anchor" });
   await useCacheAndLedger(shell);
   if (isFull) await useTokens(shell);
-  if (isAfterSecond(release)) {
+  if (isAtLeast(release, "0.3.0")) {
     await useJobsAndSqs(shell);
     await useNearCache(shell);
     await changeValidators(shell);
   }
+  if (isAtLeast(release, "0.4.0")) await usePushAndRedrives(shell);
   await operate(shell);
-  if (isAfterSecond(release)) await keepBackups(shell);
+  if (isAtLeast(release, "0.3.0")) await keepBackups(shell);
+  if (isAtLeast(release, "0.4.0")) await operateInContainers(shell);
   const printed = { ...shell.printed };
   await loseNodes(shell);
-  if (isAfterSecond(release)) await continueLedger(shell);
+  if (isAtLeast(release, "0.3.0")) await continueLedger(shell);
   return printed;
 }
 
@@ -205,6 +214,44 @@ async function useNearCache(shell: Shell): Promise<void> {
   await eventually(hits, { what: "a hit of the near cache" });
   await shell.succeed("cache stats", "cache set near 2");
   expect(await reader.cache("near").get()).toBe(2);
+}
+
+async function usePushAndRedrives(shell: Shell): Promise<void> {
+  const { cluster } = shell;
+  await using endpoint = new Endpoint();
+  writeFileSync(shell.file("secret"), PUSH_SECRET);
+  const secret = `--secret-file ${shell.file("secret")}`;
+  await shell.succeed(`queue push set hooks ${endpoint.url} ${secret} --concurrency 2`, "queue publish hooks 1");
+  await eventually(() => endpoint.acked.has("hooks"), { what: "a push" });
+  await shell.succeed(
+    "queue push show hooks",
+    "queue push stop hooks",
+    "token create --role writer --allow rate-limits:api",
+  );
+  await shell.exits(1, `queue push set hooks ${endpoint.url.replace("http", "https")} ${secret}`);
+
+  await using client = currentLibrary.connect(cluster.url("node1"), cluster.credentials);
+  await storeMoves(
+    client,
+    sqsAt(cluster.url("node2"), cluster.ca, keyPairOf(await shell.prints("token env"))),
+    "moves",
+  );
+  await shell.succeed("queue settings moves", "queue redrive moves-dead", "queue stats moves");
+}
+
+/** The commands that the Helm chart and its pages use. */
+async function operateInContainers(shell: Shell): Promise<void> {
+  const { cluster } = shell;
+  await cluster.client("node1").acquirePermits("listed", { owner: "a", limit: 2, ttl: 600 });
+  expect(await shell.prints("semaphore ls")).toContain("listed");
+  expect(await shell.prints(`backups list ${cluster.directory}`)).toContain('"name": "backup"');
+  await shell.exits(78, `backups cat ${shell.file("none")}`);
+  const keys = shell.file("kubernetes");
+  await shell.succeed(
+    "status --wait-for 4",
+    `init ${keys} --kubernetes default/mufakat`,
+    `certs secret mufakat --dir ${keys}`,
+  );
 }
 
 async function changeValidators(shell: Shell): Promise<void> {

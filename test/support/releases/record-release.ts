@@ -6,29 +6,27 @@
  */
 import { readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { CORRECTIONS_LEVEL } from "../../../src/kernel/feature-level.ts";
-import { Prng } from "../../../src/kernel/prng.ts";
-import type { MachineEntry } from "../../../src/machine/types.ts";
 import type * as PemFile from "../../../src/server/tls/pem-file.ts";
 import type * as Signing from "../../../src/server/tls/signing.ts";
-import type * as JobWorkload from "../../../src/sim/workloads/job-client.ts";
-import type * as MachineLogs from "../../fuzz/machine-logs.ts";
-import type * as QueueHarness from "../../unit/queue/harness.ts";
 import { eventually } from "../eventually.ts";
 import { type NodeClient, success } from "../cluster/node-client.ts";
 import { keyPairOf, libraryOf, sqsAt } from "./clients.ts";
+import { recordLogs } from "./record-logs.ts";
 import { adoptKeys, dataArchive, type RecordedNode, type Samples, withNode } from "./recorded-data.ts";
-import type * as RecordedLogs from "./recorded-logs.ts";
-import { logsArchive, type RecordedLog } from "./recorded-logs.ts";
+import { logsArchive } from "./recorded-logs.ts";
 import { importFrom, releases, sourceOf } from "./releases.ts";
+import { storeFlows } from "./sample-flows.ts";
 import { storeJobs } from "./sample-jobs.ts";
+import { storeMoves } from "./sample-moves.ts";
+import { Endpoint, storePush } from "./sample-push.ts";
 import { storeSqs } from "./sample-sqs.ts";
 import { runCommand } from "../cli/run-command.ts";
 import { temporaryDirectory } from "../temporary-directory.ts";
 
 const release = releases.at(-1)!;
 const preload = join(sourceOf(release), "test/support/preloads/small-snapshots.ts");
-const program = [process.execPath, "--preload", preload, join(sourceOf(release), "src/main.ts")];
+const main = join(sourceOf(release), "src/main.ts");
+const program = [process.execPath, "--preload", preload, main];
 
 /** One day in seconds. */
 const DAY = 86_400;
@@ -83,7 +81,7 @@ async function continueLedger(path: string): Promise<void> {
 }
 
 /** Creates every kind of state, so that the recording covers them all. */
-async function fill(node: RecordedNode, path: string): Promise<void> {
+async function fillEarly(node: RecordedNode, path: string, endpoint: Endpoint): Promise<void> {
   const { client } = node;
   for (let i = 0; i < MANY; i += 100) {
     const names = Array.from({ length: 100 }, (_, j) => `many-${i + j}`);
@@ -105,11 +103,16 @@ async function fill(node: RecordedNode, path: string): Promise<void> {
   const body = { operation: "transfer", amount: 100 };
   const receipt = success(await client.call("POST", "/pbft/request", { body }));
   writeFileSync(join(path, "receipt.json"), JSON.stringify(receipt));
-  // A backup makes the node take snapshots, so what follows it is only in the log.
   await fillWorkAndTokens(client, path, "early");
-  await fillSamples(node, path, "early");
+  await fillSamples(node, path, endpoint, "early");
+  // A backup makes the node take snapshots.
   await mufakat(node, "backup", join(path, "backup"));
-  await fillSamples(node, path, "late");
+}
+
+/** Adds state that is only in the log. The node needs its ordinary limits, under which it takes no further snapshot. */
+async function fillLate(node: RecordedNode, path: string, endpoint: Endpoint): Promise<void> {
+  const { client } = node;
+  await fillSamples(node, path, endpoint, "late");
   await fillWorkAndTokens(client, path, "late");
   const { sequence } = (await Bun.file(join(path, "late-receipt.json")).json()) as { sequence: number };
   const isAnchored = async () => (await client.call("GET", `/pbft/log/${sequence + 1}`)).status === 200;
@@ -117,16 +120,26 @@ async function fill(node: RecordedNode, path: string): Promise<void> {
 }
 
 /**
- * Stores jobs and SQS queues, lends a value to a near cache and rotates the validator's key. Writes what the test needs
- * to `name`-samples.json.
+ * Stores jobs, SQS queues and a push, lends a value to a near cache and rotates the validator's key. Writes what the test
+ * needs to `name`-samples.json.
  */
-async function fillSamples(node: RecordedNode, path: string, name: "early" | "late"): Promise<void> {
+async function fillSamples(
+  node: RecordedNode,
+  path: string,
+  endpoint: Endpoint,
+  name: "early" | "late",
+): Promise<void> {
   const { client, ca, variables } = node;
-  const { connect, bullmq } = await libraryOf(release);
+  const library = await libraryOf(release);
+  const { connect, bullmq } = library;
   await using admin = connect(client.url, { ca, token: variables["MUFAKAT_TOKEN"] });
   const jobs = await storeJobs(bullmq(admin), name);
   const keyPair = keyPairOf(await mufakat(node, "token", "env", "--json"));
   const sqs = await storeSqs(sqsAt(client.url, ca, keyPair), `sqs-${name}`);
+  const moves = await storeMoves(admin, sqsAt(client.url, ca, keyPair), `moves-${name}`);
+  const flows = await storeFlows(library, admin, `flows-${name}`);
+  const push = await storePush(admin, endpoint, `push-${name}`);
+  const { token: rateToken } = await admin.call("tokens.create", { role: "writer", allow: ["rate-limits:api"] });
 
   const { token: nearToken } = await admin.call("tokens.create", {
     role: "reader",
@@ -141,7 +154,7 @@ async function fillSamples(node: RecordedNode, path: string, name: "early" | "la
   const receipt = await mufakat(node, "ledger", "submit", JSON.stringify({ name }), "--json");
   writeFileSync(join(path, `${name}-receipt.json`), receipt);
   const ledger = await mufakat(node, "ledger", "export");
-  const samples: Samples = { jobs, sqs, keyPair, nearToken, ledger };
+  const samples: Samples = { jobs, sqs, keyPair, nearToken, ledger, push, moves, flows, rateToken };
   writeFileSync(join(path, `${name}-samples.json`), JSON.stringify(samples));
 }
 
@@ -182,46 +195,12 @@ async function recordData(): Promise<void> {
   await run(...program, "init", data.path, "--nodes", "node1=127.0.0.1:9001");
   await certifyForCenturies(data.path);
   await continueLedger(data.path);
-  await withNode(program, data.path, "node1", (node) => fill(node, data.path));
+  await using endpoint = new Endpoint();
+  await withNode(program, data.path, "node1", (node) => fillEarly(node, data.path, endpoint));
+  await withNode([process.execPath, main], data.path, "node1", (node) => fillLate(node, data.path, endpoint));
   const flags = ["--owner=0", "--group=0", "--use-compress-program=gzip -9"];
   await run("tar", ...flags, "-cf", dataArchive(release.commit), "-C", data.path, ...readdirSync(data.path));
 }
 
-async function jobLog(seed: number, length: number): Promise<MachineEntry[]> {
-  const { QUEUE_LIMITS } = await importFrom<typeof MachineLogs>(release, "test/fuzz/machine-logs.ts");
-  const { Harness } = await importFrom<typeof QueueHarness>(release, "test/unit/queue/harness.ts");
-  const { JobClient } = await importFrom<typeof JobWorkload>(release, "src/sim/workloads/job-client.ts");
-  const harness = new Harness(QUEUE_LIMITS);
-  const client = new JobClient(1, new Prng(seed), () => harness.nowMs);
-  while (harness.index < length) {
-    const request = client.next();
-    client.learn(request, harness.ask(request)!);
-    if (harness.index % 8 === 0) harness.pass(100);
-  }
-  return harness.log;
-}
-
-async function recordLogs(): Promise<void> {
-  const { lockLog, queueRun, SMALL_QUEUES } = await importFrom<typeof MachineLogs>(
-    release,
-    "test/fuzz/machine-logs.ts",
-  );
-  const { hashesOf } = await importFrom<typeof RecordedLogs>(release, "test/support/releases/recorded-logs.ts");
-  const recorded = (machine: RecordedLog["machine"], limits: RecordedLog["limits"], log: MachineEntry[]) => {
-    const entries = log.map(({ kind, leaseTimeMs, payload }) => [kind, leaseTimeMs, payload.toBase64()] as const);
-    return { machine, limits, entries, hashes: hashesOf({ machine, limits, entries }) };
-  };
-  const tight = { maxHolds: 9, maxWaiters: 12, maxIdempotencyKeys: 9, maxExpiriesPerEntry: 3 };
-  const logs: RecordedLog[] = [
-    recorded("locks", {}, lockLog(release.level, 1, 3_000)),
-    recorded("locks", tight, lockLog(release.level, 2, 1_500)),
-    // This log includes the commands of SQS.
-    recorded("queues", SMALL_QUEUES, queueRun(release.level, 3, 3_000).log),
-    recorded("queues", SMALL_QUEUES, queueRun(CORRECTIONS_LEVEL, 4, 1_500).log),
-    recorded("queues", SMALL_QUEUES, await jobLog(5, 3_000)),
-  ];
-  writeFileSync(logsArchive(release.commit), Bun.gzipSync(JSON.stringify(logs), { level: 9 }));
-}
-
 await recordData();
-await recordLogs();
+writeFileSync(logsArchive(release.commit), Bun.gzipSync(JSON.stringify(await recordLogs()), { level: 9 }));

@@ -7,7 +7,10 @@ import { NodeClient } from "../cluster/node-client.ts";
 import { cleanEnvironment, type Program } from "../cluster/process-cluster.ts";
 import { projectRoot } from "../source-files.ts";
 import type { KeyPair } from "../sqs/signer.ts";
+import type { SampleFlows } from "./sample-flows.ts";
 import type { SampleJobs } from "./sample-jobs.ts";
+import type { SampleMoves } from "./sample-moves.ts";
+import { PUSH_TO, type SamplePush } from "./sample-push.ts";
 import type { SampleSqs } from "./sample-sqs.ts";
 
 export function dataArchive(commit: string): string {
@@ -30,6 +33,12 @@ export interface Samples {
   readonly nearToken: string;
   /** The ledger's export, up to an entry that a new validator set has signed. */
   readonly ledger: string;
+  /** Recordings have this field and the following ones from 0.4.0 on. */
+  readonly push: SamplePush;
+  readonly moves: SampleMoves;
+  readonly flows: SampleFlows;
+  /** A writer's token with the grant `rate-limits:api`. The counts of a rate limit are never stored. */
+  readonly rateToken: string;
 }
 
 /** Replaces the genesis and the secrets in `keys` with those that `ledger continue` has written to `next`. */
@@ -65,6 +74,7 @@ export async function withNode(
     data: file(data),
     genesis: file("genesis.json"),
     secrets: file("node1.secrets.json"),
+    "push-to": PUSH_TO,
     ...(isSecure && { tls: file("node1.tls.pem"), "peer-tls": "require", "client-tls": "require" }),
     ...(isSecure && { access: file("access.json"), tokens: "require" }),
   };

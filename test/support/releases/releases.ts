@@ -16,16 +16,18 @@ export const releases: Release[] = [
   { version: "0.1.0", commit: "cc42d79", level: 5 },
   { version: "0.2.0", commit: "b810a136", level: 7 },
   { version: "0.3.0", commit: "ca5b757e", level: 13 },
+  { version: "0.4.0", commit: "854ba1b5", level: 14 },
 ];
 
-/** Whether the release has what 0.2.0 added: TLS, tokens, the audit log, the client, subscriptions and request ids. */
-export function isAfterFirst(release: Release): boolean {
-  return release !== releases[0];
-}
-
-/** Whether the release has what 0.3.0 added: jobs, SQS, changes of validators, `ledger continue` and the near cache. */
-export function isAfterSecond(release: Release): boolean {
-  return releases.indexOf(release) > 1;
+/**
+ * Whether the release has what `version` added.
+ *
+ * - 0.2.0: TLS, tokens, the audit log, the client, subscriptions and request ids.
+ * - 0.3.0: jobs, SQS, changes of validators, `ledger continue` and the near cache.
+ * - 0.4.0: push, rate limits, SQS's move tasks, large flows and `moveJobs`.
+ */
+export function isAtLeast(release: Release, version: string): boolean {
+  return Bun.semver.order(release.version, version) >= 0;
 }
 
 function git(...inputs: readonly string[]): Bun.SyncSubprocess<"pipe", "ignore"> {
@@ -50,7 +52,7 @@ export function sourceOf({ commit }: Release): string {
 
 /** Loads a module of a release. Before 0.3.0, test/support had no folders. */
 export function importFrom<Module>(release: Release, path: string): Promise<Module> {
-  const isFlat = path.startsWith("test/support/") && !isAfterSecond(release);
+  const isFlat = path.startsWith("test/support/") && !isAtLeast(release, "0.3.0");
   return import(join(sourceOf(release), isFlat ? `test/support/${basename(path)}` : path)) as Promise<Module>;
 }
 

@@ -32,7 +32,7 @@ function namesOf(name: string): Record<"standard" | "dead" | "fifo", string> {
   return { standard: name, dead: `${name}-dead`, fifo: `${name}.fifo` };
 }
 
-async function receive(sqs: Sqs, name: string): Promise<SqsMessage> {
+export async function receive(sqs: Sqs, name: string): Promise<SqsMessage> {
   const all = { MessageAttributeNames: ["All"], MessageSystemAttributeNames: ["All"] };
   const input = { ...queueUrl(name), ...all, WaitTimeSeconds: 20, VisibilityTimeout: HALF_DAY / 2 };
   return (await sqs("ReceiveMessage", input)).Messages![0]!;

@@ -1,9 +1,14 @@
 /** The sessions, tokens, ids and receipts that one version gives its clients, and that another version must accept. */
 import { expect } from "bun:test";
+import type { Cluster } from "../../../../src/client/index.ts";
+import { limits } from "../../../../src/kernel/limits.ts";
 import { type NodeClient, success } from "../../cluster/node-client.ts";
 import type { ProcessCluster } from "../../cluster/process-cluster.ts";
-import { type Bullmq, currentLibrary, type Library, type Sqs } from "../clients.ts";
+import { currentLibrary, type Library, type Sqs } from "../clients.ts";
+import { expectFlows, finishFlows, storeFlows } from "../sample-flows.ts";
 import { expectJobs, finishJobs, storeJobs } from "../sample-jobs.ts";
+import { expectMoves, finishMoves, storeMoves } from "../sample-moves.ts";
+import { type Endpoint, expectPush, finishPush, storePush } from "../sample-push.ts";
 import { drainSqs, expectSqs, storeSqs } from "../sample-sqs.ts";
 import { DEADLINE_MS } from "./load.ts";
 
@@ -41,6 +46,8 @@ export async function basicHandles(node: NodeClient, name: string): Promise<Hand
   const { fencing_token } = await call<{ fencing_token: number }>("POST", `/lock/${name}`, { session });
   const acquireOnce = () =>
     call<{ session: string }>("POST", `/lock/${name}-keyed`, { ttl: HOUR }, { "Idempotency-Key": name });
+  // The cluster forgets the key after ten minutes, which a trip on a busy machine can outlast.
+  const keptUntilMs = performance.now() + limits.idempotencyKeyKeepMs - 60_000;
   const keyed = await acquireOnce();
   await call("PUT", `${queue}/settings`, { dedupe_window: HOUR, visibility: HOUR });
   const publish = (data: string) => call<Message>("POST", `${queue}?group=g&dedupe_id=${data}`, data);
@@ -53,7 +60,7 @@ export async function basicHandles(node: NodeClient, name: string): Promise<Hand
     async check() {
       await call("PUT", `/session/${session}`);
       expect(await call("GET", `/lock/${name}`)).toMatchObject({ fencing_token });
-      expect((await acquireOnce()).session).toBe(keyed.session);
+      if (performance.now() < keptUntilMs) expect((await acquireOnce()).session).toBe(keyed.session);
       await call("POST", "/queue/extend", { ack_token, visibility: HOUR });
       expect(await publish("second")).toMatchObject({ id: second.id, duplicate: true });
       expect(await call("GET", `${queue}/browse?state=in_flight`)).toMatchObject({ messages: [{ id: first.id }] });
@@ -113,19 +120,58 @@ export async function tokenHandles(cluster: ProcessCluster, name: string): Promi
   };
 }
 
+/** Runs `work` with a new client of the library. */
+export async function through<Result>(
+  cluster: ProcessCluster,
+  library: Library,
+  work: (client: Cluster) => Promise<Result>,
+): Promise<Result> {
+  const urls = cluster.ids.map((id) => cluster.url(id));
+  await using client = library.connect(urls, { ...cluster.credentials, timeoutMs: DEADLINE_MS });
+  return await work(client);
+}
+
 /** Jobs in every state, which the release's library stores. Both libraries read them, and today's finishes them. */
 export async function jobHandles(cluster: ProcessCluster, released: Library, name: string): Promise<Handles> {
-  const urls = cluster.ids.map((id) => cluster.url(id));
-  const through = async <Result>(library: Library, work: (bullmq: Bullmq) => Promise<Result>): Promise<Result> => {
-    await using client = library.connect(urls, { ...cluster.credentials, timeoutMs: DEADLINE_MS });
-    return await work(library.bullmq(client));
-  };
-  const jobs = await through(released, (bullmq) => storeJobs(bullmq, name));
+  const jobs = await through(cluster, released, (client) => storeJobs(released.bullmq(client), name));
   return {
     async check() {
-      for (const library of [released, currentLibrary]) await through(library, (bullmq) => expectJobs(bullmq, jobs));
+      for (const library of [released, currentLibrary]) {
+        await through(cluster, library, (client) => expectJobs(library.bullmq(client), jobs));
+      }
     },
-    spend: () => through(currentLibrary, (bullmq) => finishJobs(bullmq, jobs)),
+    spend: () => through(cluster, currentLibrary, (client) => finishJobs(currentLibrary.bullmq(client), jobs)),
+  };
+}
+
+/** A large flow and a moved job, which the release's library stores. */
+export async function flowHandles(cluster: ProcessCluster, released: Library, name: string): Promise<Handles> {
+  const flows = await through(cluster, released, (client) => storeFlows(released, client, `flows-${name}`));
+  return {
+    async check() {
+      for (const library of [released, currentLibrary]) {
+        await through(cluster, library, (client) => expectFlows(library, client, flows));
+      }
+    },
+    spend: () => through(cluster, currentLibrary, (client) => finishFlows(currentLibrary, client, flows)),
+  };
+}
+
+/** A push with its secrets, and a request that its endpoint never answers. */
+export async function pushHandles(cluster: ProcessCluster, endpoint: Endpoint, name: string): Promise<Handles> {
+  const push = await through(cluster, currentLibrary, (client) => storePush(client, endpoint, `push-${name}`));
+  return {
+    check: () => through(cluster, currentLibrary, (client) => expectPush(client, push)),
+    spend: () => through(cluster, currentLibrary, (client) => finishPush(client, endpoint, push)),
+  };
+}
+
+/** SQS's move tasks, of which one keeps running. */
+export async function moveHandles(cluster: ProcessCluster, sqs: Sqs, name: string): Promise<Handles> {
+  const moves = await through(cluster, currentLibrary, (client) => storeMoves(client, sqs, `moves-${name}`));
+  return {
+    check: () => through(cluster, currentLibrary, (client) => expectMoves(client, sqs, moves)),
+    spend: () => finishMoves(sqs, moves),
   };
 }
 

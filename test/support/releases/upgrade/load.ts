@@ -8,7 +8,8 @@ import { success } from "../../cluster/node-client.ts";
 import type { ProcessCluster } from "../../cluster/process-cluster.ts";
 import { QueueLoad } from "../../queues/queue-load.ts";
 import { currentLibrary, type Library, libraryOf, type Sqs } from "../clients.ts";
-import { importFrom, isAfterFirst, isAfterSecond, type Release } from "../releases.ts";
+import { importFrom, isAtLeast, type Release } from "../releases.ts";
+import { type Endpoint, PUSH_SECRET } from "../sample-push.ts";
 import { queueUrl } from "../sample-sqs.ts";
 
 export interface Load {
@@ -26,9 +27,11 @@ const PAUSE_MS = 250;
 export async function startLoads(cluster: ProcessCluster, release: Release): Promise<Load[]> {
   const urls = cluster.ids.map((id) => cluster.url(id));
   const loads = [locks(cluster, urls), queues(cluster, urls), ledger(cluster)];
-  if (!isAfterFirst(release)) return loads;
+  if (!isAtLeast(release, "0.2.0")) return loads;
   loads.push(nearCache(cluster, urls, currentLibrary), await releasedClient(cluster, urls, release));
-  return isAfterSecond(release) ? [...loads, nearCache(cluster, urls, await libraryOf(release))] : loads;
+  if (isAtLeast(release, "0.3.0")) loads.push(nearCache(cluster, urls, await libraryOf(release)));
+  if (isAtLeast(release, "0.4.0")) loads.push(rateLimits(cluster, urls, await libraryOf(release)));
+  return loads;
 }
 
 /** The release's backend for BullMQ adds jobs under ids of their own, and its worker runs them. */
@@ -61,6 +64,72 @@ export function jobLoad(cluster: ProcessCluster, library: Library): Load {
       await Promise.all([worker.close(), queue.close()]);
       await client.close();
       expect(ran.toSorted((a, b) => a - b)).toEqual(added);
+    },
+  };
+}
+
+/** Publishes numbers to a queue that the cluster pushes to `endpoint`. A number may arrive twice. */
+export async function pushLoad(cluster: ProcessCluster, library: Library, endpoint: Endpoint): Promise<Load> {
+  const urls = cluster.ids.map((id) => cluster.url(id));
+  const client = library.connect(urls, { ...cluster.credentials, timeoutMs: DEADLINE_MS });
+  const queue = client.queue<number>("pushed");
+  await queue.push({ url: endpoint.url, secret: PUSH_SECRET, timeoutMs: 5_000 });
+  const arrived = () => new Set(endpoint.acked.get("pushed"));
+  const published = new Set<unknown>();
+  const stopping = new AbortController();
+  const running = (async () => {
+    for (let number = 0; !stopping.signal.aborted; number++) {
+      await queue.publish(number);
+      published.add(number);
+      await Bun.sleep(PAUSE_MS);
+    }
+  })();
+  return {
+    name: "push",
+    done: () => arrived().size,
+    async finish() {
+      stopping.abort();
+      await running;
+      const isDrained = async () => (await queue.stats()).acked >= published.size;
+      await eventually(isDrained, { deadlineMs: DEADLINE_MS, what: "the endpoint has acked every message" });
+      await client.close();
+      expect(arrived()).toEqual(published);
+    },
+  };
+}
+
+/**
+ * Takes a new key's only call through one node, and asks for another through the next. Progress is a refusal, which shows
+ * that both nodes used one count. A restart may lose a count, but no first call may be refused.
+ */
+function rateLimits({ credentials }: ProcessCluster, urls: readonly string[], { connect }: Library): Load {
+  const clients = urls.map((url) => connect(url, { ...credentials, timeoutMs: 2_000 }));
+  const isAllowed = (turn: number, key: string) =>
+    clients[turn % clients.length]!.rateLimit("load", { limit: 1, windowMs: 3_600_000 })
+      .take(key)
+      .then(
+        ({ allowed }) => allowed,
+        () => undefined,
+      );
+  const refusedAtOnce: string[] = [];
+  let refusals = 0;
+  const stopping = new AbortController();
+  const running = (async () => {
+    for (let turn = 0; !stopping.signal.aborted; turn++) {
+      const key = `key-${turn}`;
+      if ((await isAllowed(turn, key)) === false) refusedAtOnce.push(key);
+      if ((await isAllowed(turn + 1, key)) === false) refusals++;
+      await Bun.sleep(PAUSE_MS);
+    }
+  })();
+  return {
+    name: "rate limits",
+    done: () => refusals,
+    async finish() {
+      stopping.abort();
+      await running;
+      await Promise.all(clients.map((client) => client.close()));
+      expect(refusedAtOnce).toEqual([]);
     },
   };
 }

@@ -8,6 +8,7 @@ import {
   commandsOf,
   type Commands,
   currentCommands,
+  pushFlags,
   restoreFirstNode,
   shardsSettle,
   variablesOf,
@@ -21,62 +22,73 @@ import {
   SLOW_HEARTBEATS,
 } from "../../cluster/process-cluster.ts";
 import { adoptKeys } from "../recorded-data.ts";
-import { executableOf, isAfterFirst, isAfterSecond, type Release } from "../releases.ts";
+import { executableOf, isAtLeast, type Release } from "../releases.ts";
+import { Endpoint } from "../sample-push.ts";
+import { expectBoundsRefused, expectBoundsWork } from "./bounds.ts";
 import {
   basicHandles,
+  flowHandles,
   retryingCaller,
   type Handles,
   jobHandles,
+  moveHandles,
+  pushHandles,
   sqsHandles,
   tokenHandles,
   workerHandles,
 } from "./handles.ts";
-import { DEADLINE_MS, jobLoad, type Load, sqsLoad, startLoads } from "./load.ts";
+import { expectInstalled, expectLoaded, jobShard, outrunStoppedReplica } from "./job-shard.ts";
+import { DEADLINE_MS, jobLoad, type Load, pushLoad, sqsLoad, startLoads } from "./load.ts";
 
 /**
  * Upgrades a cluster of `release` under a held level, rolls it back, and upgrades it for good (rule R7). The nodes restart
  * one at a time, under load, with TLS and tokens if the release has them. From 0.3.0 on, the validators change
- * under both versions; with embedded queues, the cluster also has a continued ledger, jobs and SQS queues.
+ * under both versions; with embedded queues, the cluster also has a continued ledger, jobs and SQS queues. From 0.4.0 on,
+ * each version loads and installs the other's snapshots of the jobs.
  */
 export async function roundTrip(release: Release, options: Pick<ClusterOptions, "size" | "flags">): Promise<void> {
   const earlier = [executableOf(release)];
   const current = defaultProgram();
-  const secure = isAfterFirst(release);
-  const flags = [...SLOW_HEARTBEATS, ...(options.flags ?? [])];
+  const secure = isAtLeast(release, "0.2.0");
+  const flags = [...SLOW_HEARTBEATS, ...pushFlags(release), ...(options.flags ?? [])];
+  await using endpoint = new Endpoint();
   await using cluster = await ProcessCluster.start({ ...options, flags, program: earlier, ledger: true, secure });
   for (const id of cluster.ids) await cluster.ready(id);
   await until("the release's level", async () => Bun.deepEquals(await levels(cluster), [release.level]));
-  const isFull = isAfterSecond(release) && !flags.includes("--queue-store");
+  const isFull = isAtLeast(release, "0.3.0") && !flags.includes("--queue-store");
   const kept = isFull ? await continueLedger(cluster, commandsOf(release)) : undefined;
   await shardsSettle(cluster);
-  const trip = new Trip(cluster, release, await startLoads(cluster, release));
+  const trip = new Trip(cluster, release, endpoint, await startLoads(cluster, release));
   if (kept !== undefined) trip.handles.push(kept);
-  if (isFull) await trip.useJobsAndSqs();
+  if (isFull) await trip.useEmbeddedQueues();
   await trip.issueHandles("before");
   await trip.rotate("node1", commandsOf(release));
+  if (trip.exchangesSnapshots) await takeSnapshots(cluster, ["node1"]);
 
   // Only one node gets `--hold-level`. That must also hold back the shards that it does not replicate, even while it is
   // down.
   const holder = cluster.ids.at(-1)!;
   // The first release must ignore the audit log that a node with tokens writes.
   const hold = { "--hold-level": String(release.level), ...(!secure && { "--tokens": "accept" }) };
-  for (const id of cluster.ids) await trip.restart(id, current, id === holder ? hold : {});
+  await trip.restartAll(cluster.ids, current, { [holder]: hold });
   await until("the hold is logged", () => cluster.node(holder).output.includes(`is at feature level ${release.level}`));
+  await expectBoundsRefused(cluster.client("node1"));
   await trip.rotate("node2", currentCommands);
   await trip.check(currentCommands);
   await cluster.stop(holder);
   await trip.issueHandles("in-a-snapshot");
-  await takeSnapshots(cluster);
+  await takeSnapshots(cluster, cluster.runningIds);
   await trip.issueHandles("in-the-log");
   expect(await levels(cluster)).toEqual([release.level]);
 
-  for (const id of cluster.ids.toReversed()) await trip.restart(id, earlier);
+  await trip.restartAll(cluster.ids.toReversed(), earlier);
   await trip.check(commandsOf(release));
   await trip.issueHandles("after-the-rollback");
 
   for (const id of cluster.ids) await trip.restart(id, current);
   await until("every group rises", async () => Bun.deepEquals(await levels(cluster), [FEATURE_LEVEL]));
   await trip.finish();
+  await expectBoundsWork(cluster.client("node1"));
   for (const { output } of cluster.nodes) expect(output).not.toMatch(/damaged|"level":"error"/);
 }
 
@@ -124,6 +136,8 @@ async function continueLedger(cluster: ProcessCluster, commands: Commands): Prom
   return { check, spend: check };
 }
 
+type Flags = Readonly<Record<string, string>>;
+
 class Trip {
   readonly handles: Handles[] = [];
   /** Set if the trip uses jobs and SQS. */
@@ -132,21 +146,27 @@ class Trip {
   constructor(
     private readonly cluster: ProcessCluster,
     private readonly release: Release,
+    private readonly endpoint: Endpoint,
     private readonly loads: Load[],
   ) {}
 
-  async useJobsAndSqs(): Promise<void> {
+  get exchangesSnapshots(): boolean {
+    return this.clients !== undefined && isAtLeast(this.release, "0.4.0");
+  }
+
+  async useEmbeddedQueues(): Promise<void> {
     const { cluster, release } = this;
     const library = await libraryOf(release);
     const keyPair = keyPairOf(await succeed(cluster, commandsOf(release), "token", "env", "--json"));
     const nodes = cluster.ids.map((id) => sqsAt(cluster.url(id), cluster.ca, keyPair));
     this.clients = { library, sqs: nodes[0]! };
     this.loads.push(jobLoad(cluster, library), await sqsLoad(nodes));
+    if (isAtLeast(release, "0.4.0")) this.loads.push(await pushLoad(cluster, library, this.endpoint));
   }
 
   /** Gives a validator a new key, unless the release is too old to support that. */
   async rotate(id: string, commands: Commands): Promise<void> {
-    if (!isAfterSecond(this.release)) return;
+    if (!isAtLeast(this.release, "0.3.0")) return;
     await this.progress();
     await succeed(this.cluster, commands, "ledger", "rotate", id, "--dir", this.cluster.keys);
   }
@@ -154,13 +174,47 @@ class Trip {
   async issueHandles(name: string): Promise<void> {
     const { cluster, handles } = this;
     handles.push(await basicHandles(cluster.client("node1"), name));
-    if (!isAfterFirst(this.release)) return;
+    if (!isAtLeast(this.release, "0.2.0")) return;
     handles.push(await workerHandles(cluster.client("node1"), name, handles.length), await tokenHandles(cluster, name));
     if (this.clients === undefined) return;
-    handles.push(await jobHandles(cluster, this.clients.library, name), await sqsHandles(this.clients.sqs, name));
+    const { library, sqs } = this.clients;
+    handles.push(await jobHandles(cluster, library, name), await sqsHandles(sqs, name));
+    if (!isAtLeast(this.release, "0.4.0")) return;
+    handles.push(await flowHandles(cluster, library, name), await moveHandles(cluster, sqs, name));
+    handles.push(await pushHandles(cluster, this.endpoint, name));
   }
 
-  async restart(id: string, program: Program, flags: Readonly<Record<string, string>> = {}): Promise<void> {
+  /**
+   * Moves the nodes to the other version, in this order. If the trip exchanges snapshots, each replica of the jobs loads one
+   * that its former version wrote. The first also falls so far behind that a leader of that version must send it one.
+   */
+  async restartAll(
+    ids: readonly string[],
+    program: Program,
+    flags: Readonly<Record<string, Flags>> = {},
+  ): Promise<void> {
+    const { cluster, clients } = this;
+    const replicas = this.exchangesSnapshots ? (await jobShard(cluster, "node1")).voters! : [];
+    const laggard = ids.find((id) => replicas.includes(id));
+    for (const id of ids) {
+      if (id === laggard) {
+        await cluster.stop(id);
+        const { commit_index } = await jobShard(
+          cluster,
+          replicas.find((other) => other !== id)!,
+        );
+        await outrunStoppedReplica(cluster, clients!.library);
+        await this.restart(id, program, flags[id]);
+        await expectInstalled(cluster, id, commit_index);
+      } else if (replicas.includes(id)) {
+        const { snapshot_index } = await jobShard(cluster, id);
+        await this.restart(id, program, flags[id]);
+        await expectLoaded(cluster, id, snapshot_index);
+      } else await this.restart(id, program, flags[id]);
+    }
+  }
+
+  async restart(id: string, program: Program, flags: Flags = {}): Promise<void> {
     await this.cluster.stop(id);
     this.cluster.program = program;
     this.cluster.startNode(id, flags);
@@ -176,7 +230,7 @@ class Trip {
     const genesis = ["--genesis", cluster.genesis];
     writeFileSync(ledger, await succeed(cluster, commands, "ledger", "export"));
     await succeed(cluster, commands, "ledger", "verify", ledger, ...genesis);
-    if (!isAfterFirst(this.release)) return;
+    if (!isAtLeast(this.release, "0.2.0")) return;
     for (const { id, dataDirectory } of cluster.nodes) {
       const log = ["--id", id, "--data", dataDirectory];
       await succeed(cluster, commands, "audit", "verify", ...log, ...genesis, "--ledger", ledger);
@@ -218,8 +272,8 @@ async function levels(cluster: ProcessCluster): Promise<number[]> {
 }
 
 /** A backup makes a node take a snapshot of each of its groups. */
-async function takeSnapshots(cluster: ProcessCluster): Promise<void> {
-  for (const id of cluster.runningIds) {
+async function takeSnapshots(cluster: ProcessCluster, ids: readonly string[]): Promise<void> {
+  for (const id of ids) {
     await until(`a backup through ${id}`, async () => {
       const backup = await get(cluster, id, "/cluster/backup");
       await backup.bytes();

@@ -1,0 +1,134 @@
+/** Generates the logs of a recording, and applies them. The release's own code does both. */
+import { CORRECTIONS_LEVEL } from "../../../src/kernel/feature-level.ts";
+import { Prng } from "../../../src/kernel/prng.ts";
+import type { MachineEntry } from "../../../src/machine/types.ts";
+import type { QueueCommand } from "../../../src/queue/commands.ts";
+import type * as JobWorkload from "../../../src/sim/workloads/job-client.ts";
+import type * as MachineLogs from "../../fuzz/machine-logs.ts";
+import type * as QueueCommands from "../../fuzz/random-queue-command.ts";
+import type * as LockLogs from "../../unit/locks/random-log.ts";
+import type * as QueueHarness from "../../unit/queue/harness.ts";
+import type * as RandomJobs from "../jobs/random-jobs.ts";
+import type * as TestTable from "../jobs/test-table.ts";
+import { type MachineCode, type RecordedLog, replay } from "./recorded-logs.ts";
+import { importFrom, releases } from "./releases.ts";
+
+const release = releases.at(-1)!;
+const { lockLog, queueRun, QUEUE_LIMITS, SMALL_QUEUES } = await importFrom<typeof MachineLogs>(
+  release,
+  "test/fuzz/machine-logs.ts",
+);
+const { Harness } = await importFrom<typeof QueueHarness>(release, "test/unit/queue/harness.ts");
+
+async function machineCode(): Promise<MachineCode> {
+  const paths = ["kernel/limits", "kernel/snapshot-pages", "control/control-machine", "queue/queue-machine"];
+  const modules = await Promise.all(paths.map((path) => importFrom<object>(release, `src/${path}.ts`)));
+  return Object.assign({}, ...modules) as MachineCode;
+}
+
+/** A log of locks that ends with claims of ledger keys, of which the last comes too late. */
+async function claimLog(seed: number, length: number): Promise<MachineEntry[]> {
+  const { encodeEntry } = await importFrom<typeof LockLogs>(release, "test/unit/locks/random-log.ts");
+  const log = lockLog(release.level, seed, length);
+  const { leaseTimeMs } = log.at(-1)!;
+  const claims = ["a", "b", "a"].map((digit, i) => ({
+    type: "claimLedgerKey" as const,
+    key: digit.repeat(64),
+    incarnation: i + 1,
+  }));
+  const ingress = log.length + 1;
+  const commands = [{ type: "registerIngress" as const, node: "node9" }, ...claims];
+  for (const [i, command] of commands.entries()) {
+    const envelope = { ingress, sequence: i + 1, floor: 1, idempotencyKey: undefined, command };
+    log.push(encodeEntry({ kind: "command", leaseTimeMs, envelope }, log.length + 1));
+  }
+  return log;
+}
+
+async function jobLog(seed: number, length: number): Promise<MachineEntry[]> {
+  const { JobClient } = await importFrom<typeof JobWorkload>(release, "src/sim/workloads/job-client.ts");
+  const harness = new Harness(QUEUE_LIMITS);
+  const client = new JobClient(1, new Prng(seed), () => harness.nowMs);
+  while (harness.index < length) {
+    const request = client.next();
+    client.learn(request, harness.ask(request)!);
+    if (harness.index % 8 === 0) harness.pass(100);
+  }
+  return harness.log;
+}
+
+/** Job commands of every type, including the transfers of `moveJobs`, which the simulator's client never sends. */
+async function randomJobLog(seed: number, length: number): Promise<MachineEntry[]> {
+  const generator = await importFrom<typeof RandomJobs>(release, "test/support/jobs/random-jobs.ts");
+  const tables = await importFrom<typeof TestTable>(release, "test/support/jobs/test-table.ts");
+  const harness = new Harness(QUEUE_LIMITS);
+  // The generator draws its ids from this table, which therefore gets the same commands.
+  const table = new tables.TestTable();
+  const random = new generator.RandomJobs(new Prng(seed), table);
+  while (harness.index < length) {
+    const command = random.command();
+    table.attempt(command);
+    harness.ask({ type: "jobs", prefix: "bull", commands: [command] });
+    if (harness.index % 8 === 0) harness.pass(100);
+  }
+  return harness.log;
+}
+
+/** Mixes a pusher's commands with those of ordinary clients. */
+async function pushLog(seed: number, length: number): Promise<MachineEntry[]> {
+  const { queueCommand } = await importFrom<typeof QueueCommands>(release, "test/fuzz/random-queue-command.ts");
+  const harness = new Harness(QUEUE_LIMITS);
+  const random = new Prng(seed);
+  const receipts: QueueCommands.QueueDelivery[] = [];
+  const pushCommand = (queue: string): QueueCommand => {
+    const wallMs = harness.nowMs;
+    const version = harness.machine.pushView(queue)?.version;
+    const dice = random.int(20);
+    if (version === undefined || dice === 0) {
+      const secrets = { secret: "new", previousSecret: random.chance(0.5) ? "old" : undefined };
+      const request = { url: "https://shop.example/hook", headers: [{ name: "x-key", value: "k" }] };
+      const target = { ...request, ...secrets, concurrency: 1 + random.int(5), timeoutMs: 1_000 };
+      return { type: "setPush", queue, wallMs, target };
+    }
+    if (dice === 1) return { type: "stopPush", queue };
+    if (dice < 5) {
+      const state = random.pick(["working", "throttled", "down"] as const);
+      const failure = state === "working" ? undefined : { atMs: wallMs, reason: "answered 503" };
+      return { type: "reportPush", queue, version, health: { state, sinceMs: wallMs, failure } };
+    }
+    const receipt = receipts.findLast((each) => each.queue === queue);
+    if (dice < 10 && receipt !== undefined) return { type: "deferPush", queue, receipt, delayMs: 1 + random.int(500) };
+    const tried = receipt !== undefined && random.chance(0.3) ? [receipt.message] : [];
+    return { type: "takePush", queue, version, max: 1 + random.int(3), nonce: random.int(2 ** 31), tried };
+  };
+  while (harness.index < length) {
+    const command = random.chance(0.4)
+      ? pushCommand(random.pick(["a", "b"]))
+      : queueCommand(random, harness.sequence, harness.nowMs, receipts, release.level);
+    const result = harness.ask(command);
+    if (result?.type === "received" && "queue" in command) {
+      receipts.push(...result.messages.map((each) => ({ ...each, queue: command.queue })));
+    }
+    if (random.chance(0.15)) harness.pass(random.int(1_000));
+  }
+  return harness.log;
+}
+
+export async function recordLogs(): Promise<RecordedLog[]> {
+  const code = await machineCode();
+  const recorded = (machine: RecordedLog["machine"], limits: RecordedLog["limits"], log: MachineEntry[]) => {
+    const entries = log.map(({ kind, leaseTimeMs, payload }) => [kind, leaseTimeMs, payload.toBase64()] as const);
+    return { machine, limits, entries, ...replay({ machine, limits, entries }, code) };
+  };
+  const tight = { maxHolds: 9, maxWaiters: 12, maxIdempotencyKeys: 9, maxExpiriesPerEntry: 3 };
+  return [
+    recorded("locks", {}, await claimLog(1, 3_000)),
+    recorded("locks", tight, lockLog(release.level, 2, 1_500)),
+    // This log includes the commands of SQS.
+    recorded("queues", SMALL_QUEUES, queueRun(release.level, 3, 3_000).log),
+    recorded("queues", SMALL_QUEUES, queueRun(CORRECTIONS_LEVEL, 4, 1_500).log),
+    recorded("queues", SMALL_QUEUES, await jobLog(5, 3_000)),
+    recorded("queues", SMALL_QUEUES, await randomJobLog(6, 1_500)),
+    recorded("queues", SMALL_QUEUES, await pushLog(7, 1_500)),
+  ];
+}

@@ -7,6 +7,8 @@ type Refusals = Extract<PeerMessage, { type: "refused" }>;
 
 interface Turn {
   readonly raft: Raft;
+  /** The term at the start of the turn. */
+  readonly term: number;
   /** The commit index at the start of the turn. Entries committed since may have caused the refusal. */
   readonly commitIndex: number;
 }
@@ -21,7 +23,7 @@ export class ReservedShare {
   constructor(private readonly maxUncommittedBytes: number) {}
 
   turnBegins(node: ReplicaId, raft: Raft): void {
-    this.turns[node] = { raft, commitIndex: raft.log.commitIndex };
+    this.turns[node] = { raft, term: raft.term, commitIndex: raft.log.commitIndex };
   }
 
   /** Called for each outgoing message. */
@@ -37,6 +39,8 @@ export class ReservedShare {
     const turn = this.turns[from];
     if (turn === undefined) return;
     const { log, term } = turn.raft;
+    // A leader can refuse and be deposed in one turn. Its log then no longer shows what it held when it refused.
+    if (term !== turn.term) return;
     let first = log.lastIndex + 1;
     while (first - 1 > turn.commitIndex && log.term(first - 1) === term) first--;
     const heldBytes = first > log.lastIndex ? 0 : log.payloadBytes(first, log.lastIndex);

@@ -95,6 +95,18 @@ test.if(has("linux") && hasHistory() && existsSync(join(root, "dist/mufakat")))(
   DEADLINE_MS,
 );
 
+test.if(has("linux") && hasHistory() && existsSync(join(root, "dist/mufakat")))(
+  "costs --against takes an earlier release, and refuses any other version",
+  async () => {
+    const json = join(directory, "costs-against.json");
+    const [, errors] = await bench("costs", "--against", "0.3.0", "--only", "cache-get", "--quick", "--json", json);
+    expect(errors).toBe("");
+    expect(((await Bun.file(json).json()) as Changes).versions["before"]).toStartWith("0.3.0 (ca5b757e");
+    expect(await bench("costs", "--against", "0.3")).toEqual([64, expect.stringContaining("is not one of 0.1.0, ")]);
+  },
+  DEADLINE_MS,
+);
+
 test.if(has("linux"))(
   "growth measures each role of each load",
   async () => {

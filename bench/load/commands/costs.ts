@@ -1,4 +1,4 @@
-import { executableOf, releases, sourceOf } from "../../../test/support/releases/releases.ts";
+import { executableOf, type Release, releases, sourceOf } from "../../../test/support/releases/releases.ts";
 import { compareTurns, CPU_FIGURE } from "../report/changes.ts";
 import { hasRisen, RISEN_EXIT_CODE, risenText } from "../report/costs.ts";
 import { writeJson } from "../report/files.ts";
@@ -19,23 +19,30 @@ const COUNTING = workloadGroups(WORKLOAD_NAMES)
 const looksDearer: NeedsMoreRounds = (older, newer) =>
   compareTurns("", "/s", older, newer).some((change) => change.figure === CPU_FIGURE && hasRisen(change));
 
-/** Compares the processor time per operation with the last release's. */
+/** Compares the processor time per operation with a release's. */
 export async function costs(flags: readonly string[]): Promise<void> {
   const options = readOptions(flags, {
     known: WORKLOAD_NAMES,
     only: COUNTING,
-    flags: ["rounds"],
+    flags: ["rounds", "against"],
     warmSeconds: 8,
     rounds: 5,
     seconds: 1.5,
   });
   if (process.platform !== "linux") throw new UsageError("costs reads processor times from /proc, so it needs Linux.");
-  const release = releases.at(-1) as (typeof releases)[number];
-  console.log(`Building ${release.version}, the last release`);
+  const release = releaseOf(options.against);
+  console.log(`Building release ${release.version}`);
   executableOf(release);
   const all = await compareVersions(sourceOf(release), options, looksDearer, release.commit);
   const results = { ...all, changes: all.changes.filter(({ figure }) => figure === CPU_FIGURE) };
   console.log(`\n${risenText(results, release.version)}`);
   if (options.json !== undefined) writeJson(options.json, all);
   if (results.changes.some(hasRisen)) process.exitCode = RISEN_EXIT_CODE;
+}
+
+/** The release of that version, or the last one. */
+function releaseOf(version: string | undefined): Release {
+  const release = releases.findLast((each) => version === undefined || each.version === version);
+  if (release !== undefined) return release;
+  throw new UsageError(`--against: "${version}" is not one of ${releases.map((each) => each.version).join(", ")}`);
 }

@@ -9,7 +9,7 @@ export const USAGE = `npm run bench:load -- COMMAND [FLAGS]
   tags [--write]               cache tags beside Keyv on Redis, and Next.js without a cluster
   python [--write]             the Python client beside the JavaScript one and redis-py
   versions --before CHECKOUT   this checkout beside another one; build both first
-  costs                        processor time per operation beside the last release; build first
+  costs [--against VERSION]    processor time per operation beside a release, by default the last; build first
   sizing [--write]             memory, disk and restart time of a node
   growth [--write]             what three, five and seven nodes with their own cores can carry
 
@@ -36,14 +36,18 @@ export interface Options extends Effort {
   readonly json: string | undefined;
   readonly write: boolean;
   readonly before: string | undefined;
+  readonly against: string | undefined;
 }
+
+/** The flags that only some commands have. */
+const OWN_FLAGS = ["rounds", "write", "before", "against", "mb", "busy"] as const;
 
 interface Defaults extends Effort {
   /** Every name that `--only` accepts. */
   readonly known: readonly string[];
   readonly only: readonly string[];
   /** The command's own flags, besides the common ones. */
-  readonly flags: readonly ("rounds" | "write" | "before" | "mb" | "busy")[];
+  readonly flags: readonly (typeof OWN_FLAGS)[number][];
   /** Whether `--write` can replace single rows. */
   readonly writesRows?: boolean;
 }
@@ -52,7 +56,7 @@ const QUICK: Effort = { warmSeconds: 0, rounds: 1, seconds: 0.1 };
 
 export function readOptions(args: readonly string[], defaults: Defaults): Options {
   const values = parse(args);
-  for (const flag of ["rounds", "write", "before", "mb", "busy"] as const) {
+  for (const flag of OWN_FLAGS) {
     if (flag in values && !defaults.flags.includes(flag)) throw new UsageError(`This command has no --${flag}.`);
   }
   const { quick = false, write = false } = values;
@@ -73,6 +77,7 @@ export function readOptions(args: readonly string[], defaults: Defaults): Option
     json: values.json,
     write,
     before: values.before,
+    against: values.against,
   };
 }
 
@@ -88,6 +93,7 @@ const FLAGS = {
   json: { type: "string" },
   write: { type: "boolean" },
   before: { type: "string" },
+  against: { type: "string" },
 } as const;
 
 function parse(args: readonly string[]): ReturnType<typeof parseArgs<{ options: typeof FLAGS }>>["values"] {

@@ -174,7 +174,10 @@ function nameOf({ name }: ConnectOptions): string {
 }
 
 function warnOfReplacement(): void {
-  warn("the cluster was restored or recreated. All locks and deliveries are lost; settings and schedules may be too.");
+  warn(
+    "the cluster was restored or recreated. This client has lost its locks and deliveries. " +
+      "Settings and schedules may be lost too.",
+  );
 }
 
 function transportOf(options: Settings, clock: Clock, views: RecentViews | undefined): Transport {

@@ -181,7 +181,10 @@ class Nodes:
                     self.probe(other)
                 message = f"{node.url} belongs to another cluster."
                 raise MufakatError("wrong_cluster", message, url=node.url, retryable=True)
-            log.warning("The cluster was restored or recreated. All locks and deliveries are lost; claims may be too.")
+            log.warning(
+                "The cluster was restored or recreated. This client has lost its locks and deliveries. "
+                "Claims may be lost too."
+            )
             self._cluster_id = view["cluster_id"]
             self._incarnations = {}
             self.generation += 1

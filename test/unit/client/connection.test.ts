@@ -32,7 +32,7 @@ describe("a replaced cluster", () => {
     await end(cluster.status());
     become("recreated");
     await end(cluster.status());
-    expect(warn.mock.calls).toEqual([[expect.stringContaining("restored or recreated")]]);
+    expect(warn.mock.calls).toEqual([[expect.stringContaining("restored or recreated. This client has lost")]]);
   });
 
   test("is not confused with a restart or a wiped node, which gets no request (rule M1)", async () => {

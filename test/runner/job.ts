@@ -59,14 +59,17 @@ export async function runJob({ name, files, flags, deadlineMs, isBackground, env
   killGroup(child.pid);
   const seconds = (performance.now() - startMs) / 1000;
   const report = readReport(existsSync(xml) ? readFileSync(xml, "utf8") : "");
-  // The report shows no failure for a crash, a hang or a file that does not load.
-  const isBroken = child.exitCode !== 0 && report.failed.length === 0;
-  const end = child.signalCode ?? `exit code ${child.exitCode}`;
+  const output = readFileSync(log, "utf8");
+  // Bun writes the report last, and none if the files have no tests.
+  const isEarly = !existsSync(xml) && !output.includes("Ran 0 tests across");
+  // The report shows no failure for a crash, a hang, an exit or a file that does not load.
+  const isBroken = (child.exitCode !== 0 || isEarly) && report.failed.length === 0;
+  const end = `ended ${isEarly ? "early " : ""}with ${child.signalCode ?? `exit code ${child.exitCode}`}`;
   return {
     ...report,
     name,
-    failed: isBroken ? [`${name}: ended with ${end} after ${Math.round(seconds)} s`] : report.failed,
-    output: readFileSync(log, "utf8"),
+    failed: isBroken ? [`${name}: ${end} after ${Math.round(seconds)} s`] : report.failed,
+    output,
     seconds,
     processorSeconds: Number(child.resourceUsage()?.cpuTime.total ?? 0) / 1e6,
   };

@@ -1,11 +1,12 @@
 import { describe, expect, test } from "bun:test";
-import { join } from "node:path";
+import { join, relative } from "node:path";
 import { choose } from "../../runner/choice.ts";
+import { runJob } from "../../runner/job.ts";
 import { OpenFiles } from "../../runner/open-files.ts";
 import { jobsOf } from "../../runner/plan.ts";
 import { explainSkips, readReport, unexpectedSkips } from "../../runner/report.ts";
 import { isInSuite, staleNames, type Suite, testFiles, tierOf } from "../../runner/tiers.ts";
-import { sourceFiles } from "../../support/source-files.ts";
+import { projectRoot, sourceFiles } from "../../support/source-files.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
 
 const FIXED = { seed: "", isPatient: false };
@@ -122,5 +123,24 @@ describe("the full run", () => {
     const output = "SKIPPED in a.ts: NATS: there is no `nats-server` on the PATH";
     expect(unexpectedSkips([], output)).toEqual([]);
     expect(unexpectedSkips(["a.ts: one"], output)).toHaveLength(1);
+  });
+});
+
+describe("a job", () => {
+  async function failuresOf(source: string): Promise<readonly string[]> {
+    using folder = temporaryDirectory();
+    const path = join(folder.path, "own.test.ts");
+    await Bun.write(path, `import { test } from "bun:test";\n${source}`);
+    const job = { name: "own", flags: [], deadlineMs: 100_000, isBackground: false, environment: {} };
+    return (await runJob({ ...job, files: [relative(projectRoot, path)] })).failed;
+  }
+
+  test("fails if its process exits before the last test has ended, also with the code 0", async () => {
+    const failures = await failuresOf(`test("leaves", () => process.exit(0));`);
+    expect(failures).toEqual([expect.stringContaining("own: ended early with exit code 0")]);
+  });
+
+  test("may have no tests, as when a program that they need is missing", async () => {
+    expect(await failuresOf("")).toEqual([]);
   });
 });

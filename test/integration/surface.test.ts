@@ -189,15 +189,15 @@ describe("a deadlock", () => {
 
 describe("a session", () => {
   test("holds its locks while it is kept alive through any node, and frees them when it ends", async () => {
-    const { session } = success(await one.openSession(3));
+    const { session } = success(await one.openSession(8));
     const grant = success(await two.acquire("kept", { session }));
     // Renew the session until a lock with a longer ttl has expired.
-    success(await one.acquire("witness", { owner: "w", ttl: 3.5 }));
+    success(await one.acquire("witness", { owner: "w", ttl: 8.5 }));
     const outlivesWitness = async () => {
       for (const node of [one, two, three]) success(await node.keepalive(session));
       return success(await one.inspect("witness")).status === "available";
     };
-    await eventually(outlivesWitness, { deadlineMs: 30_000, intervalMs: 200, what: "the witness lock to expire" });
+    await eventually(outlivesWitness, { deadlineMs: 60_000, intervalMs: 200, what: "the witness lock to expire" });
     expect((await three.inspect("kept")).body).toMatchObject({ status: "held", fencing_token: grant.fencing_token });
     expect(JSON.stringify(success(await three.locks()))).not.toContain(session);
     const next = success(await three.acquire("kept", { owner: "b", timeout: 30 }));

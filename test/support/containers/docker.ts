@@ -53,7 +53,7 @@ function imageOr(standIn: string, published: string, script: string): string {
 }
 
 export function redisImage(): string {
-  return imageOr("mufakat-test/redis", "redis:7", "redis/redis-image.sh");
+  return imageOr("mufakat-test/redis", "redis:7.0.15", "redis/redis-image.sh");
 }
 
 /** The base of deploy/Dockerfile, or its stand-in. */

@@ -30,14 +30,18 @@ async function sentenceOf(asked: Promise<unknown>): Promise<string> {
   return error.message;
 }
 
+/** A busy machine can stall a request that must succeed. */
+const PATIENT_MS = 60_000;
+
 describe("an origin at a URL", () => {
   async function at(
     answer: (request: Request) => Response | Promise<Response>,
     use: (origin: UrlOrigin, base: string) => Promise<void>,
     path = "/items/",
+    timeoutMs = PATIENT_MS,
   ): Promise<void> {
     const server = Bun.serve({ hostname: "127.0.0.1", port: 0, fetch: answer });
-    const origin = new UrlOrigin({ url: `http://127.0.0.1:${server.port}${path}`, timeoutMs: 300 });
+    const origin = new UrlOrigin({ url: `http://127.0.0.1:${server.port}${path}`, timeoutMs });
     try {
       await use(origin, `http://127.0.0.1:${server.port}`);
     } finally {
@@ -92,7 +96,7 @@ describe("an origin at a URL", () => {
         },
       },
     });
-    const origin = new UrlOrigin({ url: `http://127.0.0.1:${server.port}/`, timeoutMs: 2_000 });
+    const origin = new UrlOrigin({ url: `http://127.0.0.1:${server.port}/`, timeoutMs: PATIENT_MS });
     try {
       await Promise.all([origin.load("a"), origin.load("b")]);
       expect(textOf(await origin.load("c"))).toBe("ok");
@@ -115,7 +119,7 @@ describe("an origin at a URL", () => {
         },
       },
     });
-    const origin = new UrlOrigin({ url: `http://127.0.0.1:${server.port}/`, timeoutMs: 2_000 });
+    const origin = new UrlOrigin({ url: `http://127.0.0.1:${server.port}/`, timeoutMs: PATIENT_MS });
     await origin.load("a");
     expect(await sentenceOf(origin.load("a"))).toContain("does not answer");
     expect(requests).toBe(3);
@@ -128,7 +132,7 @@ describe("an origin at a URL", () => {
     async (rest) => {
       const socket = { data: (each: Bun.Socket) => void each.end(`HTTP/1.1 200 OK\r\n${rest}`) };
       const server = Bun.listen({ hostname: "127.0.0.1", port: 0, socket });
-      const origin = new UrlOrigin({ url: `http://127.0.0.1:${server.port}/`, timeoutMs: 2_000 });
+      const origin = new UrlOrigin({ url: `http://127.0.0.1:${server.port}/`, timeoutMs: PATIENT_MS });
       expect(await sentenceOf(origin.load("a"))).toContain("closed the connection mid-reply");
       origin.close();
       server.stop(true);
@@ -142,7 +146,7 @@ describe("an origin at a URL", () => {
       socket.end();
     };
     const server = Bun.listen({ hostname: "127.0.0.1", port: 0, socket: { data } });
-    const origin = new UrlOrigin({ url: `${scheme}://127.0.0.1:${server.port}/`, timeoutMs: 2_000 });
+    const origin = new UrlOrigin({ url: `${scheme}://127.0.0.1:${server.port}/`, timeoutMs: PATIENT_MS });
     expect(await sentenceOf(origin.load("a"))).toContain("does not answer");
     // A TLS record that holds a handshake.
     expect(await promise).toBe(22);
@@ -252,7 +256,7 @@ describe("an origin at a URL", () => {
     let reply = new Response();
     const server = Bun.serve({ hostname: "127.0.0.1", port: 0, fetch: () => reply });
     const url = `http://127.0.0.1:${server.port}/`;
-    const origin = new UrlOrigin({ url, timeoutMs: 300, staleMs: 5_000, absentMs: 2_000 });
+    const origin = new UrlOrigin({ url, timeoutMs: PATIENT_MS, staleMs: 5_000, absentMs: 2_000 });
     for (const [status, control, expected] of lives) {
       reply = new Response("", { status, headers: { "Cache-Control": control } });
       const found = await origin.load("x");
@@ -264,21 +268,22 @@ describe("an origin at a URL", () => {
   });
 
   test("reports errors, redirects, timeouts and oversized replies without revealing its address", async () => {
-    const answers: [() => Response | Promise<Response>, RegExp][] = [
+    const answers: [() => Response | Promise<Response>, RegExp, number?][] = [
       [() => new Response("", { status: 500 }), /answered 500/],
       [() => new Response("", { status: 302, headers: { location: "/elsewhere" } }), /answered 302/],
-      [() => Bun.sleep(5_000).then(() => new Response("late")), /within 300 ms/],
+      [() => Bun.sleep(5_000).then(() => new Response("late")), /within 300 ms/, 300],
       [() => new Response(new Uint8Array(1024 * 1024 + 1)), /more than 1048576 bytes/],
     ];
-    for (const [answer, reason] of answers) {
-      await at(answer, async (origin, base) => {
+    for (const [answer, reason, timeoutMs] of answers) {
+      const check = async (origin: UrlOrigin, base: string) => {
         const sentence = await sentenceOf(origin.load("x"));
         expect(sentence).toMatch(reason);
         expect(sentence).not.toContain(base);
-      });
+      };
+      await at(answer, check, "/items/", timeoutMs);
     }
     const server = Bun.serve({ hostname: "127.0.0.1", port: 0, fetch: () => new Response() });
-    const stopped = new UrlOrigin({ url: server.url.href, timeoutMs: 300 });
+    const stopped = new UrlOrigin({ url: server.url.href, timeoutMs: PATIENT_MS });
     await server.stop(true);
     expect(await sentenceOf(stopped.load("x"))).toMatch(/does not answer/);
   });

@@ -58,7 +58,7 @@ const isPatient = !isFull && (suite === "quick" || suite === "gate");
 const jobs = bySeed.flatMap(([seed, own]) => jobsOf(own, { seed, isPatient }));
 const running = new Set<Pick<Job, "name">>();
 const outcomes: Outcome[] = [];
-/** By seed. */
+/** The names of the failed jobs, by seed. */
 const failedJobs = new Map<string, string[]>();
 console.log(`Running the suite ${suite}: ${files.length} files in ${jobs.length} jobs, ${lanes} at a time.`);
 const silence = setInterval(

@@ -8,8 +8,8 @@ const RECORD = join(import.meta.dir, "explored.txt");
 const ENTRIES = ["configurations.ts", "explore.ts"].map((name) => join(import.meta.dir, name));
 
 /**
- * Hashes the code that the entries reach, as a bundle without comments, types and unused exports. Only the limits that
- * this code names count, because all subsystems keep theirs in one object.
+ * Hashes the code that the entries reach, as a bundle without comments, types and unused exports. All subsystems
+ * share one object of limits, so the hash includes only those that this code names.
  */
 export async function digestOf(entries: readonly string[], values: object = limits): Promise<string> {
   const withoutLimits: Bun.BunPlugin = {

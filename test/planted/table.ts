@@ -15,7 +15,7 @@ export interface FoundLine {
   readonly seeds: number | undefined;
 }
 
-const HEAD = "| planted fault | rules | what it breaks | found by | after seeds |\n| --- | --- | --- | --- | --- |\n";
+const HEAD = "| planted fault | rules | what it breaks | found by | seed |\n| --- | --- | --- | --- | --- |\n";
 const LINES = /^\| planted fault \|.*\n(?:\|.*\n)+/m;
 const NOT_FOUND = `not within ${PLANT_SEEDS}`;
 /** The "found by" cell of a harmless fault. */

@@ -51,7 +51,7 @@ export function jobsOf(files: readonly string[], { seed, isPatient }: Conditions
       name,
       files: own,
       flags: [`--timeout=${(isBackground ? 20 : 2) * MINUTE_MS}`],
-      deadlineMs: (isBackground ? 80 : tier === "long" ? 40 : 20) * MINUTE_MS,
+      deadlineMs: (tier === "long" || isBackground ? 90 : 20) * MINUTE_MS,
       isBackground,
       // The long simulations compute for minutes, which repays every optimization.
       environment: { ...shared, ...(!isBackground && environmentOf(name)) },

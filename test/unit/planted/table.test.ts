@@ -40,7 +40,7 @@ describe("planted faults", () => {
 
 describe("the table of planted faults", () => {
   const empty =
-    "before\n\n| planted fault | rules | what it breaks | found by | after seeds |\n| --- | --- | --- | --- | --- |\n\nafter\n";
+    "before\n\n| planted fault | rules | what it breaks | found by | seed |\n| --- | --- | --- | --- | --- |\n\nafter\n";
   const few = {
     "lost-vote": { rules: ["D1"], breaks: "a vote is lost", check: "one vote per term" },
     "odd-look": { rules: ["R1", "R2"], breaks: "it looks odd", harmless: true },

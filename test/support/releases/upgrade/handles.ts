@@ -61,6 +61,7 @@ export async function basicHandles(node: NodeClient, name: string): Promise<Hand
       await call("PUT", `/session/${session}`);
       expect(await call("GET", `/lock/${name}`)).toMatchObject({ fencing_token });
       if (performance.now() < keptUntilMs) expect((await acquireOnce()).session).toBe(keyed.session);
+      else console.warn(`The idempotency key ${name} is too old to be checked again.`);
       await call("POST", "/queue/extend", { ack_token, visibility: HOUR });
       expect(await publish("second")).toMatchObject({ id: second.id, duplicate: true });
       expect(await call("GET", `${queue}/browse?state=in_flight`)).toMatchObject({ messages: [{ id: first.id }] });

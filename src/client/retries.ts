@@ -7,6 +7,8 @@ const FIRST_PAUSE_MS = 20;
 const MAX_PAUSE_MS = 500;
 /** Another node may not have these errors, but waiting a few seconds will not cure them. */
 const LASTING = /^(internal|disk_full|store_full|no_ledger|cannot_sign|quorum_at_risk)$/;
+/** A node that has given one of these is likely to give it again, after as long a time. */
+const STEADY = /^(no_leader|feature_level)$/;
 /** A state machine returns these, and answers a deduplicated retry with the first attempt's result. */
 const DECIDED = /^(not_held|not_owner|lock_held|stale_token|stale_attempt|deadlock|session_expired)$/;
 
@@ -54,7 +56,7 @@ export class Retries {
     if (!this.tried.has(node)) return elapsedMs < this.deadlineMs;
     const { code } = this.last;
     // The deadline would cut another slow refusal short, and so turn a definite failure into an unknown outcome.
-    const neededMs = code === "no_leader" ? this.lastDurationMs : 0;
+    const neededMs = STEADY.test(code) ? this.lastDurationMs : 0;
     return elapsedMs < this.retryMs && elapsedMs + neededMs < this.deadlineMs && !LASTING.test(code);
   }
 

@@ -10,6 +10,8 @@ FIRST_PAUSE = 0.02
 MAX_PAUSE = 0.5
 LASTING = {"internal", "disk_full", "store_full", "no_ledger", "cannot_sign", "quorum_at_risk"}
 """Another node may not have these errors, but waiting a few seconds will not cure them."""
+STEADY = {"no_leader", "feature_level"}
+"""A node that has given one of these is likely to give it again, after as long a time."""
 
 
 class Retries:
@@ -49,7 +51,7 @@ class Retries:
             return 0 if elapsed + FIRST_PAUSE < self._deadline else None
         pause = min(MAX_PAUSE, FIRST_PAUSE * 2.0 ** min(self.count - len(self._tried), 10)) * jitter()
         # The deadline would cut another slow refusal short, and so turn a definite failure into an unknown outcome.
-        needed = self._last_duration if self._last.code == "no_leader" else FIRST_PAUSE
+        needed = self._last_duration if self._last.code in STEADY else FIRST_PAUSE
         has_time = elapsed < self._retry_for and elapsed + pause + needed < self._deadline
         return pause if has_time and self._last.code not in LASTING else None
 

@@ -3,6 +3,9 @@
 set -uo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit 1
 
+# With this, Bun refuses a forgotten `test.only`, which would hide the other tests of its file.
+export CI=true
+
 scratch=$(mktemp -d /tmp/mufakat-ci.XXXXXX)
 service_policy=/usr/sbin/policy-rc.d
 dockerd_pid=

@@ -174,6 +174,7 @@ function printSum(): boolean {
   for (const line of explainSkips(skipped, outcomes.map(({ output }) => output).join("\n"))) console.log(line);
   for (const name of failures) console.log(`FAILED ${name}`);
   for (const [seed, names] of failedJobs) console.log(`Failed jobs (seeds: ${nameOf(seed)}): ${names.join(", ")}`);
+  if (sum("passed") + failures.length === 0) console.log("FAILED because no test has run");
   console.log(`The jobs took ${process.uptime().toFixed(0)} s, and ${sum("processorSeconds").toFixed(0)} s of CPU.`);
   console.log(
     `${sum("passed")} passed, ${failures.length} failed${skipped.length === 0 ? "" : `, ${skipped.length} skipped`}`,

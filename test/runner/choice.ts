@@ -10,6 +10,8 @@ export interface Choice {
   readonly isPlan: boolean;
 }
 
+const USAGE = "Give parts of paths or --failed; flags for bun test follow --. See docs/internals/testing.md.";
+
 /** `--failed` chooses only among `openFiles`. @returns the choice, or the reason why the arguments are refused */
 export function choose(
   [given, ...inputs]: readonly string[],
@@ -22,8 +24,8 @@ export function choose(
   const [words, flags] = [inputs.slice(0, separator), inputs.slice(separator + 1)];
   const parts = words.filter((word) => word !== "--failed" && word !== "--plan");
   const option = parts.find((part) => part.startsWith("-"));
-  if (option !== undefined)
-    return `unknown option ${option}. Give parts of paths or --failed; flags for bun test follow --`;
+  if (option === "--help") return USAGE;
+  if (option !== undefined) return `unknown option ${option}. ${USAGE}`;
 
   const own = allFiles.filter((file) => isInSuite(file, suite));
   const unmatched = parts.find((part) => !own.some((file) => matches(file, part)));

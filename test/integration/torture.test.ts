@@ -174,6 +174,7 @@ test(
     const report = await torture({
       minutes: 0.1,
       isEnough: (records) => checkTags({ records }).length > 0,
+      isCalmWhenExtended: true,
       nodes: 3,
       clients: 1,
       seed: 8,

@@ -289,9 +289,9 @@ function queueOf<Data>(caller: Caller, publisher: Publisher, givenName: string):
     },
     stats: async (options) => fieldsOf(await ask("queues.stats", "stats", options)),
     async configure(settings, options) {
-      const input = { ...settingsInput(settings), queue: queue() };
-      let call = caller.call("queues.configure", input, checked("configure", options));
-      if ((settings.maxMessages ?? settings.maxBytes) !== undefined) {
+      const fields = settingsInput(settings);
+      let call = caller.call("queues.configure", { ...fields, queue: queue() }, checked("configure", options));
+      if ((fields["max_messages"] ?? fields["max_bytes"]) !== undefined) {
         call = call.catch(adviseUpgrade("bad_request", "maxMessages or maxBytes"));
       }
       return fieldsOf(await call);

@@ -16,7 +16,7 @@ import { join } from "node:path";
 import { choose } from "./runner/choice.ts";
 import { type Job, killJobs, type Outcome, runJob } from "./runner/job.ts";
 import { OpenFiles } from "./runner/open-files.ts";
-import { jobsOf } from "./runner/plan.ts";
+import { jobsOf, runsAlone } from "./runner/plan.ts";
 import { explainSkips, unexpectedSkips } from "./runner/report.ts";
 import { staleNames, testFiles, tierOf } from "./runner/tiers.ts";
 import { testSeed } from "./support/seed.ts";
@@ -101,7 +101,7 @@ function keepClusterDataInMemory(): void {
 async function runAll(): Promise<void> {
   const background = jobs.filter((job) => job.isBackground);
   const [withNodes, others] = [true, false].map((wanted) =>
-    jobs.filter((job) => !job.isBackground && job.name.startsWith("integration/") === wanted),
+    jobs.filter((job) => !job.isBackground && !runsAlone(job) && job.name.startsWith("integration/") === wanted),
   ) as [Job[], Job[]];
   // Outside the quick tier, also unit tests may need the releases' sources.
   const isQuick = files.every((file) => tierOf(file) === "quick");
@@ -117,6 +117,7 @@ async function runAll(): Promise<void> {
     await drain(background);
   };
   await Promise.all([drain(background), ...Array.from({ length: lanes }, lane)]);
+  await drain(jobs.filter(runsAlone));
 }
 
 async function build(extent: string): Promise<void> {

@@ -31,6 +31,14 @@ const MOSTLY_IDLE = {
 /** These jobs run nodes with the options that they have in production. */
 const AS_IN_PRODUCTION = /^integration\/(torture|executable|up|demo)$/;
 
+/**
+ * These jobs run alone, after the others. Their clients keep up a steady load, so on a share of the machine little is left
+ * for the restarts that they wait for.
+ */
+export function runsAlone({ name }: Job): boolean {
+  return name === "integration/upgrade";
+}
+
 export interface Conditions {
   /** The value of MUFAKAT_TEST_SEED, or nothing for the fixed seeds. */
   readonly seed: string;

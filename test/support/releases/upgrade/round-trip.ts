@@ -220,6 +220,8 @@ class Trip {
     this.cluster.startNode(id, flags);
     await this.cluster.ready(id);
     await this.progress();
+    // After a timeout, these lines tell a slow trip from one that hung.
+    console.log(`${process.uptime().toFixed(0)} s: the trip of ${this.release.version} has restarted ${id}`);
   }
 
   /** Presents all handles, and verifies the ledger and the audit logs with the commands of the running version. */

@@ -47,6 +47,12 @@ class Up {
     });
   }
 
+  /** Waits for the node, because `up` reports a cluster whose third node may still be starting. */
+  pidOf(node: number): Promise<number> {
+    const what = `the pid of node${node}`;
+    return eventually(async () => (await this.childId(node)) ?? false, { deadlineMs: DEADLINE_MS, what });
+  }
+
   async childId(node: number): Promise<number | undefined> {
     try {
       const response = await fetch(`http://127.0.0.1:${this.port + node - 1}/pid`, {
@@ -98,6 +104,10 @@ describe("up", () => {
     });
     await cluster.prints("3 nodes, node1 leads in term 1.");
     expect(cluster.output).toContain(`curl -X POST 'localhost:${cluster.port + 1}/lock/orders?`);
+    await eventually(() => cluster.output.match(/ listening /g)?.length === 3, {
+      deadlineMs: DEADLINE_MS,
+      what: "three listening nodes",
+    });
     expect(cluster.output).toMatch(/^node2 \| \d\d:\d\d:\d\d\.\d{3} info {2}listening/m);
     expect(cluster.output).not.toContain("\x1b[");
     expect(cluster.output).not.toContain("is not a setting");
@@ -117,7 +127,7 @@ describe("up", () => {
     await cluster.prints('"msg":"listening"');
     await eventually(() => cluster.stdout.includes("\n"), { what: "a line on standard output" });
     const url = `http://127.0.0.1:${cluster.port}`;
-    const process_id = await cluster.childId(1);
+    const process_id = await cluster.pidOf(1);
     const ready = { leader: "node1", term: 1, data: "here", nodes: [{ node_id: "node1", url, process_id }] };
     cluster.signal("SIGTERM");
     expect(await cluster.ended()).toBe(0);
@@ -128,8 +138,8 @@ describe("up", () => {
   test("restarts a killed node", async () => {
     const cluster = up();
     await cluster.prints("leads in term");
-    const before = await cluster.childId(2);
-    process.kill(before!, "SIGKILL");
+    const before = await cluster.pidOf(2);
+    process.kill(before, "SIGKILL");
     await cluster.prints("node2 was killed by SIGKILL; restarting in 250 ms");
     await eventually(async () => ![undefined, before].includes(await cluster.childId(2)), { what: "a new node2" });
   });
@@ -153,17 +163,17 @@ describe("up", () => {
   test("leaves no node running when it is killed with -9", async () => {
     const cluster = up();
     await cluster.prints("leads in term");
-    const children = await Promise.all([1, 2, 3].map((node) => cluster.childId(node)));
+    const children = await Promise.all([1, 2, 3].map((node) => cluster.pidOf(node)));
     cluster.signal("SIGKILL");
     await cluster.ended();
-    await eventually(() => children.every((child) => !isAlive(child!)), { what: "the end of all nodes" });
+    await eventually(() => children.every((child) => !isAlive(child)), { what: "the end of all nodes" });
   });
 
   test("kills an unresponsive node on the second signal", async () => {
     const cluster = up();
     await cluster.prints("leads in term");
-    const stuck = await cluster.childId(3);
-    process.kill(stuck!, "SIGSTOP");
+    const stuck = await cluster.pidOf(3);
+    process.kill(stuck, "SIGSTOP");
     cluster.signal("SIGINT");
     await cluster.prints("repeat to kill them");
     // `up` treats a signal right after the first as a duplicate, so keep signalling.
@@ -173,7 +183,7 @@ describe("up", () => {
     };
     await eventually(askAgain, { what: "a second signal" });
     expect(await cluster.ended()).toBe(0);
-    expect(isAlive(stuck!)).toBe(false);
+    expect(isAlive(stuck)).toBe(false);
   });
 
   test("names the port that is taken before it starts anything", async () => {

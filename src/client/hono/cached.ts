@@ -60,8 +60,8 @@ const cachedOptions: OptionReaders<CachedOptions> = {
   onError: readListener,
 };
 
-/** The place of the latest `cached()` that each request has passed. */
-const servedPlaces = new WeakMap<Context, { readonly id: string }>();
+/** The place of each `cached()` that a request has passed, outermost first. Undefined stands for one that skipped it. */
+const passedPlaces = new WeakMap<Context, readonly (string | undefined)[]>();
 /** The tags of all `cached()` that each request has passed. The one that stores the response gives it all of them. */
 const collectedTags = new WeakMap<Context, Omit<Place, "key">>();
 /** The requests whose tags are not known, because a `cached()` with tags has skipped them. An inner one must not store them. */
@@ -109,16 +109,11 @@ async function serveCached(cluster: Cluster, options: CachedOptions, c: Context,
   // The client must give up before the request does. Otherwise it would not learn of the outage.
   const timeoutMs = failOpen ? Math.ceil(waitMs / 2) : waitMs;
   const place = await findPlace(options, c, onError);
-  if (place === undefined) {
-    // An outer `cached()` must not store what this one would not.
-    servedPlaces.delete(c);
-    return next();
-  }
-  const id = JSON.stringify([place.namespace, place.key]);
-  // An outer `cached()` may be filling the same key for this request, and this one would wait for it.
-  if (servedPlaces.get(c)?.id === id) return next();
-  const served = { id };
-  servedPlaces.set(c, served);
+  const id = place && JSON.stringify([place.namespace, place.key]);
+  const outer = passedPlaces.get(c) ?? [];
+  passedPlaces.set(c, [...outer, id]);
+  // Only the outermost `cached()` of a key uses it. Another would wait for that one's fill, or store what it must not.
+  if (place === undefined || outer.includes(id)) return next();
   const entry = openEntry(cluster, place);
   const patience = new AbortController();
   const stopTimer = systemClock.after(waitMs, () => patience.abort(new Error(`No response within ${waitMs} ms.`)));
@@ -129,7 +124,7 @@ async function serveCached(cluster: Cluster, options: CachedOptions, c: Context,
     patience.signal.throwIfAborted();
     stopTimer();
     if (outage !== undefined) throw outage;
-    const stored = await (running ??= runRoute(c, next, vary, served));
+    const stored = await (running ??= runRoute(c, next, vary));
     if (stored === undefined) await entry.set(null, { ttlMs: Math.min(ttlMs, PASS_MS), timeoutMs });
     else addTags(collectedTags.get(c)?.tags ?? [], tagsInHeader(c.res));
     return stored;
@@ -217,17 +212,13 @@ function warnIfLasting(error: unknown): void {
   }
 }
 
-async function runRoute(
-  c: Context,
-  next: Next,
-  vary: readonly string[],
-  served: object,
-): Promise<StoredResponse | undefined> {
+async function runRoute(c: Context, next: Next, vary: readonly string[]): Promise<StoredResponse | undefined> {
   // Headers from earlier middleware, such as a request id, belong to this request alone.
   const before = c.newResponse(null).headers;
+  const depth = passedPlaces.get(c)!.length;
   await next();
-  // An inner `cached()` with another key may give each user a different page, which this key would share.
-  if (servedPlaces.get(c) !== served) return undefined;
+  // An inner `cached()` that has another key, or has skipped the request, may give each user a different page.
+  if (new Set(passedPlaces.get(c)!.slice(depth - 1)).size > 1) return undefined;
   return c.finalized && c.error === undefined ? toStored(c.res, before, vary) : undefined;
 }
 

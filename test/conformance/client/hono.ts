@@ -1,6 +1,6 @@
 import { expect, spyOn, test } from "bun:test";
 import { type Context, Hono } from "hono";
-import { connectionError } from "../../../src/client/errors.ts";
+import { connectionError, MufakatError } from "../../../src/client/errors.ts";
 import { cached, type CachedOptions, requireFence, withLock } from "../../../src/client/hono.ts";
 import { type Cluster, connect } from "../../../src/client/index.ts";
 import { eventually } from "../../support/eventually.ts";
@@ -142,7 +142,7 @@ function sharing(subject: ClientSubject): void {
     const namespace = uniqueName();
     const common = { ttlMs: 60_000, waitMs: 60_000, key: (c: Context) => namespace + c.req.path };
     const app = new Hono()
-      .use(cached(cluster, { ttlMs: 60_000, namespace, tags: "outer" }))
+      .use(cached(cluster, { ttlMs: 60_000, waitMs: 60_000, namespace, tags: "outer" }))
       .get("/tagged", cached(cluster, { ...common, namespace }))
       .get("/plain", cached(cluster, common))
       .get("*", (c) => c.text(uniqueName()));
@@ -155,19 +155,31 @@ function sharing(subject: ClientSubject): void {
     for (const [message] of warn.mock.calls) expect(message).toContain("lacks the namespace");
   });
 
-  test("an outer cached() stores nothing if one further in has another key, whatever follows that", async () => {
-    await using cluster = subject.connect();
-    const name = uniqueName();
-    const under = (key: (c: Context) => string) => cached(cluster, { ttlMs: 60_000, waitMs: 100, key });
-    const app = new Hono()
-      .use(
-        under(() => name),
-        under((c) => name + c.req.header("User")),
-        under(() => name),
-      )
-      .get("/", (c) => c.text(c.req.header("User") ?? ""));
-    for (const User of ["ann", "bob"]) expect(await (await app.request("/", { headers: { User } })).text()).toBe(User);
-  });
+  test.each(["works", "fails for the outer one"])(
+    "an outer cached() stores nothing if one further in has another key, whatever follows that, when the cache %s",
+    async (cache) => {
+      let failures = cache === "works" ? 0 : 1;
+      await using cluster = subject.connect({
+        trace: (operation, call) =>
+          operation === "cache.beginFill" && failures-- > 0
+            ? Promise.reject(new MufakatError("limit", "Full."))
+            : call(),
+      });
+      const name = uniqueName();
+      const under = (key: (c: Context) => string) =>
+        cached(cluster, { ttlMs: 60_000, waitMs: 60_000, key, onError: () => {} });
+      const app = new Hono()
+        .use(
+          under(() => name),
+          under((c) => name + c.req.header("User")),
+          under(() => name),
+        )
+        .get("/", (c) => c.text(c.req.header("User") ?? ""));
+      const text = async (User: string) => (await app.request("/", { headers: { User } })).text();
+      expect([await text("ann"), await text("bob")]).toEqual(["ann", "bob"]);
+      expect(failures).toBeLessThan(0);
+    },
+  );
 
   test("an outer cached() with cookies does not store what an inner one without them has skipped", async () => {
     await using cluster = subject.connect();

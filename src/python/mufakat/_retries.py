@@ -51,7 +51,7 @@ class Retries:
             return 0 if elapsed + FIRST_PAUSE < self._deadline else None
         pause = min(MAX_PAUSE, FIRST_PAUSE * 2.0 ** min(self.count - len(self._tried), 10)) * jitter()
         # The deadline would cut another slow refusal short, and so turn a definite failure into an unknown outcome.
-        needed = self._last_duration if self._last.code in STEADY else FIRST_PAUSE
+        needed = max(FIRST_PAUSE, self._last_duration if self._last.code in STEADY else 0)
         has_time = elapsed < self._retry_for and elapsed + pause + needed < self._deadline
         return pause if has_time and self._last.code not in LASTING else None
 

@@ -152,10 +152,12 @@ describe("the executable", () => {
     });
     try {
       await firstLine(cluster.stdout, "leads in term");
-      expect(run("status", "--url", `http://127.0.0.1:${port + 2}`)).toMatchObject({
-        code: 0,
-        stdout: expect.stringContaining("3 of 3 nodes answer, leader node"),
-      });
+      // On a slow machine, `up` reports as soon as a majority is ready.
+      const isWhole = () => {
+        const { code, stdout } = run("status", "--url", `http://127.0.0.1:${port + 2}`);
+        return code === 0 && stdout.includes("3 of 3 nodes answer, leader node");
+      };
+      await eventually(isWhole, { deadlineMs: 60_000, what: "all three nodes to answer" });
       expect(run("healthcheck", "--url", `http://127.0.0.1:${port}`)).toMatchObject({ code: 0 });
     } finally {
       cluster.kill("SIGINT");

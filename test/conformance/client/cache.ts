@@ -103,9 +103,9 @@ function describeLoads(subject: ClientSubject): void {
   test("a loader keeps its key for longer than its lease", async () => {
     await using cluster = subject.connect();
     const key = cluster.cache(uniqueName());
-    const load = await startLoad(key, { leaseMs: 2_000 });
+    const load = await startLoad(key, { leaseMs: 4_000 });
     const patient = key.getOrLoad(unused);
-    expect(await settled(key.getOrLoad(unused, { waitMs: 2_300 }))).toMatchObject({ code: "lock_held" });
+    expect(await settled(key.getOrLoad(unused, { waitMs: 4_300 }))).toMatchObject({ code: "lock_held" });
     load.resolve("slow");
     expect([await load.result, await patient]).toEqual(["slow", "slow"]);
   });

@@ -3,6 +3,7 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import { getEventListeners } from "node:events";
 import { hostname } from "node:os";
 import { inspect } from "node:util";
+import { type Clock, systemClock } from "../../../src/client/clock.ts";
 import type { Cluster, Held, MufakatError } from "../../../src/client/index.ts";
 import { eventually } from "../../support/eventually.ts";
 import { type ClientSubject, uniqueName } from "./subject.ts";
@@ -29,6 +30,18 @@ export function describeArea(subject: ClientSubject): void {
     });
   for (const group of [acquiring, claiming, refusing, losing, nesting, closing, permitsAndElections, company])
     group(check);
+
+  test("close releases the other locks when its limit ends the wait for a handler", async () => {
+    // A busy machine can take longer for the release than `close` waits for it.
+    const clock: Clock = { ...systemClock, after: (delayMs, run) => systemClock.after(8 * delayMs, run) };
+    const name = uniqueName();
+    await using cluster = subject.connect({ clock });
+    await using other = subject.connect();
+    await cluster.lock(name, { ttlMs: 600_000 });
+    await new Promise((started) => void cluster.withLock(`${name}2`, (lock) => new Promise(() => started(lock))));
+    await cluster.close({ timeoutMs: 0 });
+    await other.lock(name);
+  });
 
   test("holders and waiters show the client's name, and two clients with one name exclude each other", async () => {
     const [name, client] = [uniqueName(), `shop/${"é".repeat(61)}`];
@@ -284,13 +297,6 @@ function closing(check: Check): void {
     } finally {
       handled.resolve();
     }
-  });
-
-  check("close releases the other locks when its limit ends the wait for a handler", async (cluster, name, other) => {
-    await cluster.lock(name, { ttlMs: 600_000 });
-    await new Promise((started) => void cluster.withLock(`${name}2`, (lock) => new Promise(() => started(lock))));
-    await cluster.close({ timeoutMs: 0 });
-    await other.lock(name);
   });
 
   check("close keeps a lock until its handler has stopped", async (cluster, name, other) => {

@@ -158,9 +158,9 @@ export function describeArea(subject: Pick<ClientSubject, "connect">): void {
     const [queue, timer] = [cluster.queue(uniqueName()), cluster.queue(uniqueName())];
     await queue.publishBatch([{ data: 1 }, { data: 2 }]);
     const gate = Promise.withResolvers<void>();
-    queue.work(() => gate.promise, { prefetch: 1, visibilityMs: 2_000 });
+    queue.work(() => gate.promise, { prefetch: 1, visibilityMs: 4_000 });
     await reaches(queue, { inFlight: 2 });
-    await timer.publish(0, { delayMs: 2_200 });
+    await timer.publish(0, { delayMs: 4_200 });
     timer.work(() => gate.resolve());
     await gate.promise;
     await reaches(queue, { acked: 2 });

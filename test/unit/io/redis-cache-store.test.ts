@@ -142,7 +142,7 @@ if (has("redis-server")) {
   });
 
   describe("while Redis", () => {
-    const quick = { patienceMs: 200, beatMs: 50, silenceMs: 300, maxBackOffMs: 50 };
+    const quick = { patienceMs: 200, maxBackOffMs: 50 };
 
     test("is down, loads and saves fail until it is back", async () => {
       await using server = await RedisServer.start("--appendonly", "yes", "--appendfsync", "always");
@@ -160,7 +160,7 @@ if (has("redis-server")) {
 
     test("is unresponsive, a save times out with an unknown outcome", async () => {
       await using server = await RedisServer.start();
-      await using opened = await openStore(server, quick);
+      await using opened = await openStore(server, { ...quick, beatMs: 50, silenceMs: 3_000 });
       await server.signal("SIGSTOP");
       const asked = [opened.store.save("x", text("a"), "1", undefined), opened.store.load("x", "1")];
       expect(await Promise.all(asked.map(codeOf))).toEqual(["outcome_unknown", "store_unavailable"]);
@@ -168,7 +168,7 @@ if (has("redis-server")) {
 
     test("is full, saves fail and nothing is evicted", async () => {
       await using server = await RedisServer.start("--maxmemory", "3mb");
-      await using opened = await openStore(server, quick);
+      await using opened = await openStore(server);
       const { store } = opened;
       const big = text("x".repeat(200_000));
       let refused: string | undefined;

@@ -36,8 +36,8 @@ async function node(body: Uint8Array, { status = 200, ends = true, says = body.l
   return `http://127.0.0.1:${typeof address === "object" && address !== null ? address.port : 0}`;
 }
 
-async function save(url: string, replaces = false) {
-  return saveBackup({ url, file, replaces, silenceMs: 300 }, () => {});
+async function save(url: string, replaces = false, silenceMs = 60_000) {
+  return saveBackup({ url, file, replaces, silenceMs }, () => {});
 }
 
 async function refusal(work: Promise<unknown>): Promise<Error> {
@@ -73,7 +73,8 @@ describe("saving a backup", () => {
   });
 
   test("gives up on an unresponsive or unreachable node", async () => {
-    const silent = await refusal(save(await node(whole.subarray(0, 100), { ends: false, says: whole.length })));
+    const stuck = await node(whole.subarray(0, 100), { ends: false, says: whole.length });
+    const silent = await refusal(save(stuck, false, 300));
     expect([silent.name, silent.message]).toEqual([
       "NoBackupError",
       expect.stringContaining("no data received for 0.3 s"),

@@ -110,7 +110,7 @@ async function serveCached(cluster: Cluster, options: CachedOptions, c: Context,
   const timeoutMs = failOpen ? Math.ceil(waitMs / 2) : waitMs;
   const place = await findPlace(options, c, onError);
   const id = place && JSON.stringify([place.namespace, place.key]);
-  const outer = passedPlaces.get(c) ?? [];
+  const outer = placesOf(c);
   passedPlaces.set(c, [...outer, id]);
   // Only the outermost `cached()` of a key uses it. Another would wait for that one's fill, or store what it must not.
   if (place === undefined || outer.includes(id)) return next();
@@ -139,6 +139,10 @@ async function serveCached(cluster: Cluster, options: CachedOptions, c: Context,
     onError(error, c);
   }
   await (running ?? next());
+}
+
+function placesOf(c: Context): readonly (string | undefined)[] {
+  return passedPlaces.get(c) ?? [];
 }
 
 /** @returns undefined if the request must skip the cache */
@@ -215,10 +219,10 @@ function warnIfLasting(error: unknown): void {
 async function runRoute(c: Context, next: Next, vary: readonly string[]): Promise<StoredResponse | undefined> {
   // Headers from earlier middleware, such as a request id, belong to this request alone.
   const before = c.newResponse(null).headers;
-  const depth = passedPlaces.get(c)!.length;
+  const depth = placesOf(c).length;
   await next();
   // An inner `cached()` that has another key, or has skipped the request, may give each user a different page.
-  if (new Set(passedPlaces.get(c)!.slice(depth - 1)).size > 1) return undefined;
+  if (new Set(placesOf(c).slice(depth - 1)).size > 1) return undefined;
   return c.finalized && c.error === undefined ? toStored(c.res, before, vary) : undefined;
 }
 

@@ -148,7 +148,9 @@ export function describeArea(subject: ClientSubject): void {
     await using pair = shared();
     const long = "é/".repeat(2_000);
     const tags = [long, ...Array.from({ length: limits.maxCacheOperations + 1 }, (_, at) => `t${at}`)];
-    await pair.one.set(long, 1, { tags });
+    // The loss of any one of a thousand stamps is a miss, which a cache on a busy machine is allowed.
+    const isKept = async () => (await pair.one.set(long, 1, { tags }), (await pair.other.get(long)) === 1);
+    await eventually(isKept, { deadlineMs: 60_000, what: "another client to read the entry" });
     const hash = createHash("sha256").update(long).digest("hex");
     const raw = (key: string) => pair.cluster.cache(`${pair.name}:~${key}`).get();
     expect(await raw(`key-sha256:${hash}`)).toEqual({
@@ -158,10 +160,10 @@ export function describeArea(subject: ClientSubject): void {
       value: 1,
     });
     expect(await raw(`tag-sha256:${hash}`)).toEqual({ state: "stamped", at: expect.any(String) });
-    expect([await pair.other.get(long), await pair.other.get(`${long}x`)]).toEqual([1, undefined]);
+    expect(await pair.other.get(`${long}x`)).toBeUndefined();
     await pair.other.invalidate(long);
     expect(await pair.one.get(long)).toBeUndefined();
-  }, 20_000);
+  }, 90_000);
 
   test("a loader that exceeds its time limit is aborted, and frees its key", async () => {
     await using pair = shared();

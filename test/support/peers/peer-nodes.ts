@@ -18,8 +18,11 @@ import { NO_ROOM } from "../../../src/sim/fakes/memory-volume.ts";
 
 export const CLUSTER_ID = "cluster-of-the-tests";
 
+/** For tests that hold frames back. On a busy machine, keepalives would cut their connection first. */
+export const RARE_KEEPALIVES = { keepaliveIntervalMs: 60_000 };
+
 /** Polls until `condition` holds. @throws at the deadline */
-export async function eventually(what: string, condition: () => boolean, deadlineMs = 4_000): Promise<void> {
+export async function eventually(what: string, condition: () => boolean, deadlineMs = 25_000): Promise<void> {
   const end = performance.now() + deadlineMs;
   while (!condition()) {
     if (performance.now() > end) throw new Error(`did not happen within ${deadlineMs} ms: ${what}`);

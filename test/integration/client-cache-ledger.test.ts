@@ -7,6 +7,7 @@ import { connect, type MufakatError } from "../../src/client/index.ts";
 import type { Identity } from "../../src/client/ledger/identities.ts";
 import { homeRing } from "../../src/engine/cache/cache-host.ts";
 import { eventually } from "../support/eventually.ts";
+import { slowClock } from "../support/patience.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 
 let nodes: ProcessCluster;
@@ -87,8 +88,7 @@ test("1,000 callers over HTTP share one load and a few requests", async () => {
 
 test("a new client writes each value at its home, so that a crash loses only that node's share", async () => {
   // A busy machine can take longer to open a link than the client waits for a key's home.
-  const clock: Clock = { ...systemClock, after: (delayMs, run) => systemClock.after(10 * delayMs, run) };
-  await using cluster = connect(nodes.url("node1"), { clock });
+  await using cluster = connect(nodes.url("node1"), { clock: slowClock });
   const keys = Array.from({ length: 90 }, (_, at) => `spread:${at}`);
   const place = homeRing();
   const homeOf = (key: string) => `node${place(key, [1, 2, 3])}`;

@@ -16,6 +16,7 @@ import {
 } from "../support/docs/manual.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 import { runCommand } from "../support/cli/run-command.ts";
+import { IS_PATIENT } from "../support/patience.ts";
 import { projectRoot } from "../support/source-files.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
 
@@ -47,6 +48,7 @@ function matching(statedLine: string): string {
 
 /** These helpers go on without the cluster after a second, which a busy machine can take for one call. */
 function patient(code: string): string {
+  if (!IS_PATIENT) return code;
   return code
     .replaceAll("cached(cluster, {", "$& waitMs: 30_000,")
     .replaceAll("rateLimit(cluster, {", "$& timeoutMs: 15_000,")

@@ -3,9 +3,9 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import { getEventListeners } from "node:events";
 import { hostname } from "node:os";
 import { inspect } from "node:util";
-import { type Clock, systemClock } from "../../../src/client/clock.ts";
 import type { Cluster, Held, MufakatError } from "../../../src/client/index.ts";
 import { eventually } from "../../support/eventually.ts";
+import { IS_PATIENT, slowClock } from "../../support/patience.ts";
 import { type ClientSubject, uniqueName } from "./subject.ts";
 
 const failure = (call: Promise<unknown>) =>
@@ -32,10 +32,9 @@ export function describeArea(subject: ClientSubject): void {
     group(check);
 
   test("close releases the other locks when its limit ends the wait for a handler", async () => {
-    // A busy machine can take longer for the release than `close` waits for it.
-    const clock: Clock = { ...systemClock, after: (delayMs, run) => systemClock.after(8 * delayMs, run) };
     const name = uniqueName();
-    await using cluster = subject.connect({ clock });
+    // A busy machine can take longer for the release than `close` waits for it.
+    await using cluster = subject.connect(IS_PATIENT ? { clock: slowClock } : {});
     await using other = subject.connect();
     await cluster.lock(name, { ttlMs: 600_000 });
     await new Promise((started) => void cluster.withLock(`${name}2`, (lock) => new Promise(() => started(lock))));

@@ -3,6 +3,7 @@ import { createHash } from "node:crypto";
 import { type CacheNamespace, type NamespaceLoadOptions, RawJson } from "../../../src/client/index.ts";
 import { limits } from "../../../src/kernel/limits.ts";
 import { eventually } from "../../support/eventually.ts";
+import { IS_PATIENT } from "../../support/patience.ts";
 import { type ClientSubject, uniqueName } from "./subject.ts";
 
 const settled = (call: Promise<unknown>) => call.catch((error: unknown) => error);
@@ -150,7 +151,8 @@ export function describeArea(subject: ClientSubject): void {
     const tags = [long, ...Array.from({ length: limits.maxCacheOperations + 1 }, (_, at) => `t${at}`)];
     // The loss of any one of a thousand stamps is a miss, which a cache on a busy machine is allowed.
     const isKept = async () => (await pair.one.set(long, 1, { tags }), (await pair.other.get(long)) === 1);
-    await eventually(isKept, { deadlineMs: 60_000, what: "another client to read the entry" });
+    if (IS_PATIENT) await eventually(isKept, { deadlineMs: 60_000, what: "another client to read the entry" });
+    else expect(await isKept()).toBe(true);
     const hash = createHash("sha256").update(long).digest("hex");
     const raw = (key: string) => pair.cluster.cache(`${pair.name}:~${key}`).get();
     expect(await raw(`key-sha256:${hash}`)).toEqual({

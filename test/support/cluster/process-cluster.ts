@@ -12,6 +12,7 @@ import { writeCertificates } from "../../../src/server/tls/key-directory.ts";
 import { type ClusterNetwork, LoopbackNetwork, type NetworkFactory, ProxyNetwork } from "./cluster-network.ts";
 import { eventually } from "../eventually.ts";
 import { freePorts } from "../free-ports.ts";
+import { IS_PATIENT } from "../patience.ts";
 import { NodeClient } from "./node-client.ts";
 
 /** How a node is started: the sources under Bun, or the built executable. */
@@ -56,9 +57,7 @@ export interface ClusterOptions {
   readonly founders?: number;
 }
 
-/** test/run.ts asks for patient nodes in `npm test` and in the gate, where a stalled machine must not cause an election. */
-const IS_PATIENT = process.env["MUFAKAT_TEST_PATIENT"] === "1";
-/** These are variables, so that a test's own flags override them. */
+/** A stall causes no election in a patient run. These are variables, so that a test's own flags override them. */
 export const TIMEOUTS = IS_PATIENT ? { MUFAKAT_HEARTBEAT_MS: "150", MUFAKAT_ELECTION_TIMEOUT_MS: "1500" } : {};
 
 /** Flags for a long-lived cluster on a busy machine: its nodes tick a third as often, and a stall causes no election. */

@@ -15,11 +15,12 @@ import type {
 } from "../../../src/io/peer/options.ts";
 import type { NodeFacts, ReplicaId } from "../../../src/raft/types.ts";
 import { NO_ROOM } from "../../../src/sim/fakes/memory-volume.ts";
+import { IS_PATIENT } from "../patience.ts";
 
 export const CLUSTER_ID = "cluster-of-the-tests";
 
 /** For tests that hold frames back. On a busy machine, keepalives would cut their connection first. */
-export const RARE_KEEPALIVES = { keepaliveIntervalMs: 60_000 };
+export const PATIENT_KEEPALIVES = IS_PATIENT ? { keepaliveIntervalMs: 60_000 } : {};
 
 /** Polls until `condition` holds. @throws at the deadline */
 export async function eventually(what: string, condition: () => boolean, deadlineMs = 25_000): Promise<void> {

@@ -9,7 +9,7 @@ import {
   nodesOfThisFile,
   pairOfNodes,
   ScriptedPeer,
-  RARE_KEEPALIVES,
+  PATIENT_KEEPALIVES,
   TestNode,
   type TestNodeOptions,
 } from "../../support/peers/peer-nodes.ts";
@@ -334,7 +334,7 @@ describe("a dialing node", () => {
 
   test("buffers for a peer that does not read up to its bound, then drops whole frames", async () => {
     const bounds = { maxPeerBufferBytes: 2_000_000 };
-    const { node, peer } = scripted((by) => by.welcome({}), { bounds, timings: RARE_KEEPALIVES, deaf: true });
+    const { node, peer } = scripted((by) => by.welcome({}), { bounds, timings: PATIENT_KEEPALIVES, deaf: true });
     await eventually("it is connected", () => node.network.isConnected(2));
     let sent = 0;
     const frame = new Uint8Array(100_000);

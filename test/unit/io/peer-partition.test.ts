@@ -2,7 +2,7 @@ import { afterEach, describe, expect, test } from "bun:test";
 import {
   eventually,
   pairOfNodes,
-  RARE_KEEPALIVES,
+  PATIENT_KEEPALIVES,
   type TestNode,
   type TestNodeOptions,
 } from "../../support/peers/peer-nodes.ts";
@@ -55,7 +55,7 @@ describe("a silent partition", () => {
   });
 
   test("loses no frames or connections if it heals in time", async () => {
-    const { a, b, proxy } = await proxiedPair({ timings: RARE_KEEPALIVES });
+    const { a, b, proxy } = await proxiedPair({ timings: PATIENT_KEEPALIVES });
     proxy.block();
     for (let i = 0; i < 40; i++) expect(a.network.send(2, new Uint8Array(200_000).fill(i))).toBe(true);
     b.network.send(1, Uint8Array.of(1));

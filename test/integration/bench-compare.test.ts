@@ -95,6 +95,18 @@ test.if(has("linux") && hasHistory() && existsSync(join(root, "dist/mufakat")))(
   DEADLINE_MS,
 );
 
+test.if(has("linux") && hasHistory() && existsSync(join(root, "dist/mufakat")) && existsSync(join(root, "dist/npm")))(
+  "costs builds the release's own client for the loads under Node",
+  async () => {
+    const json = join(directory, "costs-node.json");
+    const [, errors] = await bench("costs", "--only", "node-locks", "--quick", "--json", json);
+    expect(errors).toBe("");
+    const { changes } = (await Bun.file(json).json()) as Changes;
+    expect(changes.filter(({ figure }) => figure === CPU_FIGURE)).toHaveLength(1);
+  },
+  DEADLINE_MS,
+);
+
 test.if(has("linux") && hasHistory() && existsSync(join(root, "dist/mufakat")))(
   "costs --against takes an earlier release, and refuses any other version",
   async () => {

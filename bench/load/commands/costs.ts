@@ -1,4 +1,11 @@
-import { executableOf, type Release, releases, sourceOf } from "../../../test/support/releases/releases.ts";
+import {
+  executableOf,
+  isAtLeast,
+  libraryOf,
+  type Release,
+  releases,
+  sourceOf,
+} from "../../../test/support/releases/releases.ts";
 import { compareTurns, CPU_FIGURE } from "../report/changes.ts";
 import { hasRisen, RISEN_EXIT_CODE, risenText } from "../report/costs.ts";
 import { writeJson } from "../report/files.ts";
@@ -33,6 +40,8 @@ export async function costs(flags: readonly string[]): Promise<void> {
   const release = releaseOf(options.against);
   console.log(`Building release ${release.version}`);
   executableOf(release);
+  // The loads under Node use each version's own client.
+  if (isAtLeast(release, "0.2.0")) libraryOf(release);
   const all = await compareVersions(sourceOf(release), options, looksDearer, release.commit);
   const results = { ...all, changes: all.changes.filter(({ figure }) => figure === CPU_FIGURE) };
   console.log(`\n${risenText(results, release.version)}`);

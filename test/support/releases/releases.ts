@@ -58,10 +58,19 @@ export function importFrom<Module>(release: Release, path: string): Promise<Modu
 
 /** Builds a release's executable, once. */
 export function executableOf(release: Release): string {
+  return buildOnce(release, "build", "dist/mufakat");
+}
+
+/** Builds the client library of a release since 0.2.0, once. */
+export function libraryOf(release: Release): string {
+  return buildOnce(release, "prepare", "dist/npm/library/client");
+}
+
+function buildOnce(release: Release, script: string, output: string): string {
   const source = sourceOf(release);
-  const executable = join(source, "dist/mufakat");
-  if (existsSync(executable)) return executable;
-  const built = Bun.spawnSync([process.execPath, "run", "build"], { cwd: source });
+  const path = join(source, output);
+  if (existsSync(path)) return path;
+  const built = Bun.spawnSync([process.execPath, "run", script], { cwd: source });
   if (built.exitCode !== 0) throw new Error(`cannot build ${release.commit}: ${built.stderr.toString()}`);
-  return executable;
+  return path;
 }

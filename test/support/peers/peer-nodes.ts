@@ -22,8 +22,10 @@ export const CLUSTER_ID = "cluster-of-the-tests";
 /** For tests that hold frames back. On a busy machine, keepalives would cut their connection first. */
 export const PATIENT_KEEPALIVES = IS_PATIENT ? { keepaliveIntervalMs: 60_000 } : {};
 
+const DEADLINE_MS = IS_PATIENT ? 25_000 : 4_000;
+
 /** Polls until `condition` holds. @throws at the deadline */
-export async function eventually(what: string, condition: () => boolean, deadlineMs = 25_000): Promise<void> {
+export async function eventually(what: string, condition: () => boolean, deadlineMs = DEADLINE_MS): Promise<void> {
   const end = performance.now() + deadlineMs;
   while (!condition()) {
     if (performance.now() > end) throw new Error(`did not happen within ${deadlineMs} ms: ${what}`);

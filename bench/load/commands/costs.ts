@@ -9,6 +9,7 @@ import {
 import { compareTurns, CPU_FIGURE } from "../report/changes.ts";
 import { hasRisen, RISEN_EXIT_CODE, risenText } from "../report/costs.ts";
 import { writeJson } from "../report/files.ts";
+import { runTogether } from "../rounds/rounds.ts";
 import { workloadGroups, WORKLOAD_NAMES } from "../workloads/list.ts";
 import { readOptions, UsageError } from "./options.ts";
 import { compareVersions, type NeedsMoreRounds } from "./versions.ts";
@@ -26,15 +27,18 @@ const COUNTING = workloadGroups(WORKLOAD_NAMES)
 const looksDearer: NeedsMoreRounds = (older, newer) =>
   compareTurns("", "/s", older, newer).some((change) => change.figure === CPU_FIGURE && hasRisen(change));
 
-/** Compares the processor time per operation with a release's. */
+/**
+ * Compares the processor time per operation with a release's. Both versions run at the same time, because the speed of a
+ * shared machine changes by far more than 5 % from one turn to the next.
+ */
 export async function costs(flags: readonly string[]): Promise<void> {
   const options = readOptions(flags, {
     known: WORKLOAD_NAMES,
     only: COUNTING,
     flags: ["rounds", "against"],
-    warmSeconds: 8,
+    warmSeconds: 16,
     rounds: 5,
-    seconds: 1.5,
+    seconds: 3,
   });
   if (process.platform !== "linux") throw new UsageError("costs reads processor times from /proc, so it needs Linux.");
   const release = releaseOf(options.against);
@@ -42,7 +46,8 @@ export async function costs(flags: readonly string[]): Promise<void> {
   executableOf(release);
   // The loads under Node use each version's own client.
   if (isAtLeast(release, "0.2.0")) libraryOf(release);
-  const all = await compareVersions(sourceOf(release), options, looksDearer, release.commit);
+  const method = { run: runTogether, needsMoreRounds: looksDearer, commit: release.commit };
+  const all = await compareVersions(sourceOf(release), options, method);
   const results = { ...all, changes: all.changes.filter(({ figure }) => figure === CPU_FIGURE) };
   console.log(`\n${risenText(results, release.version)}`);
   if (options.json !== undefined) writeJson(options.json, all);

@@ -5,9 +5,9 @@ import { findPeers } from "../peers/installed.ts";
 import { type Change, type Changes, compareTurns, changesText } from "../report/changes.ts";
 import { recordCircumstances, versionOfBuild } from "../report/circumstances.ts";
 import { writeJson } from "../report/files.ts";
-import { type Effort, takeTurns, type Turn } from "../rounds/rounds.ts";
+import { takeTurns, type Turn } from "../rounds/rounds.ts";
 import { Stage } from "../rounds/stage.ts";
-import type { Contender, Workload } from "../rounds/workload.ts";
+import type { Contender } from "../rounds/workload.ts";
 import { slowDisk } from "../servers/slow-disk.ts";
 import { workloadGroups, WORKLOAD_NAMES } from "../workloads/list.ts";
 import { type Options, readOptions, UsageError } from "./options.ts";
@@ -23,7 +23,7 @@ export async function versions(flags: readonly string[]): Promise<void> {
     seconds: 2,
   });
   if (options.before === undefined) throw new UsageError("versions needs --before CHECKOUT, another version's folder.");
-  const results = await compareVersions(resolve(options.before), options);
+  const results = await compareVersions(resolve(options.before), options, { run: takeTurns });
   console.log(`\n${changesText(results)}`);
   if (options.json !== undefined) writeJson(options.json, results);
 }
@@ -33,13 +33,16 @@ const FURTHER_RUNS = 2;
 /** Judges the first turns of the two versions. If it says yes, the workload runs twice more. */
 export type NeedsMoreRounds = (older: readonly Turn[], newer: readonly Turn[]) => boolean;
 
-/** @param commit the commit of `checkout`, if that has no history of its own */
-export async function compareVersions(
-  checkout: string,
-  options: Options,
-  needsMoreRounds: NeedsMoreRounds = () => false,
-  commit?: string,
-): Promise<Changes> {
+export interface Method {
+  /** Runs the rounds of both versions. */
+  readonly run: typeof takeTurns;
+  readonly needsMoreRounds?: NeedsMoreRounds;
+  /** The commit of the other checkout, if that has no history of its own. */
+  readonly commit?: string;
+}
+
+export async function compareVersions(checkout: string, options: Options, method: Method): Promise<Changes> {
+  const { run, needsMoreRounds = () => false, commit } = method;
   const programs = { before: [executableOf(checkout)], after: [executableOf(projectRoot)] };
   const builds = { before: versionOfBuild(programs.before, checkout, commit), after: versionOfBuild(programs.after) };
   const circumstances = recordCircumstances(builds, options);
@@ -58,12 +61,17 @@ export async function compareVersions(
           skipped.push(`${title}: ${obstacle}`);
           continue;
         }
-        const turns = await takeTurnsOn([before, after], workload, contender, options);
+        const turnsOn = async (...stages: [Stage, Stage]): Promise<[older: Turn[], newer: Turn[]]> => {
+          const entries = stages.map((stage) => ({ contender, stage }));
+          const [older, newer] = await run(workload, entries, options);
+          return [[...(older?.turns ?? [])], [...(newer?.turns ?? [])]];
+        };
+        const turns = await turnsOn(before, after);
         // Two clusters of one version can differ by a tenth for as long as they run, so further rounds need new ones.
-        for (let run = needsMoreRounds(...turns) ? FURTHER_RUNS : 0; run > 0; run--) {
+        for (let left = needsMoreRounds(...turns) ? FURTHER_RUNS : 0; left > 0; left--) {
           await using older = before.fresh();
           await using newer = after.fresh();
-          const further = await takeTurnsOn([older, newer], workload, contender, options);
+          const further = await turnsOn(older, newer);
           for (const [at, each] of further.entries()) turns[at]?.push(...each);
         }
         changes.push(...compareTurns(title, workload.unit, ...turns));
@@ -71,20 +79,6 @@ export async function compareVersions(
     }
   }
   return { ...circumstances, changes, skipped };
-}
-
-async function takeTurnsOn(
-  stages: readonly [Stage, Stage],
-  workload: Workload,
-  contender: Contender,
-  effort: Effort,
-): Promise<[older: Turn[], newer: Turn[]]> {
-  const [older, newer] = await takeTurns(
-    workload,
-    stages.map((stage) => ({ contender, stage })),
-    effort,
-  );
-  return [[...(older?.turns ?? [])], [...(newer?.turns ?? [])]];
 }
 
 function executableOf(checkout: string): string {

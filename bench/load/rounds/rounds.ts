@@ -46,7 +46,7 @@ const PEER_WARM_SHARE = 1 / 3;
  * @throws if one of our contenders fails
  */
 export async function takeTurns(workload: Workload, entries: readonly Entry[], effort: Effort): Promise<Result[]> {
-  console.log(`${workload.title}: ${[...new Set(entries.map(({ contender }) => contender.name))].join("; ")}`);
+  announce(workload, entries);
   const results = entries.map((entry): Progress => ({ ...entry, turns: [] }));
   if (effort.warmSeconds > 0 && workload.startsCold !== true) {
     for (const result of results) await unlessFailed(result, () => warmUp(result, effort));
@@ -57,6 +57,35 @@ export async function takeTurns(workload: Workload, entries: readonly Entry[], e
     }
   }
   return results;
+}
+
+/**
+ * Like {@link takeTurns}, but the entries run at the same time, so that a change in the machine's speed hits them alike.
+ * They share the processors, so only their processor times can be compared, and not their rates or latencies.
+ *
+ * @throws if an entry fails
+ */
+export async function runTogether(workload: Workload, entries: readonly Entry[], effort: Effort): Promise<Result[]> {
+  announce(workload, entries);
+  const results = entries.map((entry): Progress => ({ ...entry, turns: [] }));
+  if (effort.warmSeconds > 0 && workload.startsCold !== true) {
+    await allEnded(results.map((result) => warmUp(result, effort)));
+  }
+  for (let round = 0; round < effort.rounds; round++) {
+    const ordered = round % 2 === 0 ? results : results.toReversed();
+    await allEnded(ordered.map(async (result) => result.turns.push(await takeTurn(result, effort.seconds))));
+  }
+  return results;
+}
+
+/** Throws only after all have ended, because the caller then stops their servers. */
+async function allEnded(running: readonly Promise<unknown>[]): Promise<void> {
+  await Promise.allSettled(running);
+  await Promise.all(running);
+}
+
+function announce({ title }: Workload, entries: readonly Entry[]): void {
+  console.log(`${title}: ${[...new Set(entries.map(({ contender }) => contender.name))].join("; ")}`);
 }
 
 async function unlessFailed(progress: Progress, work: () => Promise<unknown>): Promise<void> {

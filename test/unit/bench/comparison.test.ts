@@ -14,7 +14,7 @@ import {
 import { withMeasured } from "../../../bench/load/report/files.ts";
 import { type Growth, growthText } from "../../../bench/load/report/growth.ts";
 import { joinedSizes, type Sizes, sizesText } from "../../../bench/load/report/sizes.ts";
-import { takeTurns, type Turn } from "../../../bench/load/rounds/rounds.ts";
+import { runTogether, takeTurns, type Turn } from "../../../bench/load/rounds/rounds.ts";
 import { Stage } from "../../../bench/load/rounds/stage.ts";
 import { type Load, ours, peer, type Workload } from "../../../bench/load/rounds/workload.ts";
 import { longestGapMs } from "../../../bench/load/workloads/failover/probe.ts";
@@ -72,6 +72,42 @@ test("contenders warm up once for each stage, then take turns in alternating ord
   await takeTurns(pairs, entries, { warmSeconds: 9, rounds: 0, seconds: 2 });
   expect(calls).toEqual(["ours 9", "peer 3", "ours 1", "peer 1", "peer 1", "ours 1", "ours 2", "peer 2"]);
   expect(first?.turns.map(({ value }) => value)).toEqual([3, 6]);
+});
+
+describe("entries that run together", () => {
+  const effort = { warmSeconds: 9, rounds: 2, seconds: 1 };
+
+  test("warm up and take each turn at the same time, and start in alternating order", async () => {
+    await using older = new Stage([], [], true);
+    await using newer = older.fresh();
+    const calls: string[] = [];
+    const contender = ours("", async (stage, seconds) => {
+      calls.push(`${stage === older ? "older" : "newer"} ${seconds}`);
+      await new Promise(setImmediate);
+      return { value: calls.push("end") };
+    });
+    const entries = [older, newer].map((stage) => ({ contender, stage }));
+    const measured = await runTogether(pairs, entries, effort);
+    expect(calls.join()).toBe("older 9,newer 9,end,end,older 1,newer 1,end,end,newer 1,older 1,end,end");
+    expect(measured.map(({ turns }) => turns.map(({ value }) => value))).toEqual([
+      [7, 12],
+      [8, 11],
+    ]);
+  });
+
+  test("report a failure only after the other has ended its turn", async () => {
+    await using stage = new Stage([], [], true);
+    let hasEnded = false;
+    const failing = ours("failing", () => Promise.reject(new Error("lost a message")));
+    const slow = ours("slow", async () => {
+      await new Promise(setImmediate);
+      hasEnded = true;
+      return { value: 1 };
+    });
+    const entries = [failing, slow].map((contender) => ({ contender, stage }));
+    const ending = await runTogether(pairs, entries, effort).catch(({ message }) => ({ message, hasEnded }));
+    expect(ending).toEqual({ message: "lost a message", hasEnded: true });
+  });
 });
 
 test("a peer is compared round by round with our first contender, or with the one that it names", () => {

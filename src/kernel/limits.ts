@@ -144,6 +144,8 @@ export const limits = {
   /** The longest pause between two probes of an endpoint that is down, and after a `Retry-After`, in ms. */
   maxPushBackOffMs: 15_000,
   maxPushPauseMs: 600_000,
+  /** The messages of one push whose unanswered requests a node remembers. */
+  maxPushTroubled: 10_000,
   /** The open requests of one node to all endpoints, and the bytes of their bodies. */
   maxPushRequests: 4_096,
   maxPushBytes: 64 * 1024 * 1024,

@@ -111,6 +111,7 @@ export const documentedLimits: Readonly<Record<string, Rows>> = {
     maxPushTimeoutMs: ["the longest time for an answer", INVALID],
     maxPushStartMs: ["the time to connect to an endpoint", "the endpoint counts as down"],
     maxPushPauseMs: ["the wait for `Retry-After`", "the endpoint is probed"],
+    maxPushTroubled: ["the messages of a push whose strikes a node remembers", "the oldest loses its strikes"],
     maxPushRequests: ["open requests of a node; a queue gets no more than are left", "messages wait"],
     maxPushBytes: ["the bodies of those requests", "messages wait"],
     maxPushReplyBytes: ["what a node reads of an answer's body", "the connection is closed, and the status counts"],

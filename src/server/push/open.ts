@@ -22,7 +22,7 @@ export function openPush(context: NodeContext, store: QueueStore, shards: readon
   const pushers = new Pushers(shards, host);
   return {
     handlers: (register) => pushOperations(register, store, endpoints),
-    metrics: pushMetrics(host, shards, context.configuration.metricsQueues ?? DEFAULT_METRICS_QUEUES),
+    metrics: pushMetrics(host, pushers, shards, context.configuration.metricsQueues ?? DEFAULT_METRICS_QUEUES),
     tick: () => pushers.tick(),
     dueAtMs: () => clock.wallMs() + pushers.dueInMs,
     finish: () => pushers.stop(),
@@ -33,6 +33,7 @@ export function openPush(context: NodeContext, store: QueueStore, shards: readon
 /** Only a shard's leader reports its pushes. */
 function pushMetrics(
   { clock, use, results }: PusherHost,
+  pushers: Pushers,
   shards: readonly PushedShard[],
   maxQueues: number,
 ): SubsystemMetrics {
@@ -41,7 +42,9 @@ function pushMetrics(
       const pushes = shards.flatMap((shard) => (shard.leads() ? shard.machine.pushes() : []));
       // An endpoint that failed is tried again only with a message, so the state of an empty queue may be outdated.
       const stalled = pushes
-        .filter(({ health, hasMessages }) => health.state !== "working" && hasMessages)
+        .filter(
+          ({ queue, health, hasMessages }) => health.state !== "working" && (hasMessages || pushers.isDelaying(queue)),
+        )
         .map(({ queue, health }) => [queue, Math.max(0, clock.wallMs() - health.sinceMs) / 1000] as const)
         .sort((a, b) => b[1] - a[1]);
       const ends = seriesBy("result", Object.entries(results));

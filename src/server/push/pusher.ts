@@ -10,10 +10,12 @@ import type { HostedShard } from "../queues/embedded/shard-machines.ts";
 import { randomNonce } from "../random-id.ts";
 import type { Logger } from "../running-node.ts";
 import type { Tracer } from "../telemetry/tracing/trace.ts";
+import { Blame, type Decision, type Try } from "./blame.ts";
 import type { Endpoints } from "./endpoints.ts";
+import { outcomeOf } from "./outcome.ts";
+import { Pace } from "./pace.ts";
 import { RequestBuilder, shownUrl } from "./request.ts";
 import { roomFor, type Use } from "./shares.ts";
-import { EndpointJudge, type Verdict } from "./verdicts.ts";
 
 export interface PushedShard extends HostedShard {
   leads(): boolean;
@@ -26,7 +28,7 @@ export interface PusherHost {
   readonly tracer: Tracer | undefined;
   readonly log: Pick<Logger, "info" | "warn">;
   readonly use: Use;
-  readonly results: Record<Verdict["result"], number>;
+  readonly results: Record<"acked" | "failed" | "throttled" | "unanswered" | "unsent", number>;
   isStopping: boolean;
 }
 
@@ -34,6 +36,17 @@ export interface PusherHost {
 const RETRY_MS = 50;
 /** The least time between two reports that leave the state as it is. */
 const REPORT_MS = 1_000;
+/** The labels in the metrics. */
+const RESULTS = {
+  ack: "acked",
+  nack: "failed",
+  deadLetter: "failed",
+  unsent: "unsent",
+  throttled: "throttled",
+  refused: "throttled",
+  late: "unanswered",
+  cut: "unanswered",
+} as const;
 
 /**
  * Pushes the messages of one queue to one version of its target (rule U8). It takes messages only while this node leads
@@ -43,8 +56,12 @@ export class Pusher {
   readonly version: number;
   /** When the pusher has work without a further entry or reply, on the monotonic clock. */
   wakeAtMs: number = Number.POSITIVE_INFINITY;
+  /** When the last message that it has delayed is ready again. */
+  delaysUntilMs = 0;
   private readonly builder: RequestBuilder;
-  private readonly judge: EndpointJudge;
+  private readonly pace: Pace;
+  private readonly blame: Blame;
+  private readonly random = (): number => this.host.clock.random();
   private readonly target: string;
   private readonly use: Use = { requests: 0, bytes: 0 };
   private health: PushHealth;
@@ -55,8 +72,6 @@ export class Pusher {
   private isDeferred = false;
   /** Counts the settlements and reports whose outcome is still unknown. */
   private commands = 0;
-  /** Counts the open requests that began while the endpoint was not working. */
-  private probes = 0;
   private readonly acks: DeliveryId[] = [];
   private readonly returns: DeliveryId[] = [];
   private stopTimer: (() => void) | undefined;
@@ -70,7 +85,8 @@ export class Pusher {
     this.version = version;
     this.target = shownUrl(target.url);
     this.builder = new RequestBuilder(queue, target);
-    this.judge = new EndpointJudge(health.state, () => host.clock.random());
+    this.pace = new Pace(health.state);
+    this.blame = new Blame(this.pace);
     this.health = this.reported = health;
   }
 
@@ -86,9 +102,9 @@ export class Pusher {
   /** Whether it can be dropped, and made again when a message arrives. */
   get isIdle(): boolean {
     if (this.isBusy) return false;
-    const isWaiting = this.judge.resumeAtMs > this.host.clock.monotonicMs() || this.health !== this.reported;
+    const isWaiting = this.pace.dueAtMs(true) > this.host.clock.monotonicMs() || this.health !== this.reported;
     const { view } = this;
-    return !this.isInCharge || (!isWaiting && view?.waiting === 0 && (this.judge.isBlank || view.isEmpty));
+    return !this.isInCharge || (!isWaiting && view?.waiting === 0 && (this.blame.isBlank || view.isEmpty));
   }
 
   /** Looks for work at the end of this turn, so that the replies of one turn share their entries. */
@@ -115,7 +131,7 @@ export class Pusher {
     const nowMs = this.host.clock.monotonicMs();
     const freed = this.acks.length;
     if (freed > 0) void this.settle(this.acks.splice(0), { type: "ack" });
-    if (this.returns.length > 0) void this.settle(this.returns.splice(0), undefined);
+    if (this.returns.length > 0) void this.settle(this.returns.splice(0), { type: "return", delayMs: 0 });
     const view = this.isInCharge ? this.view : undefined;
     const wakeAtMs =
       view === undefined ? Infinity : Math.min(this.takeIfDue(view, freed, nowMs), this.reportIfDue(nowMs));
@@ -129,19 +145,15 @@ export class Pusher {
   private takeIfDue(view: PushView, freed: number, nowMs: number): number {
     // A take right behind the acks gets their slots and the next messages of their groups, and shares their commit.
     if (this.isTaking || (view.available <= 0 && (freed === 0 || view.waiting === 0))) return Infinity;
-    const { judge } = this;
-    const isProbing = judge.state !== "working";
-    const untriedAtMs =
-      isProbing && this.shard.machine.hasUntried(this.queue, judge.tried) ? judge.untriedAtMs : undefined;
-    const { pacedAtMs } = judge;
-    const resumeAtMs = Math.max(untriedAtMs ?? judge.resumeAtMs, pacedAtMs ?? 0);
-    const dueAtMs = Math.max(this.takeAtMs, resumeAtMs, nowMs + view.dueAtMs - this.shard.leaseTimeMs());
+    const { pace, shard } = this;
+    const isProbing = pace.state !== "working";
+    const hasUntried = isProbing && shard.machine.hasUntried(this.queue, this.blame.tried);
+    const dueAtMs = Math.max(this.takeAtMs, pace.dueAtMs(hasUntried), nowMs + view.dueAtMs - shard.leaseTimeMs());
     if (dueAtMs > nowMs) return dueAtMs;
     // A probe waits for the settlements, so that it can choose among their messages.
-    if (isProbing && (this.commands > 0 || (untriedAtMs === undefined && this.probes > 0))) return Infinity;
-    const slots = view.target.concurrency - this.use.requests;
-    const wanted = isProbing ? 1 : pacedAtMs === undefined ? slots : Math.min(slots, 1);
-    const max = Math.min(wanted, roomFor(this.use, this.host.use));
+    if (isProbing && this.commands > 0) return Infinity;
+    const room = pace.room(view.target.concurrency, this.use.requests, hasUntried);
+    const max = Math.min(room, roomFor(this.use, this.host.use));
     if (max > 0) void this.take(max, freed === 0);
     return Infinity;
   }
@@ -150,7 +162,7 @@ export class Pusher {
     const { shard, queue, version, host } = this;
     // The delivery begins later than this, however long this process is paused before it learns of the result.
     const startByMs = host.clock.monotonicMs() + limits.maxPushStartMs;
-    const fields = { queue, version, max, nonce: randomNonce(), tried: this.judge.tried };
+    const fields = { queue, version, max, nonce: randomNonce(), tried: this.blame.tried };
     this.isTaking = true;
     this.count(max, 0);
     // If the outcome is unknown, any deliveries return by themselves, without a failure.
@@ -160,51 +172,56 @@ export class Pusher {
     const messages = result?.messages ?? [];
     if (result === undefined || (expectsSome && messages.length === 0))
       this.takeAtMs = host.clock.monotonicMs() + RETRY_MS;
-    const mayStart = !host.isStopping && this.view !== undefined && host.clock.monotonicMs() < startByMs;
-    for (const message of messages) {
-      const deferral = this.judge.deferralOf(message.message, host.clock.monotonicMs());
-      if (!mayStart) this.returns.push(message);
-      else if (deferral === undefined) void this.send(message, startByMs);
-      else void this.settle([message], deferral);
+    const nowMs = host.clock.monotonicMs();
+    if (host.isStopping || this.view === undefined || nowMs >= startByMs) this.returns.push(...messages);
+    else {
+      for (const taken of messages) {
+        const begun = this.blame.begin(taken.message, nowMs, this.random);
+        if (typeof begun === "number") this.decide(taken, { type: "return", delayMs: begun }, nowMs);
+        else void this.send(taken, begun, startByMs);
+      }
     }
     this.wake();
   }
 
-  private async send(taken: TakenMessage, startByMs: number): Promise<void> {
-    const { host, builder, judge } = this;
+  private async send(taken: TakenMessage, begun: Try, startByMs: number): Promise<void> {
+    const { host, builder, blame } = this;
     const span = host.tracer?.startCall("queues.push");
     const request = builder.build(idOf(this.shard, taken.message), taken, startByMs, span?.traceparent);
-    const sent = judge.begin(taken.message, host.clock.monotonicMs());
-    const isProbe = judge.state !== "working";
-    if (isProbe) this.probes++;
     this.count(1, taken.body.length);
     const reply = await host.endpoints.post(request);
-    if (isProbe) this.probes--;
     this.count(-1, -taken.body.length);
-    const verdict = judge.end(sent, reply, (body) => builder.quote(body, request), host.clock.monotonicMs());
-    const { result, settlement, reason } = verdict;
+    const nowMs = host.clock.monotonicMs();
+    const outcome = outcomeOf(reply, (body) => builder.quote(body, request), host.clock.wallMs());
+    const decision = blame.end(begun, outcome, nowMs, this.random);
+    const result = decision.type === "nack" ? "failed" : RESULTS[outcome.type];
     span?.end(result === "acked" ? undefined : result);
     host.results[result]++;
-    if (result === "failed" && taken.history?.isLastAttempt === true) judge.forget(taken.message);
-    if (settlement === undefined) this.returns.push(taken);
-    else if (settlement.type === "ack") this.acks.push(taken);
-    else void this.settle([taken], settlement);
-    if (reason !== undefined || judge.state !== this.health.state) this.noteHealth(reason);
+    if (result === "failed" && taken.history?.isLastAttempt === true) blame.forget(taken.message);
+    this.decide(taken, decision, nowMs);
+    const reason = outcome.type === "ack" ? undefined : outcome.reason;
+    if (reason !== undefined || this.pace.state !== this.health.state) this.noteHealth(reason);
     this.wake();
   }
 
+  private decide(receipt: DeliveryId, decision: Decision, nowMs: number): void {
+    if (decision.type === "ack") this.acks.push(receipt);
+    else if (decision.type === "return" && decision.delayMs === 0) this.returns.push(receipt);
+    else void this.settle([receipt], decision);
+    if (decision.type === "return") this.delaysUntilMs = Math.max(this.delaysUntilMs, nowMs + decision.delayMs);
+  }
+
   /** Repeats the command until it has an outcome, which is safe because a receipt settles only once. */
-  private async settle(receipts: readonly DeliveryId[], settlement: Verdict["settlement"]): Promise<void> {
+  private async settle(receipts: readonly DeliveryId[], decision: Decision): Promise<void> {
     const { shard, queue, host } = this;
     const untilMs = host.clock.monotonicMs() + limits.maxRetryMs;
     this.commands++;
     for (;;) {
       try {
-        if (settlement === undefined) await submit(shard, giveBack, { queue, receipts });
-        else if (settlement.type !== "defer") await submit(shard, settle, { queue, receipts, settlement });
+        if (decision.type !== "return") await submit(shard, settle, { queue, receipts, settlement: decision });
+        else if (decision.delayMs === 0) await submit(shard, giveBack, { queue, receipts });
         else
-          for (const receipt of receipts)
-            await submit(shard, deferPush, { queue, receipt, delayMs: settlement.delayMs });
+          for (const receipt of receipts) await submit(shard, deferPush, { queue, receipt, delayMs: decision.delayMs });
         break;
       } catch {
         if (host.isStopping || host.clock.monotonicMs() > untilMs) break;
@@ -217,7 +234,7 @@ export class Pusher {
 
   private noteHealth(reason: string | undefined): void {
     const { queue, target, health, host } = this;
-    const { state } = this.judge;
+    const { state } = this.pace;
     const atMs = Math.floor(host.clock.wallMs());
     const hasTurned = (state === "working") !== (health.state === "working");
     const failure = reason === undefined ? health.failure : { atMs, reason };

@@ -23,6 +23,11 @@ export class Pushers {
     return atMs - this.host.clock.monotonicMs();
   }
 
+  /** Whether a message of the queue waits for a delay that its pusher has given it. */
+  isDelaying(queue: string): boolean {
+    return (this.byQueue.get(queue)?.delaysUntilMs ?? 0) > this.host.clock.monotonicMs();
+  }
+
   /** Finds the work that no entry announces: after a change of leader, and when other queues have made room. */
   tick(): void {
     for (const pusher of this.all) {

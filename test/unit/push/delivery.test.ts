@@ -4,7 +4,6 @@ import { Hono } from "hono";
 import { Webhook } from "standardwebhooks";
 import { pushed } from "../../../src/client/hono.ts";
 import { DeadLetterError, handlePush, type PushOptions, RetryLaterError } from "../../../src/client/index.ts";
-import { EndpointJudge } from "../../../src/server/push/verdicts.ts";
 import { memoryCluster } from "../../../src/testing/index.ts";
 
 const secret = `whsec_${btoa("the first secret of this test!!!")}`;
@@ -196,21 +195,6 @@ test("a message that is throttled again and again waits alone", async () => {
   expect(seen.filter((data) => data === 0)).toHaveLength(4);
 });
 
-test.each([
-  ["429", () => 429],
-  ["504", () => 504],
-  ["no answer", never],
-])(
-  "a hundred messages that get %s hold up the good ones behind them for less than two minutes",
-  async (_, fail) => {
-    const { cluster, queue, publish } = await site((data) => (data === "bad" ? fail() : 200), { timeoutMs: 1_000 });
-    await publish(...Array.from({ length: 120 }, (_, at) => (at < 100 ? "bad" : "good")));
-    await cluster.advance(110_000);
-    expect((await queue.stats()).acked).toBe(20);
-  },
-  60_000,
-);
-
 test("an endpoint with a rate limit gets few requests for each that it admits", async () => {
   let tokens = 0;
   const busy = () => new Response(null, { status: 429, headers: { "Retry-After": "2" } });
@@ -295,20 +279,12 @@ test("the headers that steer a retry may be written as other languages print the
   expect(await reasons()).toEqual(["The endpoint answered 503: a b"]);
 });
 
-test("slow requests that end during an outage blame no other message", () => {
-  const judge = new EndpointJudge("working", () => 0);
-  const reply = (status: number) => ({ status, header: () => undefined, body: "" });
-  for (const slow of [1, 2, 3, 4, 5].map((message) => judge.begin(message, 0))) {
-    expect(judge.end(judge.begin(6, 0), reply(502), String, 0).settlement).toBeUndefined();
-    judge.end(slow, reply(200), String, 0);
-  }
-});
-
 test.each([1, 10])("a probe with one of %d hanging messages does not hold up a new one", async (count) => {
   const { cluster, queue, publish } = await site((data) => (data === "bad" ? never() : 200), { timeoutMs: HOUR_MS });
   await publish(...Array.from({ length: count }, () => "bad"));
   await cluster.advance(HOUR_MS + 60_000);
   await publish(1);
+  await cluster.advance(300);
   expect((await queue.stats()).acked).toBe(1);
 });
 

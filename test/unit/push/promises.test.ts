@@ -1,0 +1,130 @@
+/** Rule U8: the promises of the guide and the reference, against drawn endpoints. */
+import { expect, test } from "bun:test";
+import { limits } from "../../../src/kernel/limits.ts";
+import { Prng } from "../../../src/kernel/prng.ts";
+import { variedSeeds } from "../../support/seed.ts";
+import { type Ending, named, type Script, type Seen, World } from "./world.ts";
+
+const SEEDS = Number(process.env["MUFAKAT_PUSH_RUNS"] ?? 40);
+const MINUTE_MS = 60_000;
+/** The commands between a reply and the next request. */
+const SLACK_MS = 10;
+
+const OUTAGES: readonly Ending[] = ["unsent", "cut", "late", 502, 504, 530, 503, 429, [429, 3], [503, 40]];
+const POISONS: readonly Ending[] = ["cut", "late", 502, 504, 503, 500];
+
+function draw(seed: number) {
+  const prng = new Prng(seed);
+  const some = <Item>(most: number, make: () => Item): Item[] => Array.from({ length: prng.int(most + 1) }, make);
+  const timeoutMs = prng.pick([2_000, 30_000, 120_000]);
+  const kind = prng.pick(["outage", "outage", "poison", "crash", "limit", "mixture"] as const);
+  const has = (wanted: typeof kind): boolean => kind === wanted || (kind === "mixture" && prng.chance(0.6));
+  const outage = () => ({
+    fromMs: prng.int(MINUTE_MS),
+    forMs: prng.pick([1_000, 20_000, 3 * MINUTE_MS]),
+    endings: [prng.pick(OUTAGES), ...some(1, () => prng.pick(OUTAGES))],
+    afterMs: prng.pick([1, 1, timeoutMs / 2]),
+  });
+  return {
+    kind,
+    settings: { seed, timeoutMs, concurrency: prng.pick([1, 2, 3, 10, 50]), maxDeliveries: prng.pick([1, 2, 3]) },
+    backlog: prng.pick([1, 5, 40]),
+    handlerMs: prng.pick([1, 200, 1_500]),
+    longShare: prng.pick([0, 0.05]),
+    outages: has("outage") ? [outage(), ...some(kind === "mixture" ? 2 : 0, outage)] : [],
+    poisons: has("poison") ? [prng.pick(POISONS), ...some(3, () => prng.pick(POISONS))] : [],
+    crash: has("crash") && {
+      ending: prng.pick<Ending>(["cut", 502, 503]),
+      afterMs: prng.pick([0, 500]),
+      restartMs: prng.pick([100, 3_000, 20_000]),
+    },
+    limit: has("limit") && { gapMs: prng.pick([100, 700]), ending: prng.pick<Ending>([429, [429, 1], [503, 2]]) },
+  };
+}
+type Plan = ReturnType<typeof draw>;
+
+function endpointOf({ settings, handlerMs, longShare, outages, poisons, crash, limit }: Plan): Script {
+  const prng = new Prng(settings.seed + 1);
+  let upAtMs = 0;
+  let freeAtMs = 0;
+  return (data, world) => {
+    const { nowMs } = world;
+    const outage = outages.find(({ fromMs, forMs }) => fromMs <= nowMs && nowMs < fromMs + forMs);
+    if (outage !== undefined) {
+      const ending = prng.pick(outage.endings);
+      return { ending, afterMs: ending === "unsent" ? 1 : outage.afterMs };
+    }
+    if (crash && nowMs < upAtMs) return { ending: crash.ending === "cut" ? "unsent" : crash.ending };
+    if (limit && nowMs < freeAtMs) return { ending: limit.ending };
+    if (limit) freeAtMs = nowMs + limit.gapMs;
+    if (crash && data === "crash") {
+      world.after(crash.afterMs, () => {
+        upAtMs = world.nowMs + crash.restartMs;
+        world.crash(crash.ending);
+      });
+      return { ending: "late" };
+    }
+    if (data.startsWith("poison")) return { ending: poisons[Number(data.split(" ")[1])]! };
+    return { ending: 200, afterMs: prng.chance(longShare) ? settings.timeoutMs * 0.9 : handlerMs };
+  };
+}
+
+const isAnswer = ({ ending }: Seen): boolean => ending === 200 || ending === 500;
+const openAt = (seen: readonly Seen[], atMs: number): number =>
+  seen.filter(({ fromMs, toMs }) => fromMs <= atMs && atMs < toMs).length;
+
+/** A `Retry-After` holds up all requests, unless its message waits alone because others were answered since its earlier try. */
+function checkRetryAfter({ seen }: World): void {
+  for (const asked of seen) {
+    if (typeof asked.ending !== "object") continue;
+    const first = seen.find(({ data }) => data === asked.data)!;
+    const isAlone =
+      first !== asked && seen.some((each) => isAnswer(each) && each.fromMs >= first.fromMs && each.toMs <= asked.toMs);
+    const untilMs = asked.toMs + asked.ending[1] * 1_000;
+    const early = seen.filter(({ fromMs }) => fromMs > asked.toMs + SLACK_MS && fromMs < untilMs);
+    expect(early.filter(({ data }) => !isAlone || data === asked.data)).toEqual([]);
+  }
+}
+
+/** While a message is ready and two places are free, a request begins every 15 seconds, or when a `Retry-After` ends. */
+function watchProbes(world: World, { settings }: Plan): void {
+  let sinceMs = 0;
+  world.every(1_000, () => {
+    const hasRoom = world.open.size < Math.max(Math.min(2, settings.concurrency), settings.concurrency - 1);
+    if (!hasRoom || world.stats.ready === 0) sinceMs = world.nowMs;
+    const fromMs = Math.max(sinceMs, world.seen.at(-1)?.fromMs ?? 0);
+    if (world.nowMs - fromMs <= limits.maxPushBackOffMs + 1_000) return;
+    const heldMs = world.seen.map(({ ending, toMs }) => (typeof ending === "object" ? toMs + ending[1] * 1_000 : 0));
+    expect(world.nowMs, "the time of the next probe").toBeLessThan(Math.max(...heldMs) + SLACK_MS);
+  });
+}
+
+test.each(variedSeeds(1, SEEDS))("seed %d keeps the promises of a push", async (seed) => {
+  const plan = draw(seed);
+  const { kind, settings } = plan;
+  const world = new World(endpointOf(plan), settings);
+  const bad = [...named("poison", plan.poisons.length), ...(plan.crash ? ["crash"] : [])];
+  const good = named("good", plan.backlog);
+  world.publish(...good.slice(0, 3), ...bad, ...good.slice(3));
+  const stopTraffic = world.every(4_000, () => world.publish(good[good.push(`good ${good.length}`) - 1]!));
+  watchProbes(world, plan);
+  await world.run(Math.max(0, ...plan.outages.map(({ fromMs, forMs }) => fromMs + forMs)));
+
+  // While other messages are answered, each bad one reaches its end.
+  const triesMs = bad.length * (settings.maxDeliveries + 2) * (settings.timeoutMs + MINUTE_MS);
+  const isBuried = (): boolean => world.stats.dead >= bad.length && bad.every((data) => world.dead.includes(data));
+  await world.run(10 * MINUTE_MS + 2 * triesMs, isBuried);
+  expect(world.dead).toEqual(expect.arrayContaining(bad));
+  stopTraffic();
+  const isEmpty = (): boolean => world.stats.acked + world.stats.dead === good.length + bad.length;
+  const workMs = good.length * (plan.handlerMs + 1_000 + 2 * plan.longShare * settings.timeoutMs);
+  await world.run(5 * MINUTE_MS + workMs, isEmpty);
+  expect(isEmpty(), "every message has ended").toBe(true);
+
+  // Only several outages or crashes of different causes may fail a good message.
+  if (kind !== "mixture") expect(world.stats.nacked).toBe(bad.length * settings.maxDeliveries);
+  expect(Math.max(...world.seen.map(({ fromMs }) => openAt(world.seen, fromMs)))).toBeLessThanOrEqual(
+    settings.concurrency,
+  );
+  checkRetryAfter(world);
+});

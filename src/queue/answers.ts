@@ -17,7 +17,7 @@ import { sentAttributes } from "./attributes.ts";
 import { queueBounds } from "./bounds.ts";
 import { schedule, storedRecord } from "./fields.ts";
 import { moveTasks } from "./move-fields.ts";
-import { pushHealth } from "./push-fields.ts";
+import { pushHealth, pushState } from "./push-fields.ts";
 import { COUNTERS } from "./queue.ts";
 import { allSettings } from "./settings.ts";
 import type { MessageState, WorkerView } from "./types.ts";
@@ -47,10 +47,15 @@ const queueView: Field<QueueView> = struct(viewFields);
 const sqsFigures = optional(struct({ retentionMs: varint, deadLetterQueue: optional(string), moved: varint }));
 /** Only a shard at `MOMENT_LEVEL` has these figures, so no earlier release gets them. */
 const viewWithSqs: Field<QueueView> = struct({ ...viewFields, sqs: sqsFigures });
-/** Only a shard at `LEVEL_0_5` has bounds. */
-const viewWithBounds: Field<QueueView> = struct({ ...viewFields, sqs: sqsFigures, bounds: optional(queueBounds) });
-const isUnbounded = ({ bounds }: QueueView): boolean => bounds === undefined;
-const isPlain = (view: QueueView): boolean => view.sqs === undefined && isUnbounded(view);
+/** Only a shard at `LEVEL_0_5` has bounds, and shows the state of a push here. */
+const fullView: Field<QueueView> = struct({
+  ...viewFields,
+  sqs: sqsFigures,
+  bounds: optional(queueBounds),
+  push: optional(pushState),
+});
+const fitsMomentLevel = ({ bounds, push }: QueueView): boolean => bounds === undefined && push === undefined;
+const isPlain = (view: QueueView): boolean => view.sqs === undefined && fitsMomentLevel(view);
 const described = { record: optional(storedRecord), isUsed: flag };
 
 const scheduleTimes = struct({ schedule, setAtMs: varint, firedAtMs: varint });
@@ -127,22 +132,22 @@ const answers = union([
     type: "queues",
     code: 34,
     fields: { queues: list(viewWithSqs) },
-    when: ({ queues }) => queues.every(isUnbounded),
+    when: ({ queues }) => queues.every(fitsMomentLevel),
   }),
   variant({
     type: "record",
     code: 35,
     fields: { ...described, view: viewWithSqs, firstClusterId: optional(string) },
-    when: ({ view }) => isUnbounded(view),
+    when: ({ view }) => fitsMomentLevel(view),
   }),
   variant({ type: "moveTasks", code: 36, fields: { tasks: moveTasks } }),
   variant({ type: "push", code: 37, fields: { found: optional(foundPush) } }),
   variant({ type: "defaultBounds", code: 38, fields: { bounds: queueBounds } }),
-  variant({ type: "queues", code: 39, fields: { queues: list(viewWithBounds) } }),
+  variant({ type: "queues", code: 39, fields: { queues: list(fullView) } }),
   variant({
     type: "record",
     code: 40,
-    fields: { ...described, view: viewWithBounds, firstClusterId: optional(string) },
+    fields: { ...described, view: fullView, firstClusterId: optional(string) },
   }),
   variant({ type: "jobs", code: 64, fields: { answer: jobAnswer } }),
 ]);

@@ -1,5 +1,7 @@
+import { demand } from "../kernel/bytes.ts";
+import { LEVEL_0_5 } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
-import { between, list, oneOf, optional, struct, text, type ValueOf, varint } from "../machine/fields.ts";
+import { between, type Field, list, oneOf, optional, struct, text, type ValueOf, varint } from "../machine/fields.ts";
 
 const secret = text(1, limits.maxPushSecretBytes);
 
@@ -18,11 +20,28 @@ export const pushTarget = struct({
 });
 export type PushTarget = ValueOf<typeof pushTarget>;
 
+/** `throttled`: the endpoint asks for a pause. `down`: it gives no verdict on any message. `failing`: it fails all of them. */
+export type PushState = "working" | "throttled" | "down" | "failing";
+
+const anyState = oneOf<PushState>(["working", "throttled", "down", "failing"]);
+export const pushState: Field<PushState> = {
+  write: anyState.write,
+  read(reader, level = LEVEL_0_5) {
+    const state = anyState.read(reader);
+    demand(state !== "failing" || level >= LEVEL_0_5, "unknown code");
+    return state;
+  },
+};
+
+/** Whether messages wait for the endpoint. */
+export function isStalled(state: PushState): state is "throttled" | "down" {
+  return state === "throttled" || state === "down";
+}
+
 /** What the pusher last reported. The times are wall times. */
 export const pushHealth = struct({
-  /** `throttled`: the endpoint asks for a pause. `down`: it gives no verdict on any message. */
-  state: oneOf(["working", "throttled", "down"]),
-  /** When the endpoint last began or stopped working. A change between `throttled` and `down` keeps it. */
+  state: pushState,
+  /** When the state last changed. A change between `throttled` and `down` keeps it. */
   sinceMs: varint,
   failure: optional(struct({ atMs: varint, reason: text(0, limits.maxReasonBytes) })),
 });

@@ -1,4 +1,4 @@
-import { MOMENT_LEVEL } from "../kernel/feature-level.ts";
+import { LEVEL_0_5, MOMENT_LEVEL } from "../kernel/feature-level.ts";
 import { Hash } from "../kernel/hash.ts";
 import { limits } from "../kernel/limits.ts";
 import { between, list, name, positive, varint } from "../machine/fields.ts";
@@ -93,6 +93,7 @@ export const reportPush = command({
   since: MOMENT_LEVEL,
   keyed: false,
   fields: { queue: name, version: positive, health: pushHealth },
+  levelOf: ({ health }) => (health.state === "failing" ? LEVEL_0_5 : 0),
   result: done,
   execute(state, { queue: key, version, health }) {
     const queue = state.queues.find(key);

@@ -207,6 +207,11 @@ export class QueueState extends MachineState<QueueTypes> implements PageHost, Jo
     return this.featureLevel >= LEVEL_0_5;
   }
 
+  /** Whether the shard has reached {@link LEVEL_0_5}, from which a queue's view has the state of its push. */
+  get showsPushes(): boolean {
+    return this.featureLevel >= LEVEL_0_5;
+  }
+
   get minPagedBodyBytes(): number {
     return this.limits.minPagedBodyBytes;
   }

@@ -1,5 +1,6 @@
 import type { QueueBounds } from "./bounds.ts";
 import type { MessageAttributes } from "./message-attributes.ts";
+import type { PushState } from "./push-fields.ts";
 
 /** Types shared by all queue backends. Their snake_case wire forms are in `api/`. Durations are integer ms. */
 
@@ -167,6 +168,8 @@ export interface QueueStatistics {
   readonly sqs?: SqsFigures | undefined;
   /** The bounds in force, if it has any. Only `LEVEL_0_5` has them. */
   readonly bounds?: QueueBounds | undefined;
+  /** The state of its push, if it has one. Only `LEVEL_0_5` shows it. */
+  readonly push?: PushState | undefined;
 }
 
 export interface SqsFigures extends Omit<QueueRecord, "content"> {

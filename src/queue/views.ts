@@ -26,6 +26,7 @@ export interface QueueView extends Readonly<QueueCounters> {
   readonly oldestReadyAtMs: number | undefined;
   readonly sqs?: QueueStatistics["sqs"];
   readonly bounds?: QueueStatistics["bounds"];
+  readonly push?: QueueStatistics["push"];
 }
 
 /** The figures by which metrics rank a queue. They cost much less than a view. */
@@ -63,7 +64,7 @@ export interface ScheduleState {
 const NO_COUNTERS = Object.fromEntries(COUNTERS.map((name) => [name, 0])) as unknown as QueueCounters;
 
 export function viewOf(
-  state: Pick<QueueState, "keepsMoves" | "defaultBounds">,
+  state: Pick<QueueState, "keepsMoves" | "showsPushes" | "defaultBounds">,
   name: string,
   queue: Queue | undefined,
 ): QueueView {
@@ -82,6 +83,7 @@ export function viewOf(
     receivers: queue?.receivers.size ?? 0,
     oldestReadyAtMs: queue === undefined ? undefined : oldestReady(queue),
     ...(bounds && { bounds }),
+    ...(state.showsPushes && queue?.push !== undefined && { push: queue.push.health.state }),
     ...(state.keepsMoves &&
       queue?.record !== undefined && {
         sqs: {

@@ -84,7 +84,12 @@ async function useEverything(): Promise<void> {
 // The tests share one page, which is never reloaded, and run in order.
 describe.if(has("chromium"))("the dashboard in Chromium", () => {
   beforeAll(async () => {
-    cluster = await ProcessCluster.start({ size: 3, ledger: true, tokens: "require" });
+    cluster = await ProcessCluster.start({
+      size: 3,
+      ledger: true,
+      tokens: "require",
+      flags: ["--push-to=http://127.0.0.1:*"],
+    });
     await cluster.featureLevelRaised();
     client = connect(
       cluster.ids.map((id) => cluster.url(id)),
@@ -213,6 +218,23 @@ describe.if(has("chromium"))("the dashboard in Chromium", () => {
     expect(await stats()).toMatchObject({ ready: 13, dead: 0, paused: true });
     await act("Purge", "Purged 13 messages");
     expect((await stats()).ready).toBe(0);
+  });
+
+  test("marks a push in the list of queues, and one whose messages all fail", async () => {
+    await using endpoint = Bun.serve({
+      hostname: "127.0.0.1",
+      port: 0,
+      fetch: () => new Response(null, { status: 401 }),
+    });
+    const hooks = client.queue("hooks");
+    await hooks.push({ url: endpoint.url, secret: `whsec_${btoa("the only secret of this test")}` });
+    await visit(page, "queues");
+    await shows(page.locator("tr"), /hooks\s+Push/);
+    await hooks.publishBatch([1, 2, 3].map((data) => ({ data })));
+    await shows(page.locator("tr"), /hooks\s+Push failing/);
+    await page.getByRole("link", { name: "hooks", exact: true }).click();
+    await shows(card(page, "Push"), /Failing.*401/s);
+    await client.call("queues.delete", { queue: "hooks" });
   });
 
   test("marks the queues of SQS, names their dead-letter queues, and moves dead letters back from either", async () => {

@@ -52,6 +52,12 @@ function faultOf(headers: readonly { readonly name: string; readonly value: stri
   return own && `${own.name} is set by the cluster`;
 }
 
+/**
+ * `throttled`: the endpoint has asked for a pause. `down`: the cluster probes it with one message at a time. `failing`: its
+ * last three answers were failures.
+ */
+export const PushState = z.enum(["working", "throttled", "down", "failing"]);
+
 const shown = {
   /** The URL without its credentials and query. */
   target: z.string(),
@@ -96,9 +102,8 @@ export const readPush = operation({
     push: z
       .strictObject({
         ...shown,
-        /** `throttled`: the endpoint has asked for a pause. `down`: the cluster probes it with one message at a time. */
-        state: z.enum(["working", "throttled", "down"]),
-        /** When the endpoint last began or stopped working. */
+        state: PushState,
+        /** When the state last changed, other than between `throttled` and `down`. */
         since_ms: z.int(),
         in_flight: z.int(),
         last_failure: z.strictObject({ at_ms: z.int(), reason: z.string() }).nullable(),

@@ -13,6 +13,7 @@ import {
   shownMessage,
   sqsOutputs,
 } from "./fields.ts";
+import { PushState } from "./push.ts";
 
 const DEFAULT_PAGE = 100;
 
@@ -46,6 +47,8 @@ const figures = {
   /** Present if the queue is bounded, by its own settings or by the cluster's default. 0 stands for no bound. */
   max_messages: z.int().optional(),
   max_bytes: z.int().optional(),
+  /** The state of its push, if it has one. */
+  push: PushState.optional(),
 };
 
 export const queueStatistics = operation({

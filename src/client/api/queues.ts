@@ -285,6 +285,7 @@ export interface QueueOperations {
       dead_letter_queue?: string;
       max_messages?: number;
       max_bytes?: number;
+      push?: "working" | "throttled" | "down" | "failing";
       node: string;
       durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
     };
@@ -388,6 +389,7 @@ export interface QueueOperations {
         dead_letter_queue?: string;
         max_messages?: number;
         max_bytes?: number;
+        push?: "working" | "throttled" | "down" | "failing";
       }[];
       next?: string;
       node: string;
@@ -533,7 +535,7 @@ export interface QueueOperations {
         target: string;
         concurrency: number;
         timeout_ms: number;
-        state: "working" | "throttled" | "down";
+        state: "working" | "throttled" | "down" | "failing";
         since_ms: number;
         in_flight: number;
         last_failure: { at_ms: number; reason: string } | null;
@@ -753,6 +755,7 @@ export interface QueueOperations {
         dead_letter_queue?: string;
         max_messages?: number;
         max_bytes?: number;
+        push?: "working" | "throttled" | "down" | "failing";
       }[];
       next?: string;
       node: string;

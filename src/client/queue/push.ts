@@ -26,9 +26,12 @@ export interface PushStatus {
   readonly target: string;
   readonly concurrency: number;
   readonly timeoutMs: number;
-  /** `throttled`: the endpoint has asked for a pause. `down`: the cluster probes it with one message at a time. */
-  readonly state: "working" | "throttled" | "down";
-  /** When the endpoint last began or stopped working. */
+  /**
+   * `throttled`: the endpoint has asked for a pause. `down`: the cluster probes it with one message at a time. `failing`: its
+   * last three answers were failures.
+   */
+  readonly state: "working" | "throttled" | "down" | "failing";
+  /** When the state last changed, other than between `throttled` and `down`. */
   readonly sinceMs: number;
   readonly inFlight: number;
   readonly lastFailure: { readonly atMs: number; readonly reason: string } | undefined;

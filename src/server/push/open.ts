@@ -1,3 +1,4 @@
+import { isStalled } from "../../queue/push-fields.ts";
 import { DEFAULT_METRICS_QUEUES } from "../configuration.ts";
 import type { QueueStore } from "../queues/operations/store.ts";
 import type { NodeContext, Subsystem } from "../subsystem.ts";
@@ -43,7 +44,7 @@ function pushMetrics(
       // An endpoint that failed is tried again only with a message, so the state of an empty queue may be outdated.
       const stalled = pushes
         .filter(
-          ({ queue, health, hasMessages }) => health.state !== "working" && (hasMessages || pushers.isDelaying(queue)),
+          ({ queue, health, hasMessages }) => isStalled(health.state) && (hasMessages || pushers.isDelaying(queue)),
         )
         .map(({ queue, health }) => [queue, Math.max(0, clock.wallMs() - health.sinceMs) / 1000] as const)
         .sort((a, b) => b[1] - a[1]);

@@ -1,7 +1,8 @@
 import type { Clock } from "../../client/clock.ts";
+import { LEVEL_0_5 } from "../../kernel/feature-level.ts";
 import { limits } from "../../kernel/limits.ts";
 import type { DeliveryId } from "../../queue/fields.ts";
-import type { PushHealth, StoredPush } from "../../queue/push-fields.ts";
+import { isStalled, type PushHealth, type StoredPush } from "../../queue/push-fields.ts";
 import { deferPush, type PushView, reportPush, takePush } from "../../queue/push.ts";
 import type { TakenMessage } from "../../queue/results.ts";
 import { giveBack, settle } from "../../queue/settle.ts";
@@ -12,6 +13,7 @@ import type { Logger } from "../running-node.ts";
 import type { Tracer } from "../telemetry/tracing/trace.ts";
 import { Blame, type Decision, type Try } from "./blame.ts";
 import type { Endpoints } from "./endpoints.ts";
+import { FAILURES_IN_A_ROW, nextHealth } from "./health.ts";
 import { outcomeOf } from "./outcome.ts";
 import { Pace } from "./pace.ts";
 import { RequestBuilder, shownUrl } from "./request.ts";
@@ -34,7 +36,7 @@ export interface PusherHost {
 
 /** The pause after a command has failed, or after a take got nothing although the replica showed a message. */
 const RETRY_MS = 50;
-/** The least time between two reports that leave the state as it is. */
+/** The least time between two reports, unless a stall begins, changes or ends. */
 const REPORT_MS = 1_000;
 /** The labels in the metrics. */
 const RESULTS = {
@@ -66,6 +68,8 @@ export class Pusher {
   private readonly use: Use = { requests: 0, bytes: 0 };
   private health: PushHealth;
   private reported: PushHealth;
+  /** The messages that the endpoint has failed since its last ack. */
+  private failures: number;
   private reportAtMs = 0;
   private takeAtMs = 0;
   private isTaking = false;
@@ -85,7 +89,8 @@ export class Pusher {
     this.version = version;
     this.target = shownUrl(target.url);
     this.builder = new RequestBuilder(queue, target);
-    this.pace = new Pace(health.state);
+    this.pace = new Pace(isStalled(health.state) ? health.state : "working");
+    this.failures = health.state === "failing" ? FAILURES_IN_A_ROW : 0;
     this.blame = new Blame(this.pace);
     this.health = this.reported = health;
   }
@@ -102,7 +107,10 @@ export class Pusher {
   /** Whether it can be dropped, and made again when a message arrives. */
   get isIdle(): boolean {
     if (this.isBusy) return false;
-    const isWaiting = this.pace.dueAtMs(true) > this.host.clock.monotonicMs() || this.health !== this.reported;
+    // On a quiet queue, a new pusher for each message would never count enough failures.
+    const isCounting = this.failures > 0 && this.failures < FAILURES_IN_A_ROW;
+    const isWaiting =
+      isCounting || this.pace.dueAtMs(true) > this.host.clock.monotonicMs() || this.health !== this.reported;
     const { view } = this;
     return !this.isInCharge || (!isWaiting && view?.waiting === 0 && (this.blame.isBlank || view.isEmpty));
   }
@@ -199,8 +207,10 @@ export class Pusher {
     host.results[result]++;
     if (result === "failed" && taken.history?.isLastAttempt === true) blame.forget(taken.message);
     this.decide(taken, decision, nowMs);
-    const reason = outcome.type === "ack" ? undefined : outcome.reason;
-    if (reason !== undefined || this.pace.state !== this.health.state) this.noteHealth(reason);
+    if (outcome.type === "ack") this.failures = 0;
+    else if (RESULTS[outcome.type] === "failed") this.failures++;
+    if (outcome.type !== "ack") this.noteHealth(outcome.reason);
+    else if (this.health.state !== "working") this.noteHealth(undefined);
     this.wake();
   }
 
@@ -234,11 +244,14 @@ export class Pusher {
 
   private noteHealth(reason: string | undefined): void {
     const { queue, target, health, host } = this;
-    const { state } = this.pace;
-    const atMs = Math.floor(host.clock.wallMs());
-    const hasTurned = (state === "working") !== (health.state === "working");
-    const failure = reason === undefined ? health.failure : { atMs, reason };
-    this.health = { state, sinceMs: hasTurned ? atMs : health.sinceMs, failure };
+    const isFailing = this.failures >= FAILURES_IN_A_ROW && this.shard.machine.featureLevel >= LEVEL_0_5;
+    this.health = nextHealth(health, {
+      pace: this.pace.state,
+      isFailing,
+      reason,
+      atMs: Math.floor(host.clock.wallMs()),
+    });
+    const { state } = this.health;
     if (host.isStopping || state === health.state) return;
     if (state === "down") host.log.warn({ queue, target, reason }, "the endpoint of a push is down; its messages wait");
     else if (health.state === "down") host.log.info({ queue, target }, "the endpoint of a push answers again");
@@ -248,7 +261,8 @@ export class Pusher {
   private reportIfDue(nowMs: number): number {
     const { shard, queue, version, health, reported } = this;
     if (health === reported) return Infinity;
-    if (health.state === reported.state && nowMs < this.reportAtMs) return this.reportAtMs;
+    const isUrgent = health.state !== reported.state && (isStalled(health.state) || isStalled(reported.state));
+    if (!isUrgent && nowMs < this.reportAtMs) return this.reportAtMs;
     this.reported = health;
     this.reportAtMs = nowMs + REPORT_MS;
     submit(shard, reportPush, { queue, version, health }).catch(() => {

@@ -7,6 +7,7 @@ import { useReading, useView } from "../data/hooks.ts";
 import { type RatedQueue, useQueueHistory } from "../data/queue-history.ts";
 import { count, duration, rate } from "../format.ts";
 import { Badge, Card, Loaded } from "../parts/layout.tsx";
+import { PushBadge } from "../parts/push.tsx";
 import { QueueLink, SqsBadge } from "../parts/sqs.tsx";
 import { type Column, Search, Table, usePaging } from "../parts/table.tsx";
 import { QueueFigures } from "../pictures/queue-figures.tsx";
@@ -16,7 +17,7 @@ const COLUMNS: readonly Column<RatedQueue>[] = [
     "Queue",
     (each) => (
       <>
-        <QueueLink queue={each.queue} /> <SqsBadge fifo={each.fifo} />{" "}
+        <QueueLink queue={each.queue} /> <SqsBadge fifo={each.fifo} /> <PushBadge state={each.push} />{" "}
         {each.paused && <Badge tone="warn">Paused</Badge>} {isFull(each) && <Badge tone="warn">Full</Badge>}
       </>
     ),

@@ -8,7 +8,14 @@ const STATES = {
   working: ["good", "Working"],
   throttled: ["warn", "Throttled"],
   down: ["bad", "Down"],
+  failing: ["bad", "Failing"],
 } as const;
+
+/** Marks a queue that has a push. */
+export function PushBadge({ state }: { state: keyof typeof STATES | undefined }): VNode | null {
+  if (state === undefined) return null;
+  return state === "working" ? <Badge>Push</Badge> : <Badge tone={STATES[state][0]}>{`Push ${state}`}</Badge>;
+}
 
 /** Shows nothing for a queue without a push. A cluster that cannot push refuses the read, and shows nothing either. */
 export function Push({ queue }: { queue: string }): VNode | null {

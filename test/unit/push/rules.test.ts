@@ -1,5 +1,6 @@
 /** Rule U8: scripted endpoints in virtual time. */
 import { expect, test } from "bun:test";
+import { LEVEL_0_5, MOMENT_LEVEL } from "../../../src/kernel/feature-level.ts";
 import { type Ending, named, World } from "./world.ts";
 
 const MINUTE_MS = 60_000;
@@ -157,4 +158,41 @@ test("a stall stays visible while its only message waits alone", async () => {
     const { hasMessages } = world.shard.machine.pushes()[0]!;
     expect([world.health.state, hasMessages || world.pushers.isDelaying("q")]).toEqual(["down", true]);
   }
+});
+
+test("a push is failing from its third failure in a row to its next ack, however quiet its queue is", async () => {
+  const world = new World((data) => ({ ending: Number(data) }), { maxDeliveries: 1 });
+  const states: unknown[] = [];
+  for (const status of [401, 401, 200, 401, 404, 500, 401, 200]) {
+    world.publish(String(status));
+    await world.run(HOUR_MS / 10);
+    states.push(world.stats.push);
+  }
+  expect(states).toEqual([...Array<string>(5).fill("working"), "failing", "failing", "working"]);
+});
+
+test("the stall of a failing push counts from its own start", async () => {
+  const world = new World((_, { nowMs }) => ({ ending: nowMs < HOUR_MS ? 401 : "unsent" }));
+  world.publish(...named("any", 3));
+  await world.run(HOUR_MS);
+  world.publish("later");
+  await world.run(1_000);
+  expect([world.health.state, world.health.sinceMs >= HOUR_MS]).toEqual(["down", true]);
+});
+
+test("below the level of 0.5.0, a push works and reports only what 0.4.0 can read", async () => {
+  const world = new World((data) => ({ ending: data === "good" ? 200 : data === "bad" ? 503 : 401 }), {
+    level: MOMENT_LEVEL,
+  });
+  world.publish("bad");
+  const stop = world.every(1_000, () => world.publish("good"));
+  await world.run(5 * MINUTE_MS);
+  stop();
+  world.publish(...named("refused", 3));
+  await world.run(MINUTE_MS);
+  expect([world.stats.dead, world.health.state, world.stats.push]).toEqual([4, "working", undefined]);
+  world.shard.raise(LEVEL_0_5);
+  world.publish(...named("refused", 3));
+  await world.run(MINUTE_MS);
+  expect([world.stats.push, world.shard.restored().view("q").push]).toEqual(["failing", "failing"]);
 });

@@ -165,7 +165,7 @@ export class World {
       idempotencyKey: undefined,
       command,
     });
-    return outcomes.findLast((outcome) => outcome.sequence === sequence)!.result;
+    return outcomes.findLast((outcome) => outcome.sequence === sequence)!.result!;
   }
 
   private post(request: PushRequest): Promise<PushReply> {

@@ -1,5 +1,8 @@
 /** Rule U8 in the state machine. */
 import { expect, test } from "bun:test";
+import { LEVEL_0_5, MOMENT_LEVEL } from "../../../src/kernel/feature-level.ts";
+import { limits } from "../../../src/kernel/limits.ts";
+import { decodeAnswer, encodeAnswer } from "../../../src/queue/answers.ts";
 import { pushVisibilityMs } from "../../../src/queue/push-fields.ts";
 import { QueueMachine } from "../../../src/queue/queue-machine.ts";
 import { contentOf, restoreInto } from "../locks/snapshots.ts";
@@ -63,4 +66,17 @@ test("the leader's look at a push changes nothing", () => {
   const digest = shard.machine.digest();
   expect(shard.machine.pushView("q")).toMatchObject({ available: 1, waiting: 2 });
   expect(shard.machine.digest()).toBe(digest);
+});
+
+test.each([
+  [MOMENT_LEVEL, "working", undefined],
+  [LEVEL_0_5, "failing", "failing"],
+] as const)("at level %d, the report of a failing push leaves it %s", (level, stored, shown) => {
+  const shard = new Harness(limits, 1, level);
+  shard.ask({ type: "setPush", queue: "q", wallMs: 1, target });
+  const { version } = shard.machine.pushView("q")!;
+  shard.ask({ type: "reportPush", queue: "q", version, health: { state: "failing", sinceMs: 2, failure: undefined } });
+  expect(shard.machine.pushView("q")?.health.state).toBe(stored);
+  const answer = decodeAnswer(encodeAnswer({ type: "queues", queues: [shard.machine.view("q")] }));
+  expect(answer.type === "queues" && answer.queues[0]!.push).toBe(shown);
 });

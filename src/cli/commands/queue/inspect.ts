@@ -133,9 +133,10 @@ function formatQueueTable(context: CliContext, queues: readonly Figures[]): stri
 }
 
 function remarksOn(figures: Figures): string {
-  const { paused, fifo, dead_letter_queue: target } = figures;
+  const { paused, push, fifo, dead_letter_queue: target } = figures;
   const kind = fifo !== undefined && (fifo ? "SQS FIFO" : "SQS");
-  return [paused && "paused", isFull(figures) && "full", kind, target && `dead letters go to ${target}`]
+  const pushed = push !== undefined && (push === "working" ? "push" : `push ${push}`);
+  return [paused && "paused", isFull(figures) && "full", pushed, kind, target && `dead letters go to ${target}`]
     .filter(Boolean)
     .join(", ");
 }

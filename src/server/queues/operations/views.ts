@@ -98,7 +98,7 @@ function workerOutput({ name, subscription, inFlight, capacity, isStopping, last
 
 function figures(of: QueueStatistics, context: RunContext) {
   const sqs = sqsFields(of, context);
-  const { queue, paused, ready, delayed, dead, bytes, receivers, bounds } = of;
+  const { queue, paused, ready, delayed, dead, bytes, receivers, bounds, push } = of;
   const { published, duplicates, delivered, acked, nacked, returned, redriven, purged } = of;
   return {
     queue,
@@ -123,6 +123,7 @@ function figures(of: QueueStatistics, context: RunContext) {
     // The commands of the first two releases refuse a reply with an unknown field.
     ...(bounds !== undefined &&
       !isOfSecondRelease(context.request) && { max_messages: bounds.maxMessages, max_bytes: bounds.maxBytes }),
+    ...(push !== undefined && !isOfSecondRelease(context.request) && { push }),
     ...(sqs && { moved: of.sqs?.moved ?? 0, ...sqs }),
   };
 }

@@ -106,6 +106,18 @@ test.each([
   await queue.stopPush();
 });
 
+test("a streamed 200 acks its message, and is cut", async () => {
+  let isCut = false;
+  const stream = {
+    start: (body: ReadableStreamDefaultController) => body.enqueue("working"),
+    cancel: () => void (isCut = true),
+  };
+  await (
+    await pushOne(`http://127.0.0.1:${serve(() => new Response(new ReadableStream(stream)), { idleTimeout: 0 })}/`)
+  ).acked();
+  await eventually(() => isCut, { what: "the end of the connection" });
+});
+
 test("the cluster's own ports and other origins are refused, and so is a writer", async () => {
   const codeOf = (client: Cluster, url: string) =>
     client

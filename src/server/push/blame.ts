@@ -8,37 +8,44 @@ export type Decision = Settlement | { readonly type: "return"; readonly delayMs:
 
 export interface Try {
   readonly message: number;
-  /** Its number from {@link Pace}. */
+  /** The request's number from {@link Pace}. */
   readonly request: number;
-  readonly isFirst: boolean;
-  readonly isSuspect: boolean;
-  /** The endpoint was known to work when it began. */
+  /** The endpoint was known to work when the request began. */
   readonly isProven: boolean;
+  /** The message is a possible crasher, and no other one can have disturbed this request. */
+  isAlone: boolean;
 }
 
 interface Troubled {
   /** An answer to a request with a higher number shows that the endpoint has worked since this message's trouble. */
   readonly since: number;
-  /** Its requests that were refused, late or cut. Those with no answer between them count once. */
+  /** Counts the message's requests that were refused, late or cut. Those with no answer between them count once. */
   readonly strikes: number;
   readonly type: Trouble["type"];
+  /** The message has used an answer's permit, so its repeated troubles do not pause the push. */
+  readonly hasPermit: boolean;
 }
 
-/** One outage can give a message two strikes: the second from a request that is still open at the recovery. */
+/** A message with this many strikes is a suspect. One outage can give two, if a request is still open at the recovery. */
 const FREE_STRIKES = 2;
-/** An endpoint that has just accepted a message which it had refused may be shedding load, so its 503s mean little. */
-const SHEDDING = { forMs: 30_000, freeStrikes: 20 };
-/** Delayed messages come back at random, within this time for each troubled one. Together they would be refused again. */
-const SPREAD = { eachMs: 1_000, maxMs: 60_000 };
+/** Strikes that may have another cause are free for longer. Without a bound, many suspects would excuse each other indefinitely. */
+const FREE_DOUBTFUL_STRIKES = 20;
+/** An endpoint may be shedding load if it has just accepted a message that it had refused, or if many messages are troubled. */
+const SHEDDING = { forMs: 30_000, troubled: 10 };
+/** Delayed messages come back at random times. Each troubled message widens the span by a step, up to `crowdMs`. */
+const SPREAD = { stepMs: 1_000, crowdMs: 60_000 };
+const MAX_PERMITS = 100;
 
 /** Decides whether a trouble is the endpoint's or the message's, and what becomes of the message (rule U8). */
 export class Blame {
   /** By message, least recently tried first. */
   private readonly troubled = new Map<number, Troubled>();
-  private openFirstTries = 0;
-  private isSuspectOpen = false;
-  /** Like `Troubled.since`, for the latest trouble of any suspect. It may have crashed the endpoint. */
-  private suspectSince = 0;
+  /** The open requests of possible crashers: suspects whose last request was cut or refused. */
+  private readonly crashers = new Set<Try>();
+  /** Like `Troubled.since`, for the latest strike of any possible crasher. The endpoint may still be restarting. */
+  private crashedSince = 0;
+  /** Each answer permits one more message to wait alone. Otherwise a whole backlog could evade the pause of a rate limit. */
+  private permits = 0;
   private sheddingUntilMs = 0;
 
   constructor(private readonly pace: Pace) {}
@@ -52,69 +59,63 @@ export class Blame {
     return this.troubled.size === 0;
   }
 
-  /**
-   * Suspects go one at a time, because one may crash the endpoint for all. They also wait for an answer that is to come,
-   * without which their request would prove nothing.
-   *
-   * @param random in [0, 1) @returns the time for which the message must wait, or its try
-   */
-  begin(message: number, nowMs: number, random: () => number): Try | number {
-    const { pace, troubled } = this;
-    const known = troubled.get(message);
-    const isFirst = known === undefined;
-    const isSuspect = !isFirst && this.isSuspect(known, nowMs);
-    const isProven = isSuspect && pace.state === "working" && pace.answered > Math.max(known.since, this.suspectSince);
-    if (isSuspect && (this.isSuspectOpen || (!isProven && this.openFirstTries > 0))) return this.spreadMs(random);
-    if (isFirst) this.openFirstTries++;
-    if (isSuspect) this.isSuspectOpen = true;
-    return { message, request: pace.begin(isFirst, nowMs), isFirst, isSuspect, isProven };
+  begin(message: number, nowMs: number): Try {
+    const { pace, crashers } = this;
+    const known = this.troubled.get(message);
+    const isProven = known !== undefined && pace.state === "working" && pace.answered > known.since;
+    const tried = { message, request: pace.begin(known === undefined, nowMs), isProven, isAlone: false };
+    if (known === undefined || !mayCrash(known)) return tried;
+    for (const open of crashers.add(tried)) open.isAlone = crashers.size === 1 && pace.answered > this.crashedSince;
+    return tried;
   }
 
   end(tried: Try, outcome: Outcome, nowMs: number, random: () => number): Decision {
     const { pace, troubled } = this;
     const known = troubled.get(tried.message);
-    if (tried.isFirst) this.openFirstTries--;
-    if (tried.isSuspect) this.isSuspectOpen = false;
+    this.crashers.delete(tried);
     if (outcome.type === "ack" || outcome.type === "nack" || outcome.type === "deadLetter") {
       if (known?.type === "refused") this.sheddingUntilMs = nowMs + SHEDDING.forMs;
-      if (known !== undefined) this.forget(tried.message);
+      this.permits = Math.min(this.permits + 1, MAX_PERMITS);
+      this.forget(tried.message);
       pace.answer(tried.request);
       return outcome;
     }
     const { type, reason, waitMs = 0 } = outcome;
-    const isSilent = type === "late" || type === "cut";
-    const isRepeat = known !== undefined && pace.answered > known.since;
-    // The trouble is the message's own if the endpoint answers others. Then the push goes on.
-    const isOwn = type !== "unsent" && (isRepeat || (isSilent && pace.answered > tried.request));
-    if (!isOwn || pace.state !== "working") pace.trouble(outcome, nowMs, random());
+    const isRepeat = type !== "unsent" && known !== undefined && pace.answered > known.since;
+    const waitsAlone = isRepeat && pace.state === "working" && (known.hasPermit || this.permits > 0);
+    if (waitsAlone && !known.hasPermit) this.permits--;
+    // A request that gets no answer says nothing about an endpoint that has answered a later one.
+    const isOvertaken = (type === "late" || type === "cut") && pace.answered > tried.request;
+    if (pace.state !== "working" || !(waitsAlone || isOvertaken)) pace.trouble(outcome, nowMs, random());
     if (type === "unsent") return { type: "return", delayMs: 0 };
 
     const isStrike = type !== "throttled" && (isRepeat || !known?.strikes);
     const strikes = (known?.strikes ?? 0) + Number(isStrike);
-    // A message that always hangs is nearly always open, so an answer during its request must do as a proof.
-    const since = type === "late" && strikes >= FREE_STRIKES ? tried.request : pace.begun;
-    const next = { since: isStrike || isRepeat ? since : (known?.since ?? since), strikes, type };
+    const next = { since: pace.begun, strikes, type, hasPermit: waitsAlone || known?.hasPermit === true };
+    // A further probe in the same outage keeps `since`, so that the answer to a slow request from before it still counts.
+    if (known !== undefined && !isStrike && !isRepeat) next.since = known.since;
+    // A suspect that always hangs is nearly always open, so the requests that began beside it count as later ones.
+    else if (type === "late" && isSuspect(next)) next.since = tried.request;
     this.remember(tried.message, next);
-    const isSuspect = type !== "throttled" && this.isSuspect(next, nowMs);
-    if (isSuspect && tried.isSuspect) this.suspectSince = since;
-    if (isSuspect && tried.isProven) return { type: "nack", delayMs: undefined, reason };
-    if (!isRepeat && !isSuspect) return { type: "return", delayMs: 0 };
-    // During a pause the message may be needed for the next probe.
-    const delayMs = Math.max(waitMs, limits.maxPushBackOffMs) + (pace.state === "working" ? this.spreadMs(random) : 0);
-    return { type: "return", delayMs: Math.min(delayMs, limits.maxPushPauseMs) };
+
+    if (isStrike && mayCrash(next)) this.crashedSince = next.since;
+    const isShedding = nowMs < this.sheddingUntilMs || troubled.size > SHEDDING.troubled;
+    const isDoubtful = (mayCrash(next) && !tried.isAlone) || (type === "refused" && isShedding);
+    if (isStrike && tried.isProven && strikes > (isDoubtful ? FREE_DOUBTFUL_STRIKES : FREE_STRIKES))
+      return { type: "nack", delayMs: undefined, reason };
+    if (!waitsAlone && !isSuspect(next)) return { type: "return", delayMs: 0 };
+
+    const leastMs = Math.max(waitMs, limits.maxPushBackOffMs);
+    // The span grows with the strikes, so that suspects which have met come to part.
+    const spanMs = Math.min(troubled.size * SPREAD.stepMs, SPREAD.crowdMs) + SPREAD.stepMs * 2 ** strikes;
+    // During a pause the message may be needed for the next probe, so it gets no random delay.
+    const spreadMs = pace.state === "working" ? random() * Math.min(spanMs, limits.maxPushPauseMs - leastMs) : 0;
+    return { type: "return", delayMs: leastMs + Math.floor(spreadMs) };
   }
 
   /** Call it for a message that will not come back. */
   forget(message: number): void {
     this.troubled.delete(message);
-  }
-
-  private isSuspect({ strikes, type }: Troubled, nowMs: number): boolean {
-    return strikes >= (type === "refused" && nowMs < this.sheddingUntilMs ? SHEDDING.freeStrikes : FREE_STRIKES);
-  }
-
-  private spreadMs(random: () => number): number {
-    return Math.ceil((1 - random()) * Math.min(this.troubled.size * SPREAD.eachMs, SPREAD.maxMs));
   }
 
   private remember(message: number, next: Troubled): void {
@@ -124,4 +125,12 @@ export class Blame {
     const [oldest = 0] = troubled.keys();
     if (troubled.size > limits.maxPushTroubled) troubled.delete(oldest);
   }
+}
+
+function isSuspect({ strikes, type }: Troubled): boolean {
+  return strikes >= FREE_STRIKES && type !== "throttled";
+}
+
+function mayCrash(troubled: Troubled): boolean {
+  return isSuspect(troubled) && troubled.type !== "late";
 }

@@ -11,9 +11,8 @@ import type { HostedShard } from "../queues/embedded/shard-machines.ts";
 import { randomNonce } from "../random-id.ts";
 import type { Logger } from "../running-node.ts";
 import type { Tracer } from "../telemetry/tracing/trace.ts";
-import { Blame, type Decision, type Try } from "./blame.ts";
+import { Blame, type Decision } from "./blame.ts";
 import type { Endpoints } from "./endpoints.ts";
-import { FAILURES_IN_A_ROW, nextHealth } from "./health.ts";
 import { outcomeOf } from "./outcome.ts";
 import { Pace } from "./pace.ts";
 import { RequestBuilder, shownUrl } from "./request.ts";
@@ -38,6 +37,8 @@ export interface PusherHost {
 const RETRY_MS = 50;
 /** The least time between two reports, unless a stall begins, changes or ends. */
 const REPORT_MS = 1_000;
+/** A push is failing after this many failures with no ack between them. Fewer are usual for a healthy endpoint. */
+const FAILURES_IN_A_ROW = 3;
 /** The labels in the metrics. */
 const RESULTS = {
   ack: "acked",
@@ -63,7 +64,6 @@ export class Pusher {
   private readonly builder: RequestBuilder;
   private readonly pace: Pace;
   private readonly blame: Blame;
-  private readonly random = (): number => this.host.clock.random();
   private readonly target: string;
   private readonly use: Use = { requests: 0, bytes: 0 };
   private health: PushHealth;
@@ -180,45 +180,36 @@ export class Pusher {
     const messages = result?.messages ?? [];
     if (result === undefined || (expectsSome && messages.length === 0))
       this.takeAtMs = host.clock.monotonicMs() + RETRY_MS;
-    const nowMs = host.clock.monotonicMs();
-    if (host.isStopping || this.view === undefined || nowMs >= startByMs) this.returns.push(...messages);
-    else {
-      for (const taken of messages) {
-        const begun = this.blame.begin(taken.message, nowMs, this.random);
-        if (typeof begun === "number") this.decide(taken, { type: "return", delayMs: begun }, nowMs);
-        else void this.send(taken, begun, startByMs);
-      }
-    }
+    const mayStart = !host.isStopping && this.view !== undefined && host.clock.monotonicMs() < startByMs;
+    if (mayStart) for (const taken of messages) void this.send(taken, startByMs);
+    else this.returns.push(...messages);
     this.wake();
   }
 
-  private async send(taken: TakenMessage, begun: Try, startByMs: number): Promise<void> {
+  private async send(taken: TakenMessage, startByMs: number): Promise<void> {
     const { host, builder, blame } = this;
     const span = host.tracer?.startCall("queues.push");
     const request = builder.build(idOf(this.shard, taken.message), taken, startByMs, span?.traceparent);
+    const begun = blame.begin(taken.message, host.clock.monotonicMs());
     this.count(1, taken.body.length);
     const reply = await host.endpoints.post(request);
     this.count(-1, -taken.body.length);
     const nowMs = host.clock.monotonicMs();
     const outcome = outcomeOf(reply, (body) => builder.quote(body, request), host.clock.wallMs());
-    const decision = blame.end(begun, outcome, nowMs, this.random);
+    const decision = blame.end(begun, outcome, nowMs, () => host.clock.random());
     const result = decision.type === "nack" ? "failed" : RESULTS[outcome.type];
     span?.end(result === "acked" ? undefined : result);
     host.results[result]++;
     if (result === "failed" && taken.history?.isLastAttempt === true) blame.forget(taken.message);
-    this.decide(taken, decision, nowMs);
+    if (decision.type === "ack") this.acks.push(taken);
+    else if (decision.type === "return" && decision.delayMs === 0) this.returns.push(taken);
+    else void this.settle([taken], decision);
+    if (decision.type === "return") this.delaysUntilMs = Math.max(this.delaysUntilMs, nowMs + decision.delayMs);
     if (outcome.type === "ack") this.failures = 0;
     else if (RESULTS[outcome.type] === "failed") this.failures++;
     if (outcome.type !== "ack") this.noteHealth(outcome.reason);
     else if (this.health.state !== "working") this.noteHealth(undefined);
     this.wake();
-  }
-
-  private decide(receipt: DeliveryId, decision: Decision, nowMs: number): void {
-    if (decision.type === "ack") this.acks.push(receipt);
-    else if (decision.type === "return" && decision.delayMs === 0) this.returns.push(receipt);
-    else void this.settle([receipt], decision);
-    if (decision.type === "return") this.delaysUntilMs = Math.max(this.delaysUntilMs, nowMs + decision.delayMs);
   }
 
   /** Repeats the command until it has an outcome, which is safe because a receipt settles only once. */
@@ -245,13 +236,12 @@ export class Pusher {
   private noteHealth(reason: string | undefined): void {
     const { queue, target, health, host } = this;
     const isFailing = this.failures >= FAILURES_IN_A_ROW && this.shard.machine.featureLevel >= LEVEL_0_5;
-    this.health = nextHealth(health, {
-      pace: this.pace.state,
-      isFailing,
-      reason,
-      atMs: Math.floor(host.clock.wallMs()),
-    });
-    const { state } = this.health;
+    const state = this.pace.state === "working" && isFailing ? "failing" : this.pace.state;
+    if (state === health.state && reason === undefined) return;
+    const atMs = Math.floor(host.clock.wallMs());
+    const isSame = state === health.state || (isStalled(state) && isStalled(health.state));
+    const failure = reason === undefined ? health.failure : { atMs, reason };
+    this.health = { state, sinceMs: isSame ? health.sinceMs : atMs, failure };
     if (host.isStopping || state === health.state) return;
     if (state === "down") host.log.warn({ queue, target, reason }, "the endpoint of a push is down; its messages wait");
     else if (health.state === "down") host.log.info({ queue, target }, "the endpoint of a push answers again");

@@ -114,6 +114,71 @@ test.each<Ending>([429, 503, 504, "late"])(
   },
 );
 
+test("messages that hang spend the queue's rate limit only on their requests", async () => {
+  const world = new World((data) => ({ ending: data === "good" ? 200 : "late" }), {
+    timeoutMs: 2 * MINUTE_MS,
+    maxDeliveries: 5,
+    rateLimit: 1,
+  });
+  world.publish(...named("bad", 3));
+  world.every(2_000, () => world.publish("good"));
+  await world.run(20 * MINUTE_MS + 1_500);
+  expect(world.stats).toMatchObject({ acked: 600, dead: 3, delivered: world.seen.length });
+});
+
+test("a suspect with a long handler holds up no other suspect", async () => {
+  let longMs = HOUR_MS / 2;
+  const world = new World(
+    (data, { nowMs }) => {
+      if (data === "other") return { ending: 200 };
+      if (nowMs < 8_000) return { ending: 502 };
+      const afterMs = longMs;
+      longMs = 1;
+      return { ending: 200, afterMs };
+    },
+    { timeoutMs: HOUR_MS },
+  );
+  world.publish(...named("good", 10));
+  world.after(4_000, () => world.publish("other"));
+  await world.run(MINUTE_MS);
+  expect(world.stats).toMatchObject({ acked: 10, inFlight: 1, nacked: 0, delivered: world.seen.length });
+});
+
+test("the messages that one outage has swallowed run side by side after it", async () => {
+  const world = new World(
+    (data, { nowMs }) => ({ ending: nowMs < 200_000 ? "late" : 200, afterMs: data === "quick" ? 10 : 100_000 }),
+    { timeoutMs: 2 * MINUTE_MS },
+  );
+  world.publish(...named("slow", 8));
+  world.after(205_000, () => world.publish("quick"));
+  await world.run(8 * MINUTE_MS);
+  expect(world.stats).toMatchObject({ acked: 9, nacked: 0, delivered: world.seen.length });
+});
+
+test("one answer does not exempt a throttled backlog from Retry-After", async () => {
+  let answers = 1;
+  const world = new World((_, { nowMs }) => ({
+    ending: nowMs < MINUTE_MS ? 429 : answers-- > 0 ? 200 : [429, 60],
+    afterMs: 20,
+  }));
+  world.publish(...named("any", 500));
+  await world.run(118_000);
+  const asked = world.seen.find(({ ending }) => typeof ending === "object")!;
+  expect(world.seen.filter(({ fromMs }) => fromMs > asked.toMs + 10)).toHaveLength(0);
+});
+
+test.each<[Ending, number, number]>([
+  [503, 20_000, 2],
+  [503, 20_000, 100],
+  [502, 10, 300],
+])("messages that get %j after %d ms all end, although %d of them meet each other", async (ending, afterMs, count) => {
+  const world = new World((data) => (data === "good" ? { ending: 200, afterMs: 3_000 } : { ending, afterMs }));
+  world.publish(...named("bad", count));
+  world.every(2_000, () => world.publish("good"));
+  await world.run(4 * HOUR_MS, () => world.stats.dead === count);
+  expect(world.dead.toSorted()).toEqual(named("bad", count).toSorted());
+});
+
 /** Admits a request every `gapMs`, and answers the others with a bare 503, as nginx does. */
 function rateLimited(gapMs: number): ConstructorParameters<typeof World>[0] {
   let freeAtMs = 0;
@@ -142,7 +207,7 @@ test.each([
   ["3 quick handlers", withPlaces(3, 100)],
   ["3 slow handlers", withPlaces(3, 2_000)],
 ])("an endpoint that sheds load above %s with 503 makes no dead letter", async (_, script) => {
-  const world = new World(script, { maxDeliveries: 5 });
+  const world = new World(script, { maxDeliveries: 2 });
   world.publish(...named("good", 300));
   await world.run(HOUR_MS, () => world.stats.acked + world.stats.dead === 300);
   expect(world.stats).toMatchObject({ acked: 300, dead: 0 });

@@ -27,6 +27,8 @@ export interface Settings {
   readonly concurrency?: number;
   readonly timeoutMs?: number;
   readonly maxDeliveries?: number;
+  /** The queue's deliveries per second; 0 is no limit. */
+  readonly rateLimit?: number;
   readonly seed?: number;
   readonly level?: number;
 }
@@ -47,7 +49,14 @@ export class World {
 
   constructor(
     private readonly script: Script,
-    { concurrency = 10, timeoutMs = 30_000, maxDeliveries = 2, seed = 1, level = FEATURE_LEVEL }: Settings = {},
+    {
+      concurrency = 10,
+      timeoutMs = 30_000,
+      maxDeliveries = 2,
+      rateLimit = 0,
+      seed = 1,
+      level = FEATURE_LEVEL,
+    }: Settings = {},
   ) {
     const prng = new Prng(seed);
     const harness = (this.shard = new Harness(limits, 1, level));
@@ -61,7 +70,8 @@ export class World {
       concurrency,
       timeoutMs,
     };
-    this.apply({ type: "configure", queue: "q", changes: { maxDeliveries, backoffMs: 1_000 } });
+    const changes = { maxDeliveries, backoffMs: 1_000, rateLimit, rateIntervalMs: 1_000 };
+    this.apply({ type: "configure", queue: "q", changes });
     this.apply({ type: "setPush", queue: "q", wallMs: 0, target });
     const submit = (command: QueueCommand) =>
       new Promise<QueueResult>((resolve) => this.after(COMMIT_MS, () => resolve(this.apply(command))));

@@ -17,7 +17,7 @@ function draw(seed: number) {
   const prng = new Prng(seed);
   const some = <Item>(most: number, make: () => Item): Item[] => Array.from({ length: prng.int(most + 1) }, make);
   const timeoutMs = prng.pick([2_000, 30_000, 120_000]);
-  const kind = prng.pick(["outage", "outage", "poison", "crash", "limit", "mixture"] as const);
+  const kind = prng.pick(["outage", "outage", "poison", "crash", "limit", "leak", "mixture"] as const);
   const has = (wanted: typeof kind): boolean => kind === wanted || (kind === "mixture" && prng.chance(0.6));
   const outage = () => ({
     fromMs: prng.int(MINUTE_MS),
@@ -27,7 +27,13 @@ function draw(seed: number) {
   });
   return {
     kind,
-    settings: { seed, timeoutMs, concurrency: prng.pick([1, 2, 3, 10, 50]), maxDeliveries: prng.pick([1, 2, 3]) },
+    settings: {
+      seed,
+      timeoutMs,
+      concurrency: prng.pick([1, 2, 3, 10, 50]),
+      maxDeliveries: prng.pick([1, 2, 3]),
+      rateLimit: prng.pick([0, 0, 1, 20]),
+    },
     backlog: prng.pick([1, 5, 40]),
     handlerMs: prng.pick([1, 200, 1_500]),
     longShare: prng.pick([0, 0.05]),
@@ -38,17 +44,28 @@ function draw(seed: number) {
       afterMs: prng.pick([0, 500]),
       restartMs: prng.pick([100, 3_000, 20_000]),
     },
+    // The endpoint throttles all requests but one, and sends `Retry-After` from that one on.
+    leak: kind === "leak" && {
+      atMs: prng.pick([5_000, MINUTE_MS]),
+      ending: prng.pick<Ending>([
+        [429, 20],
+        [503, 3],
+      ]),
+    },
     limit: has("limit") && { gapMs: prng.pick([100, 700]), ending: prng.pick<Ending>([429, [429, 1], [503, 2]]) },
   };
 }
 type Plan = ReturnType<typeof draw>;
 
-function endpointOf({ settings, handlerMs, longShare, outages, poisons, crash, limit }: Plan): Script {
+function endpointOf({ settings, handlerMs, longShare, outages, poisons, crash, leak, limit }: Plan): Script {
   const prng = new Prng(settings.seed + 1);
   let upAtMs = 0;
   let freeAtMs = 0;
+  let leaked = 0;
   return (data, world) => {
     const { nowMs } = world;
+    if (leak && nowMs < leak.atMs) return { ending: 429 };
+    if (leak && nowMs < leak.atMs + MINUTE_MS && leaked++ > 0) return { ending: leak.ending };
     const outage = outages.find(({ fromMs, forMs }) => fromMs <= nowMs && nowMs < fromMs + forMs);
     if (outage !== undefined) {
       const ending = prng.pick(outage.endings);
@@ -73,17 +90,38 @@ const isAnswer = ({ ending }: Seen): boolean => ending === 200 || ending === 500
 const openAt = (seen: readonly Seen[], atMs: number): number =>
   seen.filter(({ fromMs, toMs }) => fromMs <= atMs && atMs < toMs).length;
 
-/** A `Retry-After` holds up all requests, unless its message waits alone because others were answered since its earlier try. */
+/**
+ * A `Retry-After` holds up all requests, unless its message waits alone because others were answered since its earlier try.
+ * Each answer lets one more message do so.
+ */
 function checkRetryAfter({ seen }: World): void {
-  for (const asked of seen) {
+  const alone = new Set<string>();
+  for (const asked of seen.toSorted((a, b) => a.toMs - b.toMs)) {
     if (typeof asked.ending !== "object") continue;
-    const first = seen.find(({ data }) => data === asked.data)!;
-    const isAlone =
-      first !== asked && seen.some((each) => isAnswer(each) && each.fromMs >= first.fromMs && each.toMs <= asked.toMs);
     const untilMs = asked.toMs + asked.ending[1] * 1_000;
     const early = seen.filter(({ fromMs }) => fromMs > asked.toMs + SLACK_MS && fromMs < untilMs);
+    if (early.length === 0) continue;
+    const first = seen.find(({ data }) => data === asked.data)!;
+    const answers = seen.filter((each) => isAnswer(each) && each.toMs <= asked.toMs);
+    const isAlone = first !== asked && answers.some(({ fromMs }) => fromMs >= first.fromMs);
     expect(early.filter(({ data }) => !isAlone || data === asked.data)).toEqual([]);
+    expect(alone.add(asked.data).size, "the messages that have waited alone").toBeLessThanOrEqual(answers.length);
   }
+}
+
+/** While no message is ready, each one that has returned is still within the longest delay that its requests can have earned. */
+function watchDelays(world: World): void {
+  world.every(5_000, () => {
+    if (world.stats.ready > 0 || world.stats.delayed === 0) return;
+    const dead = new Set(world.dead);
+    for (const [data, runs] of Map.groupBy(world.seen, (each) => each.data)) {
+      const { ending, toMs } = runs.at(-1)!;
+      if (ending === 200 || dead.has(data)) continue;
+      const leastMs = Math.max(limits.maxPushBackOffMs, typeof ending === "object" ? ending[1] * 1_000 : 0);
+      const mostMs = Math.min(leastMs + MINUTE_MS + 1_000 * 2 ** runs.length, limits.maxPushPauseMs);
+      expect(world.nowMs - toMs, `the delay of ${data}`).toBeLessThan(mostMs + SLACK_MS);
+    }
+  });
 }
 
 /** While a message is ready and two places are free, a request begins every 15 seconds, or when a `Retry-After` ends. */
@@ -108,7 +146,10 @@ test.each(variedSeeds(1, SEEDS))("seed %d keeps the promises of a push", async (
   world.publish(...good.slice(0, 3), ...bad, ...good.slice(3));
   const stopTraffic = world.every(4_000, () => world.publish(good[good.push(`good ${good.length}`) - 1]!));
   watchProbes(world, plan);
-  await world.run(Math.max(0, ...plan.outages.map(({ fromMs, forMs }) => fromMs + forMs)));
+  watchDelays(world);
+  await world.run(
+    Math.max(plan.leak ? plan.leak.atMs + MINUTE_MS : 0, ...plan.outages.map(({ fromMs, forMs }) => fromMs + forMs)),
+  );
 
   // While other messages are answered, each bad one reaches its end.
   const triesMs = bad.length * (settings.maxDeliveries + 2) * (settings.timeoutMs + MINUTE_MS);
@@ -126,5 +167,6 @@ test.each(variedSeeds(1, SEEDS))("seed %d keeps the promises of a push", async (
   expect(Math.max(...world.seen.map(({ fromMs }) => openAt(world.seen, fromMs)))).toBeLessThanOrEqual(
     settings.concurrency,
   );
+  expect(world.stats.delivered, "the deliveries, of which each is a request").toBe(world.seen.length);
   checkRetryAfter(world);
 });

@@ -21,6 +21,7 @@ import {
   type RecoveryRecord,
   type RunRecord,
 } from "./history.ts";
+import { thisProcess } from "./hosts.ts";
 import { Members } from "./members.ts";
 import { heal, Nemesis } from "./nemesis.ts";
 import { Observer } from "./observer.ts";
@@ -37,8 +38,8 @@ import { setQueues } from "./workload/messages/ends.ts";
 import { residue } from "./workload/names.ts";
 import { NearReaders } from "./workload/near-readers.ts";
 import { Pipelines } from "./workload/pipelines/pipelines.ts";
-import { PushApplication } from "./workload/pushes.ts";
 import { Sentinels } from "./workload/sentinels.ts";
+import { startServices } from "./workload/services.ts";
 import { createSqsQueues, drainSqs } from "./workload/sqs/scenarios.ts";
 import { TaggedApplications } from "./workload/tags.ts";
 
@@ -260,9 +261,8 @@ class Run {
           prng: new Prng(options.seed),
         })
       : undefined;
-    // Nodes in namespaces cannot reach the endpoint, which listens on loopback.
-    const isPushing = options.load.includes("push") && options.network === "proxy";
-    await using push = isPushing ? await new PushApplication(urls, history, new Prng(options.seed)).start() : undefined;
+    const place = { hosts: thisProcess, isReachable: options.network === "proxy", isSimulated: false };
+    await using services = await startServices({ ...place, load: options.load, seed: options.seed, urls, history });
     supervisor.begin("the phase of faults", options.minutes * 60_000 + OVERTIME_MS + STEP_MS);
     await this.withApplications(urls, () => this.strike({ cluster, members, observer, pipelines }));
     const healedUs = history.nowUs();
@@ -278,7 +278,7 @@ class Run {
     if (options.load.includes("sqs"))
       await drainSqs(client("sqs-drain"), history.records, AbortSignal.timeout(CLIENTS_END_MS));
     if (jobs !== undefined) await recovery.jobsAreDone(jobs);
-    if (push !== undefined) await recovery.pushesAreDone(push);
+    await services.finish(recovery);
     if (pipelines !== undefined) await recovery.pipelinesAreDrained(pipelines);
     if (options.load.includes("cache")) await recovery.cachesAgree(client("cache"));
     await recovery.nothingIsLeft();

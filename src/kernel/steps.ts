@@ -1,5 +1,5 @@
-/** Work that can pause between steps to let other work on the thread run. */
-export type Steps<Result> = Generator<undefined, Result>;
+/** Work that can pause between steps to let other work on the thread run. A step may yield a `Pause` to wait for. */
+export type Steps<Result, Pause = undefined> = Generator<Pause, Result>;
 
 /** Runs all steps without pausing. */
 export function runAtOnce<Result>(steps: Steps<Result>): Result {

@@ -1,43 +1,33 @@
+import { join } from "node:path";
 import { systemClock as timers } from "../client/clock.ts";
-import type { GroupStop } from "../engine/consensus/group-stop.ts";
-import { Engine } from "../engine/engine.ts";
+import type { Engine } from "../engine/engine.ts";
 import { watchValidators } from "../engine/ledger/announced-validators.ts";
 import { systemClock } from "../io/clocks.ts";
+import { SUSPECTS_FILE } from "../io/disk/apply-journal-file.ts";
 import { type DataDirectory, explainFailure } from "../io/disk/data-directory.ts";
-import { SHARD_REPLICAS } from "../io/disk/directory-identity.ts";
-import { EventLoopTurns } from "../io/turns.ts";
 import type { HostPort } from "../text/addresses.ts";
-import { assert } from "../kernel/assert.ts";
-import type { Configuration, GroupId, ReplicaId } from "../raft/types.ts";
 import type { CreateApplication } from "./application.ts";
-import { CatchUp, describeBehind } from "./cluster/catch-up.ts";
-import { EngineControlGroup } from "./cluster/engine-control-group.ts";
-import { CONTROL_GROUP } from "./cluster/group-kinds.ts";
-import type { HostedGroups } from "./cluster/hosted-groups.ts";
-import { nodeStatistics, nodeStatus, type ReportSources } from "./cluster/node-report.ts";
-import { StopWait } from "./cluster/stop-wait.ts";
+import type { NodeCore, NodeReport } from "./assemble-node.ts";
+import { loanMarkIn } from "./cache/loan-mark.ts";
 import type { NodeConfiguration } from "./configuration.ts";
 import { type HttpServer, startHttpServer } from "./http-server.ts";
+import type { Adversaries } from "./ledger/ledger-service.ts";
 import { openPastLedgers } from "./ledger/open-past-ledgers.ts";
 import { openValidator } from "./ledger/open-validator.ts";
 import { succeedLedger } from "./ledger/succession.ts";
 import type { Logger, OnClose, Reloaded, RunningNode } from "./running-node.ts";
+import { ServingNode, type ServingPorts } from "./serving-node.ts";
 import { ClusterBootstrap } from "./startup/cluster-bootstrap.ts";
 import { NodeFiles } from "./startup/node-files.ts";
 import { NodePeers } from "./startup/node-peers.ts";
-import { applicationOptions, logInternalError, openGate } from "./startup/open-application.ts";
+import { openApplication, openGate } from "./startup/open-application.ts";
 import { openEndpoints } from "./startup/open-endpoints.ts";
 import { explainDamage } from "./startup/open-node-log.ts";
 import { openStores, openTracer } from "./startup/open-services.ts";
-import { canRepair, explaining, hostControlGroup, openStorage, type Storage } from "./startup/open-storage.ts";
+import { canRepair, explaining, type Opening, openJournal, openStorage, type Storage } from "./startup/open-storage.ts";
 import { StartProgress } from "./startup/start-progress.ts";
-import { answerStarting, runWithPauses } from "./startup/starting.ts";
-import { verifyPages } from "./startup/verify-pages.ts";
-import { Subsystems } from "./subsystems.ts";
-import { loggedEvents } from "./telemetry/engine-log.ts";
-import { HttpStatistics } from "./telemetry/http-statistics.ts";
-import { LeaderChangeLogger } from "./telemetry/logging.ts";
-import type { Monitor } from "./telemetry/monitor/monitor.ts";
+import { answerStarting } from "./startup/starting.ts";
+import { logInternalError } from "./telemetry/logging.ts";
 
 export interface NodeParts {
   readonly createApp: CreateApplication;
@@ -45,22 +35,13 @@ export interface NodeParts {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** The components of a running node. */
-interface Started {
-  readonly directory: DataDirectory;
+/** What a node has opened before it builds its engine. */
+interface Opened extends Opening, Pick<ServingPorts, "tracer" | "http"> {
   readonly peers: NodePeers;
-  readonly http: HttpServer;
-  readonly groups: HostedGroups;
-  readonly group: EngineControlGroup;
-  readonly monitor: Monitor | undefined;
-  readonly stopWait: StopWait;
+  readonly storage: Storage;
+  readonly stores: Awaited<ReturnType<typeof openStores>>;
+  readonly chaos: Adversaries | undefined;
 }
-
-const SUBSYSTEM_TICK_MS = 250;
-/** How long a shutdown lets requests in flight finish before it closes their connections. */
-const DRAIN_MS = 2_000;
-/** A restarted node waits this many election timeouts for a shard's leader before it is ready without that shard. */
-const ELECTIONS_OF_PATIENCE = 4;
 
 /**
  * Starts a node. The caller handles signals and the exit code.
@@ -82,23 +63,19 @@ export async function startNode(configuration: NodeConfiguration, parts: NodePar
   }
 }
 
+/** The files and sockets of a node. {@link ServingNode} runs on them. */
 class Node implements RunningNode {
   private readonly failure = Promise.withResolvers<Error>();
   readonly failed: Promise<Error> = this.failure.promise;
   private readonly startedAtMs = systemClock.wallMs();
-  private readonly turns = new EventLoopTurns();
-  private readonly subsystems = new Subsystems();
   /** Cleanup functions, in the order in which their resources were opened. */
   private readonly closers: Parameters<OnClose>[0][] = [];
   private readonly onClose: OnClose = (close) => void this.closers.push(close);
   private readonly bootstrap: ClusterBootstrap;
-  private readonly leaderChanges: LeaderChangeLogger;
   private readonly files: NodeFiles;
   private peers: NodePeers | undefined;
   private http: HttpServer | undefined;
-  private groups: HostedGroups | undefined;
-  private catchUp: CatchUp | undefined;
-  private started: Started | undefined;
+  private serving: ServingNode | undefined;
   private stopping: Promise<void> | undefined;
   /** Set after a fatal error. Shutdown then skips the leadership transfer. */
   private isBroken = false;
@@ -107,7 +84,6 @@ class Node implements RunningNode {
     private readonly configuration: NodeConfiguration,
     private readonly parts: NodeParts,
   ) {
-    this.leaderChanges = new LeaderChangeLogger(parts.log, configuration.nodeId);
     this.bootstrap = new ClusterBootstrap(configuration, parts.log, parts.signal);
     this.files = new NodeFiles(configuration, parts.log);
     this.onClose(this.files.follow());
@@ -122,8 +98,8 @@ class Node implements RunningNode {
   }
 
   async start(): Promise<void> {
-    const { configuration, bootstrap, files, onClose, subsystems } = this;
-    const { log, signal } = this.parts;
+    const { configuration, bootstrap, files, onClose } = this;
+    const { log, signal, createApp } = this.parts;
     // The tracer opens first and so closes last, after the spans of all requests have ended.
     const tracer = await openTracer(configuration, log, onClose);
     if (bootstrap.waitsForCluster) this.listenForClients();
@@ -135,74 +111,79 @@ class Node implements RunningNode {
     const self = await bootstrap.settle(directory, peers.facts());
     const stores = await openStores(configuration, directory.identity.clusterName, log, onClose);
 
-    const founders = this.foundersOf(directory);
+    // The founders stand in until the log or a snapshot provides a membership.
+    const founders = directory.identity.membership ?? bootstrap.first;
     const progress = new StartProgress(log);
     onClose(() => progress.stop());
     const opening = { configuration, directory, founders, log, signal, onClose, progress };
     const storage = await explaining(directory, () => openStorage(opening));
-    const engine = this.createEngine(self, directory, peers, storage);
-    const { ledger: keys } = configuration;
-    if (keys !== undefined) await explaining(directory, () => succeedLedger(directory, keys, engine, storage.log));
-    const { groups, machine } = await explaining(directory, () => hostControlGroup(opening, engine));
-    this.groups = groups;
-    await bootstrap.confirm(directory, groups.control.followMembers().configuration);
-    const status = () => nodeStatus(this.reportSources(directory, peers, groups, engine));
-    const group = new EngineControlGroup(configuration.nodeId, engine, groups.control, machine, status);
-
-    const chaos = keys && (await configuration.chaos?.());
-    const sources = { engine, groups, peers: peers.network.statistics, log: storage.log, loop: this.turns };
-    const validators = watchValidators(engine);
-    const validatorParts = { engine, validators, groups, group, control: machine, log, onClose };
-    const context = {
-      ...stores,
-      configuration,
+    const chaos = configuration.ledger && (await configuration.chaos?.());
+    const opened = { ...opening, tracer, http, peers, storage, stores, chaos };
+    const serving = new ServingNode({
+      ...opening,
       identity: directory.identity,
-      founders,
-      clock: systemClock,
-      engine,
-      validators,
-      groups,
-      group,
-      log,
-      directory: directory.path,
-      openValidator: keys && (() => openValidator(directory, keys, chaos, validatorParts)),
-      openPastLedgers,
-      queueConflict: () => peers.stores.conflict(),
-      gate: openGate(opening, group, files),
-      push: { endpoints: openEndpoints(configuration, groups, [http.address, peers.address]), clock: timers, tracer },
-      dial: files.clientPort.dial,
-      counters: { http: new HttpStatistics(), statistics: () => nodeStatistics(sources) },
-    };
-    const open = () => runWithPauses(subsystems.open(context), signal);
-    // The subsystems close before the stores that they open, also after a failed start.
-    const opened = await explaining(directory, open).finally(() => onClose(() => subsystems.close()));
-    const stopWait = subsystems.add(new StopWait(context, opened.ledger.service?.host));
-    const app = this.parts.createApp(applicationOptions(context, subsystems, opened, { files, peers, tracer }));
-
-    this.started = { directory, peers, http, groups, group, monitor: opened.dashboard.monitor, stopWait };
-    this.finishLoading(engine, groups, storage, progress);
-    http.answerWith((request, server) => app.fetch(request, server));
-    peers.start(engine);
-    this.startTimers(engine, this.started);
+      self,
+      path: directory.path,
+      engine: { ...storage, network: peers.network, node: () => peers.facts() },
+      peerStatistics: peers.network.statistics,
+      http,
+      createApp,
+      tracer,
+      hosting: (engine) => this.hosting(opened, engine),
+      services: (core) => this.services(opened, core),
+      application: (node) => openApplication(node, configuration, files, peers),
+      report: () => this.report(peers),
+      fail: (error, source) =>
+        this.fail(
+          source === "disk"
+            ? explainFailure(directory.path, error)
+            : explainDamage(error, canRepair(directory, founders)),
+        ),
+    });
+    this.serving = serving;
+    peers.start(await explaining(directory, () => serving.start()));
   }
 
-  /** Starts what a node does after its start: the shards' catch-up, and the verification of their old pages. */
-  private finishLoading(engine: Engine, groups: HostedGroups, { snapshots }: Storage, progress: StartProgress): void {
-    const isUp = (replica: ReplicaId): boolean => replica === groups.control.raft.self || engine.isConnected(replica);
-    const catchUp = new CatchUp(() => groups.all, isUp, ELECTIONS_OF_PATIENCE * this.configuration.electionTimeoutMs);
-    this.catchUp = catchUp;
-    progress.begin(() => {
-      const behind = catchUp.behind(systemClock.monotonicMs());
-      const { control } = groups;
-      if (catchUp.isDone && control.ingress.isRegistered) progress.end();
-      if (control.raft.leader === 0) return undefined;
-      const { appliedIndex, lastIndex } = control.raft.log;
-      if (control.ingress.isRegistered) return behind.length === 0 ? undefined : behind.map(describeBehind).join("; ");
-      return control.isApplying ? `the locks are catching up, at entry ${appliedIndex} of ${lastIndex}` : undefined;
-    });
-    const { checkpoints } = snapshots.store;
-    const isReplaying = (): boolean => catchUp.behind(systemClock.monotonicMs()).length > 0;
-    if (checkpoints !== undefined) this.onClose(verifyPages(checkpoints, isReplaying, (error) => this.fail(error)));
+  private *hosting(opened: Opened, engine: Engine): ReturnType<ServingPorts["hosting"]> {
+    const { directory, storage } = opened;
+    const { ledger: keys } = this.configuration;
+    if (keys !== undefined) yield succeedLedger(directory, keys, engine, storage.log);
+    return { journal: openJournal(opened), suspectsFile: join(directory.path, SUSPECTS_FILE) };
+  }
+
+  private *services(opened: Opened, core: NodeCore): ReturnType<ServingPorts["services"]> {
+    const { configuration, files, onClose } = this;
+    const { directory, peers, http, tracer, log } = opened;
+    const { engine, groups, group } = core;
+    const { ledger: keys } = configuration;
+    yield this.bootstrap.confirm(directory, groups.control.followMembers().configuration);
+    const validators = watchValidators(engine);
+    const validatorParts = { ...core, validators, control: group.state, log, onClose };
+    return {
+      ...opened.stores,
+      validators,
+      directory: directory.path,
+      loanMark: loanMarkIn(directory.path, log),
+      openValidator: keys && (() => openValidator(directory, keys, opened.chaos, validatorParts)),
+      openPastLedgers,
+      queueConflict: () => peers.stores.conflict(),
+      gate: openGate(opened, group, files),
+      push: { endpoints: openEndpoints(configuration, groups, [http.address, peers.address]), clock: timers, tracer },
+      dial: files.clientPort.dial,
+    };
+  }
+
+  private report(peers: NodePeers): NodeReport {
+    return {
+      peerAddress: peers.address,
+      advertised: this.advertised,
+      startedAtMs: this.startedAtMs,
+      tls: this.files.tls?.status(),
+      clientPort: this.files.clientPort.status(),
+      security: this.configuration.security,
+      queueStore: peers.stores.own,
+      queueStoreOf: (replica) => peers.network.queueStoreOf(replica),
+    };
   }
 
   reload(): Reloaded {
@@ -210,35 +191,17 @@ class Node implements RunningNode {
   }
 
   async waitToStop(limitMs: number): Promise<void> {
-    await this.started?.stopWait.begin(limitMs);
+    await this.serving?.waitToStop(limitMs);
   }
 
   stop(): Promise<void> {
-    this.leaderChanges.stop();
     this.stopping ??= this.shutDown();
     return this.stopping;
   }
 
   private async shutDown(): Promise<void> {
-    if (this.started !== undefined) {
-      const { http, groups, stopWait } = this.started;
-      await stopWait.end();
-      // Transfer leadership while still accepting requests, so that clients see only a short delay.
-      await this.handOver(this.started);
-      if (!this.isBroken) await this.subsystems.finish();
-      await this.subsystems.refuse();
-      await http.stop(DRAIN_MS);
-      await groups.cancelsSent();
-      if (!this.isBroken) await this.subsystems.leave();
-      // Another stopping node may have transferred leadership here in the meantime.
-      await this.handOver(this.started);
-    }
-    this.turns.stop();
+    await this.serving?.stop(() => this.isBroken);
     for (const close of this.closers.toReversed()) await close();
-  }
-
-  private async handOver({ groups, peers }: Started): Promise<void> {
-    if (!this.isBroken) await groups.handOver((replica) => peers.network.isConnected(replica));
   }
 
   private fail(error: Error): void {
@@ -250,7 +213,7 @@ class Node implements RunningNode {
     const peers = new NodePeers(this.configuration, directory, {
       log: this.parts.log,
       files: this.files,
-      control: () => this.started?.groups.control,
+      control: () => this.serving?.context?.groups.control,
       advertised: () => this.advertised,
       isStopping: () => this.stopping !== undefined,
       fail: (error) => this.fail(error),
@@ -275,90 +238,6 @@ class Node implements RunningNode {
     this.http = http;
     this.onClose(() => http.stop(0));
     return http;
-  }
-
-  private createEngine(self: ReplicaId, directory: DataDirectory, peers: NodePeers, storage: Storage): Engine {
-    const { path, identity } = directory;
-    const nodeIdOf = (replica: ReplicaId): string | undefined => this.started?.group.nodeIdOf(replica);
-    const ports = {
-      ...storage,
-      clock: systemClock,
-      network: peers.network,
-      scheduler: this.turns,
-      heartbeatIntervalMs: this.configuration.heartbeatIntervalMs,
-      node: () => peers.facts(),
-      shards: { replicas: identity.shardReplicas ?? SHARD_REPLICAS },
-    };
-    const engine = new Engine(self, ports, {
-      ...loggedEvents(this.configuration, path, this.parts.log, nodeIdOf),
-      failed: (error) => this.fail(explainFailure(path, error)),
-      groupStopped: (group, stop) => this.groupStopped(group, stop),
-      leaderChanged: (group, term, leader, wasHandedOver) => {
-        this.leaderChanges.changed({ group, term, leader: nodeIdOf(leader), wasHandedOver });
-        this.started?.monitor?.leaderChanged();
-      },
-    });
-    this.onClose(() => engine.stop());
-    return engine;
-  }
-
-  private groupStopped(group: GroupId, stop: GroupStop): void {
-    assert(this.groups !== undefined, "groups are opened before they run");
-    const { message, reason, index } = this.groups.stopped(group, stop);
-    this.parts.log.error({ group, index, reason }, message);
-    if (group === CONTROL_GROUP) this.started?.group.stopped();
-  }
-
-  private startTimers(engine: Engine, started: Started): void {
-    for (const { tick, tickMs = SUBSYSTEM_TICK_MS } of this.subsystems.all) if (tick) this.turns.every(tickMs, tick);
-    this.turns.start(() => this.turn(engine, started));
-  }
-
-  /** Stops the node on a broken invariant, so that it cannot give wrong answers. */
-  private turn(engine: Engine, { directory, group }: Started): number {
-    try {
-      return engine.pacedTurn();
-    } catch (error) {
-      this.turns.stop();
-      group.break();
-      void this.subsystems.refuse();
-      const isRepairable = canRepair(directory, this.foundersOf(directory));
-      this.fail(error instanceof Error ? explainDamage(error, isRepairable) : new Error(String(error)));
-      return Number.POSITIVE_INFINITY;
-    }
-  }
-
-  /** The membership to use until the log or a snapshot provides one. */
-  private foundersOf({ identity }: DataDirectory): Configuration {
-    return identity.membership ?? this.bootstrap.first;
-  }
-
-  private reportSources(
-    directory: DataDirectory,
-    peers: NodePeers,
-    groups: HostedGroups,
-    engine: Engine,
-  ): ReportSources {
-    return {
-      identity: directory.identity,
-      members: groups.members(),
-      peerAddress: peers.address,
-      advertised: this.advertised,
-      startedAtMs: this.startedAtMs,
-      tls: this.files.tls?.status(),
-      clientPort: this.files.clientPort.status(),
-      security: this.configuration.security,
-      levels: engine.features,
-      groups: groups.sources(),
-      disk: engine.disk,
-      isShortOfMemory: engine.memory.isShort,
-      isWaitingToStop: this.started?.stopWait.isWaiting === true,
-      behind: this.catchUp?.behind(systemClock.monotonicMs()),
-      isConnected: (replica) => peers.network.isConnected(replica),
-      queueStore: peers.stores.own,
-      queueStoreOf: (replica) => peers.network.queueStoreOf(replica),
-      shards: engine.shards,
-    };
   }
 
   /** The advertised address, with the actual port if 0 was requested. */

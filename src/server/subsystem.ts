@@ -1,4 +1,5 @@
 import type { Clock } from "../client/clock.ts";
+import type { LoanMark } from "../engine/cache/cache-host.ts";
 import type { Engine } from "../engine/engine.ts";
 import type { AnnouncedValidators } from "../engine/ledger/announced-validators.ts";
 import type { NodeClock } from "../io/clocks.ts";
@@ -62,6 +63,8 @@ export interface NodeContext {
   readonly openPastLedgers?: (context: NodeContext, ledger: LedgerService) => PastLedgers | undefined;
   /** The data directory. */
   readonly directory?: string;
+  /** Remembers across restarts that a near cache has used this node. */
+  readonly loanMark?: LoanMark;
   /** Replaces the shards as the store of the queues. */
   readonly queueStore?: QueueBackend | undefined;
   /** Returns the reason if the nodes disagree about their queue store. */

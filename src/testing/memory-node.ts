@@ -1,17 +1,16 @@
 import type { AnyGroup } from "../engine/consensus/group-host.ts";
-import { Engine } from "../engine/engine.ts";
+import type { EngineEvents } from "../engine/engine-host.ts";
+import type { Engine } from "../engine/engine.ts";
 import { SyncTimes } from "../engine/sync-times.ts";
-import { systemRandom } from "../io/crypto/random.ts";
 import { assert } from "../kernel/assert.ts";
 import { FEATURE_LEVEL } from "../kernel/feature-level.ts";
 import { runAtOnce } from "../kernel/steps.ts";
 import { QueueMachine } from "../queue/queue-machine.ts";
 import type { NodeFacts } from "../raft/types.ts";
+import { assembleNode, type NodePorts } from "../server/assemble-node.ts";
 import type { NodeStatus } from "../server/cluster/control-group.ts";
-import { EngineControlGroup } from "../server/cluster/engine-control-group.ts";
-import { controlDefinition, HostedGroups } from "../server/cluster/hosted-groups.ts";
+import type { HostedGroups } from "../server/cluster/hosted-groups.ts";
 import { clusterId, firstConfiguration } from "../server/cluster/membership.ts";
-import { nodeStatus } from "../server/cluster/node-report.ts";
 import type { MemoryClock } from "./memory-clock.ts";
 import { openMemoryLedger } from "./memory-ledger.ts";
 import { emptySnapshots, journal, MemoryLog, snapshotLimits } from "./memory-storage.ts";
@@ -19,7 +18,6 @@ import type { CacheApi } from "../server/cache/cache-api.ts";
 import type { Run } from "../server/dispatch/handler.ts";
 import { createRun } from "../server/dispatch/run.ts";
 import type { Endpoints } from "../server/push/endpoints.ts";
-import { Subsystems } from "../server/subsystems.ts";
 
 /** Appears in status reports and errors. Nothing listens there. */
 export const ADDRESS = { host: "memory.invalid", port: 8001 };
@@ -27,8 +25,8 @@ const CLUSTER = "memory";
 const NODE: NodeFacts = { nodeId: "node1", incarnation: 1, peerAddress: ADDRESS, clientAddress: ADDRESS };
 const REPLICA = 1;
 const SHARDS = 2;
-/** A sole voter need not wait for another leader, and its lease clock may follow any jump in time. */
-const TIMING = { heartbeatIntervalMs: 0, electionTimeoutMs: 0, maxLeaseStepMs: Infinity };
+/** A sole voter need not wait for another leader. */
+const TIMING = { heartbeatIntervalMs: 0, electionTimeoutMs: 0 };
 /** A century. No other node could take over the cache, and a lease that ended in a jump would hide its values. */
 const CACHE_LEASE_MS = 100 * 365 * 86_400_000;
 /** A leap may go all the way to a lock's deadline that is this near. */
@@ -46,6 +44,20 @@ const identity = {
   shardReplicas: 1,
 };
 const ignore = (): void => {};
+const events: EngineEvents = {
+  leaderChanged: ignore,
+  handingOver: ignore,
+  diskChanged: ignore,
+  turnTooLong: ignore,
+  repaired: ignore,
+  snapshotEvent: ignore,
+  failed(error) {
+    throw error;
+  },
+  groupStopped(group, stop) {
+    throw new Error(`Group ${group} of the in-memory cluster has stopped: ${JSON.stringify(stop)}`);
+  },
+};
 
 export interface MemoryNode {
   readonly run: Run;
@@ -59,38 +71,22 @@ export interface MemoryNode {
 
 /** Runs the subsystems of a real node as a one-node cluster, on ports that need no socket or file. */
 export function startMemoryNode(clock: MemoryClock, endpoints: Endpoints): MemoryNode {
-  const engine = createEngine(clock);
-  const control = controlDefinition(NODE.nodeId, founders);
-  const hosting = { ...TIMING, engine, random: systemRandom, journal, snapshotLimits, suspectsFile: "" };
-  const groups = new HostedGroups(control, hosting);
-  const status = statusOf(engine, groups, clock.wallMs());
-  const group = new EngineControlGroup(NODE.nodeId, engine, groups.control, control.machine, status, clock);
-  const { ledger, genesis } = openMemoryLedger(
-    engine,
-    clock,
-    CLUSTER,
-    NODE,
-    () => groups.control.followMembers().replicas,
+  let genesis = "";
+  const { context, subsystems, opened } = runAtOnce(
+    assembleNode({
+      ...basePorts(clock),
+      *services({ engine, groups }) {
+        const made = openMemoryLedger(engine, clock, CLUSTER, NODE, () => groups.control.followMembers().replicas);
+        genesis = made.genesis;
+        // The cache asks for its lease once, so the control group must be ready for it.
+        boot(engine, groups, () => true);
+        const push = { endpoints, clock };
+        return { cacheLeaseMs: CACHE_LEASE_MS, validators: new Map(), openValidator: () => made.ledger, push };
+      },
+    }),
   );
-  // The cache asks for its lease once, so the control group must be ready for it.
-  boot(engine, groups, () => true);
-  const subsystems = new Subsystems();
-  const opening = subsystems.open({
-    // This node has no port to protect.
-    configuration: { nodeId: NODE.nodeId, insecure: true },
-    identity,
-    founders,
-    clock,
-    cacheLeaseMs: CACHE_LEASE_MS,
-    engine,
-    validators: new Map(),
-    groups,
-    group,
-    log: { debug: ignore, info: ignore, warn: ignore, error: ignore },
-    openValidator: () => ledger,
-    push: { endpoints, clock },
-  });
-  const { cache } = runAtOnce(opening);
+  const { engine, groups, group } = context;
+  const { cache } = opened;
   const tickInMs = (): number =>
     Math.min(...subsystems.all.map((subsystem) => subsystem.dueAtMs?.() ?? Infinity)) - clock.wallMs();
   boot(engine, groups, () => cache.host.hasLease);
@@ -145,11 +141,12 @@ function boot(engine: Engine, { all }: HostedGroups, isReady: () => boolean): vo
   engine.tick();
 }
 
-function createEngine(clock: MemoryClock): Engine {
+function basePorts(clock: MemoryClock): Omit<NodePorts<undefined>, "services"> {
+  let engine: Engine | undefined;
   let isTurnDue = false;
   const turn = (): void => {
     isTurnDue = false;
-    engine.turn();
+    engine?.turn();
   };
   const scheduler = {
     requestTurn() {
@@ -159,35 +156,24 @@ function createEngine(clock: MemoryClock): Engine {
   };
   const network = { follow: ignore, isConnected: () => false, send: () => false };
   const storage = { log: new MemoryLog(), snapshots: emptySnapshots(), syncTimes: new SyncTimes() };
-  const ports = { ...storage, ...TIMING, clock, network, scheduler, node: () => NODE, shards: { replicas: 1 } };
-  const engine: Engine = new Engine(REPLICA, ports, {
-    leaderChanged: ignore,
-    handingOver: ignore,
-    diskChanged: ignore,
-    turnTooLong: ignore,
-    repaired: ignore,
-    snapshotEvent: ignore,
-    failed(error) {
-      throw error;
-    },
-    groupStopped(group, stop) {
-      throw new Error(`Group ${group} of the in-memory cluster has stopped: ${JSON.stringify(stop)}`);
-    },
-  });
-  return engine;
-}
-
-function statusOf(engine: Engine, groups: HostedGroups, startedAtMs: number): () => NodeStatus {
-  const fixed = {
+  const addresses = { peerAddress: ADDRESS, advertised: ADDRESS };
+  const report = { ...addresses, startedAtMs: clock.wallMs(), queueStore: "embedded", queueStoreOf: () => undefined };
+  return {
+    // This node has no port to protect.
+    configuration: { ...TIMING, nodeId: NODE.nodeId, insecure: true },
     identity,
-    peerAddress: ADDRESS,
-    advertised: ADDRESS,
-    startedAtMs,
-    disk: engine.disk,
-    shards: engine.shards,
-    isConnected: () => false,
-    queueStore: "embedded",
-    queueStoreOf: () => undefined,
+    self: REPLICA,
+    founders,
+    clock,
+    log: { debug: ignore, info: ignore, warn: ignore, error: ignore },
+    engine: { ...storage, network, scheduler, node: () => NODE },
+    events,
+    onClose: ignore,
+    *hosting(created) {
+      engine = created;
+      // A sole voter's lease clock may follow any jump in time.
+      return { journal, snapshotLimits, suspectsFile: "", maxLeaseStepMs: Infinity };
+    },
+    report: () => report,
   };
-  return () => nodeStatus({ ...fixed, members: groups.members(), groups: groups.sources() });
 }

@@ -7,7 +7,6 @@ import { cacheBacking } from "./backing.ts";
 import { CacheApi } from "./cache-api.ts";
 import { DEFAULT_CACHE } from "../configuration.ts";
 import type { NodeContext, Subsystem } from "../subsystem.ts";
-import { loanMarkIn } from "./loan-mark.ts";
 import { loanOperations } from "./loan-operations.ts";
 import { cacheMetrics } from "./metrics.ts";
 import { cacheOperations } from "./operations.ts";
@@ -29,7 +28,7 @@ export interface CacheSubsystem extends Subsystem {
 
 /** Connects a node's cache to its engine, its store or origin, and the API. */
 export function openCache(context: NodeContext): CacheSubsystem {
-  const { configuration, clock, engine, groups, group, cacheStore, directory, log } = context;
+  const { configuration, clock, engine, groups, group, cacheStore, loanMark, log } = context;
   const { maxEntries, maxBytes } = configuration.cache ?? DEFAULT_CACHE;
   const bounds = { maxEntries, maxBytes };
   const machine = group.state;
@@ -42,7 +41,7 @@ export function openCache(context: NodeContext): CacheSubsystem {
       group: groups.control,
       roster: () => machine.roster.current,
       backing: cacheStore && cacheBacking(cacheStore.store, () => machine.featureLevel >= CORRECTIONS_LEVEL),
-      loanMark: directory === undefined ? undefined : loanMarkIn(directory, log),
+      loanMark,
       onExcluded: (values) => log.warn({ values }, EXCLUDED),
     },
     engine,

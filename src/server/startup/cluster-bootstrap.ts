@@ -24,7 +24,7 @@ import { hasNodeData } from "./data-survey.ts";
 /** The configuration of a node that has not joined yet. */
 const NO_MEMBERS: Configuration = { voters: [], learners: [], facts: { nextReplica: 1, nodes: new Map() } };
 /** A new cluster gets more shards than nodes, so that every node leads some. */
-const NEW_CLUSTER_SHARDS = 8;
+export const NEW_CLUSTER_SHARDS = 8;
 
 /** What starting with these settings and this data directory would do. */
 export interface StartPlan {

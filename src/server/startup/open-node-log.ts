@@ -98,10 +98,6 @@ function logRepairStart(log: Logger, { damage, floors }: RepairReport): void {
   if (floors.size === 0) log.warn({}, `${damage}: the log was empty`);
 }
 
-export function logRepairEnd(log: Logger, group: GroupId, index: number): void {
-  log.info({ group, index }, `group ${group} is repaired: its log has every entry that this node acknowledged`);
-}
-
 /** Adds advice to log damage found at run time. The node exits and repairs the log on its next start. */
 export function explainDamage(error: Error, canRepair: boolean): Error {
   if (!(error instanceof LogDamageError) || !canRepair) return error;

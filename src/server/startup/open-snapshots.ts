@@ -1,9 +1,8 @@
-import type { SnapshotEvent, SnapshotPorts } from "../../engine/snapshots/group-snapshots.ts";
+import type { SnapshotPorts } from "../../engine/snapshots/group-snapshots.ts";
 import { SnapshotQueue } from "../../engine/snapshots/snapshot-queue.ts";
 import type { DataDirectory } from "../../io/disk/data-directory.ts";
 import { SnapshotDirectory } from "../../io/disk/snapshot-directory.ts";
 import { SqliteCheckpoints } from "../../io/sqlite/checkpoints.ts";
-import { unreachable } from "../../kernel/assert.ts";
 import { scanStore, SnapshotStore } from "../../wal/snapshot-store.ts";
 import { openCheckpoints } from "../cluster/group-kinds.ts";
 import type { Logger } from "../running-node.ts";
@@ -42,39 +41,4 @@ export async function openSnapshots(
   const maker = new WorkerSnapshotMaker({ logDirectory, snapshotDirectory, files, budgetBytes });
   opened(() => maker.close());
   return { store, maker: new SnapshotQueue(maker) };
-}
-
-/** Logs a snapshot event. */
-export function logSnapshotEvent(log: Logger, group: number, news: SnapshotEvent): void {
-  switch (news.type) {
-    case "taken": {
-      const { index, totalBytes: bytes } = news.snapshot;
-      log.info(
-        { group, index, bytes, durationMs: Math.round(news.durationMs), captured: news.isCaptured },
-        "snapshot taken",
-      );
-      return;
-    }
-    case "installed": {
-      const { index, totalBytes: bytes } = news.snapshot;
-      log.info({ group, index, bytes }, "installed the leader's snapshot");
-      return;
-    }
-    case "failed": {
-      const { reason, message } = news.failure;
-      const text = `cannot take a snapshot (${message}): the log grows until one succeeds`;
-      const facts = { group, index: news.index, reason };
-      if (reason === "noRoom") log.warn(facts, text);
-      else log.error(facts, text);
-      return;
-    }
-    case "refused":
-      log.warn(
-        { group, index: news.snapshot.index, error: news.error.message },
-        "cannot install the leader's snapshot",
-      );
-      return;
-    default:
-      unreachable(news);
-  }
 }

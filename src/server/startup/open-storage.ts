@@ -1,22 +1,13 @@
-/** Loads a data directory: its snapshots, its log and the control group. */
-import { join } from "node:path";
-import type { ControlMachine } from "../../control/control-machine.ts";
-import type { Engine } from "../../engine/engine.ts";
+/** Loads a data directory: its snapshots, its log and its apply journal. */
 import type { SnapshotPorts } from "../../engine/snapshots/group-snapshots.ts";
 import { SyncTimes } from "../../engine/sync-times.ts";
-import { systemClock } from "../../io/clocks.ts";
-import { FIRST_FEATURE_LEVEL } from "../../kernel/feature-level.ts";
-import { systemRandom } from "../../io/crypto/random.ts";
-import { ApplyJournalFile, SUSPECTS_FILE } from "../../io/disk/apply-journal-file.ts";
+import { ApplyJournalFile } from "../../io/disk/apply-journal-file.ts";
 import { type DataDirectory, refuseDirectory } from "../../io/disk/data-directory.ts";
 import { StartError } from "../../kernel/start-error.ts";
 import type { Configuration } from "../../raft/types.ts";
 import { SnapshotFormatError } from "../../wal/errors.ts";
 import type { SegmentedLog } from "../../wal/log.ts";
 import { groupsOf } from "../cluster/group-kinds.ts";
-import { controlDefinition, HostedGroups } from "../cluster/hosted-groups.ts";
-import { warnOfLargeNumbers } from "../cluster/first-numbers.ts";
-import { logLevelHold } from "../cluster/level-log.ts";
 import type { NodeConfiguration } from "../configuration.ts";
 import { budgetBytesOf } from "../memory/limit.ts";
 import type { Logger, OnClose } from "../running-node.ts";
@@ -78,35 +69,8 @@ export async function openStorage(opening: Opening): Promise<Storage> {
   return { snapshots, log, syncTimes };
 }
 
-/** Adds the control group to the engine. The subsystems add their own groups later. */
-export function hostControlGroup(opening: Opening, engine: Engine): { groups: HostedGroups; machine: ControlMachine } {
-  const { nodeId, electionTimeoutMs, heartbeatIntervalMs, holdLevel, numbersFrom } = opening.configuration;
-  const control = controlDefinition(nodeId, opening.founders);
-  const { machine } = control;
-  engine.features.policy = {
-    hold: holdLevel,
-    controlLevel: () => machine.featureLevel,
-    isFirstLevelDue: (): boolean =>
-      machine.featureLevel === FIRST_FEATURE_LEVEL &&
-      groups.stopOf(control.group) === undefined &&
-      engine.features.lagging(groups.control.raft.configuration, engine.self, FIRST_FEATURE_LEVEL + 1) === 0,
-    wallMs: () => (numbersFrom === "1" ? 0 : systemClock.wallMs()),
-  };
-  opening.onClose(logLevelHold(engine.features, opening.log));
-  if (numbersFrom === "1") opening.onClose(warnOfLargeNumbers(machine, opening.log));
-  const groups = new HostedGroups(control, {
-    engine,
-    random: systemRandom,
-    electionTimeoutMs,
-    heartbeatIntervalMs,
-    journal: openJournal(opening),
-    suspectsFile: join(opening.directory.path, SUSPECTS_FILE),
-  });
-  return { groups, machine };
-}
-
 /** Crashes are counted per build, because another build of the same version may be able to apply the entry. */
-function openJournal({ directory, log, onClose }: Opening): ApplyJournalFile {
+export function openJournal({ directory, log, onClose }: Opening): ApplyJournalFile {
   const program = commit === undefined ? version : `${version}+${commit}`;
   const onError = (error: unknown): void =>
     log.warn({ error: String(error) }, "cannot write the apply journal: crashes at an entry are not counted");

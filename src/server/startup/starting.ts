@@ -6,14 +6,19 @@ import type { Steps } from "../../kernel/steps.ts";
 const BUSY_MS = 20;
 
 /**
- * Runs startup work, yielding to the event loop so that it can handle requests and signals.
+ * Runs startup work, yielding to the event loop so that it can handle requests and signals. If a step yields a promise,
+ * the next step waits for it.
  *
  * @param signal aborts the work; the promise then rejects with the abort reason
  */
-export async function runWithPauses<Result>(steps: Steps<Result>, signal: AbortSignal | undefined): Promise<Result> {
+export async function runWithPauses<Result>(
+  steps: Steps<Result, Promise<unknown> | undefined>,
+  signal: AbortSignal | undefined,
+): Promise<Result> {
   for (let pauseAtMs = performance.now() + BUSY_MS; ;) {
     const step = steps.next();
     if (step.done === true) return step.value;
+    if (step.value !== undefined) await step.value;
     if (performance.now() < pauseAtMs) continue;
     await new Promise((resolve) => setImmediate(resolve));
     if (signal?.aborted === true) {

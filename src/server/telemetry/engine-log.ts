@@ -1,12 +1,12 @@
 import type { DiskState } from "../../engine/disk-report.ts";
 import type { EngineEvents } from "../../engine/engine-host.ts";
+import type { SnapshotEvent } from "../../engine/snapshots/group-snapshots.ts";
 import { systemClock } from "../../io/clocks.ts";
+import { unreachable } from "../../kernel/assert.ts";
 import type { ReplicaId } from "../../raft/types.ts";
 import { CONTROL_GROUP } from "../cluster/group-kinds.ts";
 import type { NodeConfiguration } from "../configuration.ts";
 import type { Logger } from "../running-node.ts";
-import { logRepairEnd } from "../startup/open-node-log.ts";
-import { logSnapshotEvent } from "../startup/open-snapshots.ts";
 import { TurnWarnings } from "./logging.ts";
 
 /** Long turns are normal while the JIT compiler warms up. */
@@ -22,7 +22,8 @@ export function loggedEvents(
   const warmAtMs = systemClock.monotonicMs() + WARM_UP_MS;
   const warnings = new TurnWarnings(log, () => systemClock.monotonicMs());
   return {
-    repaired: (group, index) => logRepairEnd(log, group, index),
+    repaired: (group, index) =>
+      log.info({ group, index }, `group ${group} is repaired: its log has every entry that this node acknowledged`),
     snapshotEvent: (group, event) => logSnapshotEvent(log, group, event),
     diskChanged: (state, refusal) => logDisk(log, directory, state, refusal),
     turnTooLong(turn) {
@@ -43,4 +44,38 @@ function logDisk(log: Logger, directory: string, state: DiskState, refusal: Erro
     { disk: state, error: refusal?.message },
     `the disk of ${directory} is full: free some space; until then ${what}`,
   );
+}
+
+function logSnapshotEvent(log: Logger, group: number, news: SnapshotEvent): void {
+  switch (news.type) {
+    case "taken": {
+      const { index, totalBytes: bytes } = news.snapshot;
+      log.info(
+        { group, index, bytes, durationMs: Math.round(news.durationMs), captured: news.isCaptured },
+        "snapshot taken",
+      );
+      return;
+    }
+    case "installed": {
+      const { index, totalBytes: bytes } = news.snapshot;
+      log.info({ group, index, bytes }, "installed the leader's snapshot");
+      return;
+    }
+    case "failed": {
+      const { reason, message } = news.failure;
+      const text = `cannot take a snapshot (${message}): the log grows until one succeeds`;
+      const facts = { group, index: news.index, reason };
+      if (reason === "noRoom") log.warn(facts, text);
+      else log.error(facts, text);
+      return;
+    }
+    case "refused":
+      log.warn(
+        { group, index: news.snapshot.index, error: news.error.message },
+        "cannot install the leader's snapshot",
+      );
+      return;
+    default:
+      unreachable(news);
+  }
 }

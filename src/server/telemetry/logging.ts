@@ -109,3 +109,8 @@ export function whileRunning(log: Logger, isStopping: () => boolean): Logger {
     error: (fields, message) => log.error(fields, message),
   };
 }
+
+export function logInternalError(log: Logger): (error: unknown, route?: string, traceId?: string) => void {
+  return (error, route = "", traceId) =>
+    log.error({ error: String(error), route, trace_id: traceId }, "internal error");
+}

@@ -28,6 +28,11 @@ export class Scheduler {
     this.events.push(event);
   }
 
+  /** Does nothing if the event has run already. */
+  cancel(event: SimEvent): void {
+    if (event.heapIndex !== -1) this.events.remove(event);
+  }
+
   /** Removes the next event and advances time to it. */
   next(): SimEvent | undefined {
     const event = this.events.pop();

@@ -1,8 +1,8 @@
 /** Tests elections with real processes. The older system passed its unit tests but never elected a real leader. */
-import { describe, expect, test } from "bun:test";
+import { describe, expect } from "bun:test";
 import { eventually } from "../support/eventually.ts";
 import { success } from "../support/cluster/node-client.ts";
-import { ProcessCluster } from "../support/cluster/process-cluster.ts";
+import { startCluster, test } from "../support/simulated/either.ts";
 
 const COLD_STARTS = 4;
 
@@ -10,7 +10,7 @@ describe("a cold start", () => {
   for (const size of [3, 5]) {
     test(`of ${size} nodes elects one leader that all of them follow, every time`, async () => {
       for (let start = 1; start <= COLD_STARTS; start++) {
-        await using cluster = await ProcessCluster.start({ size });
+        await using cluster = await startCluster({ size });
         const leader = await cluster.leader();
         const roots = await Promise.all(cluster.ids.map((id) => cluster.root(id)));
         expect(roots.filter((root) => root?.role === "leader").map((root) => root?.node_id)).toEqual([leader]);
@@ -23,13 +23,13 @@ describe("a cold start", () => {
   }
 
   test("of a single node makes it the leader", async () => {
-    await using cluster = await ProcessCluster.start({ size: 1 });
+    await using cluster = await startCluster({ size: 1 });
     expect(await cluster.leader()).toBe("node1");
     expect((await cluster.client("node1").acquire("alone")).status).toBe(200);
   });
 
   test("of a majority elects a leader, and a late node follows it without an election", async () => {
-    await using cluster = await ProcessCluster.start({ size: 3, startOnly: ["node1", "node2"] });
+    await using cluster = await startCluster({ size: 3, startOnly: ["node1", "node2"] });
     const before = await cluster.root(await cluster.leader());
     success(await cluster.client("node1").acquire("early", { owner: "a" }));
     cluster.startNode("node3");
@@ -39,7 +39,7 @@ describe("a cold start", () => {
   });
 
   test("of a minority elects no leader", async () => {
-    await using cluster = await ProcessCluster.start({ size: 3, startOnly: ["node1"] });
+    await using cluster = await startCluster({ size: 3, startOnly: ["node1"] });
     await eventually(async () => (await cluster.root("node1"))?.role === "candidate", { what: "a candidate" });
     const refused = await cluster.client("node1").acquire("lonely", { timeout: 0 });
     expect(refused).toMatchObject({ status: 503, body: { error: { code: "no_leader" } } });

@@ -1,12 +1,12 @@
-import { expect, test } from "bun:test";
+import { expect } from "bun:test";
 import { success } from "../support/cluster/node-client.ts";
-import { ProcessCluster } from "../support/cluster/process-cluster.ts";
+import { startCluster, test } from "../support/simulated/either.ts";
 
 const LEADERS_KILLED = 3;
 
 // Rule T1.
 test("a lease does not end early because its leader dies", async () => {
-  await using cluster = await ProcessCluster.start({ size: 3 });
+  await using cluster = await startCluster({ size: 3 });
   for (let round = 1; round <= LEADERS_KILLED; round++) {
     const leader = await cluster.leader();
     const [survivor = "", other = ""] = cluster.others(leader);
@@ -25,7 +25,7 @@ test("a lease does not end early because its leader dies", async () => {
 }, 120_000);
 
 test("a lease of any length lasts at least its ttl", async () => {
-  await using cluster = await ProcessCluster.start({ size: 3 });
+  await using cluster = await startCluster({ size: 3 });
   const [first = "", second = ""] = cluster.others(await cluster.leader());
   // Leases start at many points within a heartbeat round. None may be timed from the previous round.
   for (const [i, ttl] of Array.from({ length: 20 }, (_, n) => [n, 0.1 + (n % 5) / 50] as const)) {
@@ -37,7 +37,7 @@ test("a lease of any length lasts at least its ttl", async () => {
 }, 120_000);
 
 test("a session survives a leader crash while it is kept alive, and expires when keepalives stop", async () => {
-  await using cluster = await ProcessCluster.start({ size: 3 });
+  await using cluster = await startCluster({ size: 3 });
   const leader = await cluster.leader();
   const [survivor = "", other = ""] = cluster.others(leader);
   const client = cluster.client(survivor);

@@ -1,7 +1,7 @@
-import { describe, expect, test } from "bun:test";
+import { describe, expect } from "bun:test";
 import { eventually } from "../support/eventually.ts";
 import { type NodeClient, type Reply, success } from "../support/cluster/node-client.ts";
-import { ProcessCluster } from "../support/cluster/process-cluster.ts";
+import { startCluster, test } from "../support/simulated/either.ts";
 
 function noLeader(reply: { readonly status: number; readonly headers: Headers; readonly body: unknown }): void {
   expect(reply).toMatchObject({ status: 503, body: { error: { code: "no_leader" } } });
@@ -19,7 +19,7 @@ async function tableWithoutAges(client: NodeClient): Promise<Record<string, obje
 describe("a partitioned cluster of five", () => {
   // Rule Q3.
   test("serves in the majority, refuses in the minority and converges after healing", async () => {
-    await using cluster = await ProcessCluster.start({ size: 5, proxied: true });
+    await using cluster = await startCluster({ size: 5, proxied: true });
     const old = await cluster.leader();
     const [follower = "", ...majority] = cluster.others(old);
     const minority = [old, follower];
@@ -73,7 +73,7 @@ describe("a partitioned cluster of five", () => {
 describe("a cluster of three", () => {
   // Rule R1.
   test("keeps its leader when a follower receives no messages, and the follower rejoins without an election", async () => {
-    await using cluster = await ProcessCluster.start({ size: 3, proxied: true });
+    await using cluster = await startCluster({ size: 3, proxied: true });
     const leader = await cluster.leader();
     const [deaf = "", other = ""] = cluster.others(leader);
     const before = await cluster.root(leader);
@@ -99,7 +99,7 @@ describe("a cluster of three", () => {
   }, 120_000);
 
   test("replaces a leader that receives no messages", async () => {
-    await using cluster = await ProcessCluster.start({ size: 3, proxied: true });
+    await using cluster = await startCluster({ size: 3, proxied: true });
     const leader = await cluster.leader();
     const others = cluster.others(leader);
     cluster.deafen(leader);
@@ -111,7 +111,7 @@ describe("a cluster of three", () => {
   }, 120_000);
 
   test("recovers after every node was isolated", async () => {
-    await using cluster = await ProcessCluster.start({ size: 3, proxied: true });
+    await using cluster = await startCluster({ size: 3, proxied: true });
     const grant = success(await cluster.client("node1").acquire("x", { owner: "a", ttl: 1 }));
     cluster.partition(["node1"], ["node2"], ["node3"]);
     const term = (await cluster.root("node1"))?.term;

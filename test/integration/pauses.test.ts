@@ -1,14 +1,14 @@
-import { expect, test } from "bun:test";
+import { expect } from "bun:test";
 import { eventually } from "../support/eventually.ts";
 import { success } from "../support/cluster/node-client.ts";
-import { ProcessCluster } from "../support/cluster/process-cluster.ts";
+import { startCluster, test } from "../support/simulated/either.ts";
 
 const PAUSE_MS = 10_000;
 const IN_FLIGHT = 8;
 
 // Rule L3.
 test("a leader that resumes after a ten-second pause treats its old grant as expired and fenced off", async () => {
-  await using cluster = await ProcessCluster.start({ size: 3 });
+  await using cluster = await startCluster({ size: 3 });
   const paused = await cluster.leader();
   const others = cluster.others(paused);
   const [first = "", second = ""] = others;
@@ -71,7 +71,7 @@ test("a leader that resumes after a ten-second pause treats its old grant as exp
 }, 120_000);
 
 test("a follower that was paused for longer than every lease catches up and serves no stale read", async () => {
-  await using cluster = await ProcessCluster.start({ size: 3 });
+  await using cluster = await startCluster({ size: 3 });
   const leader = await cluster.leader();
   const [paused = "", other = ""] = cluster.others(leader);
   const before = await cluster.root(leader);

@@ -1,10 +1,11 @@
-import { describe, expect, test } from "bun:test";
+import { describe, expect } from "bun:test";
 import { QUIET_MS } from "../../src/server/http-server.ts";
 import { eventually } from "../support/eventually.ts";
 import { faultsOf } from "../support/locks/lock-history.ts";
 import { LockLoad } from "../support/locks/lock-load.ts";
 import { call, success } from "../support/cluster/node-client.ts";
-import { ProcessCluster } from "../support/cluster/process-cluster.ts";
+import type { ProcessCluster } from "../support/cluster/process-cluster.ts";
+import { startCluster, test } from "../support/simulated/either.ts";
 
 const SENTINEL = { owner: "sentinel", ttl: 3_600 };
 /** Timings are printed but not asserted, because the machine may be busy. */
@@ -28,7 +29,7 @@ function load(cluster: ProcessCluster, clients: number): LockLoad {
 // Rule R1.
 test("a rolling restart of all nodes with SIGTERM under load fails no request", async () => {
   // With the default timeout, a stall of a busy machine would depose a leader and leave outcomes unknown.
-  await using cluster = await ProcessCluster.start({ size: 3, flags: ["--election-timeout-ms", "3000"] });
+  await using cluster = await startCluster({ size: 3, flags: ["--election-timeout-ms", "3000"] });
   const sentinel = success(await cluster.client("node1").acquire("sentinel", SENTINEL));
   const running = load(cluster, 8);
   const progress = (what: string) => {
@@ -70,7 +71,7 @@ test("a stopping leader transfers leadership first, so clients do not wait for a
   // Only the first process of node1 campaigns within the test's deadlines. Every later leader needs a transfer.
   let firstTimeoutMs = "2000";
   const environment = (id: string) => ({ MUFAKAT_ELECTION_TIMEOUT_MS: id === "node1" ? firstTimeoutMs : "60000" });
-  await using cluster = await ProcessCluster.start({ size: 3, environment });
+  await using cluster = await startCluster({ size: 3, environment });
   firstTimeoutMs = "60000";
   for (let round = 0; round < 5; round++) {
     const leader = await cluster.leader();
@@ -90,7 +91,7 @@ test("a stopping leader transfers leadership first, so clients do not wait for a
 
 describe("a requested leadership transfer", () => {
   test("works through any node, with or without a target, and preserves locks", async () => {
-    await using cluster = await ProcessCluster.start({ size: 3 });
+    await using cluster = await startCluster({ size: 3 });
     const grant = success(await cluster.client("node1").acquire("x", SENTINEL));
     const first = await cluster.leader();
     const [second = "", third = ""] = cluster.others(first);
@@ -103,7 +104,7 @@ describe("a requested leadership transfer", () => {
   }, 120_000);
 
   test("to a node that is down is refused, and the leader keeps serving", async () => {
-    await using cluster = await ProcessCluster.start({ size: 3 });
+    await using cluster = await startCluster({ size: 3 });
     const leader = await cluster.leader();
     const [down = "", other = ""] = cluster.others(leader);
     await cluster.kill(down);
@@ -120,7 +121,7 @@ describe("a requested leadership transfer", () => {
   }, 120_000);
 
   test("to a paused node fails, and the leader resumes after an election timeout", async () => {
-    await using cluster = await ProcessCluster.start({ size: 3 });
+    await using cluster = await startCluster({ size: 3 });
     const leader = await cluster.leader();
     const [paused = "", other = ""] = cluster.others(leader);
     cluster.signal(paused, "SIGSTOP");

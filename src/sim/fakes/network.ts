@@ -58,9 +58,12 @@ export class SimNetwork {
   isBad = true;
 
   constructor(
-    private readonly scheduler: Scheduler,
+    private readonly scheduler: Pick<Scheduler, "nowMs" | "after">,
     private readonly random: Prng,
-    private readonly profile: Profile,
+    private readonly profile: Pick<
+      Profile,
+      "network" | "latencyMs" | "slowFrames" | "loss" | "duplication" | "stragglers"
+    >,
     private readonly tap: Tap,
   ) {}
 

@@ -139,9 +139,12 @@ function removeNamespace(name: string): void {
   run(["ip", "netns", "delete", name]);
 }
 
+/** Read once, because a simulated process sees another. */
+const PID = String(process.pid);
+
 /** Identifies this process, even if its pid is reused later. */
 export function self(): string {
-  return `${process.pid}-${startOf(String(process.pid)) ?? "0"}`;
+  return `${PID}-${startOf(PID) ?? "0"}`;
 }
 
 /** Returns a process's start time in ticks since boot, or undefined if it does not exist. */

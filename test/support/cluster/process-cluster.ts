@@ -11,8 +11,8 @@ import { writeSqsKey } from "../../../src/server/sqs/key.ts";
 import { writeCertificates } from "../../../src/server/tls/key-directory.ts";
 import { type ClusterNetwork, LoopbackNetwork, type NetworkFactory, ProxyNetwork } from "./cluster-network.ts";
 import { eventually } from "../eventually.ts";
-import { freePorts } from "../free-ports.ts";
 import { IS_PATIENT } from "../patience.ts";
+import { type Launcher, type NodeChild, realLauncher } from "./launcher.ts";
 import { NodeClient } from "./node-client.ts";
 
 /** How a node is started: the sources under Bun, or the built executable. */
@@ -32,6 +32,8 @@ export function defaultProgram(): Program {
 export interface ClusterOptions {
   readonly size: number;
   readonly program?: Program;
+  /** Defaults to real processes. */
+  readonly launcher?: Launcher | undefined;
   /** Peers reach each other through proxies that {@link ProcessCluster.partition} can block. */
   readonly proxied?: boolean;
   /** Replaces the loopback network and overrides `proxied`. */
@@ -78,7 +80,7 @@ interface NodeProcess {
   readonly clientPort: number;
   readonly peerPort: number;
   readonly dataDirectory: string;
-  process: Bun.Subprocess<"ignore", "pipe", "pipe"> | undefined;
+  process: NodeChild | undefined;
   /** Whether SIGSTOP has paused the process. */
   paused: boolean;
   /** Whether the test has sent it a terminating signal. */
@@ -93,11 +95,12 @@ const MAX_OUTPUT = 200_000;
 /** Processes start slowly on a busy machine. */
 const START_MS = 60_000;
 
-/** A cluster of real node processes on loopback, each with a data directory of its own. */
+/** A cluster of node processes on loopback, each with a data directory of its own. */
 export class ProcessCluster implements AsyncDisposable {
   readonly directory: string;
   readonly nodes: NodeProcess[] = [];
   private network: ClusterNetwork = new LoopbackNetwork();
+  private readonly launcher: Launcher;
   private isDisposed = false;
 
   /** The program for nodes that start from now on. */
@@ -110,6 +113,7 @@ export class ProcessCluster implements AsyncDisposable {
   private constructor(private readonly options: ClusterOptions) {
     this.directory = options.directory ?? mkdtempSync(join(DATA_ROOT, "mufakat-cluster-"));
     this.program = options.program ?? defaultProgram();
+    this.launcher = options.launcher ?? realLauncher;
   }
 
   /** Starts the nodes and waits until they agree on a leader. */
@@ -178,6 +182,10 @@ export class ProcessCluster implements AsyncDisposable {
 
   /** Returns a node's command line, for tests that start it themselves. `changed` overrides flag values. */
   command(id: string, changed: Readonly<Record<string, string>> = {}): string[] {
+    return [...this.network.programAt(id, this.program), ...this.inputs(id, changed)];
+  }
+
+  private inputs(id: string, changed: Readonly<Record<string, string>>): string[] {
     const node = this.node(id);
     const host = this.network.host(id);
     const isFounder = this.isFounder(id);
@@ -206,9 +214,8 @@ export class ProcessCluster implements AsyncDisposable {
     if (this.options.ledger === true) {
       Object.assign(flags, { "--genesis": this.genesis, "--secrets": join(this.keys, secretsFile(id)) });
     }
-    const program = this.network.programAt(id, this.program);
     const others = [...(this.options.secure === true ? [] : this.network.flags), ...(this.options.flags ?? [])];
-    return [...program, "serve", ...Object.entries(flags).flat(), ...others];
+    return ["serve", ...Object.entries(flags).flat(), ...others];
   }
 
   /** @param changed overrides flag values */
@@ -216,19 +223,23 @@ export class ProcessCluster implements AsyncDisposable {
     // A fault that is still in progress would otherwise leave a process behind.
     if (this.isDisposed) return;
     const node = this.node(id);
-    const child = Bun.spawn(this.command(id, changed), {
-      stdin: "ignore",
-      stdout: "pipe",
-      stderr: "pipe",
-      env: { ...cleanEnvironment(), ...TIMEOUTS, ...this.options.environment?.(id) },
+    const child = this.launcher.launch({
+      id,
+      program: this.network.programAt(id, this.program),
+      inputs: this.inputs(id, changed),
+      write: (text) => void (node.output = (node.output + text).slice(-MAX_OUTPUT)),
+      environment: {
+        ...cleanEnvironment(),
+        ...(this.launcher === realLauncher && TIMEOUTS),
+        ...this.options.environment?.(id),
+      },
     });
     node.process = child;
     node.paused = false;
     node.ending = false;
-    const collected = Promise.all([collect(child.stdout, node), collect(child.stderr, node)]);
     void child.exited.then(async (code) => {
       if (node.process !== child || node.ending) return;
-      await collected;
+      await child.outputEnded;
       this.options.onOwnExit?.(id, code, node.output.trimEnd().split("\n").at(-1) ?? "");
     });
   }
@@ -366,7 +377,7 @@ export class ProcessCluster implements AsyncDisposable {
   }
 
   private allocate(): void {
-    const ports = freePorts(this.options.size * 2);
+    const ports = this.launcher.ports(this.options.size * 2);
     for (let i = 0; i < this.options.size; i++) {
       const id = `node${i + 1}`;
       const [clientPort = 0, peerPort = 0] = ports.slice(2 * i);
@@ -381,7 +392,8 @@ export class ProcessCluster implements AsyncDisposable {
       this.adminToken = readFileSync(writeFirstToken(this.directory).token, "utf8").trim();
       writeSqsKey(join(this.directory, SQS_KEY_FILE));
     }
-    if (network !== undefined) this.network = network(this.nodes);
+    if (this.launcher.network !== undefined) this.network = this.launcher.network(this.nodes);
+    else if (network !== undefined) this.network = network(this.nodes);
     else if (proxied === true) this.network = new ProxyNetwork(this.nodes);
   }
 }
@@ -393,11 +405,4 @@ export function cleanEnvironment(): Record<string, string> {
     if (value !== undefined && !/^(MUFAKAT_|PORT$|NODE_ID$|ALL_NODES$|REDIS_|OTEL_)/.test(name)) kept[name] = value;
   }
   return kept;
-}
-
-async function collect(stream: ReadableStream<Uint8Array>, node: NodeProcess): Promise<void> {
-  const decoder = new TextDecoder();
-  for await (const chunk of stream) {
-    node.output = (node.output + decoder.decode(chunk, { stream: true })).slice(-MAX_OUTPUT);
-  }
 }

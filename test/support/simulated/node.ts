@@ -1,0 +1,180 @@
+import { createApp } from "../../../routes/app.ts";
+import { systemClock as timers } from "../../../src/client/clock.ts";
+import { SnapshotQueue } from "../../../src/engine/snapshots/snapshot-queue.ts";
+import { SyncTimes } from "../../../src/engine/sync-times.ts";
+import { systemRandom } from "../../../src/io/crypto/random.ts";
+import { EMBEDDED } from "../../../src/io/peer/handshake.ts";
+import { newPeerStatistics } from "../../../src/io/peer/options.ts";
+import { assert } from "../../../src/kernel/assert.ts";
+import { replicaOf } from "../../../src/engine/consensus/members.ts";
+import type { NodeFacts, ReplicaId } from "../../../src/raft/types.ts";
+import { groupsOf, kindOf, machineOf, openCheckpoints } from "../../../src/server/cluster/group-kinds.ts";
+import { clusterId, firstConfiguration } from "../../../src/server/cluster/membership.ts";
+import { DEFAULT_CLUSTER_NAME, NO_SECURITY, type NodeConfiguration } from "../../../src/server/configuration.ts";
+import { startHttpServer } from "../../../src/server/http-server.ts";
+import type { Logger, OnClose, RunningNode } from "../../../src/server/running-node.ts";
+import { ServingNode, type ServingPorts } from "../../../src/server/serving-node.ts";
+import { NEW_CLUSTER_SHARDS } from "../../../src/server/startup/cluster-bootstrap.ts";
+import { StartProgress } from "../../../src/server/startup/start-progress.ts";
+import { answerStarting } from "../../../src/server/startup/starting.ts";
+import { logInternalError } from "../../../src/server/telemetry/logging.ts";
+import { MemoryJournal } from "../../../src/sim/fakes/memory-journal.ts";
+import type { SimNetwork } from "../../../src/sim/fakes/network.ts";
+import { SimDisk } from "../../../src/sim/fakes/sim-disk.ts";
+import { SimSnapshotMaker } from "../../../src/sim/fakes/sim-snapshots.ts";
+import { timedVolume } from "../../../src/sim/fakes/timed-volume.ts";
+import { SimLoanMark } from "../../../src/sim/nodes/sim-cache.ts";
+import { HardStateCopy } from "../../../src/wal/hard-state-copy.ts";
+import type { SegmentedLog } from "../../../src/wal/log.ts";
+import { openLog } from "../../../src/wal/open-log.ts";
+import { SnapshotStore } from "../../../src/wal/snapshot-store.ts";
+import { simulatedEndpoints } from "./endpoints.ts";
+import type { SimProcess } from "./world.ts";
+
+/** The time that a write or a sync takes. */
+const DISK_MS = { min: 0.5, max: 4 };
+/** Small, because a simulated disk keeps each segment in memory. */
+const SEGMENT_BYTES = 512 * 1024;
+
+/** What a simulated node keeps across its processes. */
+export class DataDirectory {
+  readonly disk: SimDisk;
+  readonly journal = new MemoryJournal();
+  readonly loanMark = new SimLoanMark();
+  readonly incarnation = systemRandom.identity();
+  hasMet = false;
+  /** The process that has the directory open. */
+  owner: SimProcess | undefined;
+
+  constructor() {
+    const onPending = (pump: () => void): void =>
+      void this.owner?.after(this.owner.world.between(DISK_MS.min, DISK_MS.max), pump);
+    this.disk = new SimDisk({ delayed: true, copiesOnWrite: false, onPending });
+  }
+}
+
+/** What a simulated node runs on. */
+export interface Machine {
+  readonly process: SimProcess;
+  readonly directory: DataDirectory;
+  /** Connects the node's engine to its peers. */
+  readonly peers: SimNetwork;
+  /** Tells which process runs this replica. */
+  runs(replica: ReplicaId): void;
+}
+
+/** Starts a real node on a simulated disk and network. This takes the place of `src/server/node.ts`. */
+export async function startSimulatedNode(
+  machine: Machine,
+  configuration: NodeConfiguration,
+  log: Logger,
+): Promise<RunningNode> {
+  const { process, directory, peers } = machine;
+  const { nodeId, listen, advertise, peerAddress, clusterName = DEFAULT_CLUSTER_NAME } = configuration;
+  refuseUnsimulated(configuration);
+  const closers: Parameters<OnClose>[0][] = [];
+  const onClose: OnClose = (close) => void closers.push(close);
+  const http = startHttpServer(listen, answerStarting, logInternalError(log));
+  onClose(() => http.stop(0));
+  const progress = new StartProgress(log);
+  onClose(() => progress.stop());
+
+  const founders = firstConfiguration(configuration.members ?? new Map([[nodeId, peerAddress]]));
+  const self = replicaOf(founders, nodeId);
+  assert(self !== undefined, "a simulated node is a founder");
+  const { incarnation } = directory;
+  const shape = { shards: NEW_CLUSTER_SHARDS, shardReplicas: configuration.queueReplicas };
+  const cluster = {
+    ...shape,
+    clusterName,
+    clusterId: clusterId(clusterName, founders, shape.shards, shape.shardReplicas),
+  };
+  const facts: NodeFacts = { nodeId, incarnation, peerAddress, clientAddress: advertise };
+  const network = { ...peers.port(self), reset: (peer: ReplicaId) => peers.disconnect(self, peer) };
+  const report = { peerAddress, advertised: advertise, startedAtMs: Date.now(), queueStore: EMBEDDED };
+  const failure = Promise.withResolvers<Error>();
+  let isBroken = false;
+  const serving = new ServingNode({
+    configuration,
+    identity: { ...cluster, nodeId, incarnation, replica: self, membership: founders },
+    self,
+    founders,
+    path: configuration.dataDirectory,
+    engine: { ...(await openStorage(machine)), network, node: () => facts },
+    peerStatistics: newPeerStatistics(),
+    log,
+    onClose,
+    http,
+    createApp,
+    progress,
+    signal: undefined,
+    *hosting() {
+      directory.journal.open("simulated");
+      return { journal: directory.journal, suspectsFile: "" };
+    },
+    *services() {
+      const push = { endpoints: simulatedEndpoints(), clock: timers };
+      return { validators: new Map(), loanMark: directory.loanMark, push };
+    },
+    application: () => ({ allowedHosts: [] }),
+    report: () => ({ ...report, security: configuration.security, queueStoreOf: () => EMBEDDED }),
+    fail(error) {
+      isBroken = true;
+      failure.resolve(error);
+    },
+  });
+  const events = await serving.start();
+  machine.runs(self);
+  const met = (): void => void (directory.hasMet = true);
+  const removed = (): void => failure.resolve(new Error("this node was removed"));
+  peers.attach(self, { events, facts, met, removed, isAlive: () => process.isAlive });
+  return {
+    address: http.address,
+    peerAddress,
+    failed: failure.promise,
+    reload: () => ({ reloaded: [], needsRestart: [], failed: [] }),
+    waitToStop: (limitMs) => serving.waitToStop(limitMs),
+    async stop() {
+      await serving.stop(() => isBroken);
+      for (const close of closers.splice(0).toReversed()) await close();
+    },
+  };
+}
+
+function refuseUnsimulated({ join, redis, ledger, cache, tracesUrl, security = NO_SECURITY }: NodeConfiguration): void {
+  const hasSecurity = [security.peerTls, security.clientTls, security.tokens].some((step) => step !== "off");
+  if (!hasSecurity && (join ?? redis ?? ledger ?? cache?.behind ?? tracesUrl) === undefined) return;
+  throw new Error("A simulated node cannot join, and has no TLS, tokens, Redis, origin, ledger or tracing.");
+}
+
+async function openStorage({
+  process,
+  directory,
+}: Machine): Promise<Pick<ServingPorts["engine"], "log" | "snapshots" | "syncTimes">> {
+  const { disk } = directory;
+  const { world } = process;
+  const checkpoints = (): ReturnType<typeof openCheckpoints> => openCheckpoints(disk.checkpoints);
+  const store = new SnapshotStore(disk.snapshots, undefined, checkpoints());
+  const syncTimes = new SyncTimes();
+  const volume = timedVolume(disk.log, syncTimes, () => world.scheduler.nowMs);
+  const options = {
+    identity: () => systemRandom.identity(),
+    segmentBytes: SEGMENT_BYTES,
+    copy: HardStateCopy.open(disk.votes),
+    snapshots: store,
+    hadLog: directory.hasMet,
+    repair: { groups: groupsOf(NEW_CLUSTER_SHARDS) },
+  };
+  const log = await new Promise<SegmentedLog>((resolve, reject) =>
+    openLog(volume, options, (error, opened) => (opened === undefined ? reject(error) : resolve(opened))),
+  );
+  const maker = new SimSnapshotMaker({
+    files: disk.snapshots,
+    checkpoints,
+    volume,
+    random: world.random,
+    machine: (group) => ({ machine: machineOf(kindOf(group)), made: () => {} }),
+    later: (delayMs, work) => void process.after(delayMs, work),
+  });
+  return { log, syncTimes, snapshots: { store, maker: new SnapshotQueue(maker) } };
+}

@@ -3,6 +3,7 @@ import { join } from "node:path";
 import { eventually } from "../support/eventually.ts";
 import type { ProcessCluster } from "../support/cluster/process-cluster.ts";
 import { type ClockSkew, NO_SKEW } from "../support/preloads/skewed-clock.ts";
+import type { SimulatedLauncher } from "../support/simulated/launcher.ts";
 
 /** Leases are guaranteed for clocks that drift by at most this share (rule T2, docs/concepts/guarantees.md). */
 export const MAX_DRIFT = 0.01;
@@ -16,8 +17,11 @@ const SEEN_MS = 10_000;
 export class Clocks {
   private readonly skews = new Map<string, ClockSkew>();
 
-  /** @param directory holds one control file per node */
-  constructor(private readonly directory: string) {
+  /** @param directory holds one control file per node @param simulated has the clocks of simulated nodes */
+  constructor(
+    private readonly directory: string,
+    private readonly simulated?: Pick<SimulatedLauncher, "clockOf">,
+  ) {
     mkdirSync(directory, { recursive: true });
   }
 
@@ -39,6 +43,7 @@ export class Clocks {
       drift: change.drift ?? before.drift,
     };
     this.skews.set(id, skew);
+    if (this.simulated !== undefined) return this.simulated.clockOf(id).set(skew);
     const file = this.file(id);
     writeFileSync(`${file}.new`, JSON.stringify(skew));
     renameSync(`${file}.new`, file);

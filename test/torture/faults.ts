@@ -13,13 +13,18 @@ export const faultKinds = [...processFaults, ...networkFaults, ...clockFaults, .
 export const diskFaults = ["disk-full"] as const;
 /** Discards confirmed changes, which only the checks of the pipelines expect, so it is not a default. */
 export const clusterFaults = ["restore"] as const;
-export const everyFault = [...faultKinds, ...diskFaults, ...clusterFaults];
+/** Only a simulated run has these, because real clients share the process of the test. */
+export const clientFaults = ["client-kill", "client-pause", "client-cut"] as const;
+/** The faults of a simulated run. The others need real files, or a node that joins. */
+export const simulatedFaults = [...processFaults, ...networkFaults, ...clockFaults, ...clientFaults];
+export const everyFault = [...faultKinds, ...diskFaults, ...clusterFaults, ...clientFaults];
 export type FaultKind = (typeof everyFault)[number];
 /** Faults within a lane run one after another. The lanes run concurrently. */
 export const lanes: readonly (readonly FaultKind[])[] = [
   [...processFaults, ...memberFaults, ...dataFaults, ...diskFaults, ...clusterFaults],
   networkFaults,
   clockFaults,
+  clientFaults,
 ];
 
 export interface PlannedFault {

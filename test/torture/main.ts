@@ -1,7 +1,8 @@
 /**
- * `npm run torture -- --minutes M`: runs real processes under load and faults, then checks their history. Exits with 0
+ * `npm run torture`: runs real or simulated processes under load and faults, then checks their history. Exits with 0
  * only if there is no violation. See test/torture/README.md.
  */
+import { existsSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import type { Patch } from "../planted/patch.ts";
@@ -9,11 +10,12 @@ import { defaultProgram, sourceProgram } from "../support/cluster/process-cluste
 import { namespacesMissing } from "../support/cluster/namespace-network.ts";
 import { SmallDisk } from "../support/cluster/small-disk.ts";
 import { pythonTools } from "../support/python/environments.ts";
-import { everyFault, faultKinds } from "./faults.ts";
+import { clientFaults, everyFault, faultKinds, simulatedFaults } from "./faults.ts";
 import { readHistory } from "./history.ts";
 import { sweepLeftovers } from "./run-folders.ts";
+import { IN_WORLD, loadsOf, runSeeds } from "./seeds.ts";
 import { summaryOf } from "./summary.ts";
-import { conflictIn, torture, type TortureOptions } from "./torture.ts";
+import { conflictIn, torture, type TortureOptions, type TortureReport } from "./torture.ts";
 import { verdictOn } from "./verdict.ts";
 import { loads } from "./workload/kinds.ts";
 
@@ -21,73 +23,113 @@ const USAGE = `npm run torture -- [--minutes 2] [--nodes 3] [--clients 16] [--se
                    [--faults ${everyFault.join(",")}]
                    [--network proxy|namespaces] [--program source|PATH] [--keep DIR]
                    [--small-snapshots] [--plant FILE]
+npm run torture -- --simulated [--seed N] [--seeds COUNT] ...      in one process, in virtual time
 npm run torture -- --judge DIR/history.jsonl      check a saved history`;
 
+const MAX_SEEDS = 1_000_000;
 const smallSnapshots = join(import.meta.dir, "../support/preloads/small-snapshots.ts");
 
-const options = readOptions();
-if (typeof options === "string") rejudge(options);
-else await run(options);
+interface Chosen extends Omit<TortureOptions, "signal" | "log"> {
+  /** The number of simulated seeds, or undefined for a run on real processes. */
+  readonly seeds: number | undefined;
+}
 
-function readOptions(): Omit<TortureOptions, "signal" | "log"> | string {
+type Flags = ReturnType<typeof readFlags>;
+
+const interrupted = new AbortController();
+for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) process.on(signal, () => interrupted.abort());
+
+const flags = readFlags();
+if (flags.judge !== undefined) rejudge(flags.judge);
+const options = readOptions(flags);
+if (options.seeds === undefined) await report(() => runReal(options));
+else if (process.env[IN_WORLD] !== undefined) await report(() => runSimulated(options));
+else {
+  sweepLeftovers();
+  const failed = await runSeeds(options.seed, options.seeds, process.argv.slice(2), interrupted.signal);
+  process.exit(interrupted.signal.aborted ? 130 : Math.min(failed.length, 1));
+}
+
+function readFlags() {
   try {
-    const { values } = parseArgs({
+    return parseArgs({
       options: {
-        minutes: { type: "string", default: "2" },
+        minutes: { type: "string" },
         nodes: { type: "string", default: "3" },
-        clients: { type: "string", default: "16" },
-        load: { type: "string", default: loads.filter((kind) => kind !== "python").join(",") },
+        clients: { type: "string" },
+        load: { type: "string" },
         seed: { type: "string", default: String(Math.floor(Math.random() * 1_000_000)) },
-        faults: { type: "string", default: faultKinds.join(",") },
-        network: { type: "string", default: "proxy" },
+        simulated: { type: "boolean", default: false },
+        seeds: { type: "string" },
+        faults: { type: "string" },
+        network: { type: "string" },
         program: { type: "string" },
         keep: { type: "string" },
         judge: { type: "string" },
         "small-snapshots": { type: "boolean", default: false },
         plant: { type: "string" },
       },
-    });
-    if (values.judge !== undefined) return values.judge;
-    const { network, program } = values;
-    const wanted = values.faults.split(",").filter((kind) => kind !== "");
-    const known = everyFault.filter((kind) => wanted.includes(kind));
-    if (known.length !== wanted.length) return refuseUsage(`--faults: choose from ${everyFault.join(", ")}`);
-    const asked = values.load.split(",");
-    const load = loads.filter((kind) => asked.includes(kind));
-    if (load.length !== asked.length) return refuseUsage(`--load: choose from ${loads.join(", ")}`);
-    const withoutPython = load.includes("python") && pythonTools.missing();
-    if (withoutPython !== false) return refuseUsage(`--load python: ${withoutPython}`);
-    const conflict = conflictIn({ load, faults: known });
-    if (conflict !== undefined) return refuseUsage(conflict);
-    const faults = known.filter((kind) => kind !== "disk-full" || SmallDisk.available);
-    if (faults.length < known.length) console.warn("SKIPPED disk-full: needs root and permission to mount a tmpfs.");
-    if (network !== "proxy" && network !== "namespaces") return refuseUsage("--network: must be proxy or namespaces");
-    const isInClients = values.plant !== undefined && basename(dirname(resolve(values.plant))) === "clients";
-    if (isInClients) (require(resolve(values.plant ?? "")) as { plant: Patch }).plant.apply();
-    const preloads = [
-      ...(values["small-snapshots"] ? [smallSnapshots] : []),
-      ...(values.plant === undefined || isInClients ? [] : [resolve(values.plant)]),
-    ];
-    // Preloads patch the program's modules, which a compiled executable does not expose.
-    if (preloads.length > 0 && program !== undefined && program !== "source") {
-      return refuseUsage("--small-snapshots and --plant need the sources: --program source");
-    }
-    const programs = { source: sourceProgram, default: preloads.length > 0 ? sourceProgram : defaultProgram() };
-    return {
-      minutes: positive("minutes", values.minutes),
-      nodes: positive("nodes", values.nodes, 7),
-      clients: positive("clients", values.clients, 1_000),
-      seed: positive("seed", values.seed, Number.MAX_SAFE_INTEGER, 0),
-      load,
-      faults,
-      network,
-      preloads,
-      keep: values.keep,
-      program: program === undefined ? programs.default : program === "source" ? programs.source : [program],
-    };
+    }).values;
   } catch (error) {
     return refuseUsage(error instanceof Error ? error.message : String(error));
   }
+}
+
+function readOptions(values: Flags): Chosen {
+  const { simulated, program, network = "proxy" } = values;
+  const wanted = values.faults?.split(",").filter((kind) => kind !== "") ?? (simulated ? simulatedFaults : faultKinds);
+  const possible = simulated ? simulatedFaults : everyFault.filter((kind) => !clientFaults.some((own) => own === kind));
+  const known = possible.filter((kind) => wanted.includes(kind));
+  if (known.length !== wanted.length) {
+    return refuseUsage(
+      `--faults: a ${simulated ? "simulated run" : "run on real processes"} has ${possible.join(", ")}`,
+    );
+  }
+  const seed = positive("seed", values.seed, Number.MAX_SAFE_INTEGER - MAX_SEEDS, 0);
+  const usual = loads.filter((kind) => kind !== "python");
+  const asked = values.load?.split(",") ?? (simulated ? loadsOf(seed, usual) : usual);
+  const load = loads.filter((kind) => asked.includes(kind));
+  if (load.length !== asked.length) return refuseUsage(`--load: choose from ${loads.join(", ")}`);
+  const withoutPython = load.includes("python") && (simulated ? "it needs real processes" : pythonTools.missing());
+  if (withoutPython !== false) return refuseUsage(`--load python: ${withoutPython}`);
+  const conflict = conflictIn({ load, faults: known });
+  if (conflict !== undefined) return refuseUsage(conflict);
+  const faults = known.filter((kind) => kind !== "disk-full" || SmallDisk.available);
+  if (faults.length < known.length) console.warn("SKIPPED disk-full: needs root and permission to mount a tmpfs.");
+  if (network !== "proxy" && network !== "namespaces") return refuseUsage("--network: must be proxy or namespaces");
+  if (values.plant !== undefined && !existsSync(values.plant))
+    return refuseUsage(`--plant: ${values.plant} does not exist`);
+  const isInClients = values.plant !== undefined && basename(dirname(resolve(values.plant))) === "clients";
+  if (isInClients) (require(resolve(values.plant ?? "")) as { plant: Patch }).plant.apply();
+  const preloads = [
+    ...(values["small-snapshots"] || (simulated && seed % 2 === 1) ? [smallSnapshots] : []),
+    ...(values.plant === undefined || isInClients ? [] : [resolve(values.plant)]),
+  ];
+  // Preloads patch the program's modules, which a compiled executable does not expose.
+  if (preloads.length > 0 && program !== undefined && program !== "source") {
+    return refuseUsage("--small-snapshots and --plant need the sources: --program source");
+  }
+  const programs = { source: sourceProgram, default: preloads.length > 0 ? sourceProgram : defaultProgram() };
+  return {
+    minutes: positive("minutes", values.minutes ?? (simulated ? "0.5" : "2")),
+    nodes: positive("nodes", values.nodes, 7),
+    clients: positive("clients", values.clients ?? (simulated ? "8" : "16"), 1_000),
+    seed,
+    seeds: readSeeds(values),
+    load,
+    faults,
+    network,
+    preloads,
+    keep: values.keep,
+    program: program === undefined ? programs.default : program === "source" ? programs.source : [program],
+  };
+}
+
+function readSeeds({ simulated, seeds, keep, network, program }: Flags): number | undefined {
+  if (!simulated) return seeds === undefined ? undefined : refuseUsage("--seeds needs --simulated");
+  if ((network ?? program) !== undefined) return refuseUsage("--network and --program need real processes");
+  const count = positive("seeds", seeds ?? "1", MAX_SEEDS);
+  return count > 1 && keep !== undefined ? refuseUsage("--keep holds one history: use it with one seed") : count;
 }
 
 /** Parses a number. With `max`, it must be an integer. */
@@ -109,21 +151,37 @@ function rejudge(path: string): never {
   process.exit(violations.length === 0 ? 0 : 1);
 }
 
-async function run(chosen: Omit<TortureOptions, "signal" | "log">): Promise<never> {
+function runReal(chosen: Chosen): Promise<TortureReport> {
   const missing = chosen.network === "namespaces" ? namespacesMissing() : undefined;
   if (missing !== undefined) refuseUsage(`--network namespaces: ${missing}`);
   for (const left of sweepLeftovers()) console.log(`removed a leftover of an earlier run: ${left}`);
-  const { minutes, nodes, clients, load, network, program, seed } = chosen;
-  console.log(
-    `${program.join(" ")}: ${nodes} nodes, ${clients} clients of ${load.join(" and ")}, ${network}, ${minutes} minutes, --seed ${seed}`,
-  );
+  announce(`${chosen.program.join(" ")}, ${chosen.network}`, chosen);
+  return torture({ ...chosen, log: console.log, signal: interrupted.signal });
+}
 
-  const interrupted = new AbortController();
-  for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) process.on(signal, () => interrupted.abort());
+async function runSimulated(chosen: Chosen): Promise<TortureReport> {
+  announce("simulated", chosen);
+  const { simulate, simulatedLauncher } = await import("../support/simulated/simulate.ts");
+  const { SimulatedClients } = await import("./simulation.ts");
+  // The nodes run in this process.
+  for (const preload of chosen.preloads ?? []) await import(preload);
+  return simulate(chosen.seed, (world) => {
+    const simulation = { launcher: simulatedLauncher(), clients: new SimulatedClients(world) };
+    return torture({ ...chosen, simulation, preloads: [], log: console.log, signal: interrupted.signal });
+  });
+}
+
+function announce(where: string, { nodes, clients, load, minutes, seed }: Chosen): void {
+  console.log(
+    `${where}: ${nodes} nodes, ${clients} clients of ${load.join(" and ")}, ${minutes} minutes, --seed ${seed}`,
+  );
+}
+
+async function report(run: () => Promise<TortureReport>): Promise<never> {
   try {
-    const report = await torture({ ...chosen, log: console.log, signal: interrupted.signal });
-    console.log(summaryOf(report));
-    process.exit(report.violations.length === 0 ? 0 : 1);
+    const result = await run();
+    console.log(summaryOf(result));
+    process.exit(result.violations.length === 0 ? 0 : 1);
   } catch (error) {
     console.error(error instanceof Error ? error.message : error);
     process.exit(interrupted.signal.aborted ? 130 : 1);

@@ -21,12 +21,13 @@ import {
   type RecoveryRecord,
   type RunRecord,
 } from "./history.ts";
-import { thisProcess } from "./hosts.ts";
+import { type Hosts, thisProcess } from "./hosts.ts";
 import { Members } from "./members.ts";
 import { heal, Nemesis } from "./nemesis.ts";
 import { Observer } from "./observer.ts";
 import { Recovery } from "./recovery.ts";
 import { keptFolder, runFolder } from "./run-folders.ts";
+import type { Simulation } from "./simulation.ts";
 import type { NemesisTools } from "./strikes/strike.ts";
 import { Supervisor } from "./supervisor.ts";
 import { verdictOn } from "./verdict.ts";
@@ -56,6 +57,8 @@ export interface TortureOptions {
   readonly faults: readonly FaultKind[];
   readonly network: "proxy" | "namespaces";
   readonly program: Program;
+  /** Replaces the real processes and their network. */
+  readonly simulation?: Simulation;
   /** Modules that each node preloads. */
   readonly preloads?: readonly string[];
   /** The folder for the history. By default it is kept only after a violation, in a new folder. */
@@ -83,7 +86,7 @@ const OVERTIME_MS = 240_000;
 /** The time for the set-up, and for abandoned faults to end. */
 const STEP_MS = 150_000;
 /** A cluster that does not recover would otherwise use up the deadline of each later request, for more than an hour. */
-const RECOVERY_MS = 300_000;
+const RECOVERY_MS = 900_000;
 
 /** @returns why the options do not fit together, if so */
 export function conflictIn({ load, faults }: Pick<TortureOptions, "load" | "faults">): string | undefined {
@@ -92,7 +95,7 @@ export function conflictIn({ load, faults }: Pick<TortureOptions, "load" | "faul
 }
 
 /**
- * Runs clients and faults against a cluster of real processes, requires recovery, and checks the history. Once
+ * Runs clients and faults against a cluster of real or simulated processes, requires recovery, and checks the history. Once
  * the cluster has started, whatever goes wrong becomes a violation.
  *
  * @throws if the cluster cannot start or the signal aborts the run
@@ -102,7 +105,10 @@ export async function torture(options: TortureOptions): Promise<TortureReport> {
   if (conflict !== undefined) throw new Error(conflict);
   const folder = runFolder();
   if (options.keep !== undefined) mkdirSync(options.keep, { recursive: true });
-  const history = new History(join(options.keep ?? folder, "history.jsonl"));
+  const path = join(options.keep ?? folder, "history.jsonl");
+  // The writer does not truncate, so the end of a longer history would stay behind this one.
+  rmSync(path, { force: true });
+  const history = new History(path);
   try {
     const run = new Run(options, history, join(folder, "nodes"));
     await using cluster = await run.start();
@@ -133,6 +139,7 @@ class Run {
   private namespaces: NamespaceNetwork | undefined;
   private disks: Disks | undefined;
   private readonly clocks: Clocks | undefined;
+  private readonly hosts: Hosts;
   private readonly prng: Prng;
   /** Ends the run even if a fault waits for a condition that never holds. */
   private readonly overtime = new AbortController();
@@ -145,7 +152,9 @@ class Run {
     private readonly directory: string,
   ) {
     this.prng = new Prng(options.seed);
-    if (clockFaults.some((kind) => options.faults.includes(kind))) this.clocks = new Clocks(directory);
+    this.hosts = options.simulation?.clients ?? thisProcess;
+    const skewsClocks = clockFaults.some((kind) => options.faults.includes(kind));
+    if (skewsClocks) this.clocks = new Clocks(directory, options.simulation?.launcher);
   }
 
   start(): Promise<ProcessCluster> {
@@ -160,8 +169,8 @@ class Run {
       load: options.load,
       nodes: Array.from({ length: options.nodes }, (_, i) => `node${i + 1}`),
       faults: options.faults,
-      network: options.network,
-      program: options.program.join(" "),
+      network: options.simulation === undefined ? options.network : "virtual",
+      program: options.simulation === undefined ? options.program.join(" ") : "simulated",
       version,
       started_at: new Date().toISOString(),
       ...(this.clocks !== undefined && { max_drift: MAX_DRIFT }),
@@ -176,6 +185,7 @@ class Run {
       size,
       founders: options.nodes,
       program,
+      launcher: options.simulation?.launcher,
       directory,
       onOwnExit,
       proxied: options.network === "proxy",
@@ -226,7 +236,7 @@ class Run {
 
   /** @returns when the last fault ended */
   private async exercise(cluster: ProcessCluster, supervisor: Supervisor): Promise<number> {
-    const { history, options } = this;
+    const { history, options, hosts } = this;
     supervisor.begin("the set-up", STEP_MS);
     const founders = cluster.ids.slice(0, options.nodes);
     // The checks expect the current behaviour.
@@ -247,10 +257,12 @@ class Run {
     if (options.load.includes("sqs")) await createSqsQueues(client("sqs"));
     const clients = Array.from({ length: options.clients }, (_, i) => client(`c${i + 1}`));
     const lots = lotsOf(options.load);
-    const working = Promise.all(clients.map((each) => work(each, lots)));
+    const working = Promise.all(
+      clients.map((each) => hosts.run(each.name, () => work(each, lots), { isKillable: false })),
+    );
     const urls = cluster.ids.map((id) => cluster.url(id));
     await using jobs = options.load.includes("jobs")
-      ? new JobApplications(urls, history, new Prng(options.seed))
+      ? new JobApplications(urls, history, hosts, new Prng(options.seed))
       : undefined;
     await using pipelines = options.load.includes("pipelines")
       ? await Pipelines.open({
@@ -261,7 +273,7 @@ class Run {
           prng: new Prng(options.seed),
         })
       : undefined;
-    const place = { hosts: thisProcess, isReachable: options.network === "proxy", isSimulated: false };
+    const place = { hosts, isReachable: options.network === "proxy", isSimulated: options.simulation !== undefined };
     await using services = await startServices({ ...place, load: options.load, seed: options.seed, urls, history });
     supervisor.begin("the phase of faults", options.minutes * 60_000 + OVERTIME_MS + STEP_MS);
     await this.withApplications(urls, () => this.strike({ cluster, members, observer, pipelines }));
@@ -293,17 +305,18 @@ class Run {
 
   /** Runs the applications that end with the faults. */
   private async withApplications(urls: readonly string[], strike: () => Promise<void>): Promise<void> {
-    const { history } = this;
+    const { history, hosts } = this;
     const { load, seed } = this.options;
-    await using _readers = load.includes("cache") ? new NearReaders(urls, history, new Prng(seed)) : undefined;
-    await using libraries = load.includes("python")
-      ? new LibraryApplications(urls, history, new Prng(seed))
-      : undefined;
+    await using _readers = load.includes("cache") ? new NearReaders(urls, history, hosts, new Prng(seed)) : undefined;
+    await using libraries =
+      load.includes("python") || (load.includes("locks") && this.options.simulation !== undefined)
+        ? new LibraryApplications(urls, history, hosts, new Prng(seed), load.includes("python"))
+        : undefined;
     const pythons = libraries?.pythons ?? [];
     this.stops.push(() => pythons.map((python) => python.kill()));
     const guests = pythons.map(({ namespace }) => namespace);
     await using _shops = load.includes("tags")
-      ? new TaggedApplications(urls, history, new Prng(seed), guests)
+      ? new TaggedApplications(urls, history, hosts, new Prng(seed), guests)
       : undefined;
     await strike();
   }
@@ -317,6 +330,7 @@ class Run {
       namespaces,
       disks,
       clocks,
+      clients: options.simulation?.clients,
       onFault: (what: string) => this.log(what),
     };
     const plannedEnd = Bun.sleep(options.minutes * 60_000);

@@ -7,6 +7,7 @@ import type { PlannedFault } from "../faults.ts";
 import type { FaultRecord, History } from "../history.ts";
 import type { Members } from "../members.ts";
 import type { Observer } from "../observer.ts";
+import type { SimulatedClients } from "../simulation.ts";
 import type { Pipelines } from "../workload/pipelines/pipelines.ts";
 
 export interface NemesisTools {
@@ -20,6 +21,8 @@ export interface NemesisTools {
   readonly disks: Disks | undefined;
   /** Present if the run skews clocks. */
   readonly clocks: Clocks | undefined;
+  /** Present in a simulated run. */
+  readonly clients: SimulatedClients | undefined;
   /** Present if the load includes them. */
   readonly pipelines: Pipelines | undefined;
   /** Called when a fault begins. */

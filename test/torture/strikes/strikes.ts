@@ -1,4 +1,5 @@
 import type { FaultKind } from "../faults.ts";
+import { cutClient, killClient, pauseClient } from "./clients.ts";
 import { clockDrift, clockStep } from "./clocks.ts";
 import { amnesia, bitFlip, lose, truncate } from "./damage.ts";
 import { diskFull } from "./disk-full.ts";
@@ -28,4 +29,7 @@ export const strikes: Readonly<Record<FaultKind, Strike>> = {
   amnesia,
   "disk-full": diskFull,
   restore,
+  "client-kill": killClient,
+  "client-pause": pauseClient,
+  "client-cut": cutClient,
 };

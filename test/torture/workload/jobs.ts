@@ -9,10 +9,11 @@ import {
   Worker,
 } from "bullmq";
 import { backend } from "../../../src/bullmq/index.ts";
-import { connect } from "../../../src/client/index.ts";
+import { type Cluster, connect } from "../../../src/client/index.ts";
 import type { Prng } from "../../../src/kernel/prng.ts";
 import { eventually } from "../../support/eventually.ts";
 import type { History, JobRecord } from "../history.ts";
+import type { Hosts } from "../hosts.ts";
 
 /** These two BullMQ prefixes belong to different shards. */
 const PREFIXES = ["bull", "shop"];
@@ -30,40 +31,31 @@ interface Data {
 
 /** Applications that add and run jobs and flows through BullMQ's own classes. Every job must complete in the end. */
 export class JobApplications {
-  private readonly opened: { close(): Promise<void> }[] = [];
-  private readonly queues: Queue<Data, string, string, Data, string, string>[] = [];
+  /** These only count and list the jobs. */
+  private readonly queues: Queue<Data, string, string, Data, string, string>[];
+  private readonly client: Cluster;
+  private readonly applications: Promise<void>[];
   private readonly producers: Promise<void>[] = [];
   private isStopping = false;
+  private isClosing = false;
   private names = 0;
 
   constructor(
-    urls: readonly string[],
+    private readonly urls: readonly string[],
     private readonly history: History,
+    hosts: Hosts,
     private readonly prng: Prng,
   ) {
-    for (let application = 0; application < APPLICATIONS; application++) {
-      const client = connect([...urls]);
-      // With type arguments, BullMQ's classes accept only a factory that has the type of their default.
-      const factory = backend(client) as BackendFactory<RedisQueueBackend>;
-      this.opened.push(client);
-      for (const prefix of PREFIXES) {
-        const options = { connection: {}, prefix };
-        this.producers.push(this.produce(this.open(new FlowProducer(options, factory))));
-        for (const name of QUEUES) {
-          // The first application renews no lock, so its slow jobs stall and their results come late.
-          const locks = { lockDuration: application === 0 ? SHORT_LOCK_MS : 2_000, skipLockRenewal: application === 0 };
-          const settings = { ...options, ...locks, concurrency: 4, stalledInterval: 300, maxStalledCount: 1_000 };
-          const worker = this.open(new Worker<Data, string>(name, (job) => this.run(job), settings, factory));
-          worker.on("completed", (job, run) => this.record("completed", job.queueQualifiedName, job.id, { run }));
-          if (application > 0) continue;
-          this.queues.push(this.open(new Queue<Data, string, string, Data, string, string>(name, options, factory)));
-          const events = this.open(new QueueEvents(name, options, factory));
-          events.on("completed", ({ jobId, returnvalue: run }) =>
-            this.record("announced", events.qualifiedName, jobId, { run }),
-          );
-        }
-      }
-    }
+    this.client = connect([...urls]);
+    const factory = factoryOf(this.client);
+    this.queues = PREFIXES.flatMap((prefix) =>
+      QUEUES.map((name) =>
+        quiet(new Queue<Data, string, string, Data, string, string>(name, { connection: {}, prefix }, factory)),
+      ),
+    );
+    this.applications = Array.from({ length: APPLICATIONS }, (_, at) =>
+      hosts.run(`jobs${at + 1}`, () => this.serve(at)),
+    );
   }
 
   /** Stops adding jobs, and waits until none is left to run. */
@@ -91,17 +83,40 @@ export class JobApplications {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    this.isStopping = true;
-    for (const each of this.opened.toReversed()) await each.close();
+    this.isStopping = this.isClosing = true;
+    await Promise.all(this.applications);
+    for (const each of [...this.queues, this.client]) await each.close();
   }
 
-  private open<Opened extends { close(): Promise<void>; on(event: "error", listener: () => void): unknown }>(
-    opened: Opened,
-  ): Opened {
-    // Errors are expected after faults and lost locks. The checks of the history decide whether they did harm.
-    opened.on("error", () => {});
-    this.opened.push(opened);
-    return opened;
+  private async serve(application: number): Promise<void> {
+    const client = connect([...this.urls]);
+    const factory = factoryOf(client);
+    const opened: { close(): Promise<void> }[] = [];
+    const producers: Promise<void>[] = [];
+    for (const prefix of PREFIXES) {
+      const options = { connection: {}, prefix };
+      const producer = quiet(new FlowProducer(options, factory));
+      opened.push(producer);
+      producers.push(this.produce(producer));
+      for (const name of QUEUES) {
+        // The first application renews no lock, so its slow jobs stall and their results come late.
+        const locks = { lockDuration: application === 0 ? SHORT_LOCK_MS : 2_000, skipLockRenewal: application === 0 };
+        const settings = { ...options, ...locks, concurrency: 4, stalledInterval: 300, maxStalledCount: 1_000 };
+        const worker = quiet(new Worker<Data, string>(name, (job) => this.run(job), settings, factory));
+        opened.push(worker);
+        worker.on("completed", (job, run) => this.record("completed", job.queueQualifiedName, job.id, { run }));
+        if (application > 0) continue;
+        const events = quiet(new QueueEvents(name, options, factory));
+        opened.push(events);
+        events.on("completed", ({ jobId, returnvalue: run }) =>
+          this.record("announced", events.qualifiedName, jobId, { run }),
+        );
+      }
+    }
+    // This replaces the producers of a killed process, which never end.
+    this.producers[application] = Promise.all(producers).then(() => {});
+    while (!this.isClosing) await Bun.sleep(100);
+    for (const each of [...opened.toReversed(), client]) await each.close();
   }
 
   private async produce(producer: FlowProducer): Promise<void> {
@@ -144,6 +159,17 @@ export class JobApplications {
     const to_us = this.history.nowUs();
     this.history.add<JobRecord>({ type: "job", event, queue, id: id ?? "", to_us, ...more });
   }
+}
+
+/** With type arguments, BullMQ's classes accept only a factory that has the type of their default. */
+function factoryOf(client: Cluster): BackendFactory<RedisQueueBackend> {
+  return backend(client) as BackendFactory<RedisQueueBackend>;
+}
+
+/** Errors are expected after faults and lost locks. The checks of the history decide whether they did harm. */
+function quiet<Opened extends { on(event: "error", listener: () => void): unknown }>(opened: Opened): Opened {
+  opened.on("error", () => {});
+  return opened;
 }
 
 /** Enough data that a short run fills pages. */

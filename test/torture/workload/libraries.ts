@@ -1,6 +1,7 @@
 import { type Cluster, connect, MufakatError } from "../../../src/client/index.ts";
 import type { Prng } from "../../../src/kernel/prng.ts";
 import type { History, LibraryRecord } from "../history.ts";
+import type { Hosts } from "../hosts.ts";
 import { LIBRARY_PREFIX } from "./names.ts";
 import { PythonProcess } from "./python.ts";
 
@@ -26,44 +27,66 @@ interface Library {
 }
 
 /**
- * Applications of the Python and the JavaScript client that share locks and claims, and publish to each other's queue.
- * They record what their clients tell them. The Python processes are also paused for longer than their locks last.
+ * Applications of the client libraries that share locks and claims, and publish to each other's queue. They record what
+ * their clients tell them. Python processes are also paused for longer than their locks last.
  */
 export class LibraryApplications {
   readonly pythons: readonly PythonProcess[];
-  private readonly cluster: Cluster;
+  /** The names of all applications, which are also those of their queues. */
+  private readonly names: readonly string[];
   private readonly running: Promise<void>[];
   private readonly unhandled = new Set<number>();
+  /** The applications that may still publish. */
+  private readonly busy: Set<string>;
   private messages = 0;
   private isStopping = false;
 
+  /** @param hasPython two Python processes take the place of two in JavaScript */
   constructor(
     urls: readonly string[],
     private readonly history: History,
+    hosts: Hosts,
     private readonly prng: Prng,
+    hasPython: boolean,
   ) {
-    this.pythons = [new PythonProcess("blocking", urls), new PythonProcess("asyncio", urls.toReversed())];
-    this.cluster = connect(urls, { discover: false, timeoutMs: 2_000 });
-    const libraries = [...this.pythons.map(inPython), inJavaScript(this.cluster)];
-    for (const library of libraries) {
-      library.work(library.name, (number, id) => {
-        this.unhandled.delete(number);
-        this.record(library, { event: "handled", name: String(number), id });
-      });
-    }
-    this.running = libraries.flatMap((library) => [
-      this.repeat(() => this.hold(library)),
-      this.repeat(() => this.claim(library)),
-      this.repeat(() => this.publish(library, prng.pick(libraries).name)),
-    ]);
+    this.pythons = hasPython
+      ? [new PythonProcess("blocking", urls), new PythonProcess("asyncio", urls.toReversed())]
+      : [];
+    const pythons = this.pythons.map(inPython);
+    const own = hasPython ? ["JavaScript"] : ["JavaScript 1", "JavaScript 2", "JavaScript over HTTP"];
+    this.names = [...pythons.map(({ name }) => name), ...own];
+    this.busy = new Set(this.names);
+    const inProcess = async (name: string): Promise<void> => {
+      const transport = name.endsWith("HTTP") ? "http" : "connection";
+      await using cluster = connect(urls, { discover: false, timeoutMs: 2_000, transport });
+      await this.run(inJavaScript(name, cluster));
+    };
+    this.running = [
+      ...pythons.map((library) => this.run(library)),
+      ...own.map((name) => hosts.run(name, () => inProcess(name))),
+    ];
   }
 
-  /** The judge reports the messages that are still missing after the wait. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.isStopping = true;
     await Promise.all(this.running);
-    for (const end = Date.now() + DRAIN_MS; this.unhandled.size > 0 && Date.now() < end;) await Bun.sleep(50);
-    await Promise.all([this.cluster, ...this.pythons].map((each) => each[Symbol.asyncDispose]()));
+    await Promise.all(this.pythons.map((each) => each[Symbol.asyncDispose]()));
+  }
+
+  private async run(library: Library): Promise<void> {
+    library.work(library.name, (number, id) => {
+      this.unhandled.delete(number);
+      this.record(library, { event: "handled", name: String(number), id });
+    });
+    await Promise.all([
+      this.repeat(() => this.hold(library)),
+      this.repeat(() => this.claim(library)),
+      this.repeat(() => this.publish(library, this.prng.pick(this.names))),
+    ]);
+    this.busy.delete(library.name);
+    // The judge reports the messages that are still missing after this wait.
+    const isWaiting = (): boolean => this.busy.size + this.unhandled.size > 0;
+    for (const end = Date.now() + DRAIN_MS; isWaiting() && Date.now() < end;) await Bun.sleep(50);
   }
 
   private async repeat(step: () => Promise<void>): Promise<void> {
@@ -135,14 +158,14 @@ function inPython(python: PythonProcess): Library {
   };
 }
 
-function inJavaScript(cluster: Cluster): Library {
+function inJavaScript(name: string, cluster: Cluster): Library {
   return {
-    name: "JavaScript",
-    async lock(name, shared) {
-      const lock = await cluster.lock(name, { shared, ttlMs: TTL_MS, waitMs: 2_000 });
+    name,
+    async lock(lockName, shared) {
+      const lock = await cluster.lock(lockName, { shared, ttlMs: TTL_MS, waitMs: 2_000 });
       return { token: lock.fencingToken, isHeld: async () => !lock.signal.aborted, release: lock.release };
     },
-    claim: (name, keepMs) => cluster.claim(name, { keepMs }),
+    claim: (claimed, keepMs) => cluster.claim(claimed, { keepMs }),
     publish: (queue, number) => cluster.queue(queue).publish(number),
     work: (queue, handle) =>
       void cluster.queue<number>(queue).work((number, { id }) => handle(number, id), { onError() {} }),

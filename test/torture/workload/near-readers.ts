@@ -1,6 +1,7 @@
 import { type Cluster, connect, MufakatError } from "../../../src/client/index.ts";
 import { Prng } from "../../../src/kernel/prng.ts";
 import { type History, NEAR, type OperationRecord } from "../history.ts";
+import type { Hosts } from "../hosts.ts";
 import { cached } from "./names.ts";
 
 const READERS = 3;
@@ -18,9 +19,13 @@ export class NearReaders {
   constructor(
     private readonly urls: readonly string[],
     private readonly history: History,
+    hosts: Hosts,
     prng: Prng,
   ) {
-    this.readers = Array.from({ length: READERS }, (_, i) => this.run(`near${i + 1}`, new Prng(prng.uint32())));
+    this.readers = Array.from({ length: READERS }, (_, i) => {
+      const [name, own] = [`near${i + 1}`, new Prng(prng.uint32())];
+      return hosts.run(name, () => this.run(name, own));
+    });
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -2,6 +2,7 @@ import { connect } from "../../../src/client/index.ts";
 import { Prng } from "../../../src/kernel/prng.ts";
 import { type ShopEvent, type ShopNamespace, TaggedShop, type Versions } from "../../support/cache/tagged-shop.ts";
 import type { History, TagRecord } from "../history.ts";
+import type { Hosts } from "../hosts.ts";
 
 const PROCESSES = 4;
 const THINK_MS = 20;
@@ -18,6 +19,7 @@ export class TaggedApplications {
   constructor(
     private readonly urls: readonly string[],
     history: History,
+    hosts: Hosts,
     prng: Prng,
     guests: readonly ShopNamespace[],
   ) {
@@ -27,7 +29,10 @@ export class TaggedApplications {
         void history.add<TagRecord>({ type: "tag", ...event, from_us, to_us: history.nowUs() });
     };
     const shop = new TaggedShop(SIZE, begin, () => Bun.sleep(prng.next() * THINK_MS));
-    this.running = Array.from({ length: PROCESSES }, (_, at) => this.run(shop, at, new Prng(prng.uint32())));
+    this.running = Array.from({ length: PROCESSES }, (_, at) => {
+      const own = new Prng(prng.uint32());
+      return hosts.run(`shop${at + 1}`, () => this.run(shop, at, own));
+    });
     this.running.push(...guests.map((namespace) => this.shop(shop, namespace, Infinity, new Prng(prng.uint32()))));
   }
 

@@ -1,4 +1,5 @@
 import { SQS, SQSServiceException } from "@aws-sdk/client-sqs";
+import { currentProcess } from "../../../support/simulated/world.ts";
 import type { OtherReply, TortureClient } from "../../client.ts";
 import type { Fields, ItemOperationName, OperationRecord, SqsOperationName } from "../../history.ts";
 
@@ -30,7 +31,28 @@ export function callSqs(
 function sdkFor(endpoint: string): SQS {
   const credentials = { accessKeyId: "dummy", secretAccessKey: "dummy" };
   // A retry within the SDK would hide an attempt from the history.
-  const sdk = sdks.get(endpoint) ?? new SQS({ endpoint, region: "us-east-1", credentials, maxAttempts: 1 });
+  const options = { endpoint, region: "us-east-1", credentials, maxAttempts: 1 };
+  const sdk = sdks.get(endpoint) ?? new SQS({ ...options, ...(currentProcess() && { requestHandler: overFetch }) });
   sdks.set(endpoint, sdk);
   return sdk;
 }
+
+interface SdkRequest extends Pick<RequestInit, "method" | "body"> {
+  readonly hostname: string;
+  readonly port?: number;
+  readonly path: string;
+  readonly headers: Record<string, string>;
+}
+
+/** The SDK's own handler opens real sockets, which a simulated run does not have. */
+const overFetch = {
+  async handle({ hostname, port, path, method, headers, body }: SdkRequest, options?: { abortSignal?: AbortSignal }) {
+    const reply = await fetch(`http://${hostname}:${port}${path}`, {
+      method,
+      headers,
+      body,
+      signal: options?.abortSignal,
+    });
+    return { response: { statusCode: reply.status, headers: reply.headers.toJSON(), body: await reply.bytes() } };
+  },
+};

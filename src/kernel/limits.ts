@@ -396,6 +396,11 @@ export const limits = {
   maxStallMs: 10_000,
   /** A connection is closed after this long without a frame or a pong, in ms. */
   connectionIdleMs: 32_000,
+  /**
+   * TCP probes the connection of a push or a backup after this long without traffic, because the NATs of common clouds
+   * forget one after four minutes. Bun drops the connection if ten probes, a second apart, get no answer.
+   */
+  tcpKeepAliveMs: 60_000,
   /** Former certificates of a client port that keep their connections. Beyond that, the oldest one's clients reconnect. */
   maxRetiredListeners: 8,
   /** How long a lock's waiter keeps its place after its connection breaks, in ms. */

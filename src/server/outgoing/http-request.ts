@@ -9,6 +9,7 @@ import {
 import { request as sendSecurely, type RequestOptions } from "node:https";
 import { isIP, type LookupFunction } from "node:net";
 import { concernsTls, openingFailure } from "../../client/fetch-once.ts";
+import { limits } from "../../kernel/limits.ts";
 import { parseExactly } from "../../text/exact-json.ts";
 import type { Credentials } from "./credentials.ts";
 import { version } from "../version.ts";
@@ -198,6 +199,8 @@ export async function* httpDownload(
   begun?: (headers: IncomingHttpHeaders) => void,
 ): AsyncGenerator<Uint8Array, void> {
   const request = startRequest(url, { ...credentials, method: "GET" });
+  // A node can take minutes to prepare a backup. Without the probes, a NAT would forget the connection meanwhile.
+  request.setSocketKeepAlive(true, limits.tcpKeepAliveMs);
   const soon = <Value>(awaited: Promise<Value>): Promise<Value> => {
     const { promise, resolve, reject } = Promise.withResolvers<Value>();
     const timer = setTimeout(() => reject(new Error(`no data received for ${silenceMs / 1000} s`)), silenceMs);

@@ -24,7 +24,8 @@ class GuardedAgent extends Agent {
     private readonly scheme: string,
     private readonly open: (url: URL) => Promise<Socket>,
   ) {
-    super({ keepAlive: true, maxFreeSockets: limits.maxPushConcurrency });
+    // The agent sets a connection's TCP keep-alive again before it reuses it, by default to one second.
+    super({ keepAlive: true, keepAliveMsecs: limits.tcpKeepAliveMs, maxFreeSockets: limits.maxPushConcurrency });
   }
 
   override createConnection(

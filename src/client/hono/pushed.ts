@@ -1,8 +1,23 @@
 import type { Context, Handler } from "hono";
 import { readOptions } from "../options.ts";
-import { handlePush, keysOf, type PushedJob, type PushedOptions, pushedOptions } from "../push/handle.ts";
+import { answerPush, keysOf, type PushedJob, type PushedOptions, pushedOptions } from "../push/handle.ts";
 import { readFunction } from "../values.ts";
+import { warnOnce } from "../warnings.ts";
 import { outlastVisitor } from "./outlast.ts";
+
+interface KeptBody {
+  readonly body: ArrayBuffer | string | Blob;
+  /** False if the body may differ from the one that was sent. */
+  readonly isExact: boolean;
+}
+
+// A dead letter's reason keeps only the first 300 characters of an answer.
+const ONLY_JSON =
+  "Earlier middleware has read the body as JSON, and this Hono does not keep the signed text. " +
+  "Install Hono 4.8.4 or later, or put the route before that middleware.";
+const ONLY_JSON_MISMATCH = `The signature does not match. ${ONLY_JSON} The push and this endpoint must also have the same secret.`;
+const CONSUMED =
+  "Earlier middleware has consumed the body. Let it read c.req.raw.clone(), or put the route before that middleware.";
 
 /**
  * A route for the messages that `queue.push` sends. It verifies each request, and acks the message if the handler returns.
@@ -25,15 +40,37 @@ export function pushed<Data = unknown>(
   if (fixed !== undefined) keysOf(fixed);
   const answer = async (c: Context): Promise<Response> => {
     const options = fixed ?? (await (given as (c: Context) => Promise<PushedOptions>)(c));
+    const run = (data: Data, job: PushedJob): unknown => handler(data, job, c);
     const { raw } = c.req;
-    const { method, headers, signal } = raw;
-    // Hono keeps a body that earlier middleware has read.
-    const request = raw.bodyUsed ? new Request(raw.url, { method, headers, signal, body: await c.req.text() }) : raw;
-    return handlePush<Data>(request, options, (data, job) => handler(data, job, c));
+    if (!raw.bodyUsed) return answerPush(raw, options, run);
+    const kept = await keptBody(c).catch(() => undefined);
+    if (kept === undefined) {
+      warnOnce(`pushed() cannot verify any message. ${CONSUMED}`);
+      return new Response(`The signature cannot be checked. ${CONSUMED}`, { status: 500 });
+    }
+    // The warning does not wait for a mismatch, because most messages verify and a test would miss the others.
+    if (!kept.isExact) warnOnce(`pushed() cannot verify every message. ${ONLY_JSON}`);
+    const { url, method, headers, signal } = raw;
+    const request = new Request(url, { method, headers, signal, body: kept.body });
+    return answerPush(request, options, run, kept.isExact ? undefined : ONLY_JSON_MISMATCH);
   };
   return (c) => {
     const answered = answer(c);
     outlastVisitor(c, answered);
     return answered;
   };
+}
+
+/**
+ * The body that earlier middleware has read. Up to Hono 4.8.3, `c.req.json()` keeps only the parsed value. Printing that
+ * gives the signed text only if the publisher has used `JSON.stringify` too.
+ *
+ * @throws if Hono has kept nothing, because the middleware has read `c.req.raw`
+ */
+async function keptBody({ req }: Context): Promise<KeptBody> {
+  // Hono 4.0 cannot convert what it has kept, so `req.text()` comes last.
+  const { arrayBuffer, text, blob, json } = req.bodyCache as Partial<Record<string, Promise<KeptBody["body"]>>>;
+  const exact = arrayBuffer ?? text ?? blob;
+  if (exact === undefined && json !== undefined) return { body: JSON.stringify(await json), isExact: false };
+  return { body: await (exact ?? req.text()), isExact: true };
 }

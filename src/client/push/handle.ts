@@ -47,10 +47,20 @@ const MAX_MARGIN_MS = 2_000;
  * console.log((await POST(new Request("https://shop.example/hooks/mail", { method: "POST" }))).status);
  * ```
  */
-export async function handlePush<Data = unknown>(
+export function handlePush<Data = unknown>(
   request: Request,
   given: PushedOptions,
   handler: (data: Data, job: PushedJob) => unknown,
+): Promise<Response> {
+  return answerPush(request, given, handler);
+}
+
+/** @param mismatch explains a signature that does not match, if the secret is not the only possible cause */
+export async function answerPush<Data>(
+  request: Request,
+  given: PushedOptions,
+  handler: (data: Data, job: PushedJob) => unknown,
+  mismatch?: string,
 ): Promise<Response> {
   const options = readOptions("handlePush", given, pushedOptions);
   const keys = keysOf(options);
@@ -60,7 +70,7 @@ export async function handlePush<Data = unknown>(
   }
   if (request.bodyUsed)
     throw new MufakatError("bad_request", "The request's body has been read: pass request.clone().");
-  const raw = await verifiedBody(request, keys);
+  const raw = await verifiedBody(request, keys, mismatch);
   if (typeof raw !== "string")
     return new Response(raw.message, { status: raw.status, headers: raw.status === 405 ? { Allow: "POST" } : {} });
 

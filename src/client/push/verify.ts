@@ -12,10 +12,16 @@ const HMAC = { name: "HMAC", hash: "SHA-256" };
 /** Each costs a pass over the body. A rotation needs two. */
 const MAX_SIGNATURES = 4;
 
-/** Checks a request as Standard Webhooks says. @returns its body if one of the keys has signed it */
+/**
+ * Checks a request as Standard Webhooks says.
+ *
+ * @param mismatch the message for a signature that does not match
+ * @returns its body if one of the keys has signed it
+ */
 export async function verifiedBody(
   request: Request,
   keys: readonly Uint8Array<ArrayBuffer>[],
+  mismatch: string = "The signature does not match: the push and this endpoint must have the same secret.",
 ): Promise<string | Rejection> {
   if (request.method !== "POST") return { status: 405, message: "Messages are pushed with POST." };
   const [id, timestamp, list] = ["id", "timestamp", "signature"].map((name) => request.headers.get(`webhook-${name}`));
@@ -40,10 +46,7 @@ export async function verifiedBody(
         return new TextDecoder().decode(signed.subarray(head.length));
     }
   }
-  return {
-    status: 401,
-    message: "The signature does not match: the push and this endpoint must have the same secret.",
-  };
+  return { status: 401, message: mismatch };
 }
 
 /** @returns `head` and the body, or undefined if the body is too large. Anybody can send it, so it is not read to its end */

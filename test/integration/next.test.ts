@@ -1,6 +1,6 @@
 /** Two servers of each built Next.js application share the cache of three nodes. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
-import { cpSync, writeFileSync } from "node:fs";
+import { cpSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { packClient } from "../../deploy/build/npm/packages.ts";
 import { connect } from "../../src/client/index.ts";
@@ -17,17 +17,19 @@ const [guideConfig = "", guideRoute = ""] = codeBlocks(readPage(NEXT_PAGE), "js"
 let products = 0;
 const newProduct = (): string => `p${++products}`;
 
-describe.if(has("registry"))("Next.js", () => {
+describe.if(has("registry")).each(["next", "next-oldest"])("%s", (packages) => {
   const folder = temporaryDirectory();
   const project = join(folder.path, "project");
   const database = new Database();
-  beforeAll(async () => installNext(project, `mufakat@file:${await packClient(folder.path)}`), 600_000);
+  beforeAll(async () => installNext(project, `mufakat@file:${await packClient(folder.path)}`, packages), 600_000);
   afterAll(async () => {
     await database[Symbol.asyncDispose]();
     folder[Symbol.dispose]();
   });
 
   describe.each([...applications])("the %s application", (application) => {
+    // Next.js 16.4 cannot build an Edge route beside `cacheHandlers`, as the guide says.
+    const hasEdge = application === "classic" && packages === "next";
     let nodes: ProcessCluster;
     let one: Site;
     let other: Site;
@@ -36,6 +38,7 @@ describe.if(has("registry"))("Next.js", () => {
       const prepare = (path: string): void => {
         cpSync(join(path, "app/api/revalidate"), join(path, "app/api/webhook"), { recursive: true });
         writeFileSync(join(path, "app/api/webhook/route.js"), guideRoute);
+        if (!hasEdge) rmSync(join(path, "app/edge"), { recursive: true, force: true });
         if (application === "components") writeFileSync(join(path, "next.config.ts"), guideConfig);
       };
       const built = await buildNext(project, application, database, { prepare });
@@ -73,7 +76,7 @@ describe.if(has("registry"))("Next.js", () => {
       );
     const testIn = (wanted: Application, isPossible = true) =>
       application === wanted ? test.if(isPossible) : () => {};
-    const routes = application === "classic" ? ["products", "dynamic", "edge"] : ["products", "dynamic"];
+    const routes = hasEdge ? ["products", "dynamic", "edge"] : ["products", "dynamic"];
 
     test.each(routes)("/%s is loaded once for both servers, until its tag is invalidated", async (route) => {
       const id = `${newProduct()},é`;

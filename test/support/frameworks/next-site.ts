@@ -75,10 +75,15 @@ export class Database implements AsyncDisposable {
   }
 }
 
-/** Installs Next.js and the tarball of `mufakat`. The applications are folders within the project. */
-export async function installNext(project: string, tarball: string): Promise<void> {
-  await installLocked(project, "next", "--ignore-scripts", tarball);
-  if (OTHER_NEXT) await runIn(project, "npm", "install", "--prefer-offline", "--ignore-scripts", `next@${OTHER_NEXT}`);
+/**
+ * Installs Next.js and the tarball of `mufakat`. The applications are folders within the project.
+ *
+ * @param packages a folder in test/consumers/packages
+ */
+export async function installNext(project: string, tarball: string, packages: string = "next"): Promise<void> {
+  await installLocked(project, packages, "--ignore-scripts", tarball);
+  if (OTHER_NEXT && packages === "next")
+    await runIn(project, "npm", "install", "--prefer-offline", "--ignore-scripts", `next@${OTHER_NEXT}`);
 }
 
 /**

@@ -6,6 +6,7 @@ import { type Cluster, connect } from "../../src/client/index.ts";
 import { shardOf } from "../../src/ring/shard-of.ts";
 import { runCommand } from "../support/cli/run-command.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";
+import { readPage } from "../support/docs/manual.ts";
 import { eventually } from "../support/eventually.ts";
 import { freePorts } from "../support/free-ports.ts";
 import { buildPackage, DENO, Server } from "../support/runtimes/runtimes.ts";
@@ -160,3 +161,45 @@ test("on workerd, a decision takes one request, and drain works", async () => {
   await cluster.queue("drained").publishBatch(Array.from({ length: 20 }, (_, data) => ({ data })));
   expect(await (await server.fetch("/drain")).json()).toEqual({ completed: 20, isEmpty: true });
 }, 60_000);
+
+/** Calls the Worker in recipe.mjs under the free plan's limit, which workerd itself lacks. It stands in for the mail service too. */
+const WITH_FREE_PLAN = `
+  import recipe from "./recipe.mjs";
+  let used = 0;
+  function count() {
+    if (++used > 50) throw new Error("Too many subrequests.");
+  }
+  const { fetch, WebSocket } = globalThis;
+  globalThis.fetch = async (url, init) => (count(), url.includes("mail.example") ? new Response() : fetch(url, init));
+  globalThis.WebSocket = new Proxy(WebSocket, { construct: (Class, inputs) => (count(), new Class(...inputs)) });
+  export default {
+    async fetch({ method }) {
+      used = 0;
+      if (method === "POST") await recipe.scheduled();
+      return Response.json(used);
+    },
+  };`;
+
+test.each([
+  ["as it stands", "connection", 40],
+  ["over HTTP, as through the gateway", "http", 15],
+])(
+  "on workerd, the guide's drain stays within 50 subrequests %s",
+  async (_, transport, most) => {
+    const [, recipe = ""] = /```javascript\n(.*?)```/s.exec(readPage("docs/guides/edge.md")) ?? [];
+    const variant = recipe.replace("left = 40", `left = ${most}`).replace('"connection"', `"${transport}"`);
+    writeFileSync(join(folder, "recipe.mjs"), variant);
+    writeFileSync(join(folder, "free-plan.mjs"), WITH_FREE_PLAN);
+    await using server = await Server.onWorkerd(join(folder, "free-plan.mjs"), { MUFAKAT_URL });
+    const receipts = cluster.queue("receipts");
+    await cluster.call("queues.delete", { queue: "receipts" });
+    const all = 2 * most + 5;
+    await receipts.publishBatch(Array.from({ length: all }, (_each, data) => ({ data })));
+    for (const acked of [most, 2 * most, all]) {
+      const used = await (await server.fetch("/", { method: "POST" })).text();
+      expect(Number(used), used + server.output).toBeWithin(6, 51);
+      expect(await receipts.stats()).toMatchObject({ acked, ready: all - acked, nacked: 0 });
+    }
+  },
+  120_000,
+);

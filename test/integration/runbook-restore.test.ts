@@ -1,12 +1,14 @@
 /** Follows the sections of the runbook that create a new cluster from old state. */
 import { expect, test } from "bun:test";
 import { copyFileSync, existsSync, renameSync } from "node:fs";
+import { connect } from "../../src/client/index.ts";
+import { eventually } from "../support/eventually.ts";
 import { freePorts } from "../support/free-ports.ts";
 import { NodeClient } from "../support/cluster/node-client.ts";
 import { Deployment } from "../support/docs/runbook/deployment.ts";
 import { HealthCheck, queueOn, served } from "../support/docs/runbook/health-check.ts";
 import type { NodeMachine } from "../support/docs/runbook/machine.ts";
-import { filledIn, follow } from "../support/docs/runbook/page.ts";
+import { filledIn, follow, Section, sectionsOf } from "../support/docs/runbook/page.ts";
 
 function adminTokenIn(output: string): string {
   return /mfk_\w+/.exec(output)![0];
@@ -202,3 +204,33 @@ test("an operator recovers from the better of two survivors", async () => {
     await check.everything();
   });
 }, 600_000);
+
+test("the rehearsal of a restore pushes no message, even with the settings of the real nodes", async () => {
+  let requests = 0;
+  const endpoint = Bun.serve({ hostname: "127.0.0.1", port: 0, fetch: () => new Response(String(++requests)) });
+  await using _endpoint = { [Symbol.asyncDispose]: () => endpoint.stop(true) };
+  await using deployment = new Deployment();
+  const laptop = deployment.addMachine("laptop");
+  laptop.settings["MUFAKAT_PUSH_TO"] = endpoint.url.origin;
+  const [port = 0] = freePorts(3);
+  const url = `http://127.0.0.1:${port}`;
+
+  laptop.start(`mufakat up --data real --nodes 1 --port ${port}`);
+  await using real = connect(url, { timeoutMs: 60_000 });
+  // The pause keeps the message in the queue until the backup has it.
+  await real.queue("mails").pause();
+  await real.queue("mails").push({ url: endpoint.url.href, secret: `whsec_${btoa("the only secret of this test")}` });
+  await real.queue("mails").publish("a real mail");
+  await laptop.run(`mufakat backup backup --url ${url}`);
+  expect(await laptop.stop()).toBe(0);
+
+  const section = new Section("Restoring", sectionsOf().get("Restoring")!);
+  await laptop.run(section.command("mufakat restore FILE", { FILE: "backup", DIR: "copy/node1", NAME: "node1" }));
+  laptop.start(`${section.command("mufakat up", { DIR: "copy" })} --port ${port}`);
+  await using copy = connect(url, { timeoutMs: 60_000 });
+  const mails = copy.queue("mails");
+  await mails.resume();
+  const isRefused = async () => (await mails.pushStatus())?.lastFailure?.reason.includes("may not push");
+  await eventually(async () => requests > 0 || isRefused(), { what: "an attempt to push" });
+  expect([requests, await mails.stats()]).toMatchObject([0, { acked: 0, dead: 0 }]);
+}, 300_000);

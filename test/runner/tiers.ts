@@ -50,7 +50,10 @@ const GATE_FILES = [
   "test/simulation/cluster.test.ts",
   "test/simulation/ledger.test.ts",
   "test/simulation/queues.test.ts",
+  "test/simulation/simulated-world.test.ts",
+  "test/simulation/torture.test.ts",
   "test/simulation/upgrades.test.ts",
+  "test/simulation/whole-cluster.test.ts",
   // Seeded searches and other slow unit tests.
   "test/unit/bullmq/queue.test.ts",
   "test/unit/bullmq/worker.test.ts",

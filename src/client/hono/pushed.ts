@@ -71,6 +71,8 @@ async function keptBody({ req }: Context): Promise<KeptBody> {
   // Hono 4.0 cannot convert what it has kept, so `req.text()` comes last.
   const { arrayBuffer, text, blob, json } = req.bodyCache as Partial<Record<string, Promise<KeptBody["body"]>>>;
   const exact = arrayBuffer ?? text ?? blob;
-  if (exact === undefined && json !== undefined) return { body: JSON.stringify(await json), isExact: false };
+  // A body that was no JSON is no message either, so any text will do to fail its signature.
+  if (exact === undefined && json !== undefined)
+    return { body: await json.then(JSON.stringify, () => ""), isExact: false };
   return { body: await (exact ?? req.text()), isExact: true };
 }

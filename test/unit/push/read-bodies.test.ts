@@ -72,6 +72,13 @@ test("the first request warns of an old Hono, although its message verifies", as
   expect(warn.mock.calls.filter(([message]) => String(message).includes("Hono 4.8.4"))).toHaveLength(1);
 });
 
+test("a stranger's body that is no JSON gets 401 behind an old Hono whose middleware has ignored that", async () => {
+  const { post } = appBehind(
+    reading((c) => Object.assign(c.req.bodyCache, { json: c.req.raw.json() }).json.catch(() => {})),
+  );
+  expect((await post("{", `whsec_${btoa("another secret than that one")}`))[0]).toBe(401);
+});
+
 test.each([
   ["an old Hono", keepingOnlyJson, /^The endpoint answered 401: .*middleware.*Hono 4\.8\.4.*same secret\.$/],
   [

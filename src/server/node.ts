@@ -133,15 +133,15 @@ class Node implements RunningNode {
       services: (core) => this.services(opened, core),
       application: (node) => openApplication(node, configuration, files, peers),
       report: () => this.report(peers),
-      fail: (error, source) =>
-        this.fail(
-          source === "disk"
-            ? explainFailure(directory.path, error)
-            : explainDamage(error, canRepair(directory, founders)),
-        ),
+      fail: (error, source) => {
+        if (source === "disk") this.fail(explainFailure(directory.path, error));
+        else this.fail(source === "turn" ? explainDamage(error, canRepair(directory, founders)) : error);
+      },
     });
     this.serving = serving;
-    peers.start(await explaining(directory, () => serving.start()));
+    const node = await explaining(directory, () => serving.load());
+    serving.serve(node);
+    peers.start(node.context.engine);
   }
 
   private *hosting(opened: Opened, engine: Engine): ReturnType<ServingPorts["hosting"]> {

@@ -1,5 +1,4 @@
 import type { EngineEvents } from "../engine/engine-host.ts";
-import type { Engine } from "../engine/engine.ts";
 import { systemClock } from "../io/clocks.ts";
 import type { PeerStatistics } from "../io/peer/options.ts";
 import { EventLoopTurns } from "../io/turns.ts";
@@ -53,8 +52,8 @@ export interface ServingPorts extends Omit<Ports, "configuration" | "clock" | "e
   services(core: NodeCore): StartSteps<Omit<NodeServices, "counters">>;
   /** May add subsystems, whose handlers and metrics the application then includes. */
   application(node: AssembledNode): OwnApplication;
-  /** Called after a fatal error. The node must then be stopped. */
-  fail(error: Error, source: "disk" | "turn"): void;
+  /** Called after a fatal error. The node must then be stopped. @param source set if the error lacks advice */
+  fail(error: Error, source?: "disk" | "turn"): void;
 }
 
 /** The part of the HTTP application that depends on the node's files and sockets. */
@@ -102,8 +101,8 @@ export class ServingNode {
     return this.running?.context;
   }
 
-  /** Loads the groups, and then answers requests. The caller connects the engine to its peers next. */
-  async start(): Promise<Engine> {
+  /** Loads the groups and opens the subsystems. @throws {SnapshotFormatError} or a system error */
+  load(): Promise<AssembledNode> {
     const { ports, turns } = this;
     const steps = assembleNode({
       ...ports,
@@ -119,7 +118,12 @@ export class ServingNode {
         behind: this.running?.catchUp.behind(systemClock.monotonicMs()),
       }),
     });
-    const node = await runWithPauses(steps, ports.signal);
+    return runWithPauses(steps, ports.signal);
+  }
+
+  /** Starts the turns and answers requests. The caller connects the engine to its peers next. */
+  serve(node: AssembledNode): void {
+    const { ports, turns } = this;
     const { context, subsystems, opened } = node;
     const stopWait = subsystems.add(new StopWait(context, opened.ledger.service?.host));
     const app = ports.createApp(this.applicationOptions(node));
@@ -127,7 +131,6 @@ export class ServingNode {
     ports.http.answerWith((request, server) => app.fetch(request, server));
     for (const { tick, tickMs = SUBSYSTEM_TICK_MS } of subsystems.all) if (tick) turns.every(tickMs, tick);
     turns.start(() => this.turn(node));
-    return context.engine;
   }
 
   /** Keeps serving while a stop would cost a majority, for at most `limitMs`. */
@@ -250,8 +253,7 @@ export class ServingNode {
     });
     const { checkpoints } = engine.snapshots.store;
     const isReplaying = (): boolean => catchUp.behind(systemClock.monotonicMs()).length > 0;
-    const fail = (error: Error): void => this.ports.fail(error, "disk");
-    if (checkpoints !== undefined) onClose(verifyPages(checkpoints, isReplaying, fail));
+    if (checkpoints !== undefined) onClose(verifyPages(checkpoints, isReplaying, (error) => this.ports.fail(error)));
     return catchUp;
   }
 

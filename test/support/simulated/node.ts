@@ -123,11 +123,12 @@ export async function startSimulatedNode(
       failure.resolve(error);
     },
   });
-  const events = await serving.start();
+  const node = await serving.load();
+  serving.serve(node);
   machine.runs(self);
   const met = (): void => void (directory.hasMet = true);
   const removed = (): void => failure.resolve(new Error("this node was removed"));
-  peers.attach(self, { events, facts, met, removed, isAlive: () => process.isAlive });
+  peers.attach(self, { events: node.context.engine, facts, met, removed, isAlive: () => process.isAlive });
   return {
     address: http.address,
     peerAddress,

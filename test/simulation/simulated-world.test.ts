@@ -58,7 +58,8 @@ describe("a simulated process", () => {
       const server = world.spawn("server");
       server.after(0, () => Bun.serve({ port: 8080, fetch: () => new Response("hello") }));
       await Bun.sleep(1);
-      const ask = (timeoutMs = HOUR_MS) => codeOf(fetch("http://127.0.0.1:8080/", { signal: AbortSignal.timeout(timeoutMs) }));
+      const ask = (timeoutMs = HOUR_MS) =>
+        codeOf(fetch("http://127.0.0.1:8080/", { signal: AbortSignal.timeout(timeoutMs) }));
       server.isCutOff = true;
       const held = ask();
       expect(await ask(1_000)).toBe("TimeoutError");

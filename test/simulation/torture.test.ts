@@ -7,29 +7,31 @@ import { temporaryDirectory } from "../support/temporary-directory.ts";
 import { simulatedFaults } from "../torture/faults.ts";
 import { readHistory } from "../torture/history.ts";
 import { runSeed } from "../torture/seeds.ts";
+import { NO_CLIENT } from "../torture/strikes/clients.ts";
 
-/** @returns the text of the history */
-async function survive(seed: number, load: string): Promise<string> {
+/** @returns a hash of the history */
+async function survive(seed: number, load: string): Promise<unknown> {
   using folder = temporaryDirectory();
   const flags = ["--minutes=0.1", "--clients=4", `--load=${load}`, `--keep=${folder.path}`];
   const { code, output } = await runSeed(variedSeed(seed), { flags });
   expect(code, output).toBe(0);
   const path = join(folder.path, "history.jsonl");
-  const faults = readHistory(path).flatMap((record) => (record.type === "fault" ? [record.fault] : []));
-  expect(new Set(faults)).toEqual(new Set(simulatedFaults));
-  return readFileSync(path, "utf8");
+  const struck = readHistory(path).flatMap((record) =>
+    record.type === "fault" && record.detail !== NO_CLIENT ? [record.fault] : [],
+  );
+  expect(new Set(struck)).toEqual(new Set(simulatedFaults));
+  return Bun.hash(readFileSync(path));
 }
 
-test.each(["queues,cache,tags", "pipelines"])("the loads %s survive every simulated fault", async (load) => {
-  await survive(1, load);
-});
+test.each(["locks,queues,pipelines", "drain,rate-limits"])(
+  "the loads %s survive every simulated fault",
+  async (load) => {
+    await survive(2, load);
+  },
+);
 
-test("the loads push, drain and rate-limits survive every simulated fault", async () => {
-  await survive(2, "push,drain,rate-limits");
-});
-
-// BullMQ and the AWS SDK are other people's code, and so the likeliest to reach a real clock or file.
-test("a seed of locks, jobs and SQS writes the same history twice", async () => {
-  const first = await survive(3, "locks,jobs,sqs");
-  expect(Bun.hash(await survive(3, "locks,jobs,sqs"))).toBe(Bun.hash(first));
+// These are the likeliest to reach a real clock, thread or file: BullMQ, the AWS SDK, and the signatures and hashes.
+test("a seed of jobs, SQS, the cache, tags and push writes the same history twice", async () => {
+  const load = "jobs,sqs,cache,tags,push";
+  expect(await survive(3, load)).toBe(await survive(3, load));
 });

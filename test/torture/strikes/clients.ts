@@ -2,6 +2,9 @@
 import type { ClientProgram } from "../simulation.ts";
 import { secondsOf, type Strike } from "./strike.ts";
 
+/** The detail of a fault that struck nothing, because no load has a client that it could strike. */
+export const NO_CLIENT = "no client";
+
 /** @param begin starts the fault, and returns a function that ends it */
 function strikeClient(
   kind: string,
@@ -13,7 +16,7 @@ function strikeClient(
     // The clients that use the library have more to lose than those that send single requests.
     const libraries = programs.filter(({ isKillable }) => isKillable);
     const choice = libraries.length > 0 && prng.chance(0.8) ? libraries : programs;
-    if (choice.length === 0) return { nodes: [], detail: "no client" };
+    if (choice.length === 0) return { nodes: [], detail: NO_CLIENT };
     const program = prng.pick(choice);
     const detail = striker.announce(kind, `${program.name} for ${secondsOf(fault)} s`);
     const end = begin(program);

@@ -47,6 +47,14 @@ function gapsOf(records: readonly HistoryRecord[], load: Load): Gap[] {
       records.flatMap((record) => (record.type === "tag" && record.event === "invalidated" ? [record] : [])),
     );
   }
+  if (load === "drain") {
+    return between(
+      records.flatMap((record) => (record.type === "drained" && record.event === "completed" ? [record] : [])),
+    );
+  }
+  if (load === "rate-limits") {
+    return between(records.flatMap((record) => (record.type === "rate" && record.outcome === "ok" ? [record] : [])));
+  }
   if (load === "push") {
     const requests = records.flatMap((record) =>
       record.type === "push" && record.event === "request" ? [record] : [],

@@ -1,5 +1,6 @@
 import { longestGap, longestGapWithMajority } from "./availability.ts";
 import { type HistoryRecord, NEAR, type OperationRecord } from "./history.ts";
+import { resumptionsOf } from "./checks/progress.ts";
 import type { Violation } from "./checks/violation.ts";
 import { type Load, loads } from "./workload/kinds.ts";
 import { receiptsOf } from "./workload/messages/consumers.ts";
@@ -29,6 +30,9 @@ export interface Figures {
   readonly deliveries: number;
   readonly jobs: number;
   readonly pushes: number;
+  /** Calls of `drain`. */
+  readonly drains: number;
+  readonly rate_decisions: number;
   /** Reads that a cache namespace has answered without a load. */
   readonly tagged_hits: number;
   /** The confirmed items of the pipelines. */
@@ -39,6 +43,8 @@ export interface Figures {
   readonly elections: number;
   /** The longest time without an acknowledged write, by load. */
   readonly unavailable: Readonly<Partial<Record<Load, Unavailable>>>;
+  /** The time from the end of the faults until a whole round of work was done, by load. */
+  readonly resumed_ms: Counts;
   /** Configuration changes, snapshots, installs and repairs by metric name, summed over all processes. */
   readonly counters: Counts;
   readonly violations: Counts;
@@ -61,6 +67,8 @@ export function figuresOf(records: readonly HistoryRecord[], violations: readonl
     deliveries: operations.reduce((sum, operation) => sum + receiptsOf(operation).length, 0),
     jobs: records.filter((record) => record.type === "job" && record.event === "kept").length,
     pushes: records.filter((record) => record.type === "push" && record.event === "request").length,
+    drains: records.filter((record) => record.type === "drain").length,
+    rate_decisions: records.filter((record) => record.type === "rate" && record.allowed !== undefined).length,
     tagged_hits: records.filter((record) => record.type === "tag" && record.event === "hit").length,
     items: operations
       .filter(({ operation, outcome }) => operation === "items.put" && outcome === "ok")
@@ -68,6 +76,9 @@ export function figuresOf(records: readonly HistoryRecord[], violations: readonl
     near_hits: operations.filter(({ node }) => node === NEAR).length,
     elections: elections(records),
     unavailable: Object.fromEntries(used.map((load) => [load, unavailable(records, load)])),
+    resumed_ms: Object.fromEntries(
+      resumptionsOf(records).flatMap(({ load, afterUs }) => (afterUs === undefined ? [] : [[load, toMs(afterUs)]])),
+    ),
     counters: counters?.totals ?? {},
     violations: counted(violations.map(({ rule }) => rule)),
   };

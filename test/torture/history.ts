@@ -96,19 +96,127 @@ export interface JobRecord {
   readonly to_us: number;
 }
 
-/** A confirmed publish to a queue with a push, or a request as its endpoint saw it. */
+/** A confirmed publish to a queue with a push, a request as its endpoint saw it, or a dead letter at the end. */
 export interface PushRecord {
   readonly type: "push";
   readonly n: number;
-  readonly event: "published" | "request";
+  readonly event: "published" | "request" | "dead";
   readonly queue: string;
   readonly group: string | undefined;
   /** Names the message within its queue, and rises with each publish. */
   readonly number: number;
-  /** For a request: the endpoint's answer, and the push's limits. */
+  /** For a request: the endpoint's answer, which is absent if it gave none, and the push's limits. */
   readonly status?: number;
+  readonly retry_after_us?: number;
   readonly concurrency?: number;
   readonly timeout_us?: number;
+  /** For a request: the number of the endpoint's outage that kept it from being handled. */
+  readonly outage?: number;
+  /** From the request's headers, or from the dead letter. */
+  readonly id?: string;
+  readonly attempt?: number;
+  readonly failures?: number;
+  readonly max_deliveries?: number;
+  readonly from_us: number;
+  readonly to_us: number;
+}
+
+/** A time in which the endpoint of a queue handled no new request. */
+export interface OutageRecord {
+  readonly type: "outage";
+  readonly n: number;
+  readonly queue: string;
+  /** Counts the outages of one endpoint. */
+  readonly outage: number;
+  /** `refusing` and `crashed` cut the open requests and refuse connections, so the requests meanwhile have no record. */
+  readonly kind: "refusing" | "crashed" | "swallowing" | "bad-gateway" | "unavailable" | "throttling";
+  readonly from_us: number;
+  readonly to_us: number;
+}
+
+/** A linearizable read of a pushed queue. It shows that the queue's shard had a leader. */
+export interface ShardRecord {
+  readonly type: "shard";
+  readonly n: number;
+  readonly queue: string;
+  readonly term: number;
+  readonly from_us: number;
+  readonly to_us: number;
+}
+
+/** One call of `queue.drain`. */
+export interface DrainRecord {
+  readonly type: "drain";
+  readonly n: number;
+  readonly queue: string;
+  /** Numbers the calls of all functions. */
+  readonly call: number;
+  readonly timeout_us: number;
+  readonly concurrency: number;
+  /** The result, or the error's code. The code is `killed` if the function's process was. */
+  readonly completed?: number;
+  readonly is_empty?: boolean;
+  readonly code?: string;
+  /** `onError` got `delivery_lost`. */
+  readonly is_lost?: true;
+  /** How long the function's process stood still during the call. */
+  readonly stalled_us: number;
+  readonly from_us: number;
+  readonly to_us: number;
+}
+
+/** What happened to a message of a drained queue. `completed` is a confirmed ack, and `dead` a dead letter at the end. */
+export interface DrainedRecord {
+  readonly type: "drained";
+  readonly n: number;
+  readonly event: "published" | "ran" | "completed" | "dead";
+  readonly queue: string;
+  readonly group: string | undefined;
+  /** Names the message within its queue, and rises with each publish. */
+  readonly number: number;
+  readonly call?: number;
+  /** For `ran`: `returned`, `threw`, `killed`, or the code with which `job.signal` aborted. */
+  readonly ending?: string;
+  readonly attempt?: number;
+  readonly failures?: number;
+  readonly from_us: number;
+  readonly to_us: number;
+}
+
+/** A call of a rate limit that has taken effect, or may do so at any later time. */
+export interface RateRecord {
+  readonly type: "rate";
+  readonly n: number;
+  readonly name: string;
+  readonly key: string;
+  readonly limit: number;
+  readonly window_ms: number;
+  /** Absent for a reset. */
+  readonly cost?: number;
+  readonly outcome: "ok" | "unknown";
+  readonly allowed?: boolean;
+  readonly remaining?: number;
+  readonly retry_after_ms?: number;
+  readonly reset_ms?: number;
+  readonly from_us: number;
+  readonly to_us: number;
+}
+
+/** The cache's epoch on a node with a lease. It rises when a node fails, stops, returns or joins. */
+export interface EpochRecord {
+  readonly type: "epoch";
+  readonly n: number;
+  readonly epoch: number;
+  readonly from_us: number;
+  readonly to_us: number;
+}
+
+/** A client that lives through the faults has `started`, or has `worked`: it has finished one round of its load's work. */
+export interface ProgressRecord {
+  readonly type: "progress";
+  readonly n: number;
+  readonly load: string;
+  readonly event: "started" | "worked";
   readonly from_us: number;
   readonly to_us: number;
 }
@@ -266,6 +374,13 @@ export type HistoryRecord =
   | OperationRecord
   | JobRecord
   | PushRecord
+  | OutageRecord
+  | ShardRecord
+  | DrainRecord
+  | DrainedRecord
+  | RateRecord
+  | EpochRecord
+  | ProgressRecord
   | TagRecord
   | LibraryRecord
   | CensusRecord

@@ -3,6 +3,7 @@ import { checkCachedValues } from "./checks/cached-values.ts";
 import { checkExits, checkLeaders, checkRecovery, checkReplicas } from "./checks/cluster.ts";
 import { checkCycles } from "./checks/cycles.ts";
 import { checkDeadlocks } from "./checks/deadlocks.ts";
+import { checkDrains } from "./checks/drains.ts";
 import { checkFences } from "./checks/fences.ts";
 import { checkItems } from "./checks/items.ts";
 import { checkJobCompletions, checkJobLoss, checkParents } from "./checks/jobs.ts";
@@ -17,7 +18,9 @@ import { checkDelays, checkVisibility } from "./checks/messages/times.ts";
 import { checkMultiLocks, checkNeedlessDeadlocks } from "./checks/multi-locks.ts";
 import { checkPermitLimits, checkPermitReads, checkPermitSums } from "./checks/permits.ts";
 import { checkPermitsAreKept, checkPermitReleases, checkSlots } from "./checks/permit-leases.ts";
-import { checkPushConcurrency, checkPushGroups, checkPushLoss } from "./checks/pushes.ts";
+import { checkProgress } from "./checks/progress.ts";
+import { checkPushes } from "./checks/pushes/pushes.ts";
+import { checkRateLimits } from "./checks/rate-limits.ts";
 import { checkTags } from "./checks/tags.ts";
 import { checkFifo, checkPermitFifo } from "./checks/queues.ts";
 import { checkReadHolds, checkReadOrder } from "./checks/reads.ts";
@@ -78,9 +81,9 @@ const checks: readonly Check[] = [
   checkJobLoss,
   checkJobCompletions,
   checkParents,
-  checkPushLoss,
-  checkPushConcurrency,
-  checkPushGroups,
+  checkPushes,
+  checkDrains,
+  checkRateLimits,
   checkItems,
   checkCachedValues,
   checkTags,
@@ -88,6 +91,7 @@ const checks: readonly Check[] = [
   checkLeaders,
   checkExits,
   checkRecovery,
+  checkProgress,
   checkReplicas,
   checkAnswers,
 ];

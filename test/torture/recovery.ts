@@ -7,7 +7,6 @@ import type { Fields, History, RecoveryRecord, ReplicaRecord } from "./history.t
 import type { Members } from "./members.ts";
 import { showCache } from "./workload/cached-values.ts";
 import type { JobApplications } from "./workload/jobs.ts";
-import type { PushApplication } from "./workload/pushes.ts";
 import { drain, showQueues } from "./workload/messages/ends.ts";
 import { circling, locks, messageQueues, residue, resources, semaphores, sentinel } from "./workload/names.ts";
 import type { Pipelines } from "./workload/pipelines/pipelines.ts";
@@ -86,10 +85,6 @@ export class Recovery {
     await this.demand("the completed jobs can be listed", () => jobs.show());
   }
 
-  async pushesAreDone(push: PushApplication): Promise<void> {
-    await this.demand("every message is pushed", () => push.drain(DEADLINE_MS));
-  }
-
   /** Lets the pipelines finish their work, then records the items that the cluster still has. */
   async pipelinesAreDrained(pipelines: Pipelines): Promise<void> {
     const url = this.cluster.url(this.members.ids[0] ?? "");
@@ -144,7 +139,8 @@ export class Recovery {
     return (await client.send("locks.release", held, { node })).outcome === "ok";
   }
 
-  private async demand(what: string, work: () => Promise<unknown>): Promise<void> {
+  /** Records whether the work succeeds. It must have a deadline of its own. */
+  async demand(what: string, work: () => Promise<unknown>): Promise<void> {
     const from_us = this.history.nowUs();
     const failure = await work().then(
       () => undefined,

@@ -27,12 +27,15 @@ export function summaryOf({ records, violations, keptAt }: TortureReport): strin
         sqs: "SQS request",
         pipelines: "change of an item",
         push: "push",
+        drain: "drained message",
+        "rate-limits": "decision of a rate limit",
         tags: "invalidation of a tag",
         python: "publish of a client library",
       }[load];
       return `longest time without an acknowledged ${what}: ${longest}; while a majority was up and connected: ${withMajority}`;
     }),
-    `${figures.requests} operations, ${figures.grants} grants, ${figures.deliveries} deliveries, ${figures.near_hits} near hits, ${figures.tagged_hits} tagged hits, ${figures.jobs} jobs, ${figures.pushes} pushes, ${figures.items} items checked`,
+    ...(Object.keys(figures.resumed_ms).length === 0 ? [] : [`ms until work resumed: ${inWords(figures.resumed_ms)}`]),
+    `${figures.requests} operations, ${figures.grants} grants, ${figures.deliveries} deliveries, ${figures.near_hits} near hits, ${figures.tagged_hits} tagged hits, ${figures.jobs} jobs, ${figures.pushes} pushes, ${figures.drains} drains, ${figures.rate_decisions} rate decisions, ${figures.items} items checked`,
     ...[...Map.groupBy(violations, ({ rule }) => rule)].map(([rule, broken]) => told(rule, broken, records)),
     ...(keptAt === undefined ? [] : [`history: ${keptAt}/history.jsonl`]),
     violations.length === 0 ? "no violation" : `${violations.length} violations`,

@@ -18,7 +18,19 @@ import { sessions } from "./sessions.ts";
 import { sqsConsumers, sqsSenders } from "./sqs/scenarios.ts";
 
 /** The subsystems that clients can exercise. */
-export const loads = ["locks", "queues", "jobs", "cache", "sqs", "pipelines", "push", "tags", "python"] as const;
+export const loads = [
+  "locks",
+  "queues",
+  "jobs",
+  "cache",
+  "sqs",
+  "pipelines",
+  "push",
+  "drain",
+  "rate-limits",
+  "tags",
+  "python",
+] as const;
 export type Load = (typeof loads)[number];
 
 const kinds: Readonly<Record<Load, readonly WorkloadKind[]>> = {
@@ -33,8 +45,10 @@ const kinds: Readonly<Record<Load, readonly WorkloadKind[]>> = {
   sqs: [sqsSenders, sqsConsumers],
   // These have their own clients, which a restore replaces: see pipelines/pipelines.ts.
   pipelines: [],
-  // See pushes.ts.
+  // See services.ts for these three.
   push: [],
+  drain: [],
+  "rate-limits": [],
   // See tags.ts.
   tags: [],
   // See libraries.ts.

@@ -1,36 +1,35 @@
 import { Prng } from "../../../src/kernel/prng.ts";
-import type { History } from "../history.ts";
-import type { Hosts } from "../hosts.ts";
-import type { Recovery } from "../recovery.ts";
+import { DrainApplication } from "./drains.ts";
 import type { Load } from "./kinds.ts";
-import { PushApplication } from "./pushes.ts";
+import { Pulses } from "./pulses.ts";
+import { PushApplication } from "./pushes/pushes.ts";
+import { RateLimitApplication } from "./rate-limits.ts";
+import type { Service, ServiceContext } from "./service.ts";
 
-export interface ServiceOptions {
+export interface ServiceOptions extends Omit<ServiceContext, "prng"> {
   readonly load: readonly Load[];
-  readonly urls: readonly string[];
-  readonly history: History;
-  readonly hosts: Hosts;
   readonly seed: number;
   /** Whether the nodes can reach a server on this process's loopback. Nodes in namespaces cannot. */
   readonly isReachable: boolean;
-  /** Time is virtual, so a load may wait for minutes. */
-  readonly isSimulated: boolean;
 }
 
-/** The applications that run through the faults, and must finish their work afterwards. */
-export interface Services extends AsyncDisposable {
-  finish(recovery: Recovery): Promise<void>;
-}
-
-export async function startServices({ load, urls, history, seed, isReachable }: ServiceOptions): Promise<Services> {
-  const isPushing = load.includes("push") && isReachable;
-  const push = isPushing ? await new PushApplication(urls, history, new Prng(seed)).start() : undefined;
+/** Starts the applications that run through the faults, and must finish their work afterwards. */
+export async function startServices({ load: asked, seed, isReachable, ...place }: ServiceOptions): Promise<Service> {
+  const load = asked.filter((each) => each !== "push" || isReachable);
+  const seeds = new Prng(seed);
+  const context = (): ServiceContext => ({ ...place, prng: new Prng(seeds.uint32()) });
+  // Each has its context whether it runs or not, so that a seed makes the same choices with fewer loads.
+  const [pulses, push, drain, rates] = [context(), context(), context(), context()] as const;
+  const services: Service[] = [await Pulses.start(pulses, load)];
+  if (load.includes("push")) services.push(await PushApplication.start(push));
+  if (load.includes("drain")) services.push(await DrainApplication.start(drain));
+  if (load.includes("rate-limits")) services.push(new RateLimitApplication(rates));
   return {
     async finish(recovery) {
-      if (push !== undefined) await recovery.pushesAreDone(push);
+      await Promise.all(services.map((service) => service.finish(recovery)));
     },
     async [Symbol.asyncDispose]() {
-      await push?.[Symbol.asyncDispose]();
+      await Promise.all(services.map((service) => service[Symbol.asyncDispose]()));
     },
   };
 }

@@ -21,6 +21,12 @@ export interface RateDecision {
   readonly resetMs: number;
 }
 
+/** The node that keeps the counts, in a cluster whose keys can move. */
+export interface RateHome {
+  readonly epoch: number;
+  isHomeSince(key: string, epoch: number): boolean;
+}
+
 /** An estimate of a count's size without its name. */
 const COUNT_BYTES = 160;
 /** Absorbs the rounding of `used`, so that a retry after exactly `retryAfterMs` is allowed. */
@@ -33,6 +39,8 @@ class Count implements Linked<Count>, HeapElement {
   /** The cost that had not leaked away at `atMs`. */
   used = 0;
   atMs = 0;
+  /** The home's epoch at `atMs`. */
+  epoch = 0;
   /** When `used` reaches 0. */
   emptyAtMs = 0;
   /** Its place in the heap: an earlier value of `emptyAtMs`, so that a take need not move it. */
@@ -64,18 +72,30 @@ export class RateCounts {
     return this.byId.size;
   }
 
-  /** A refused cost is not counted. A cost of 0 only tells whether a cost of 1 would be allowed. */
-  take(rate: RateKey, cost: number, nowMs: number): RateDecision {
+  /**
+   * A refused cost is not counted. A cost of 0 only tells whether a cost of 1 would be allowed.
+   *
+   * @param home voids the count of a key that has had another home meanwhile, because that one may have reset it
+   */
+  take(rate: RateKey, cost: number, nowMs: number, home?: RateHome): RateDecision {
     const { limit, windowMs } = rate;
     assert(cost <= limit, "a cost above the limit could never be allowed");
     const id = idOf(rate);
-    const known = this.byId.get(id);
+    let known = this.byId.get(id);
+    if (known !== undefined && home?.isHomeSince(rate.key, known.epoch) === false) {
+      this.drop(known);
+      known = undefined;
+    }
     const before = known === undefined ? 0 : Math.max(0, known.used - ((nowMs - known.atMs) * limit) / windowMs);
     const excess = before + Math.max(cost, 1) - limit;
     const isAllowed = excess <= EPSILON;
     const used = isAllowed ? before + cost : before;
     const leakMs = (used * windowMs) / limit;
-    if (known !== undefined || used > 0) this.store(known ?? new Count(id), used, nowMs, nowMs + leakMs);
+    if (known !== undefined || used > 0) {
+      known ??= new Count(id);
+      known.epoch = home?.epoch ?? 0;
+      this.store(known, used, nowMs, nowMs + leakMs);
+    }
     return {
       isAllowed,
       remaining: Math.max(0, Math.floor(limit - used + EPSILON)),

@@ -20,6 +20,7 @@ import type { CacheHostMessage, PeerMessage } from "../peer-messages.ts";
 import type { Clock, Random } from "../ports.ts";
 import type { LeaseGrant, LeaseRequest } from "./cache-leases.ts";
 import { greeting, MemberLinks } from "./member-links.ts";
+import { PastHomes } from "./past-homes.ts";
 import { type ControlGroup, RosterKeeper } from "./roster-keeper.ts";
 
 /** The engine services that the cache host uses. */
@@ -122,6 +123,9 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
   private readonly leaseMs: number;
   private readonly lease: Lease;
   private readonly links = new MemberLinks();
+  private readonly pastHomes: PastHomes;
+  /** The last epoch before the current one that all members are known to have entered. */
+  private commonEpoch = 0;
   private readonly keeper: RosterKeeper;
   private readonly requests = new Map<number, CacheRequest>();
   private readonly polls = new Map<number, (reply: PollReply) => void>();
@@ -160,6 +164,7 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
       backing: backing?.kind ?? "none",
       leaseMs,
     });
+    this.pastHomes = new PastHomes(services.self, homeRing());
     this.limitBytes = bounds.maxBytes;
     this.identity = random.identity();
     this.lease = new Lease(this.leaseMs);
@@ -199,6 +204,21 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
   /** Undefined while this node is not a member. */
   homeOf(key: string): ReplicaId | undefined {
     return this.node.homeOf(key);
+  }
+
+  /** 0 while this node is not a member. */
+  get epoch(): number {
+    return this.node.epoch;
+  }
+
+  /** Whether this node was the key's home in `epoch`, and has been a member and its home ever since. */
+  isHomeSince(key: string, epoch: number): boolean {
+    return epoch === this.node.epoch || this.pastHomes.isHomeSince(key, epoch);
+  }
+
+  /** For a key whose home is this node: whether its previous home knows that too. */
+  hasTakenOver(key: string): boolean {
+    return this.node.isSettled || this.pastHomes.isHomeSince(key, this.commonEpoch);
   }
 
   get staleMessages(): number {
@@ -528,12 +548,17 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
       this.wasExcluded = true;
       this.onAbsence?.("excluded");
       this.node.leave();
+      this.pastHomes.leave();
       this.lease.end();
       this.identity = this.options.random.identity();
       this.askAtMs = 0;
     }
     this.self = isMember ? self : undefined;
-    if (isMember) this.node.enter(roster);
+    if (isMember) {
+      if (this.node.isSettled) this.commonEpoch = this.node.epoch;
+      this.node.enter(roster);
+      this.pastHomes.enter(roster.epoch, homesOf(roster));
+    }
     this.links.follow(this.self, roster, nowMs);
     // A new member asks for its first lease at once, and a node that has lost its predecessor asks to join.
     if (!isMember || self.since === roster.epoch) this.askAtMs = 0;

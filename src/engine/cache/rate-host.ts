@@ -30,7 +30,7 @@ export class RateHost implements LoopComponent<RateMessage["type"]> {
   private lastId: number;
 
   constructor(
-    private readonly cache: Pick<CacheHost, "homeOf" | "hasLease">,
+    private readonly cache: Pick<CacheHost, "homeOf" | "hasLease" | "hasTakenOver" | "epoch" | "isHomeSince">,
     private readonly services: CacheServices,
     private readonly clock: Clock,
     random: Pick<Random, "identity">,
@@ -73,11 +73,15 @@ export class RateHost implements LoopComponent<RateMessage["type"]> {
     }
   }
 
-  /** Without its lease, the node may have been replaced as the home, and two homes would each allow the whole limit. */
+  /**
+   * Two nodes must never decide for one key at once: each would allow the whole limit, and miss the other's resets. That
+   * could happen without a lease, and while the previous home has not learned of the move.
+   */
   private decide(request: RateRequest): RateDecision | undefined {
-    if (!this.cache.hasLease) return undefined;
+    const { cache } = this;
+    if (!cache.hasLease || !cache.hasTakenOver(request.key)) return undefined;
     if (request.cost === undefined) this.counts.reset(request);
-    return this.counts.take(request, request.cost ?? 0, this.clock.monotonicMs());
+    return this.counts.take(request, request.cost ?? 0, this.clock.monotonicMs(), cache);
   }
 
   private end(id: number, result: RateResult): void {

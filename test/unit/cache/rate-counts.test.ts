@@ -54,7 +54,10 @@ test("a flood of new keys pushes out neither a long window's count nor a key tha
 test("only the home decides, under its lease, and a lost reply is not repeated", async () => {
   const world = { hasLease: true, isSilent: false, nowMs: 0, sent: 0 };
   const cache = {
+    epoch: 1,
     homeOf: () => 2,
+    isHomeSince: () => true,
+    hasTakenOver: () => true,
     get hasLease() {
       return world.hasLease;
     },

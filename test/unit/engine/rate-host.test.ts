@@ -1,0 +1,106 @@
+/** Rule C9, while the members change. */
+import { expect, test } from "bun:test";
+import { PastHomes } from "../../../src/engine/cache/past-homes.ts";
+import { RateHost, type RateResult } from "../../../src/engine/cache/rate-host.ts";
+import { CacheHosts } from "../../support/cache/cache-hosts.ts";
+
+const KEYS = Array.from({ length: 30 }, (_, at) => `user${at}`);
+/** Long enough to exclude a node, or to admit it again. */
+const CHANGE_MS = 3_000;
+
+/** Three nodes with a limit of one call a day for each key. */
+function threeNodes() {
+  const cluster = new CacheHosts(3);
+  const clock = { monotonicMs: () => cluster.nowMs, wallMs: () => cluster.nowMs };
+  const hosts = cluster.hosts.map((cache, at) => {
+    const services = { self: at + 1, send() {}, wakeComponents() {}, isConnected: () => false, peers: () => [] };
+    return new RateHost(cache, services, clock, { identity: () => 2 });
+  });
+  const homeOf = (key: string): number => cluster.hosts[0]!.homeOf(key)!;
+  const ask = (key: string, cost: number | undefined, node = homeOf(key)) =>
+    hosts[node - 1]!.ask({ name: "logins", key, limit: 1, windowMs: 86_400_000, cost }) as RateResult;
+  return {
+    cluster,
+    homeOf,
+    ask,
+    takeAll: () => KEYS.map((key) => ask(key, 1)),
+    resetAll: () => KEYS.map((key) => ask(key, undefined)),
+    refused: () => KEYS.filter((key) => (ask(key, 0) as { isAllowed?: boolean }).isAllowed !== true),
+    pause(node: number) {
+      cluster.paused.add(node);
+      cluster.pass(CHANGE_MS);
+      expect(cluster.members).not.toContain(node);
+    },
+    resume(node: number) {
+      cluster.paused.delete(node);
+      cluster.pass(CHANGE_MS);
+      expect(cluster.members).toContain(node);
+    },
+  };
+}
+
+test("a reset stays when a paused node returns", () => {
+  const { takeAll, resetAll, refused, pause, resume } = threeNodes();
+  takeAll();
+  expect(refused()).toEqual(KEYS);
+  pause(3);
+  resetAll();
+  resume(3);
+  expect(refused()).toEqual([]);
+});
+
+test("a reset stays when a node stands in for the same home a second time", () => {
+  const { takeAll, resetAll, refused, pause, resume } = threeNodes();
+  pause(3);
+  takeAll();
+  resume(3);
+  resetAll();
+  pause(3);
+  expect(refused()).toEqual([]);
+});
+
+test("a key that has not moved keeps its count while another node comes and goes", () => {
+  const { homeOf, takeAll, refused, pause, resume } = threeNodes();
+  const staying = KEYS.filter((key) => homeOf(key) !== 3);
+  takeAll();
+  for (let round = 0; round < 10; round++) {
+    pause(3);
+    resume(3);
+  }
+  expect(refused()).toEqual(staying);
+});
+
+test("a node that loses its lease but stays the home keeps its counts", () => {
+  const { cluster, takeAll, refused } = threeNodes();
+  takeAll();
+  cluster.nowMs += 2_000;
+  expect(cluster.hosts.some(({ hasLease }) => hasLease)).toBe(false);
+  cluster.pass(CHANGE_MS);
+  expect(refused()).toEqual(KEYS);
+});
+
+test("a new home confirms no reset while the old one can still refuse the key", () => {
+  const { cluster, homeOf, ask, takeAll, pause } = threeNodes();
+  const ofThird = KEYS.filter((key) => homeOf(key) === 3);
+  pause(3);
+  const key = ofThird.find((each) => homeOf(each) === 2)!;
+  takeAll();
+  // Node 2 does not learn that node 3 is back.
+  const lagging = cluster.hosts[1]!;
+  const follow = lagging.rosterChanged.bind(lagging);
+  const missed: Parameters<typeof follow>[0][] = [];
+  lagging.rosterChanged = (roster) => void missed.push(roster);
+  cluster.paused.delete(3);
+  cluster.pass(1_000);
+  expect([homeOf(key), cluster.hosts[2]!.hasLease]).toEqual([3, true]);
+  expect([ask(key, undefined, 3), ask(key, 0, 2)]).toMatchObject(["unreachable", { isAllowed: false }]);
+  missed.forEach(follow);
+  cluster.pass(100);
+  expect([ask(key, undefined, 3), ask(key, 0, 2)]).toMatchObject([{ isAllowed: true }, "unreachable"]);
+});
+
+test("a node vouches for no epoch whose homes it has forgotten", () => {
+  const past = new PastHomes(1, () => 1);
+  for (let epoch = 1; epoch <= 100; epoch++) past.enter(epoch, [1, 1 + epoch]);
+  expect([past.isHomeSince("k", 1), past.isHomeSince("k", 50)]).toEqual([false, true]);
+});

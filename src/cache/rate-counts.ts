@@ -86,7 +86,9 @@ export class RateCounts {
       this.drop(known);
       known = undefined;
     }
-    const before = known === undefined ? 0 : Math.max(0, known.used - ((nowMs - known.atMs) * limit) / windowMs);
+    // A monotonic clock can step back when a virtual machine moves. That must not add to the count.
+    const passedMs = Math.max(0, nowMs - (known?.atMs ?? nowMs));
+    const before = Math.max(0, (known?.used ?? 0) - (passedMs * limit) / windowMs);
     const excess = before + Math.max(cost, 1) - limit;
     const isAllowed = excess <= EPSILON;
     const used = isAllowed ? before + cost : before;

@@ -37,6 +37,12 @@ test("a burst gets exactly the limit, whatever the window", () => {
   }
 });
 
+test("a clock that steps back adds nothing to a count", () => {
+  const counts = new RateCounts(1_000_000);
+  counts.take(rate("k", 2, 1_000), 1, 10_000);
+  expect(counts.take(rate("k", 2, 1_000), 1, 5_000)).toMatchObject({ isAllowed: true, resetMs: 1_000 });
+});
+
 test("a flood of new keys pushes out neither a long window's count nor a key that keeps asking", () => {
   const counts = new RateCounts(20_000);
   counts.take(rate("daily", 1, 86_400_000), 1, 0);

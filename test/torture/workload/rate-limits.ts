@@ -6,6 +6,8 @@ const CLIENTS = 4;
 const THINK_MS = 200;
 /** A call with an unknown outcome weakens the checks of its key from then on, so each key is replaced after this time. */
 const KEY_US = 60e6;
+/** A wrong count shows only when its key is asked again, and the last fault may have moved it. */
+const AFTER_FAULTS_MS = 4_000;
 /** The checks need an epoch from well after the last call. */
 const LAST_EPOCH_MS = 7_000;
 
@@ -41,6 +43,7 @@ export class RateLimitApplication implements Service {
   }
 
   async finish(): Promise<void> {
+    await Bun.sleep(AFTER_FAULTS_MS);
     await this.clients.stop();
     await Bun.sleep(LAST_EPOCH_MS);
     await this.watchers.stop();

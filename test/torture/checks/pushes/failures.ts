@@ -1,12 +1,14 @@
 /** Which requests count as failures, and how often a message runs. */
 import type { PushRecord } from "../../history.ts";
-import { overlaps, type Span } from "../spans.ts";
+import { overlaps, type Span, widened } from "../spans.ts";
 import type { Violation } from "../violation.ts";
 import { asksToWait, isSuccess, isVerdict, type PushedMessage, type PushedQueue, violation } from "./pushed-queue.ts";
 
-/** A message may have this many runs that tell against it for each failure, and this many before the first. */
-const RUNS_PER_FAILURE = 3;
-const FREE_RUNS = 4;
+/** The guide allows `maxDeliveries` runs and two more. These others are for runs that begin while the endpoint counts as down. */
+const FREE_RUNS = 2;
+const UNPROVEN_RUNS = 3;
+/** For this long after the endpoint has accepted a message that had got a bare 503, this many of them are free. */
+const SHEDDING = { forUs: 30e6, freeRuns: 20 };
 
 /** A request without a verdict, which the endpoint may or may not have seen. */
 interface Trouble extends Span {
@@ -79,11 +81,16 @@ export function checkVerdicts(queue: PushedQueue): Violation[] {
 
 /** Counts the runs that a message had in vain although the endpoint had answered another since its last. */
 export function checkRuns(queue: PushedQueue): Violation[] {
+  const shedding = queue.messages.flatMap(({ requests }) =>
+    requests.filter((request, at) => isVerdict(request) && requests[at - 1]?.status === 503),
+  );
+  const isShed = (run: PushRecord): boolean =>
+    run.status === 503 && shedding.some((accepted) => overlaps(run, widened(accepted, 0, SHEDDING.forUs)));
   return queue.messages.flatMap((message) => {
     const { max_deliveries = 0 } = message.requests[0] ?? {};
     if (max_deliveries === 0) return [];
     const runs = runsAgainst(message, queue);
-    const most = FREE_RUNS + RUNS_PER_FAILURE * max_deliveries;
+    const most = max_deliveries + FREE_RUNS + UNPROVEN_RUNS + Math.min(runs.filter(isShed).length, SHEDDING.freeRuns);
     if (runs.length <= most) return [];
     const what = `ran ${runs.length} times in vain while others were answered, with maxDeliveries ${max_deliveries}`;
     return violation("a message runs a bounded number of times", what, runs[0]!, ...runs.slice(1));
@@ -92,8 +99,9 @@ export function checkRuns(queue: PushedQueue): Violation[] {
 
 /** A fault can lose the verdict on a run, and a new leader does not know the earlier runs. */
 function runsAgainst({ number, requests }: PushedMessage, queue: PushedQueue): PushRecord[] {
-  return requests.slice(1).filter((request, at) => {
-    const before = requests[at]!;
+  return requests.filter((request, at) => {
+    const before = requests[at - 1];
+    if (before === undefined) return !isSuccess(request) && !asksToWait(request);
     const span = { from_us: before.from_us, to_us: request.to_us };
     if (isSuccess(request) || asksToWait(request) || asksToWait(before) || !queue.hasOneLeader(span)) return false;
     return queue.hasAnsweredAnother(number, { from_us: before.to_us, to_us: request.from_us });

@@ -14,6 +14,8 @@ const MAX_POISONS = 3;
 const MAX_LIVE = 60;
 /** After one more time limit, the reference allows "a few minutes" for sorting the messages out. */
 const SORTING_MS = 180_000;
+/** Faults excuse much, so the endpoints of a simulated run keep misbehaving for this long after them. */
+const AFTER_FAULTS_MS = 25_000;
 const TRICKLE_MS = 500;
 
 /** Serverless applications that publish, and whose endpoints go down, hang, throttle, fail and crash. */
@@ -45,6 +47,7 @@ export class PushApplication implements Service {
   }
 
   async finish(recovery: Pick<Recovery, "demand">): Promise<void> {
+    if (this.context.isSimulated) await Bun.sleep(AFTER_FAULTS_MS);
     for (const { endpoint } of this.queues) endpoint.calmDown();
     await this.publishers.stop();
     await using operator = connect([...this.context.urls]);

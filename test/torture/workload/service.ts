@@ -40,7 +40,9 @@ export class Programs {
     const program = async (): Promise<void> => {
       const first = prng.pick(urls);
       const transport = prng.chance(0.25) ? "http" : "connection";
-      const cluster = connect([first, ...urls.filter((url) => url !== first)], { transport, timeoutMs: CALL_MS });
+      // If all clients followed the leader, no other node would pass a request on.
+      const options = { transport, followLeaders: prng.chance(0.3), timeoutMs: CALL_MS } as const;
+      const cluster = connect([first, ...urls.filter((url) => url !== first)], options);
       try {
         await main(cluster);
       } finally {

@@ -1,4 +1,4 @@
-/** Planted: the end of a drain's time neither keeps handlers from starting nor aborts them. */
+/** Planted: a drain aborts no handler, and waits for all of them. */
 import { QueueWorker } from "../../../../src/client/queue/worker.ts";
 import { type Patch, patch } from "../../../planted/patch.ts";
 
@@ -9,7 +9,8 @@ const advance = patch(
   QueueWorker.prototype["advance"],
   (original) =>
     function () {
-      Object.assign(this["drain"] ?? {}, { lastStartMs: Infinity, endMs: Infinity });
+      Object.assign(this["drain"] ?? {}, { endMs: Infinity });
+      Object.assign(this["options"], { handlerTimeoutMs: undefined });
       original.call(this);
     },
 );

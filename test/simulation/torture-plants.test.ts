@@ -1,0 +1,65 @@
+/** The checks of push, `drain`, rate limits and progress each find a planted fault in a simulated run. */
+import { expect, test } from "bun:test";
+import { join } from "node:path";
+import { temporaryDirectory } from "../support/temporary-directory.ts";
+import { runSeed } from "../torture/seeds.ts";
+
+/** Any change of the product gives a seed another history, so a plant gets several. Most need only the first. */
+const SEEDS = [2, 4, 6, 8, 10, 12];
+const LIMIT_MS = 1_200_000;
+
+type Run = readonly [load: string, faults: string, minutes: number];
+const push: Run = ["push", "", 0.3];
+const drain: Run = ["drain", "", 0.7];
+const rates: Run = ["rate-limits", "", 0.2];
+
+const plants: readonly (readonly [file: string, run: Run, rules: readonly string[]])[] = [
+  ["blamed-outages", push, ["an outage alone fails no message"]],
+  ["hasty-dead-letters", push, ["a dead letter has used up its deliveries"]],
+  [
+    "uncounted-failures",
+    push,
+    [
+      "the endpoint's verdict stands",
+      "a message runs a bounded number of times",
+      "while others are answered, every message reaches an end",
+    ],
+  ],
+  ["lonely-requests", push, ["a push probes at least every 15 seconds"]],
+  ["stubborn-probes", ["push", "", 1.5], ["bad messages do not hold up the others"]],
+  ["ignored-retry-after", push, ["a push waits for Retry-After"]],
+  ["changing-ids", push, ["a request is signed, and names its message and its attempt"]],
+  ["lost-pushes", push, ["a confirmed message is pushed until it is handled"]],
+  ["ignored-groups", ["push,drain", "", 0.3], ["a push keeps the order of a group", "a drain keeps the order of a group"]],
+  ["clients/endless-drains", drain, ["a drain keeps its handlers within its time", "a drain ends in time"]],
+  ["clients/greedy-drains", drain, ["a drain keeps its concurrency"]],
+  ["clients/hasty-drains", drain, ["a drain is empty only if nothing was ready"]],
+  ["clients/blaming-drains", drain, ["the end of a drain fails no message"]],
+  ["clients/lost-acks", drain, ["a completed message does not return"]],
+  ["clients/acked-errors", drain, ["the result of a drain is true", "a confirmed message is drained until it is handled"]],
+  ["local-counts", rates, ["a rate limit allows no more than it promises"]],
+  ["counted-refusals", rates, ["a rate limit counts only what was taken"]],
+  ["early-retries", rates, ["the figures of a decision agree"]],
+  ["kept-counts", ["rate-limits", "pause", 0.5], ["a confirmed reset stays"]],
+  ["endless-lease", ["rate-limits", "partition", 1], ["no rate limit decides without a majority"]],
+  ["clients/resigned-workers", ["queues", "restart-all,partition", 0.2], ["work resumes after the faults"]],
+];
+
+test.each(plants)(
+  "the simulated torture finds the plant %s",
+  async (file, [load, faults, minutes], rules) => {
+    const plant = join(import.meta.dir, `../torture/plants/${file}.ts`);
+    const missing = new Set(rules);
+    let outputs = "";
+    for (const seed of SEEDS) {
+      using folder = temporaryDirectory();
+      const options = { load, faults, minutes, plant, clients: 1, keep: folder.path };
+      const { output } = await runSeed(seed, { flags: Object.entries(options).map(([name, value]) => `--${name}=${value}`) });
+      outputs += output;
+      for (const rule of missing) if (output.includes(`VIOLATION: ${rule}\n`)) missing.delete(rule);
+      if (missing.size === 0) break;
+    }
+    expect([...missing], outputs).toEqual([]);
+  },
+  LIMIT_MS,
+);

@@ -4,7 +4,12 @@ import { type RewriteQueueCommand, rewritten } from "../../planted/queue-command
 /** Rewrites commands identically on all nodes, so the replicas agree and only the history checks can notice. */
 export function rewriteQueueCommands(rewrite: RewriteQueueCommand): void {
   const inherited = QueueMachine.prototype.apply;
+  // The client library's requests carry their command inside another.
+  const rewriteAny: RewriteQueueCommand = (command, state) =>
+    command.type === "numbered"
+      ? { ...command, command: rewrite(command.command, state) as typeof command.command }
+      : rewrite(command, state);
   QueueMachine.prototype.apply = function apply(entry, emit) {
-    inherited.call(this, rewritten(entry, this["state"], rewrite), emit);
+    inherited.call(this, rewritten(entry, this["state"], rewriteAny), emit);
   };
 }

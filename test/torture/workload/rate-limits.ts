@@ -2,7 +2,8 @@ import { type Cluster, MufakatError } from "../../../src/client/index.ts";
 import type { EpochRecord, RateRecord } from "../history.ts";
 import { clientError, Programs, type Service, type ServiceContext } from "./service.ts";
 
-const CLIENTS = 4;
+/** These go straight to a key's home. Each node also has a client that knows no other node. */
+const ROUTING_CLIENTS = 2;
 const THINK_MS = 200;
 /** A call with an unknown outcome weakens the checks of its key from then on, so each key is replaced after this time. */
 const KEY_US = 60e6;
@@ -33,7 +34,8 @@ export class RateLimitApplication implements Service {
     const { history } = context;
     this.clients = new Programs(context);
     this.watchers = new Programs(context);
-    for (let number = 1; number <= CLIENTS; number++) this.startClient(`limited${number}`);
+    const urls = [...context.urls, ...Array.from({ length: ROUTING_CLIENTS }, () => undefined)];
+    for (const [at, url] of urls.entries()) this.startClient(`limited${at + 1}`, url);
     this.watchers.watch(async (get) => {
       const from_us = history.nowUs();
       const { epoch, has_lease } = await get<{ epoch: number; has_lease: boolean }>("/cache");
@@ -53,10 +55,10 @@ export class RateLimitApplication implements Service {
     await Promise.all([this.clients.stop(), this.watchers.stop()]);
   }
 
-  private startClient(name: string): void {
+  private startClient(name: string, onlyUrl: string | undefined): void {
     const { history, prng } = this.context;
     let open: Call | undefined;
-    this.clients.start(name, async (cluster) => {
+    const main = async (cluster: Cluster): Promise<void> => {
       // The previous process was killed during this call.
       if (open !== undefined) history.add<RateRecord>({ ...open, outcome: "unknown", to_us: history.nowUs() });
       open = undefined;
@@ -69,7 +71,8 @@ export class RateLimitApplication implements Service {
         else if (result.outcome === "unknown") history.add<RateRecord>({ ...call, outcome: "unknown", to_us });
         await Bun.sleep(prng.next() * THINK_MS);
       }
-    });
+    };
+    this.clients.start(name, main, onlyUrl);
   }
 
   private nextCall(): Call {

@@ -34,15 +34,17 @@ export class Programs {
    * Runs a program that faults may pause, cut off or kill.
    *
    * @param main is called again after a kill, with a new client
+   * @param onlyUrl keeps the client on one node, which must then pass its requests on
    */
-  start(name: string, main: (cluster: Cluster) => Promise<void>): void {
+  start(name: string, main: (cluster: Cluster) => Promise<void>, onlyUrl?: string): void {
     const { urls, hosts, prng } = this.context;
     const program = async (): Promise<void> => {
       const first = prng.pick(urls);
-      const transport = prng.chance(0.25) ? "http" : "connection";
-      // If all clients followed the leader, no other node would pass a request on.
-      const options = { transport, followLeaders: prng.chance(0.3), timeoutMs: CALL_MS } as const;
-      const cluster = connect([first, ...urls.filter((url) => url !== first)], options);
+      const options = { transport: prng.chance(0.25) ? "http" : "connection", timeoutMs: CALL_MS } as const;
+      const cluster =
+        onlyUrl === undefined
+          ? connect([first, ...urls.filter((url) => url !== first)], { ...options, followLeaders: prng.chance(0.5) })
+          : connect(onlyUrl, { ...options, discover: false });
       try {
         await main(cluster);
       } finally {

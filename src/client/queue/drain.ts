@@ -67,7 +67,7 @@ export async function drain<Data>(
     clock.after(startingMs, () => {
       // Otherwise a cluster that is down would look like a queue without work.
       const { state, error } = worker.health();
-      if (state === "connecting" && completed === 0) outage = error ?? caller.nodes.failure();
+      if (state === "connecting") outage = error ?? caller.nodes.failure();
       worker.finishRunning();
     }),
     // The rest of a short time may be less than a round trip, and an ack that is given up repeats finished work.
@@ -77,7 +77,7 @@ export async function drain<Data>(
   if (isEmpty) return { completed, isEmpty };
   if (signal?.aborted === true) throw abortError(signal, "unknown");
   if (caller.isClosing) throw closedError("unknown");
-  if (outage === undefined) return { completed, isEmpty };
+  if (outage === undefined || completed > 0) return { completed, isEmpty };
   const { code, message, outcome, retryable, status, details, url } = outage;
   const cause = `The cluster gave no messages in time for a drain with a timeoutMs of ${timeoutMs}. ${message}`;
   throw new MufakatError(code, cause, { outcome, retryable, status, details, url });

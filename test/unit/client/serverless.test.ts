@@ -150,6 +150,13 @@ describe("drain", () => {
     expect(clock.monotonicMs() - startMs).toBeLessThanOrEqual(3_000);
   });
 
+  test("does not throw if the cluster comes back in time to confirm an ack", async () => {
+    const { cluster, clock, end, become } = distant(1);
+    clock.after(8_500, () => become("ok"));
+    const drained = cluster.queue("q").drain(() => become("down"), { timeoutMs: 10_000, onError() {} });
+    expect(await end(drained)).toEqual({ completed: 1, isEmpty: false });
+  });
+
   test("starts no handler that the earlier ones show to be too late", async () => {
     await using cluster = memoryCluster();
     const queue = cluster.queue("q");

@@ -17,19 +17,35 @@ const plants: readonly (readonly [file: string, run: Run, rules: readonly string
   ["blamed-outages", push, ["an outage alone fails no message"]],
   ["hasty-dead-letters", push, ["a dead letter has used up its deliveries"]],
   ["forgotten-acks", push, ["the endpoint's verdict stands"]],
-  ["endless-deliveries", push, ["a message runs a bounded number of times", "while others are answered, every message reaches an end"]],
+  [
+    "endless-deliveries",
+    push,
+    ["a message runs a bounded number of times", "while others are answered, every message reaches an end"],
+  ],
   ["lonely-requests", ["push", "", 1], ["a push probes at least every 15 seconds"]],
   ["stubborn-probes", ["push", "", 1.5], ["bad messages do not hold up the others"]],
   ["ignored-retry-after", push, ["a push waits for Retry-After"]],
   ["changing-ids", push, ["a request is signed, and names its message and its attempt"]],
   ["lost-pushes", push, ["a confirmed message is pushed until it is handled"]],
-  ["ignored-groups", ["push,drain", "", 0.3], ["a push keeps the order of a group", "a drain keeps the order of a group"]],
-  ["clients/endless-drains", ["drain", "", 1.5], ["a drain keeps its handlers within its time", "a drain ends in time"]],
+  [
+    "ignored-groups",
+    ["push,drain", "", 0.3],
+    ["a push keeps the order of a group", "a drain keeps the order of a group"],
+  ],
+  [
+    "clients/endless-drains",
+    ["drain", "", 1.5],
+    ["a drain keeps its handlers within its time", "a drain ends in time"],
+  ],
   ["clients/greedy-drains", drain, ["a drain keeps its concurrency"]],
   ["clients/hasty-drains", drain, ["a drain is empty only if nothing was ready"]],
   ["clients/blaming-drains", drain, ["the end of a drain fails no message"]],
   ["clients/lost-acks", drain, ["a completed message does not return"]],
-  ["clients/acked-errors", drain, ["the result of a drain is true", "a confirmed message is drained until it is handled"]],
+  [
+    "clients/acked-errors",
+    drain,
+    ["the result of a drain is true", "a confirmed message is drained until it is handled"],
+  ],
   ["local-counts", rates, ["a rate limit allows no more than it promises"]],
   ["counted-refusals", rates, ["a rate limit counts only what was taken"]],
   ["early-retries", rates, ["the figures of a decision agree"]],
@@ -47,7 +63,9 @@ test.each(plants)(
     for (const seed of SEEDS) {
       using folder = temporaryDirectory();
       const options = { load, faults, minutes, plant, clients: 1, keep: folder.path };
-      const { output } = await runSeed(seed, { flags: Object.entries(options).map(([name, value]) => `--${name}=${value}`) });
+      const { output } = await runSeed(seed, {
+        flags: Object.entries(options).map(([name, value]) => `--${name}=${value}`),
+      });
       outputs += output;
       for (const rule of missing) if (output.includes(`VIOLATION: ${rule}\n`)) missing.delete(rule);
       if (missing.size === 0) break;

@@ -2,6 +2,7 @@
 import { rewriteQueueCommands } from "./rewrite-queue-commands.ts";
 
 rewriteQueueCommands((command) => {
-  if (command.type !== "settle" || command.settlement.type !== "ack" || command.receipts[0]?.attempt !== 1) return command;
+  if (command.type !== "settle" || command.settlement.type !== "ack" || command.receipts[0]?.attempt !== 1)
+    return command;
   return { ...command, settlement: { type: "nack", delayMs: 0, reason: "The ack was forgotten." } };
 });

@@ -21,6 +21,8 @@ function hideRetryAfter(endpoints: Endpoints): void {
   const post = endpoints.post.bind(endpoints);
   endpoints.post = async (request) => {
     const reply = await post(request);
-    return "why" in reply ? reply : { ...reply, header: (name) => (name === "retry-after" ? undefined : reply.header(name)) };
+    return "why" in reply
+      ? reply
+      : { ...reply, header: (name) => (name === "retry-after" ? undefined : reply.header(name)) };
   };
 }

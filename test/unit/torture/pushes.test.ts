@@ -150,7 +150,10 @@ test("a message runs a bounded number of times while others are answered under o
   expect(found(shard(), runs(20, { status: 503 }, false))).toEqual([]);
   expect(found(shard(), runs(20, { status: 429 }))).toEqual([]);
   const shed = [request(99, 0, 0, { status: 503 }), request(99, 25, 25)];
-  expect([found(shard(), runs(9, { status: 503 })), found(shard(), runs(9, { status: 503 }), shed)]).toEqual([unbounded, []]);
+  expect([found(shard(), runs(9, { status: 503 })), found(shard(), runs(9, { status: 503 }), shed)]).toEqual([
+    unbounded,
+    [],
+  ]);
   expect(
     found(
       shard((at) => Math.floor(at / 10)),

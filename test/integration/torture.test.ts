@@ -20,12 +20,19 @@ const LIMIT_MS = 1_200_000;
 type Chosen = Pick<TortureOptions, "minutes" | "network" | "faults" | "seed">;
 
 /** How often each operation must succeed. `observation` is a read that waits for a change, and `job` a completion. */
-type Counts = Partial<Record<OperationName | "observation" | "job" | "push" | "near hit" | "tagged hit", number>>;
+type Counts = Partial<
+  Record<
+    OperationName | "observation" | "job" | "push" | "drained" | "rate decision" | "near hit" | "tagged hit",
+    number
+  >
+>;
 
 function lacking(records: readonly HistoryRecord[], wanted: Counts): string[] {
   const succeeded = records.flatMap((record): string[] => {
     if (record.type === "job" && record.event === "completed") return ["job"];
     if (record.type === "push" && record.event === "request") return ["push"];
+    if (record.type === "drained" && record.event === "completed") return ["drained"];
+    if (record.type === "rate" && record.allowed !== undefined) return ["rate decision"];
     if (record.type === "tag" && record.event === "hit") return ["tagged hit"];
     if (record.type === "library") return [`${record.client}: ${record.event}`];
     if (record.type !== "operation" || record.outcome !== "ok") return [];
@@ -87,6 +94,17 @@ test(
   async () => {
     const faults = ["kill", "pause", "partition", "transfer"] as const;
     await survive({ minutes: 0.2, network: "proxy", faults, seed: 7, load: ["push"] }, { push: 200 });
+  },
+  LIMIT_MS,
+);
+
+// Rule C9.
+test(
+  "rate limits under faults keep their limits and their resets, and drain loses no message",
+  async () => {
+    const faults = ["kill", "pause", "partition"] as const;
+    const wanted = { "rate decision": 300, drained: 20 };
+    await survive({ minutes: 0.2, network: "proxy", faults, seed: 9, load: ["drain", "rate-limits"] }, wanted);
   },
   LIMIT_MS,
 );

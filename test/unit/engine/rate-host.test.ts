@@ -26,12 +26,12 @@ function threeNodes() {
     takeAll: () => KEYS.map((key) => ask(key, 1)),
     resetAll: () => KEYS.map((key) => ask(key, undefined)),
     refused: () => KEYS.filter((key) => (ask(key, 0) as { isAllowed?: boolean }).isAllowed !== true),
-    pause(node: number) {
+    pause: (node: number) => {
       cluster.paused.add(node);
       cluster.pass(CHANGE_MS);
       expect(cluster.members).not.toContain(node);
     },
-    resume(node: number) {
+    resume: (node: number) => {
       cluster.paused.delete(node);
       cluster.pass(CHANGE_MS);
       expect(cluster.members).toContain(node);

@@ -37,6 +37,12 @@ test("a burst gets exactly the limit, whatever the window", () => {
   }
 });
 
+test("a clock that steps back adds nothing to a count", () => {
+  const counts = new RateCounts(1_000_000);
+  counts.take(rate("k", 2, 1_000), 1, 10_000);
+  expect(counts.take(rate("k", 2, 1_000), 1, 5_000)).toMatchObject({ isAllowed: true, resetMs: 1_000 });
+});
+
 test("a flood of new keys pushes out neither a long window's count nor a key that keeps asking", () => {
   const counts = new RateCounts(20_000);
   counts.take(rate("daily", 1, 86_400_000), 1, 0);
@@ -54,7 +60,10 @@ test("a flood of new keys pushes out neither a long window's count nor a key tha
 test("only the home decides, under its lease, and a lost reply is not repeated", async () => {
   const world = { hasLease: true, isSilent: false, nowMs: 0, sent: 0 };
   const cache = {
+    epoch: 1,
     homeOf: () => 2,
+    isHomeSince: () => true,
+    hasTakenOver: () => true,
     get hasLease() {
       return world.hasLease;
     },

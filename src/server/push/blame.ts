@@ -34,13 +34,14 @@ const FREE_DOUBTFUL_STRIKES = 20;
 const SHEDDING = { forMs: 30_000, troubled: 10 };
 /** Delayed messages come back at random times. Each troubled message widens the span by a step, up to `crowdMs`. */
 const SPREAD = { stepMs: 1_000, crowdMs: 60_000 };
+const ALONE_MS = limits.maxPushBackOffMs;
 const MAX_PERMITS = 100;
 
 /** Decides whether a trouble is the endpoint's or the message's, and what becomes of the message (rule U8). */
 export class Blame {
   /** By message, least recently tried first. */
   private readonly troubled = new Map<number, Troubled>();
-  /** The open requests of possible crashers: suspects whose last request was cut or refused. */
+  /** The open requests of possible crashers: suspects whose last request was not merely late. */
   private readonly crashers = new Set<Try>();
   /** Like `Troubled.since`, for the latest strike of any possible crasher. The endpoint may still be restarting. */
   private crashedSince = 0;
@@ -82,7 +83,8 @@ export class Blame {
     }
     const { type, reason, waitMs = 0 } = outcome;
     const isRepeat = type !== "unsent" && known !== undefined && pace.answered > known.since;
-    const waitsAlone = isRepeat && pace.state === "working" && (known.hasPermit || this.permits > 0);
+    const mayWaitAlone = isRepeat && known.type === type && pace.state === "working";
+    const waitsAlone = mayWaitAlone && (known.hasPermit || this.permits > 0);
     if (waitsAlone && !known.hasPermit) this.permits--;
     // A request that gets no answer says nothing about an endpoint that has answered a later one.
     const isOvertaken = (type === "late" || type === "cut") && pace.answered > tried.request;
@@ -91,11 +93,12 @@ export class Blame {
 
     const isStrike = type !== "throttled" && (isRepeat || !known?.strikes);
     const strikes = (known?.strikes ?? 0) + Number(isStrike);
+    const isSuspect = type !== "throttled" && strikes >= FREE_STRIKES;
     const next = { since: pace.begun, strikes, type, hasPermit: waitsAlone || known?.hasPermit === true };
     // A further probe in the same outage keeps `since`, so that the answer to a slow request from before it still counts.
     if (known !== undefined && !isStrike && !isRepeat) next.since = known.since;
     // A suspect that always hangs is nearly always open, so the requests that began beside it count as later ones.
-    else if (type === "late" && isSuspect(next)) next.since = tried.request;
+    else if (type === "late" && isSuspect) next.since = tried.request;
     this.remember(tried.message, next);
 
     if (isStrike && mayCrash(next)) this.crashedSince = next.since;
@@ -103,14 +106,15 @@ export class Blame {
     const isDoubtful = (mayCrash(next) && !tried.isAlone) || (type === "refused" && isShedding);
     if (isStrike && tried.isProven && strikes > (isDoubtful ? FREE_DOUBTFUL_STRIKES : FREE_STRIKES))
       return { type: "nack", delayMs: undefined, reason };
-    if (!waitsAlone && !isSuspect(next)) return { type: "return", delayMs: 0 };
+    if (!waitsAlone && !isSuspect) return { type: "return", delayMs: 0 };
+    // In a pause the message may be needed for the next probe. A fixed delay could keep it in step with periodic traffic.
+    if (pace.state !== "working") return { type: "return", delayMs: Math.ceil(ALONE_MS * (1 - random() / 4)) };
 
-    const leastMs = Math.max(waitMs, limits.maxPushBackOffMs);
+    const leastMs = Math.max(waitMs, ALONE_MS);
     // The span grows with the strikes, so that suspects which have met come to part.
     const spanMs = Math.min(troubled.size * SPREAD.stepMs, SPREAD.crowdMs) + SPREAD.stepMs * 2 ** strikes;
-    // During a pause the message may be needed for the next probe, so it gets no random delay.
-    const spreadMs = pace.state === "working" ? random() * Math.min(spanMs, limits.maxPushPauseMs - leastMs) : 0;
-    return { type: "return", delayMs: leastMs + Math.floor(spreadMs) };
+    const spreadMs = Math.floor(random() * Math.min(spanMs, limits.maxPushPauseMs - leastMs));
+    return { type: "return", delayMs: leastMs + spreadMs };
   }
 
   /** Call it for a message that will not come back. */
@@ -127,10 +131,6 @@ export class Blame {
   }
 }
 
-function isSuspect({ strikes, type }: Troubled): boolean {
-  return strikes >= FREE_STRIKES && type !== "throttled";
-}
-
-function mayCrash(troubled: Troubled): boolean {
-  return isSuspect(troubled) && troubled.type !== "late";
+function mayCrash({ strikes, type }: Troubled): boolean {
+  return strikes >= FREE_STRIKES && type !== "late";
 }

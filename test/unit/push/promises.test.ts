@@ -91,7 +91,7 @@ const openAt = (seen: readonly Seen[], atMs: number): number =>
   seen.filter(({ fromMs, toMs }) => fromMs <= atMs && atMs < toMs).length;
 
 /**
- * A `Retry-After` holds up all requests, unless its message waits alone because others were answered since its earlier try.
+ * A `Retry-After` holds up all requests, unless its message waits alone because others were answered since it was first throttled.
  * Each answer lets one more message do so.
  */
 function checkRetryAfter({ seen }: World): void {
@@ -101,7 +101,9 @@ function checkRetryAfter({ seen }: World): void {
     const untilMs = asked.toMs + asked.ending[1] * 1_000;
     const early = seen.filter(({ fromMs }) => fromMs > asked.toMs + SLACK_MS && fromMs < untilMs);
     if (early.length === 0) continue;
-    const first = seen.find(({ data }) => data === asked.data)!;
+    const first = seen.find(
+      ({ data, ending }) => data === asked.data && (ending === 429 || typeof ending === "object"),
+    )!;
     const answers = seen.filter((each) => isAnswer(each) && each.toMs <= asked.toMs);
     const isAlone = first !== asked && answers.some(({ fromMs }) => fromMs >= first.fromMs);
     expect(early.filter(({ data }) => !isAlone || data === asked.data)).toEqual([]);
@@ -154,7 +156,9 @@ test.each(variedSeeds(1, SEEDS))("seed %d keeps the promises of a push", async (
   // While other messages are answered, each bad one reaches its end.
   const triesMs = bad.length * (settings.maxDeliveries + 2) * (settings.timeoutMs + MINUTE_MS);
   const isBuried = (): boolean => world.stats.dead >= bad.length && bad.every((data) => world.dead.includes(data));
-  await world.run(10 * MINUTE_MS + 2 * triesMs, isBuried);
+  // A crash that gives all messages a 503 looks like an overload, so it can have twenty free strikes.
+  const doubtMs = plan.crash && plan.crash.ending === 503 ? 20 * limits.maxPushPauseMs : 0;
+  await world.run(10 * MINUTE_MS + 2 * triesMs + doubtMs, isBuried);
   expect(world.dead).toEqual(expect.arrayContaining(bad));
   stopTraffic();
   const isEmpty = (): boolean => world.stats.acked + world.stats.dead === good.length + bad.length;

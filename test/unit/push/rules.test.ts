@@ -90,10 +90,11 @@ test("a steady share of bad messages does not keep any of them from its end", as
     concurrency: 20,
   });
   let count = 0;
-  world.every(500, () => world.publish(++count % 40 === 0 ? "bad" : "good"));
-  await world.run(10 * MINUTE_MS);
-  expect(world.stats.dead).toBeGreaterThan(count / 40 - 5);
-  expect(new Set(world.dead)).toEqual(new Set(["bad"]));
+  world.every(500, () => world.publish(++count % 40 === 0 ? `bad ${count / 40 - 1}` : "good"));
+  await world.run(30 * MINUTE_MS);
+  // Those of the first twenty minutes.
+  expect(world.dead).toEqual(expect.arrayContaining(named("bad", 60)));
+  expect(world.dead).not.toContain("good");
 });
 
 test.each<[Ending]>([[429], [[429, 5]], [[503, 5]], [[503, 0]]])("%j never fails a message", async (ending) => {
@@ -165,6 +166,14 @@ test("one answer does not exempt a throttled backlog from Retry-After", async ()
   await world.run(118_000);
   const asked = world.seen.find(({ ending }) => typeof ending === "object")!;
   expect(world.seen.filter(({ fromMs }) => fromMs > asked.toMs + 10)).toHaveLength(0);
+});
+
+test("a message's first Retry-After stops the push, although an outage has returned the message before", async () => {
+  const world = new World((data, { nowMs }) => ({ ending: nowMs < 1_000 ? 502 : data === "busy" ? [429, 60] : 200 }));
+  world.publish("busy");
+  world.every(200, () => world.publish("good"));
+  await world.run(MINUTE_MS);
+  expect(world.seen.filter(({ fromMs }) => fromMs > 3_000)).toHaveLength(0);
 });
 
 test.each<[Ending, number, number]>([

@@ -154,6 +154,10 @@ test("a message runs a bounded number of times while others are answered under o
     unbounded,
     [],
   ]);
+  const met = [request(99, 0, 0, { status: 502 }), request(99, 350, 350)];
+  expect(found(shard(), runs(22, { status: 502 }), met)).not.toContain(unbounded[0]);
+  expect(found(shard(), runs(30, { status: 502 }), met)).toContain(unbounded[0]!);
+  expect(found(shard(), runs(22, { status: 504 }), met)).toContain(unbounded[0]!);
   expect(
     found(
       shard((at) => Math.floor(at / 10)),
@@ -177,6 +181,21 @@ test("a waiting message gets a request within 15 seconds in which the push is fr
   expect(found(shard(), waits(30), outage("refusing", 14, 16))).toEqual([]);
   expect(found(shard(), waits(30), request(3, 1, 29))).toEqual([]);
   expect(found(shard(), waits(30), request(3, 2, 2, { status: 429, retry_after_us: 20e6 }))).toEqual([]);
+});
+
+test("a message that has returned gets a request once its longest delay is over", () => {
+  const waits = (until: number) => [request(1, 1, 1, { status: 502 }), request(1, until, until)];
+  expect(found(shard(), waits(90))).toEqual([]);
+  expect(found(shard(), waits(120))).toEqual(["a push probes at least every 15 seconds"]);
+  expect(found(shard(), waits(120), fault("kill", 1, 2))).toEqual([]);
+});
+
+test("attempts without a request need a stop of the endpoint or a fault", () => {
+  const skips = (attempt: number) => [request(1, 5, 5, { status: 502 }), request(1, 20, 20, { attempt })];
+  expect(found(shard(), skips(3))).toEqual([]);
+  expect(found(shard(), skips(9))).toEqual(["a message is taken only to be sent"]);
+  expect(found(shard(), skips(9), outage("refusing", 6, 9))).toEqual([]);
+  expect(found(shard(), skips(9), fault("partition", 6, 9))).toEqual([]);
 });
 
 test("a delivery that a change of leader has lost keeps its place", () => {
@@ -218,4 +237,13 @@ test("the whole push waits for Retry-After, unless its leader changes or the mes
   const again = [request(1, 1, 1, wait), request(3, 12, 13), request(1, 20, 20, wait)];
   expect(found(shard(), again, request(2, 25, 26))).toEqual([]);
   expect(found(shard(), again, request(1, 25, 26))).toEqual(hasty);
+});
+
+test("each answer lets one more message wait alone for its Retry-After", () => {
+  const busy = { status: 429 };
+  const wait = { ...busy, retry_after_us: 10e6 };
+  const twice = [request(1, 1, 1, busy), request(2, 2, 2, busy), request(1, 20, 20, wait), request(2, 22, 22, wait)];
+  const others = [request(3, 12, 13), request(5, 26, 27)];
+  expect(found(shard(), twice, others)).toEqual(["a push waits for Retry-After"]);
+  expect(found(shard(), twice, others, request(4, 14, 15))).toEqual([]);
 });

@@ -1,14 +1,15 @@
 /** Which requests count as failures, and how often a message runs. */
 import type { PushRecord } from "../../history.ts";
-import { overlaps, type Span, widened } from "../spans.ts";
+import { overlaps, type Span } from "../spans.ts";
 import type { Violation } from "../violation.ts";
 import { asksToWait, isSuccess, isVerdict, type PushedMessage, type PushedQueue, violation } from "./pushed-queue.ts";
 
-/** The guide allows `maxDeliveries` runs and two more. These others are for runs that begin while the endpoint counts as down. */
+/** The guide allows `maxDeliveries` runs and this many more. */
 const FREE_RUNS = 2;
+/** A run that begins while the endpoint counts as down is no failure. A history does not show that state, so this many are excused. */
 const UNPROVEN_RUNS = 3;
-/** For this long after the endpoint has accepted a message that had got a bare 503, this many of them are free. */
-const SHEDDING = { forUs: 30e6, freeRuns: 20 };
+/** The reference allows twenty free runs in all if they are doubtful. Another message can cause doubt for this long after its trouble. */
+const DOUBT = { forUs: 30e6, moreRuns: 18 };
 
 /** A request without a verdict, which the endpoint may or may not have seen. */
 interface Trouble extends Span {
@@ -81,20 +82,44 @@ export function checkVerdicts(queue: PushedQueue): Violation[] {
 
 /** Counts the runs that a message had in vain although the endpoint had answered another since its last. */
 export function checkRuns(queue: PushedQueue): Violation[] {
-  const shedding = queue.messages.flatMap(({ requests }) =>
-    requests.filter((request, at) => isVerdict(request) && requests[at - 1]?.status === 503),
+  const troubled = queue.messages.flatMap(({ number, requests }) =>
+    requests.flatMap((request, at) => {
+      const to_us = (requests[at + 1] ?? request).to_us + DOUBT.forUs;
+      return isVerdict(request) ? [] : [{ number, from_us: request.from_us, to_us }];
+    }),
   );
-  const isShed = (run: PushRecord): boolean =>
-    run.status === 503 && shedding.some((accepted) => overlaps(run, widened(accepted, 0, SHEDDING.forUs)));
+  const isDoubtful = (run: PushRecord): boolean =>
+    !isVerdict(run) && !isTimeout(run) && troubled.some((other) => other.number !== run.number && overlaps(other, run));
   return queue.messages.flatMap((message) => {
     const { max_deliveries = 0 } = message.requests[0] ?? {};
     if (max_deliveries === 0) return [];
     const runs = runsAgainst(message, queue);
-    const most = max_deliveries + FREE_RUNS + UNPROVEN_RUNS + Math.min(runs.filter(isShed).length, SHEDDING.freeRuns);
+    const most = max_deliveries + FREE_RUNS + UNPROVEN_RUNS + Math.min(runs.filter(isDoubtful).length, DOUBT.moreRuns);
     if (runs.length <= most) return [];
     const what = `ran ${runs.length} times in vain while others were answered, with maxDeliveries ${max_deliveries}`;
     return violation("a message runs a bounded number of times", what, runs[0]!, ...runs.slice(1));
   });
+}
+
+function isTimeout({ status, from_us, to_us, timeout_us = 0 }: PushRecord): boolean {
+  return status === 504 || to_us - from_us >= timeout_us;
+}
+
+/**
+ * Each take spends the queue's rate limit and raises the attempt, so it must lead to a request. The endpoint misses requests
+ * while it is stopped, and a fault can lose a take. One more may be lost on a connection that the endpoint has just closed.
+ */
+export function checkAttempts(queue: PushedQueue): Violation[] {
+  return queue.messages.flatMap(({ published, requests }) =>
+    requests.flatMap((request, at) => {
+      const before = requests[at - 1];
+      const unseen = (request.attempt ?? 0) - (before?.attempt ?? 0) - 1;
+      const gap = { from_us: (before ?? published)?.from_us ?? 0, to_us: request.from_us };
+      if (unseen <= 1 || cutsWithin(gap, queue).length > 0 || queue.isDisturbed(gap) || !queue.hasOneLeader(gap))
+        return [];
+      return violation("a message is taken only to be sent", `had ${unseen} attempts without a request`, request);
+    }),
+  );
 }
 
 /** A fault can lose the verdict on a run, and a new leader does not know the earlier runs. */

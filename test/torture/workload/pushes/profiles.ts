@@ -17,6 +17,8 @@ export interface Profile {
   readonly concurrency: number;
   readonly timeoutMs: number;
   readonly maxDeliveries: number;
+  /** The queue's deliveries per second; 0 is no limit. It is close to the traffic, so that wasted deliveries hurt. */
+  readonly rateLimit: number;
   /** The longest pause after a publish. A quiet time of a few time limits follows with `quietChance`. */
   readonly thinkMs: number;
   readonly quietChance: number;
@@ -39,6 +41,7 @@ const plain: Omit<Profile, "queue"> = {
   concurrency: 3,
   timeoutMs: 1_000,
   maxDeliveries: 1,
+  rateLimit: 0,
   thinkMs: 600,
   quietChance: 0,
   groupChance: 0.3,
@@ -113,12 +116,20 @@ export function profilesOf({ prng, isSimulated }: ServiceContext): Profile[] {
       downMs: [500, 2_000, 2_000, 6_000, 6_000, ...longOutages],
       retryAfterS: isSimulated ? [1, 5, 10, 25] : [1, 4, 6],
     },
-    { ...plain, queue: "pushed-poisoned", concurrency: concurrency(), maxDeliveries: prng.pick([1, 2, 2]), poisons },
+    {
+      ...plain,
+      queue: "pushed-poisoned",
+      concurrency: concurrency(),
+      maxDeliveries: prng.pick([1, 2, 2]),
+      rateLimit: 5,
+      poisons,
+    },
     {
       ...plain,
       queue: "pushed-mixed",
       concurrency: concurrency(),
       maxDeliveries: prng.pick([2, 3]),
+      rateLimit: prng.pick([0, 5]),
       poisons,
       errorChance: 0.03,
       outages: ["refusing", "swallowing", "bad-gateway", "unavailable", "throttling"],

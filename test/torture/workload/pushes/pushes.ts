@@ -12,7 +12,7 @@ const POISON_CHANCE = 0.06;
 /** Publishers hold back at these numbers, so that the work that is left after the faults has a bound. */
 const MAX_POISONS = 3;
 const MAX_LIVE = 60;
-/** After one more time limit, the reference allows "a few minutes" for sorting the messages out. */
+/** The time for sorting the messages out, after one more time limit. So few poisonous messages rarely meet, so their delays stay short. */
 const SORTING_MS = 180_000;
 /** Faults excuse much, so the endpoints of a simulated run keep misbehaving for this long after them. */
 const AFTER_FAULTS_MS = 25_000;
@@ -97,9 +97,9 @@ class PushedQueue {
   }
 
   async setUp(cluster: Cluster): Promise<void> {
-    const { queue: name, maxDeliveries, concurrency, timeoutMs } = this.profile;
+    const { queue: name, maxDeliveries, rateLimit, concurrency, timeoutMs } = this.profile;
     const queue = cluster.queue(name);
-    await queue.configure({ maxDeliveries, backoffMs: 20, maxBackoffMs: 100 });
+    await queue.configure({ maxDeliveries, backoffMs: 20, maxBackoffMs: 100, rateLimit, rateIntervalMs: 1_000 });
     await queue.push({ url: this.endpoint.url, secret: SECRET, concurrency, timeoutMs });
   }
 

@@ -1,0 +1,7 @@
+/** Planted: a pushed message that waits alone always waits for ten minutes. */
+import { limits } from "../../../src/kernel/limits.ts";
+import { rewriteQueueCommands } from "./rewrite-queue-commands.ts";
+
+rewriteQueueCommands((command) =>
+  command.type === "deferPush" ? { ...command, delayMs: limits.maxPushPauseMs } : command,
+);

@@ -10,6 +10,9 @@ interface Waiting {
   readonly failed: (error: Error) => void;
 }
 
+/** A part of `lateError`'s message. SQS's replies have no other sign of it. */
+const LATE = "was paused or cut off";
+
 /**
  * A keep-alive HTTP connection with one request in flight. It uses raw TCP and costs a few µs per request, because a
  * heavier client would dominate the measurement on two shared cores. Bodies must be ASCII, and replies need a
@@ -48,12 +51,15 @@ export class HttpConnection {
     return new Promise((resolve, reject) => this.send(method, path, body, resolve, reject));
   }
 
-  /** Resolves with the reply's body. @throws unless the status is 200 */
+  /** Resolves with the reply's body. It repeats a write that a stalled node refused as late. @throws unless the status is 200 */
   call(method: string, path: string, body = "", headers = ""): Promise<string> {
     return new Promise((resolve, reject) => {
       const check = (reply: HttpReply): void => {
         if (reply.status === 200) resolve(reply.body);
-        else reject(new Error(`${method} ${path}: ${reply.status} ${reply.body.slice(0, 300)}`));
+        else if (reply.status === 503 && reply.body.includes(LATE)) {
+          console.log(`REFUSED AND RETRIED: ${method} ${path} was late`);
+          this.send(method, path, body, check, reject, headers);
+        } else reject(new Error(`${method} ${path}: ${reply.status} ${reply.body.slice(0, 300)}`));
       };
       this.send(method, path, body, check, reject, headers);
     });

@@ -23,7 +23,7 @@ const COUNTING = workloadGroups(WORKLOAD_NAMES)
   .filter(({ name, unit }) => (unit === "/s" || name === "job-restart") && !/^node-|-large$|^invalidate$/.test(name))
   .map(({ name }) => name);
 
-/** A workload that looks dearer after five rounds gets ten more on new clusters, to rule out noise. */
+/** A workload that looks dearer after five rounds is judged by ten more on new clusters, to rule out noise. */
 const looksDearer: NeedsMoreRounds = (older, newer) =>
   compareTurns("", "/s", older, newer).some((change) => change.figure === CPU_FIGURE && hasRisen(change));
 

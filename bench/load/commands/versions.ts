@@ -5,7 +5,7 @@ import { findPeers } from "../peers/installed.ts";
 import { type Change, type Changes, compareTurns, changesText } from "../report/changes.ts";
 import { recordCircumstances, versionOfBuild } from "../report/circumstances.ts";
 import { writeJson } from "../report/files.ts";
-import { takeTurns, type Turn } from "../rounds/rounds.ts";
+import { type Effort, takeTurns, type Turn } from "../rounds/rounds.ts";
 import { Stage } from "../rounds/stage.ts";
 import type { Contender } from "../rounds/workload.ts";
 import { slowDisk } from "../servers/slow-disk.ts";
@@ -29,8 +29,12 @@ export async function versions(flags: readonly string[]): Promise<void> {
 }
 
 const FURTHER_RUNS = 2;
+/** A node's first snapshot starts and compiles its worker. With a short warm-up, only one version may pay for that. */
+const FURTHER_WARM_UPS = 3;
 
-/** Judges the first turns of the two versions. If it says yes, the workload runs twice more. */
+type Turns = [older: Turn[], newer: Turn[]];
+
+/** Judges the first turns of the two versions. If it says yes, two further runs replace them. */
 export type NeedsMoreRounds = (older: readonly Turn[], newer: readonly Turn[]) => boolean;
 
 export interface Method {
@@ -61,18 +65,26 @@ export async function compareVersions(checkout: string, options: Options, method
           skipped.push(`${title}: ${obstacle}`);
           continue;
         }
-        const turnsOn = async (...stages: [Stage, Stage]): Promise<[older: Turn[], newer: Turn[]]> => {
+        const turnsOn = async (effort: Effort, ...stages: [Stage, Stage]): Promise<Turns> => {
           const entries = stages.map((stage) => ({ contender, stage }));
-          const [older, newer] = await run(workload, entries, options);
+          const [older, newer] = await run(workload, entries, effort);
           return [[...(older?.turns ?? [])], [...(newer?.turns ?? [])]];
         };
-        const turns = await turnsOn(before, after);
-        // Two clusters of one version can differ by a tenth for as long as they run, so further rounds need new ones.
-        for (let left = needsMoreRounds(...turns) ? FURTHER_RUNS : 0; left > 0; left--) {
-          await using older = before.fresh();
-          await using newer = after.fresh();
-          const further = await turnsOn(older, newer);
-          for (const [at, each] of further.entries()) turns[at]?.push(...each);
+        let turns = await turnsOn(options, before, after);
+        if (needsMoreRounds(...turns)) {
+          // The first turns were picked for their result, so they would bias the second look.
+          turns = [[], []];
+          // Two clusters of one version can differ by a tenth for as long as they run, so further rounds need new ones.
+          for (let left = FURTHER_RUNS; left > 0; left--) {
+            await using older = before.fresh();
+            await using newer = after.fresh();
+            const further = await turnsOn(
+              { ...options, warmSeconds: FURTHER_WARM_UPS * options.warmSeconds },
+              older,
+              newer,
+            );
+            for (const [at, each] of further.entries()) turns[at]?.push(...each);
+          }
         }
         changes.push(...compareTurns(title, workload.unit, ...turns));
       }

@@ -8,3 +8,9 @@ export function runAtOnce<Result>(steps: Steps<Result>): Result {
     if (step.done === true) return step.value;
   }
 }
+
+/** The steps of work that is done already. */
+// oxlint-disable-next-line require-yield -- there is nothing to pause for
+export function* finished<Result>(result: Result): Steps<Result, never> {
+  return result;
+}

@@ -4,7 +4,7 @@ import type { Engine } from "../engine/engine.ts";
 import { SyncTimes } from "../engine/sync-times.ts";
 import { assert } from "../kernel/assert.ts";
 import { FEATURE_LEVEL } from "../kernel/feature-level.ts";
-import { runAtOnce } from "../kernel/steps.ts";
+import { finished, runAtOnce } from "../kernel/steps.ts";
 import { QueueMachine } from "../queue/queue-machine.ts";
 import type { NodeFacts } from "../raft/types.ts";
 import { assembleNode, type NodePorts } from "../server/assemble-node.ts";
@@ -75,13 +75,18 @@ export function startMemoryNode(clock: MemoryClock, endpoints: Endpoints): Memor
   const { context, subsystems, opened } = runAtOnce(
     assembleNode({
       ...basePorts(clock),
-      *services({ engine, groups }) {
+      services({ engine, groups }) {
         const made = openMemoryLedger(engine, clock, CLUSTER, NODE, () => groups.control.followMembers().replicas);
         genesis = made.genesis;
         // The cache asks for its lease once, so the control group must be ready for it.
         boot(engine, groups, () => true);
         const push = { endpoints, clock };
-        return { cacheLeaseMs: CACHE_LEASE_MS, validators: new Map(), openValidator: () => made.ledger, push };
+        return finished({
+          cacheLeaseMs: CACHE_LEASE_MS,
+          validators: new Map(),
+          openValidator: () => made.ledger,
+          push,
+        });
       },
     }),
   );
@@ -169,10 +174,10 @@ function basePorts(clock: MemoryClock): Omit<NodePorts<undefined>, "services"> {
     engine: { ...storage, network, scheduler, node: () => NODE },
     events,
     onClose: ignore,
-    *hosting(created) {
+    hosting(created) {
       engine = created;
       // A sole voter's lease clock may follow any jump in time.
-      return { journal, snapshotLimits, suspectsFile: "", maxLeaseStepMs: Infinity };
+      return finished({ journal, snapshotLimits, suspectsFile: "", maxLeaseStepMs: Infinity });
     },
     report: () => report,
   };

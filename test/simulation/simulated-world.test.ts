@@ -38,9 +38,10 @@ describe("a simulated process", () => {
     simulate(1, async (world) => {
       const counter = world.spawn("counter");
       let count = 0;
-      counter.after(0, async () => {
+      const countOn = async () => {
         for (; ; count++) await Bun.sleep(100);
-      });
+      };
+      counter.after(0, () => void countOn());
       await Bun.sleep(250);
       counter.isPaused = true;
       await Bun.sleep(HOUR_MS);
@@ -86,6 +87,6 @@ test.each([
     import { simulate } from ${JSON.stringify(join(import.meta.dir, "../support/simulated/simulate.ts"))};
     await simulate(1, async () => { try { await ${call}; } catch {} await Bun.sleep(1000); });`;
   const child = Bun.spawn([process.execPath, "--eval", program], { stdout: "ignore", stderr: "pipe" });
-  expect(await child.stderr.text()).toContain(`test ${said}`);
+  expect(await new Response(child.stderr).text()).toContain(`test ${said}`);
   expect(await child.exited).toBe(1);
 });

@@ -38,9 +38,12 @@ export async function runSeed(seed: number, { flags, signal, isLive = false }: S
   const child = Bun.spawn([process.execPath, "--preload", GLOBALS, MAIN, ...flags, "--simulated", `--seed=${seed}`], {
     stdio: ["ignore", output, output],
     env: { ...process.env, [IN_WORLD]: "1" },
-    signal,
+    ...(signal && { signal }),
   });
-  const [code, ...texts] = await Promise.all([child.exited, child.stdout?.text(), child.stderr?.text()]);
+  const [code, ...texts] = await Promise.all([
+    child.exited,
+    ...[child.stdout, child.stderr].map((stream) => new Response(stream).text()),
+  ]);
   return { code, output: texts.join(""), cpuSeconds: Number(child.resourceUsage()?.cpuTime.total ?? 0) / 1e6 };
 }
 

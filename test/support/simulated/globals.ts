@@ -4,6 +4,7 @@
  * Load this before the client, which reads `setImmediate` once. Only `bun --preload` also reaches the names that a module
  * imports from `node:crypto` and `node:fs`.
  */
+import { Server, Socket } from "node:net";
 import { simulatedFetch, simulatedServe } from "./http.ts";
 import { SimulatedWebSocket } from "./websocket.ts";
 import { currentProcess, type Event, reportUncaught, type SimProcess } from "./world.ts";
@@ -171,8 +172,8 @@ function replaceNetwork(): void {
   const dns = require("node:dns") as { promises: object };
   const forbidden: [owner: object, names: string[]][] = [
     [Bun, ["connect", "listen", "udpSocket", "spawn"]],
-    [(require("node:net") as typeof import("node:net")).Socket.prototype, ["connect"]],
-    [(require("node:net") as typeof import("node:net")).Server.prototype, ["listen"]],
+    [Socket.prototype, ["connect"]],
+    [Server.prototype, ["listen"]],
     [dns, ["lookup", "resolve"]],
     [dns.promises, ["lookup", "resolve"]],
     [Bun.dns, ["lookup"]],

@@ -53,7 +53,7 @@ export class SimulatedServer implements Listener {
     const { url, method, headers, body } = sent;
     const gone = new AbortController();
     end.onClosed = () => gone.abort();
-    const request = new Request(url, { method, headers, body, signal: gone.signal });
+    const request = new Request(url, { method, headers, body: body ?? null, signal: gone.signal });
     const arrival = { sent, port: this.process.world.nextSerial(), isUpgraded: false };
     this.arrivals.set(request, arrival);
     this.pendingRequests++;

@@ -6,6 +6,7 @@ import { systemRandom } from "../../../src/io/crypto/random.ts";
 import { EMBEDDED } from "../../../src/io/peer/handshake.ts";
 import { newPeerStatistics } from "../../../src/io/peer/options.ts";
 import { assert } from "../../../src/kernel/assert.ts";
+import { finished } from "../../../src/kernel/steps.ts";
 import { replicaOf } from "../../../src/engine/consensus/members.ts";
 import type { NodeFacts, ReplicaId } from "../../../src/raft/types.ts";
 import { groupsOf, kindOf, machineOf, openCheckpoints } from "../../../src/server/cluster/group-kinds.ts";
@@ -108,13 +109,13 @@ export async function startSimulatedNode(
     createApp,
     progress,
     signal: undefined,
-    *hosting() {
+    hosting() {
       directory.journal.open("simulated");
-      return { journal: directory.journal, suspectsFile: "" };
+      return finished({ journal: directory.journal, suspectsFile: "" });
     },
-    *services() {
+    services() {
       const push = { endpoints: simulatedEndpoints(), clock: timers };
-      return { validators: new Map(), loanMark: directory.loanMark, push };
+      return finished({ validators: new Map(), loanMark: directory.loanMark, push });
     },
     application: () => ({ allowedHosts: [] }),
     report: () => ({ ...report, security: configuration.security, queueStoreOf: () => EMBEDDED }),

@@ -1,6 +1,5 @@
 import "./globals.ts";
 import { systemClock } from "../../../src/client/clock.ts";
-import { type ClusterOptions, ProcessCluster } from "../cluster/process-cluster.ts";
 import { SimulatedLauncher } from "./launcher.ts";
 import { currentProcess, World } from "./world.ts";
 
@@ -19,8 +18,4 @@ export function simulatedLauncher(): SimulatedLauncher {
   const process = currentProcess();
   if (process === undefined) throw new Error("A simulated cluster must be started within `simulate`.");
   return new SimulatedLauncher(process.world);
-}
-
-export function startSimulatedCluster(options: ClusterOptions): Promise<ProcessCluster> {
-  return ProcessCluster.start({ ...options, launcher: simulatedLauncher() });
 }

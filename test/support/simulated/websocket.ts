@@ -94,7 +94,7 @@ export class SimulatedWebSocket {
       },
       getBufferedAmount: () => 0,
     } as unknown as Bun.ServerWebSocket<unknown>;
-    this.server = { message: (text) => void handler.message(socket, text), closed };
+    this.server = { message: (text) => void handler.message?.(socket, text), closed };
     end.onClosed = () => closed(BROKEN, "");
     end.send(() => this.emit("open", {}));
     void handler.open?.(socket);

@@ -19,13 +19,13 @@ export function currentProcess(): SimProcess | undefined {
 }
 
 export interface ProcessClock {
-  monotonicMs(): number;
-  wallMs(): number;
+  readonly monotonicMs: () => number;
+  readonly wallMs: () => number;
 }
 
 export interface Event extends SimEvent {
   /** Real work that must end before the event runs. Virtual time stands still meanwhile. */
-  readonly awaits?: Promise<unknown>;
+  readonly awaits?: Promise<unknown> | undefined;
 }
 
 /** One process of a world. Its code runs only from its own events, so holding them pauses it, and dropping them kills it. */

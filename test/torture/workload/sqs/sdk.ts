@@ -37,7 +37,9 @@ function sdkFor(endpoint: string): SQS {
   return sdk;
 }
 
-interface SdkRequest extends Pick<RequestInit, "method" | "body"> {
+interface SdkRequest {
+  readonly method: string;
+  readonly body: string;
   readonly hostname: string;
   readonly port?: number;
   readonly path: string;
@@ -51,7 +53,7 @@ const overFetch = {
       method,
       headers,
       body,
-      signal: options?.abortSignal,
+      signal: options?.abortSignal ?? null,
     });
     return { response: { statusCode: reply.status, headers: reply.headers.toJSON(), body: await reply.bytes() } };
   },

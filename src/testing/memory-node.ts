@@ -7,7 +7,7 @@ import { FEATURE_LEVEL } from "../kernel/feature-level.ts";
 import { finished, runAtOnce } from "../kernel/steps.ts";
 import { QueueMachine } from "../queue/queue-machine.ts";
 import type { NodeFacts } from "../raft/types.ts";
-import { assembleNode, type NodePorts } from "../server/assemble-node.ts";
+import { assembleNode, type NodePorts } from "../server/assembly/assemble-node.ts";
 import type { NodeStatus } from "../server/cluster/control-group.ts";
 import type { HostedGroups } from "../server/cluster/hosted-groups.ts";
 import { clusterId, firstConfiguration } from "../server/cluster/membership.ts";

@@ -76,7 +76,7 @@ describe("a simulated process", () => {
     }));
 });
 
-// Nothing listens on these loopback addresses, so a guard that failed would reach nobody.
+// Nothing listens on these loopback addresses, so a guard that failed would do no harm.
 test.each([
   ["fetch", `fetch("http://127.0.0.2:1/")`, "dialled 127.0.0.2:1"],
   ["node:http", `require("node:http").get("http://127.0.0.1:1/")`, "called connect"],

@@ -2,7 +2,7 @@
 import { systemClock } from "../../io/clocks.ts";
 import { AccessGate } from "../access/gate.ts";
 import { TokenStore } from "../access/token-store.ts";
-import type { AssembledNode } from "../assemble-node.ts";
+import type { AssembledNode } from "../assembly/assemble-node.ts";
 import { openAudit } from "../audit/open.ts";
 import { Backups } from "../backup/backups.ts";
 import { openPartSources } from "../backup/part-sources.ts";
@@ -12,7 +12,7 @@ import type { NodeConfiguration } from "../configuration.ts";
 import { openMemory } from "../memory/open.ts";
 import { dashboardPage } from "../pages/dashboard.ts";
 import { pageAsset } from "../pages/page-assets.ts";
-import type { OwnApplication } from "../serving-node.ts";
+import type { OwnApplication } from "../assembly/serving-node.ts";
 import type { NodeFiles } from "./node-files.ts";
 import type { NodePeers } from "./node-peers.ts";
 import type { Opening } from "./open-storage.ts";

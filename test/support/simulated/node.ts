@@ -14,7 +14,7 @@ import { clusterId, firstConfiguration } from "../../../src/server/cluster/membe
 import { DEFAULT_CLUSTER_NAME, NO_SECURITY, type NodeConfiguration } from "../../../src/server/configuration.ts";
 import { startHttpServer } from "../../../src/server/http-server.ts";
 import type { Logger, OnClose, RunningNode } from "../../../src/server/running-node.ts";
-import { ServingNode, type ServingPorts } from "../../../src/server/serving-node.ts";
+import { ServingNode, type ServingPorts } from "../../../src/server/assembly/serving-node.ts";
 import { NEW_CLUSTER_SHARDS } from "../../../src/server/startup/cluster-bootstrap.ts";
 import { StartProgress } from "../../../src/server/startup/start-progress.ts";
 import { answerStarting } from "../../../src/server/startup/starting.ts";

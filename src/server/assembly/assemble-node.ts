@@ -1,16 +1,16 @@
-import type { EngineEvents, EnginePorts } from "../engine/engine-host.ts";
-import { Engine } from "../engine/engine.ts";
-import { systemRandom } from "../io/crypto/random.ts";
-import { SHARD_REPLICAS } from "../io/disk/directory-identity.ts";
-import type { Steps } from "../kernel/steps.ts";
-import type { ReplicaId } from "../raft/types.ts";
-import { EngineControlGroup } from "./cluster/engine-control-group.ts";
-import { controlDefinition, HostedGroups, type HostingOptions } from "./cluster/hosted-groups.ts";
-import { nodeStatus, type ReportSources } from "./cluster/node-report.ts";
-import type { NodeConfiguration } from "./configuration.ts";
-import type { OnClose } from "./running-node.ts";
-import type { NodeContext } from "./subsystem.ts";
-import { type OpenSubsystems, Subsystems } from "./subsystems.ts";
+import type { EngineEvents, EnginePorts } from "../../engine/engine-host.ts";
+import { Engine } from "../../engine/engine.ts";
+import { systemRandom } from "../../io/crypto/random.ts";
+import { SHARD_REPLICAS } from "../../io/disk/directory-identity.ts";
+import type { Steps } from "../../kernel/steps.ts";
+import type { ReplicaId } from "../../raft/types.ts";
+import { EngineControlGroup } from "../cluster/engine-control-group.ts";
+import { controlDefinition, HostedGroups, type HostingOptions } from "../cluster/hosted-groups.ts";
+import { nodeStatus, type ReportSources } from "../cluster/node-report.ts";
+import type { NodeConfiguration } from "../configuration.ts";
+import type { OnClose } from "../running-node.ts";
+import type { NodeContext } from "../subsystem.ts";
+import { type OpenSubsystems, Subsystems } from "../subsystems.ts";
 
 /** The part of a node that exists before its subsystems. */
 export type NodeCore = Pick<NodeContext, "engine" | "groups" | "group">;

@@ -33,5 +33,6 @@ test.each(["locks,queues,pipelines", "drain,rate-limits"])(
 // These are the likeliest to reach a real clock, thread or file: BullMQ, the AWS SDK, and the signatures and hashes.
 test("a seed of jobs, SQS, the cache, tags and push writes the same history twice", async () => {
   const load = "jobs,sqs,cache,tags,push";
-  expect(await survive(3, load)).toBe(await survive(3, load));
+  const [first, second] = await Promise.all([survive(3, load), survive(3, load)]);
+  expect(second).toBe(first);
 });

@@ -21,7 +21,7 @@ test("an operator stops, kills and starts nodes, moves the leader, and answers a
   const check = new HealthCheck(deployment);
   await check.everything();
 
-  await follow("Stopping a node", async (section) => {
+  await follow("Stop a node without losing the majority", async (section) => {
     const transfer = (node: string) => operator.run(section.command("cluster transfer", { "[NODE]": node }));
     expect((await transfer("")).stdout).toContain("is now the leader");
     expect((await transfer("node2")).stdout).toMatch(/^node2 is (now|already) the leader/);
@@ -29,6 +29,7 @@ test("an operator stops, kills and starts nodes, moves the leader, and answers a
     expect(await leader.stop("SIGTERM")).toBe(0);
     await check.everything();
     await deployment.startNode(leader);
+    await operator.runUntil(section.command("mufakat status"), (output) => output.includes("4 of 4 nodes answer"));
 
     await Promise.all(nodes.map((node) => node.stop("SIGKILL")));
     for (const node of nodes) node.start();

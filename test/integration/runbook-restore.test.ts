@@ -55,7 +55,7 @@ test("an operator restores a backup onto the same machines, and again with a flo
   await check.everything();
   const saved = structuredClone(check.state);
 
-  await follow("Back up and restore", async (section) => {
+  await follow("Back up", async (section) => {
     const { url } = deployment.node("node2");
     await operator.run(section.command("mufakat backup FILE", { FILE: "backup", "http://127.0.0.1:8001": url }));
     await operator.run("mufakat ledger export > exported.jsonl");
@@ -63,7 +63,7 @@ test("an operator restores a backup onto the same machines, and again with a flo
   // These writes are lost, but their identifiers must not return.
   await check.everything();
 
-  await follow("Restoring", async (section) => {
+  await follow("Restore a backup", async (section) => {
     for (const node of nodes) expect(await node.stop()).toBe(0);
     copyFileSync(operator.path("backup"), node1.path("backup"));
     const restore = section.command("mufakat restore FILE", { FILE: "backup", DIR: node1.data, NAME: node1.id });
@@ -88,12 +88,14 @@ test("an operator restores a backup onto the same machines, and again with a flo
     delete check.state.holds[lock];
     await check.everything();
     await operator.run("mufakat ledger verify exported.jsonl --genesis keys/genesis.json");
+  });
 
-    // The variant for one machine, which has neither TLS nor tokens.
+  // One machine, which has neither TLS nor tokens.
+  await follow("Rehearse it", async (section) => {
     const laptop = deployment.addMachine("laptop");
     const [port = 0] = freePorts(3);
     await laptop.run(
-      section.command("mufakat restore FILE", { FILE: operator.path("backup"), DIR: "data/node1", NAME: "node1" }),
+      section.command("mufakat restore FILE", { FILE: operator.path("backup"), "DIR/node1": "data/node1" }),
     );
     laptop.start(`${section.command("mufakat up", { DIR: "data" })} --port ${port}`);
     for (const client of [0, 1, 2].map((i) => new NodeClient(`http://127.0.0.1:${port + i}`))) {
@@ -224,8 +226,8 @@ test("the rehearsal of a restore pushes no message, even with the settings of th
   await laptop.run(`mufakat backup backup --url ${url}`);
   expect(await laptop.stop()).toBe(0);
 
-  const section = new Section("Restoring", sectionsOf().get("Restoring")!);
-  await laptop.run(section.command("mufakat restore FILE", { FILE: "backup", DIR: "copy/node1", NAME: "node1" }));
+  const section = new Section("Rehearse it", sectionsOf().get("Rehearse it")!);
+  await laptop.run(section.command("mufakat restore FILE", { FILE: "backup", "DIR/node1": "copy/node1" }));
   laptop.start(`${section.command("mufakat up", { DIR: "copy" })} --port ${port}`);
   await using copy = connect(url, { timeoutMs: 60_000 });
   const mails = copy.queue("mails");

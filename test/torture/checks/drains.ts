@@ -1,4 +1,4 @@
-/** The promises about `drain` in docs/guides/push.md. */
+/** The promises of docs/guides/drain.md. */
 import type { DrainedRecord, DrainRecord, HistoryRecord } from "../history.ts";
 import { seconds } from "./spans.ts";
 import type { Violation } from "./violation.ts";

@@ -5,7 +5,18 @@ import { join } from "node:path";
 import { projectRoot } from "../../source-files.ts";
 
 /** The runbook: the pages of docs/operating/ that tell an operator what to do with a cluster that is already installed. */
-const PAGES = ["alerts", "upgrade", "membership", "validators", "backup", "recover", "recover-ledger", "troubleshoot"];
+const PAGES = [
+  "alerts",
+  "upgrade",
+  "stopping",
+  "membership",
+  "validators",
+  "backup",
+  "restore",
+  "recover",
+  "recover-ledger",
+  "troubleshoot",
+];
 
 /** The text below each heading of the runbook, by title. */
 export function sectionsOf(): Map<string, string> {

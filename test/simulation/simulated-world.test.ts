@@ -1,6 +1,7 @@
-import { simulate } from "../support/simulated/simulate.ts";
+import { simulate, simulatedLauncher } from "../support/simulated/simulate.ts";
 import { describe, expect, test } from "bun:test";
 import { join } from "node:path";
+import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 
 const HOUR_MS = 3_600_000;
 
@@ -90,3 +91,14 @@ test.each([
   expect(await new Response(child.stderr).text()).toContain(`test ${said}`);
   expect(await child.exited).toBe(1);
 });
+
+test.each([
+  ["--push-to", "https://shop.example", "--push-to"],
+  ["--memory-mib", "512", "memory budget"],
+  ["--idle-timeout", "5", "--idle-timeout"],
+])("a simulated node refuses %s, which it cannot keep", (flag, value, lacking) =>
+  simulate(1, async () => {
+    const starting = ProcessCluster.start({ size: 1, flags: [flag, value], launcher: simulatedLauncher() });
+    expect(String(await starting.catch((error: unknown) => error))).toContain(`A simulated node has no ${lacking}.`);
+  }),
+);

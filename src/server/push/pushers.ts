@@ -3,7 +3,7 @@ import { type PushedShard, Pusher, type PusherHost } from "./pusher.ts";
 
 const POLL_MS = 5;
 
-/** Keeps a pusher for each queue that has messages to push, in the shards that this node leads. An idle queue has none. */
+/** Keeps a pusher for each queue that has messages to push or failures to count, in the shards that this node leads. */
 export class Pushers {
   /** Includes those of replaced targets, until their requests have ended. */
   private readonly all = new Set<Pusher>();

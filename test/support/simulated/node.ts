@@ -11,8 +11,14 @@ import { replicaOf } from "../../../src/engine/consensus/members.ts";
 import type { NodeFacts, ReplicaId } from "../../../src/raft/types.ts";
 import { groupsOf, kindOf, machineOf, openCheckpoints } from "../../../src/server/cluster/group-kinds.ts";
 import { clusterId, firstConfiguration } from "../../../src/server/cluster/membership.ts";
-import { DEFAULT_CLUSTER_NAME, NO_SECURITY, type NodeConfiguration } from "../../../src/server/configuration.ts";
+import {
+  DEFAULT_CLUSTER_NAME,
+  DEFAULT_IDLE_SECONDS,
+  NO_SECURITY,
+  type NodeConfiguration,
+} from "../../../src/server/configuration.ts";
 import { startHttpServer } from "../../../src/server/http-server.ts";
+import { AllowedTargets } from "../../../src/server/push/allowed-targets.ts";
 import type { Logger, OnClose, RunningNode } from "../../../src/server/running-node.ts";
 import { ServingNode, type ServingPorts } from "../../../src/server/assembly/serving-node.ts";
 import { NEW_CLUSTER_SHARDS } from "../../../src/server/startup/cluster-bootstrap.ts";
@@ -143,10 +149,21 @@ export async function startSimulatedNode(
   };
 }
 
-function refuseUnsimulated({ join, redis, ledger, cache, tracesUrl, security = NO_SECURITY }: NodeConfiguration): void {
-  const hasSecurity = [security.peerTls, security.clientTls, security.tokens].some((step) => step !== "off");
-  if (!hasSecurity && (join ?? redis ?? ledger ?? cache?.behind ?? tracesUrl) === undefined) return;
-  throw new Error("A simulated node cannot join, and has no TLS, tokens, Redis, origin, ledger or tracing.");
+function refuseUnsimulated(configuration: NodeConfiguration): void {
+  const { security = NO_SECURITY, pushTo, memoryMib = 0, idleSeconds = DEFAULT_IDLE_SECONDS } = configuration;
+  const asked = {
+    "TLS or tokens": [security.peerTls, security.clientTls, security.tokens].some((step) => step !== "off"),
+    "--join": configuration.join !== undefined,
+    Redis: configuration.redis !== undefined,
+    ledger: configuration.ledger !== undefined,
+    origin: configuration.cache?.behind !== undefined,
+    tracing: configuration.tracesUrl !== undefined,
+    "--push-to": !Bun.deepEquals(pushTo, AllowedTargets.loopback()),
+    "memory budget": memoryMib !== 0,
+    "--idle-timeout": idleSeconds !== DEFAULT_IDLE_SECONDS,
+  };
+  const [lacking] = Object.entries(asked).find(([, isAsked]) => isAsked) ?? [];
+  if (lacking !== undefined) throw new Error(`A simulated node has no ${lacking}. Use real processes for that.`);
 }
 
 async function openStorage({

@@ -5,7 +5,13 @@ const FIRST_PROBE_MS = 250;
 /** A rate limit that also counts refused requests recovers only if the probes become rarer. */
 const THROTTLED_PROBES_TO_DOUBLE = 32;
 /** Without a gap between requests, an endpoint that allows only small bursts would get one burst for each pause. */
-const GAP = { minMs: 20, maxMs: 250, share: 0.01, stepMs: 0.2 };
+const GAP = {
+  maxMs: 250,
+  asked: { factor: 2, minMs: 20 },
+  /** A bare 503 may have nothing to do with the rate. Ten answers undo it, so occasional ones do not add up. */
+  refused: { factor: 1.1, minMs: 5 },
+  answered: { factor: 0.99, stepMs: 0.2 },
+};
 
 /** Decides when the next request to an endpoint may begin (rule U8). It knows nothing of messages. Times are monotonic. */
 export class Pace {
@@ -52,19 +58,20 @@ export class Pace {
 
   answer(request: number): void {
     this.answered = Math.max(this.answered, request);
-    this.gapMs = Math.max(0, this.gapMs * (1 - GAP.share) - GAP.stepMs);
+    this.gapMs = Math.max(0, this.gapMs * GAP.answered.factor - GAP.answered.stepMs);
     // A slow request from before the pause says nothing about the present.
     if (request > this.pause.after) this.state = "working";
   }
 
   /** @param random in [0, 1); it keeps the pushes of one endpoint from probing in step */
-  trouble({ type, waitMs = 0 }: Trouble, nowMs: number, random: number): void {
+  trouble(request: number, { type, waitMs = 0 }: Trouble, nowMs: number, random: () => number): void {
     if (this.state === "working") {
-      this.pause = { after: this.begun, probes: 0, untried: 0, jitter: 1 - random / 4, isUnreachable: false };
+      // A request that gets no answer says nothing about an endpoint that has answered a later one.
+      if ((type === "late" || type === "cut") && this.answered > request) return;
+      this.pause = { after: this.begun, probes: 0, untried: 0, jitter: 1 - random() / 4, isUnreachable: false };
       this.lastAtMs = nowMs;
-      // A bare 503 may be the fault of one message, so it widens the gap less.
-      const factor = waitMs > 0 ? 2 : type === "refused" ? 1.25 : undefined;
-      if (factor !== undefined) this.gapMs = Math.min(Math.max(factor * this.gapMs, GAP.minMs), GAP.maxMs);
+      const widening = waitMs > 0 ? GAP.asked : type === "refused" ? GAP.refused : undefined;
+      if (widening) this.gapMs = Math.min(Math.max(widening.factor * this.gapMs, widening.minMs), GAP.maxMs);
     }
     this.state = type === "throttled" || type === "refused" ? "throttled" : "down";
     this.pause.isUnreachable = type === "unsent";

@@ -35,7 +35,7 @@ function draw(seed: number) {
       rateLimit: prng.pick([0, 0, 1, 20]),
     },
     backlog: prng.pick([1, 5, 40]),
-    handlerMs: prng.pick([1, 200, 1_500]),
+    handlerMs: Math.min(prng.pick([1, 200, 1_500, 19_000]), 0.75 * timeoutMs),
     longShare: prng.pick([0, 0.05]),
     outages: has("outage") ? [outage(), ...some(kind === "mixture" ? 2 : 0, outage)] : [],
     poisons: has("poison") ? [prng.pick(POISONS), ...some(3, () => prng.pick(POISONS))] : [],

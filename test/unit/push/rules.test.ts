@@ -1,6 +1,7 @@
 /** Rule U8: scripted endpoints in virtual time. */
 import { expect, test } from "bun:test";
 import { LEVEL_0_5, MOMENT_LEVEL } from "../../../src/kernel/feature-level.ts";
+import { Prng } from "../../../src/kernel/prng.ts";
 import { type Ending, named, World } from "./world.ts";
 
 const MINUTE_MS = 60_000;
@@ -269,4 +270,59 @@ test("below the level of 0.5.0, a push works and reports only what 0.4.0 can rea
   world.publish(...named("refused", 3));
   await world.run(MINUTE_MS);
   expect([world.stats.push, world.shard.restored().view("q").push]).toEqual(["failing", "failing"]);
+});
+
+test("messages that crash the endpoint fail no slow message beside them", async () => {
+  for (let seed = 1; seed <= 8; seed++) {
+    const prng = new Prng(seed);
+    let upAtMs = 0;
+    const crash = (): void => {
+      upAtMs = world.nowMs + 3_000;
+      world.crash("cut");
+    };
+    const world: World = new World(
+      (data, { nowMs }) => {
+        if (nowMs < upAtMs) return { ending: "unsent" };
+        if (data.startsWith("good")) return { ending: 200, afterMs: 19_000 * (0.5 + prng.next()) };
+        world.after(100, crash);
+        return { ending: "late" };
+      },
+      { seed, maxDeliveries: 1 },
+    );
+    world.publish("good", "good", ...named("bad", 2), "good");
+    world.every(4_000, () => world.publish("good"));
+    await world.run(3 * HOUR_MS, () => world.stats.dead >= 2);
+    expect(world.dead.toSorted(), `seed ${seed}`).toEqual(named("bad", 2));
+  }
+});
+
+test.each<[Ending, number]>([
+  [502, 10],
+  [429, 1_000],
+])("the probes slow down while all of a large backlog get %j", async (ending, concurrency) => {
+  const world = new World(() => ({ ending }), { concurrency });
+  for (const prefix of ["first", "second"]) world.publish(...named(prefix, 750));
+  await world.run(500_000);
+  const before = world.seen.length;
+  await world.run(5 * MINUTE_MS);
+  expect(world.seen.length - before).toBeLessThan(30);
+});
+
+test("messages that expired in an outage do not make the endpoint seem overloaded for good", async () => {
+  const world = new World((data, { nowMs }) => ({ ending: nowMs < 30_000 ? 502 : data === "bad" ? 503 : 200 }));
+  world.publishWith({ delayMs: 24 * HOUR_MS }, "later");
+  world.publishWith({ expiresMs: 20_000 }, ...named("expiring", 12));
+  world.every(4_000, () => world.publish("good"));
+  await world.run(20 * MINUTE_MS);
+  world.publish("bad");
+  await world.run(2 * MINUTE_MS);
+  expect(world.dead).toContain("bad");
+});
+
+test("an endpoint that gives a tenth of its requests a 503, at any rate, is not starved", async () => {
+  const prng = new Prng(1);
+  const world = new World(() => ({ ending: prng.chance(0.1) ? 503 : 200, afterMs: 20 }), { maxDeliveries: 5 });
+  world.publish(...named("any", 1_000));
+  await world.run(30_000);
+  expect(world.stats.acked).toBeGreaterThan(750);
 });

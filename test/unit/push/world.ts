@@ -121,11 +121,15 @@ export class World {
   }
 
   publish(...all: string[]): void {
+    this.publishWith({}, ...all);
+  }
+
+  publishWith(options: Parameters<typeof message>[1], ...all: string[]): void {
     this.apply({
       type: "publish",
       queue: "q",
       wallMs: Math.floor(this.nowMs),
-      messages: all.map((data) => message(data)),
+      messages: all.map((data) => message(data, options)),
     });
   }
 

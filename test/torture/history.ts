@@ -179,6 +179,8 @@ export interface DrainedRecord {
   readonly ending?: string;
   readonly attempt?: number;
   readonly failures?: number;
+  /** For `dead`. */
+  readonly max_deliveries?: number;
   readonly from_us: number;
   readonly to_us: number;
 }

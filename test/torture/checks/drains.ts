@@ -76,6 +76,8 @@ function checkFate(own: readonly DrainedRecord[], isWhole: boolean): Violation[]
   ];
   const again = ack && [...runs.filter(({ attempt = 0 }) => attempt > (ack.attempt ?? 0)), dead][0];
   if (ack && again) return [violation("a completed message does not return", "came back", again, ack)];
+  if (dead !== undefined && dead.failures! < (dead.max_deliveries ?? 0))
+    return [violation("a dead letter has used up its deliveries", `has only ${dead.failures} failures`, dead, ...runs)];
   if (!isWhole || published === undefined || dead !== undefined || runs.some(hasReturned)) return [];
   return [violation("a confirmed message is drained until it is handled", "is missing", published, ...runs)];
 }
@@ -91,9 +93,12 @@ function checkFailures(own: readonly DrainedRecord[], calls: ReadonlyMap<number,
     if (next === undefined || !isNext || call?.completed === undefined || call.is_lost === true) return [];
     const added = next.failures! - run.failures!;
     const isExcused = run.ending === "aborted" && run.attempt! - run.failures! <= EXCUSED_RETURNS;
-    const wrong = isExcused ? added !== 0 && call.stalled_us < CONFIRM_US : added > 1;
+    const expected = isExcused || hasReturned(run) ? 0 : run.ending === "threw" ? 1 : undefined;
+    // A function that stood still may have lost its delivery, or not have sent its verdict in time.
+    const wrong = added > 1 || (expected !== undefined && added !== expected && call.stalled_us < CONFIRM_US);
+    const rule = isExcused ? "the end of a drain fails no message" : "a handler's verdict stands";
     const what = `counted ${added} failures for a handler that ended as "${run.ending}"`;
-    return wrong ? violation("the end of a drain fails no message", what, run, next, call) : [];
+    return wrong ? violation(rule, what, run, next, call) : [];
   });
 }
 

@@ -58,9 +58,9 @@ export class DrainApplication implements Service {
     );
     await this.functions.stop();
     await recovery.demand("the dead letters of the drained queues can be listed", async () => {
-      for (const queue of queues) {
-        for await (const { data, attempt, failures } of queue.deadLetters()) {
-          record(history, "dead", queue.name, data!, { attempt, failures });
+      for (const [name, max_deliveries] of Object.entries(QUEUES)) {
+        for await (const { data, attempt, failures } of operator.queue<Data>(name).deadLetters()) {
+          record(history, "dead", name, data!, { attempt, failures, max_deliveries });
         }
       }
     });

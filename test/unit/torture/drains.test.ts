@@ -91,6 +91,16 @@ test("the end of a call fails a message only the fourth time, or if the cluster 
   expect(found(...cutOff(1, { is_lost: true }))).toEqual([]);
 });
 
+test("a throw counts one failure and a return none, and a dead letter has used up its deliveries", () => {
+  const overruled = ["a handler's verdict stands"];
+  const after = (ending: string, failures: number, call = {}) =>
+    found(drain(1, 0, 10, call), ran(1, 1, 2, { ending }), ran(1, 20, 21, { call: 2, attempt: 2, failures }));
+  expect([after("threw", 1), after("threw", 0), after("threw", 2)]).toEqual([[], overruled, overruled]);
+  expect([after("returned", 1), after("returned", 1, { stalled_us: 20e6 })]).toEqual([overruled, []]);
+  const dead = (failures: number) => found(published(1), message("dead", 1, 9, 9, { failures, max_deliveries: 2 }));
+  expect([dead(2), dead(1)]).toEqual([[], ["a dead letter has used up its deliveries"]]);
+});
+
 test("a group runs in order", () => {
   const group = [published(1, { group: "g" }), published(2, { group: "g" })];
   expect(found(...group, ran(1, 1, 2), ran(2, 3, 4))).toEqual([]);

@@ -98,29 +98,34 @@ test("a group has one request at a time, in order, and goes on after a dead lett
   expect(found(both, failing, request(2, 2.2, 2.4, g))).toEqual(disorder);
 });
 
-test("a request without a verdict fails its message only the second time, after another message was answered", () => {
+test("a request without a verdict fails its message only the third time, with answers to other messages between", () => {
   const blamed = ["an outage alone fails no message"];
   const failed = request(1, 300, 301, { failures: 1 });
-  const twice = (more = {}, second = more) => [
-    request(1, 1, 2, { ...silence, ...more }),
-    request(1, 10, 110, { ...silence, ...second }),
-  ];
-  expect(found(request(1, 1, 2, silence), request(2, 3, 4), failed)).toEqual(blamed);
-  expect(found(twice(), failed)).toEqual(blamed);
-  expect(found(twice(), request(2, 3, 4), failed)).toEqual([]);
-  expect(found(twice({ status: 503 }), request(2, 3, 4), failed)).toEqual([]);
-  // The endpoint recovered while the second request was open.
-  expect(found(twice(), request(2, 50, 51), failed)).toEqual(blamed);
-  expect(found(twice({ outage: 1 }), request(2, 3, 4), failed)).toEqual(blamed);
-  expect(found(twice({ outage: 1 }, { outage: 2 }), request(2, 3, 4), failed)).toEqual([]);
-  expect(found(twice({ status: 429 }), request(2, 3, 4), failed)).toEqual(blamed);
-  expect(found(twice({ status: 503, retry_after_us: 1 }), request(2, 3, 4), failed)).toEqual(blamed);
+  const tries = (count: number, more: (at: number) => object = () => ({})) =>
+    Array.from({ length: count }, (_, at) =>
+      request(1, 10 * at + 1, 10 * at + 2, { ...silence, timeout_us: 2e6, ...more(at) }),
+    );
+  const [first, second] = [request(2, 4, 5), request(3, 14, 15)];
+  expect(found(tries(1), first, failed)).toEqual(blamed);
+  expect(found(tries(2), first, failed)).toEqual(blamed);
+  expect(found(tries(3), failed)).toEqual(blamed);
+  // One old trouble does not excuse the probes of a later outage.
+  expect(found(tries(6), first, failed)).toEqual(blamed);
+  const thrice = (more?: (at: number) => object) => found(tries(3, more), first, second, failed);
+  expect(thrice()).toEqual([]);
+  expect(thrice(() => ({ status: 503 }))).toEqual([]);
+  expect(thrice(() => ({ outage: 1 }))).toEqual(blamed);
+  expect(thrice((at) => ({ outage: at }))).toEqual([]);
+  expect(thrice(() => ({ status: 429 }))).toEqual(blamed);
+  expect(thrice(() => ({ status: 503, retry_after_us: 1 }))).toEqual(blamed);
 });
 
 test("an attempt that the endpoint did not see may have been cut by its stop, or by a pause of the node", () => {
   const requests = [
     request(2, 5, 6),
     request(1, 10, 11, { ...silence, attempt: 2 }),
+    request(3, 12, 13),
+    request(1, 15, 16, silence),
     request(1, 20, 21, { failures: 1 }),
   ];
   expect(found(published(1), requests)).toEqual(["an outage alone fails no message"]);

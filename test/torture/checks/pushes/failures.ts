@@ -18,17 +18,17 @@ interface Trouble extends Span {
 
 /**
  * An error counts as a failure. A request without a verdict counts only if the message had one before, and the endpoint
- * answered another message between the two. If one outage caused both, it does not count.
+ * answered another message between the two. If one outage caused both, it does not count. Nor do the first two strikes.
  */
 export function checkBlame(queue: PushedQueue): Violation[] {
   return queue.messages.flatMap(({ number, published, requests, dead }) => {
     const troubles: Trouble[] = [];
-    let allowed = 0;
+    let [errors, repeats] = [0, 0];
     const meet = (trouble: Trouble): void => {
       const isRepeated = ({ from_us, outage }: Trouble): boolean =>
         (outage === undefined || outage !== trouble.outage) &&
         queue.hasAnsweredAnother(number, { from_us, to_us: trouble.from_us });
-      if (troubles.some(isRepeated)) allowed++;
+      if (troubles.some(isRepeated)) repeats++;
       troubles.push(trouble);
     };
     let before: PushRecord | undefined;
@@ -37,6 +37,7 @@ export function checkBlame(queue: PushedQueue): Violation[] {
       const gap = { from_us: (before ?? published)?.from_us ?? 0, to_us: seen.from_us };
       if (unseen > 0) cutsWithin(gap, queue).forEach((cut, at) => (at < unseen ? meet(cut) : troubles.push(cut)));
       const { failures = 0, max_deliveries = 0 } = seen;
+      const allowed = errors + Math.min(repeats, Math.max(0, strikesOf(number, troubles, queue) - FREE_RUNS));
       if (failures > allowed) {
         const what = `${seen === dead ? "is a dead letter with" : "has"} ${failures} failures, where ${allowed} have a cause`;
         return violation("an outage alone fails no message", what, seen, ...requests.filter((each) => each !== seen));
@@ -44,12 +45,26 @@ export function checkBlame(queue: PushedQueue): Violation[] {
       if (seen === dead && (max_deliveries === 0 || failures < max_deliveries)) {
         return violation("a dead letter has used up its deliveries", `has only ${failures} failures`, seen);
       }
-      if (isVerdict(seen) && !isSuccess(seen)) allowed++;
-      if ((!isVerdict(seen) && !asksToWait(seen)) || queue.mayBeLate(seen)) meet({ ...seen, outage: seen.outage });
+      if (isVerdict(seen) && !isSuccess(seen)) errors++;
+      // The node may have waited for its whole time limit.
+      const to_us = Math.max(seen.to_us, seen.from_us + (seen.timeout_us ?? 0));
+      if ((!isVerdict(seen) && !asksToWait(seen)) || queue.mayBeLate(seen))
+        meet({ from_us: seen.from_us, to_us, outage: seen.outage });
       before = seen;
     }
     return [];
   });
+}
+
+/** The most strikes that the troubles can have given. Those with no answer between them count once. */
+function strikesOf(number: number, troubles: readonly Trouble[], queue: PushedQueue): number {
+  const strikes: Trouble[] = [];
+  for (const trouble of troubles) {
+    const last = strikes.at(-1);
+    if (last === undefined || queue.hasAnsweredAnother(number, { from_us: last.from_us, to_us: trouble.to_us }))
+      strikes.push(trouble);
+  }
+  return strikes.length;
 }
 
 /** A request can be cut before the endpoint sees it: when the endpoint stops, or when its node is paused while it sends. */

@@ -1,4 +1,5 @@
 import { type Cluster, connect, MufakatError } from "../../../../src/client/index.ts";
+import { limits } from "../../../../src/kernel/limits.ts";
 import { shardOf } from "../../../../src/ring/shard-of.ts";
 import { emptied } from "../../checks/pushes/pushed-queue.ts";
 import type { PushRecord, ShardRecord } from "../../history.ts";
@@ -12,8 +13,8 @@ const POISON_CHANCE = 0.06;
 /** Publishers hold back at these numbers, so that the work that is left after the faults has a bound. */
 const MAX_POISONS = 3;
 const MAX_LIVE = 60;
-/** The time for sorting the messages out, after one more time limit. So few poisonous messages rarely meet, so their delays stay short. */
-const SORTING_MS = 180_000;
+/** The time for sorting the messages out, after one more time limit. Poisonous messages that meet can wait for the longest delay. */
+const SORTING_MS = { poisoned: limits.maxPushPauseMs, plain: 180_000 };
 /** Faults excuse much, so the endpoints of a simulated run keep misbehaving for this long after them. */
 const AFTER_FAULTS_MS = 25_000;
 const TRICKLE_MS = 500;
@@ -119,7 +120,7 @@ class PushedQueue {
   async empty(cluster: Cluster): Promise<void> {
     const { history } = this.context;
     const { queue, timeoutMs, poisons } = this.profile;
-    const deadlineUs = history.nowUs() + (timeoutMs + SORTING_MS) * 1_000;
+    const deadlineUs = history.nowUs() + (timeoutMs + SORTING_MS[poisons.length > 0 ? "poisoned" : "plain"]) * 1_000;
     for (;;) {
       const live = await liveMessages(cluster.queue(queue)).catch(clientError);
       if (live === 0) return;

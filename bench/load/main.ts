@@ -18,6 +18,7 @@ const COMMANDS = new Map([
 ]);
 
 // Without these handlers, a signal would skip the exit handlers that stop the servers.
+process.once("SIGHUP", () => process.exit(129));
 process.once("SIGINT", () => process.exit(130));
 process.once("SIGTERM", () => process.exit(143));
 

@@ -3,11 +3,12 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { afterAll, expect, test } from "bun:test";
 import { growthLoads } from "../../bench/load/growth/loads.ts";
-import { type Changes, CPU_FIGURE } from "../../bench/load/report/changes.ts";
+import type { Changes } from "../../bench/load/report/changes.ts";
 import type { Comparison } from "../../bench/load/report/comparison.ts";
-import { hasRisen } from "../../bench/load/report/costs.ts";
+import type { Costs } from "../../bench/load/report/costs.ts";
 import type { Growth } from "../../bench/load/report/growth.ts";
 import type { Sizes } from "../../bench/load/report/sizes.ts";
+import { hasRisen } from "../../bench/load/rounds/costs.ts";
 import { slowDisk } from "../../bench/load/servers/slow-disk.ts";
 import { workloadGroups, WORKLOAD_NAMES } from "../../bench/load/workloads/list.ts";
 import { root } from "../../deploy/build/command.ts";
@@ -85,12 +86,11 @@ test.if(has("linux") && hasHistory() && existsSync(join(root, "dist/mufakat")))(
     const json = join(directory, "costs.json");
     const [code, errors] = await bench("costs", "--only", "cache-get,rate-limit", "--quick", "--json", json);
     expect(errors).toBe("");
-    const { changes, versions, skipped } = (await Bun.file(json).json()) as Changes;
-    const costs = changes.filter(({ figure }) => figure === CPU_FIGURE);
+    const { rows, versions } = (await Bun.file(json).json()) as Costs;
     expect(versions["before"]).toStartWith(`${releases.at(-1)!.version} (${releases.at(-1)!.commit}`);
-    expect(costs.length + skipped.length).toBe(2);
-    for (const { before, after } of costs) expect(Math.min(before.median, after.median)).toBeGreaterThan(0);
-    expect(code).toBe(costs.some(hasRisen) ? 2 : 0);
+    expect(rows.map(({ name }) => name)).toEqual(["rate-limit", "cache-get"]);
+    for (const { microsEach } of rows.flatMap(({ first }) => first)) expect(microsEach).toBeGreaterThan(0);
+    expect(code).toBe(rows.some(hasRisen) ? 2 : 0);
   },
   DEADLINE_MS,
 );
@@ -101,20 +101,21 @@ test.if(has("linux") && hasHistory() && existsSync(join(root, "dist/mufakat")) &
     const json = join(directory, "costs-node.json");
     const [, errors] = await bench("costs", "--only", "node-locks", "--quick", "--json", json);
     expect(errors).toBe("");
-    const { changes } = (await Bun.file(json).json()) as Changes;
-    expect(changes.filter(({ figure }) => figure === CPU_FIGURE)).toHaveLength(1);
+    expect(((await Bun.file(json).json()) as Costs).rows).toHaveLength(1);
   },
   DEADLINE_MS,
 );
 
 test.if(has("linux") && hasHistory() && existsSync(join(root, "dist/mufakat")))(
-  "costs --against takes an earlier release, and refuses any other version",
+  "costs --against takes an earlier release, refuses any other version, and fails if it can compare nothing",
   async () => {
     const json = join(directory, "costs-against.json");
     const [, errors] = await bench("costs", "--against", "0.3.0", "--only", "cache-get", "--quick", "--json", json);
     expect(errors).toBe("");
-    expect(((await Bun.file(json).json()) as Changes).versions["before"]).toStartWith("0.3.0 (ca5b757e");
+    expect(((await Bun.file(json).json()) as Costs).versions["before"]).toStartWith("0.3.0 (ca5b757e");
     expect(await bench("costs", "--against", "0.3")).toEqual([64, expect.stringContaining("is not one of 0.1.0, ")]);
+    expect(await bench("costs", "--against", "0.3.0", "--only", "push", "--quick")).toEqual([1, ""]);
+    expect(await bench("costs", "--only", "idle")).toEqual([64, expect.stringContaining('"idle" is not one of ')]);
   },
   DEADLINE_MS,
 );

@@ -6,26 +6,27 @@ import {
   releases,
   sourceOf,
 } from "../../../test/support/releases/releases.ts";
-import { compareTurns, CPU_FIGURE } from "../report/changes.ts";
-import { hasRisen, RISEN_EXIT_CODE, risenText } from "../report/costs.ts";
+import { type CostRow, costsText, RISEN_EXIT_CODE } from "../report/costs.ts";
 import { writeJson } from "../report/files.ts";
-import { runTogether } from "../rounds/rounds.ts";
+import { figure } from "../report/markdown.ts";
+import { type Cost, costOf, hasRisen, type Pair, ratioOf, usageOf } from "../rounds/costs.ts";
+import { type Effort, runTogether } from "../rounds/rounds.ts";
 import { workloadGroups, WORKLOAD_NAMES } from "../workloads/list.ts";
 import { readOptions, UsageError } from "./options.ts";
-import { compareVersions, type NeedsMoreRounds } from "./versions.ts";
+import { type Match, TwoVersions } from "./two-versions.ts";
 
-/**
- * The workloads that count operations. Those of a million jobs take half an hour, and run only with `--only`. Those under
- * Node give the nodes the same work as `locks` and `messages`. `invalidate` spends its time on entries that it does not count.
- */
+/** The workloads that count operations. */
 const COUNTING = workloadGroups(WORKLOAD_NAMES)
   .flat()
-  .filter(({ name, unit }) => (unit === "/s" || name === "job-restart") && !/^node-|-large$|^invalidate$/.test(name))
+  .filter(({ name, unit }) => unit === "/s" || name.startsWith("job-restart"))
   .map(({ name }) => name);
-
-/** A workload that looks dearer after five rounds is judged by ten more on new clusters, to rule out noise. */
-const looksDearer: NeedsMoreRounds = (older, newer) =>
-  compareTurns("", "/s", older, newer).some((change) => change.figure === CPU_FIGURE && hasRisen(change));
+/**
+ * Those of a million jobs take half an hour, and run only with `--only`. Those under Node give the nodes the same work as
+ * `locks` and `messages`. `invalidate` spends its time on entries that it does not count.
+ */
+const USUAL = COUNTING.filter((name) => !/^node-|-large$|^invalidate$/.test(name));
+/** A node's first snapshot starts and compiles its worker. With a short warm-up, only one version may pay for that. */
+const FURTHER_WARM_UPS = 3;
 
 /**
  * Compares the processor time per operation with a release's. Both versions run at the same time, because the speed of a
@@ -33,8 +34,8 @@ const looksDearer: NeedsMoreRounds = (older, newer) =>
  */
 export async function costs(flags: readonly string[]): Promise<void> {
   const options = readOptions(flags, {
-    known: WORKLOAD_NAMES,
-    only: COUNTING,
+    known: COUNTING,
+    only: USUAL,
     flags: ["rounds", "against"],
     warmSeconds: 16,
     rounds: 5,
@@ -42,16 +43,39 @@ export async function costs(flags: readonly string[]): Promise<void> {
   });
   if (process.platform !== "linux") throw new UsageError("costs reads processor times from /proc, so it needs Linux.");
   const release = releaseOf(options.against);
-  console.log(`Building release ${release.version}`);
+  console.log(`Preparing release ${release.version}`);
   executableOf(release);
   // The loads under Node use each version's own client.
   if (isAtLeast(release, "0.2.0")) libraryOf(release);
-  const method = { run: runTogether, needsMoreRounds: looksDearer, commit: release.commit };
-  const all = await compareVersions(sourceOf(release), options, method);
-  const results = { ...all, changes: all.changes.filter(({ figure }) => figure === CPU_FIGURE) };
-  console.log(`\n${risenText(results, release.version)}`);
-  if (options.json !== undefined) writeJson(options.json, all);
-  if (results.changes.some(hasRisen)) process.exitCode = RISEN_EXIT_CODE;
+  const versions = new TwoVersions(sourceOf(release), options, release.commit);
+  const rows: CostRow[] = [];
+  const results = { ...versions.circumstances, rows, skipped: versions.skipped };
+  // A failure late in the run must not lose the rows before it.
+  const save = (): void => void (options.json !== undefined && writeJson(options.json, results));
+  save();
+  for await (const match of versions.matches()) {
+    rows.push({ name: match.workload.name, title: match.title, ...(await measure(match, options)) });
+    save();
+  }
+  save();
+  console.log(`\n${costsText(results, release.version)}`);
+  if (rows.some(hasRisen)) process.exitCode = RISEN_EXIT_CODE;
+  else if (rows.length === 0 || versions.lacksProgram) process.exitCode = 1;
+}
+
+async function measure({ workload, contender, stages }: Match, effort: Effort): Promise<Cost> {
+  const pairOn = async (chosen: Match["stages"], warmSeconds: number, label: string): Promise<Pair> => {
+    const entries = chosen.map((stage) => ({ contender, stage }));
+    const [before, after] = await runTogether(workload, entries, { ...effort, warmSeconds });
+    const pair = [usageOf(before?.turns ?? []), usageOf(after?.turns ?? [])] as const;
+    console.log(`  after / before, on ${label}: ${figure(ratioOf(pair), 2)}`);
+    return pair;
+  };
+  return costOf(await pairOn(stages, effort.warmSeconds, "the first pair of clusters"), async () => {
+    await using before = stages[0].fresh();
+    await using after = stages[1].fresh();
+    return await pairOn([before, after], FURTHER_WARM_UPS * effort.warmSeconds, "a further pair");
+  });
 }
 
 /** The release of that version, or the last one. */

@@ -64,6 +64,7 @@ export function readOptions(args: readonly string[], defaults: Defaults): Option
   if (write && values.only !== undefined && defaults.writesRows !== true) {
     throw new UsageError("--write replaces the whole table, so it cannot be used with --only.");
   }
+  if (Number(values.rounds) % 1 > 0) throw new UsageError(`--rounds: "${values.rounds}" is not a whole number`);
   const effort = quick ? QUICK : defaults;
   return {
     only: values.only === undefined ? defaults.only : chosen(values.only, defaults.known),

@@ -19,14 +19,12 @@ export interface Changes extends Circumstances {
   readonly skipped: readonly string[];
 }
 
-export const CPU_FIGURE = "CPU µs each, all nodes";
-
 export function compareTurns(workload: string, unit: Unit, before: readonly Turn[], after: readonly Turn[]): Change[] {
   const figures: Record<string, (turn: Turn) => number | undefined> = {
     [unit === "/s" ? "per second" : unit]: ({ value }) => value,
     "p99 ms": ({ p99Ms }) => p99Ms,
     // Other work on the machine disturbs this figure less than the rate.
-    [CPU_FIGURE]: ({ cpuSeconds, operations }) => operations && (1e6 * cpuSeconds) / operations,
+    "CPU µs each, all nodes": ({ cpuSeconds, operations }) => operations && (1e6 * cpuSeconds) / operations,
     "MiB per node": ({ residentMiB }) => residentMiB,
   };
   return Object.entries(figures).flatMap(([figure, read]) => {

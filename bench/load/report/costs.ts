@@ -1,22 +1,61 @@
-import { type Change, type Changes, changesText } from "./changes.ts";
-import { figure } from "./markdown.ts";
+import {
+  type Cost,
+  countedPairs,
+  hasRisen,
+  isDearer,
+  MAX_RISE_PERCENT,
+  medianRatio,
+  ratioOf,
+  type Usage,
+} from "../rounds/costs.ts";
+import { median } from "../rounds/summary.ts";
+import { type Circumstances, circumstancesText } from "./circumstances.ts";
+import { figure, notMeasured, table } from "./markdown.ts";
 
-/** Processor time per operation may not rise by more than this from one release to the next. */
-const MAX_RISE_PERCENT = 5;
-
-/** The exit code of `costs` if a time has risen. A run that fails exits with 1. */
+/** The exit code of `costs` if a time has risen. A run that fails, or lacks a program, exits with 1. */
 export const RISEN_EXIT_CODE = 2;
 
-export function hasRisen({ ratio }: Change): boolean {
-  return ratio.median > 1 + MAX_RISE_PERCENT / 100;
+export interface CostRow extends Cost {
+  /** The name for `--only`. */
+  readonly name: string;
+  readonly title: string;
+}
+
+export interface Costs extends Circumstances {
+  readonly rows: readonly CostRow[];
+  readonly skipped: readonly string[];
 }
 
 /** The table of processor times, and then the workloads whose time has risen. */
-export function risenText(results: Changes, release: string): string {
+export function costsText(results: Costs, release: string): string {
+  const { rows, skipped, loadBefore, machine } = results;
+  const head = ["workload", "`--only`", "CPU µs each", "MiB per node", "after / before", "first pair", "further pairs"];
+  const lines = rows.map((row) => [
+    row.title,
+    row.name,
+    beforeAndAfter(row, "microsEach"),
+    beforeAndAfter(row, "residentMiB"),
+    figure(medianRatio(row), 2),
+    figure(ratioOf(row.first), 2),
+    row.further.map((pair) => figure(ratioOf(pair), 2)).join(", "),
+  ]);
+  const warning = `The machine had other work, with a load of ${figure(loadBefore, 1)}, so these figures may be wrong.`;
+  const warnings = loadBefore > machine.processors ? [warning] : [];
+  const parts = [circumstancesText(results), table(head, lines), ...notMeasured(skipped), ...warnings];
+  return [...parts, verdictText(rows, release)].join("\n\n");
+}
+
+function beforeAndAfter(cost: Cost, name: keyof Usage): string {
+  const medians = ([0, 1] as const).map((side) => median(countedPairs(cost).map((pair) => pair[side][name])));
+  return medians.map((value) => figure(value, value < 100 ? 1 : 0)).join(" → ");
+}
+
+function verdictText(rows: readonly CostRow[], release: string): string {
+  if (rows.length === 0) return "No workload was measured.";
   const rise = `more than ${MAX_RISE_PERCENT} % more processor time per operation than in ${release}`;
-  const lines = results.changes
-    .filter(hasRisen)
-    .map(({ workload, ratio }) => `- ${workload}: ${figure(100 * (ratio.median - 1))} % more, in ${ratio.runs} rounds`);
-  const verdict = lines.length === 0 ? `No workload takes ${rise}.` : `These take ${rise}:\n\n${lines.join("\n")}`;
-  return `${changesText(results)}\n\n${verdict}`;
+  const lines = rows.filter(hasRisen).map((row) => {
+    const pairs = `${row.further.filter(isDearer).length} of ${row.further.length} pairs were above the limit`;
+    return `- ${row.title}: ${figure(100 * (medianRatio(row) - 1))} % more; ${pairs}`;
+  });
+  return lines.length === 0 ? `No measured workload takes ${rise}.` : `These take ${rise}:\n\n${lines.join("\n")}`;
 }

@@ -120,9 +120,10 @@ async function takeTurn({ contender, stage }: Entry, seconds: number): Promise<T
   const cpuBefore = cpuSecondsOf(stage.nodePids);
   const stalled = Promise.withResolvers<never>();
   const timer = setTimeout(() => stalled.reject(new Error(`${contender.name} stalled`)), seconds * 1000 + STALLED_MS);
-  const sample = await Promise.race([contender.load(stage, seconds), stalled.promise]).finally(() =>
-    clearTimeout(timer),
-  );
+  const sample = await Promise.race([contender.load(stage, seconds), stalled.promise]).finally(() => {
+    clearTimeout(timer);
+    stage.checkNodes();
+  });
   // A snapshot that outlasts the turn counts towards it. Otherwise it would slow down the next contender.
   if (contender.isOurs) await untilQuiet(stage.nodePids, seconds);
   const pids = stage.nodePids;

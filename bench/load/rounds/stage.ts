@@ -10,6 +10,8 @@ import { onExit } from "../servers/on-exit.ts";
 const QUICK_DIVISOR = 100;
 const CLOSE_AFTER_FAILURE_MS = 10_000;
 
+const endedOnPurpose = new WeakSet<Bun.Subprocess>();
+
 /** Owns the servers, clients and files of some workloads, and removes them when it is disposed or the process exits. */
 export class Stage implements AsyncDisposable {
   /** Clients that live longer than a turn. They close before the servers stop. */
@@ -78,6 +80,14 @@ export class Stage implements AsyncDisposable {
     return this.nodes.filter(isRunning).map(({ pid }) => pid);
   }
 
+  /** @throws if a node has ended by itself, because the others would then look cheaper or faster than they are */
+  checkNodes(): void {
+    const dead = this.nodes.find((node) => !isRunning(node) && !endedOnPurpose.has(node));
+    if (dead === undefined) return;
+    const how = dead.signalCode ?? `code ${dead.exitCode}`;
+    throw new Error(`A node of ${this.program[0]} has ended with ${how}. Its log ends:\n${this.commandOutput(dead)}`);
+  }
+
   /** The end of a server's output, for error messages. */
   commandOutput(server: Bun.Subprocess): string {
     return readFileSync(this.logs.get(server) ?? "", "utf8").slice(-1_000);
@@ -92,6 +102,11 @@ export class Stage implements AsyncDisposable {
     await Promise.all([...this.logs.keys()].map((server) => server.exited));
     this.remove();
   }
+}
+
+export function endOnPurpose(server: Bun.Subprocess, signal: NodeJS.Signals): void {
+  endedOnPurpose.add(server);
+  server.kill(signal);
 }
 
 export function isRunning(server: Bun.Subprocess): boolean {

@@ -1,6 +1,6 @@
 import { eventually } from "../../../test/support/eventually.ts";
 import { freePorts } from "../../../test/support/free-ports.ts";
-import { isRunning, type Stage } from "../rounds/stage.ts";
+import { endOnPurpose, isRunning, type Stage } from "../rounds/stage.ts";
 
 export const HOST = "127.0.0.1";
 
@@ -65,8 +65,9 @@ export class Cluster {
   }
 
   async kill(member: Member): Promise<void> {
-    this.signal(member, "SIGKILL");
-    await this.processes.get(member)?.exited;
+    const server = this.processes.get(member);
+    if (server !== undefined) endOnPurpose(server, "SIGKILL");
+    await server?.exited;
   }
 
   async killAll(): Promise<void> {

@@ -94,7 +94,9 @@ async function fillAndRestart(outer: Stage, storeOf: (stage: Stage) => Promise<S
   return { fill, restart };
 }
 
-function usageOf({ nodePids }: Stage, cpuBefore: number): Pick<Sample, "cpuSeconds" | "residentMiB"> {
+function usageOf(stage: Stage, cpuBefore: number): Pick<Sample, "cpuSeconds" | "residentMiB"> {
+  stage.checkNodes();
+  const { nodePids } = stage;
   return { cpuSeconds: cpuSecondsOf(nodePids) - cpuBefore, residentMiB: residentMiBOf(nodePids) };
 }
 

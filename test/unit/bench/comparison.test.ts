@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { readdirSync } from "node:fs";
-import { reasonToSkip } from "../../../bench/load/commands/versions.ts";
+import { reasonOfAge } from "../../../bench/load/commands/two-versions.ts";
 import { findPeers } from "../../../bench/load/peers/installed.ts";
 import { compareTurns, changesText } from "../../../bench/load/report/changes.ts";
 import { drawBars } from "../../../bench/load/report/charts.ts";
@@ -134,8 +134,8 @@ test("a missing or old peer is skipped by name", () => {
 
 test("a contender is skipped beside a release that lacks its feature", () => {
   const contender = ours("connection", load, { since: "0.2.0" });
-  expect(reasonToSkip(contender, "0.1.0 (cc42d79, executable)")).toBe("it needs mufakat 0.2.0");
-  expect(reasonToSkip(contender, "0.2.0 (b810a136, executable)")).toBeUndefined();
+  expect(reasonOfAge(contender, "0.1.0 (cc42d79, executable)")).toBe("it needs mufakat 0.2.0");
+  expect(reasonOfAge(contender, "0.2.0 (b810a136, executable)")).toBeUndefined();
 });
 
 describe("the report", () => {

@@ -1,22 +1,63 @@
 import { expect, test } from "bun:test";
-import { compareTurns, CPU_FIGURE } from "../../../bench/load/report/changes.ts";
-import { recordCircumstances } from "../../../bench/load/report/circumstances.ts";
-import { risenText } from "../../../bench/load/report/costs.ts";
+import { costsText } from "../../../bench/load/report/costs.ts";
+import { costOf, hasRisen, type Pair, usageOf } from "../../../bench/load/rounds/costs.ts";
+import { takeTurns } from "../../../bench/load/rounds/rounds.ts";
+import { endOnPurpose, Stage } from "../../../bench/load/rounds/stage.ts";
+import { ours, type Workload } from "../../../bench/load/rounds/workload.ts";
 
-const turns = (cpuSeconds: number[]) =>
-  cpuSeconds.map((each) => ({ value: 1, operations: 1_000, cpuSeconds: each, residentMiB: 1 }));
+const machine = { processors: 2, model: "a model", memory_gib: 24, kernel: "6.1" };
+const circumstances = { at: "", loadBefore: 0.5, diskMs: 0, versions: {}, machine };
 
-function verdict(workloads: Record<string, number[]>): string {
-  const changes = Object.entries(workloads)
-    .flatMap(([name, after]) => compareTurns(name, "/s", turns([1, 2, 1]), turns(after)))
-    .filter(({ figure }) => figure === CPU_FIGURE);
-  const text = risenText({ ...recordCircumstances({}, { diskMs: 0 }), changes, skipped: [] }, "0.3.0");
-  return text.slice(text.lastIndexOf("|") + 1).trim();
-}
+const pairOf = (ratio: number): Pair => [
+  { microsEach: 10, residentMiB: 100 },
+  { microsEach: 10 * ratio, residentMiB: 101 },
+];
+const judged = ([first = 1, ...further]: readonly number[]) =>
+  costOf(pairOf(first), async () => pairOf(further.shift() ?? Number.NaN));
 
-test("only the workloads whose median ratio exceeds 1.05 are named", () => {
-  expect(verdict({ dearer: [1.08, 2.16, 0.5], noisy: [1, 2, 3], within: [1.04, 2.08, 1.04] })).toBe(
-    "These take more than 5 % more processor time per operation than in 0.3.0:\n\n- dearer: 8 % more, in 3 rounds",
+test("work that comes in bursts counts in full, and a cluster that did nothing is not cheap", () => {
+  const turns = (operations: number, ...times: number[]) =>
+    times.map((cpuSeconds) => ({ value: 1, operations, cpuSeconds, residentMiB: 1 }));
+  expect(usageOf(turns(1e6, 1, 3, 1, 1, 3)).microsEach).toBe(1.8);
+  expect(() => usageOf(turns(0, 1, 1))).toThrow("no operation");
+});
+
+test.each([
+  [[1.01, 2, 2], 0, false],
+  [[1.03, 1.08, 1.09, 1], 2, true],
+  [[1.5, 1, 1.04, 2], 2, false],
+  [[1.1, 1.2, 1, 1, 1.04, 2], 4, false],
+  [[1.1, 1, 1.1, 1.1, 1, 1.07, 1], 5, true],
+])("the ratios %j need %d further pairs, and a rise is %p", async (ratios, pairs, isRisen) => {
+  const cost = await judged(ratios);
+  expect([cost.further.length, hasRisen(cost)]).toEqual([pairs, isRisen]);
+});
+
+test("the text names what has risen, and is no all-clear for an empty or a disturbed run", async () => {
+  const dearer = { name: "a", title: "dearer", ...(await judged([1.2, 1.08, 1, 1.08, 1.1])) };
+  const cheaper = { name: "b", title: "cheaper", ...(await judged([0.9])) };
+  const text = (rows: (typeof dearer)[], loadBefore = 0.5) =>
+    costsText({ ...circumstances, loadBefore, rows, skipped: [] }, "0.3.0");
+  expect(text([dearer, cheaper])).toContain(
+    "| dearer | a | 10.0 → 10.8 | 100 → 101 | 1.08 | 1.20 | 1.08, 1.00, 1.08, 1.10 |",
   );
-  expect(verdict({ cheaper: [0.5, 1, 0.5] })).toStartWith("No workload takes more");
+  expect(text([dearer, cheaper])).toEndWith("in 0.3.0:\n\n- dearer: 8 % more; 3 of 4 pairs were above the limit");
+  expect(text([cheaper])).toContain("|\n\nNo measured workload takes more");
+  expect(text([cheaper], 6)).toContain("The machine had other work");
+  expect(text([])).toEndWith("No workload was measured.");
+});
+
+test("a node that ends by itself fails the turn, with its last words", async () => {
+  const workload: Workload = { name: "any", title: "any", unit: "/s", contenders: [] };
+  const turnOf = async (script: string, act: (node: Bun.Subprocess) => void) => {
+    await using stage = new Stage(["sh", "-c", script], [], true);
+    const contender = ours("", async () => {
+      const node = stage.serve([]);
+      act(node);
+      return { value: await node.exited };
+    });
+    return await takeTurns(workload, [{ contender, stage }], { warmSeconds: 0, rounds: 1, seconds: 0.01 });
+  };
+  await expect(turnOf("echo out of memory; exit 70", () => {})).rejects.toThrow(/of sh has ended.*70.*out of memory/s);
+  expect(await turnOf("exec sleep 60", (node) => endOnPurpose(node, "SIGKILL"))).toHaveLength(1);
 });

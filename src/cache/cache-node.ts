@@ -79,11 +79,6 @@ export class CacheNode {
     return this.context.epoch;
   }
 
-  /** The latest epoch that this node has fully entered. */
-  get settledEpoch(): number {
-    return this.unsettled === undefined ? this.epoch : this.epoch - 1;
-  }
-
   /** All members, including this node, are known to have entered the current epoch. */
   get isSettled(): boolean {
     return this.unsettled === undefined && this.directory.settledEpoch === this.epoch;

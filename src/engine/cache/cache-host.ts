@@ -124,7 +124,7 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
   private readonly lease: Lease;
   private readonly links = new MemberLinks();
   private readonly pastHomes: PastHomes;
-  /** The last epoch before the current one that all members are known to have entered. */
+  /** The last epoch before the current one that all members have learned of. */
   private commonEpoch = 0;
   private readonly keeper: RosterKeeper;
   private readonly requests = new Map<number, CacheRequest>();
@@ -218,7 +218,7 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
 
   /** For a key whose home is this node: whether its previous home knows that too. */
   hasTakenOver(key: string): boolean {
-    return this.node.isSettled || this.pastHomes.isHomeSince(key, this.commonEpoch);
+    return this.isEpochCommon || this.pastHomes.isHomeSince(key, this.commonEpoch);
   }
 
   get staleMessages(): number {
@@ -392,6 +392,11 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
     this.links.flush(nowMs, (to, parcel) => this.services.send(to, { type: "cache", parcel }));
   }
 
+  /** Whether all members have learned of this epoch. Those that do not greet with it show that only by moving their lines. */
+  private get isEpochCommon(): boolean {
+    return this.node.isSettled || this.links.allKnow(this.node.epoch);
+  }
+
   private get hasLent(): boolean {
     return this.options.loanMark?.isSet ?? true;
   }
@@ -555,19 +560,20 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
     }
     this.self = isMember ? self : undefined;
     if (isMember) {
-      if (this.node.isSettled) this.commonEpoch = this.node.epoch;
+      if (this.isEpochCommon) this.commonEpoch = this.node.epoch;
       this.node.enter(roster);
       this.pastHomes.enter(roster.epoch, homesOf(roster));
     }
     this.links.follow(this.self, roster, nowMs);
-    // A new member asks for its first lease at once, and a node that has lost its predecessor asks to join.
-    if (!isMember || self.since === roster.epoch) this.askAtMs = 0;
+    // The peers wait for the greeting, a new member needs its first lease, and a node that has lost its predecessor asks to join.
+    this.askAtMs = 0;
   }
 
   private renew(nowMs: number): void {
     const { services, options, links } = this;
     this.askAtMs = nowMs + RENEW * this.leaseMs;
-    for (const peer of services.peers()) services.send(peer, { type: "cache", parcel: greeting });
+    const parcel = greeting(this.roster.epoch);
+    for (const peer of services.peers()) services.send(peer, { type: "cache", parcel });
     const { leader } = options.group.raft;
     if (leader === 0 || (this.intent === "gone" && this.self === undefined)) return;
     const id = ++this.lastRequest;
@@ -577,7 +583,7 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
       id,
       identity: this.identity,
       member: this.self?.id ?? 0,
-      epoch: this.node.settledEpoch,
+      epoch: this.node.epoch,
       intent: this.intent,
       hears: links.heard(SILENT * this.leaseMs, nowMs),
     };

@@ -8,7 +8,7 @@ export interface LeaseRequest {
   readonly identity: number;
   /** The sender's member id as it knows it, or 0 to ask to join. */
   readonly member: number;
-  /** The epoch that the sender has entered. */
+  /** The latest epoch of the sender. It may still be moving its lines. */
   readonly epoch: number;
   /** `leaving` while the sender hands off its lines, `gone` once it has none left. */
   readonly intent: (typeof intents)[number];

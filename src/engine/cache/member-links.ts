@@ -4,13 +4,20 @@ import type { CacheMessage } from "../../cache/messages.ts";
 import type { Member, Roster } from "../../control/roster.ts";
 import type { ReplicaId } from "../../raft/types.ts";
 
-/** An empty parcel, sent periodically to every peer, member or not, so that peers can tell which nodes they hear. */
-export const greeting: Parcel = { from: 0, to: 0, received: 0, isMissing: false, first: 1, packets: [] };
+/**
+ * An empty parcel, sent periodically to every peer, member or not, so that peers can tell which nodes they hear. It
+ * acknowledges nothing, so `received` carries the epoch that the sender knows. Releases up to 0.4.0 send 0 there, and ignore it.
+ */
+export function greeting(epoch: number): Parcel {
+  return { from: 0, to: 0, received: epoch, isMissing: false, first: 1, packets: [] };
+}
 
 /** This node's links to the other cache members, and when it last heard from each peer. */
 export class MemberLinks {
   private readonly links = new Map<ReplicaId, Link>();
   private readonly heardAtMs = new Map<ReplicaId, number>();
+  /** The highest epoch in each peer's greetings. */
+  private readonly knownEpochs = new Map<ReplicaId, number>();
   /** Counts parcels from members that have left or are not known here yet. */
   staleParcels = 0;
 
@@ -48,7 +55,10 @@ export class MemberLinks {
 
   receive(from: ReplicaId, parcel: Parcel, nowMs: number, node: CacheNode): void {
     this.heardAtMs.set(from, nowMs);
-    if (parcel.to === 0) return;
+    if (parcel.to === 0) {
+      this.knownEpochs.set(from, Math.max(parcel.received, this.knownEpochs.get(from) ?? 0));
+      return;
+    }
     const link = this.links.get(from);
     if (link === undefined || !link.isFor(parcel)) {
       this.staleParcels++;
@@ -63,6 +73,11 @@ export class MemberLinks {
     for (const [to, link] of this.links) {
       for (let parcel = link.next(nowMs); parcel !== undefined; parcel = link.next(nowMs)) send(to, parcel);
     }
+  }
+
+  /** Whether every other member has said that it knows the epoch. */
+  allKnow(epoch: number): boolean {
+    return [...this.links.keys()].every((node) => (this.knownEpochs.get(node) ?? 0) >= epoch);
   }
 
   /** The peers heard from within the last `withinMs`. */

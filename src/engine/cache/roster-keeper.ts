@@ -45,7 +45,7 @@ const CHECK_EVERY = 0.09;
 const REPORT = 0.7;
 /** Two members that cannot reach each other block writes. One is excluded after this long. */
 const BROKEN = 0.4;
-/** The time a member has to enter a new epoch. With a million lines that takes more than a second. */
+/** The time a member has to learn of a new epoch. Moving its lines has no limit, because an exclusion would lose them all. */
 const BEHIND = 3;
 
 /**
@@ -166,7 +166,8 @@ export class RosterKeeper {
     for (const [i, one] of members.entries()) {
       const request = state.reports.get(one.node)?.request;
       const isBehind = request?.member === one.id && request.epoch < epoch;
-      if (this.isLasting(state, `${one.id} ${epoch}`, isBehind, BEHIND * this.leaseMs)) state.excluded.add(one.id);
+      if (this.isLasting(state, `${one.id} behind ${epoch}`, isBehind, BEHIND * this.leaseMs))
+        state.excluded.add(one.id);
       for (const other of members.slice(i + 1)) {
         const isBroken = !this.hearEachOther(state, one.node, other.node);
         if (!this.isLasting(state, `${one.id} ${other.id}`, isBroken, BROKEN * this.leaseMs)) continue;

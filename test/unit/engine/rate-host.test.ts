@@ -99,6 +99,28 @@ test("a new home confirms no reset while the old one can still refuse the key", 
   expect([ask(key, undefined, 3), ask(key, 0, 2)]).toMatchObject([{ isAllowed: true }, "unreachable"]);
 });
 
+test("nodes that take long to move their lines stay members, and decide for the moved keys meanwhile", () => {
+  const { cluster, homeOf, takeAll, refused, pause, resume } = threeNodes();
+  const staying = KEYS.filter((key) => homeOf(key) !== 3);
+  takeAll();
+  // The scans of the lines make no progress, but the turns go on.
+  for (const { node } of cluster.hosts) node.settle = () => true;
+  pause(3);
+  expect(refused()).toEqual(staying);
+  cluster.pass(2 * CHANGE_MS);
+  expect(cluster.hosts[0]!.departures).toBe(1);
+  resume(3);
+  expect(refused()).toEqual(staying);
+});
+
+test("a member that does not learn of a move is excluded, so that the moved keys get their decisions", () => {
+  const { cluster, refused, pause } = threeNodes();
+  cluster.hosts[1]!.rosterChanged = () => {};
+  pause(3);
+  cluster.pass(CHANGE_MS);
+  expect([cluster.members, refused()]).toEqual([[1], []]);
+});
+
 test("a node vouches for no epoch whose homes it has forgotten", () => {
   const past = new PastHomes(1, () => 1);
   for (let epoch = 1; epoch <= 100; epoch++) past.enter(epoch, [1, 1 + epoch]);

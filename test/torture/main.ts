@@ -40,6 +40,10 @@ const interrupted = new AbortController();
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) process.on(signal, () => interrupted.abort());
 
 const flags = readFlags();
+if (flags.help) {
+  console.log(USAGE);
+  process.exit(0);
+}
 if (flags.judge !== undefined) rejudge(flags.judge);
 const options = readOptions(flags);
 if (options.seeds === undefined) await report(() => runReal(options));
@@ -66,6 +70,7 @@ function readFlags() {
         program: { type: "string" },
         keep: { type: "string" },
         judge: { type: "string" },
+        help: { type: "boolean", short: "h", default: false },
         "small-snapshots": { type: "boolean", default: false },
         plant: { type: "string" },
       },
@@ -145,6 +150,7 @@ function refuseUsage(why: string): never {
 }
 
 function rejudge(path: string): never {
+  if (!existsSync(path)) refuseUsage(`--judge: ${path} does not exist`);
   const records = readHistory(path);
   const violations = verdictOn(records);
   console.log(summaryOf({ records, violations, keptAt: undefined }));

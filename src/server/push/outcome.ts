@@ -36,8 +36,9 @@ export function outcomeOf(reply: PushReply, quote: (body: string) => string, wal
   if (PROXY_TIMEOUTS.includes(status)) return { type: "late", reason };
   if (PROXY_ERRORS.includes(status)) return { type: "cut", reason };
   if (status !== 429 && status !== 503) return { type: "nack", delayMs: undefined, reason };
-  const waitMs = retryAfterMs(reply.header("retry-after") ?? "", Date.parse(reply.header("date") ?? "") || wallMs);
-  return { type: status === 503 && waitMs === undefined ? "refused" : "throttled", reason, waitMs };
+  const retryAfter = reply.header("retry-after");
+  const waitMs = retryAfterMs(retryAfter ?? "", Date.parse(reply.header("date") ?? "") || wallMs);
+  return { type: status === 503 && retryAfter === undefined ? "refused" : "throttled", reason, waitMs };
 }
 
 /** `Retry-After` is seconds or a date. A date counts from the reply's own, because the two clocks may differ. */

@@ -4,6 +4,7 @@ import { Hono } from "hono";
 import { Webhook } from "standardwebhooks";
 import { pushed } from "../../../src/client/hono.ts";
 import { DeadLetterError, handlePush, type PushOptions, RetryLaterError } from "../../../src/client/index.ts";
+import { outcomeOf } from "../../../src/server/push/outcome.ts";
 import { memoryCluster } from "../../../src/testing/index.ts";
 
 const secret = `whsec_${btoa("the first secret of this test!!!")}`;
@@ -310,6 +311,11 @@ test.each([
   expect(seen).toEqual([1]);
   await cluster.advance(6_000);
   expect(seen).toEqual([1, 2, 1]);
+});
+
+test("a 503 with a Retry-After that cannot be read still fails no message", () => {
+  const reply = { status: 503, header: (name: string) => (name === "retry-after" ? "soon" : undefined), body: "" };
+  expect(outcomeOf(reply, (body) => body, 0)).toMatchObject({ type: "throttled", waitMs: undefined });
 });
 
 test("a redirect fails, and no reason or status shows a secret", async () => {

@@ -35,6 +35,7 @@ export const takeRate = operation({
   errors,
   access: { role: "writer", scope: "rate-limits", names: ({ name }) => [name] },
   retry: "unsafe",
+  overwrites: true,
   audit: false,
   since: MOMENT_LEVEL,
 });
@@ -47,6 +48,7 @@ export const resetRate = operation({
   errors,
   access: { role: "writer", scope: "rate-limits", names: ({ name }) => [name] },
   retry: "unsafe",
+  overwrites: true,
   audit: false,
   since: MOMENT_LEVEL,
 });

@@ -116,7 +116,7 @@ describe("a node that was paused while the cluster went on", () => {
     await checkPausedCache({ environment: () => ({ MUFAKAT_CACHE_STORE: "redis", MUFAKAT_REDIS: redis.url }) });
   });
 
-  test("applies no pause, purge or release by owner, but takes a publish", async () => {
+  test("applies no pause, purge, release by owner or call of a rate limit, but takes a publish", async () => {
     await using started = await start();
     const { cluster, slow, slowUrl, otherUrl } = started;
     await insist("POST", `${otherUrl}/queue/mails`, "first");
@@ -131,6 +131,8 @@ describe("a node that was paused while the cluster went on", () => {
       await send("POST", "/queue/mails/purge"),
       await send("POST", "/", { QueueUrl: `${slowUrl}/000000000000/mails` }, sqs),
       await send("DELETE", "/lock/report?owner=me"),
+      await send("POST", "/rate-limit/logins/take", { key: "ani", limit: 1, window: 600 }),
+      await send("POST", "/rate-limit/logins/reset", { key: "budi", limit: 1, window: 600 }),
       await send("POST", "/queue/mails", "late"),
     ];
     await started.excluded();
@@ -138,7 +140,7 @@ describe("a node that was paused while the cluster went on", () => {
     await insist("POST", `${otherUrl}/lock/report?owner=me&ttl=600`);
     cluster.signal(slow, "SIGCONT");
 
-    expect(await Promise.all(waiting.map(({ status }) => status))).toEqual([503, 503, 503, 503, 200]);
+    expect(await Promise.all(waiting.map(({ status }) => status))).toEqual([503, 503, 503, 503, 503, 503, 200]);
     expect(await insist("GET", `${otherUrl}/queue/mails/stats`)).toMatchObject({ ready: 2, paused: false });
     expect(await insist("GET", `${otherUrl}/lock/report`)).toMatchObject({ owners: ["me"] });
   });

@@ -565,15 +565,21 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
       this.pastHomes.enter(roster.epoch, homesOf(roster));
     }
     this.links.follow(this.self, roster, nowMs);
-    // The peers wait for the greeting, a new member needs its first lease, and a node that has lost its predecessor asks to join.
-    this.askAtMs = 0;
+    // Rate limits wait for this greeting, so it goes before the lines that move.
+    this.greet();
+    // A new member asks for its first lease at once, and a node that has lost its predecessor asks to join.
+    if (!isMember || self.since === roster.epoch) this.askAtMs = 0;
+  }
+
+  private greet(): void {
+    const parcel = greeting(this.roster.epoch);
+    for (const peer of this.services.peers()) this.services.send(peer, { type: "cache", parcel });
   }
 
   private renew(nowMs: number): void {
     const { services, options, links } = this;
     this.askAtMs = nowMs + RENEW * this.leaseMs;
-    const parcel = greeting(this.roster.epoch);
-    for (const peer of services.peers()) services.send(peer, { type: "cache", parcel });
+    this.greet();
     const { leader } = options.group.raft;
     if (leader === 0 || (this.intent === "gone" && this.self === undefined)) return;
     const id = ++this.lastRequest;

@@ -8,7 +8,7 @@ const THROTTLED_PROBES_TO_DOUBLE = 32;
 const GAP = {
   maxMs: 250,
   asked: { factor: 2, minMs: 20 },
-  /** A bare 503 may have nothing to do with the rate. Ten answers undo it, so occasional ones do not add up. */
+  /** A bare 503 may have nothing to do with the rate. Ten answers undo its factor, so occasional ones do not add up. */
   refused: { factor: 1.1, minMs: 5 },
   answered: { factor: 0.99, stepMs: 0.2 },
 };

@@ -7,6 +7,7 @@ import type { RateRequest } from "../../engine/cache/rate-messages.ts";
 import { systemRandom } from "../../io/crypto/random.ts";
 import { MOMENT_LEVEL } from "../../kernel/feature-level.ts";
 import { clusterLevel } from "../cluster/level-gate.ts";
+import { lateError } from "../dispatch/absences.ts";
 import type { RunContext } from "../dispatch/handler.ts";
 import type { NodeContext, Subsystem } from "../subsystem.ts";
 import { seriesBy } from "../telemetry/exposition.ts";
@@ -17,10 +18,13 @@ export function openRateLimits(context: NodeContext, cache: CacheHost): Subsyste
   const host = new RateHost(cache, engine, clock, systemRandom);
   const level = clusterLevel(context, MOMENT_LEVEL);
   const takes = { allowed: 0, refused: 0 };
-  const ask = async (request: RateRequest, { idempotencyKey }: RunContext): Promise<RateDecision> => {
+  const ask = async (request: RateRequest, { idempotencyKey, sender }: RunContext): Promise<RateDecision> => {
     if (idempotencyKey !== undefined) throw badField("Idempotency-Key", "is not supported: every request counts");
     const waiting = level.pass();
-    if (waiting !== undefined) await waiting;
+    if (waiting !== undefined) {
+      await waiting;
+      if (sender?.isLate === true) throw lateError();
+    }
     const result = await host.ask(request);
     if (typeof result !== "string") return result;
     throw new ApiError(result === "unknown" ? "outcome_unknown" : "home_unreachable");

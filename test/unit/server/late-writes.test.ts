@@ -6,6 +6,7 @@ import { deleteEntry, writeEntry } from "../../../src/api/cache/entries.ts";
 import { executeJobs } from "../../../src/api/jobs.ts";
 import { releaseLock } from "../../../src/api/locks.ts";
 import type { Operation } from "../../../src/api/operation.ts";
+import { resetRate, takeRate } from "../../../src/api/rate-limits.ts";
 import { releasePermits } from "../../../src/api/semaphores.ts";
 import { actions } from "../../../src/api/sqs/actions.ts";
 import { encodeAckToken } from "../../../src/api/ack-token.ts";
@@ -149,6 +150,10 @@ test.each([releaseLock, releasePermits])(
     expect(chosen.filter((owner) => !overwrites(operation, { owner }))).toEqual([]);
   },
 );
+
+test("a take can be late because it could undo a reset, and a reset because it could undo a take", () => {
+  expect([takeRate, resetRate].map((operation) => overwrites(operation, {}))).toEqual([true, true]);
+});
 
 test("job commands can be late if they could undo a later one, but not a worker's commands", () => {
   const canBeLate = (type: string): boolean => overwrites(executeJobs, { commands: [{ type }] });

@@ -12,7 +12,7 @@ const LONGEST = /^integration\/(torture|python|npm|compose|containers|snapshots|
  * JavaScriptCore's options for processes that live for seconds. By default, they would spend a quarter of their processor
  * time on optimizing code that never repays it, and on helper threads that find no idle core.
  */
-const SHORT_LIVED = {
+export const SHORT_LIVED = {
   BUN_JSC_useFTLJIT: "0",
   BUN_JSC_useConcurrentJIT: "0",
   BUN_JSC_useConcurrentGC: "0",

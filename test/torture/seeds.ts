@@ -2,6 +2,7 @@
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import { Prng } from "../../src/kernel/prng.ts";
+import { SHORT_LIVED } from "../runner/plan.ts";
 import { shuffled } from "./faults.ts";
 
 const GLOBALS = join(import.meta.dir, "../support/simulated/globals.ts");
@@ -37,7 +38,7 @@ export async function runSeed(seed: number, { flags, signal, isLive = false }: S
   const output = isLive ? "inherit" : "pipe";
   const child = Bun.spawn([process.execPath, "--preload", GLOBALS, MAIN, ...flags, "--simulated", `--seed=${seed}`], {
     stdio: ["ignore", output, output],
-    env: { ...process.env, [IN_WORLD]: "1" },
+    env: { ...SHORT_LIVED, ...process.env, [IN_WORLD]: "1" },
     ...(signal && { signal }),
   });
   const [code, ...texts] = await Promise.all([

@@ -32,8 +32,7 @@ import type { NemesisTools } from "./strikes/strike.ts";
 import { Supervisor } from "./supervisor.ts";
 import { verdictOn } from "./verdict.ts";
 import { JobApplications } from "./workload/jobs.ts";
-import type { WorkloadKind } from "./workload/kind.ts";
-import { type Load, lotsOf } from "./workload/kinds.ts";
+import { drawScenario, type Load } from "./workload/kinds.ts";
 import { LibraryApplications } from "./workload/libraries.ts";
 import { setQueues } from "./workload/messages/ends.ts";
 import { residue } from "./workload/names.ts";
@@ -256,9 +255,8 @@ class Run {
     if (usesQueues) await setQueues(client("settings"));
     if (options.load.includes("sqs")) await createSqsQueues(client("sqs"));
     const clients = Array.from({ length: options.clients }, (_, i) => client(`c${i + 1}`));
-    const lots = lotsOf(options.load);
     const working = Promise.all(
-      clients.map((each) => hosts.run(each.name, () => work(each, lots), { isKillable: false })),
+      clients.map((each) => hosts.run(each.name, () => work(each, options.load), { isKillable: false })),
     );
     const urls = cluster.ids.map((id) => cluster.url(id));
     await using jobs = options.load.includes("jobs")
@@ -368,9 +366,11 @@ class Run {
   }
 }
 
-async function work(client: TortureClient, lots: readonly WorkloadKind[]): Promise<void> {
-  while (!client.stopping && lots.length > 0) {
-    await client.prng.pick(lots).round(client);
+async function work(client: TortureClient, load: readonly Load[]): Promise<void> {
+  while (!client.stopping) {
+    const scenario = drawScenario(load, client.prng);
+    if (scenario === undefined) return;
+    await scenario.round(client);
     await client.think(THINK_MS);
   }
 }

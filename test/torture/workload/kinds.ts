@@ -1,3 +1,4 @@
+import type { Prng } from "../../../src/kernel/prng.ts";
 import { cachedValues } from "./cached-values.ts";
 import { campaigns } from "./campaigns.ts";
 import { deadlocks } from "./deadlocks.ts";
@@ -55,7 +56,14 @@ const kinds: Readonly<Record<Load, readonly WorkloadKind[]>> = {
   python: [],
 };
 
-/** The scenarios of these loads, each repeated by its weight. */
-export function lotsOf(chosen: readonly Load[]): readonly WorkloadKind[] {
-  return chosen.flatMap((load) => kinds[load]).flatMap((kind) => Array.from({ length: kind.weight }, () => kind));
+/**
+ * Draws a load, and then one of its scenarios by weight. In a single draw, the many scenarios of locks would crowd out the
+ * two of SQS.
+ *
+ * @returns undefined if none of the loads has scenarios
+ */
+export function drawScenario(chosen: readonly Load[], prng: Prng): WorkloadKind | undefined {
+  const candidates = chosen.map((load) => kinds[load]).filter((scenarios) => scenarios.length > 0);
+  if (candidates.length === 0) return undefined;
+  return prng.pick(prng.pick(candidates).flatMap((kind) => Array.from({ length: kind.weight }, () => kind)));
 }

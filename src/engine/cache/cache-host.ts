@@ -101,6 +101,8 @@ const SENDERS_PER_MS = 200;
 /** Lines handled per step when entering an epoch or leaving the cache. A turn repeats steps for `STEPS_MS`. */
 const STEP = 64;
 const STEPS_MS = 5;
+/** How long a node may move its lines. Writes can append lines faster than the scan reads them, so it might never end. */
+const MOVE_MS = 60_000;
 const BOUNDS_MS = [0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 50, 100, 500, 2_500];
 
 /**
@@ -126,6 +128,8 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
   private readonly pastHomes: PastHomes;
   /** The last epoch before the current one that all members have learned of. */
   private commonEpoch = 0;
+  /** When this node began to move its lines, if it still does. */
+  private movingSinceMs: number | undefined;
   private readonly keeper: RosterKeeper;
   private readonly requests = new Map<number, CacheRequest>();
   private readonly polls = new Map<number, (reply: PollReply) => void>();
@@ -380,7 +384,8 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
     const { rosters } = this;
     this.rosters = [];
     for (const roster of rosters) this.follow(roster, nowMs);
-    this.repeat(() => !this.node.settle(STEP));
+    const hasMoved = this.repeat(() => !this.node.settle(STEP));
+    this.movingSinceMs = hasMoved ? undefined : (this.movingSinceMs ?? nowMs);
     if (this.node.lines.maxBytes !== this.limitBytes) this.repeat(() => this.node.resize(this.limitBytes, STEP));
     if (this.self?.isLeaving === true) {
       this.repeat(() => this.node.depart(STEP));
@@ -401,15 +406,16 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
     return this.options.loanMark?.isSet ?? true;
   }
 
-  /** Repeats `step` while it returns true. Requests another turn if the time budget runs out first. */
-  private repeat(step: () => boolean): void {
+  /** Repeats `step` while it returns true. If the time budget runs out first, requests another turn and returns false. */
+  private repeat(step: () => boolean): boolean {
     const { clock } = this.options;
     const untilMs = clock.monotonicMs() + STEPS_MS;
     while (step()) {
       if (clock.monotonicMs() < untilMs) continue;
       this.services.wakeComponents();
-      return;
+      return false;
     }
+    return true;
   }
 
   /** Checks the lease against a clock read now, after the client's request arrived (rule C3). */
@@ -585,11 +591,12 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
     const id = ++this.lastRequest;
     this.asked.set(id, [nowMs, options.clock.wallMs()]);
     for (const old of this.asked.keys()) if (old <= id - MAX_ASKED) this.asked.delete(old);
+    const isOverdue = nowMs - (this.movingSinceMs ?? nowMs) > MOVE_MS;
     const request: LeaseRequest = this.predecessorsGoodbye() ?? {
       id,
       identity: this.identity,
       member: this.self?.id ?? 0,
-      epoch: this.node.epoch,
+      epoch: isOverdue ? 0 : this.node.epoch,
       intent: this.intent,
       hears: links.heard(SILENT * this.leaseMs, nowMs),
     };

@@ -8,7 +8,7 @@ export interface LeaseRequest {
   readonly identity: number;
   /** The sender's member id as it knows it, or 0 to ask to join. */
   readonly member: number;
-  /** The latest epoch of the sender. It may still be moving its lines. */
+  /** The latest epoch of the sender. A sender that has moved its lines for too long says 0, so that the leader excludes it. */
   readonly epoch: number;
   /** `leaving` while the sender hands off its lines, `gone` once it has none left. */
   readonly intent: (typeof intents)[number];

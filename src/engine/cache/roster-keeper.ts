@@ -45,7 +45,7 @@ const CHECK_EVERY = 0.09;
 const REPORT = 0.7;
 /** Two members that cannot reach each other block writes. One is excluded after this long. */
 const BROKEN = 0.4;
-/** The time a member has to learn of a new epoch. Moving its lines has no limit, because an exclusion would lose them all. */
+/** The time a member has to learn of a new epoch. It has far longer to move its lines, because an exclusion would lose them all. */
 const BEHIND = 3;
 
 /**

@@ -1,5 +1,6 @@
 /** Rule C9, while the members change. */
 import { expect, test } from "bun:test";
+import { greeting } from "../../../src/engine/cache/member-links.ts";
 import { PastHomes } from "../../../src/engine/cache/past-homes.ts";
 import { RateHost, type RateResult } from "../../../src/engine/cache/rate-host.ts";
 import { CacheHosts } from "../../support/cache/cache-hosts.ts";
@@ -111,6 +112,45 @@ test("nodes that take long to move their lines stay members, and decide for the 
   expect(cluster.hosts[0]!.departures).toBe(1);
   resume(3);
   expect(refused()).toEqual(staying);
+});
+
+test("a new home decides before the next periodic greeting", () => {
+  const { cluster, refused } = threeNodes();
+  for (const { node } of cluster.hosts) node.settle = () => true;
+  cluster.paused.add(3);
+  for (let ms = 0; ms < CHANGE_MS && cluster.members.includes(3); ms += 10) cluster.pass(10);
+  expect([cluster.members, refused()]).toEqual([[1, 2], []]);
+});
+
+test("beside nodes of 0.4.0, whose greetings name no epoch, a new home decides once the lines have moved", () => {
+  const { cluster, refused, pause } = threeNodes();
+  for (const host of cluster.hosts) {
+    const receive = host.receive.bind(host);
+    host.receive = (from, message) =>
+      receive(
+        from,
+        message.type === "cache" && message.parcel.to === 0 ? { ...message, parcel: greeting(0) } : message,
+      );
+  }
+  pause(3);
+  expect(refused()).toEqual([]);
+});
+
+test("a member that still moves its lines after a minute is excluded, so that the moved keys do not wait indefinitely", () => {
+  const { cluster, pause } = threeNodes();
+  const [first, second] = [cluster.hosts[0]!, cluster.hosts[1]!];
+  const settle = second.node.settle.bind(second.node);
+  // Each step uses up the turn's time without progress, as if writes appended lines faster than the scan reads them.
+  second.node.settle = (maxKeys) => (first.departures === 1 ? ((cluster.nowMs += 5), false) : settle(maxKeys));
+  const startMs = cluster.nowMs;
+  const stateAfter = (ms: number) => {
+    while (cluster.nowMs < startMs + ms) cluster.pass(10);
+    return { departures: first.departures, isSettled: first.node.isSettled };
+  };
+  pause(3);
+  expect(stateAfter(55_000)).toEqual({ departures: 1, isSettled: false });
+  expect(stateAfter(75_000)).toEqual({ departures: 2, isSettled: true });
+  expect(cluster.members).toEqual([1, 2]);
 });
 
 test("a member that does not learn of a move is excluded, so that the moved keys get their decisions", () => {

@@ -16,6 +16,8 @@ export interface Trouble {
 export type Outcome = Exclude<Settlement, { type: "extend" }> | Trouble;
 
 const NUMBER = /^\d+(\.\d+)?$/;
+/** A `Retry-After` that cannot be read still asks for a pause. */
+const UNREADABLE_WAIT_MS = 1_000;
 /** A proxy gives these when the application behind it does not answer. Those from 520 on are Cloudflare's. */
 const PROXY_TIMEOUTS = [504, 522, 524];
 const PROXY_ERRORS = [502, 520, 521, 523, 525, 526, 527, 530];
@@ -37,12 +39,13 @@ export function outcomeOf(reply: PushReply, quote: (body: string) => string, wal
   if (PROXY_ERRORS.includes(status)) return { type: "cut", reason };
   if (status !== 429 && status !== 503) return { type: "nack", delayMs: undefined, reason };
   const retryAfter = reply.header("retry-after");
-  const waitMs = retryAfterMs(retryAfter ?? "", Date.parse(reply.header("date") ?? "") || wallMs);
-  return { type: status === 503 && retryAfter === undefined ? "refused" : "throttled", reason, waitMs };
+  if (retryAfter === undefined) return { type: status === 503 ? "refused" : "throttled", reason };
+  const waitMs = retryAfterMs(retryAfter, Date.parse(reply.header("date") ?? "") || wallMs);
+  return { type: "throttled", reason, waitMs };
 }
 
 /** `Retry-After` is seconds or a date. A date counts from the reply's own, because the two clocks may differ. */
-function retryAfterMs(value: string, dateMs: number): number | undefined {
+function retryAfterMs(value: string, dateMs: number): number {
   const waitMs = NUMBER.test(value) ? Math.ceil(Number(value) * 1000) : Date.parse(value) - dateMs;
-  return Number.isNaN(waitMs) ? undefined : Math.min(Math.max(0, Math.ceil(waitMs)), limits.maxPushPauseMs);
+  return Number.isNaN(waitMs) ? UNREADABLE_WAIT_MS : Math.min(Math.max(0, Math.ceil(waitMs)), limits.maxPushPauseMs);
 }

@@ -313,9 +313,9 @@ test.each([
   expect(seen).toEqual([1, 2, 1]);
 });
 
-test("a 503 with a Retry-After that cannot be read still fails no message", () => {
+test("a 503 with a Retry-After that cannot be read fails no message, and still slows the push", () => {
   const reply = { status: 503, header: (name: string) => (name === "retry-after" ? "soon" : undefined), body: "" };
-  expect(outcomeOf(reply, (body) => body, 0)).toMatchObject({ type: "throttled", waitMs: undefined });
+  expect(outcomeOf(reply, (body) => body, 0)).toMatchObject({ type: "throttled", waitMs: 1_000 });
 });
 
 test("a redirect fails, and no reason or status shows a secret", async () => {

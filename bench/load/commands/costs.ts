@@ -59,8 +59,9 @@ export async function costs(flags: readonly string[]): Promise<void> {
   }
   save();
   console.log(`\n${costsText(results, release.version)}`);
-  if (rows.some(hasRisen)) process.exitCode = RISEN_EXIT_CODE;
-  else if (rows.length === 0 || versions.lacksProgram) process.exitCode = 1;
+  if (versions.lacksProgram) console.error("\nThe comparison is incomplete. Install the missing programs named above.");
+  if (rows.length === 0 || versions.lacksProgram) process.exitCode = 1;
+  else if (rows.some(hasRisen)) process.exitCode = RISEN_EXIT_CODE;
 }
 
 async function measure({ workload, contender, stages }: Match, effort: Effort): Promise<Cost> {

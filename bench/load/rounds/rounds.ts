@@ -126,6 +126,7 @@ async function takeTurn({ contender, stage }: Entry, seconds: number): Promise<T
   });
   // A snapshot that outlasts the turn counts towards it. Otherwise it would slow down the next contender.
   if (contender.isOurs) await untilQuiet(stage.nodePids, seconds);
+  stage.checkNodes();
   const pids = stage.nodePids;
   const usage = { cpuSeconds: cpuSecondsOf(pids) - cpuBefore, residentMiB: residentMiBOf(pids) };
   const turn = { ...usage, ...sample };

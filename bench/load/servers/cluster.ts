@@ -61,13 +61,14 @@ export class Cluster {
   }
 
   signal(member: Member, signal: NodeJS.Signals): void {
-    this.processes.get(member)?.kill(signal);
+    const server = this.processes.get(member);
+    if (server !== undefined && signal === "SIGKILL") endOnPurpose(server, signal);
+    else server?.kill(signal);
   }
 
   async kill(member: Member): Promise<void> {
-    const server = this.processes.get(member);
-    if (server !== undefined) endOnPurpose(server, "SIGKILL");
-    await server?.exited;
+    this.signal(member, "SIGKILL");
+    await this.processes.get(member)?.exited;
   }
 
   async killAll(): Promise<void> {

@@ -49,7 +49,7 @@ function compareCosts(): void {
   console.error(
     exitCode === RISEN_EXIT_CODE
       ? "\nMend what has become dearer, or name it in CHANGELOG.md before you publish."
-      : "\nThe costs were not compared. Run `npm run bench:load -- costs` on Linux before you publish.",
+      : "\nNot all costs were compared. Mend the cause above, and run `npm run bench:load -- costs` before you publish.",
   );
 }
 

@@ -1,12 +1,15 @@
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
 import { costsText } from "../../../bench/load/report/costs.ts";
 import { costOf, hasRisen, type Pair, usageOf } from "../../../bench/load/rounds/costs.ts";
 import { takeTurns } from "../../../bench/load/rounds/rounds.ts";
 import { endOnPurpose, Stage } from "../../../bench/load/rounds/stage.ts";
 import { ours, type Workload } from "../../../bench/load/rounds/workload.ts";
+import { Cluster } from "../../../bench/load/servers/cluster.ts";
 
 const machine = { processors: 2, model: "a model", memory_gib: 24, kernel: "6.1" };
 const circumstances = { at: "", loadBefore: 0.5, diskMs: 0, versions: {}, machine };
+
+const workload: Workload = { name: "any", title: "any", unit: "/s", contenders: [] };
 
 const pairOf = (ratio: number): Pair => [
   { microsEach: 10, residentMiB: 100 },
@@ -48,7 +51,6 @@ test("the text names what has risen, and is no all-clear for an empty or a distu
 });
 
 test("a node that ends by itself fails the turn, with its last words", async () => {
-  const workload: Workload = { name: "any", title: "any", unit: "/s", contenders: [] };
   const turnOf = async (script: string, act: (node: Bun.Subprocess) => void) => {
     await using stage = new Stage(["sh", "-c", script], [], true);
     const contender = ours("", async () => {
@@ -60,4 +62,26 @@ test("a node that ends by itself fails the turn, with its last words", async () 
   };
   await expect(turnOf("echo out of memory; exit 70", () => {})).rejects.toThrow(/of sh has ended.*70.*out of memory/s);
   expect(await turnOf("exec sleep 60", (node) => endOnPurpose(node, "SIGKILL"))).toHaveLength(1);
+});
+
+test("a node that ends after its load, but before its time is read, fails the turn", async () => {
+  await using stage = new Stage(["sh", "-c", "exec sleep 60"], [], true);
+  const node = stage.serve([]);
+  const contender = ours("", async () => ({ value: 1 }));
+  // The turn sleeps while it waits for the nodes to become quiet.
+  using _sleep = spyOn(Bun, "sleep").mockImplementation(async () => {
+    node.kill("SIGKILL");
+    await node.exited;
+  });
+  const turns = takeTurns(workload, [{ contender, stage }], { warmSeconds: 0, rounds: 1, seconds: 0.01 });
+  await expect(turns).rejects.toThrow("has ended with SIGKILL");
+});
+
+test("a workload may kill a node with a signal", async () => {
+  await using stage = new Stage(["sh", "-c", "exec sleep 60"], [], true);
+  const node = stage.serve([]);
+  const cluster = await Cluster.start(stage, { start: () => node, view: async () => ({ id: "a", leader: "a" }) }, 1);
+  cluster.signal(cluster.members[0]!, "SIGKILL");
+  await node.exited;
+  expect(() => stage.checkNodes()).not.toThrow();
 });

@@ -11,6 +11,7 @@ export interface Try {
   readonly message: number;
   /** The request's number from {@link Pace}. */
   readonly request: number;
+  readonly fromMs: number;
   /** The endpoint was known to work when the request began. */
   readonly isProven: boolean;
   /** The message is a possible crasher, and no other one can have disturbed this request. */
@@ -60,7 +61,8 @@ export class Blame {
     const { pace, crashers } = this;
     const known = this.troubled.get(message);
     const isProven = known !== undefined && pace.state === "working" && pace.answered > known.since;
-    const tried = { message, request: pace.begin(!this.tried.includes(message), nowMs), isProven, isAlone: false };
+    const request = pace.begin(!this.tried.includes(message), nowMs);
+    const tried = { message, request, fromMs: nowMs, isProven, isAlone: false };
     if (known === undefined || !mayCrash(known)) return tried;
     for (const open of crashers.add(tried)) open.isAlone = crashers.size === 1 && pace.answered > this.crashedSince;
     return tried;
@@ -82,6 +84,7 @@ export class Blame {
     const waitsAlone =
       isRepeat && known.type === type && pace.state === "working" && (known.hasPermit || defer.takePermit());
     if (!waitsAlone) pace.trouble(tried.request, outcome, nowMs, random);
+    if (type === "cut" || type === "refused") pace.brokeOff(tried.fromMs, nowMs);
     if (type === "unsent") return { type: "return", delayMs: 0 };
 
     const next = this.remember(tried, type, { isRepeat, waitsAlone }, nowMs);

@@ -12,6 +12,8 @@ const GAP = {
   refused: { factor: 1.1, minMs: 5 },
   answered: { factor: 0.99, stepMs: 0.2 },
 };
+/** Requests that began this far apart, and break off this close together, show a crash of the endpoint. */
+const CRASH = { apartMs: 5_000, togetherMs: 1_000 };
 
 /** Decides when the next request to an endpoint may begin (rule U8). It knows nothing of messages. Times are monotonic. */
 export class Pace {
@@ -26,10 +28,14 @@ export class Pace {
   private gapMs = 0;
   /** The present pause: `begun` at its start, its probes, and those of them that had an untried message. */
   private pause = { after: 0, probes: 0, untried: 0, jitter: 1, isUnreachable: false };
+  /** The crashes since the last answer. */
+  private crashes = 0;
+  /** The first of the requests that last broke off together. */
+  private lastBreak = { fromMs: 0, toMs: Number.NEGATIVE_INFINITY, isCrash: false };
 
   constructor(public state: "working" | "throttled" | "down") {}
 
-  /** A probe never waits for an open one. An untried message goes sooner, because the tried ones may be at fault. */
+  /** An untried message goes sooner, because the tried ones may be at fault. */
   dueAtMs(hasUntried: boolean): number {
     if (this.state === "working") return Math.max(this.heldUntilMs, this.lastAtMs + this.gapMs);
     const { probes, untried, jitter, isUnreachable } = this.pause;
@@ -42,6 +48,8 @@ export class Pace {
   /** How many requests may begin at `dueAtMs`. Messages that hang again and again leave a place for a new one. */
   room(concurrency: number, open: number, hasUntried: boolean): number {
     if (this.state === "working" && this.gapMs === 0) return concurrency - open;
+    // The probes may be causing the crashes. A message that outlasts the gap between them would then never finish.
+    if (this.state !== "working" && !hasUntried && this.crashes > 1 && open > 0) return 0;
     const kept = this.state !== "working" && !hasUntried && concurrency > 2 ? 1 : 0;
     return Math.min(1, concurrency - open - kept);
   }
@@ -58,9 +66,20 @@ export class Pace {
 
   answer(request: number): void {
     this.answered = Math.max(this.answered, request);
+    this.crashes = 0;
     this.gapMs = Math.max(0, this.gapMs * GAP.answered.factor - GAP.answered.stepMs);
     // A slow request from before the pause says nothing about the present.
     if (request > this.pause.after) this.state = "working";
+  }
+
+  /** Takes the start and the end of a request that was cut or got a bare 503. */
+  brokeOff(fromMs: number, toMs: number): void {
+    const first = this.lastBreak;
+    if (toMs - first.toMs > CRASH.togetherMs) this.lastBreak = { fromMs, toMs, isCrash: false };
+    else if (!first.isCrash && Math.abs(fromMs - first.fromMs) >= CRASH.apartMs) {
+      first.isCrash = true;
+      this.crashes++;
+    }
   }
 
   /** @param random in [0, 1); it keeps the pushes of one endpoint from probing in step */

@@ -126,6 +126,12 @@ function watchDelays(world: World): void {
   });
 }
 
+/** After two of them, a probe may wait for an open one. */
+function crashesWithoutAnswer({ seen }: World): number {
+  const sinceMs = seen.findLast(isAnswer)?.toMs ?? 0;
+  return seen.filter(({ data, toMs }) => data === "crash" && sinceMs <= toMs && toMs < Infinity).length;
+}
+
 /** While a message is ready and two places are free, a request begins every 15 seconds, or when a `Retry-After` ends. */
 function watchProbes(world: World, { settings }: Plan): void {
   let sinceMs = 0;
@@ -134,6 +140,7 @@ function watchProbes(world: World, { settings }: Plan): void {
     if (!hasRoom || world.stats.ready === 0) sinceMs = world.nowMs;
     const fromMs = Math.max(sinceMs, world.seen.at(-1)?.fromMs ?? 0);
     if (world.nowMs - fromMs <= limits.maxPushBackOffMs + 1_000) return;
+    if (world.open.size > 0 && crashesWithoutAnswer(world) > 1) return;
     const heldMs = world.seen.map(({ ending, toMs }) => (typeof ending === "object" ? toMs + ending[1] * 1_000 : 0));
     expect(world.nowMs, "the time of the next probe").toBeLessThan(Math.max(...heldMs) + SLACK_MS);
   });

@@ -326,3 +326,40 @@ test("an endpoint that gives a tenth of its requests a 503, at any rate, is not 
   await world.run(30_000);
   expect(world.stats.acked).toBeGreaterThan(750);
 });
+
+test.each<[good: number, handlerMs: number, crashAfterMs: number, ending: Ending]>([
+  [1, 20_000, 100, "cut"],
+  [8, 40_000, 100, 502],
+  [2, 60_000, 25_000, 503],
+  [1, 12 * MINUTE_MS, 100, "cut"],
+])(
+  "on a quiet queue, %d messages of %d ms finish beside one that crashes the endpoint after %d ms with %j",
+  async (good, afterMs, crashAfterMs, ending) => {
+    const world: World = new World(
+      (data) => {
+        if (data !== "bad") return { ending: 200, afterMs };
+        world.after(crashAfterMs, () => world.crash(ending));
+        return { ending: "late" };
+      },
+      { maxDeliveries: 1, timeoutMs: 2 * afterMs },
+    );
+    world.publish("bad", ...named("good", good));
+    await world.run(30 * MINUTE_MS, () => world.stats.acked === good);
+    expect(world.stats.acked).toBe(good);
+  },
+);
+
+test("a long probe holds up no other message after one restart of an endpoint that hung", async () => {
+  let answers = 0;
+  const world = new World(
+    (_, { nowMs }) => {
+      if (nowMs < 2 * MINUTE_MS) return { ending: nowMs < MINUTE_MS ? 502 : "late" };
+      return { ending: 200, afterMs: answers++ === 0 ? 4 * MINUTE_MS : 10 };
+    },
+    { timeoutMs: 5 * MINUTE_MS },
+  );
+  world.publish(...named("good", 6));
+  world.after(2 * MINUTE_MS, () => world.crash("cut"));
+  await world.run(2 * MINUTE_MS + 31_000);
+  expect(world.stats).toMatchObject({ acked: 5, inFlight: 1 });
+});

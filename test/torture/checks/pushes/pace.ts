@@ -88,19 +88,28 @@ function freeTime(
   const ready = within(waits);
   const places = messages.map((message) => within(placesOf(message, queue))).filter((own) => own.length > 0);
   const concurrency = requests[0]?.concurrency ?? 1;
+  // Probes with tried messages leave one place for a new message. After two crashes, they go one at a time.
+  const placesForTried = crashesWithoutAnswer(queue, gap) > 1 ? 1 : concurrency - Number(concurrency > 2);
   let freeUs = 0;
   let waiting: PushRecord | undefined;
   for (let atUs = gap.from_us; atUs < gap.to_us; atUs += STEP_US) {
     const isNow = ({ from_us, to_us }: Span): boolean => from_us <= atUs && atUs < to_us;
     const witness = ready.find(isNow);
     if (witness === undefined || !served.some(isNow) || held.some(isNow)) continue;
-    // Probes with tried messages leave one place for a new message.
-    const kept = witness.record.event === "request" && concurrency > 2 ? 1 : 0;
-    if (places.filter((own) => own.some(isNow)).length + kept >= concurrency) continue;
+    const usable = witness.record.event === "request" ? placesForTried : concurrency;
+    if (places.filter((own) => own.some(isNow)).length >= usable) continue;
     freeUs += STEP_US;
     waiting ??= witness.record;
   }
   return { freeUs, waiting };
+}
+
+/** The endpoint's crashes between its last answer and the gap. */
+function crashesWithoutAnswer({ requests, outages }: PushedQueue, gap: Span): number {
+  const answers = requests.filter((request) => isVerdict(request) && request.to_us <= gap.from_us);
+  const sinceUs = answers.reduce((latestUs, { to_us }) => Math.max(latestUs, to_us), 0);
+  return outages.filter(({ kind, from_us }) => kind === "crashed" && sinceUs <= from_us && from_us <= gap.from_us)
+    .length;
 }
 
 /** A message without a group is ready from its publish until its first attempt, or until the end if it had none. */

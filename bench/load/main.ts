@@ -25,8 +25,9 @@ process.once("SIGTERM", () => process.exit(143));
 const [name = "", ...flags] = process.argv.slice(2);
 try {
   const command = COMMANDS.get(name);
-  if (command === undefined) throw new UsageError(USAGE);
-  await command(flags);
+  if (process.argv.includes("--help")) console.log(USAGE);
+  else if (command === undefined) throw new UsageError(USAGE);
+  else await command(flags);
 } catch (error) {
   console.error(error instanceof UsageError ? error.message : error);
   process.exit(error instanceof UsageError ? 64 : 1);

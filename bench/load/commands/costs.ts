@@ -6,6 +6,7 @@ import {
   releases,
   sourceOf,
 } from "../../../test/support/releases/releases.ts";
+import { projectRoot } from "../../../test/support/source-files.ts";
 import { type CostRow, costsText, RISEN_EXIT_CODE } from "../report/costs.ts";
 import { writeJson } from "../report/files.ts";
 import { figure } from "../report/markdown.ts";
@@ -13,7 +14,7 @@ import { type Cost, costOf, hasRisen, type Pair, ratioOf, usageOf } from "../rou
 import { type Effort, runTogether } from "../rounds/rounds.ts";
 import { workloadGroups, WORKLOAD_NAMES } from "../workloads/list.ts";
 import { readOptions, UsageError } from "./options.ts";
-import { type Match, TwoVersions } from "./two-versions.ts";
+import { builtExecutable, type Match, TwoVersions } from "./two-versions.ts";
 
 /** The workloads that count operations. */
 const COUNTING = workloadGroups(WORKLOAD_NAMES)
@@ -43,6 +44,8 @@ export async function costs(flags: readonly string[]): Promise<void> {
   });
   if (process.platform !== "linux") throw new UsageError("costs reads processor times from /proc, so it needs Linux.");
   const release = releaseOf(options.against);
+  // Preparing the release takes a minute, so a missing build is refused first.
+  builtExecutable(projectRoot);
   console.log(`Preparing release ${release.version}`);
   executableOf(release);
   // The loads under Node use each version's own client.

@@ -33,8 +33,8 @@ export class TwoVersions {
     commit?: string,
   ) {
     const { before, after } = (this.programs = {
-      before: [executableOf(checkout)],
-      after: [executableOf(projectRoot)],
+      before: [builtExecutable(checkout)],
+      after: [builtExecutable(projectRoot)],
     });
     const builds = { before: versionOfBuild(before, checkout, commit), after: versionOfBuild(after) };
     this.circumstances = recordCircumstances(builds, options);
@@ -60,7 +60,8 @@ export class TwoVersions {
   }
 }
 
-function executableOf(checkout: string): string {
+/** @throws if the checkout has not been built */
+export function builtExecutable(checkout: string): string {
   const executable = join(checkout, "dist/mufakat");
   if (!existsSync(executable)) throw new UsageError(`${executable} is missing: run \`npm run build\` in ${checkout}`);
   return executable;

@@ -554,8 +554,7 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
     // epochs, or which homes its peers used in them.
     const isMember = self !== undefined && isNext;
     if (!isMember && (this.self ?? self) !== undefined) {
-      const { entries } = this.node.lines;
-      if (this.intent === "staying" && entries > 0) this.options.onExcluded?.(entries);
+      if (this.intent === "staying" && this.self !== undefined) this.options.onExcluded?.(this.node.lines.entries);
       this.wasExcluded = true;
       this.onAbsence?.("excluded");
       this.node.leave();

@@ -169,7 +169,9 @@ export class RosterKeeper {
       if (this.isLasting(state, `${one.id} behind ${epoch}`, isBehind, BEHIND * this.leaseMs))
         state.excluded.add(one.id);
       for (const other of members.slice(i + 1)) {
-        const isBroken = !this.hearEachOther(state, one.node, other.node);
+        // No peer hears a stalled node. Counting that time would exclude it after it has renewed its lease.
+        const areReporting = [one, other].every(({ node }) => this.isFresh(state.reports.get(node)));
+        const isBroken = areReporting && !this.hearEachOther(state, one.node, other.node);
         if (!this.isLasting(state, `${one.id} ${other.id}`, isBroken, BROKEN * this.leaseMs)) continue;
         state.excluded.add(this.pickExcluded(state, one, other).id);
       }
@@ -207,7 +209,7 @@ export class RosterKeeper {
     return hears(one, other) && hears(other, one);
   }
 
-  private isFresh({ atMs }: Report): boolean {
-    return this.patienceMs - atMs <= REPORT * this.leaseMs;
+  private isFresh(report: Report | undefined): boolean {
+    return report !== undefined && this.patienceMs - report.atMs <= REPORT * this.leaseMs;
   }
 }

@@ -17,7 +17,7 @@ const LEAVE_MS = 1_000;
 const POLL_MS = 5;
 
 const EXCLUDED =
-  "this node was unresponsive for too long and was excluded from the cache: values held only here are lost";
+  "this node was unresponsive for too long and was excluded from the cache: values held only here are lost, as are its counts of rate limits";
 const SLOW_CLIENT =
   "a near cache has delayed a write: unblock the client's event loop, or call close() before it exits";
 

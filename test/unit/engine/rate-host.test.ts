@@ -1,5 +1,6 @@
 /** Rule C9, while the members change. */
 import { expect, test } from "bun:test";
+import type { CacheHostOptions } from "../../../src/engine/cache/cache-host.ts";
 import { greeting } from "../../../src/engine/cache/member-links.ts";
 import { PastHomes } from "../../../src/engine/cache/past-homes.ts";
 import { RateHost, type RateResult } from "../../../src/engine/cache/rate-host.ts";
@@ -10,8 +11,8 @@ const KEYS = Array.from({ length: 30 }, (_, at) => `user${at}`);
 const CHANGE_MS = 3_000;
 
 /** Three nodes with a limit of one call a day for each key. */
-function threeNodes() {
-  const cluster = new CacheHosts(3);
+function threeNodes(options: Partial<CacheHostOptions> = {}) {
+  const cluster = new CacheHosts(3, options);
   const clock = { monotonicMs: () => cluster.nowMs, wallMs: () => cluster.nowMs };
   const hosts = cluster.hosts.map((cache, at) => {
     const services = { self: at + 1, send() {}, wakeComponents() {}, isConnected: () => false, peers: () => [] };
@@ -78,6 +79,29 @@ test("a node that loses its lease but stays the home keeps its counts", () => {
   expect(cluster.hosts.some(({ hasLease }) => hasLease)).toBe(false);
   cluster.pass(CHANGE_MS);
   expect(refused()).toEqual(KEYS);
+});
+
+test("a node that renews its lease after a short stall is not excluded afterwards", () => {
+  for (let offsetMs = 0; offsetMs < 240; offsetMs += 40) {
+    for (const stallMs of [700, 800, 900]) {
+      const { cluster, takeAll, refused } = threeNodes();
+      takeAll();
+      cluster.pass(offsetMs);
+      cluster.paused.add(3);
+      cluster.pass(stallMs);
+      cluster.paused.delete(3);
+      cluster.pass(CHANGE_MS);
+      expect(refused(), `a stall of ${stallMs} ms after ${offsetMs} ms`).toEqual(KEYS);
+    }
+  }
+});
+
+test("a node reports its exclusion also without cached values, because it loses its counts", () => {
+  const reported: number[] = [];
+  const { pause, resume } = threeNodes({ onExcluded: (values) => void reported.push(values) });
+  pause(3);
+  resume(3);
+  expect(reported).toEqual([0]);
 });
 
 test("a new home confirms no reset while the old one can still refuse the key", () => {

@@ -68,7 +68,9 @@ function otherToken(
   return state.holds.flatMap((hold) => {
     if (!isOwn(hold)) return [];
     if (hold.token === token || token === undefined) return [state];
-    if (hold.token !== undefined) return [];
+    // The slots of a grant whose answer was lost are unknown, but its token must have risen in enough of them.
+    const passed = state.highest.slice(0, state.limit).filter((highest) => highest >= token).length;
+    if (hold.token !== undefined || hold.permits + passed > (state.limit ?? 0)) return [];
     return [{ ...state, holds: state.holds.map((other) => (other === hold ? { ...hold, token } : other)) }];
   });
 }

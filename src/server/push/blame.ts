@@ -11,10 +11,9 @@ export interface Try {
   readonly message: number;
   /** The request's number from {@link Pace}. */
   readonly request: number;
-  readonly fromMs: number;
   /** The endpoint was known to work when the request began. */
   readonly isProven: boolean;
-  /** The message is a possible crasher, and no other one can have disturbed this request. */
+  /** The message is a suspect, and no other one can have disturbed this request. */
   isAlone: boolean;
 }
 
@@ -34,14 +33,18 @@ const FREE_STRIKES = 2;
 const FREE_DOUBTFUL_STRIKES = 20;
 /** An endpoint may be shedding load if it has just accepted a message that it had refused, or if many messages are troubled. */
 const SHEDDING = { forMs: 30_000, troubled: 10 };
+/** The share of messages that go first again. With strict turns, a good message could always meet the restart after a bad one. */
+const KEPT_TURNS = 0.5;
 
 /** Decides whether a trouble is the endpoint's or the message's, and what becomes of the message (rule U8). */
 export class Blame {
-  /** By message, least recently tried first. */
+  /** By message, in the order of their turns as probes. */
   private readonly troubled = new Map<number, Troubled>();
-  /** The open requests of possible crashers: suspects whose last request was not merely late. */
-  private readonly crashers = new Set<Try>();
-  /** Like `Troubled.since`, for the latest strike of any possible crasher. The endpoint may still be restarting. */
+  /** The open requests of suspects, each of which may crash or freeze the endpoint. */
+  private readonly suspects = new Set<Try>();
+  /** The number of the latest of them. */
+  private lastSuspect = 0;
+  /** Like `Troubled.since`, for the latest strike of any suspect. The endpoint may still be restarting. */
   private crashedSince = 0;
   private readonly defer = new Defer();
   private sheddingUntilMs = 0;
@@ -58,20 +61,21 @@ export class Blame {
   }
 
   begin(message: number, nowMs: number): Try {
-    const { pace, crashers } = this;
+    const { pace, suspects } = this;
     const known = this.troubled.get(message);
     const isProven = known !== undefined && pace.state === "working" && pace.answered > known.since;
     const request = pace.begin(!this.tried.includes(message), nowMs);
-    const tried = { message, request, fromMs: nowMs, isProven, isAlone: false };
-    if (known === undefined || !mayCrash(known)) return tried;
-    for (const open of crashers.add(tried)) open.isAlone = crashers.size === 1 && pace.answered > this.crashedSince;
+    const tried = { message, request, isProven, isAlone: false };
+    if (known === undefined || known.strikes < FREE_STRIKES) return tried;
+    this.lastSuspect = request;
+    for (const open of suspects.add(tried)) open.isAlone = suspects.size === 1 && pace.answered > this.crashedSince;
     return tried;
   }
 
   end(tried: Try, outcome: Outcome, nowMs: number, random: () => number): Decision {
     const { pace, defer } = this;
     const known = this.troubled.get(tried.message);
-    this.crashers.delete(tried);
+    this.suspects.delete(tried);
     if (outcome.type === "ack" || outcome.type === "nack" || outcome.type === "deadLetter") {
       if (known?.type === "refused") this.sheddingUntilMs = nowMs + SHEDDING.forMs;
       this.forget(tried.message);
@@ -84,10 +88,9 @@ export class Blame {
     const waitsAlone =
       isRepeat && known.type === type && pace.state === "working" && (known.hasPermit || defer.takePermit());
     if (!waitsAlone) pace.trouble(tried.request, outcome, nowMs, random);
-    if (type === "cut" || type === "refused") pace.brokeOff(tried.fromMs, nowMs);
     if (type === "unsent") return { type: "return", delayMs: 0 };
 
-    const next = this.remember(tried, type, { isRepeat, waitsAlone }, nowMs);
+    const next = this.remember(tried, type, { isRepeat, waitsAlone, keepsTurn: random() < KEPT_TURNS }, nowMs);
     const isSuspect = type !== "throttled" && next.strikes >= FREE_STRIKES;
     const isBlamed = tried.isProven && isSuspect && next.strikes > FREE_STRIKES;
     if (isBlamed && !this.isExcused(tried, next, nowMs)) return { type: "nack", delayMs: undefined, reason };
@@ -108,7 +111,7 @@ export class Blame {
   private remember(
     { message, request }: Try,
     type: Trouble["type"],
-    { isRepeat, waitsAlone }: Record<"isRepeat" | "waitsAlone", boolean>,
+    { isRepeat, waitsAlone, keepsTurn }: Record<"isRepeat" | "waitsAlone" | "keepsTurn", boolean>,
     nowMs: number,
   ): Troubled {
     const { troubled } = this;
@@ -120,8 +123,8 @@ export class Blame {
     if (known !== undefined && !isStrike && !isRepeat) next.since = known.since;
     // A suspect that always hangs is nearly always open, so the requests that began beside it count as later ones.
     else if (type === "late" && strikes >= FREE_STRIKES) next.since = request;
-    if (isStrike && mayCrash(next)) this.crashedSince = next.since;
-    troubled.delete(message);
+    if (isStrike && strikes >= FREE_STRIKES) this.crashedSince = next.since;
+    if (!keepsTurn) troubled.delete(message);
     const [oldest = 0] = troubled.set(message, next).keys();
     if (troubled.size > limits.maxPushTroubled) this.forget(oldest);
     this.defer.join(message, nowMs);
@@ -131,11 +134,9 @@ export class Blame {
   /** Whether the strike may have another cause: a crash by another suspect, or an overload. */
   private isExcused(tried: Try, troubled: Troubled, nowMs: number): boolean {
     const isShedding = nowMs < this.sheddingUntilMs || this.defer.crowd.size > SHEDDING.troubled;
-    const isDoubtful = (mayCrash(troubled) && !tried.isAlone) || (troubled.type === "refused" && isShedding);
+    // No suspect has frozen an endpoint that has answered a later request.
+    const isOwnTimeout = troubled.type === "late" && this.pace.answered > this.lastSuspect;
+    const isDoubtful = (!tried.isAlone && !isOwnTimeout) || (troubled.type === "refused" && isShedding);
     return isDoubtful && troubled.strikes <= FREE_DOUBTFUL_STRIKES;
   }
-}
-
-function mayCrash({ strikes, type }: Troubled): boolean {
-  return strikes >= FREE_STRIKES && type !== "late";
 }

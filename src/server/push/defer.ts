@@ -33,9 +33,9 @@ export class Defer {
     }
   }
 
-  /** The message may be needed for the next probe. A fixed delay could keep it in step with periodic traffic. */
+  /** The message may be needed for the next probe. A fixed delay could keep it in step with periodic traffic or crashes. */
   shortDelayMs(random: number): number {
-    return Math.ceil(ALONE_MS * (1 - random / 4));
+    return Math.ceil(ALONE_MS * (1 - random));
   }
 
   /** The span grows with the strikes, so that suspects which have met come to part. @param waitMs from `Retry-After` */

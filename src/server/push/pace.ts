@@ -72,7 +72,7 @@ export class Pace {
     if (request > this.pause.after) this.state = "working";
   }
 
-  /** Takes the start and the end of a request that was cut or got a bare 503. */
+  /** Takes the start and the end of a request that the endpoint or its proxy has ended without a verdict. */
   brokeOff(fromMs: number, toMs: number): void {
     const first = this.lastBreak;
     if (toMs - first.toMs > CRASH.togetherMs) this.lastBreak = { fromMs, toMs, isCrash: false };

@@ -190,7 +190,8 @@ export class Pusher {
     const { host, builder, blame } = this;
     const span = host.tracer?.startCall("queues.push");
     const request = builder.build(idOf(this.shard, taken.message), taken, startByMs, span?.traceparent);
-    const begun = blame.begin(taken.message, host.clock.monotonicMs());
+    const fromMs = host.clock.monotonicMs();
+    const begun = blame.begin(taken.message, fromMs);
     this.count(1, taken.body.length);
     const reply = await host.endpoints.post(request);
     this.count(-1, -taken.body.length);
@@ -198,6 +199,8 @@ export class Pusher {
     const outcome = outcomeOf(reply, (body) => builder.quote(body, request), host.clock.wallMs());
     const decision = blame.end(begun, outcome, nowMs, () => host.clock.random());
     const result = decision.type === "nack" ? "failed" : RESULTS[outcome.type];
+    if (reply.status !== "late" && (result === "unanswered" || result === "throttled"))
+      this.pace.brokeOff(fromMs, nowMs);
     span?.end(result === "acked" ? undefined : result);
     host.results[result]++;
     if (result === "failed" && taken.history?.isLastAttempt === true) blame.forget(taken.message);

@@ -146,7 +146,8 @@ function watchProbes(world: World, { settings }: Plan): void {
   });
 }
 
-test.each(variedSeeds(1, SEEDS))("seed %d keeps the promises of a push", async (seed) => {
+// In seed 74, timeouts coincide with refusals, which must not look like crashes.
+test.each([...new Set([74, ...variedSeeds(1, SEEDS)])])("seed %d keeps the promises of a push", async (seed) => {
   const plan = draw(seed);
   const { kind, settings } = plan;
   const world = new World(endpointOf(plan), settings);

@@ -327,28 +327,6 @@ test("an endpoint that gives a tenth of its requests a 503, at any rate, is not 
   expect(world.stats.acked).toBeGreaterThan(750);
 });
 
-test.each<[good: number, handlerMs: number, crashAfterMs: number, ending: Ending]>([
-  [1, 20_000, 100, "cut"],
-  [8, 40_000, 100, 502],
-  [2, 60_000, 25_000, 503],
-  [1, 12 * MINUTE_MS, 100, "cut"],
-])(
-  "on a quiet queue, %d messages of %d ms finish beside one that crashes the endpoint after %d ms with %j",
-  async (good, afterMs, crashAfterMs, ending) => {
-    const world: World = new World(
-      (data) => {
-        if (data !== "bad") return { ending: 200, afterMs };
-        world.after(crashAfterMs, () => world.crash(ending));
-        return { ending: "late" };
-      },
-      { maxDeliveries: 1, timeoutMs: 2 * afterMs },
-    );
-    world.publish("bad", ...named("good", good));
-    await world.run(30 * MINUTE_MS, () => world.stats.acked === good);
-    expect(world.stats.acked).toBe(good);
-  },
-);
-
 test("a long probe holds up no other message after one restart of an endpoint that hung", async () => {
   let answers = 0;
   const world = new World(

@@ -162,7 +162,8 @@ test("a message runs a bounded number of times while others are answered under o
   const met = [request(99, 0, 0, { status: 502 }), request(99, 350, 350)];
   expect(found(shard(), runs(22, { status: 502 }), met)).not.toContain(unbounded[0]);
   expect(found(shard(), runs(30, { status: 502 }), met)).toContain(unbounded[0]!);
-  expect(found(shard(), runs(22, { status: 504 }), met)).toContain(unbounded[0]!);
+  expect(found(shard(), runs(22, { status: 504 }), met)).not.toContain(unbounded[0]);
+  expect(found(shard(), runs(9, { status: 504 }))).toEqual(unbounded);
   expect(
     found(
       shard((at) => Math.floor(at / 10)),

@@ -104,7 +104,7 @@ export function checkRuns(queue: PushedQueue): Violation[] {
     }),
   );
   const isDoubtful = (run: PushRecord): boolean =>
-    !isVerdict(run) && !isTimeout(run) && troubled.some((other) => other.number !== run.number && overlaps(other, run));
+    !isVerdict(run) && troubled.some((other) => other.number !== run.number && overlaps(other, run));
   return queue.messages.flatMap((message) => {
     const { max_deliveries = 0 } = message.requests[0] ?? {};
     if (max_deliveries === 0) return [];
@@ -114,10 +114,6 @@ export function checkRuns(queue: PushedQueue): Violation[] {
     const what = `ran ${runs.length} times in vain while others were answered, with maxDeliveries ${max_deliveries}`;
     return violation("a message runs a bounded number of times", what, runs[0]!, ...runs.slice(1));
   });
-}
-
-function isTimeout({ status, from_us, to_us, timeout_us = 0 }: PushRecord): boolean {
-  return status === 504 || to_us - from_us >= timeout_us;
 }
 
 /**

@@ -61,6 +61,22 @@ describe("cluster add, remove and replace", () => {
   });
 
   test.each([
+    [1, 0, 2],
+    [Infinity, 1, 5],
+  ])("after %p refusals by a node that has stalled, exit with %d after %d attempts", async (refusals, code, wanted) => {
+    let attempts = 0;
+    const server = fakeNode(async (request) => {
+      if (!(await requestLine(request)).startsWith("DELETE")) return new Response("no ledger", { status: 404 });
+      if (++attempts > refusals) return Response.json({ status: "removed", node_id: "node4", replica: 4 });
+      const error = { code: "no_leader", message: "Paused.", details: { reason: "late" } };
+      return Response.json({ error }, { status: 503 });
+    });
+    servers.push(server);
+    const removed = await cli(["cluster", "remove", "node4", "--url", `http://127.0.0.1:${server.port}`]);
+    expect([removed.code, attempts]).toEqual([code, wanted]);
+  });
+
+  test.each([
     ["change_under_way", 409],
     ["no_leader", 503],
     ["outcome_unknown", 504],

@@ -15,6 +15,7 @@ import { callNode, type NodeTarget, nodeTransport } from "../../../server/outgoi
 import { CliError } from "../cli-error.ts";
 import { parseHostPort, PEER_PORT_OFFSET } from "../../../settings/addresses.ts";
 import { exitCode } from "../exit-code.ts";
+import { pause } from "../pause.ts";
 import type { ClusterTarget } from "./target.ts";
 
 export type ClusterStatus = OperationOutput<typeof clusterStatus>;
@@ -25,6 +26,8 @@ const ATTEMPT_MS = 10_000;
 const RETRY_WINDOW_MS = 2_000;
 /** Exceeds the node's own timeout for two consecutive membership changes. */
 const CLUSTER_CHANGE_TIMEOUT_MS = 20_000;
+/** A node that has stalled refuses writes for about a tenth of a second. */
+const LATE = { attempts: 5, pauseMs: 250 };
 
 /**
  * Creates the client of a command. It stays on the first node that works, and fails over to the other members. Each
@@ -130,7 +133,8 @@ function unusableText(error: unknown): string {
 }
 
 /**
- * Sends a cluster change to one node. It is not retried, because a retry could find the change already made.
+ * Sends a cluster change to one node. Only a refusal as a late write is retried (rule Q5). After another failure, a retry
+ * could find the change already made.
  *
  * @throws {CliError} with the node's error code, or `unreachable`
  */
@@ -139,13 +143,16 @@ export async function submitChange<Name extends OperationName>(
   name: Name,
   input: Input<Name>,
 ): Promise<Output<Name>> {
-  try {
-    return await callNode(node, name, input, { timeoutMs: CLUSTER_CHANGE_TIMEOUT_MS });
-  } catch (error) {
-    if (!(error instanceof MufakatError)) throw error;
-    const { message, details, status } = error;
-    const isAnswer = status !== undefined || isRefusal(error);
-    throw new CliError(isAnswer ? nodeCode(error) : "unreachable", message, { details });
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await callNode(node, name, input, { timeoutMs: CLUSTER_CHANGE_TIMEOUT_MS });
+    } catch (error) {
+      if (!(error instanceof MufakatError)) throw error;
+      const { message, details, status } = error;
+      const isAnswer = status !== undefined || isRefusal(error);
+      if (details?.["reason"] === "late" && attempt < LATE.attempts) await pause(LATE.pauseMs);
+      else throw new CliError(isAnswer ? nodeCode(error) : "unreachable", message, { details });
+    }
   }
 }
 

@@ -136,6 +136,9 @@ export class ComposeProject implements AsyncDisposable {
       deadlineMs: 60_000,
       intervalMs: 1_000,
       what: () => `${services} healthy services: ${seen}`,
+    }).catch(async (error: unknown) => {
+      console.error(await this.run("logs", "--no-color", "--tail", "15"));
+      throw error;
     });
   }
 

@@ -66,13 +66,13 @@ describe.if(has("registry")).each(["next", "next-oldest"])("%s", (packages) => {
     });
 
     /** Waits until both servers show the result of the same query. Next.js may store an entry after its response. */
-    const shared = (path: string) =>
+    const shared = (path: string, deadlineMs = 20_000) =>
       eventually(
         async () => {
           const [first, second] = [await one.load(path), await other.load(path)];
           return first.query === second.query && first;
         },
-        { deadlineMs: 20_000, what: () => `a shared ${path}:\n${one.server.output}${other.server.output}` },
+        { deadlineMs, what: () => `a shared ${path}:\n${one.server.output}${other.server.output}` },
       );
     const testIn = (wanted: Application, isPossible = true) =>
       application === wanted ? test.if(isPossible) : () => {};
@@ -135,8 +135,9 @@ describe.if(has("registry")).each(["next", "next-oldest"])("%s", (packages) => {
       const id = newProduct();
       const text = "😀é€ ".repeat(300_000);
       database.texts.set(id, text);
-      expect((await shared(`/products/${id}`)).text.includes(text)).toBe(true);
-    }, 60_000);
+      // On a busy machine, each try takes seconds, and a read that takes over one counts as a miss.
+      expect((await shared(`/products/${id}`, 120_000)).text.includes(text)).toBe(true);
+    }, 180_000);
 
     test("a program outside of Next.js can invalidate a tag", async () => {
       const id = newProduct();

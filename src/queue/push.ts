@@ -66,7 +66,7 @@ export const takePush = command({
     version: positive,
     max: between(1, limits.maxPushConcurrency),
     nonce,
-    /** The messages that a probe should pass over, least recently tried first. */
+    /** The messages that a probe should pass over, in the order of their turns. */
     tried: list(positive, 0, limits.maxPushConcurrency),
   },
   result: received,
@@ -168,7 +168,7 @@ function freeSlots({ push, pushed }: Queue): number {
   return (push?.target.concurrency ?? 0) - (pushed?.size ?? 0);
 }
 
-/** Takes tried messages off the front of the queue. If no other is ready, the least recently tried one stays. */
+/** Takes tried messages off the front of the queue. If no other is ready, the one whose turn is next stays. */
 function setAside({ ready }: Queue, tried: readonly number[]): Message[] {
   const turns = new Map(tried.map((number, turn) => [number, turn]));
   const aside: Message[] = [];

@@ -42,9 +42,7 @@ export class Blame {
   private readonly troubled = new Map<number, Troubled>();
   /** The open requests of suspects, each of which may crash or freeze the endpoint. */
   private readonly suspects = new Set<Try>();
-  /** The number of the latest of them. */
-  private lastSuspect = 0;
-  /** Like `Troubled.since`, for the latest strike of any suspect. The endpoint may still be restarting. */
+  /** The last request before the latest strike of any suspect. Until a later one is answered, the endpoint may be restarting. */
   private crashedSince = 0;
   private readonly defer = new Defer();
   private sheddingUntilMs = 0;
@@ -67,7 +65,6 @@ export class Blame {
     const request = pace.begin(!this.tried.includes(message), nowMs);
     const tried = { message, request, isProven, isAlone: false };
     if (known === undefined || known.strikes < FREE_STRIKES) return tried;
-    this.lastSuspect = request;
     for (const open of suspects.add(tried)) open.isAlone = suspects.size === 1 && pace.answered > this.crashedSince;
     return tried;
   }
@@ -123,7 +120,7 @@ export class Blame {
     if (known !== undefined && !isStrike && !isRepeat) next.since = known.since;
     // A suspect that always hangs is nearly always open, so the requests that began beside it count as later ones.
     else if (type === "late" && strikes >= FREE_STRIKES) next.since = request;
-    if (isStrike && strikes >= FREE_STRIKES) this.crashedSince = next.since;
+    if (isStrike && strikes >= FREE_STRIKES) this.crashedSince = this.pace.begun;
     if (!keepsTurn) troubled.delete(message);
     const [oldest = 0] = troubled.set(message, next).keys();
     if (troubled.size > limits.maxPushTroubled) this.forget(oldest);
@@ -134,9 +131,7 @@ export class Blame {
   /** Whether the strike may have another cause: a crash by another suspect, or an overload. */
   private isExcused(tried: Try, troubled: Troubled, nowMs: number): boolean {
     const isShedding = nowMs < this.sheddingUntilMs || this.defer.crowd.size > SHEDDING.troubled;
-    // No suspect has frozen an endpoint that has answered a later request.
-    const isOwnTimeout = troubled.type === "late" && this.pace.answered > this.lastSuspect;
-    const isDoubtful = (!tried.isAlone && !isOwnTimeout) || (troubled.type === "refused" && isShedding);
+    const isDoubtful = !tried.isAlone || (troubled.type === "refused" && isShedding);
     return isDoubtful && troubled.strikes <= FREE_DOUBTFUL_STRIKES;
   }
 }

@@ -199,8 +199,8 @@ export class Pusher {
     const outcome = outcomeOf(reply, (body) => builder.quote(body, request), host.clock.wallMs());
     const decision = blame.end(begun, outcome, nowMs, () => host.clock.random());
     const result = decision.type === "nack" ? "failed" : RESULTS[outcome.type];
-    if (reply.status !== "late" && (result === "unanswered" || result === "throttled"))
-      this.pace.brokeOff(fromMs, nowMs);
+    const mayBeCrash = reply.status !== "late" && reply.status !== 429;
+    if (mayBeCrash && (result === "unanswered" || result === "throttled")) this.pace.brokeOff(fromMs, nowMs);
     span?.end(result === "acked" ? undefined : result);
     host.results[result]++;
     if (result === "failed" && taken.history?.isLastAttempt === true) blame.forget(taken.message);

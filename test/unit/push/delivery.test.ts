@@ -124,11 +124,12 @@ test.each([1, 10])("messages that never get an answer block no others (concurren
   await publish("bad", "bad", "bad");
   await cluster.advance(600_000);
   expect(await queue.stats()).toMatchObject({ dead: 0, nacked: 0 });
-  for (let round = 0; round < 15; round++) {
+  for (let round = 1; round <= 30; round++) {
     await publish(1, 2);
     await cluster.advance(60_000);
+    expect(await queue.stats()).toMatchObject({ acked: 2 * round });
   }
-  expect(await queue.stats()).toMatchObject({ acked: 30, dead: 3 });
+  expect(await queue.stats()).toMatchObject({ dead: 3 });
 });
 
 test("a message that crashes the endpoint takes no other into the dead letters", async () => {

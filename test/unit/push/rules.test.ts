@@ -124,8 +124,8 @@ test("messages that hang spend the queue's rate limit only on their requests", a
   });
   world.publish(...named("bad", 3));
   world.every(2_000, () => world.publish("good"));
-  await world.run(20 * MINUTE_MS + 1_500);
-  expect(world.stats).toMatchObject({ acked: 600, dead: 3, delivered: world.seen.length });
+  await world.run(2 * HOUR_MS + 1_500);
+  expect(world.stats).toMatchObject({ acked: 3_600, dead: 3, delivered: world.seen.length });
 });
 
 test("a suspect with a long handler holds up no other suspect", async () => {

@@ -32,11 +32,12 @@ const MOSTLY_IDLE = {
 const AS_IN_PRODUCTION = /^integration\/(torture|executable|up|demo)$/;
 
 /**
- * These jobs run alone, after the others. Their clients keep up a steady load, so on a share of the machine little is left
- * for the restarts that they wait for.
+ * These jobs run alone, after the others, because a share of the machine starves their nodes. `upgrade` restarts them under a
+ * steady load. `bench-compare` runs twelve at once, which must renew their leases each second. `compose` starts nine containers,
+ * and all containers together get only one job's share.
  */
 export function runsAlone({ name }: Job): boolean {
-  return name === "integration/upgrade";
+  return /^integration\/(upgrade|bench-compare|compose)$/.test(name);
 }
 
 export interface Conditions {

@@ -66,8 +66,10 @@ export class ProbeConnections {
     try {
       return await Promise.race([probe.ready.then(() => question(probe.redis)), silence.promise]);
     } catch (error) {
-      probe.redis.disconnect();
-      if (this.open.get(key) === probe) this.open.delete(key);
+      if (this.open.get(key) === probe) {
+        this.open.delete(key);
+        probe.redis.disconnect();
+      }
       throw new Error(withRemedy(messageOf(error), options.tls !== undefined), { cause: error });
     } finally {
       clearTimeout(timer);

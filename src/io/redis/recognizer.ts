@@ -52,8 +52,8 @@ export class Recognizer {
     try {
       const holder = this.holderOfMark(shards);
       if (holder === undefined) throw new Error(`the slot of ${this.key} has no primary`);
-      const [found, greeting = []] = await this.probes.ask(optionsFor(address, holder), (redis) =>
-        Promise.all([this.read(redis), ifAllowed(redis.call("HELLO") as Promise<readonly unknown[]>)]),
+      const [greeting = [], found] = await this.probes.ask(optionsFor(address, holder), (redis) =>
+        Promise.all([ifAllowed(redis.call("HELLO") as Promise<readonly unknown[]>), this.read(redis)]),
       );
       const isReplica = factsOfPairs(greeting)["role"] === "replica";
       return { source, shards, verdict: this.verdictOf(found), markId: found?.id, isReplica };
@@ -118,7 +118,10 @@ export class Recognizer {
 
   private async read(redis: Redis): Promise<FoundMark | undefined> {
     const { address } = this.options;
-    const found = await readMark(redis, this.key, this.memory.known.markId);
+    const { markId } = this.memory.known;
+    const found = await readMark(redis, this.key, markId);
+    // Another connection may have learned the node's id meanwhile, and this answer says nothing about that id.
+    if (markId !== this.memory.known.markId) return this.read(redis);
     const remedy = `ACL SETUSER ${address.options.username ?? "default"} '~${this.key}'`;
     this.warning = found ? undefined : `${address.shown} hides the key by which nodes recognize it: ${remedy}`;
     return found;

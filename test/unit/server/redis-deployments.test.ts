@@ -1,8 +1,11 @@
 /** A node uses only its own Redis deployment (rule U7). */
-import { describe, expect, test } from "bun:test";
+import { describe, expect, spyOn, test } from "bun:test";
 import { connect, createServer, type Socket } from "node:net";
 import { pipeline } from "node:stream";
+import { Redis } from "ioredis";
 import { RedisHealth } from "../../../src/io/redis/health.ts";
+import { ProbeConnections } from "../../../src/io/redis/probe-connections.ts";
+import { Recognizer } from "../../../src/io/redis/recognizer.ts";
 import { RedisRouter } from "../../../src/io/redis/router.ts";
 import { RedisCacheStore } from "../../../src/server/cache/redis-store.ts";
 import { probeRedis } from "../../../src/server/queues/redis/probe.ts";
@@ -88,6 +91,33 @@ describe.if(has("redis-server"))("a node with one Redis server", () => {
     await acceptAsTold(node, server);
     await publishes(node);
   }, 60_000);
+
+  test("accepts its first server for the queues although the cache's store has marked it meanwhile", async () => {
+    await using server = await RedisServer.start();
+    const address = parseRedisUrl(server.url)!;
+    const warnings: unknown[] = [];
+    const log = { debug() {}, info() {}, warn: (...line: unknown[]) => warnings.push(line), error() {} };
+    const options = { address, name: "test", log, keeps: "queues", clusterName: "test" } as const;
+    const recognizer = new Recognizer(options, new ProbeConnections("test"));
+    using opened = new DisposableStack();
+    const open = () => opened.adopt(new Redis(address.options), (redis) => redis.disconnect());
+    const [slow, quick] = [open(), open()];
+    const blocked = slow.blpop("go", 0);
+    const admitted = recognizer.admit(slow, address.options, "Redis", false);
+    expect(await recognizer.admit(quick, address.options, "Redis", false)).toBeUndefined();
+    await Promise.all([quick.rpush("go", 1), blocked]);
+    expect([await admitted, warnings]).toEqual([undefined, []]);
+  });
+
+  test("closes a probe's connection once, however many questions fail on it", async () => {
+    await using server = await RedisServer.start();
+    const { options } = parseRedisUrl(server.url)!;
+    const probes = new ProbeConnections("test");
+    // Each call adds a listener to the socket, and the eleventh prints a warning into the JSON log.
+    const disconnect = await probes.ask(options, async (redis) => spyOn(redis, "disconnect"));
+    await Promise.allSettled(QUEUES.map(() => probes.ask(options, (redis) => redis.call("UNKNOWN"))));
+    expect(disconnect).toHaveBeenCalledTimes(1);
+  });
 
   test("refuses the server of another cluster with the same name", async () => {
     await using server = await RedisServer.start();

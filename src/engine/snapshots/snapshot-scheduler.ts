@@ -15,7 +15,7 @@ import type { StateCaptures } from "./state-captures.ts";
 interface Pending extends Checkpoint {
   capture: Capture | undefined;
   /** When this replica starts to replay, unless a capture has been confirmed by then. */
-  readonly replayAtMs: number;
+  replayAtMs: number;
 }
 
 export interface SchedulerOptions {
@@ -126,7 +126,11 @@ export class SnapshotScheduler {
   proceed(): boolean {
     const { pending } = this;
     if (pending?.capture?.isComplete !== false) return true;
-    if (this.options.captures.proceed(pending.capture)) return pending.capture.isComplete;
+    const { captures, nowMs, pace } = this.options;
+    // Encoding is slow while the replica catches up, but a replay would be far slower. Rule D11 bounds the delay.
+    const confirmByMs = nowMs() + (pace.maxSnapshotSlotMs ?? limits.maxSnapshotSlotMs);
+    if (!this.hasFailed) pending.replayAtMs = Math.max(pending.replayAtMs, confirmByMs);
+    if (captures.proceed(pending.capture)) return pending.capture.isComplete;
     dropCapture(pending);
     return true;
   }

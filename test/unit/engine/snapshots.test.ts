@@ -15,7 +15,7 @@ const tiny = {
 
 /** A cluster of three that node 1 leads. */
 function started(
-  limits: typeof tiny & { maxTrailingBytes?: number } = tiny,
+  limits: typeof tiny & { maxTrailingBytes?: number; maxSnapshotSlotMs?: number } = tiny,
   level = 1,
 ): { nodes: FakeNodes; leader: FakeNode } {
   const nodes = new FakeNodes(3, [level, level, level], limits);
@@ -254,6 +254,27 @@ describe("the replicas of a group", () => {
     }
     runTo(nodes, leader, 15);
     expect(buildAll(nodes)).toEqual([true, true, true]);
+  });
+
+  test.each([
+    ["write it", 0, [true, true, true]],
+    ["replay only if no peer confirms it", 1, [true, false, true]],
+  ])("finish a capture that takes many turns, as in a catch-up, and %s", (_, damage, expected) => {
+    const { nodes, leader } = started({ ...tiny, maxSnapshotSlotMs: 150 }, LEVEL_0_5);
+    nodes.pass(1_000);
+    for (const { machine, self } of nodes.nodes) {
+      const piece = new Uint8Array(256 * 1024).fill(self === 2 ? damage : 0);
+      const frozen = Array.from({ length: 200 }, () => piece).values();
+      Object.assign(machine, { records: 1, freeze: () => ({ live: [], frozen, release() {} }) });
+    }
+    runTo(nodes, leader, 9);
+    leader.submit("the point");
+    for (let turns = 0; turns < 200; turns++) {
+      for (const node of nodes.nodes) node.tick();
+      nodes.round();
+    }
+    const orders = nodes.nodes.map(({ maker }) => maker.orders[0]!.order);
+    expect(orders.map(({ captured }) => captured !== undefined)).toEqual(expected);
   });
 
   test.each([

@@ -16,6 +16,10 @@ interface Pending extends Checkpoint {
   capture: Capture | undefined;
   /** When this replica starts to replay, unless a capture has been confirmed by then. */
   replayAtMs: number;
+  /** The wait for the replay, which counts from the end of the encoding. */
+  readonly waitMs: number;
+  /** The encoding postpones the replay no further than this. */
+  readonly latestMs: number;
 }
 
 export interface SchedulerOptions {
@@ -47,6 +51,8 @@ const LAST_RETRY_MS = 60_000;
 const MAX_REST_MS = 5_000;
 /** A build that takes longer counts as hanging, and writers no longer wait for it. */
 const HANGING_MS = 60_000;
+/** A replay waits this many times `maxSnapshotSlotMs` for an encoding, which is slow in a catch-up but still far quicker. */
+const ENCODING_SLOTS = 10;
 
 /**
  * Decides when and how to build the snapshot of a point. A confirmed capture is written at once. Otherwise the worker
@@ -118,7 +124,9 @@ export class SnapshotScheduler {
     const waitMs = voters.filter((voter) => voter < self).length * slotMs + confirmMs;
     // Keep an earlier time. Otherwise each new point would postpone the replay, and the log would never be compacted.
     const replayAtMs = Math.min(nowMs + waitMs, this.pending?.replayAtMs ?? Infinity);
-    this.pending = { ...point, capture, replayAtMs };
+    const earlierMs = this.isEncoding ? this.pending?.latestMs : this.pending?.replayAtMs;
+    const latestMs = earlierMs ?? nowMs + ENCODING_SLOTS * maxSnapshotSlotMs;
+    this.pending = { ...point, capture, replayAtMs, waitMs, latestMs };
     this.previousPointMs = nowMs;
   }
 
@@ -126,10 +134,8 @@ export class SnapshotScheduler {
   proceed(): boolean {
     const { pending } = this;
     if (pending?.capture?.isComplete !== false) return true;
-    const { captures, nowMs, pace } = this.options;
-    // Encoding is slow while the replica catches up, but a replay would be far slower. Rule D11 bounds the delay.
-    const confirmByMs = nowMs() + (pace.maxSnapshotSlotMs ?? limits.maxSnapshotSlotMs);
-    if (!this.hasFailed) pending.replayAtMs = Math.max(pending.replayAtMs, confirmByMs);
+    const { captures, nowMs } = this.options;
+    pending.replayAtMs = Math.min(nowMs() + pending.waitMs, pending.latestMs);
     if (captures.proceed(pending.capture)) return pending.capture.isComplete;
     dropCapture(pending);
     return true;

@@ -257,24 +257,27 @@ describe("the replicas of a group", () => {
   });
 
   test.each([
-    ["write it", 0, [true, true, true]],
-    ["replay only if no peer confirms it", 1, [true, false, true]],
-  ])("finish a capture that takes many turns, as in a catch-up, and %s", (_, damage, expected) => {
+    ["write it", {}, [true, true, true]],
+    ["replay if no peer confirms it", { damage: 1 }, [true, false, true]],
+    ["replay then although points keep coming", { damage: 1, pieces: 4, commands: 90, ticks: 90 }, [true, false, true]],
+    ["replay in the end if points keep overtaking it", { commands: 200 }, [false, false, false]],
+  ])("wait for a capture that takes many turns, as in a catch-up, and %s", (_, given, expected) => {
+    const { damage, pieces, commands, ticks } = { damage: 0, pieces: 200, commands: 1, ticks: 200, ...given };
     const { nodes, leader } = started({ ...tiny, maxSnapshotSlotMs: 150 }, LEVEL_0_5);
     nodes.pass(1_000);
     for (const { machine, self } of nodes.nodes) {
       const piece = new Uint8Array(256 * 1024).fill(self === 2 ? damage : 0);
-      const frozen = Array.from({ length: 200 }, () => piece).values();
-      Object.assign(machine, { records: 1, freeze: () => ({ live: [], frozen, release() {} }) });
+      const frozen = Array.from({ length: pieces }, () => piece);
+      Object.assign(machine, { records: 1, freeze: () => ({ live: [], frozen: frozen.values(), release() {} }) });
     }
     runTo(nodes, leader, 9);
-    leader.submit("the point");
-    for (let turns = 0; turns < 200; turns++) {
+    for (let tick = 0; tick < ticks; tick++) {
+      if (tick < commands) leader.submit(`late command ${tick}`);
       for (const node of nodes.nodes) node.tick();
       nodes.round();
     }
-    const orders = nodes.nodes.map(({ maker }) => maker.orders[0]!.order);
-    expect(orders.map(({ captured }) => captured !== undefined)).toEqual(expected);
+    const orders = nodes.nodes.map(({ maker }) => maker.orders[0]?.order);
+    expect(orders.map((order) => order && order.captured !== undefined)).toEqual(expected);
   });
 
   test.each([

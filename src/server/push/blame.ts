@@ -42,8 +42,8 @@ export class Blame {
   private readonly troubled = new Map<number, Troubled>();
   /** The open requests of suspects, each of which may crash or freeze the endpoint. */
   private readonly suspects = new Set<Try>();
-  /** The last request before the latest strike of any suspect. Until a later one is answered, the endpoint may be restarting. */
-  private crashedSince = 0;
+  /** The latest strikes of two suspects, newest first. Until a request after `since` is answered, the endpoint may be restarting. */
+  private crashes: readonly { readonly message: number; readonly since: number }[] = [];
   private readonly defer = new Defer();
   private sheddingUntilMs = 0;
 
@@ -65,7 +65,8 @@ export class Blame {
     const request = pace.begin(!this.tried.includes(message), nowMs);
     const tried = { message, request, isProven, isAlone: false };
     if (known === undefined || known.strikes < FREE_STRIKES) return tried;
-    for (const open of suspects.add(tried)) open.isAlone = suspects.size === 1 && pace.answered > this.crashedSince;
+    const isRecovered = this.crashes.every((crash) => crash.message === message || pace.answered > crash.since);
+    for (const open of suspects.add(tried)) open.isAlone = suspects.size === 1 && isRecovered;
     return tried;
   }
 
@@ -120,7 +121,10 @@ export class Blame {
     if (known !== undefined && !isStrike && !isRepeat) next.since = known.since;
     // A suspect that always hangs is nearly always open, so the requests that began beside it count as later ones.
     else if (type === "late" && strikes >= FREE_STRIKES) next.since = request;
-    if (isStrike && strikes >= FREE_STRIKES) this.crashedSince = this.pace.begun;
+    if (isStrike && strikes >= FREE_STRIKES) {
+      const others = this.crashes.filter((crash) => crash.message !== message);
+      this.crashes = [{ message, since: this.pace.begun }, ...others.slice(0, 1)];
+    }
     if (!keepsTurn) troubled.delete(message);
     const [oldest = 0] = troubled.set(message, next).keys();
     if (troubled.size > limits.maxPushTroubled) this.forget(oldest);

@@ -128,6 +128,17 @@ test("messages that hang spend the queue's rate limit only on their requests", a
   expect(world.stats).toMatchObject({ acked: 3_600, dead: 3, delivered: world.seen.length });
 });
 
+test("a lone message that hangs has only two free tries, although no answer comes between them", async () => {
+  const world = new World((data) => ({ ending: data === "good" ? 200 : "late" }), {
+    timeoutMs: 5 * MINUTE_MS,
+    maxDeliveries: 3,
+  });
+  world.publish("bad");
+  world.every(2 * MINUTE_MS, () => world.publish("good"));
+  await world.run(2 * HOUR_MS);
+  expect([world.dead, world.runsOf("bad").length]).toEqual([["bad"], 5]);
+});
+
 test("a suspect with a long handler holds up no other suspect", async () => {
   let longMs = HOUR_MS / 2;
   const world = new World(

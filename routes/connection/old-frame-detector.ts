@@ -1,5 +1,6 @@
 import { limits } from "../../src/kernel/limits.ts";
 import { type Absences, WAITED_MS } from "../../src/server/dispatch/absences.ts";
+import { type Resolvers, withResolvers } from "../../src/server/promises.ts";
 import type { ClientSocket } from "../../src/server/request-controls.ts";
 
 /** A probe ends after this many pings, because on a slow link no pong ever returns quickly. */
@@ -11,7 +12,7 @@ interface HeldCall {
 }
 
 /** A round of pings that the node sends after it has left the socket unread. Writes wait until the round ends. */
-interface Probe extends PromiseWithResolvers<void> {
+interface Probe extends Resolvers<void> {
   /** When each of its pings was sent. */
   readonly pingedAtMs: number[];
   readonly calls: HeldCall[];
@@ -106,7 +107,7 @@ export class OldFrameDetector {
       this.unreadMs = WAITED_MS;
     };
     this.probe = {
-      ...Promise.withResolvers<void>(),
+      ...withResolvers<void>(),
       pingedAtMs: [],
       calls: [],
       timer: setTimeout(giveUp, limits.maxPauseMs),

@@ -2,6 +2,7 @@ import { z } from "zod";
 import { ByteReader, ByteWriter, DecodeError } from "../kernel/bytes.ts";
 import { crc32c } from "../kernel/crc32c.ts";
 import { limits } from "../kernel/limits.ts";
+import { base64UrlOf } from "../text/base64.ts";
 
 /** Identifies one delivery of one message (rule U1). The queue's `Receipt` has this shape. */
 export interface ReceiptFields {
@@ -17,7 +18,6 @@ const CHECKSUM_BYTES = 4;
 /** Version, four varints of up to eight bytes, the length-prefixed name and the checksum, in base64. */
 const MAX_CHARACTERS = Math.ceil(((1 + 4 * 8 + 2 + limits.maxNameBytes + CHECKSUM_BYTES) * 4) / 3);
 const MAX_NONCE = 2 ** 48;
-const BASE64URL = { alphabet: "base64url", omitPadding: true } as const;
 
 // Every delivery encodes and decodes a token, and allocating buffers would be most of the cost.
 const writer = new ByteWriter(MAX_CHARACTERS);
@@ -37,7 +37,7 @@ export function encodeAckToken({ shard, queue, message, attempt, nonce }: Receip
   writer.varint(nonce);
   writer.string(queue);
   writer.u32(crc32c(writer.written()));
-  return writer.written().toBase64(BASE64URL);
+  return base64UrlOf(writer.written());
 }
 
 /** @returns undefined unless {@link encodeAckToken} could have produced the token */

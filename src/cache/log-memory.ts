@@ -206,7 +206,8 @@ export class LogMemory {
     this.freeNumbers.push(segment.number);
     this.allocatedBytes -= segment.bytes.length;
     // Free it now. The collector tolerates as much garbage as live memory, so a full cache would use twice its limit.
-    segment.bytes.buffer.transfer(0);
+    // Node 20, where the in-memory cluster may run, lacks `transfer`.
+    (segment.bytes.buffer as { transfer?(length: number): unknown }).transfer?.(0);
   }
 }
 

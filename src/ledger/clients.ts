@@ -1,5 +1,6 @@
 import { type ByteReader, type ByteWriter, demand } from "../kernel/bytes.ts";
 import { limits } from "../kernel/limits.ts";
+import { toHex } from "../kernel/portable.ts";
 import type { Client, ReplicaId } from "../pbft/types.ts";
 import { ClientWindow, type Remembered } from "./client-window.ts";
 
@@ -152,5 +153,5 @@ function areEqual(one: Uint8Array, other: Uint8Array): boolean {
 
 /** @param node the place of the node among all that were ever validators */
 export function windowKey(node: ReplicaId, client: Client): string {
-  return client.type === "signed" ? client.publicKey.toHex() : `${node}/${client.name}`;
+  return client.type === "signed" ? toHex(client.publicKey) : `${node}/${client.name}`;
 }

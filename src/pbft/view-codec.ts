@@ -1,6 +1,7 @@
 import { type ByteReader, ByteWriter, demand } from "../kernel/bytes.ts";
 import { type Digest, readDigest, type Sha256, writeDigest } from "../kernel/digest.ts";
 import { limits } from "../kernel/limits.ts";
+import { toHex } from "../kernel/portable.ts";
 import { readList, readPositive, readReplica, readSignature } from "./batch-codec.ts";
 import { readExecuted, readPrepared, writeExecuted, writePrepared } from "./certificate-codec.ts";
 import type { Chosen, NewView, ViewChange } from "./types.ts";
@@ -71,12 +72,12 @@ export function viewChangeDigest(sha256: Sha256, viewChange: ViewChangeContent):
   scratch.reset();
   scratch.u8(VIEW_CHANGE);
   writeViewChangeContent(scratch, viewChange);
-  return sha256(scratch.written()).toHex();
+  return toHex(sha256(scratch.written()));
 }
 
 export function newViewDigest(sha256: Sha256, newView: NewViewContent): Digest {
   scratch.reset();
   scratch.u8(NEW_VIEW);
   writeNewViewContent(scratch, newView);
-  return sha256(scratch.written()).toHex();
+  return toHex(sha256(scratch.written()));
 }

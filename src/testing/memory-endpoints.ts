@@ -1,5 +1,6 @@
 import { onAbort } from "../client/abort.ts";
 import { messageOf } from "../client/errors.ts";
+import { withResolvers } from "../server/promises.ts";
 import type { Endpoints, PushReply, PushRequest } from "../server/push/endpoints.ts";
 import type { MemoryClock } from "./memory-clock.ts";
 import type { RunningHandlers } from "./running-handlers.ts";
@@ -34,7 +35,7 @@ export function memoryEndpoints(
   return {
     refusalOf: async () => (fetch === undefined ? NO_FETCH : undefined),
     async post(request) {
-      const { promise, resolve } = Promise.withResolvers<PushReply>();
+      const { promise, resolve } = withResolvers<PushReply>();
       const connection = new AbortController();
       const cut = (): void => {
         resolve({ status: "late", why: `The endpoint did not answer within ${request.timeoutMs} ms.` });

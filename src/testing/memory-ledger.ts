@@ -5,6 +5,7 @@ import { ledgerTiming } from "../engine/ledger/ledger-settings.ts";
 import type { KeptBatch, LedgerStore } from "../engine/ledger/ledger-store.ts";
 import type { Clock } from "../engine/ports.ts";
 import { Ed25519Checks, ed25519Signer, publicKeyOf } from "../io/crypto/ed25519.ts";
+import { toHex } from "../kernel/portable.ts";
 import { formatHostPort } from "../text/addresses.ts";
 import type { Sha256 } from "../kernel/digest.ts";
 import { limits } from "../kernel/limits.ts";
@@ -26,9 +27,9 @@ export function openMemoryLedger(
 ): { readonly ledger: LedgerService; readonly genesis: string } {
   const seed = crypto.getRandomValues(new Uint8Array(32));
   const publicKey = publicKeyOf(seed);
-  const key = publicKey.toHex();
+  const key = toHex(publicKey);
   const hashed = JSON.stringify(["mufakat genesis 1", cluster, [[node, key]], key]);
-  const clusterId = sha256(new TextEncoder().encode(hashed)).toHex();
+  const clusterId = toHex(sha256(new TextEncoder().encode(hashed)));
   const validators = [{ node, public_key: key, address: formatHostPort(peerAddress) }];
   const genesis = JSON.stringify({ format: 1, cluster, cluster_id: clusterId, validators, operator_key: key });
 

@@ -2,6 +2,7 @@ import type { Cluster } from "../client/cluster.ts";
 import type { Queue } from "../client/queue.ts";
 import type { Job } from "../client/queue/delivery.ts";
 import { refuseGenerator } from "../client/values.ts";
+import { withResolvers } from "../server/promises.ts";
 
 interface Running {
   readonly queue: string;
@@ -38,7 +39,7 @@ export class RunningHandlers {
 
   /** Counts a handler of the queue as running. @returns the function that ends it */
   begin(queue: string): () => void {
-    const { promise: ended, resolve } = Promise.withResolvers<void>();
+    const { promise: ended, resolve } = withResolvers<void>();
     const running = { queue, ended, isSlow: false };
     this.all.add(running);
     return () => {

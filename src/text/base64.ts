@@ -1,4 +1,11 @@
+const FOR_URLS = { alphabet: "base64url", omitPadding: true } as const;
+
 /** Encodes without copying the bytes first. */
 export function base64Of({ buffer, byteOffset, length }: Uint8Array): string {
   return Buffer.from(buffer, byteOffset, length).toString("base64");
+}
+
+/** Encodes for URLs, without padding. `toBase64` saves creating a `Buffer`, but Node lacks it before version 25. */
+export function base64UrlOf(bytes: Uint8Array & { toBase64?(options: typeof FOR_URLS): string }): string {
+  return bytes.toBase64?.(FOR_URLS) ?? Buffer.from(bytes).toString("base64url");
 }

@@ -142,13 +142,6 @@ describe("the in-memory cluster", () => {
     });
   });
 
-  test("uses no function that Node 20 lacks, even where no example goes", () => {
-    const bundle = readFileSync(join(folder.path, "dist/npm/library/testing/index.js"), "utf8");
-    const lacking =
-      /\b(Bun\.\w|Temporal\.\w|(Map|Object)\.groupBy|Promise\.(withResolvers|try)|Uint8Array\.from[A-Z]|Array\.fromAsync).*|"bun:.*|\.toArray\(\).*/g;
-    expect(bundle.match(lacking)).toBeNull();
-  });
-
   test.each(["Bun", "Node", "Deno"] as const)("runs every @example under %s", async (runtime) => {
     expect(examples).not.toBeEmpty();
     // BullMQ reads the environment as it loads.

@@ -6,7 +6,6 @@ import { noticesOf } from "../../../src/cli/commands/licenses/notices.ts";
 import { root } from "../command.ts";
 import { bundledWs } from "./bundled-ws.ts";
 import { allEntries, type Entry, LIBRARY } from "./entries.ts";
-import { portable } from "./portable.ts";
 
 const NUMBERED_CLASS = /\b(MufakatError|DeadLetterError|RetryLaterError|RawJson)2\b/g;
 const PACKAGE_NAME = /(?<=node_modules\/)(?:@[^/]+\/)?[^/]+/;
@@ -17,22 +16,25 @@ const TEXT_CODERS =
 /** Next.js loads each of its cache handlers as the default export of a file. */
 const NEXT_HANDLERS = { "page-handler.mjs": "PageCacheHandler", "function-handler.mjs": "functionCacheHandler" };
 
+export function sourcesOf(entries: readonly Entry[]): string[] {
+  return entries
+    .flatMap(({ module, onNode }) => (onNode === undefined ? [module] : [module, onNode]))
+    .map((module) => join(root, "src", `${module}.ts`));
+}
+
 /** Writes the modules into the package at `folder`. The entries share chunks, so a process loads the client once. */
 export async function buildLibrary(folder: string, entries: readonly Entry[] = allEntries): Promise<void> {
-  const sourceOf = (module: string): string => join(root, "src", `${module}.ts`);
   const { outputs, metafile } = await Bun.build({
     root: join(root, "src"),
     outdir: join(folder, LIBRARY),
-    entrypoints: entries
-      .flatMap(({ module, onNode }) => (onNode === undefined ? [module] : [module, onNode]))
-      .map(sourceOf),
+    entrypoints: sourcesOf(entries),
     naming: { chunk: "shared-[hash].js" },
     splitting: true,
     metafile: true,
     // The `node` target would add an import of `node:module` to the client.
     target: "browser",
     external: ["node:*", "bullmq"],
-    plugins: [portable, bundledWs],
+    plugins: [bundledWs],
   });
   for (const { path } of outputs) {
     // Bun 1.4 numbers the exports that a chunk shares, and Node would then report an uncaught "MufakatError2".

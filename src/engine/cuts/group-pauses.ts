@@ -83,7 +83,7 @@ export class GroupPauses {
   }
 
   private find({ cut, group }: CutMessage): Pause | undefined {
-    return this.all.values().find((pause) => pause.cut === cut && pause.host.group === group);
+    return [...this.all].find((pause) => pause.cut === cut && pause.host.group === group);
   }
 
   private refuse(pause: Pause): void {

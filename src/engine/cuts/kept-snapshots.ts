@@ -60,7 +60,7 @@ export class KeptSnapshots {
   }
 
   private find(cut: number, group: GroupId): Kept | undefined {
-    return this.all.values().find((kept) => kept.cut === cut && kept.group === group);
+    return [...this.all].find((kept) => kept.cut === cut && kept.group === group);
   }
 
   private build(kept: Kept): void {

@@ -2,6 +2,7 @@
  * Validators switch to a successor genesis one at a time, so for a while honest peers sign under different ones. A
  * successor's frames therefore begin with a tag that names it. The frames of a first genesis have none.
  */
+import { fromHex } from "../../kernel/portable.ts";
 import type { LedgerSettings } from "./ledger-settings.ts";
 
 /** A tag begins with this many zero bytes. No untagged frame does, because there is no validator set 0. */
@@ -14,7 +15,7 @@ export class GenesisTag {
 
   constructor({ clusterId, sequenceBefore }: LedgerSettings["genesis"]) {
     const hex = "00".repeat(MARK_BYTES) + clusterId.slice(0, 2 * ID_BYTES);
-    this.tag = sequenceBefore === undefined ? undefined : Uint8Array.fromHex(hex);
+    this.tag = sequenceBefore === undefined ? undefined : fromHex(hex);
   }
 
   /** @param usesTags whether this node and the peer both know tags */

@@ -1,5 +1,6 @@
 import { createPrivateKey, createPublicKey, generateKeyPairSync, type KeyObject, sign, verify } from "node:crypto";
 import type { SignatureChecks } from "../../engine/ledger/signature-verifier.ts";
+import { toHex } from "../../kernel/portable.ts";
 import type { Claim } from "../../pbft/required-signatures.ts";
 
 /** Raw keys of 32 bytes each, as stored in the genesis file and a node's secrets. */
@@ -50,7 +51,7 @@ export class Ed25519Checker {
 
   /** @returns undefined if the bytes are not a valid key */
   private import(publicKey: Uint8Array): KeyObject | undefined {
-    const name = publicKey.toHex();
+    const name = toHex(publicKey);
     if (this.imported.has(name)) return this.imported.get(name);
     if (this.imported.size >= MAX_IMPORTED) this.imported.clear();
     const key = importKey(publicKey);
@@ -76,7 +77,7 @@ const SMALL_ORDER_KEYS: ReadonlySet<string> = new Set([
 function hasSmallOrder(publicKey: Uint8Array): boolean {
   const unsigned = publicKey.slice();
   unsigned[31] = (unsigned[31] ?? 0) & 0x7f;
-  return SMALL_ORDER_KEYS.has(unsigned.toHex());
+  return SMALL_ORDER_KEYS.has(toHex(unsigned));
 }
 
 function importKey(publicKey: Uint8Array): KeyObject | undefined {

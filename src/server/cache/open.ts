@@ -3,6 +3,7 @@ import { EngineCache } from "../../engine/cache/engine-cache.ts";
 import { OriginCache } from "../../engine/cache/origin-cache.ts";
 import { systemRandom } from "../../io/crypto/random.ts";
 import { CLIENT_LEVEL, CORRECTIONS_LEVEL, WORKER_LEVEL } from "../../kernel/feature-level.ts";
+import { sleep } from "../promises.ts";
 import { cacheBacking } from "./backing.ts";
 import { CacheApi } from "./cache-api.ts";
 import { DEFAULT_CACHE } from "../configuration.ts";
@@ -94,5 +95,5 @@ async function leave(host: CacheHost): Promise<void> {
 
 async function waitUntil(isDone: () => boolean): Promise<void> {
   const deadlineMs = performance.now() + LEAVE_MS;
-  while (!isDone() && performance.now() < deadlineMs) await Bun.sleep(POLL_MS);
+  while (!isDone() && performance.now() < deadlineMs) await sleep(POLL_MS);
 }

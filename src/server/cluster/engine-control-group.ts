@@ -8,6 +8,7 @@ import type { TransferResult } from "../../engine/consensus/transfers.ts";
 import type { ControlMachine } from "../../control/control-machine.ts";
 import type { ControlCommand, ControlResult } from "../../control/types.ts";
 import type { ReplicaId } from "../../raft/types.ts";
+import { withResolvers } from "../promises.ts";
 import {
   type ControlGroup,
   GroupError,
@@ -107,7 +108,7 @@ export class EngineControlGroup implements ControlGroup {
   }
 
   keepalive(session: string): Promise<number | undefined> {
-    const { promise, resolve, reject } = Promise.withResolvers<number | undefined>();
+    const { promise, resolve, reject } = withResolvers<number | undefined>();
     // The first keepalive of a turn schedules the send for the whole batch.
     if (this.keepalives.size === 0) this.clock.defer(() => this.sendKeepalives());
     const waiting = this.keepalives.get(session);

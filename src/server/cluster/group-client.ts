@@ -5,6 +5,7 @@ import type { Engine } from "../../engine/engine.ts";
 import type { CancelSignal } from "../../kernel/interrupt.ts";
 import { limits } from "../../kernel/limits.ts";
 import type { GroupId } from "../../raft/types.ts";
+import { withResolvers } from "../promises.ts";
 import { GroupError, type SubmitOptions } from "./control-group.ts";
 import { CommandTimer } from "../telemetry/tracing/command-timer.ts";
 import { asStep } from "../telemetry/tracing/trace.ts";
@@ -54,7 +55,7 @@ export class GroupClient<Command, Result> {
    */
   submit(command: Command, options: SubmitOptions = {}): Promise<Result> {
     const { idempotencyKey, signal, sender, onWaiting, onGranted } = options;
-    const { promise, resolve, reject } = Promise.withResolvers<Result>();
+    const { promise, resolve, reject } = withResolvers<Result>();
     const declared = this.options.optionsOf(command, idempotencyKey);
     const ingressOptions = sender === undefined ? declared : { ...declared, sender };
     const { reserved = false } = ingressOptions;
@@ -130,7 +131,7 @@ export class GroupClient<Command, Result> {
    * @throws {GroupError} immediately if the group accepts no requests
    */
   request<Value>(start: (resolve: (value: Value) => void, reject: (error: unknown) => void) => void): Promise<Value> {
-    const { promise, resolve, reject } = Promise.withResolvers<Value>();
+    const { promise, resolve, reject } = withResolvers<Value>();
     const refusal = this.refusal(undefined, true);
     if (refusal !== undefined) {
       reject(refusal);

@@ -12,6 +12,7 @@ import type { ControlCommand, ControlResult } from "../../control/types.ts";
 import { roleIn } from "../../raft/configuration.ts";
 import type { Configuration, GroupId, ReplicaId } from "../../raft/types.ts";
 import type { BackupSource } from "../backup/held-groups.ts";
+import { sleep, withResolvers } from "../promises.ts";
 import { type ControlGroup, GroupError } from "./control-group.ts";
 import { lostShard } from "./group-client.ts";
 import { CONTROL_GROUP, groupsOf, kindOf } from "./group-kinds.ts";
@@ -168,13 +169,13 @@ export class HostedGroups {
   async cancelsSent(): Promise<void> {
     const { engine } = this.options;
     const deadlineMs = engine.nowMs() + CANCEL_MS;
-    while (this.outstandingCount > 0 && engine.nowMs() < deadlineMs) await Bun.sleep(CANCEL_POLL_MS);
+    while (this.outstandingCount > 0 && engine.nowMs() < deadlineMs) await sleep(CANCEL_POLL_MS);
   }
 
   private readBarrier(host: AnyHost): Promise<number> {
     const { engine } = this.options;
     if (engine.shards.remnantsOf(host.group) !== undefined) return Promise.reject(lostShard(host.group));
-    const { promise, resolve, reject } = Promise.withResolvers<number>();
+    const { promise, resolve, reject } = withResolvers<number>();
     host.readBarrier(engine.nowMs(), (index) =>
       index === undefined ? reject(new GroupError("no_leader")) : resolve(index),
     );
@@ -201,12 +202,12 @@ export async function handOver<Command, Result>(
   const deadlineMs = engine.nowMs() + HAND_OVER_MS;
   const hasPeer = (): boolean => raft.configuration.voters.some((voter) => voter !== raft.self && isConnected(voter));
   while (raft.role === "leader" && engine.nowMs() < deadlineMs && hasPeer()) {
-    const { promise, resolve } = Promise.withResolvers<TransferResult | "deadline">();
+    const { promise, resolve } = withResolvers<TransferResult | "deadline">();
     const timer = setTimeout(() => resolve("deadline"), deadlineMs - engine.nowMs());
     host.transferLeadership(0, engine.nowMs(), resolve);
     engine.wake();
     const result = await promise;
     clearTimeout(timer);
-    if (result !== "transferred") await Bun.sleep(RETRY_MS);
+    if (result !== "transferred") await sleep(RETRY_MS);
   }
 }

@@ -1,6 +1,7 @@
 import { ApiError } from "../../api/errors.ts";
 import { type NodeClock, systemClock } from "../../io/clocks.ts";
 import { limits } from "../../kernel/limits.ts";
+import { withResolvers } from "../promises.ts";
 import { GroupError, type ObserveOptions } from "./control-group.ts";
 
 interface Observer {
@@ -57,7 +58,7 @@ export class Observers {
    * @throws {GroupError} `aborted`, or `no_leader` after {@link break}
    */
   wait(name: string, { after, waitMs, signal }: ObserveOptions): Promise<void> {
-    const { promise, resolve, reject } = Promise.withResolvers<void>();
+    const { promise, resolve, reject } = withResolvers<void>();
     if (signal?.aborted === true) reject(new GroupError("aborted"));
     else if (this.broken) reject(new GroupError("no_leader"));
     else if (this.closed || waitMs <= 0 || this.observed.revision(name) !== after) resolve();

@@ -109,7 +109,7 @@ export class IdleWorkers {
       const before = known;
       if (isReady || wasReady) known = await source.count(wallMs);
       if (!isReady) continue;
-      for (const leave of workers.values().take(Math.max(1, known - before))) leave(true);
+      for (const leave of [...workers.values()].slice(0, Math.max(1, known - before))) leave(true);
       nextDueMs = 0;
     }
   }

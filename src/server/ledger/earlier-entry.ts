@@ -3,9 +3,11 @@
  * decides, before anything is ordered. All nodes decide from the same entries, which the genesis fixes by their hash.
  */
 import { ApiError } from "../../api/errors.ts";
+import { toHex } from "../../kernel/portable.ts";
 import type { EntryProof } from "../../ledger/proof.ts";
 import type { Client } from "../../pbft/types.ts";
 import { limits } from "../../kernel/limits.ts";
+import { sleep } from "../promises.ts";
 import type { LedgerService, WantedEntry } from "./ledger-service.ts";
 import type { PastLedgers } from "./past-ledgers.ts";
 
@@ -57,10 +59,10 @@ async function awaitPastLedgers(past: PastLedgers): Promise<void> {
         "from the cluster. The request had no effect.";
       throw new ApiError("not_ready", { message });
     }
-    await Bun.sleep(POLL_MS);
+    await sleep(POLL_MS);
   }
 }
 
 function signatureOf(client: Client): string | undefined {
-  return client.type === "signed" ? client.signature.toHex() : undefined;
+  return client.type === "signed" ? toHex(client.signature) : undefined;
 }

@@ -1,3 +1,4 @@
+import { toHex } from "../../kernel/portable.ts";
 import type { MakeAdversary } from "../../pbft/adversary.ts";
 import { ApiError } from "../../api/errors.ts";
 import type { LedgerHost, LedgerTicket } from "../../engine/ledger/ledger-host.ts";
@@ -16,6 +17,7 @@ import {
 import { requestBytes } from "../../pbft/statement.ts";
 import type { Client, PbftRequest } from "../../pbft/types.ts";
 import { Validators } from "../../pbft/validators.ts";
+import { sleep, withResolvers } from "../promises.ts";
 import { earlierEntry } from "./earlier-entry.ts";
 import type { OwnKeyClaim } from "./key-claim.ts";
 import type { OwnKeys } from "./own-keys.ts";
@@ -112,7 +114,7 @@ export class LedgerService {
     if (this.isClosed) return this.silence.reason;
     if (!term.isMember) return `${settings.node} is not a validator: it follows the ledger and signs nothing.`;
     if (replica.isSilenced) return this.silence.reason;
-    return `${settings.node} signs nothing until its secrets file has its new key, ${term.set.keys[term.self]?.toHex()}.`;
+    return `${settings.node} signs nothing until its secrets file has its new key, ${toHex(term.set.keys[term.self])}.`;
   }
 
   /**
@@ -147,7 +149,7 @@ export class LedgerService {
   /** The operator's key and this node's are new in each ledger, so their requests need not wait for an earlier one. */
   private isLedgersOwn({ client }: WantedEntry): boolean {
     if (client?.type !== "signed") return false;
-    return [this.operatorKey, this.keys?.publicKey].some((key) => key?.toHex() === client.publicKey.toHex());
+    return [this.operatorKey, this.keys?.publicKey].some((key) => toHex(key) === toHex(client.publicKey));
   }
 
   /**
@@ -157,7 +159,7 @@ export class LedgerService {
    */
   async changeValidators(wanted: WantedEntry): Promise<EntryProof> {
     const { client, timestamp = 0, operation } = wanted;
-    if (client?.type !== "signed" || client.publicKey.toHex() !== this.operatorKey?.toHex()) {
+    if (client?.type !== "signed" || toHex(client.publicKey) !== toHex(this.operatorKey)) {
       throw new ApiError("bad_signature", {
         message: "Only the operator key of the genesis file can change the validators.",
       });
@@ -177,7 +179,7 @@ export class LedgerService {
         const message = `The change is entry ${sequence}, but takes effect only once a quorum of the old validators has signed it.`;
         throw new ApiError("outcome_unknown", { message });
       }
-      await Bun.sleep(QUORUM_POLL_MS);
+      await sleep(QUORUM_POLL_MS);
     }
   }
 
@@ -205,7 +207,7 @@ export class LedgerService {
     if (client?.type !== "signed") return;
     const { publicKey: signer, signature } = client;
     const bytes = requestBytes(this.host.settings.realm.clusterId, timestamp, operation);
-    const { promise, resolve } = Promise.withResolvers<boolean>();
+    const { promise, resolve } = withResolvers<boolean>();
     this.checks.check([{ signer, bytes, signature }], resolve);
     if (!(await promise)) throw new ApiError("bad_signature");
   }
@@ -223,10 +225,10 @@ export class LedgerService {
     const untilMs = (this.waitsUntilMs ??= performance.now() + QUORUM_WAIT_MS);
     const { peers } = this.host;
     while (!this.isClosed && !peers.hasSeenQuorum && peers.silent.length === 0 && performance.now() < untilMs) {
-      await Bun.sleep(QUORUM_POLL_MS);
+      await sleep(QUORUM_POLL_MS);
     }
     while (this.host.sinceChangeMs < CHANGE_WAIT_MS && this.host.reachable < this.validators.quorum) {
-      await Bun.sleep(QUORUM_POLL_MS);
+      await sleep(QUORUM_POLL_MS);
     }
   }
 
@@ -242,7 +244,7 @@ export class LedgerService {
   }
 
   private async order(request: PbftRequest): Promise<Answer> {
-    const { promise, resolve, reject } = Promise.withResolvers<Answer>();
+    const { promise, resolve, reject } = withResolvers<Answer>();
     const timer = setTimeout(() => {
       const { reachable } = this.host;
       reject(new ApiError("outcome_unknown", { details: { needed: this.validators.quorum, reachable } }));

@@ -14,6 +14,7 @@ import type { OperationInput, OperationOutput } from "../../api/operation.ts";
 import { messageOf } from "../../client/errors.ts";
 import type { Archive } from "../../engine/ledger/archive.ts";
 import { limits } from "../../kernel/limits.ts";
+import { fromHex, toHex } from "../../kernel/portable.ts";
 import type { EntryProof } from "../../ledger/proof.ts";
 import type { Client, ExecutedCertificate } from "../../pbft/types.ts";
 import type { ControlGroup, MemberStatus } from "../cluster/control-group.ts";
@@ -207,7 +208,7 @@ function clientOf(
   signature: string | undefined,
 ): Client | undefined {
   if (key !== undefined && signature !== undefined) {
-    return { type: "signed", publicKey: Uint8Array.fromHex(key), signature: Uint8Array.fromHex(signature) };
+    return { type: "signed", publicKey: fromHex(key), signature: fromHex(signature) };
   }
   return name === undefined ? undefined : { type: "vouched", name };
 }
@@ -287,5 +288,5 @@ function batchesFrom({ archive, texts }: Readable, from: number, limit: number) 
 
 /** Validators may have committed arbitrary bytes. Bytes that are not JSON are shown as a hex string. */
 function toJsonOrHex(bytes: Uint8Array): JsonText {
-  return jsonText(bytes) ?? toJsonText(bytes.toHex());
+  return jsonText(bytes) ?? toJsonText(toHex(bytes));
 }

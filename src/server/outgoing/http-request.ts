@@ -11,6 +11,7 @@ import { isIP, type LookupFunction } from "node:net";
 import { concernsTls, openingFailure } from "../../client/fetch-once.ts";
 import { limits } from "../../kernel/limits.ts";
 import { parseExactly } from "../../text/exact-json.ts";
+import { withResolvers } from "../promises.ts";
 import type { Credentials } from "./credentials.ts";
 import { version } from "../version.ts";
 
@@ -103,7 +104,7 @@ export async function directFetch(url: string, init: RequestInit, dialing: Diali
   const length = body === undefined ? {} : { "content-length": String(body.length) };
   const headers = { accept: "application/json", ...length, ...(init.headers as Record<string, string>) };
   const request = startRequest(url, { ...dialing, method }, headers);
-  const { promise, resolve, reject } = Promise.withResolvers<IncomingMessage>();
+  const { promise, resolve, reject } = withResolvers<IncomingMessage>();
   // Reject explicitly: destroying a request that has not connected yet may emit no error.
   const cut = (error: unknown): void => {
     reject(error);
@@ -202,7 +203,7 @@ export async function* httpDownload(
   // A node can take minutes to prepare a backup. Without the probes, a NAT would forget the connection meanwhile.
   request.setSocketKeepAlive(true, limits.tcpKeepAliveMs);
   const soon = <Value>(awaited: Promise<Value>): Promise<Value> => {
-    const { promise, resolve, reject } = Promise.withResolvers<Value>();
+    const { promise, resolve, reject } = withResolvers<Value>();
     const timer = setTimeout(() => reject(new Error(`no data received for ${silenceMs / 1000} s`)), silenceMs);
     awaited.then(resolve, reject);
     return promise.finally(() => clearTimeout(timer));

@@ -3,7 +3,7 @@ import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { callbackify } from "node:util";
 import { limits } from "../../kernel/limits.ts";
-import { within } from "../within.ts";
+import { within } from "../promises.ts";
 import { type AddressGuard, TargetRefusal } from "./address-guard.ts";
 import { hostOf, portOf } from "./allowed-targets.ts";
 import type { Dial } from "./dial.ts";

@@ -1,4 +1,4 @@
-/** A program for Node and Deno. It reaches the server code for which the bundle needs substitutes or in-memory ports. */
+/** A program for Node and Deno. It reaches the server code that needs replacements for built-ins, or in-memory ports. */
 import assert from "node:assert/strict";
 import { limits } from "../../../src/kernel/limits.ts";
 

@@ -1,21 +1,32 @@
-import { expect, spyOn, test } from "bun:test";
+import { expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { clientFiles } from "../../../deploy/build/describe-client.ts";
-import { appendByte, appendHex, Bytes, fromHex, groupBy, instantAt } from "../../../deploy/build/npm/substitutes.ts";
+import { fromHex, groupBy, toHex } from "../../../src/kernel/portable.ts";
 import { nextInstantOf } from "../../../src/server/queues/schedules/next-instant.ts";
+import { base64UrlOf } from "../../../src/text/base64.ts";
 
 test("src/client/api is what `npm run openapi` generates", () => {
   for (const [path, text] of clientFiles()) expect(readFileSync(path, "utf8"), path).toBe(text);
 });
 
-test("the substitutes for encoding and grouping agree with the built-ins", () => {
+/** Hides a built-in that Node 20 lacks. */
+function without(owner: object, name: string): Disposable {
+  const builtIn: unknown = Reflect.get(owner, name);
+  Object.assign(owner, { [name]: undefined });
+  return { [Symbol.dispose]: () => void Object.assign(owner, { [name]: builtIn }) };
+}
+
+test("encoding and grouping give the same results without the built-ins", () => {
   const bytes = Uint8Array.from({ length: 256 }, (_, byte) => byte);
-  expect(bytes.reduce(appendHex, "")).toBe(bytes.toHex());
-  expect(fromHex(bytes.toHex())).toEqual(bytes);
+  const hex = bytes.toHex();
+  const base64 = base64UrlOf(bytes.subarray(2));
+  using _toHex = without(Uint8Array.prototype, "toHex");
+  using _toBase64 = without(Uint8Array.prototype, "toBase64");
+  using _fromHex = without(Uint8Array, "fromHex");
+  expect(toHex(bytes)).toBe(hex);
+  for (const text of [hex, hex.toUpperCase()]) expect(fromHex(text)).toEqual(bytes);
   for (const text of ["0", "0g"]) expect(() => fromHex(text)).toThrow(SyntaxError);
-  for (const options of [undefined, { alphabet: "base64url", omitPadding: true }] as const) {
-    expect(bytes.reduce(appendByte, new Bytes()).toBase64(options)).toBe(bytes.toBase64(options));
-  }
+  expect(base64UrlOf(bytes.subarray(2))).toBe(base64);
   expect(groupBy(bytes, (byte) => byte % 3)).toEqual(Map.groupBy(bytes, (byte) => byte % 3));
 });
 
@@ -35,8 +46,6 @@ test.each([
       return Array.from({ length: 50 }, () => (atMs = next(atMs)!));
     });
   const expected = instants();
-  using substitute = spyOn(Temporal.Instant, "fromEpochMilliseconds");
-  substitute.mockImplementation(instantAt as typeof Temporal.Instant.fromEpochMilliseconds);
+  using _temporal = without(globalThis, "Temporal");
   expect(instants()).toEqual(expected);
-  expect(substitute).toHaveBeenCalled();
 });

@@ -1,6 +1,6 @@
 import type { QueueStatistics } from "../../../queue/types.ts";
 import type { QueueLoad } from "../../../queue/views.ts";
-import { within } from "../../within.ts";
+import { within } from "../../promises.ts";
 import { QueueRanking } from "./queue-ranking.ts";
 
 /** The queues that a node reports. */

@@ -1,5 +1,5 @@
 import type { RedisArgument } from "../../../io/redis/connection.ts";
-import { within } from "../../within.ts";
+import { within } from "../../promises.ts";
 
 /** Flags for the work that a script left unfinished (lua/queue.lua). */
 export const left = { nothing: 0, due: 1, places: 2 } as const;

@@ -1,5 +1,6 @@
 import { Cron } from "croner";
 import { intervalMsOf } from "../../../queue/intervals.ts";
+import { type TimeZone, timeZoneOf } from "./time-zone.ts";
 
 /** Returns a schedule's next instant after `afterMs`, if any. Both are Unix times in ms. */
 export type NextInstant = (afterMs: number) => number | undefined;
@@ -23,7 +24,7 @@ interface Period {
  */
 export function nextInstantOf(cron: string, zone: string): NextInstant {
   const intervalMs = intervalMsOf(cron);
-  if (intervalMs === undefined) return nextCronInstant(cron, zone);
+  if (intervalMs === undefined) return nextCronInstant(cron, timeZoneOf(zone));
   return (afterMs) => (Math.floor(afterMs / intervalMs) + 1) * intervalMs;
 }
 
@@ -37,7 +38,7 @@ export function nextInstantOf(cron: string, zone: string): NextInstant {
  * croner matches times in UTC and this function maps them to the zone, because croner's own zone support treats a list
  * of hours or minutes differently from the same values given singly.
  */
-function nextCronInstant(cron: string, zone: string): NextInstant {
+function nextCronInstant(cron: string, zone: TimeZone): NextInstant {
   const parsed = new Cron(cron, { timezone: "UTC", paused: true, mode: "5-or-6-parts" });
   const firstLocal = (fromMs: number): number => parsed.nextRun(new Date(fromMs - 1))?.getTime() ?? Infinity;
   const followsRealTime = hasEveryHour(cron);
@@ -67,12 +68,10 @@ function hasEveryHour(cron: string): boolean {
   return fields.length === 1 ? fields[0]?.toLowerCase() === "@hourly" : /^([*?])(\/0*1)?$/.test(fields.at(-4) ?? "");
 }
 
-function periodAt(ms: number, zone: string): Period {
-  const at = (instantMs: number) => Temporal.Instant.fromEpochMilliseconds(instantMs).toZonedDateTimeISO(zone);
-  const offsetAt = (instantMs: number) => at(instantMs).offsetNanoseconds / 1e6;
+function periodAt(ms: number, zone: TimeZone): Period {
   // Search from `ms + 1` to include a transition at exactly `ms`.
-  const startMs = at(ms + 1).getTimeZoneTransition("previous")?.epochMilliseconds ?? -Infinity;
-  const endMs = at(ms).getTimeZoneTransition("next")?.epochMilliseconds ?? Infinity;
-  const offsetMs = offsetAt(ms);
-  return { startMs, endMs, offsetMs, formerOffsetMs: startMs === -Infinity ? offsetMs : offsetAt(startMs - 1) };
+  const startMs = zone.transition(ms + 1, "previous") ?? -Infinity;
+  const endMs = zone.transition(ms, "next") ?? Infinity;
+  const offsetMs = zone.offsetAt(ms);
+  return { startMs, endMs, offsetMs, formerOffsetMs: startMs === -Infinity ? offsetMs : zone.offsetAt(startMs - 1) };
 }

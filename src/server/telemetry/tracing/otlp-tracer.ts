@@ -13,7 +13,7 @@ import { defaultResource, detectResources, envDetector, resourceFromAttributes }
 import { BasicTracerProvider, BatchSpanProcessor, type SpanExporter } from "@opentelemetry/sdk-trace-base";
 import type { Logger } from "../../running-node.ts";
 import { version } from "../../version.ts";
-import { within } from "../../within.ts";
+import { within } from "../../promises.ts";
 import {
   type Attributes,
   findTracesWith,

@@ -23,18 +23,22 @@ import type { TransferStep } from "../jobs/transfer-fields.ts";
 import { limits } from "../kernel/limits.ts";
 import { utf8Prefix } from "../kernel/utf8.ts";
 import { ClientEntry } from "./client-list.ts";
+import type { NextJob } from "./convert.ts";
 import { EventStream } from "./events.ts";
+import { Fetches } from "./fetches.ts";
 import type { BackendOptions } from "./options.ts";
 import { type Dependencies, Reads } from "./reads.ts";
 import { parseJobKey, RemoteQueue } from "./remote-queue.ts";
 import type { Retention } from "./retention.ts";
 import { Schedulers } from "./schedulers.ts";
 import type { Session } from "./session.ts";
-import { type Finished, type NextJob, Work } from "./work.ts";
+import { Shares } from "./shares.ts";
+import { Slots } from "./slots.ts";
+import { type Finished, Work } from "./work.ts";
 import { type FlowEntry, Writes } from "./writes.ts";
 
 /**
- * BullMQ's backend for one queue. It owns the lifecycle, and forwards BullMQ's other calls to five parts. It forwards
+ * BullMQ's backend for one queue. It owns the lifecycle, and forwards BullMQ's other calls to six parts. It forwards
  * with methods instead of bound fields, because a FlowProducer creates a backend for every job of a flow.
  *
  * It must have no member `client` or `connection`, by which bull-board recognises Redis and PostgreSQL.
@@ -54,6 +58,7 @@ export class JobBackend extends EventEmitter implements IQueueBackend {
   private readonly reads: Reads;
   private readonly writes: Writes;
   private readonly schedulers: Schedulers;
+  private readonly fetches: Fetches;
   private readonly work: Work;
   private readonly events: EventStream;
   private ready: Promise<void> | undefined;
@@ -74,7 +79,10 @@ export class JobBackend extends EventEmitter implements IQueueBackend {
     this.reads = new Reads(this.queue, this);
     this.writes = new Writes(this.queue);
     this.schedulers = new Schedulers(this.queue);
-    this.work = new Work(this.queue, options, this);
+    const slots = new Slots(options.concurrency ?? 1);
+    const shares = new Shares(this.queue, slots);
+    this.fetches = new Fetches(this.queue, options, this, slots, shares);
+    this.work = new Work(this.queue, options, this, slots, shares);
     this.events = new EventStream(this.queue, this);
   }
 
@@ -115,7 +123,7 @@ export class JobBackend extends EventEmitter implements IQueueBackend {
   async close(force = false): Promise<void> {
     if (!this.ownsSession) return;
     if (this.closing === undefined) {
-      void this.work.disconnectBlocking();
+      void this.fetches.disconnectBlocking();
       this.entry?.remove();
       this.closing = this.queue.session.close().then(() => void this.emit("close"));
     }
@@ -427,22 +435,22 @@ export class JobBackend extends EventEmitter implements IQueueBackend {
     return this.schedulers.getJobSchedulersCount();
   }
 
-  // A worker's calls: see `work.ts`.
+  // A worker's calls: see `fetches.ts` and `work.ts`.
 
   moveToActive(token: string): Promise<NextJob> {
-    return this.work.moveToActive(token);
+    return this.fetches.moveToActive(token);
   }
 
   waitForJob(blockTimeout: number): Promise<{ member: string; score: number } | null> {
-    return this.work.waitForJob(blockTimeout);
+    return this.fetches.waitForJob(blockTimeout);
   }
 
   disconnectBlocking(): Promise<void> {
-    return this.work.disconnectBlocking();
+    return this.fetches.disconnectBlocking();
   }
 
   reconnectBlocking(): Promise<void> {
-    return this.work.reconnectBlocking();
+    return this.fetches.reconnectBlocking();
   }
 
   moveToCompleted(job: MinimalJob, value: unknown, keep: Retention, token: string, fetchNext: boolean): Finished {

@@ -192,3 +192,11 @@ export function encodeFailure(fields: { failedReason?: unknown; stacktrace?: str
     stacktrace: stacktrace === undefined ? undefined : encodeText(stacktrace),
   };
 }
+
+/** The job and its id, or else how long the rate limit lasts and when the next job is due. */
+export type NextJob = [job: JobJson | null, id: string | null, limitedMs: number, dueMs: number];
+export const NO_JOB: NextJob = [null, null, 0, 0];
+
+export function toNextJob(prefix: string, job: JobView | undefined, limitedMs: number): NextJob {
+  return job === undefined ? [null, null, limitedMs, 0] : [toJobJson(prefix, job), job.id, 0, 0];
+}

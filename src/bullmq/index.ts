@@ -9,6 +9,7 @@ import type { BackendOptions } from "./options.ts";
 import { loadedCopies } from "./preload/copies.ts";
 import { prepareSandboxes } from "./preload/sandbox.ts";
 import { pause, Session } from "./session.ts";
+import { checkLoopTokens } from "./slots.ts";
 import { checkBullmqVersion } from "./version.ts";
 import { checkWorkerOptions } from "./worker-options.ts";
 
@@ -61,6 +62,7 @@ export function backend(cluster: Cluster): BackendFactory<IQueueBackend, unknown
     const made: JobBackend = new JobBackend(session, queue, options);
     if (isListener) closeDuplicateClient(options);
     if (isWorker) {
+      checkLoopTokens(bullmq.Worker);
       prepareSandboxes(options, import.meta.url, () =>
         isDefault(factory) ? { settings: backendAccessOf(cluster)?.settings() } : undefined,
       );

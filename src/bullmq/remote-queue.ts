@@ -1,6 +1,7 @@
 import * as bullmq from "bullmq";
-import { MufakatError } from "../client/errors.ts";
-import type { JobCommand } from "../jobs/commands.ts";
+import { messageOf, MufakatError } from "../client/errors.ts";
+import { warn } from "../client/warnings.ts";
+import type { CommandOf, JobCommand } from "../jobs/commands.ts";
 import type { ListSubject } from "../jobs/listing-fields.ts";
 import type { AnswerOf, JobQuestion } from "../jobs/questions.ts";
 import type { JobResult, ResultOf } from "../jobs/results.ts";
@@ -56,6 +57,15 @@ export class RemoteQueue {
 
   async count(command: JobCommand, attempt?: Attempt): Promise<number> {
     return (await this.run("count", command, attempt)).count;
+  }
+
+  /** Returns jobs that never started to their places. Closing waits for it. */
+  unclaim(locks: CommandOf<"unclaim">["locks"]): void {
+    this.run("ids", { type: "unclaim", queue: this.name, locks }).catch((error: unknown) => {
+      warn(
+        `A Worker could not return ${locks.length} unstarted jobs, so they will count as stalled: ${messageOf(error)}`,
+      );
+    });
   }
 
   ask<Question extends JobQuestion>(question: Question): Promise<AnswerOf<Question["type"]>> {

@@ -1,103 +1,30 @@
 import { Buffer } from "node:buffer";
-import type {
-  IQueueBackend,
-  JobJson,
-  MinimalJob,
-  MoveToDelayedOpts,
-  MoveToWaitingChildrenOpts,
-  RetryJobOpts,
-} from "bullmq";
-import { onAbort } from "../client/abort.ts";
+import type { IQueueBackend, MinimalJob, MoveToDelayedOpts, MoveToWaitingChildrenOpts, RetryJobOpts } from "bullmq";
 import { MufakatError } from "../client/errors.ts";
 import type { JobCommand } from "../jobs/commands.ts";
 import type { FinishedState } from "../jobs/fields.ts";
-import type { ResultOf } from "../jobs/results.ts";
+import type { JobResult, ResultOf } from "../jobs/results.ts";
 import { limits } from "../kernel/limits.ts";
-import { encodeFailure, toJobJson, encodeJson, toRelatedKey } from "./convert.ts";
-import { closed } from "./errors.ts";
+import { encodeFailure, encodeJson, type NextJob, toNextJob, toRelatedKey } from "./convert.ts";
 import { requireAtLeast, toThreshold, toNonNegativeInteger } from "./numbers.ts";
 import type { BackendOptions } from "./options.ts";
 import type { RemoteQueue } from "./remote-queue.ts";
 import { chooseRetention, type Retention } from "./retention.ts";
-import { after, pause, RETRY_MS } from "./session.ts";
+import type { Shares } from "./shares.ts";
+import type { Slots } from "./slots.ts";
 import { DEFAULT_LOCK_MS, toClaim, toStallCheck } from "./worker-options.ts";
 
-/** The job and its id, or else how long the rate limit lasts and when the next job is due. */
-export type NextJob = [job: JobJson | null, id: string | null, limitedMs: number, dueMs: number];
 export type Finished = Promise<{ result: NextJob | undefined; finishedOn: number }>;
 
-/** How long a Worker that pauses or closes waits for a claim that is under way. */
-const LAST_CLAIM_MS = 250;
-const NO_JOB: NextJob = [null, null, 0, 0];
-
-/**
- * The methods of a worker: fetching jobs, holding their locks and ending them. Each fetch claims one job, so workers
- * share a burst and start jobs in the queue's order (rule J7).
- */
+/** The methods by which a worker holds the locks of its jobs, and ends them. */
 export class Work {
-  /** The last wait has just ended without work, so the next fetch can skip its claim. */
-  private isIdle = false;
-  /** When the next delayed job is due, or 0. Only a node of 0.3.0 says so; later ones wake one worker at that time. */
-  private dueMs = 0;
-  /** Aborts when the Worker pauses or closes. */
-  private fetching = new AbortController();
-
   constructor(
     private readonly queue: RemoteQueue,
     private readonly options: BackendOptions,
-    private readonly backend: Pick<IQueueBackend, "closing" | "waitUntilReady">,
+    private readonly backend: Pick<IQueueBackend, "waitUntilReady">,
+    private readonly slots: Slots,
+    private readonly shares: Shares,
   ) {}
-
-  async moveToActive(token: string): Promise<NextJob> {
-    if (this.isIdle) {
-      this.isIdle = false;
-      return NO_JOB;
-    }
-    const { signal } = this.fetching;
-    try {
-      const [job, id, limitedMs] = await this.claim(token, signal);
-      // A Worker fills all its slots before it starts any job, unless a further job is due. With many slots and a slow
-      // disk, the first job's lock could end meanwhile.
-      return [job, id, limitedMs, job === null ? 0 : Date.now()];
-    } catch (error) {
-      await pause(RETRY_MS, signal);
-      throw error;
-    }
-  }
-
-  /** The Worker never learns of a later due time, because every idle Worker would then claim at that time. */
-  async waitForJob(blockTimeout: number): Promise<{ member: string; score: number } | null> {
-    // With an aborted signal, the Worker would loop without ever giving the event loop a turn.
-    if (this.backend.closing !== undefined) throw closed();
-    void this.reconnectBlocking();
-    const { signal } = this.fetching;
-    const wallMs = Date.now();
-    const knownDueMs = this.dueMs;
-    const timeoutMs = Math.min(
-      Math.ceil(1000 * blockTimeout) || Infinity,
-      limits.maxWaitMs,
-      (knownDueMs || Infinity) - wallMs,
-    );
-    try {
-      const question = { type: "work", queue: this.queue.name, wallMs, knownDueMs } as const;
-      const { isReady, nextDueMs } = await this.queue.session.wait(this.queue.prefix, question, timeoutMs, signal);
-      this.isIdle = !isReady && (nextDueMs === 0 || nextDueMs > Date.now());
-      this.dueMs = this.isIdle ? nextDueMs : 0;
-      if (isReady) return { member: "0", score: 0 };
-    } catch (error) {
-      await pause(RETRY_MS, signal);
-      if (!signal.aborted) throw error;
-    }
-    return null;
-  }
-
-  async disconnectBlocking(): Promise<void> {
-    this.fetching.abort();
-  }
-
-  async reconnectBlocking(): Promise<void> {
-    if (this.fetching.signal.aborted && this.backend.closing === undefined) this.fetching = new AbortController();
-  }
 
   async moveToCompleted(job: MinimalJob, value: unknown, keep: Retention, token: string, fetchNext: boolean): Finished {
     return this.finish(job, token, "completed", encodeResult(value), undefined, keep, fetchNext);
@@ -134,7 +61,9 @@ export class Work {
       countsAttempt: !opts.skipAttempt,
       next,
     });
-    const result = next && this.toNextJob(claimed);
+    // A processor that delays its own job keeps the slot until it throws a `DelayedError`.
+    if (opts.skipAttempt) this.slots.fill(token);
+    const result = next && toNextJob(this.queue.prefix, claimed.jobs[0], claimed.limitedMs);
     return result?.[0] ? result : [];
   }
 
@@ -152,7 +81,9 @@ export class Work {
 
   async moveJobFromActiveToWait(id: string, token = "0"): Promise<number> {
     const command = { type: "giveBack", queue: this.queue.name, id, token } as const;
-    return (await this.leave("count", "moveJobFromActiveToWait", command)).count;
+    const { count } = await this.leave("count", "moveJobFromActiveToWait", command);
+    this.slots.mayFetchAgain(token);
+    return count;
   }
 
   async moveToWaitingChildren(id: string, token = "0", opts: MoveToWaitingChildrenOpts = {}): Promise<boolean> {
@@ -196,46 +127,6 @@ export class Work {
     return stalled;
   }
 
-  /**
-   * If the Worker pauses or closes meanwhile, it still gets the job, as from Redis. It waits only briefly for that, so
-   * that it can close while the cluster is unreachable.
-   */
-  private claim(token: string, signal: AbortSignal): Promise<NextJob> {
-    let isAbandoned = false;
-    const take = async (): Promise<NextJob> => {
-      await this.backend.waitUntilReady();
-      if (signal.aborted) return NO_JOB;
-      const queue = this.queue.name;
-      const claimed = await this.queue.run("claimed", {
-        type: "claim",
-        queue,
-        wallMs: Date.now(),
-        claim: toClaim(this.options, token),
-      });
-      const [job] = claimed.jobs;
-      if (!isAbandoned || job === undefined) return this.toNextJob(claimed);
-      // If this fails, the lock expires and the job counts as stalled.
-      await this.queue.run("ids", { type: "unclaim", queue, locks: [{ id: job.id, token }] });
-      return NO_JOB;
-    };
-    return new Promise((resolve, reject) => {
-      let stopWaiting = onAbort(signal, () => {
-        stopWaiting = after(LAST_CLAIM_MS, () => {
-          isAbandoned = true;
-          resolve(NO_JOB);
-        });
-      });
-      void this.queue.session
-        .keepOpen(take)
-        .then(resolve, reject)
-        .finally(() => stopWaiting());
-    });
-  }
-
-  private toNextJob({ jobs: [job], limitedMs }: ResultOf<"claimed">): NextJob {
-    return job === undefined ? [null, null, limitedMs, 0] : [toJobJson(this.queue.prefix, job), job.id, 0, 0];
-  }
-
   private async finish(
     job: MinimalJob,
     token = "0",
@@ -265,17 +156,34 @@ export class Work {
       metricsPoints: toNonNegativeInteger(this.options.metrics?.maxDataPoints),
       next,
     });
-    return { result: next && this.toNextJob(claimed), finishedOn };
+    return { result: next && toNextJob(this.queue.prefix, claimed.jobs[0], claimed.limitedMs), finishedOn };
   }
 
-  /** Runs a command that ends an attempt. */
-  private leave<Type extends "claimed" | "count">(
+  /** Runs a command that ends an attempt. It empties the slot, unless it has claimed the next job. */
+  private async leave<Type extends "claimed" | "count">(
     type: Type,
     script: string,
     command: Extract<JobCommand, { token: string }>,
   ): Promise<ResultOf<Type>> {
-    return this.queue.run(type, command, { command: script, jobId: command.id }).catch(this.queue.endRetries);
+    const { queue, slots, shares } = this;
+    const send = (): Promise<ResultOf<Type>> => queue.run(type, command, { command: script, jobId: command.id });
+    slots.fill(command.token);
+    shares.hurry();
+    try {
+      const result = await ("next" in command && command.next !== undefined ? shares.inOrder(send) : send());
+      if (!hasJob(result)) slots.empty(command.token);
+      return result;
+    } catch (error) {
+      slots.empty(command.token);
+      return queue.endRetries(error);
+    } finally {
+      shares.hurry();
+    }
   }
+}
+
+function hasJob(result: JobResult): boolean {
+  return result.type === "claimed" && result.jobs.length > 0;
 }
 
 /** @throws {MufakatError} with the name by which BullMQ spares a job's further attempts, which would repeat its work */

@@ -1,7 +1,7 @@
 // Converts a Worker's options to the fields of its commands.
 import { warnOnce } from "../client/warnings.ts";
 import type { CommandOf } from "../jobs/commands.ts";
-import { type Claim, MAX_MS } from "../jobs/fields.ts";
+import { type Claim, type ClaimTerms, MAX_MS } from "../jobs/fields.ts";
 import { toGroupLimits, toRateLimit } from "./convert.ts";
 import { badValue, requireAtLeast, toNumber, toNonNegativeInteger, toIntegerIfSet } from "./numbers.ts";
 import type { BackendOptions } from "./options.ts";
@@ -20,12 +20,12 @@ export function checkWorkerOptions({ lockDuration, stalledInterval, skipStalledC
   }
 }
 
-export function toClaim(
-  { lockDuration = DEFAULT_LOCK_MS, name, limiter, group }: BackendOptions,
-  token: string,
-): Claim {
+export function toClaim(options: BackendOptions, token: string): Claim {
+  return { tokens: [token], ...toClaimTerms(options) };
+}
+
+export function toClaimTerms({ lockDuration = DEFAULT_LOCK_MS, name, limiter, group }: BackendOptions): ClaimTerms {
   return {
-    tokens: [token],
     lockMs: toNonNegativeInteger(lockDuration),
     worker: name || typeof name === "number" ? String(name) : undefined,
     limiter: toRateLimit(limiter),

@@ -1,10 +1,10 @@
 import { assert } from "../kernel/assert.ts";
 import { countId, insert } from "./add.ts";
-import { claimJobs, mayStart, NOTHING_CLAIMED, promoteDue } from "./claim.ts";
+import { claimJobs, hasUngrouped, mayStart, NOTHING_CLAIMED, promoteDue } from "./claim.ts";
 import type { CommandOf } from "./commands.ts";
 import { passDeduplication } from "./deduplicate.ts";
 import { hasChildren, findChildKind, tellParent } from "./flows.ts";
-import { uncountStart } from "./groups.ts";
+import { returnTurn, uncountStart } from "./groups.ts";
 import { lockTimeMs } from "./lock-grace.ts";
 import { countFinished } from "./metrics.ts";
 import { byOption, type Changes, delay, enqueue, erase, isLocked, place } from "./moves.ts";
@@ -142,6 +142,7 @@ export function unclaim(queue: Queue, { locks }: CommandOf<"unclaim">): JobResul
     const unstarted = attemptsStarted === 0 ? { processedOn: undefined, processedBy: undefined } : {};
     const deferredFailure = deferredFailureOf(queue, job);
     enqueue(queue, job, { front: true }, { ...unstarted, attemptsStarted, deferredFailure });
+    returnTurn(queue, job, hasUngrouped(queue));
   }
   return { type: "ids", ids, more: false };
 }

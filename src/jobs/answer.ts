@@ -10,6 +10,7 @@ import { readMetrics } from "./metrics.ts";
 import { GROUPED } from "./moves.ts";
 import type { AnswerOf, JobAnswer, JobQuestion, JobQueueSummary, QuestionOf } from "./questions.ts";
 import { noteBytes, type Queue, Queues } from "./queue.ts";
+import { countWaiting } from "./share.ts";
 import type { Range, Row, Rows } from "./store/rows.ts";
 import type { JobTable } from "./table.ts";
 import { exportJob } from "./transfer.ts";
@@ -148,6 +149,11 @@ const readers: {
     const nextDueMs = nextDue(queue, wallMs);
     const isSooner = nextDueMs > 0 && (knownDueMs === 0 || nextDueMs < knownDueMs);
     return { type, isReady: hasWork(queue, wallMs), nextDueMs, isSooner };
+  },
+
+  backlog(queue, { type, wallMs }) {
+    const jobs = countWaiting(queue) + queue.count("delayed", wallMs);
+    return { type, isReady: hasWork(queue, wallMs), nextDueMs: nextDue(queue, wallMs), jobs };
   },
 
   events(queue, { type, after }) {

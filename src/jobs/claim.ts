@@ -10,9 +10,13 @@ import { limitedMs, withStart } from "./windows.ts";
 
 export const NOTHING_CLAIMED: ResultOf<"claimed"> = { type: "claimed", jobs: [], limitedMs: 0, nextDueMs: 0 };
 
-/** Takes the jobs without a priority first, then the prioritized ones. Groups take turns with them. */
 export function claimJobs(queue: Queue, claim: Claim, wallMs: number): ResultOf<"claimed"> {
   promoteDue(queue, wallMs);
+  return startJobs(queue, claim, wallMs, false);
+}
+
+/** Takes the jobs without a priority first, then the prioritized ones. `groups.ts` decides when a group has its turn. */
+export function startJobs(queue: Queue, claim: Claim, wallMs: number, isShare: boolean): ResultOf<"claimed"> {
   const { nowMs } = queue;
   const max = queue.head.rateMax ?? claim.limiter?.max;
   const isSpent = queue.table.budget();
@@ -22,7 +26,7 @@ export function claimJobs(queue: Queue, claim: Claim, wallMs: number): ResultOf<
     if (!mayStart(queue) || limitedMs(queue.head.window, max, nowMs) > 0) break;
     const ungrouped = queue.first("waiting", GROUPED - 1) ?? queue.first("prioritized", GROUPED - 1);
     const job = nextInTurn(queue, ungrouped, claim.groups, isSpent);
-    if (job === undefined) break;
+    if (job === undefined || (isShare && !mayFollow(job, jobs.at(-1)))) break;
     // A job that is only taken to be failed does not count against the rate limit.
     if (max !== undefined && job.head.deferredFailure === undefined) {
       queue.change({ window: withStart(queue.head.window, windowMs(queue, claim), nowMs) });
@@ -34,6 +38,15 @@ export function claimJobs(queue: Queue, claim: Claim, wallMs: number): ResultOf<
   }
   const nextDueMs = nextDue(queue, wallMs);
   return { type: "claimed", jobs, limitedMs: limitedMs(queue.head.window, max, nowMs), nextDueMs };
+}
+
+/** Whether a share may go on with this job, which its worker has not fetched yet and might return. */
+function mayFollow(job: Job, previous: JobView | undefined): boolean {
+  if (previous === undefined) return true;
+  // After a scheduler's job, a Worker awaits a commit for the next iteration before it fetches again.
+  if (previous.scheduler !== undefined) return false;
+  // A job that has stalled waits ahead of its priority, and `unclaim` could not put it back there.
+  return job.list === "prioritized" || job.head.priority === 0;
 }
 
 /** The queue's duration overrides the worker's, as in BullMQ 6.9. Lower levels follow 6.7, where the worker's won. */
@@ -86,6 +99,9 @@ export function hasWork(queue: Queue, wallMs: number): boolean {
   const { scope, nowMs, tables } = queue;
   if (queue.has("delayed", wallMs)) return true;
   if (!mayStart(queue)) return false;
-  if (queue.has("waiting", GROUPED - 1) || queue.has("prioritized", GROUPED - 1)) return true;
-  return tables.groups.firstScore({ scope, list: "ready", maxScore: nowMs }) !== undefined;
+  return hasUngrouped(queue) || tables.groups.firstScore({ scope, list: "ready", maxScore: nowMs }) !== undefined;
+}
+
+export function hasUngrouped(queue: Queue): boolean {
+  return queue.has("waiting", GROUPED - 1) || queue.has("prioritized", GROUPED - 1);
 }

@@ -1,6 +1,7 @@
-import { MOMENT_LEVEL } from "../kernel/feature-level.ts";
+import { LEVEL_0_5, MOMENT_LEVEL } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import {
+  between,
   blob,
   checked,
   type Fields,
@@ -12,12 +13,14 @@ import {
   string,
   struct,
   text,
+  upTo,
   type ValueOf,
   varint,
 } from "../machine/fields.ts";
 import { type Tagged, union, type Variant, variant } from "../machine/variants.ts";
 import {
   claim,
+  claimTerms,
   finishedState,
   id,
   jobGroup,
@@ -37,6 +40,8 @@ import { isDrop, relatedQueues, transferStep } from "./transfer-fields.ts";
 
 /** The commands and questions from this code on need `MOMENT_LEVEL`. */
 const FIRST_MOMENT_CODE = 32;
+/** Those from this code on need `LEVEL_0_5`. */
+const FIRST_CODE_OF_0_5 = 64;
 
 /** A command or a question that concerns one queue. */
 export function onQueue<const Type extends string, Named extends Fields>(
@@ -44,7 +49,7 @@ export function onQueue<const Type extends string, Named extends Fields>(
   type: Type,
   fields: Named,
 ): Variant<Tagged<Type, { queue: typeof queueName } & Named>> {
-  const since = code < FIRST_MOMENT_CODE ? 0 : MOMENT_LEVEL;
+  const since = code < FIRST_MOMENT_CODE ? 0 : code < FIRST_CODE_OF_0_5 ? MOMENT_LEVEL : LEVEL_0_5;
   return variant({ type, code, since, fields: { queue: queueName, ...fields } });
 }
 
@@ -88,6 +93,17 @@ export const jobCommand = union([
 
   // → `claimed`. Promotes the jobs that are due, then takes jobs.
   onQueue(1, "claim", { wallMs: ms, claim }),
+  // → `share`. As `claim`, for a worker's share of the waiting jobs. Their tokens are the stem and rising numbers.
+  onQueue(64, "claimShare", {
+    wallMs: ms,
+    terms: claimTerms,
+    tokenStem: name,
+    firstToken: upTo(2 ** 50),
+    /** The most jobs that the worker can start. */
+    slots: between(1, MAX),
+    /** The `jobs` of the answer `backlog` that has woken the worker, or 0. */
+    seen: varint,
+  }),
   // → `ids` of the jobs whose locks were lost.
   onQueue(2, "extend", { locks, lockMs: ms }),
   // → `claimed`, which is empty without `next`.

@@ -117,10 +117,7 @@ export const newJob = struct({
 });
 export type NewJob = ValueOf<typeof newJob>;
 
-/** What a worker asks for. */
-export const claim = struct({
-  /** The claim takes at most one job for each token, and locks the first job with the first token. */
-  tokens: list(id, 1, limits.maxJobsPerStep),
+const termFields = {
   lockMs: ms,
   /** The worker's name, for `processedBy`. */
   worker: optional(name),
@@ -128,7 +125,14 @@ export const claim = struct({
   limiter: optional(rateLimit),
   /** The worker's limits for each group. */
   groups: optional(groupLimits),
-});
+};
+
+/** The options of a worker that concern its claims. */
+export const claimTerms = struct(termFields);
+export type ClaimTerms = ValueOf<typeof claimTerms>;
+
+/** A claim takes at most one job for each token, and locks the first job with the first token. */
+export const claim = struct({ tokens: list(id, 1, limits.maxJobsPerStep), ...termFields });
 export type Claim = ValueOf<typeof claim>;
 
 /** A job as BullMQ's `JobJson` needs it. */

@@ -41,10 +41,16 @@ export function noteInGroup(queue: Queue, job: Placed, change: 1 | -1, front = f
 
 type Placed = Pick<Job, "id" | "list" | "head">;
 
-/** The row that holds the turn of the jobs without a group. No group has this id, and no line has this scope. */
+/**
+ * The row for the jobs without a group. No group has this id, and no line has this scope. At level 14 it takes turns in
+ * `ready`. From level 15 on it is `idle`, and `active` counts their streak.
+ */
 export const UNGROUPED = { id: "", head: { serial: 0, active: 0, window: NO_WINDOW } } as const;
 
-/** The jobs without a group take their turns as if they were one more group. @param ungrouped the first of them */
+/** While a group may deliver, this many jobs without a group start in a row. The groups thus get one start in ten. */
+const MAX_STREAK = 9;
+
+/** @param ungrouped the first of the jobs without a group, which have precedence */
 export function nextInTurn(
   queue: Queue,
   ungrouped: Job | undefined,
@@ -55,15 +61,33 @@ export function nextInTurn(
   const { groups } = queue.tables;
   if (groups.size === 0) return ungrouped;
   if (!table.hasMomentLevel) return ungrouped ?? nextInGroups(queue, defaults, isSpent);
+  if (table.hasLevelOf05) {
+    if (groups.get(scope, UNGROUPED.id)?.list === "ready") groups.delete(scope, UNGROUPED.id);
+    if (ungrouped !== undefined && streakOf(queue) < MAX_STREAK) return ungrouped;
+    return nextInGroups(queue, defaults, isSpent) ?? ungrouped;
+  }
   if (ungrouped !== undefined && groups.get(scope, UNGROUPED.id) !== undefined) {
     const earlier = nextInGroups(queue, defaults, isSpent);
     if (earlier !== undefined) return earlier;
   }
   groups.delete(scope, UNGROUPED.id);
   if (ungrouped === undefined) return nextInGroups(queue, defaults, isSpent);
-  const isGroupReady = groups.firstScore({ scope, list: "ready", maxScore: nowMs }) !== undefined;
-  if (isGroupReady) groups.put({ scope, ...UNGROUPED, list: "ready", score: nowMs });
+  if (firstTurnMs(queue) !== undefined) groups.put({ scope, ...UNGROUPED, list: "ready", score: nowMs });
   return ungrouped;
+}
+
+/** The score of the group whose turn is next, if any may deliver. */
+function firstTurnMs({ scope, nowMs, tables }: Queue): number | undefined {
+  return tables.groups.firstScore({ scope, list: "ready", maxScore: nowMs });
+}
+
+function streakOf({ scope, tables }: Queue): number {
+  return tables.groups.get(scope, UNGROUPED.id)?.head.active ?? 0;
+}
+
+function setStreak({ scope, tables: { groups } }: Queue, active: number): void {
+  if (active <= 0) groups.delete(scope, UNGROUPED.id);
+  else groups.put({ scope, id: UNGROUPED.id, list: "idle", score: FOREVER, head: { ...UNGROUPED.head, active } });
 }
 
 /** The next job of the first group that may deliver. It stops at {@link UNGROUPED}, whose line is empty. */
@@ -89,6 +113,9 @@ function nextInGroups(queue: Queue, defaults: GroupLimits | undefined, isSpent: 
 export function countStart(queue: Queue, job: Job, defaults: GroupLimits | undefined): void {
   const { scope, nowMs, tables } = queue;
   const group = job.head.group && tables.groups.get(scope, job.head.group.id);
+  if (tables.groups.size > 0 && queue.table.hasLevelOf05) {
+    setStreak(queue, group === undefined && firstTurnMs(queue) !== undefined ? streakOf(queue) + 1 : 0);
+  }
   if (group === undefined) return;
   assert(group.list === "ready" && group.score <= nowMs, "a full or limited group must not start a job");
   const rate = (job.head.group?.limits ?? defaults)?.rate;
@@ -103,4 +130,14 @@ export function uncountStart(queue: Queue, job: Job): void {
   if (group === undefined) return;
   tables.groups.update(group, { ...group.head, window: withoutStart(group.head.window, job.head.sinceMs) });
   if (group.list === "ready" && group.score > nowMs) tables.groups.move(group, "ready", nowMs);
+}
+
+/** Takes back the turn of a job that waits again without having run, so that it is the next to start. */
+export function returnTurn(queue: Queue, job: Job, hasUngrouped: boolean): void {
+  const { scope, nowMs, table, tables } = queue;
+  if (!table.hasLevelOf05) return;
+  const id = job.head.group?.id;
+  if (id === undefined) return setStreak(queue, streakOf(queue) - 1);
+  setStreak(queue, hasUngrouped ? MAX_STREAK : 0);
+  tables.groups.move({ scope, id }, "ready", firstTurnMs(queue) ?? nowMs, true);
 }

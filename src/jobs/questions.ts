@@ -67,10 +67,12 @@ export const jobQuestion = union([
   // With `id`, the list has only that client.
   onQueue(33, "clientEntries", { id: optional(id) }),
 
-  // A client can wait for the next three: see `isEmpty`.
+  // A client can wait for the next four: see `isEmpty`.
   // Whether a claim at `wallMs` would find something to do, apart from the rate limit, which the claim reports.
   // `knownDueMs` is the `nextDueMs` that the worker already waits for, or 0.
   onQueue(13, "work", { wallMs: ms, knownDueMs: varint }),
+  // As `work`, for a worker that claims shares.
+  onQueue(64, "backlog", { wallMs: ms }),
   // The events with numbers above `after`. Without it, the answer only has `last`.
   onQueue(14, "events", { after: optional(varint) }),
   // The active jobs that were cancelled with a number above `after`. Begin with 0.
@@ -139,6 +141,8 @@ export const jobAnswer = union([
   answer(33, "clientEntries", { clients: list(struct({ id, name: string })) }),
   // `nextDueMs` is as in the result `claimed`. `isSooner` says that it comes before `knownDueMs`.
   answer(13, "work", { isReady: flag, nextDueMs: varint, isSooner: flag }),
+  // `jobs` counts those that wait or are due, even if a pause or a limit holds them back.
+  answer(64, "backlog", { isReady: flag, nextDueMs: varint, jobs: varint }),
   // The numbers rise with gaps. `last` is the next `after`.
   answer(14, "events", { events: list(struct({ number: varint, event: jobEvent })), last: varint }),
   answer(15, "cancellations", { jobs: list(struct({ id, token: id, reason: string })), last: varint }),
@@ -154,6 +158,7 @@ export type AnswerOf<Type extends JobAnswer["type"]> = Extract<JobAnswer, { type
 /** Whether a client that waits goes on waiting. Only an entry that touches the queue can change that. */
 export function isEmpty(given: JobAnswer): boolean {
   if (given.type === "work") return !given.isReady && !given.isSooner;
+  if (given.type === "backlog") return !given.isReady;
   if (given.type === "events") return given.events.length === 0;
   return given.type === "cancellations" && given.jobs.length === 0;
 }

@@ -70,6 +70,18 @@ export const jobResult = union([
   variant({ type: "swept", code: 6, fields: { ids: list(string), cursor: optional(sweepCursor) } }),
   // The scheduler's next job.
   variant({ type: "scheduled", code: 7, fields: { id: string, delayMs: varint } }),
+  variant({
+    type: "share",
+    code: 8,
+    fields: {
+      jobs: list(jobView),
+      limitedMs: varint,
+      /** Another claim would find something to do, apart from the rate limit. */
+      hasMore: flag,
+      /** The queue lists other workers, for which the claim has left jobs. */
+      isDivided: flag,
+    },
+  }),
 ]);
 
 export type JobResult = ValueOf<typeof jobResult>;

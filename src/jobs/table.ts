@@ -1,5 +1,5 @@
 import { assert } from "../kernel/assert.ts";
-import { MOMENT_LEVEL } from "../kernel/feature-level.ts";
+import { LEVEL_0_5, MOMENT_LEVEL } from "../kernel/feature-level.ts";
 import type { limits } from "../kernel/limits.ts";
 import { string, struct, varint } from "../machine/fields.ts";
 import { jobEvent } from "./events.ts";
@@ -95,6 +95,11 @@ export class JobTable {
   /** Below this level, every command must do exactly what it did in 0.3.0 (rule R7). */
   get hasMomentLevel(): boolean {
     return this.host.featureLevel >= MOMENT_LEVEL;
+  }
+
+  /** Below this level, every command must do exactly what it did in 0.4.0. */
+  get hasLevelOf05(): boolean {
+    return this.host.featureLevel >= LEVEL_0_5;
   }
 
   /** The lease time at which `doChores` has work. */

@@ -213,6 +213,8 @@ export const limits = {
   maxJobMetaFields: 64,
   maxJobSchedulers: 100_000,
   maxJobClients: 1_000,
+  /** The running jobs of one BullMQ Worker that its backend tracks. A Worker fills further slots one at a time. */
+  maxWorkerSlots: 100_000,
   /** Minutes of metrics that a job queue keeps: 31 days. */
   maxJobMetricsPoints: 44_640,
   /** The jobs that `moveJobs` holds in memory at once, and about how many bytes of their data. */

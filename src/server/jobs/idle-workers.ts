@@ -31,7 +31,7 @@ interface IdleWorker {
 
 interface Line {
   /** The waiting workers in the order of arrival, each with the function that ends its wait. */
-  readonly workers: Map<IdleWorker, (outcome: boolean | Error) => void>;
+  readonly workers: Map<IdleWorker, (outcome: number | Error) => void>;
   /** Aborts when the last worker has left. */
   readonly emptied: Interrupt;
 }
@@ -46,11 +46,16 @@ export class IdleWorkers {
 
   /**
    * @param seen what the queue has just answered for this worker
-   * @returns whether the worker should claim
+   * @returns how many jobs were waiting when the worker was woken, or 0 if it should not claim
    * @throws {ApiError} `limit` @throws {GroupError} `aborted` @throws {QueueError}
    */
-  async wait(queue: string, source: WorkSource, worker: IdleWorker, seen: AnswerOf<"work">): Promise<boolean> {
-    if (seen.isReady) return true;
+  async wait(
+    queue: string,
+    source: WorkSource,
+    worker: IdleWorker,
+    seen: AnswerOf<"work" | "backlog">,
+  ): Promise<number> {
+    if (seen.isReady) return seen.type === "backlog" ? Math.max(1, seen.jobs) : 1;
     if (worker.signal?.aborted === true) throw new GroupError("aborted");
     if (this.count >= limits.maxObservers) throw tooManyObservers();
     const line = this.lines.get(queue) ?? { workers: new Map(), emptied: new Interrupt() };
@@ -63,12 +68,12 @@ export class IdleWorkers {
 
   /** Ends all waits. */
   close(): void {
-    for (const { workers } of this.lines.values()) workers.forEach((leave) => leave(false));
+    for (const { workers } of this.lines.values()) workers.forEach((leave) => leave(0));
   }
 
-  private join(queue: string, line: Line, worker: IdleWorker): Promise<boolean> {
+  private join(queue: string, line: Line, worker: IdleWorker): Promise<number> {
     return new Promise((resolve, reject) => {
-      const leave = (outcome: boolean | Error): void => {
+      const leave = (outcome: number | Error): void => {
         stopTimer();
         worker.signal?.removeEventListener("abort", aborted);
         line.workers.delete(worker);
@@ -77,12 +82,12 @@ export class IdleWorkers {
           this.lines.delete(queue);
           line.emptied.abort();
         }
-        if (typeof outcome === "boolean") resolve(outcome);
+        if (typeof outcome === "number") resolve(outcome);
         else reject(outcome);
       };
       const aborted = (): void => leave(new GroupError("aborted"));
       const restMs = Math.max(0, Math.ceil(worker.untilMs - this.clock.monotonicMs()));
-      const stopTimer = this.clock.after(restMs, () => leave(false));
+      const stopTimer = this.clock.after(restMs, () => leave(0));
       worker.signal?.addEventListener("abort", aborted, { once: true });
       line.workers.set(worker, leave);
       this.lines.set(queue, line);
@@ -96,7 +101,7 @@ export class IdleWorkers {
    * Each new job wakes one worker. An older job has woken one already, or a limit holds it back. So the older jobs
    * together wake one worker, whose claim is the next change.
    */
-  private async serve(line: Line, source: WorkSource, seen: AnswerOf<"work">): Promise<void> {
+  private async serve(line: Line, source: WorkSource, seen: AnswerOf<"work" | "backlog">): Promise<void> {
     const { workers, emptied } = line;
     let known = await source.count(this.firstWorkerWallMs(line));
     for (let { isReady, nextDueMs } = seen; !emptied.aborted;) {
@@ -109,7 +114,7 @@ export class IdleWorkers {
       const before = known;
       if (isReady || wasReady) known = await source.count(wallMs);
       if (!isReady) continue;
-      for (const leave of [...workers.values()].slice(0, Math.max(1, known - before))) leave(true);
+      for (const leave of [...workers.values()].slice(0, Math.max(1, known - before))) leave(Math.max(1, known));
       nextDueMs = 0;
     }
   }
@@ -118,7 +123,7 @@ export class IdleWorkers {
     const oldestMs = this.clock.monotonicMs() - CLOCK_REPORT_MS;
     for (const [{ sinceMs }, leave] of workers) {
       if (sinceMs > oldestMs) return;
-      leave(false);
+      leave(0);
     }
   }
 

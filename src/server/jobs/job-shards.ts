@@ -1,13 +1,13 @@
 import { ApiError } from "../../api/errors.ts";
 import type { NodeClock } from "../../io/clocks.ts";
 import { type AnswerOf, isEmpty, type JobQuestion } from "../../jobs/questions.ts";
-import { JOBS_LEVEL } from "../../kernel/feature-level.ts";
+import { JOBS_LEVEL, LEVEL_0_5 } from "../../kernel/feature-level.ts";
 import type { CancelSignal } from "../../kernel/interrupt.ts";
 import { type JobBatch, runJobs } from "../../queue/jobs.ts";
 import { shardOf } from "../../ring/shard-of.ts";
 import { Observers } from "../cluster/observers.ts";
 import type { ChangeOptions } from "../queues/backend.ts";
-import { query, reachLevel, submit } from "../queues/embedded/shard-client.ts";
+import { hasLevel, query, reachLevel, submit } from "../queues/embedded/shard-client.ts";
 import type { HostedShard } from "../queues/embedded/shard-machines.ts";
 import { IdleWorkers, type WorkSource } from "./idle-workers.ts";
 
@@ -60,6 +60,8 @@ export class JobShards {
     shard: HostedShard = this.shard(prefix),
   ): Promise<AnswerOf<Asked["type"]>> {
     await reachLevel(shard, JOBS_LEVEL);
+    // A worker concludes from an answer to this question that it may claim shares.
+    if (question.type === "backlog" && !(await hasLevel(shard, LEVEL_0_5))) throw new ApiError("feature_level");
     return (await query(shard, { type: "jobs", prefix, question }, "jobs")).answer as AnswerOf<Asked["type"]>;
   }
 
@@ -80,11 +82,12 @@ export class JobShards {
     const queue = `${prefix}:${question.queue}`;
     const untilMs = clock.monotonicMs() + waitMs;
     let answer = await this.ask(prefix, question);
-    if (question.type === "work" && answer.type === "work" && !this.isClosed) {
+    if ("wallMs" in question && "isReady" in answer && !this.isClosed) {
       const watched = this.workSource(prefix, question.queue);
       const worker = { wallMs: question.wallMs, sinceMs: untilMs - waitMs, untilMs, signal };
-      const isReady = await this.idle.wait(queue, watched, worker, answer);
-      return { type: "work", isReady, nextDueMs: 0, isSooner: false };
+      const jobs = await this.idle.wait(queue, watched, worker, answer);
+      const woken = { isReady: jobs > 0, nextDueMs: 0 };
+      return answer.type === "work" ? { type: "work", ...woken, isSooner: false } : { type: "backlog", ...woken, jobs };
     }
     while (isEmpty(answer) && !this.isClosed && clock.monotonicMs() < untilMs) {
       const restMs = Math.min(untilMs - clock.monotonicMs(), shard.isElsewhere() ? POLL_MS : RECHECK_MS);

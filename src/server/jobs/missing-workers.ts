@@ -1,6 +1,7 @@
 import type { listJobQueues } from "../../api/jobs.ts";
 import type { OperationOutput } from "../../api/operation.ts";
 import { splitQueueKey } from "../../jobs/fields.ts";
+import { isWorkerName } from "../../jobs/share.ts";
 import type { JobShards } from "./job-shards.ts";
 
 type ListedQueue = OperationOutput<typeof listJobQueues>["queues"][number];
@@ -13,9 +14,8 @@ export function needsWorker({ paused, waiting, active, oldest_waiting_ms: oldest
   return !paused && (waiting > 0 || active > 0 || oldestMs > 0);
 }
 
-/** Tells workers from event listeners by their names, as BullMQ's `getWorkers` does. */
 export function hasWorker(prefix: string, clientNames: readonly string[]): boolean {
-  return clientNames.some((name) => /^:[^:]*(:w:|$)/.test(name.slice(prefix.length)));
+  return clientNames.some((name) => isWorkerName(prefix, name));
 }
 
 /** Sets `no_worker` on the queues that need a worker and have none. */

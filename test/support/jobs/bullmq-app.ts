@@ -1,3 +1,4 @@
+import { once } from "node:events";
 import {
   type FlowProducer,
   type Processor,
@@ -47,6 +48,11 @@ export class BullmqApp implements AsyncDisposable {
     return this.commands.filter((command): command is CommandOf<Type> => command.type === type);
   }
 
+  /** The claims that fetches have sent, for one job or for a share. */
+  get claims(): JobCommand[] {
+    return this.commands.filter(isClaim);
+  }
+
   queue(name = "mail", prefix = "bull"): Queue {
     return this.keep(new this.classes.Queue(name, { connection: {}, prefix }));
   }
@@ -77,6 +83,18 @@ export class BullmqApp implements AsyncDisposable {
     this.opened.push(made);
     return made as Kept;
   }
+}
+
+export function isClaim({ type }: JobCommand): boolean {
+  return type === "claim" || type === "claimShare";
+}
+
+/** Starts workers, and returns once each has found the queue empty and waits at the node. */
+export async function idleWorkers(app: BullmqApp, processors: Processor[], concurrency = 1): Promise<Worker[]> {
+  const workers = processors.map((processor) => app.worker(processor, { concurrency, drainDelay: 3_600 }));
+  await Promise.all(workers.map((worker) => once(worker, "drained")));
+  await app.queue().count();
+  return workers;
 }
 
 /** Changes limits for the in-memory cluster and the backend, until the result is disposed. */

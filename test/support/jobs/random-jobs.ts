@@ -20,7 +20,6 @@ import { bytes, newJob, type TestTable } from "./test-table.ts";
 const HUGE = Number.MAX_SAFE_INTEGER;
 /** Texts that a decoder might change, or that resemble the table's own keys. */
 const ODD_TEXTS = ["\uFEFF", "\uFEFF\uFEFFa", "\0", "\uD800", "日本", "__proto__", "grace", "1"];
-const MOMENT_COMMANDS: ReadonlySet<JobCommand["type"]> = new Set(["stage", "collect", "transfer", "beginMove"]);
 
 /** Well-formed commands and questions that no BullMQ would send: cycles of parents, reused ids and extreme numbers. */
 export class RandomJobs {
@@ -33,7 +32,7 @@ export class RandomJobs {
   command(): JobCommand {
     const drawn = this.draw();
     const command = this.prng.chance(0.15) ? this.changeByte(drawn) : drawn;
-    return this.jobs.table.hasMomentLevel || !MOMENT_COMMANDS.has(command.type) ? command : this.command();
+    return jobCommand.variantOf(command).since <= this.jobs.host.featureLevel ? command : this.command();
   }
 
   private changeByte(command: JobCommand): JobCommand {
@@ -56,6 +55,19 @@ export class RandomJobs {
     if (prng.chance(isPaused ? 0.4 : 0.02)) return { type: "transfer", queue, step: this.transferStep(queue) };
     if (roll < 6) return this.ofFlow(queue, wallMs);
     if (roll < 22) return { type: "add", wallMs, jobs: Array.from({ length: prng.int(4) }, () => this.job()) };
+    if (roll < 28) {
+      const slots = 1 + prng.int(4);
+      return {
+        type: "claimShare",
+        queue,
+        wallMs,
+        terms: this.claim(),
+        tokenStem: "t",
+        firstToken: 0,
+        slots,
+        seen: this.count(),
+      };
+    }
     if (roll < 40) return { type: "claim", queue, wallMs, claim: this.claim() };
     if (roll < 68) return this.ofHolder(queue, wallMs);
     return roll < 84 ? this.ofJob(queue, wallMs) : this.ofQueue(queue, wallMs);
@@ -101,6 +113,7 @@ export class RandomJobs {
       { type: "metrics", queue, state: "completed" },
       { type: "clients", queue },
       { type: "work", queue, wallMs, knownDueMs: this.ms() },
+      { type: "backlog", queue, wallMs },
       { type: "events", queue, after: this.maybe(this.count()) },
       { type: "cancellations", queue, after: this.count() },
     ]);
@@ -135,7 +148,7 @@ export class RandomJobs {
   }
 
   private ofHolder(queue: string, wallMs: number): JobCommand {
-    const lock = { id: this.idIn(queue, "active"), token: this.prng.pick(["t", "t", "t", "0", "other"]) };
+    const lock = { id: this.idIn(queue, "active"), token: this.prng.pick(["t", "t", "t", "t0", "t1", "0", "other"]) };
     const failure = { failedReason: this.maybe(bytes("no")), stacktrace: this.maybe(bytes("[]")) };
     const next = this.maybe(this.claim());
     const finish: JobCommand = {

@@ -1,21 +1,13 @@
 // Tests how idle workers are woken (rule J7), and the other services that a Worker needs from its backend.
 import { describe, expect, setSystemTime, test } from "bun:test";
 import { once } from "node:events";
-import { DelayedError, type Job, type Processor, UnrecoverableError, type Worker } from "bullmq";
+import { DelayedError, type Job, UnrecoverableError } from "bullmq";
 import { acceptCancellations, cancelJob } from "../../../src/bullmq/index.ts";
 import { memoryCluster } from "../../../src/testing/index.ts";
 import { eventually } from "../../support/eventually.ts";
-import { BullmqApp, failure, HeldJobs, jobs } from "../../support/jobs/bullmq-app.ts";
+import { BullmqApp, failure, HeldJobs, idleWorkers, isClaim, jobs } from "../../support/jobs/bullmq-app.ts";
 
 const until = (what: string, probe: () => boolean | Promise<boolean>) => eventually(probe, { what, intervalMs: 5 });
-
-/** Starts workers, and returns once each has found the queue empty and waits at the node. */
-async function idleWorkers(app: BullmqApp, processors: Processor[], concurrency = 1): Promise<Worker[]> {
-  const workers = processors.map((processor) => app.worker(processor, { concurrency, drainDelay: 3_600 }));
-  await Promise.all(workers.map((worker) => once(worker, "drained")));
-  await app.queue().count();
-  return workers;
-}
 
 describe("idle workers", () => {
   test.each([{}, { priority: 3 }, { delay: 20 }, { group: { id: "a" } }])("share a burst with %j", async (opts) => {
@@ -31,20 +23,26 @@ describe("idle workers", () => {
     expect(Math.min(...all.map((held) => held.started.length))).toBeGreaterThanOrEqual(2);
   });
 
-  test.each([{}, { delay: 10 }])("take turns, and few of them claim a job with %j", async (opts) => {
+  test.each([
+    [{}, 1],
+    [{}, 8],
+    [{ delay: 10 }, 1],
+    [{ delay: 10 }, 8],
+  ])("take turns, and few of them claim a job with %j and %d slots", async (opts, concurrency) => {
     await using app = new BullmqApp(memoryCluster());
     const ran: number[] = [];
     await idleWorkers(
       app,
       Array.from({ length: 50 }, (_, at) => async () => void ran.push(at)),
+      concurrency,
     );
     const queue = app.queue();
-    const before = app.sent("claim").length;
+    const before = app.claims.length;
     for (let count = 1; count <= 10; count++) {
       await queue.add("", {}, opts);
       await until("the job", async () => (await queue.getCompletedCount()) === count);
     }
-    expect(app.sent("claim").length - before).toBeLessThanOrEqual(30);
+    expect(app.claims.length - before).toBeLessThanOrEqual(30);
     expect(new Set(ran).size).toBe(10);
   });
 
@@ -75,17 +73,6 @@ describe("idle workers", () => {
 });
 
 describe("a worker", () => {
-  test("starts each job before its other slots are filled", async () => {
-    await using app = new BullmqApp(memoryCluster());
-    const held = new HeldJobs();
-    await app.queue().addBulk(jobs(6));
-    const startedAtClaims: number[] = [];
-    app.beforeSending = (all) => all.some(({ type }) => type === "claim") && startedAtClaims.push(held.started.length);
-    app.worker(held.processor, { concurrency: 4 });
-    await until("four jobs", () => held.started.length === 4);
-    expect(startedAtClaims).toEqual([0, 1, 2, 3]);
-  });
-
   test("makes no claim while it is idle", async () => {
     await using app = new BullmqApp(memoryCluster());
     const worker = app.worker(new HeldJobs().processor, { concurrency: 8, drainDelay: 0.005 });
@@ -94,7 +81,7 @@ describe("a worker", () => {
     const waitForJob = own.waitForJob.bind(own);
     own.waitForJob = (timeout) => (waits++, waitForJob(timeout));
     await until("three waits", () => waits >= 3);
-    expect(app.sent("claim")).toHaveLength(1);
+    expect(app.claims).toHaveLength(1);
   });
 
   test("runs jobs in order after its concurrency is lowered", async () => {
@@ -125,9 +112,9 @@ describe("a worker", () => {
       const held = new HeldJobs();
       const gate = Promise.withResolvers<void>();
       await queue.addBulk(jobs(4));
-      app.beforeSending = (commands) => commands.some(({ type }) => type === "claim") && gate.promise;
+      app.beforeSending = (commands) => commands.some(isClaim) && gate.promise;
       const worker = app.worker(held.processor, { concurrency: 4 });
-      await until("the claim", () => app.sent("claim").length === 1);
+      await until("the claim", () => app.claims.length === 1);
       const stopped = worker[stop]();
       await until("the end of its loop", () => !worker.isRunning());
       gate.resolve();

@@ -17,6 +17,7 @@ const SEEDS = Number(process.env["MUFAKAT_JOBS_RUNS"] ?? 9);
 const LEVELS = [
   [MOMENT_LEVEL - 1, MOMENT_LEVEL - 1],
   [MOMENT_LEVEL - 1, FEATURE_LEVEL],
+  [MOMENT_LEVEL, FEATURE_LEVEL],
   [FEATURE_LEVEL, FEATURE_LEVEL],
 ] as const;
 const RUNS = variedSeeds(0, SEEDS).map((seed): [number, number, number] => [seed, ...LEVELS[seed % LEVELS.length]!]);

@@ -4,7 +4,7 @@ import { jobEvent } from "../../../src/jobs/events.ts";
 import type { GroupLimits, NewJob } from "../../../src/jobs/fields.ts";
 import { isEmpty } from "../../../src/jobs/questions.ts";
 import { beyond, counted, type JobResult, refuse } from "../../../src/jobs/results.ts";
-import { MOMENT_LEVEL } from "../../../src/kernel/feature-level.ts";
+import { LEVEL_0_5, MOMENT_LEVEL } from "../../../src/kernel/feature-level.ts";
 import { bytes, claimOf, finishOf, many, newJob, TestTable, under, WALL_MS } from "../../support/jobs/test-table.ts";
 
 const queue = "q";
@@ -142,6 +142,7 @@ describe("groups (rule J6)", () => {
   });
 
   test.each([
+    [LEVEL_0_5, "j0 j1 j2 a0 b0 a1 a2 a3"],
     [MOMENT_LEVEL, "j0 a0 b0 j1 a1 j2 a2 a3"],
     [MOMENT_LEVEL - 1, "j0 j1 j2 a0 b0 a1 a2 a3"],
   ])("and the jobs without a group run at level %d as %s", (level, order) => {
@@ -151,10 +152,19 @@ describe("groups (rule J6)", () => {
     expect(hasWork(jobs)).toBe(false);
   });
 
-  test("that are full do not hold up the jobs without a group", () => {
-    const jobs = new TestTable();
-    jobs.add(...many(4), ...inGroup("a", 2, { concurrency: 1, rate: undefined }));
-    expect(jobs.claim(9)).toEqual(["j0", "a0", "j1", "j2", "j3"]);
+  test("get one start in ten beside a backlog without a group, also after an upgrade from 0.4.0", () => {
+    const jobs = new TestTable({}, MOMENT_LEVEL);
+    jobs.add(...many(40), ...inGroup("a", 3), ...inGroup("b", 3));
+    expect(jobs.claim(1)).toEqual(["j0"]);
+    jobs.host.featureLevel = LEVEL_0_5;
+    const places = jobs.claim(99).flatMap((id, at) => (id.startsWith("j") ? [] : [`${id}@${at + 1}`]));
+    expect(places.join(" ")).toBe("a0@10 b0@20 a1@30 b1@40 a2@44 b2@45");
+  });
+
+  test.each([MOMENT_LEVEL, LEVEL_0_5])("that are full do not hold up the jobs without a group at level %d", (level) => {
+    const jobs = new TestTable({}, level);
+    jobs.add(...many(30), ...inGroup("a", 2, { concurrency: 1, rate: undefined }));
+    expect([jobs.claim(99).length, jobs.ids("waiting")]).toEqual([31, ["a1"]]);
   });
 
   test("order their own jobs by priority", () => {

@@ -1,0 +1,70 @@
+import { systemClock } from "../client/clock.ts";
+import { warnOnce } from "../client/warnings.ts";
+import { limits } from "../kernel/limits.ts";
+
+/** A Worker's loop numbers its fetches: `WORKER_ID:0`, `WORKER_ID:1` and so on. */
+const LOOP_TOKEN = /^([\da-f-]{36}:)(0|[1-9]\d{0,13})$/;
+
+/** The token of a fetch, from which those of the following fetches are known. */
+export interface LoopToken {
+  readonly tokenStem: string;
+  readonly firstToken: number;
+}
+
+/** BullMQ does not promise the form of its tokens. With another form, Workers would become slow without a word. */
+export function checkLoopTokens(workerClass: new (...args: never[]) => unknown): void {
+  if (/this\.id\W{1,8}:[^;]{1,40}\+\+/.test(String(workerClass))) return;
+  warnOnce("This BullMQ makes its tokens in an unknown way, so Workers may claim one job at a time. Upgrade mufakat.");
+}
+
+/**
+ * Estimates a Worker's free slots. The backend is told only the initial concurrency, and learns of a change from the
+ * Worker's fetches.
+ */
+export class Slots {
+  /** The tokens that have a job. A slot keeps its token while it ends one job and takes the next. */
+  private readonly busy = new Set<string>();
+  /** The tokens whose jobs have gone back to wait in this turn of the event loop. */
+  private readonly undecided = new Set<string>();
+
+  constructor(private size: number) {}
+
+  /** Includes the slot that is fetching. */
+  get free(): number {
+    return Math.min(Math.ceil(this.size) - this.busy.size, limits.maxJobsPerStep);
+  }
+
+  /**
+   * Notes a fetch. No other fetch follows that of `getNextJob`, or that of a slot whose job has moved itself.
+   *
+   * @returns undefined unless the Worker's loop is filling its slots
+   */
+  fetch(token: string): LoopToken | undefined {
+    const [, tokenStem, digits] = LOOP_TOKEN.exec(token) ?? [];
+    if (this.undecided.delete(token)) this.fill(token);
+    if (this.busy.has(token) || tokenStem === undefined) return undefined;
+    this.size = Math.max(this.size, this.busy.size + 1);
+    return { tokenStem, firstToken: Number(digits) };
+  }
+
+  fill(token: string): void {
+    if (this.busy.has(token) || !LOOP_TOKEN.test(token)) return;
+    // A program that fetches jobs itself may end them through other objects, which this one never hears of.
+    if (this.busy.size < limits.maxWorkerSlots) this.busy.add(token);
+  }
+
+  empty(token: string): void {
+    this.busy.delete(token);
+  }
+
+  /** After a `WaitingError` the slot fetches again with its token. After a rate limit it leaves that to the loop. */
+  mayFetchAgain(token: string): void {
+    this.undecided.add(token);
+    systemClock.defer(() => this.undecided.delete(token));
+  }
+
+  /** The Worker has left claimed jobs unfetched. It now has to show each further slot by a fetch. */
+  shrink(): void {
+    this.size = this.busy.size;
+  }
+}

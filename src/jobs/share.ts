@@ -1,0 +1,45 @@
+import { hasWork, promoteDue, startJobs } from "./claim.ts";
+import type { CommandOf } from "./commands.ts";
+import { GROUPED } from "./moves.ts";
+import type { Queue } from "./queue.ts";
+import type { ResultOf } from "./results.ts";
+
+// A worker with several free slots claims its share of the waiting jobs with one command (rule J7).
+
+export function claimShare(queue: Queue, command: CommandOf<"claimShare">): ResultOf<"share"> {
+  const { wallMs, terms, tokenStem, firstToken, slots } = command;
+  promoteDue(queue, wallMs);
+  const waiting = countWaiting(queue);
+  const workers = waiting > 1 ? countWorkers(queue) : 1;
+  const share = workers > 1 ? Math.floor(jobsToDivide(queue, command, waiting) / workers) : waiting;
+  const length = Math.max(1, Math.min(share, slots));
+  const tokens = Array.from({ length }, (_, at) => `${tokenStem}${firstToken + at}`);
+  const { jobs, limitedMs } = startJobs(queue, { ...terms, tokens }, wallMs, true);
+  return { type: "share", jobs, limitedMs, hasMore: hasWork(queue, wallMs), isDivided: workers > 1 };
+}
+
+/** Includes the jobs that a pause or a limit holds back. */
+export function countWaiting(queue: Queue, maxScore?: number): number {
+  return queue.count("waiting", maxScore) + queue.count("prioritized", maxScore);
+}
+
+/** Tells a worker from an event listener by its name, as BullMQ's `getWorkers` does. */
+export function isWorkerName(prefix: string, clientName: string): boolean {
+  return /^:[^:]*(:w:|$)/.test(clientName.slice(prefix.length));
+}
+
+function countWorkers({ scope, nowMs, table, tables, siblings }: Queue): number {
+  const listed = tables.clients.range({ scope, list: "all", minScore: nowMs + 1 }, { limit: Infinity });
+  table.work += listed.length;
+  return listed.filter(({ head }) => isWorkerName(siblings.prefix, head)).length;
+}
+
+/** How many jobs all workers together can start now. Under a limit, a share of the whole backlog would be all of them. */
+function jobsToDivide(queue: Queue, { terms, seen }: CommandOf<"claimShare">, waiting: number): number {
+  const { scope, nowMs, head, tables } = queue;
+  // A group's limits may allow no more than its first job.
+  const startable = countWaiting(queue, GROUPED - 1) + tables.groups.count({ scope, list: "ready", maxScore: nowMs });
+  // The workers that were woken together have seen the same number, so the last gets as many jobs as the first.
+  const jobs = startable < waiting ? startable : Math.max(waiting, seen);
+  return Math.min(jobs, head.concurrency ?? Infinity, head.rateMax ?? terms.limiter?.max ?? Infinity);
+}

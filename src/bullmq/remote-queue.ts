@@ -61,11 +61,13 @@ export class RemoteQueue {
 
   /** Returns jobs that never started to their places. Closing waits for it. */
   unclaim(locks: CommandOf<"unclaim">["locks"]): void {
-    this.run("ids", { type: "unclaim", queue: this.name, locks }).catch((error: unknown) => {
-      warn(
-        `A Worker could not return ${locks.length} unstarted jobs, so they will count as stalled: ${messageOf(error)}`,
-      );
-    });
+    const report = (count: number, cause: string): void => {
+      if (count > 0) warn(`A Worker of ${this.qualifiedName} could not return ${count} unstarted jobs: ${cause}`);
+    };
+    this.run("ids", { type: "unclaim", queue: this.name, locks }).then(
+      ({ ids }) => report(ids.length, "they have stalled meanwhile. Does a processor block the event loop?"),
+      (error: unknown) => report(locks.length, `they will stall. ${messageOf(error)}`),
+    );
   }
 
   ask<Question extends JobQuestion>(question: Question): Promise<AnswerOf<Question["type"]>> {

@@ -29,7 +29,7 @@ interface Handover {
 export class Shares {
   /** Whether the cluster is known to have the feature level for shares. */
   isSupported = false;
-  /** How many jobs were waiting when the Worker was last woken. Its next claim uses that up. */
+  /** How many jobs were waiting when the Worker was last woken, or 0 if it has claimed since. */
   seen = 0;
   private askAgainMs = -Infinity;
   /** Pending from a claim until its jobs are handed over or on their way back. */
@@ -98,7 +98,9 @@ export class Shares {
     if (isDivided && !isLast) this.yieldUntilMs = nowMs + Math.min((jobs.length - 1) * (nowMs - sentMs), MAX_YIELD_MS);
 
     const answers = nexts.map((next, at) => ({ token: `${first.tokenStem}${first.firstToken + at}`, next }));
-    const handover = { answers, untilMs: nowMs + Math.min(MAX_HANDOVER_MS, terms.lockMs / 4), end };
+    // The locks began with the commit. After a late reply, other workers may have taken the jobs over.
+    const untilMs = Math.min(nowMs + MAX_HANDOVER_MS, sentMs + terms.lockMs / 4);
+    const handover = { answers, untilMs, end };
     this.handover = handover;
     systemClock.defer(() => this.close(handover));
     return isAbandoned() ? NO_JOB : this.next(handover);

@@ -1,4 +1,3 @@
-import { systemClock } from "../client/clock.ts";
 import { warnOnce } from "../client/warnings.ts";
 import { limits } from "../kernel/limits.ts";
 
@@ -24,7 +23,7 @@ export function checkLoopTokens(workerClass: new (...args: never[]) => unknown):
 export class Slots {
   /** The tokens that have a job. A slot keeps its token while it ends one job and takes the next. */
   private readonly busy = new Set<string>();
-  /** The tokens whose jobs have gone back to wait in this turn of the event loop. */
+  /** The latest tokens whose jobs have gone back to wait. */
   private readonly undecided = new Set<string>();
 
   constructor(private size: number) {}
@@ -35,7 +34,7 @@ export class Slots {
   }
 
   /**
-   * Notes a fetch. No other fetch follows that of `getNextJob`, or that of a slot whose job has moved itself.
+   * Notes a fetch. `getNextJob` fetches only one job, and so does a slot after a `DelayedError` or a `WaitingError`.
    *
    * @returns undefined unless the Worker's loop is filling its slots
    */
@@ -57,13 +56,13 @@ export class Slots {
     this.busy.delete(token);
   }
 
-  /** After a `WaitingError` the slot fetches again with its token. After a rate limit it leaves that to the loop. */
+  /** After a `WaitingError`, the Worker fetches with this token again. After a rate limit, it takes a new one. */
   mayFetchAgain(token: string): void {
-    this.undecided.add(token);
-    systemClock.defer(() => this.undecided.delete(token));
+    const [oldest = ""] = this.undecided.add(token);
+    if (this.undecided.size > this.size) this.undecided.delete(oldest);
   }
 
-  /** The Worker has left claimed jobs unfetched. It now has to show each further slot by a fetch. */
+  /** The Worker has left claimed jobs unfetched. The estimate grows again with each fetch beyond it. */
   shrink(): void {
     this.size = this.busy.size;
   }

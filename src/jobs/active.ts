@@ -129,8 +129,9 @@ export function giveBack(queue: Queue, job: Job, { token }: CommandOf<"giveBack"
 export function unclaim(queue: Queue, { locks }: CommandOf<"unclaim">): JobResult {
   const ids: string[] = [];
   for (const lock of locks.toReversed()) {
-    const job = held(queue, lock);
-    if (job === undefined) {
+    // A job that never ran has not stalled, even if its lock has ended.
+    const job = queue.table.hasLevelOf05 ? queue.job(lock.id) : held(queue, lock);
+    if (job?.head.token !== lock.token) {
       ids.unshift(lock.id);
       continue;
     }

@@ -39,7 +39,10 @@ function jobsToDivide(queue: Queue, { terms, seen }: CommandOf<"claimShare">, wa
   const { scope, nowMs, head, tables } = queue;
   // A group's limits may allow no more than its first job.
   const startable = countWaiting(queue, GROUPED - 1) + tables.groups.count({ scope, list: "ready", maxScore: nowMs });
-  // The workers that were woken together have seen the same number, so the last gets as many jobs as the first.
-  const jobs = startable < waiting ? startable : Math.max(waiting, seen);
-  return Math.min(jobs, head.concurrency ?? Infinity, head.rateMax ?? terms.limiter?.max ?? Infinity);
+  const max = head.rateMax ?? terms.limiter?.max ?? Infinity;
+  const leftOfRate = max - (head.window.endsMs > nowMs ? head.window.count : 0);
+  const allowed = Math.min(leftOfRate, (head.concurrency ?? Infinity) - queue.count("active"));
+  // Counting the jobs that others have taken since the worker was woken gives the last worker as many as the first.
+  const taken = Math.max(0, seen - waiting);
+  return Math.min(startable < waiting ? startable : waiting + taken, allowed + taken);
 }

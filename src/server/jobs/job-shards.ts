@@ -82,7 +82,8 @@ export class JobShards {
     const queue = `${prefix}:${question.queue}`;
     const untilMs = clock.monotonicMs() + waitMs;
     let answer = await this.ask(prefix, question);
-    if ("wallMs" in question && "isReady" in answer && !this.isClosed) {
+    const isOfWorker = question.type === "work" || question.type === "backlog";
+    if (isOfWorker && "isReady" in answer && !this.isClosed) {
       const watched = this.workSource(prefix, question.queue);
       const worker = { wallMs: question.wallMs, sinceMs: untilMs - waitMs, untilMs, signal };
       const jobs = await this.idle.wait(queue, watched, worker, answer);

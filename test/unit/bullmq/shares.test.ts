@@ -146,10 +146,29 @@ test("jobs go back if a processor blocks the event loop for much of their lock",
   expect([held.started, app.sent("unclaim").map(({ locks }) => locks.length)]).toEqual([numbers(4), [3]]);
 });
 
+test("a reply that comes after the locks may have ended starts only its first job", async () => {
+  await using app = new BullmqApp(memoryCluster());
+  const held = new HeldJobs();
+  await app.queue().addBulk(jobs(4));
+  const now = performance.now.bind(performance);
+  using _ = spyOn(performance, "now").mockImplementation(() => now() + (app.claims.length > 0 ? 2_000 : 0));
+  app.worker(held.processor, { concurrency: 4, lockDuration: 2_000 });
+  await until("four jobs", () => held.started.length === 4);
+  expect(app.sent("unclaim").map(({ locks }) => locks.length)).toEqual([3]);
+});
+
 test.each<[string, (job: Job) => Promise<Error>]>([
   ["fails", async () => new Error("once")],
   ["delays itself", (job) => job.moveToDelayed(Date.now(), job.token).then(() => new DelayedError())],
   ["waits again", (job) => job.moveToWait(job.token).then(() => new WaitingError())],
+  [
+    "waits again and logs that",
+    (job) =>
+      job
+        .moveToWait(job.token)
+        .then(() => job.log(""))
+        .then(() => new WaitingError()),
+  ],
   ["meets a rate limit", async () => Worker.RateLimitError()],
 ])("a Worker claims no job in vain when each job %s once", async (_, interrupt) => {
   await using app = new BullmqApp(memoryCluster());

@@ -2,6 +2,7 @@
 import { expect, test } from "bun:test";
 import type { ClaimTerms, NewJob } from "../../../src/jobs/fields.ts";
 import type { ResultOf } from "../../../src/jobs/results.ts";
+import { LEVEL_0_5, MOMENT_LEVEL } from "../../../src/kernel/feature-level.ts";
 import { Prng } from "../../../src/kernel/prng.ts";
 import { claimOf, many, newJob, TestTable, WALL_MS } from "../../support/jobs/test-table.ts";
 import { variedSeeds } from "../../support/seed.ts";
@@ -75,4 +76,32 @@ test.each(variedSeeds(0, 20))("with seed %d, jobs that are returned start as if 
   }
   expect(started).toEqual(undisturbed.claim(60, { limiter }));
   expect(started.map((id) => jobs.job(id))).toEqual(started.map((id) => undisturbed.job(id)));
+});
+
+test("workers divide what is left of a limit", () => {
+  const limiter = { max: 48, durationMs: 1_000 };
+  const limited = withWorkers(4, ...many(136));
+  limited.claim(36, { limiter });
+  const maxed = limited.restored();
+  expect(fourShares(limited, 100, { limiter })).toEqual([3, 3, 3, 3]);
+  maxed.run({ type: "setMeta", queue, fields: [{ name: "concurrency", value: "48" }] });
+  expect(fourShares(maxed, 100)).toEqual([3, 3, 3, 3]);
+});
+
+test.each([
+  [LEVEL_0_5, ["j0"]],
+  [MOMENT_LEVEL, []],
+])("at level %d, returning a job after its lock has ended leaves %j waiting", (level, waiting) => {
+  const jobs = new TestTable({}, level);
+  jobs.add(...many(2));
+  jobs.claim(2, { lockMs: 0 });
+  jobs.run({
+    type: "unclaim",
+    queue,
+    locks: [
+      { id: "j0", token: "t" },
+      { id: "j1", token: "other" },
+    ],
+  });
+  expect(jobs.ids("waiting")).toEqual(waiting);
 });

@@ -233,7 +233,11 @@ describe.each(releases)("the recording of $version", (release) => {
     using data = temporaryDirectory();
     unpack(release.commit, data.path);
     const restore = ["restore", join(data.path, "backup"), "--data", join(data.path, "new"), "--keep-access-tokens"];
-    expect(await runCommand([...program, ...restore])).toMatchObject({ code: 0 });
+    const changesIds = release.version === "0.3.0";
+    for (const words of [["restore", join(data.path, "backup"), "--check"], restore]) {
+      const { code, stdout } = await runCommand([...program, ...words]);
+      expect([code, stdout.includes("new MessageIds")], stdout).toEqual([0, changesIds]);
+    }
     await withNode(program, data.path, "new", async (node) => {
       await expectLocks(node.client, data.path);
       await expectQueues(node.client);
@@ -248,7 +252,8 @@ describe.each(releases)("the recording of $version", (release) => {
       if (!isAtLeast(release, "0.3.0")) return;
       const samples = samplesOf(data.path, "early");
       await expectSamples(release, node, samples);
-      await finishSamples(release, node, samples);
+      for (const [body, id] of Object.entries(await finishSamples(release, node, samples)))
+        expect(id !== samples.sqs.ids[body], body).toBe(changesIds);
       await expectNearCache(node, samples);
       await expectLedgers(node, data.path, "early");
       await succeed(node.variables, "ledger", "continue", join(data.path, "next"), "--dir", data.path);

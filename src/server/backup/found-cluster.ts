@@ -8,7 +8,7 @@ import type { NewDataDirectory } from "../../io/disk/new-data-directory.ts";
 import { systemRandom } from "../../io/crypto/random.ts";
 import { SnapshotDirectory } from "../../io/disk/snapshot-directory.ts";
 import { GENERATION_STEP } from "../../machine/clock-numbers.ts";
-import { FEATURE_LEVEL } from "../../kernel/feature-level.ts";
+import { FEATURE_LEVEL, MOMENT_LEVEL } from "../../kernel/feature-level.ts";
 import { limits } from "../../kernel/limits.ts";
 import { snapshotBytes } from "../../kernel/snapshot-pages.ts";
 import { StartError } from "../../kernel/start-error.ts";
@@ -119,6 +119,23 @@ export function raiseTokens({ machine, shards }: States, wallMs: number, earlier
 /** Lets the SQS messages of the old cluster keep their ids in the new one. */
 export function keepMessageIds({ shards }: States, oldClusterId: string): void {
   for (const { machine } of shards) if (machine instanceof QueueMachine) machine.inheritFrom(oldClusterId);
+}
+
+/**
+ * Warns of the messages that {@link keepMessageIds} cannot help. A shard below `MOMENT_LEVEL` has no field for the old
+ * cluster's id, and must keep its level, because a restore is the way back to 0.3.0.
+ */
+export function messageIdWarnings({ shards }: States): string[] {
+  const losesIds = shards.some(({ machine }) => {
+    if (!(machine instanceof QueueMachine) || machine.featureLevel >= MOMENT_LEVEL) return false;
+    const names = machine.recorded({ prefix: "", after: "", limit: limits.maxQueues }, undefined);
+    return names.some((name) => machine.view(name).bytes > 0);
+  });
+  if (!losesIds) return [];
+  return [
+    `the SQS messages get new MessageIds, because their data is below feature level ${MOMENT_LEVEL}: ` +
+      "a consumer that skips the ids it has seen may process them again",
+  ];
 }
 
 /**

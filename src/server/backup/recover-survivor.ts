@@ -24,6 +24,7 @@ import {
   notedToken,
   noteToken,
   keepMessageIds,
+  messageIdWarnings,
   type Progress,
   raiseTokens,
   voidAccessTokens,
@@ -50,6 +51,8 @@ export interface Survey {
   readonly mayHaveHadLedger: boolean;
   /** Set if the disk has less room than the new files will take. */
   readonly shortage: { readonly neededBytes: number; readonly freeBytes: number } | undefined;
+  /** What a recovery changes for clients. */
+  readonly warnings: readonly string[];
 }
 
 /** A summary of one shard. The best survivor for the control group need not be the best for a shard. */
@@ -74,7 +77,7 @@ export interface RecoverOptions {
   readonly machineFor?: MachineFor | undefined;
 }
 
-export interface Recovered extends Founded {
+export interface Recovered extends Founded, Pick<Survey, "warnings"> {
   /** The folder with the survivor's original files. */
   readonly keptAt: string;
   /** What the survivor had. */
@@ -109,6 +112,7 @@ export function surveySurvivor(path: string, progress: Progress, machineFor?: Ma
       mayHaveHadLedger: mayHaveHadLedger(machine),
       shards,
       shortage: shortageOf(path, survivor),
+      warnings: messageIdWarnings(survivor),
     };
   });
 }
@@ -164,7 +168,8 @@ async function recoverLocked(
     const founded = await stage(path, survivor, progress);
     const unnoted = noteToken(note, founded.tokenFloor);
     const keptAt = runAtOnce(swapIn(path));
-    return { ...founded, unnoted, adminToken, path, keptAt, shards: shardSurveys(survivor) };
+    const warnings = messageIdWarnings(survivor);
+    return { ...founded, unnoted, adminToken, path, keptAt, shards: shardSurveys(survivor), warnings };
   } finally {
     lock.release();
   }

@@ -26,6 +26,7 @@ import {
   notedToken,
   noteToken,
   keepMessageIds,
+  messageIdWarnings,
   type Progress,
   raiseTokens,
   requireKnownLevels,
@@ -210,7 +211,7 @@ function backlogOf(shards: readonly InheritedGroup[]): ReadBackup["backlog"] {
 }
 
 function warningsOf(
-  { head, machine }: Pick<ReadBackup, "head" | "machine">,
+  { head, machine, shards }: Pick<ReadBackup, "head" | "machine" | "shards">,
   ledgers: readonly LedgerGenesis[],
 ): string[] {
   const caveats = [
@@ -218,7 +219,8 @@ function warningsOf(
     whyLedgerHasGaps(ledgers),
     machine.featureLevel < MOMENT_LEVEL ? NO_MOMENT : undefined,
   ];
-  return caveats.flatMap((caveat) => (caveat === undefined ? [] : `the backup ${caveat}`));
+  const ofBackup = caveats.flatMap((caveat) => (caveat === undefined ? [] : `the backup ${caveat}`));
+  return [...ofBackup, ...messageIdWarnings({ machine, shards })];
 }
 
 function unservedWarnings(ledger: RestoredLedger | undefined, nodeId: string): string[] {

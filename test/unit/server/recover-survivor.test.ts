@@ -165,6 +165,23 @@ describe("recovering a node with several groups", () => {
     expect(readSurvivor(path, silent).shards[0]?.machine.digest()).toBe(machine.digest());
   });
 
+  test.each([
+    [13, "sqs", true],
+    [13, "native", false],
+    [14, "sqs", false],
+  ])("at level %d, with a message in the queue %s, warns of new MessageIds: %p", async (level, queue, warns) => {
+    const harness = new Harness(undefined, 1, level);
+    const record = { content: "{}", retentionMs: 0, deadLetterQueue: undefined };
+    harness.ask({ type: "setRecord", queue: "sqs", version: 0, record, changes: {} });
+    harness.publish(queue, "m");
+    const shard = [hardState(1, 8, 2), entries(1, ...harness.log.map((entry) => ({ ...entry, term: 8 })))];
+    await writeNodeData({ path, shards: 1, records: [hardState(0, 6, 1), entries(0, ...log), ...shard] });
+    for (const more of [[], ["--json"], ["--accept-loss"], ["--accept-loss", "--json"]]) {
+      const { stdout } = await cli(["recover", "--from-survivor", "--data", path, ...more]);
+      expect(stdout.includes("new MessageIds"), stdout).toBe(warns);
+    }
+  });
+
   test("warns of each shard that belongs on other nodes, although the node has not heard that it left", async () => {
     const voters = [1, 2, 3, 4, 5];
     const nodes = new Map(voters.map((id) => [id, { ...threeNodes.facts!.nodes.get(1)!, nodeId: `node${id}` }]));

@@ -20,7 +20,7 @@ import {
   TextMap,
   Texts,
 } from "./fields.ts";
-import { Arn, givenPolicies, parseAttributes, type QueueAttributes } from "./queue-attributes.ts";
+import { Arn, givenPolicies, parseAttributes, parseChanges, type QueueAttributes } from "./queue-attributes.ts";
 
 interface Named {
   readonly queue?: string;
@@ -96,7 +96,7 @@ const Creation = z
   }));
 const AttributeChange = onQueue({ Attributes: TextMap }).transform(({ queue, Attributes }) => ({
   queue,
-  attributes: parseAttributes(queue, Attributes),
+  attributes: parseChanges(queue, Attributes),
   policies: givenPolicies(Attributes),
 }));
 const Lookup = z.object({ QueueName: Text }).transform(({ QueueName }) => ({ queue: QueueName }));

@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { limits } from "../../kernel/limits.ts";
 import { shownName } from "../names.ts";
-import { sqsError } from "./errors.ts";
+import { invalidValue, sqsError } from "./errors.ts";
 import {
   isFifo,
   isObject,
@@ -73,7 +73,8 @@ const Settable = z
           ...(arns?.length ? { sourceQueueArns: arns } : {}),
         }))
         .refine((given) => (given.redrivePermission === "byQueue") === (given.sourceQueueArns !== undefined), {
-          error: "must have sourceQueueArns with byQueue, and only then",
+          error: "must be given with byQueue, and only then",
+          path: ["sourceQueueArns"],
         }),
     ),
     FifoQueue: Truth,
@@ -107,7 +108,25 @@ export function parseAttributes(queue: string, given: Readonly<Record<string, st
   const { data, error } = Settable.safeParse(given);
   if (data !== undefined) return data;
   const faults = error.issues.map(({ path, message }) => `${path.join(".")}: ${message.slice(0, 200)}`);
-  throw sqsError("InvalidAttributeValue", faults.slice(0, 10).join("; "));
+  const message = faults.slice(0, 10).join("; ");
+  if (error.issues.every(isInPolicyField)) throw invalidValue(message);
+  const hasBothEncryptions = Boolean(given["KmsMasterKeyId"]) && given["SqsManagedSseEnabled"] === "true";
+  throw sqsError(hasBothEncryptions ? "InvalidAttributeName" : "InvalidAttributeValue", message);
+}
+
+/** SQS reports a policy's faulty field as an invalid parameter. An unknown permission is the exception. */
+function isInPolicyField({ code, path: [, field] }: z.core.$ZodIssue): boolean {
+  return code === "unrecognized_keys" || (field !== undefined && field !== "redrivePermission");
+}
+
+/** Parses the attributes for an existing queue, whose kind cannot change. @throws {ApiError} */
+export function parseChanges(queue: string, given: Readonly<Record<string, string>>): QueueAttributes {
+  const { FifoQueue } = given;
+  if (FifoQueue === undefined || Truth.safeParse(FifoQueue).data === isFifo(queue))
+    return parseAttributes(queue, given);
+  // For SQS, a standard queue has no such attribute.
+  const type = isFifo(queue) ? "InvalidAttributeValue" : "InvalidAttributeName";
+  throw sqsError(type, "FifoQueue: cannot change; create another queue");
 }
 
 const POLICIES = ["RedrivePolicy", "RedriveAllowPolicy"] as const;

@@ -1,7 +1,7 @@
 /** Checks, filters and digests the attributes of a message. */
 import { createHash } from "node:crypto";
 import { shownName } from "../../api/names.ts";
-import { invalidValue, sqsError } from "../../api/sqs/errors.ts";
+import { invalidValue } from "../../api/sqs/errors.ts";
 import { isObject } from "../../api/sqs/fields.ts";
 import type { Envelope } from "../queues/envelope.ts";
 
@@ -18,10 +18,10 @@ const NUMBER = /^[+-]?(?:\d{1,200}(?:\.\d{0,200})?|\.\d{1,200})(?:e[+-]?\d{1,3})
 // oxlint-disable-next-line no-control-regex
 const FORBIDDEN = /[\0-\x08\v\f\x0e-\x1f\ufffe\uffff]/;
 
-/** @throws {ApiError} */
-export function checkCharacters(field: string, text: string): void {
-  if (text.isWellFormed() && !FORBIDDEN.test(text)) return;
-  throw sqsError("InvalidMessageContents", `${field}: has a character that SQS forbids; encode binary data as base64`);
+export const FORBIDDEN_CHARACTER = "has a character that SQS forbids; encode binary data as base64";
+
+export function hasForbiddenCharacter(text: string): boolean {
+  return !text.isWellFormed() || FORBIDDEN.test(text);
 }
 
 /** @throws {ApiError} */
@@ -40,14 +40,14 @@ function parseValue(name: string, { DataType, StringValue, BinaryValue }: Readon
   const isType = typeof DataType === "string" && DataType.length <= MAX_NAME_CHARACTERS;
   const type = isType ? DATA_TYPE.exec(DataType)?.[1] : undefined;
   if (!isType || type === undefined) throw invalid("needs the DataType String, Number or Binary");
-  checkCharacters("DataType", DataType);
+  if (hasForbiddenCharacter(DataType)) throw invalid("has a character in its DataType that SQS forbids");
   if (type === "Binary") {
     if (isBase64(BinaryValue)) return { DataType, BinaryValue };
     throw invalid("needs a BinaryValue in base64 that is not empty");
   }
   if (typeof StringValue !== "string" || StringValue === "") throw invalid("needs a StringValue that is not empty");
   if (type === "Number" && !NUMBER.test(StringValue)) throw invalid("needs a decimal number as its StringValue");
-  checkCharacters("StringValue", StringValue);
+  if (hasForbiddenCharacter(StringValue)) throw invalid(FORBIDDEN_CHARACTER);
   return { DataType, StringValue };
 }
 

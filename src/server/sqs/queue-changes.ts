@@ -36,7 +36,7 @@ export function queueChangeActions(
     if (change.attributes?.SqsManagedSseEnabled === true && hasEncryptedDisks !== true) {
       throw sqsError("InvalidAttributeValue", NOT_ENCRYPTED);
     }
-    if (change.attributes !== undefined) await checkAttributes(queues, queue.name, change.attributes);
+    if (change.attributes !== undefined) await checkTarget(queues, queue.name, change.attributes);
     const seconds = change.attributes?.MessageRetentionPeriod ?? Infinity;
     const isShortened =
       (queue.version > 0 || queue.isUsed) && seconds < (queue.attributes.MessageRetentionPeriod ?? Infinity);
@@ -117,10 +117,7 @@ function isLonger(text: string, characters: number): boolean {
   return text.length > 2 * characters || Array.from(text).length > characters;
 }
 
-async function checkAttributes(queues: SqsQueues, name: string, attributes: QueueAttributes): Promise<void> {
-  if ((attributes.FifoQueue ?? isFifo(name)) !== isFifo(name)) {
-    throw sqsError("InvalidAttributeValue", "FifoQueue: cannot change; create another queue");
-  }
+async function checkTarget(queues: SqsQueues, name: string, attributes: QueueAttributes): Promise<void> {
   const target = attributes.RedrivePolicy?.deadLetterTargetArn;
   const fault = target === undefined ? undefined : targetFault(name, await queues.read(target));
   if (fault !== undefined) throw invalidValue(`RedrivePolicy: the dead-letter queue ${target} ${fault}`);

@@ -11,12 +11,14 @@ import { validated } from "../dispatch/validate.ts";
 import { encodeEnvelope } from "../queues/envelope.ts";
 import { encodeTraced } from "../queues/traced-message.ts";
 import { batch, single } from "./batches.ts";
-import { checkCharacters, digestOf, parseAttributes, sizeOf } from "./message-attributes.ts";
+import { digestOf, FORBIDDEN_CHARACTER, hasForbiddenCharacter, parseAttributes, sizeOf } from "./message-attributes.ts";
 import { messageIdOf, sequenceNumberOf } from "./message-ids.ts";
 import { mapOf } from "./queue-views.ts";
 import type { SqsQueue, SqsQueues } from "./records.ts";
 
 type Input = z.output<typeof Sending>;
+
+const NO_GROUP = "MessageGroupId: a FIFO queue needs one for each message";
 
 interface Prepared {
   readonly input: Input;
@@ -48,7 +50,11 @@ export function sendActions(register: Register, queues: SqsQueues, clusterId: st
 
   register(actions.SendMessage, async (input, context) => {
     const queue = await queues.recent(input.queue);
-    return single(prepare(queue, input, traceHeaderOf(queue, context)), (all) => publish(queue, all));
+    const prepared = prepare(queue, input, traceHeaderOf(queue, context));
+    // SQS reports this fault with another code than in a batch.
+    if (isFifo(queue.name) && input.MessageGroupId === undefined)
+      throw sqsError("MissingRequiredParameterException", NO_GROUP);
+    return single(prepared, (all) => publish(queue, all));
   });
 
   register(actions.SendMessageBatch, async ({ queue: name, entries }, context) => {
@@ -85,7 +91,7 @@ function prepare(queue: SqsQueue, input: Input, traceHeader: string | undefined)
   const { MessageBody: text, MessageGroupId: group } = input;
   const { MaximumMessageSize: maxBytes = limits.maxBodyBytes } = queue.attributes;
   if (text === "") throw sqsError("MissingRequiredParameterException", "MessageBody: must not be empty");
-  checkCharacters("MessageBody", text);
+  if (hasForbiddenCharacter(text)) throw sqsError("InvalidMessageContents", `MessageBody: ${FORBIDDEN_CHARACTER}`);
   const attributes = parseAttributes(input.MessageAttributes);
   const system = parseAttributes(input.MessageSystemAttributes);
   if (system.some(([name, { DataType }]) => name !== "AWSTraceHeader" || DataType !== "String")) {
@@ -118,9 +124,7 @@ function toNewMessage({ name, attributes }: SqsQueue, { input, body }: Prepared)
     const delayMs = delay === undefined ? queueDelayMs : delay * 1000;
     return { body, delayMs, priority: 0, dedupeId: undefined, expiresMs: 0, groupKey: undefined };
   }
-  if (groupKey === undefined) {
-    throw sqsError("MissingRequiredParameterException", "MessageGroupId: a FIFO queue needs one for each message");
-  }
+  if (groupKey === undefined) throw invalidValue(NO_GROUP);
   if ((delay ?? 0) > 0) throw invalidValue("DelaySeconds: a FIFO queue has one for all messages; set it on the queue");
   if (given === undefined && attributes.ContentBasedDeduplication !== true) {
     throw invalidValue("MessageDeduplicationId: is needed unless the queue has ContentBasedDeduplication");

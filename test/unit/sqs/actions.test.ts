@@ -264,7 +264,7 @@ describe("a FIFO queue", () => {
   });
 
   test("needs a group and a deduplication id, and takes no delay for one message", async () => {
-    expect((await sqs("SendMessageBatch", { QueueUrl, Entries: entries(1) })).error).toBe(MISSING);
+    expect((await sqs("SendMessageBatch", { QueueUrl, Entries: entries(1) })).error).toBe(INVALID);
     expect((await send("m", "g", { DelaySeconds: 1 })).error).toBe(INVALID);
     await sqs("SetQueueAttributes", { QueueUrl, Attributes: { ContentBasedDeduplication: "false" } });
     expect((await send("m", "g")).error).toBe(INVALID);
@@ -290,7 +290,7 @@ const REFUSALS: [action: string, input: object, error: string][] = [
   ["GetQueueAttributes", { AttributeNames: ["Colour"] }, "InvalidAttributeName"],
   ["SetQueueAttributes", { Attributes: { QueueArn: "x" } }, "InvalidAttributeName"],
   ["SetQueueAttributes", { Attributes: { ContentBasedDeduplication: "true" } }, "InvalidAttributeName"],
-  ["SetQueueAttributes", { Attributes: { FifoQueue: "true" } }, "InvalidAttributeValue"],
+  ["SetQueueAttributes", { Attributes: { FifoQueue: "true" } }, "InvalidAttributeName"],
   ["SetQueueAttributes", { Attributes: { DelaySeconds: "901" } }, "InvalidAttributeValue"],
   ["SetQueueAttributes", { Attributes: { RedrivePolicy: "{" } }, "InvalidAttributeValue"],
   ["SetQueueAttributes", { Attributes: { Policy: "{}" } }, "InvalidAttributeValue"],

@@ -126,6 +126,8 @@ export const limits = {
   maxDedupeIds: 1_000_000,
   /** Messages in flight per queue. */
   maxInFlight: 100_000,
+  /** Released SQS messages that wait behind the others, per queue and priority. At the limit they go first. */
+  maxReleasedMessages: 100_000,
   maxSchedulesPerQueue: 100,
   /** Queues with a push, per shard. */
   maxPushes: 5_000,

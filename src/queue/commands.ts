@@ -11,7 +11,7 @@ import { publish, send } from "./publish.ts";
 import { purgeCommands } from "./purge.ts";
 import { pushCommands } from "./push.ts";
 import { setRecord } from "./queue-record.ts";
-import { receive, receiveRuns } from "./receive.ts";
+import { receive, receiveRuns, receiveSqs } from "./receive.ts";
 import { numbered, type NumberedCommand } from "./request-ids.ts";
 import type { QueueResult } from "./results.ts";
 import { scheduleCommands } from "./schedules.ts";
@@ -20,12 +20,13 @@ import { singleMessageCommands } from "./single.ts";
 import { endsDeliveries, type Subscribe, subscribe, subscribeWithReport } from "./subscribe.ts";
 import { isReservedBatch, type JobBatch, runJobs } from "./jobs.ts";
 
-/** The commands that do one thing, mostly to one queue. Codes up to 36 are taken; a duplicate code fails at start. */
+/** The commands that do one thing, mostly to one queue. Codes up to 37 are taken; a duplicate code fails at start. */
 const basicCommands = [
   publish,
   send,
   receive,
   receiveRuns,
+  receiveSqs,
   setRecord,
   ...deleteCommands,
   ...settleCommands,

@@ -76,6 +76,7 @@ export function deliver(
 ): void {
   const { queue } = message;
   message.attempt += 1;
+  message.place = 0;
   message.nonce = deliveryNonce(nonce, message.number);
   setState(message, "in_flight");
   message.batch = batch;
@@ -194,6 +195,7 @@ export function deadLetter(state: QueueState, message: Message, reason: DeadReas
   setState(message, "dead");
   message.deadReason = reason;
   message.isSuspect = false;
+  message.place = 0;
   message.expiresAtMs = 0;
   state.transitions.note(changes.died, message.number, reason === "expired" ? 1 : 2);
   queue.deadBytes += message.body.length;
@@ -240,6 +242,7 @@ export function endDelivery(state: QueueState, message: Message): void {
   message.batch = undefined;
   message.subscriber?.subscription.deliveries.remove(message);
   message.subscriber = undefined;
+  message.isWithSqs = false;
   if (batch === undefined) return;
   batch.left -= 1;
   if (batch.left === 0) state.ingresses.find(batch.ingress)?.granted.delete(batch.sequence);

@@ -77,7 +77,15 @@ export const takePush = command({
     const visibilityMs = pushVisibilityMs(queue.push.target);
     if (max <= 0) return emptyResult(visibilityMs, queue.settings);
     const aside = setAside(queue, request.tried);
-    const parameters = { operation, max, visibilityMs, nonce: request.nonce, subscriber: undefined, takesRuns: false };
+    const parameters = {
+      operation,
+      max,
+      visibilityMs,
+      nonce: request.nonce,
+      subscriber: undefined,
+      takesRuns: false,
+      isSqs: false,
+    };
     const result = takeOrWait(state, queue, parameters, 0);
     for (const message of aside) queue.ready.add(message, false);
     if (result?.type === "received")
@@ -160,7 +168,7 @@ export function hasUntried({ ready }: Queue, tried: readonly number[]): boolean 
   if (ready.size > tried.length) return true;
   const known = new Set(tried);
   return ready.lanes.some(
-    (lane) => lane && (lane.fresh.size > 0 || [...lane.returned.values()].some(({ number }) => !known.has(number))),
+    (lane) => lane && (lane.fresh.size > 0 || lane.allReturned().some(({ number }) => !known.has(number))),
   );
 }
 

@@ -72,7 +72,7 @@ const rules: MachineRules<QueueTypes, QueueState> = {
 };
 
 /**
- * The state machine of one shard of queues (rules U1–U8). {@link ReplicatedMachine} deduplicates each request, and
+ * The state machine of one shard of queues (rules U1–U10). {@link ReplicatedMachine} deduplicates each request, and
  * `commands.ts` lists what it can be.
  *
  * A published message is *delayed* or *ready*, and a receive puts it *in flight*. An ack removes it. A nack or a

@@ -3,43 +3,85 @@ import { limits } from "../kernel/limits.ts";
 import { PagedList, type PageHost } from "./paged-list.ts";
 import type { PagedMessage } from "./pages.ts";
 import type { Message } from "./records.ts";
+import { ReleasedMessages } from "./released.ts";
 
-/** The ready messages of one priority: new ones in a list, and those that became ready out of order in a heap. */
+/** The ready messages of one priority. */
 class Lane {
+  /** The new messages, by number. */
   readonly fresh: PagedList;
-  readonly returned = new Heap<Message>((a, b) => a.number < b.number);
+  /** Those that became ready out of order, and keep the place of their number. */
+  private readonly returned = new Heap<Message>((a, b) => a.number < b.number);
+  private released: ReleasedMessages | undefined = undefined;
 
   constructor(host: PageHost, revive: (paged: PagedMessage) => Message) {
     this.fresh = new PagedList(host, revive);
   }
 
   get size(): number {
-    return this.fresh.size + this.returned.size;
+    return this.fresh.size + this.returned.size + (this.released?.size ?? 0);
   }
 
-  /** The number of the next message. */
-  get firstNumber(): number {
-    return Math.min(this.fresh.firstNumber, this.returned.peek()?.number ?? Number.POSITIVE_INFINITY);
+  get lowestNumber(): number {
+    return Math.min(this.fresh.firstNumber, this.oldestReturned?.number ?? Number.POSITIVE_INFINITY);
   }
 
-  find(number: number): Message | PagedMessage | undefined {
-    if (number < this.firstNumber) return undefined;
-    for (const message of this.returned.values()) if (message.number === number) return message;
-    return this.fresh.find(number);
+  /** The message with the lowest number, among those that are not new. */
+  get oldestReturned(): Message | undefined {
+    const returned = this.returned.peek();
+    const released = this.released?.oldest;
+    return released === undefined || (returned !== undefined && returned.number < released.number)
+      ? returned
+      : released;
   }
 
   /** The next message, unless that is a new one. */
   get returnedNext(): Message | undefined {
     const returned = this.returned.peek();
-    return returned !== undefined && returned.number < this.fresh.firstNumber ? returned : undefined;
+    const number = Math.min(this.fresh.firstNumber, returned?.number ?? Number.POSITIVE_INFINITY);
+    const { released } = this;
+    if (released?.next !== undefined) {
+      // Only new messages are paged out whole. Without the limit, failing receivers would load the entire backlog.
+      if (released.next.place < number || released.size >= limits.maxReleasedMessages) return released.next;
+    }
+    return returned?.number === number ? returned : undefined;
+  }
+
+  /** The messages that are not new, in unspecified order. */
+  allReturned(): Message[] {
+    return [...this.returned.values(), ...(this.released?.values() ?? [])];
+  }
+
+  find(number: number): Message | PagedMessage | undefined {
+    if (number < this.lowestNumber) return undefined;
+    for (const message of this.returned.values()) if (message.number === number) return message;
+    return this.released?.get(number) ?? this.fresh.find(number);
+  }
+
+  addReturned(message: Message): void {
+    if (message.place === 0) this.returned.push(message);
+    else (this.released ??= new ReleasedMessages()).push(message);
+  }
+
+  /** Removes an in-memory message. */
+  remove(message: Message): Message {
+    if (message.heapIndex === -1) this.fresh.remove(message);
+    else if (message.place === 0) this.returned.remove(message);
+    else this.released?.remove(message);
+    return message;
   }
 
   shift(): Message | undefined {
-    return this.returnedNext === undefined ? this.fresh.shift() : this.returned.pop();
+    const next = this.returnedNext;
+    return next === undefined ? this.fresh.shift() : this.remove(next);
+  }
+
+  shiftOldest(): Message | undefined {
+    const oldest = this.oldestReturned;
+    return oldest?.number === this.lowestNumber ? this.remove(oldest) : this.fresh.shift();
   }
 }
 
-/** A queue's deliverable messages in delivery order: highest priority first, then lowest number. */
+/** A queue's deliverable messages in delivery order: highest priority first, then lowest number or place. */
 export class ReadyMessages {
   /** Indexed by priority and allocated lazily. */
   readonly lanes: (Lane | undefined)[] = new Array<Lane | undefined>(limits.maxPriority + 1).fill(undefined);
@@ -58,7 +100,7 @@ export class ReadyMessages {
   add(message: Message, fresh: boolean): void {
     const lane = this.lane(message.priority);
     if (fresh) lane.fresh.push(message);
-    else lane.returned.push(message);
+    else lane.addReturned(message);
     this.size += 1;
   }
 
@@ -74,12 +116,12 @@ export class ReadyMessages {
 
   /** A lane that has a message with at most this number. */
   laneUpTo(number: number): Lane | undefined {
-    return this.lanes.find((lane) => lane !== undefined && lane.firstNumber <= number);
+    return this.lanes.find((lane) => lane !== undefined && lane.lowestNumber <= number);
   }
 
   /** Removes a message with at most this number, whatever its priority. */
   shiftUpTo(number: number): Message | undefined {
-    const message = this.laneUpTo(number)?.shift();
+    const message = this.laneUpTo(number)?.shiftOldest();
     if (message !== undefined) this.size -= 1;
     return message;
   }
@@ -100,9 +142,7 @@ export class ReadyMessages {
 
   /** Removes an in-memory message. */
   remove(message: Message): void {
-    const lane = this.lane(message.priority);
-    if (message.heapIndex === -1) lane.fresh.remove(message);
-    else lane.returned.remove(message);
+    this.lane(message.priority).remove(message);
     this.size -= 1;
   }
 
@@ -125,8 +165,8 @@ export class ReadyMessages {
     const taken: Message[] = [];
     for (const lane of this.lanes) {
       if (lane === undefined) continue;
-      const returned = [...lane.returned.values()].filter(({ number }) => numbers.has(number));
-      for (const message of returned) lane.returned.remove(message);
+      const returned = lane.allReturned().filter(({ number }) => numbers.has(number));
+      for (const message of returned) lane.remove(message);
       taken.push(...returned, ...lane.fresh.takeAll(numbers));
     }
     this.size -= taken.length;

@@ -1,7 +1,7 @@
-import { SQS_LEVEL } from "../kernel/feature-level.ts";
+import { LEVEL_0_5, SQS_LEVEL } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import { withAttributes } from "./message-attributes.ts";
-import { between, name, optional, upTo, type Values } from "../machine/fields.ts";
+import { between, flag, name, optional, upTo, type Values } from "../machine/fields.ts";
 import { limitReached } from "../machine/types.ts";
 import { bytesOf } from "./bodies.ts";
 import { command } from "./command.ts";
@@ -53,7 +53,7 @@ export const receive = command({
     }),
   },
   result: received,
-  execute: (state, request, operation) => executeReceive(state, request, operation, false),
+  execute: (state, request, operation) => executeReceive(state, request, operation, { takesRuns: false, isSqs: false }),
 });
 
 /** A receive that may take several messages of one group: see `runs.ts`. */
@@ -64,18 +64,31 @@ export const receiveRuns = command({
   keyed: false,
   fields,
   result: received,
-  execute: (state, request, operation) => executeReceive(state, request, operation, true),
+  execute: (state, request, operation) => executeReceive(state, request, operation, { takesRuns: true, isSqs: false }),
+});
+
+/** A receive whose messages go behind the waiting ones if their deliveries fail (rule U10). */
+export const receiveSqs = command({
+  type: "receiveSqs",
+  code: 37,
+  since: LEVEL_0_5,
+  keyed: false,
+  fields: { ...fields, takesRuns: flag },
+  result: received,
+  execute: (state, request, operation) =>
+    executeReceive(state, request, operation, { takesRuns: request.takesRuns, isSqs: true }),
 });
 
 function executeReceive(
   state: QueueState,
   { queue: key, max, waitMs, visibilityMs, nonce }: Values<typeof fields>,
   operation: QueueOperation,
-  takesRuns: boolean,
+  { takesRuns, isSqs }: Pick<ReceiveParameters, "takesRuns" | "isSqs">,
 ): Received | QueueRefusal | undefined {
   const queue = waitMs > 0 ? state.queues.findOrAdd(key) : state.queues.find(key);
   if (queue === undefined) return waitMs > 0 ? limitReached("maxQueues") : emptyResult(visibilityMs, DEFAULT_SETTINGS);
-  return takeOrWait(state, queue, { operation, max, visibilityMs, nonce, subscriber: undefined, takesRuns }, waitMs);
+  const parameters = { operation, max, visibilityMs, nonce, subscriber: undefined, takesRuns, isSqs };
+  return takeOrWait(state, queue, parameters, waitMs);
 }
 
 /** @returns undefined if the operation waits */
@@ -85,7 +98,7 @@ export function takeOrWait(
   parameters: ReceiveParameters,
   waitMs: number,
 ): Received | QueueRefusal | undefined {
-  const { operation, max, visibilityMs, nonce, subscriber, takesRuns } = parameters;
+  const { operation, max, visibilityMs, nonce, subscriber, takesRuns, isSqs } = parameters;
   state.touched.add(queue);
   // Waiting receivers go first, even if what they wait for is due and the time entry has not been applied yet.
   const isFirst = firstInLine(queue) === undefined;
@@ -94,9 +107,10 @@ export function takeOrWait(
   if (waitMs === 0) return emptyResult(visibilityMs, queue.settings);
   if (state.receivers >= state.limits.maxReceivers) return limitReached("maxReceivers");
   const deadlineMs = state.nowMs + waitMs;
+  const serial = state.nextSerial();
   addReceiver(
     state,
-    new Receiver(state.nextSerial(), queue, operation, max, visibilityMs, nonce, deadlineMs, subscriber, takesRuns),
+    new Receiver(serial, queue, operation, max, visibilityMs, nonce, deadlineMs, subscriber, takesRuns, isSqs),
   );
   return undefined;
 }
@@ -153,6 +167,7 @@ interface ReceiveParameters {
   readonly nonce: number;
   readonly subscriber: Subscriber | undefined;
   readonly takesRuns: boolean;
+  readonly isSqs: boolean;
 }
 
 /** @returns undefined if no message is available */
@@ -171,6 +186,7 @@ function takeUpTo(state: QueueState, queue: Queue, parameters: ReceiveParameters
     message ??= takeNext(queue);
     deliver(state, message, parameters.nonce, visibilityMs, batch);
     assignDelivery(message, parameters.subscriber);
+    message.isWithSqs = parameters.isSqs;
     countDelivery(state, queue);
     bytes += message.body.length;
     const { number, attempt, failures, nonce, priority, attributes, publishedAtMs } = message;

@@ -25,6 +25,10 @@ class Past {
   batch: DeliveryBatch | undefined = undefined;
   /** Set while it is in flight to a subscription. */
   subscriber: Subscriber | undefined = undefined;
+  /** Set while it is in flight to an SQS receiver. */
+  isWithSqs = false;
+  /** After an SQS receiver has released it, it waits as if this were its number (rule U10). Otherwise 0. */
+  place = 0;
   deadReason: DeadReason | undefined = undefined;
   /** The most recent nack reason. */
   reason: string | undefined = undefined;
@@ -116,6 +120,22 @@ export class Message implements Timed, Linked<Message>, Hashed<Message, number> 
     if (value !== this.past.subscriber) this.ownPast().subscriber = value;
   }
 
+  get isWithSqs(): boolean {
+    return this.past.isWithSqs;
+  }
+
+  set isWithSqs(value: boolean) {
+    if (value !== this.past.isWithSqs) this.ownPast().isWithSqs = value;
+  }
+
+  get place(): number {
+    return this.past.place;
+  }
+
+  set place(value: number) {
+    if (value !== this.past.place) this.ownPast().place = value;
+  }
+
   get deadReason(): DeadReason | undefined {
     return this.past.deadReason;
   }
@@ -196,6 +216,7 @@ export class Receiver implements Timed, Linked<Receiver> {
     public deadlineMs: number,
     readonly subscriber: Subscriber | undefined,
     readonly takesRuns: boolean,
+    readonly isSqs: boolean,
   ) {}
 }
 

@@ -169,6 +169,11 @@ function fail(state: QueueState, message: Message, delayMs: number | undefined):
     deadLetter(state, message, "deliveries");
     return "dead";
   }
+  if (message.isWithSqs) {
+    // An unused message number is behind all present messages and before all later ones (rule U10).
+    message.place = ++state.messageCounter;
+    state.transitions.note(changes.released, message.number, message.place);
+  }
   requeue(state, message, delayMs ?? backOffMs(settings, message.failures, message.number, message.attempt));
   return message.state === "dead" ? "dead" : "done";
 }

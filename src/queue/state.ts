@@ -212,6 +212,11 @@ export class QueueState extends MachineState<QueueTypes> implements PageHost, Jo
     return this.featureLevel >= LEVEL_0_5;
   }
 
+  /** Whether the shard has reached {@link LEVEL_0_5}, from which it tells SQS receivers from native ones. */
+  get knowsSqsReceivers(): boolean {
+    return this.featureLevel >= LEVEL_0_5;
+  }
+
   get minPagedBodyBytes(): number {
     return this.limits.minPagedBodyBytes;
   }

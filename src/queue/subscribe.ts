@@ -135,7 +135,8 @@ function resumeAndTake(
   // The acks and the resume may have freed messages. Waiting receivers go first, and this request gets the rest.
   serveReceivers(state, queue);
   const subscriber = { subscription, epoch };
-  return takeOrWait(state, queue, { operation, max, visibilityMs, nonce, subscriber, takesRuns: false }, waitMs);
+  const parameters = { operation, max, visibilityMs, nonce, subscriber, takesRuns: false, isSqs: false };
+  return takeOrWait(state, queue, parameters, waitMs);
 }
 
 function findOrAdd(state: QueueState, request: Subscribe): Subscription | QueueRefusal {

@@ -56,6 +56,7 @@ export const changes = {
   moveWithdrawn: 56,
   push: 57,
   defaultBounds: 58,
+  released: 59,
   jobs: 64,
 } as const;
 export type Change = (typeof changes)[keyof typeof changes];

@@ -174,7 +174,7 @@ function oldestReady(queue: Queue): number | undefined {
   let oldest = Number.POSITIVE_INFINITY;
   for (const lane of queue.ready.lanes) {
     if (lane === undefined) continue;
-    oldest = Math.min(oldest, lane.fresh.firstPublishedAtMs ?? oldest, lane.returned.peek()?.publishedAtMs ?? oldest);
+    oldest = Math.min(oldest, lane.fresh.firstPublishedAtMs ?? oldest, lane.oldestReturned?.publishedAtMs ?? oldest);
   }
   // Include messages that wait for the head of their group, so that a stuck group is visible.
   if (queue.grouped > 0) {
@@ -187,7 +187,7 @@ function readyMessages(queue: Queue, after: number, limit: number): Listed[] {
   const found: Listed[] = [];
   for (const lane of queue.ready.lanes) {
     if (lane === undefined) continue;
-    found.push(...records(lane.returned.values(), after, limit));
+    found.push(...records(lane.allReturned(), after, limit));
     found.push(...listed(lane.fresh, after, limit));
   }
   // Sorting the first messages of a thousand groups would stall the loop, so those that cannot be listed are left out.

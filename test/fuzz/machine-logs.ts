@@ -14,7 +14,13 @@ import type { ControlCommand } from "../../src/control/types.ts";
 import type { MachineEntry } from "../../src/machine/types.ts";
 import type { QueueCommand } from "../../src/queue/commands.ts";
 import { adminToken } from "../../src/server/access/secret.ts";
-import { BOUNDS_COMMANDS, COMMANDS, MOVE_COMMANDS, SQS_COMMANDS } from "../support/queues/queue-commands.ts";
+import {
+  BOUNDS_COMMANDS,
+  COMMANDS,
+  MOVE_COMMANDS,
+  RECEIVE_SQS,
+  SQS_COMMANDS,
+} from "../support/queues/queue-commands.ts";
 import { JobClient } from "../../src/sim/workloads/job-client.ts";
 import { type RandomEntry, randomLog, encodeEntry } from "../unit/locks/random-log.ts";
 import { Harness, message, small, subscribing } from "../unit/queue/harness.ts";
@@ -86,7 +92,7 @@ export function queueRun(level: number, seed: number, length: number = LENGTH): 
     ...COMMANDS.slice(1),
     ...(level >= SQS_LEVEL ? SQS_COMMANDS : []),
     ...(level >= MOMENT_LEVEL ? MOVE_COMMANDS : []),
-    ...(level >= LEVEL_0_5 ? BOUNDS_COMMANDS : []),
+    ...(level >= LEVEL_0_5 ? [...BOUNDS_COMMANDS, RECEIVE_SQS] : []),
   ];
   while (harness.index < length) {
     const isFixed = level >= CORRECTIONS_LEVEL && random.chance(0.2);

@@ -106,6 +106,41 @@ test("sqs-consumer works through a batch, and a message that keeps failing moves
   ]);
 });
 
+// Rule U10.
+test.each(["fair", "fair.fifo"])(
+  "a message that sqs-consumer keeps releasing delays none of 1,000 in %s",
+  async (name) => {
+    const QueueUrl = await create(name, { FifoQueue: String(name.endsWith(".fifo")) });
+    const entry = (Id: string, MessageGroupId: string) => ({
+      Id,
+      MessageBody: Id,
+      MessageDeduplicationId: Id,
+      MessageGroupId,
+    });
+    const good = Array.from({ length: 1_000 }, (_, n) => entry(`m${n}`, `g${n % 20}`));
+    const all = [entry("poison", "bad"), ...good];
+    for (let at = 0; at < all.length; at += 10)
+      await sqs.sendMessageBatch({ QueueUrl, Entries: all.slice(at, at + 10) });
+    const handled: unknown[] = [];
+    const enough = Promise.withResolvers<unknown[]>();
+    const consumer = Consumer.create({
+      sqs,
+      queueUrl: QueueUrl,
+      terminateVisibilityTimeout: true,
+      async handleMessage(message) {
+        if (handled.push(message.Body) === all.length + 2) enough.resolve([...handled]);
+        if (message.Body === "poison") throw new Error("cannot handle it");
+        return message;
+      },
+    });
+    consumer.on("error", enough.reject);
+    consumer.start();
+    const deliveries = await enough.promise.finally(() => consumer.stop({ abort: true }));
+    expect(deliveries).toEqual([...all.map(({ Id }) => Id), "poison", "poison"]);
+  },
+  120_000,
+);
+
 /** Creates queues that share the dead-letter queue, and fails one message of each with the reason "no stock". */
 async function failInto(dead: string, ...sources: string[]): Promise<void> {
   await create(dead);

@@ -19,6 +19,7 @@ export function queueOperationOptions(command: QueueCommand, idempotencyKey: str
   if (
     command.type === "receive" ||
     command.type === "receiveRuns" ||
+    command.type === "receiveSqs" ||
     (command.type === "subscribe" && command.max > 0)
   ) {
     return { cancellable: true, waitMs: command.waitMs };

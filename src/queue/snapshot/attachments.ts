@@ -18,6 +18,10 @@ import { readSubscriber, writeSubscriber } from "./clients.ts";
 
 // The snapshot sections for a queue's dedupe ids, schedules and receivers.
 
+/** The flags of a receiver. `IS_SQS` exists from `LEVEL_0_5` on. */
+const TAKES_RUNS = 1;
+const IS_SQS = 2;
+
 const EMPTY = new Uint8Array(0);
 
 /** The index is the code of `DedupeRecord.part` in snapshots. */
@@ -108,7 +112,7 @@ export function* writeReceivers(out: BlockWriter, state: QueueState, queue: Queu
     writeOptional(bytes, next.visibilityMs, (ms) => bytes.varint(ms));
     bytes.varint(next.nonce);
     if (state.tracksClients) writeSubscriber(bytes, next.subscriber);
-    if (state.keepsRecords) bytes.u8(next.takesRuns ? 1 : 0);
+    if (state.keepsRecords) bytes.u8((next.takesRuns ? TAKES_RUNS : 0) | (next.isSqs ? IS_SQS : 0));
     bytes.varint(next.deadlineMs);
   }
 }
@@ -125,8 +129,10 @@ export function* readReceivers(input: BlockReader, state: QueueState, queue: Que
     const visibilityMs = readFlag(bytes) ? visibility.read(bytes) : undefined;
     const nonce = readUpTo(bytes, MAX_NONCE);
     const subscriber = state.tracksClients ? readSubscriber(bytes, queue) : undefined;
-    const takesRuns = state.keepsRecords && readFlag(bytes);
-    const receiver = new Receiver(serial, queue, operation, max, visibilityMs, nonce, 0, subscriber, takesRuns);
+    const flags = state.keepsRecords ? readUpTo(bytes, TAKES_RUNS | (state.knowsSqsReceivers ? IS_SQS : 0)) : 0;
+    const takesRuns = (flags & TAKES_RUNS) !== 0;
+    const isSqs = (flags & IS_SQS) !== 0;
+    const receiver = new Receiver(serial, queue, operation, max, visibilityMs, nonce, 0, subscriber, takesRuns, isSqs);
     const waiting = state.ingresses.find(operation.ingress)?.waiting;
     demand(
       waiting !== undefined && !waiting.has(operation.sequence),

@@ -29,6 +29,9 @@ const WITH_REASON = 2;
 const SUSPECT = 4;
 /** From `CONTINUITY_LEVEL` on. The body's place in a page replaces the body. */
 const PAGED = 8;
+/** Both from `LEVEL_0_5` on. `RELEASED` adds the message's place. */
+const WITH_SQS = 16;
+const RELEASED = 32;
 
 /** Writes everything except the message's state, which the section implies. */
 export function* writeStoredMessage(out: BlockWriter, message: Message): Pieces {
@@ -43,9 +46,11 @@ export function* writeStoredMessage(out: BlockWriter, message: Message): Pieces 
   bytes.varint(message.expiresAtMs);
   bytes.u8(REASONS.indexOf(message.deadReason));
   attributes.write(bytes, message.attributes);
-  const { group, reason, isSuspect, body } = message;
+  const { group, reason, isSuspect, isWithSqs, place, body } = message;
   const flags = (group === undefined ? 0 : GROUPED) | (reason === undefined ? 0 : WITH_REASON);
-  bytes.u8(flags | (isSuspect ? SUSPECT : 0) | (body instanceof PagedBody ? PAGED : 0));
+  const sqsFlags = (isWithSqs ? WITH_SQS : 0) | (place > 0 ? RELEASED : 0);
+  bytes.u8(flags | sqsFlags | (isSuspect ? SUSPECT : 0) | (body instanceof PagedBody ? PAGED : 0));
+  if (place > 0) bytes.varint(place);
   if (reason !== undefined) bytes.string(reason);
   if (body instanceof PagedBody) {
     bytes.varint(body.page.id);
@@ -83,10 +88,12 @@ export function* readStoredMessage(
   const death = readUpTo(bytes, REASONS.length - 1);
   demand(death > 0 === (where === "dead"), "a dead reason does not match the message's state");
   const found = attributes.read(bytes, state.featureLevel);
+  const sqsFlags = state.knowsSqsReceivers ? WITH_SQS | RELEASED : 0;
   const flags = readUpTo(
     bytes,
-    GROUPED | WITH_REASON | (state.knowsWorkers ? SUSPECT : 0) | (state.pagesBodies ? PAGED : 0),
+    GROUPED | WITH_REASON | (state.knowsWorkers ? SUSPECT : 0) | (state.pagesBodies ? PAGED : 0) | sqsFlags,
   );
+  const place = (flags & RELEASED) === 0 ? 0 : readUpTo(bytes, state.messageCounter);
   const reason = (flags & WITH_REASON) === 0 ? undefined : readText(bytes, 0, limits.maxReasonBytes);
   const body = (flags & PAGED) === 0 ? yield* readBytes(input, limits.maxStoredBodyBytes) : readPagedBody(bytes, queue);
   const message = new Message(number, queue, body, priority, found, publishedAtMs, expiresAtMs);
@@ -94,6 +101,8 @@ export function* readStoredMessage(
   message.attempt = attempt;
   message.failures = failures;
   message.isSuspect = (flags & SUSPECT) !== 0;
+  message.isWithSqs = (flags & WITH_SQS) !== 0;
+  message.place = place;
   message.nonce = nonce;
   message.deadReason = REASONS[death];
   message.reason = reason;

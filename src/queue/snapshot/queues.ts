@@ -136,7 +136,7 @@ function* writeReady(out: BlockWriter, state: QueueState, queue: Queue): Pieces<
     if (out.isFull) yield out.take();
     out.bytes.u8(priority);
     yield* writePagedList(out, state, lane.fresh);
-    yield* writeMessages(out, sorted(lane.returned.values()), () => {});
+    yield* writeMessages(out, sorted(lane.allReturned()), () => {});
   }
 }
 
@@ -148,7 +148,7 @@ function* readReady(input: BlockReader, state: QueueState, queue: Queue): Steps 
     demand(lane.size === 0, "duplicate priority");
     const before = queue.ready.size;
     yield* readPagedList(input, state, queue, lane.fresh, "ready");
-    for (const message of yield* readMessages(input, state, queue, "ready")) lane.returned.push(message);
+    for (const message of yield* readMessages(input, state, queue, "ready")) lane.addReturned(message);
     queue.ready.size = before + lane.size;
   }
 }

@@ -80,6 +80,10 @@ export interface ReceiveRequest {
   readonly visibilityMs: number | undefined;
 }
 
+interface SqsReceiveRequest extends ReceiveRequest {
+  readonly takesRuns: boolean;
+}
+
 /** A worker's request (rule U4). `max` is its credit, and may be 0. */
 export interface SubscribeRequest extends ReceiveRequest {
   readonly subscription: number;
@@ -166,6 +170,8 @@ export interface QueueRecords {
    * A receive that may take several messages of a group, in order. The rest of the group waits until they are settled.
    */
   receiveRuns(queue: string, request: ReceiveRequest, options?: QueryOptions): Promise<readonly Delivery[]>;
+  /** Either kind of receive, with failed messages going behind the waiting ones (rule U10). Needs `LEVEL_0_5`. */
+  receiveSqs(queue: string, request: SqsReceiveRequest, options?: QueryOptions): Promise<readonly Delivery[]>;
   /** An ack that also removes a message whose delivery has ended, unless a later one has begun (rule U1). */
   ackLate(queue: string, receipts: readonly Receipt[]): Promise<readonly SettlementResult[]>;
 }

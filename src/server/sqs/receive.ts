@@ -45,21 +45,19 @@ export function receiveAction(register: Register, queues: SqsQueues, clusterId: 
 
 async function receive(
   queues: SqsQueues,
-  { attributes }: SqsQueue,
+  queue: SqsQueue,
   input: Input,
   { signal }: RunContext,
 ): Promise<readonly Delivery[]> {
-  const { queue, MaxNumberOfMessages: max, VisibilityTimeout: visibility } = input;
+  const { MaxNumberOfMessages: max, VisibilityTimeout: visibility } = input;
   const { backend } = queues.store;
-  const waitMs = (input.WaitTimeSeconds ?? attributes.ReceiveMessageWaitTimeSeconds ?? 0) * 1000;
+  const waitMs = (input.WaitTimeSeconds ?? queue.attributes.ReceiveMessageWaitTimeSeconds ?? 0) * 1000;
   const request = { max, waitMs, visibilityMs: visibility === undefined ? undefined : visibilityMsOf(visibility) };
-  const deliveries = await (isFifo(queue)
-    ? queues.records.receiveRuns(queue, request, { signal })
-    : backend.receive(queue, request, { signal }));
+  const deliveries = await queues.receive(queue, request, { signal });
   if (signal?.aborted === true) return abandon(backend, deliveries);
   if (deliveries[0]?.visibilityMs === NO_VISIBILITY_MS) {
     const receipts = deliveries.map(({ receipt }) => receipt);
-    await backend.settle(queue, receipts, { type: "nack", delayMs: 0 });
+    await backend.settle(queue.name, receipts, { type: "nack", delayMs: 0 });
   }
   return deliveries;
 }

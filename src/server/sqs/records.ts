@@ -4,12 +4,12 @@ import type { JsonBytes } from "../../api/json-text.ts";
 import { invalidValue } from "../../api/sqs/errors.ts";
 import { isFifo, noSuchQueue } from "../../api/sqs/fields.ts";
 import type { GivenPolicies, QueueAttributes } from "../../api/sqs/queue-attributes.ts";
-import { MOMENT_LEVEL } from "../../kernel/feature-level.ts";
+import { LEVEL_0_5, MOMENT_LEVEL } from "../../kernel/feature-level.ts";
 import { limits } from "../../kernel/limits.ts";
 import type { QueueSettings } from "../../queue/queue-settings.ts";
 import { utf8Length } from "../../kernel/utf8.ts";
-import type { NewMessage, Published, QueueRecord, QueueStatistics } from "../../queue/types.ts";
-import type { ChangeOptions, QueueRecords } from "../queues/backend.ts";
+import type { Delivery, NewMessage, Published, QueueRecord, QueueStatistics } from "../../queue/types.ts";
+import type { ChangeOptions, QueryOptions, QueueRecords, ReceiveRequest } from "../queues/backend.ts";
 import { recordsFor } from "../queues/capabilities.ts";
 import type { QueueStore } from "../queues/operations/store.ts";
 
@@ -31,6 +31,8 @@ export interface SqsQueue extends Content {
   readonly isUsed: boolean;
   /** Whether its shard has `MOMENT_LEVEL`. */
   readonly isUpgraded: boolean;
+  /** Whether its shard has `LEVEL_0_5`. */
+  readonly reordersReleased: boolean;
   readonly statistics: QueueStatistics;
   /** If it is set, MessageIds derive from it instead of the cluster's id. */
   readonly firstClusterId: string | undefined;
@@ -78,7 +80,8 @@ export class SqsQueues {
   /** The queue as it is now, also if it has no record. */
   async read(name: string): Promise<SqsQueue> {
     const { record, isUsed, settings, statistics, firstClusterId } = await this.records.describe(name);
-    const isUpgraded = await this.records.hasLevel(name, MOMENT_LEVEL);
+    const reordersReleased = await this.records.hasLevel(name, LEVEL_0_5);
+    const isUpgraded = reordersReleased || (await this.records.hasLevel(name, MOMENT_LEVEL));
     const nowMs = this.store.wallMs();
     const content: Content =
       record === undefined
@@ -88,7 +91,18 @@ export class SqsQueues {
     const attributes = { ...defaults, ...content.attributes, ...storeAttributes(settings, record) };
     const obstacles = obstaclesOf(settings, statistics, record);
     const version = record?.version ?? 0;
-    return { ...content, attributes, name, version, isUsed, isUpgraded, statistics, firstClusterId, obstacles };
+    return {
+      ...content,
+      attributes,
+      name,
+      version,
+      isUsed,
+      isUpgraded,
+      reordersReleased,
+      statistics,
+      firstClusterId,
+      obstacles,
+    };
   }
 
   /** @throws {ApiError} if the queue has no record */
@@ -152,6 +166,18 @@ export class SqsQueues {
     if (published.length > 0) return published;
     this.cache.delete(name);
     throw noSuchQueue(name);
+  }
+
+  receive(
+    { name, reordersReleased }: SqsQueue,
+    request: ReceiveRequest,
+    options: QueryOptions,
+  ): Promise<readonly Delivery[]> {
+    const takesRuns = isFifo(name);
+    if (reordersReleased) return this.records.receiveSqs(name, { ...request, takesRuns }, options);
+    return takesRuns
+      ? this.records.receiveRuns(name, request, options)
+      : this.store.backend.receive(name, request, options);
   }
 
   async delete(name: string, options: ChangeOptions): Promise<void> {

@@ -40,11 +40,13 @@ interface LiveMessage {
   isUncounted: boolean;
   /** Its next delivery to a worker must be the only one there (rule U5). */
   isSuspect: boolean;
+  /** If an SQS receiver has released it: the last message that was published by then (rule U10). */
+  releasedBehind?: number | undefined;
   /** Lease time. */
   readonly publishedMs: number;
 }
 
-type Receive = Extract<QueueCommand, { type: "receive" | "receiveRuns" | "subscribe" }>;
+type Receive = Extract<QueueCommand, { type: "receive" | "receiveRuns" | "receiveSqs" | "subscribe" }>;
 type Settle = Extract<QueueCommand, { type: "settle" }>;
 
 /** Entries between two full counts of the messages. */
@@ -195,7 +197,10 @@ export class ShardJudge {
       check(isRight, "U1 only a queue with a record takes a send", () => command.queue);
       this.publishes(command, result, nowMs);
     } else if (
-      (command.type === "receive" || command.type === "receiveRuns" || command.type === "subscribe") &&
+      (command.type === "receive" ||
+        command.type === "receiveRuns" ||
+        command.type === "receiveSqs" ||
+        command.type === "subscribe") &&
       isReceived
     ) {
       for (const taken of result.messages)
@@ -331,6 +336,8 @@ export class ShardJudge {
       return `message ${taken.message} is delivered at ${nowMs} ms, but is in flight until ${inFlight?.untilMs}`;
     });
     this.inTurn(message, operation, machine);
+    this.afterThoseWaiting(message, taken.priority, operation, machine);
+    message.releasedBehind = undefined;
     // A redrive resets the count, and lower levels do not count every timeout.
     if (message.redriven || message.isUncounted) message.failures = taken.history?.failures ?? 0;
     message.isUncounted = machine.featureLevel < MOMENT_LEVEL;
@@ -359,17 +366,12 @@ export class ShardJudge {
     if (group === undefined) return;
     for (const other of this.live.values()) {
       if (other.group !== group || other.queue !== queue || other.number === number) continue;
-      if (
-        other.inFlight?.operation === operation &&
-        other.number < number &&
-        this.asked.get(operation)?.type === "receiveRuns"
-      ) {
+      if (other.inFlight?.operation === operation && other.number < number && this.takesRuns(operation)) {
         this.sqs.followers++;
         continue;
       }
       // The oldest message of a run returns while the later ones are still in flight.
-      const isFollower =
-        other.number > number && this.asked.get(other.inFlight?.operation ?? 0)?.type === "receiveRuns";
+      const isFollower = other.number > number && this.takesRuns(other.inFlight?.operation ?? 0);
       if (isFollower && attempt > 0 && machine.featureLevel >= MOMENT_LEVEL) continue;
       check(other.inFlight === undefined, "U1 one message per group is in flight", () => {
         return `message ${number} of ${queue} is delivered while ${other.number} of group ${group} is in flight`;
@@ -382,6 +384,36 @@ export class ShardJudge {
     }
   }
 
+  private takesRuns(operation: number): boolean {
+    const asked = this.asked.get(operation);
+    return asked?.type === "receiveSqs" ? asked.takesRuns : asked?.type === "receiveRuns";
+  }
+
+  /** Call before a failed delivery ends. */
+  private releases(message: LiveMessage): void {
+    if (this.asked.get(message.inFlight?.operation ?? 0)?.type === "receiveSqs")
+      message.releasedBehind = this.lastNumber;
+  }
+
+  /** Checks that a released message passes no group that was waiting for its first delivery. */
+  private afterThoseWaiting(message: LiveMessage, priority: number, operation: number, machine: QueueMachine): void {
+    const { queue, number, group, releasedBehind } = message;
+    if (releasedBehind === undefined) return;
+    const own = [...this.live.values()].filter((other) => other.queue === queue);
+    const groups = Map.groupBy(own, (other) => other.group ?? other.number);
+    const continuesRun = groups.get(group ?? number)?.some(({ inFlight }) => inFlight?.operation === operation);
+    if (continuesRun === true) return;
+    for (const [first] of groups.values()) {
+      if (first === undefined || first.attempt > 0 || first.number > releasedBehind) continue;
+      const found = machine.message(queue, first.number);
+      const isPassed =
+        found !== undefined && found.state !== "delayed" && found.state !== "dead" && found.priority >= priority;
+      check(!isPassed, "U10 a released message goes behind those that wait", () => {
+        return `message ${number} of ${queue} is delivered again before ${first.number}`;
+      });
+    }
+  }
+
   private settles({ receipts, settlement }: Settle, ends: readonly SettlementResult[], nowMs: number): void {
     for (const [i, receipt] of receipts.entries()) {
       const end = ends[i];
@@ -390,6 +422,7 @@ export class ShardJudge {
         check(message?.inFlight !== undefined, "U1 stale receipts are refused", () => {
           return `${settlement.type} of attempt ${receipt.attempt} of message ${receipt.message} is accepted, but that attempt has ended`;
         });
+        if (settlement.type === "nack") this.releases(message);
         if (settlement.type === "extend") message.inFlight.untilMs = nowMs + settlement.visibilityMs;
         else message.inFlight = undefined;
         if (settlement.type === "ack") this.ackedOne(message);
@@ -441,6 +474,7 @@ export class ShardJudge {
     const workers = held.map((message) => this.workerOf(message));
     for (const [i, message] of held.entries()) {
       if (message.inFlight === undefined || message.inFlight.untilMs > nowMs) continue;
+      this.releases(message);
       message.inFlight = undefined;
       message.hasTimedOut = true;
       const hadCompany =

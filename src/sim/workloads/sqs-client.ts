@@ -1,4 +1,4 @@
-import { MOMENT_LEVEL } from "../../kernel/feature-level.ts";
+import { LEVEL_0_5, MOMENT_LEVEL } from "../../kernel/feature-level.ts";
 import type { Prng } from "../../kernel/prng.ts";
 import type { QueueCommand } from "../../queue/commands.ts";
 import type { DeliveryId } from "../../queue/fields.ts";
@@ -48,7 +48,10 @@ export class SqsClient implements CommandSource {
 
   drain(): QueueCommand {
     const { random } = this;
-    return { ...this.plain.receive(queue, random.pick([0, 400]), random.pick([100, 300])), type: "receiveRuns" };
+    const receive = this.plain.receive(queue, random.pick([0, 400]), random.pick([100, 300]));
+    return this.level() >= LEVEL_0_5
+      ? { ...receive, type: "receiveSqs", takesRuns: true }
+      : { ...receive, type: "receiveRuns" };
   }
 
   learn(_: QueueCommand, result: QueueResult): void {

@@ -15,7 +15,13 @@ import { answerTo, decodeQuestion, encodeQuestion, type QueueQuestion } from "..
 import { QueueMachine } from "../../../src/queue/queue-machine.ts";
 import { decodeResult, encodeResult } from "../../../src/queue/results.ts";
 import { joined } from "../../support/cluster/backup-file.ts";
-import { BOUNDS_COMMANDS, COMMANDS, MOVE_COMMANDS, SQS_COMMANDS } from "../../support/queues/queue-commands.ts";
+import {
+  BOUNDS_COMMANDS,
+  COMMANDS,
+  MOVE_COMMANDS,
+  RECEIVE_SQS,
+  SQS_COMMANDS,
+} from "../../support/queues/queue-commands.ts";
 import { joinParts, splitParts } from "../inputs.ts";
 import { jobRun, LEVELS, lockLog, QUEUE_LIMITS, queueRun } from "../machine-logs.ts";
 import { assertSame, encoderOf, roundTrip, type Subject, type Target, unlessRefused } from "../target.ts";
@@ -114,7 +120,7 @@ function lockCommands(): Subject {
 function queueCommands(): Subject {
   const values = payloads(queueLogs()).map((payload) => queueCodec.decodeCommand(payload));
   values.push(
-    ...[...COMMANDS, ...SQS_COMMANDS, ...MOVE_COMMANDS, ...BOUNDS_COMMANDS].map((command) => ({
+    ...[...COMMANDS, ...SQS_COMMANDS, ...MOVE_COMMANDS, ...BOUNDS_COMMANDS, RECEIVE_SQS].map((command) => ({
       ...values[0]!,
       command,
     })),

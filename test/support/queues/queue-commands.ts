@@ -80,3 +80,14 @@ export const BOUNDS_COMMANDS: readonly QueueCommand[] = [
   { type: "setDefaultBounds", maxMessages: 20, maxBytes: undefined },
   { type: "setDefaultBounds", maxMessages: 0, maxBytes: limits.maxQueuedBytes },
 ];
+
+/** It needs `LEVEL_0_5` too. */
+export const RECEIVE_SQS = {
+  type: "receiveSqs",
+  queue: "q",
+  max: 10,
+  waitMs: 500,
+  visibilityMs: 200,
+  nonce: 3,
+  takesRuns: true,
+} as const satisfies QueueCommand;

@@ -8,13 +8,14 @@ import { QueueMachine } from "../../../src/queue/queue-machine.ts";
 import { bytesOf, Harness, message, small } from "./harness.ts";
 import {
   BOUNDS_COMMANDS,
+  RECEIVE_SQS,
   COMMANDS as EARLIER,
   MOVE_COMMANDS,
   plain,
   SQS_COMMANDS,
 } from "../../support/queues/queue-commands.ts";
 
-const COMMANDS = [...EARLIER, ...SQS_COMMANDS, ...MOVE_COMMANDS, ...BOUNDS_COMMANDS];
+const COMMANDS = [...EARLIER, ...SQS_COMMANDS, ...MOVE_COMMANDS, ...BOUNDS_COMMANDS, RECEIVE_SQS];
 
 function encoded(command: QueueCommand): Uint8Array {
   return encodeCommand({ ingress: 5, sequence: 6, floor: 6, idempotencyKey: "k", command });

@@ -3,6 +3,7 @@ import {
   CONTINUITY_LEVEL,
   CORRECTIONS_LEVEL,
   FEATURE_LEVEL,
+  LEVEL_0_5,
   MOMENT_LEVEL,
   SQS_LEVEL,
   WORKER_LEVEL,
@@ -42,7 +43,7 @@ class RandomCommands {
   }
 
   learn(sequence: number, command: QueueCommand, result: QueueResult | undefined): void {
-    if (command.type !== "receive" && command.type !== "receiveRuns" && command.type !== "subscribe") return;
+    if (!("waitMs" in command)) return;
     if (result === undefined) this.waiting.push(sequence);
     else if (result.type === "received") {
       for (const { message: number, attempt, nonce } of result.messages) {
@@ -125,7 +126,9 @@ class RandomCommands {
     const receipts = this.receipts.slice(-4).filter((each) => each.queue === queue && random.chance(0.6));
     if (draw < 0.65 && receipts.length > 0) return { type: "giveBack", queue, receipts };
     const wait = { waitMs: random.pick([0, 300]), visibilityMs: 100 + random.int(400) };
-    return { type: "receiveRuns", queue, max: 2 + random.int(5), ...wait, nonce: random.int(2 ** 31) };
+    const fields = { queue, max: 2 + random.int(5), ...wait, nonce: random.int(2 ** 31) };
+    if (this.level < LEVEL_0_5 || fields.nonce % 4 === 0) return { type: "receiveRuns", ...fields };
+    return { type: "receiveSqs", ...fields, takesRuns: fields.nonce % 4 > 1 };
   }
 
   private message(queue: string): NewMessage {
@@ -256,7 +259,7 @@ describe("the queue machine matches the reference model", () => {
   });
 
   test("in runs that isolate suspects, and reach all that SQS needs", () => {
-    const { isolations, effects } = run(52, 1_500).model;
+    const { isolations, effects } = run(52, 2_500).model;
     for (const [name, count] of Object.entries({ isolations, ...effects })) expect(count, name).toBeGreaterThan(1);
   });
 

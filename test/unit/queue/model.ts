@@ -37,6 +37,9 @@ interface ModelMessage {
   isOverdue: boolean;
   /** In flight, it holds back even the older messages of its group, which a redrive has put behind it. */
   leads?: boolean;
+  /** Whether its latest delivery went to SQS, and the number that orders it since that delivery failed. */
+  isWithSqs?: boolean;
+  place?: number | undefined;
 }
 
 interface ModelReceiver {
@@ -48,6 +51,7 @@ interface ModelReceiver {
   readonly nonce: number;
   readonly deadlineMs: number;
   readonly subscription?: number;
+  readonly takesRuns?: boolean;
 }
 
 interface ModelQueue {
@@ -82,7 +86,7 @@ export class Model {
   /** How often a suspect was delivered alone. */
   isolations = 0;
   /** How often each feature of `SQS_LEVEL` had an effect. */
-  readonly effects = { followers: 0, returnsToRun: 0, lateAcks: 0, overdue: 0, moved: 0 };
+  readonly effects = { followers: 0, returnsToRun: 0, lateAcks: 0, overdue: 0, moved: 0, released: 0 };
   private readonly cancelled = new Set<number>();
   /** The queues changed in this step. Only their receivers are served. */
   private readonly touched = new Set<string>();
@@ -144,6 +148,7 @@ export class Model {
         };
       case "receive":
       case "receiveRuns":
+      case "receiveSqs":
         return this.receive({ ...command, sequence, deadlineMs: this.nowMs + command.waitMs }, command.waitMs);
       case "subscribe":
         if (command.report !== undefined) this.capacities.set(command.subscription, command.report.capacity);
@@ -426,7 +431,7 @@ export class Model {
 
   private next(queue: string): ModelMessage | undefined {
     const ready = this.where(queue, "ready").filter((message) => this.isTurn(message));
-    return ready.sort((a, b) => b.priority - a.priority || a.number - b.number)[0];
+    return ready.sort((a, b) => b.priority - a.priority || (a.place ?? a.number) - (b.place ?? b.number))[0];
   }
 
   private receive(receiver: ModelReceiver, waitMs: number): QueueResult | undefined {
@@ -492,7 +497,7 @@ export class Model {
       if (!this.mayDeliver(receiver.queue, follower) || this.isHeldBack(receiver)) break;
       if (follower !== undefined) this.effects.followers += 1;
       const message = follower ?? this.next(receiver.queue)!;
-      const [behind] = receiver.type === "receiveRuns" ? this.members(message, "ready") : [];
+      const [behind] = (receiver.takesRuns ?? receiver.type === "receiveRuns") ? this.members(message, "ready") : [];
       message.leads = follower === undefined;
       const isBetween = ({ number }: ModelMessage): boolean => number > message.number && number < behind!.number;
       const isNext = behind !== undefined && behind.number > message.number;
@@ -500,6 +505,9 @@ export class Model {
       if (message.isSuspect && this.holdsSeveral(receiver.subscription)) this.isolations += 1;
       message.worker = receiver.subscription ?? 0;
       message.attempt += 1;
+      if (message.place !== undefined) this.effects.released += 1;
+      message.place = undefined;
+      message.isWithSqs = receiver.type === "receiveSqs";
       message.nonce = deliveryNonce(receiver.nonce, message.number);
       message.state = "in_flight";
       message.dueAtMs = this.nowMs + visibilityMs;
@@ -595,6 +603,7 @@ export class Model {
       this.deadLetter(message);
       return "dead";
     }
+    if (message.isWithSqs === true) message.place = ++this.lastNumber;
     this.requeue(message, delayMs ?? backOffMs(settings, message.failures, message.number, message.attempt));
     return this.where(message.queue, "dead").includes(message) ? "dead" : "done";
   }
@@ -609,6 +618,7 @@ export class Model {
     this.touched.add(message.queue);
     message.state = "dead";
     message.isSuspect = false;
+    message.place = undefined;
     message.died = ++this.deaths;
     message.expiresAtMs = 0;
   }

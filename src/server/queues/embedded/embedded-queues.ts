@@ -24,7 +24,7 @@ import { endMoveTask, ONE_TASK, startMoveTask } from "../../../queue/move-tasks.
 import { publish, send } from "../../../queue/publish.ts";
 import { purge, redrive } from "../../../queue/purge.ts";
 import { setRecord } from "../../../queue/queue-record.ts";
-import { receive, receiveRuns } from "../../../queue/receive.ts";
+import { receive, receiveRuns, receiveSqs } from "../../../queue/receive.ts";
 import { removeSchedule, setSchedule } from "../../../queue/schedules.ts";
 import { giveBack, hasReason, settle } from "../../../queue/settle.ts";
 import { ackLate, dropMessage, redriveMessage } from "../../../queue/single.ts";
@@ -129,6 +129,7 @@ export class EmbeddedQueues implements QueueBackend {
     purgeAll: async (queue, options) => (await this.commands.execute(purgeAll, { queue }, options)).count,
     delete: async (queue, options) => (await this.commands.execute(deleteQueue, { queue }, options)).count,
     receiveRuns: (queue, request, options) => this.take(receiveRuns, queue, request, options),
+    receiveSqs: (queue, request, options) => this.take(receiveSqs, queue, request, options),
     ackLate: async (queue, receipts) => {
       const isOwn = ownedBy(this.shard(queue), queue);
       const own = receipts.filter(isOwn);
@@ -339,14 +340,14 @@ export class EmbeddedQueues implements QueueBackend {
   }
 
   private async take(
-    command: typeof receive | typeof receiveRuns,
+    command: typeof receive | typeof receiveRuns | typeof receiveSqs,
     queue: string,
-    { max, waitMs, visibilityMs }: ReceiveRequest,
+    { max, waitMs, visibilityMs, takesRuns }: ReceiveRequest & { readonly takesRuns?: boolean },
     { signal }: QueryOptions = {},
   ): Promise<readonly Delivery[]> {
     const shard = this.shard(queue);
-    const fields = { queue, max, waitMs, visibilityMs, nonce: this.options.nonce() };
-    // Both commands have the same fields and the same result.
+    const fields = { queue, max, waitMs, visibilityMs, takesRuns, nonce: this.options.nonce() };
+    // The commands have the same result and the same fields, except that only `receiveSqs` encodes `takesRuns`.
     const received = await submit(shard, command as typeof receive, fields, { signal });
     return received.messages.map((taken) => deliveryOf(shard, queue, taken, received.visibilityMs));
   }

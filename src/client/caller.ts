@@ -1,7 +1,7 @@
 import { onAbort } from "./abort.ts";
 import { limits } from "./api/limits.ts";
 import type { JobFailureListener } from "./backend-access.ts";
-import { type Clock, sleep } from "./clock.ts";
+import { type Clock, networkClockOf, sleep } from "./clock.ts";
 import { type ConnectionState, ConnectionWatch, PROBE_MS } from "./connection-watch.ts";
 import { abortError, closedError, connectionError, inRange, messageOf, MufakatError } from "./errors.ts";
 import { type RawJson, toRawJson } from "./json.ts";
@@ -90,6 +90,8 @@ const SUBJECTS = ["queue", "lock_name", "semaphore", "resource", "key"];
  */
 export class Caller {
   readonly clock: Clock;
+  /** Times requests and deliveries. An application's fake timers do not move it. */
+  readonly networkClock: Clock;
   readonly timeoutMs: number;
   /** Tells operators which process holds a lock or works on a queue. */
   readonly name: string;
@@ -117,9 +119,10 @@ export class Caller {
 
   constructor(private readonly options: CallerOptions) {
     this.clock = options.clock;
+    this.networkClock = networkClockOf(options.clock);
     this.timeoutMs = inRange("timeoutMs", options.timeoutMs ?? DEFAULT_TIMEOUT_MS, 1, limits.maxRetryMs);
     this.name = options.name ?? "client";
-    this.nodes = new Nodes(options, () => this.emit("replaced"));
+    this.nodes = new Nodes({ ...options, clock: this.networkClock }, () => this.emit("replaced"));
     this.watch = new ConnectionWatch(this.clock, () => this.probe(), options.onConnectionChange);
   }
 
@@ -197,7 +200,7 @@ export class Caller {
     traceparent?: string,
     tracestate?: string,
   ): Promise<Output<Name>> {
-    const { clock, nodes, ids } = this;
+    const { networkClock: clock, nodes, ids } = this;
     const { signal, idempotencyKey, onWaiting, attemptMs = Infinity, retryMs = Infinity } = options;
     const route = options.route ?? routeOf(name, options);
     let input: Fields = given ?? {};
@@ -324,7 +327,7 @@ export class Caller {
   private connect(key: unknown, timeoutMs: number, signal: AbortSignal | undefined): Promise<RemoteNode> {
     let cleanUp = (): void => {};
     return new Promise<RemoteNode>((resolve, reject) => {
-      const stopTimer = this.clock.after(timeoutMs, () => reject(this.nodes.failure()));
+      const stopTimer = this.networkClock.after(timeoutMs, () => reject(this.nodes.failure()));
       const stopListening = onAbort(signal, () => signal && reject(abortError(signal)));
       cleanUp = () => {
         stopTimer();

@@ -37,6 +37,32 @@ export const systemClock: Clock = {
   random: () => Math.random(),
 };
 
+/** Keeps the present globals, so that fake timers that are installed later do not reach the clock. */
+function captureSystemClock(): Clock {
+  const { setTimeout, clearTimeout, performance, Date } = globalThis;
+  // Jest, Vitest and Sinon mark their fakes with `clock`. A captured fake would never fire again after its test.
+  if ("clock" in setTimeout) return systemClock;
+  return {
+    ...systemClock,
+    monotonicMs: () => performance.now(),
+    wallMs: Date.now,
+    after(delayMs, run) {
+      const timer = setTimeout(run, Math.max(0, delayMs));
+      return () => clearTimeout(timer);
+    },
+  };
+}
+
+const realClock = captureSystemClock();
+
+/**
+ * Returns the clock that times links, requests and deliveries. Nodes answer in real time, so a jump of an application's fake
+ * timers would otherwise look like an outage, and the pause before the retry would never end.
+ */
+export function networkClockOf(clock: Clock): Clock {
+  return clock === systemClock ? realClock : clock;
+}
+
 /** @throws {MufakatError} `aborted` */
 export function sleep(clock: Clock, delayMs: number, signal?: AbortSignal): Promise<void> {
   return new Promise((resolve, reject) => {

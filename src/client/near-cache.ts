@@ -163,7 +163,7 @@ export class NearCache {
     const isLeased = this.lenders.choose(key, now)?.lease.isAlive(now.monotonicMs, now.wallMs);
     // Without a lease the cache may be down, and such requests would pile up.
     if (value === undefined || isLeased !== true) return;
-    const node = this.caller.nodes.choose("cache.keep", undefined, key, now.wallMs);
+    const node = this.caller.nodes.choose("cache.keep", undefined, key);
     // A node of 0.3.0 has only `cache.borrow`, which it counts as a second read.
     this.borrow(node?.offers("cache.keep") === true ? "cache.keep" : "cache.borrow", key)?.catch(() => {});
   }

@@ -44,7 +44,12 @@ export class Nodes {
   }
 
   /** @returns undefined if the request must wait for a link; call {@link connect} then */
-  choose(operation: string, queue: unknown, key: unknown, wallMs: number): RemoteNode | undefined {
+  choose(
+    operation: string,
+    queue: unknown,
+    key: unknown,
+    wallMs: number = this.options.clock.wallMs(),
+  ): RemoteNode | undefined {
     this.isDisconnected = false;
     for (const node of this.nodes) node.dropIfIdle(wallMs);
     if (this.homes && typeof key === "string") return this.homes.choose(key);

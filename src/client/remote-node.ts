@@ -81,7 +81,7 @@ export class RemoteNode {
 
   /** Drops a link that the node may have closed, because a write that is sent on it would have an unknown outcome. */
   dropIfIdle(wallMs: number): void {
-    if (this.isOpen && wallMs - this.usedAtMs > MAX_IDLE_MS) {
+    if (this.isOpen && wallMs - this.usedAtMs > MAX_IDLE_MS && !this.link?.isInMemory) {
       this.drop(connectionError(this.url, "the connection was idle for too long", "unknown"));
     }
   }
@@ -224,9 +224,10 @@ export class RemoteNode {
 
   private readonly tick = (): void => {
     const nowMs = this.clock.monotonicMs();
-    for (const pending of this.pending.items) if (pending) this.timeIfDue(pending, nowMs);
+    const isWatched = this.pending.size > 0 && !this.link?.isInMemory;
+    if (isWatched) for (const pending of this.pending.items) if (pending) this.timeIfDue(pending, nowMs);
     this.stopTicking = this.pending.size === 0 ? undefined : this.clock.after(TICK_MS, this.tick);
-    this.silentTicks = this.pending.size === 0 ? 0 : this.silentTicks + 1;
+    this.silentTicks = isWatched ? this.silentTicks + 1 : 0;
     if (this.silentTicks >= MAX_SILENT_TICKS) {
       this.avoid();
       this.drop(connectionError(this.url, `it was silent for ${MAX_SILENT_TICKS} s`, "unknown"));

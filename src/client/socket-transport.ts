@@ -9,6 +9,8 @@ import type { Attempt, ClusterView, Link, LinkEvents, Transport } from "./transp
 
 /** The part of the WebSocket interface that the client uses. The `ws` package fits it too. */
 export interface Socket {
+  /** Only the sockets of `memoryCluster` set it. */
+  readonly isInMemory?: boolean;
   send(text: string): void;
   close(code?: number): void;
   /** Closes without waiting for the peer. Bun and `ws` have it. */
@@ -101,6 +103,10 @@ class SocketLink implements Link {
   ) {
     if (view.type !== "welcome") throw new Error("the first frame is not a welcome");
     this.offered = new Set(view.abilities);
+  }
+
+  get isInMemory(): boolean | undefined {
+    return this.socket.isInMemory;
   }
 
   offers(name: string): boolean {

@@ -58,6 +58,8 @@ export interface Attempt {
 /** A way to send requests to one node. It has no timeouts and does not retry. */
 export interface Link {
   readonly view: ClusterView;
+  /** The node runs in this process. It cannot fall silent or close an idle link, however far the clock jumps. */
+  readonly isInMemory?: boolean | undefined;
   /**
    * @returns a function that withdraws the request
    * @throws {MufakatError} if the input cannot be sent

@@ -26,6 +26,7 @@ export function socketsTo(node: MemoryNode, clock: MemoryClock): SocketClass {
 
 /** Delivers each event in a later step, so that neither side is re-entered while it sends. */
 class MemorySocket implements Socket {
+  readonly isInMemory = true;
   private readonly listeners: { readonly type: string; readonly listener: (event: never) => void }[] = [];
   private handler: SocketHandler | undefined;
   private isClosed = false;

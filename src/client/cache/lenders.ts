@@ -44,8 +44,8 @@ export class Lenders {
   }
 
   /** Returns the lender for the node that gets the key's requests, and starts to poll that node if necessary. */
-  choose(key: string, { monotonicMs, wallMs }: Moment): Lender | undefined {
-    const node = this.isClosed ? undefined : this.caller.nodes.choose("cache.borrow", undefined, key, wallMs);
+  choose(key: string, { monotonicMs }: Moment): Lender | undefined {
+    const node = this.isClosed ? undefined : this.caller.nodes.choose("cache.borrow", undefined, key);
     if (node === undefined) return undefined;
     // The near cache needs a WebSocket. Over HTTP, a load balancer could send each poll to a different node.
     if (!node.isConnection) {

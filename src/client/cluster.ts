@@ -11,7 +11,7 @@ import type { Input, OperationName, Output } from "./operations.ts";
 import { type OptionReaders, readOptions, requestOptions } from "./options.ts";
 import { type QueueMethods, queueMethods } from "./queue.ts";
 import { type RateLimitMethods, rateLimitMethods } from "./rate-limit.ts";
-import { readFlag, readHook, readLimit, readListener, readNumber, readText } from "./values.ts";
+import { readFlag, readHook, readLimit, readListener, readNumber, readText, orWarning, unlessNaN } from "./values.ts";
 
 /** A client of one cluster. */
 export interface Cluster
@@ -67,8 +67,8 @@ const callOptions: OptionReaders<CallOptions> = {
   ...requestOptions,
   idempotencyKey: readText,
   repeatable: readFlag,
-  attemptMs: readLimit,
-  retryMs: readLimit,
+  attemptMs: unlessNaN(readLimit),
+  retryMs: orWarning(readLimit),
   onSend: readHook,
   onWaiting: readListener,
 };

@@ -1,12 +1,15 @@
 import { inputShapes } from "./api/input-shapes.ts";
 import { toRawJson } from "./json.ts";
 import { withOwnMembers } from "./options.ts";
-import { readList, readNumber, readObject, readText, wrongValue } from "./values.ts";
+import { readList, readNumber, readNumberIfFinite, readObject, readText, wrongValue } from "./values.ts";
 
 /** The type of a field of an operation's input. A list has the shape of its elements. `json` is the user's own value. */
 export type Shape = "text" | "number" | "switch" | "json" | readonly [Shape] | { readonly [field: string]: Shape };
 
 type Fields<Value> = Readonly<Record<string, Value>>;
+
+/** The numbers that a call can go without. Leaving out another, such as a fencing token or a TTL, could do harm. */
+const DISPENSABLE = /^(limit|from|priority|permits|wait|timeout|visibility|backoff|dedupe_window|max|(max|rate)_\w+)$/;
 
 /**
  * Converts the input of `cluster.call` to the operation's types. Otherwise the transports would disagree, because HTTP
@@ -23,7 +26,7 @@ function read(value: unknown, name: string, shape: Shape | undefined): unknown {
   if (shape === undefined) return value;
   if (shape === "json") return toRawJson(value);
   if (shape === "text") return readText(value, name);
-  if (shape === "number") return readNumber(value, name);
+  if (shape === "number") return (DISPENSABLE.test(name) ? readNumberIfFinite : readNumber)(value, name);
   if (shape === "switch") return readSwitch(value, name);
   if (Array.isArray(shape)) return readList(value, name).map((element) => read(element, name, shape[0] as Shape));
   return readFields(withOwnMembers(readObject(value, name), shape), shape as Fields<Shape>);

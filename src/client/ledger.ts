@@ -8,7 +8,7 @@ import { Identities, type Identity } from "./ledger/identities.ts";
 import { badProof, entryOf, jsonOf, type LedgerEntry, type Parse, type Receipt, receiptOf } from "./ledger/receipt.ts";
 import type { Output } from "./operations.ts";
 import { type OptionReaders, readIteratorOptions, readOptions, requestOptions } from "./options.ts";
-import { keepAsGiven, readNumber, readObject, readText } from "./values.ts";
+import { keepAsGiven, readNumber, readObject, readText, unlessNaN } from "./values.ts";
 
 export interface ReceiptOptions extends RequestOptions {
   /** The contents of genesis.json. The call then fails with `bad_proof` unless the receipt proves the wanted entry. */
@@ -124,7 +124,8 @@ export function ledgerMethods(caller: Caller): LedgerMethods {
     },
     entry: reader("ledger.entry"),
     proof: reader("ledger.proof"),
-    entries: (given) => entries(readIteratorOptions("ledger.entries", given, { ...requestOptions, from: readNumber })),
+    entries: (given) =>
+      entries(readIteratorOptions("ledger.entries", given, { ...requestOptions, from: unlessNaN(readNumber) })),
     status: async (options) => caller.call("ledger.status", {}, readOptions("ledger.status", options, requestOptions)),
   };
   return { ledger };

@@ -19,12 +19,14 @@ import type { Worker, WorkOptions } from "./queue/worker-types.ts";
 import { QueueWorker } from "./queue/worker.ts";
 import {
   keepAsGiven,
+  orWarning,
   readForHandle,
   readLimit,
   readList,
   readNumber,
   readObject,
   readText,
+  unlessNaN,
   wrongValue,
 } from "./values.ts";
 
@@ -244,7 +246,7 @@ const scheduleOptions: OptionReaders<ScheduleOptions<unknown>> = {
   overlap: readText,
 };
 const purgeOptions = { ...requestOptions, part: readText };
-const redriveOptions = { ...requestOptions, max: readLimit };
+const redriveOptions = { ...requestOptions, max: unlessNaN(readLimit) };
 
 /** Whether the options of a purge may ask for the dead letters in a way that would be ignored, such as `{ parts: "dead" }`. */
 function misspellsDeadPart(given: unknown): boolean {
@@ -305,7 +307,7 @@ function queueOf<Data>(caller: Caller, publisher: Publisher, givenName: string):
       return (await caller.call("queues.purge", { queue: queue(), part: options.part }, options)).purged;
     },
     async redrive(given) {
-      if (typeof given === "number" || (typeof given === "string" && given !== ""))
+      if (Number.isFinite(given) || (typeof given === "string" && given !== ""))
         throw wrongValue("The options of queue.redrive", "an object such as { max: 10 }", given);
       const options = readOptions("queue.redrive", given, redriveOptions);
       const max = options.max === Infinity ? undefined : options.max;
@@ -426,18 +428,23 @@ const unbounded: Readonly<Record<string, number>> = {
   maxBytes: limits.maxQueuedBytes,
 };
 
+const readSetting = unlessNaN(readNumber);
+
 /** The node checks each setting's own range, and refuses unknown names. */
 function settingsInput(settings: Partial<QueueSettings>): Record<string, number | undefined> {
+  // A caller may write `isProduction && settings`.
+  const isSwitchedOff = !settings && settings !== undefined && settings !== null;
+  const given = (isSwitchedOff ? orWarning(readObject) : readObject)(settings, "The settings") ?? {};
   return Object.fromEntries(
-    Object.entries(withOwnMembers(readObject(settings, "The settings"), knownSettings)).map(([name, value]) => {
+    Object.entries(withOwnMembers(given, knownSettings)).map(([name, value]) => {
       // The node would read BullMQ's `backoff: 1000` as seconds.
       if (!name.endsWith("Ms") && !countSettings.includes(name)) {
         throw new MufakatError("bad_request", `There is no setting ${name}. Durations end in Ms.`);
       }
       const field = name.replace(/Ms$/, "").replace(/[A-Z]/g, "_$&").toLowerCase();
       if (value === undefined || value === null) return [field, undefined];
-      if (name.endsWith("Ms")) return [field, seconds(name, readNumber(value, name), 0, limits.maxExpiresMs)];
-      return [field, value === Infinity ? (unbounded[name] ?? 0) : readNumber(value, name)];
+      if (name.endsWith("Ms")) return [field, seconds(name, readSetting(value, name), 0, limits.maxExpiresMs)];
+      return [field, value === Infinity ? (unbounded[name] ?? 0) : readSetting(value, name)];
     }),
   );
 }

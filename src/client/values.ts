@@ -98,14 +98,28 @@ export function keepAsGiven(value: unknown): unknown {
 }
 
 /** Makes a reader warn about a wrong value, and leave it out. */
-export function orWarning(read: Reader): Reader {
+export function orWarning<Value>(read: Reader<Value>): Reader<Value | undefined> {
   return (value, name) => {
     try {
       return read(value, name);
     } catch (error) {
-      return warnOnce(`${(error as MufakatError).message} The option is ignored.`);
+      warnOnce(`${(error as MufakatError).message} The option is ignored.`);
+      return undefined;
     }
   };
+}
+
+/**
+ * Makes a reader warn about `NaN`, which `Number` returns for an unset variable, and leave it out. It suits only an
+ * option whose absence does no harm.
+ */
+export function unlessNaN<Value>(read: Reader<Value>): Reader<Value | undefined> {
+  return (value, name) => (Number.isNaN(value) ? orWarning(read) : read)(value, name);
+}
+
+/** Like {@link unlessNaN} for a number, but it also leaves out an infinite one. */
+export function readNumberIfFinite(value: unknown, name: string): number | undefined {
+  return (typeof value === "number" ? orWarning(readNumber) : readNumber)(value, name);
 }
 
 /**

@@ -16,7 +16,7 @@ import { connect, MufakatError, RawJson, verifyReceipt } from "../../src/client/
 import { type SocketClass, socketTransport } from "../../src/client/socket-transport.ts";
 import { memoryCluster } from "../../src/testing/index.ts";
 import { DatabaseId, exactly, except, flag, json, listener, name, number } from "../support/client/odd-values.ts";
-import { optional, type Place, REFUSED, UserId, word } from "../support/client/odd-values.ts";
+import { neverRefused, optional, type Place, REFUSED, UserId, word } from "../support/client/odd-values.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 import { eventually } from "../support/eventually.ts";
 
@@ -77,6 +77,9 @@ type Rows<Api> = Record<MethodOf<Api> & string, Row | undefined>;
 const ownId: Place = { plain: String, odd: () => [] };
 const handler = exactly(() => 7);
 const signal = optional(exactly(new AbortController().signal));
+const nanIsUnset = (place: Place): Place => except(place, { NaN: undefined });
+const finiteOrUnset = (place: Place): Place =>
+  except(nanIsUnset(place), { Infinity: undefined, "-Infinity": undefined });
 const duration = optional(number(20_000));
 const limit = except(duration, { Infinity });
 const toggle = optional(flag);
@@ -87,16 +90,17 @@ const hold: Places<api.HoldOptions> = {
   ttlMs: duration,
   within: optional(exactly(undefined)),
 };
-const lock: Places<api.LockOptions> = { ...hold, shared: toggle, value: optional(name) };
-const permit: Places<api.PermitOptions> = { ...hold, permits: optional(number(2)) };
+const lock: Places<api.LockOptions> = { ...hold, shared: toggle, value: nanIsUnset(optional(name)) };
+const permit: Places<api.PermitOptions> = { ...hold, permits: nanIsUnset(optional(number(2))) };
 const scheduled = {
   delayMs: duration,
   expiresMs: duration,
-  priority: except(optional(number(5)), { NaN: undefined }),
+  priority: finiteOrUnset(optional(number(5))),
   group: optional(name),
 };
 const message: Places<api.MessageOptions> = { ...scheduled, dedupeId: optional(name) };
-const count = except(optional(number(3)), { Infinity: 0 });
+const count = except(optional(number(3)), { Infinity: 0, NaN: undefined });
+const setting = nanIsUnset(duration);
 const receipt: Places<api.ReceiptOptions> = {
   ...request,
   genesis: { plain: () => genesis, odd: (id) => except(exactly(genesis), { undefined }).odd(id) },
@@ -125,8 +129,8 @@ const ofCluster: Rows<api.Cluster> = {
       ...request,
       idempotencyKey: optional(name),
       repeatable: toggle,
-      attemptMs: limit,
-      retryMs: limit,
+      attemptMs: nanIsUnset(limit),
+      retryMs: neverRefused(limit),
       onSend: optional(handler),
       onWaiting: listener,
     } satisfies Places<api.CallOptions>,
@@ -256,7 +260,7 @@ const ofQueue: Rows<api.Queue> = {
   deadLetters: onQueue((queue, options) => first(queue.deadLetters(options))),
   redrive: onQueue((queue, options) => queue.redrive(options), {
     ...request,
-    max: except(optional(number(5)), { Infinity: undefined }),
+    max: except(optional(number(5)), { Infinity: undefined, NaN: undefined }),
   }),
   schedule: {
     takes: { a: name, b: name },
@@ -381,7 +385,7 @@ const ofLedger: Rows<api.Ledger> = {
   entry: readEntry("entry"),
   proof: readEntry("proof"),
   entries: {
-    options: { ...request, from: optional(number(1)) },
+    options: { ...request, from: nanIsUnset(optional(number(1))) },
     call: (cluster, _, options) => first(cluster.ledger.entries(options)),
   },
   status: { options: request, call: (cluster, _, options) => ignoreResult(cluster.ledger.status(options)) },
@@ -405,12 +409,12 @@ const others: Record<string, Row> = {
     takes: { a: name },
     always: {},
     options: {
-      visibilityMs: duration,
-      backoffMs: duration,
-      maxBackoffMs: duration,
-      dedupeWindowMs: duration,
-      rateIntervalMs: duration,
-      expiresMs: duration,
+      visibilityMs: setting,
+      backoffMs: setting,
+      maxBackoffMs: setting,
+      dedupeWindowMs: setting,
+      rateIntervalMs: setting,
+      expiresMs: setting,
       maxDeliveries: count,
       maxInFlight: count,
       rateLimit: count,
@@ -939,6 +943,8 @@ test.each([
   expect(cluster.nearCacheStats()!.evictions).toBeGreaterThan(0);
 });
 
+const DISPENSABLE = /^(limit|from|priority|permits|wait|timeout|visibility|backoff|dedupe_window|max.*|rate_.*)$/;
+
 // Both transports get the same input, so a transport that only notes it is enough.
 test.each(registry.map(({ operation }) => [operation.name, operation] as const))(
   "call reads each field of %s",
@@ -953,7 +959,8 @@ test.each(registry.map(({ operation }) => [operation.name, operation] as const))
     });
     const places: Record<string, Place> = { string: name, number: number(5), integer: number(5), boolean: flag };
     for (const [field, { type }] of Object.entries(schemaOf(input).properties ?? {})) {
-      const place = field === "request_id" ? undefined : places[type as string];
+      const strict = field === "request_id" ? undefined : places[type as string];
+      const place = strict && type !== "string" && DISPENSABLE.test(field) ? finiteOrUnset(strict) : strict;
       for (const [label, given, meant] of place ? optional(place).odd(7) : []) {
         const call = cluster.call(operation as "node.status", { [field]: given } as never);
         const actual = await call.then(

@@ -4,7 +4,7 @@ import type { Caller } from "../caller.ts";
 import { inRange, MufakatError } from "../errors.ts";
 import type { Input } from "../operations.ts";
 import type { OptionReaders } from "../options.ts";
-import { orWarning, readNumber, readText } from "../values.ts";
+import { readNumber, readNumberIfFinite, readText } from "../values.ts";
 
 export interface MessageOptions {
   /** The time until the message is due. */
@@ -21,8 +21,7 @@ export interface MessageOptions {
 
 export const messageOptions: OptionReaders<MessageOptions> = {
   delayMs: readNumber,
-  // `Number(undefined)` is no reason to refuse a message.
-  priority: (value, name) => (Number.isNaN(value) ? orWarning(readNumber) : readNumber)(value, name),
+  priority: readNumberIfFinite,
   group: readText,
   dedupeId: readText,
   expiresMs: readNumber,

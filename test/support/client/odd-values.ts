@@ -115,9 +115,10 @@ export function except({ plain, odd }: Place, meanings: Record<string, unknown>)
 
 export const optional = (given: Place): Place => except(given, { null: undefined, undefined });
 
-/** An event listener. An invalid one causes a warning, and the call goes on. */
-export const listener: Place = except(optional(exactly(() => {})), {
-  Infinity: undefined,
-  text: undefined,
-  "a promise": undefined,
+/** An invalid value causes a warning, and the call goes on without it. */
+export const neverRefused = ({ plain, odd }: Place): Place => ({
+  plain,
+  odd: (id) => odd(id).map(([label, given, meant]) => [label, given, meant === REFUSED ? undefined : meant]),
 });
+
+export const listener: Place = neverRefused(exactly(() => {}));

@@ -26,6 +26,7 @@ import { ClientEntry } from "./client-list.ts";
 import type { NextJob } from "./convert.ts";
 import { EventStream } from "./events.ts";
 import { Fetches } from "./fetches.ts";
+import { isOn } from "./job-options.ts";
 import type { BackendOptions } from "./options.ts";
 import { type Dependencies, Reads } from "./reads.ts";
 import { parseJobKey, RemoteQueue } from "./remote-queue.ts";
@@ -479,7 +480,7 @@ export class JobBackend extends EventEmitter implements IQueueBackend {
   }
 
   retryJob(id: string, lifo: boolean | undefined, token?: string, opts?: RetryJobOpts): Promise<void> {
-    return this.work.retryJob(id, lifo, token, opts);
+    return this.work.retryJob(id, isOn(lifo), token, opts);
   }
 
   moveJobFromActiveToWait(id: string, token?: string): Promise<number> {

@@ -11,8 +11,8 @@ import {
 } from "../jobs/fields.ts";
 import { limits } from "../kernel/limits.ts";
 import { acrossPrefixes, overLimit, refusal } from "./errors.ts";
-import { effectiveDelay, isOn, parseOptions, stringifyOptions } from "./job-options.ts";
-import { toThreshold, toNonNegativeInteger } from "./numbers.ts";
+import { isOn, parseOptions, stringifyOptions } from "./job-options.ts";
+import { toLimit, toNumber, toNonNegativeInteger } from "./numbers.ts";
 import type { GroupOptions } from "./options.ts";
 
 const MAX_PRIORITY = 2 ** 31;
@@ -42,7 +42,7 @@ export function decodeText(bytes: Uint8Array | undefined): string | undefined {
 }
 
 export function toRateLimit(limiter: RateLimiterOptions | undefined): RateLimit | undefined {
-  const max = toThreshold(limiter?.max);
+  const max = toLimit(limiter?.max);
   // A window opens with its first job, so a `max` of 0 admits one.
   return max === undefined
     ? undefined
@@ -51,7 +51,7 @@ export function toRateLimit(limiter: RateLimiterOptions | undefined): RateLimit 
 
 export function toGroupLimits(group: GroupOptions | undefined): GroupLimits | undefined {
   const concurrency = toNonNegativeInteger(group?.concurrency) || undefined;
-  // Groups do not exist on Redis. Their limits round down, and 0 is no limit.
+  // Groups do not exist on Redis. For their limits, 0 is no limit.
   const rate = group?.limit?.max
     ? toRateLimit({ ...group.limit, max: toNonNegativeInteger(group.limit.max) })
     : undefined;
@@ -91,7 +91,7 @@ export function toNewJob(prefix: string, queue: string, job: JobJson, waitsForCh
     data,
     options,
     timestamp: toNonNegativeInteger(job.timestamp),
-    delayMs: toNonNegativeInteger(effectiveDelay(opts, waitsForChildren)),
+    delayMs: toNonNegativeInteger(toNumber(opts.delay)),
     priority: toPriority(opts.priority),
     lifo: isOn(opts.lifo),
     waitsForChildren,

@@ -1,46 +1,70 @@
 // Checks, stores and reads the options of jobs and schedulers.
 import type { JobsOptions, RepeatableOptions } from "bullmq";
+import { readFlag } from "../client/values.ts";
 import { warnOnce } from "../client/warnings.ts";
 import { MAX_MS } from "../jobs/fields.ts";
-import { badValue } from "./numbers.ts";
+import { badValue, toNumber, warnOfNonNumbers } from "./numbers.ts";
+import type { GroupOptions } from "./options.ts";
+import { checkRetention } from "./retention.ts";
 
 /**
  * Only new jobs are checked, so that a stored scheduler goes on and `moveJobs` leaves nothing behind.
  *
- * @throws {MufakatError} for a value that the table cannot hold
+ * @throws {MufakatError} if the job would never be due
  */
-export function checkJobOptions({ priority, timestamp = 0 }: JobsOptions): void {
-  checkPriority(priority);
-  if (timestamp < 0 || timestamp > MAX_MS) throw badValue("A job's timestamp", "in milliseconds since 1970", timestamp);
+export function checkJobOptions(options: JobsOptions): void {
+  const { timestamp = 0, delay, attempts, keepLogs, backoff, deduplication } = options;
+  if (timestamp > MAX_MS && Number(delay) > 0)
+    throw badValue("A job's timestamp", "in milliseconds since 1970", timestamp);
+  if (timestamp < 0 || timestamp > MAX_MS) {
+    warnOnce("A job's timestamp is out of range, so the nearest valid one is stored. Pass milliseconds since 1970.");
+  }
+  warnOfNonNumbers("A job's", {
+    delay,
+    attempts,
+    keepLogs,
+    "backoff.delay": typeof backoff === "object" && backoff?.delay,
+    "deduplication.ttl": deduplication?.ttl,
+  });
+  checkPriority(options.priority);
+  checkGroup(options.group);
+  checkRetention("job", "removeOnComplete", options.removeOnComplete);
+  checkRetention("job", "removeOnFail", options.removeOnFail);
+}
+
+export function checkGroup(group: GroupOptions | undefined): void {
+  if (!group) return;
+  const { concurrency, limit } = group;
+  warnOfNonNumbers("A group's", { concurrency, "limit.duration": limit?.duration });
+  if (Number.isNaN(Number(limit?.max ?? 0))) warnOnce("A group's limit.max is not a number. Pass a number.");
 }
 
 /** Redis and release 0.3.0 accept a negative priority, so it is not refused. */
 export function checkPriority(priority = 0): void {
+  warnOfNonNumbers("A job's", { priority });
   if (priority < 0) warnOnce("A job's priority is negative, so it counts as 0. Pass a number from 0 on.");
 }
 
 /** @throws {MufakatError} if the options describe no series of times */
-export function checkSchedule({ every, offset, startDate, endDate }: RepeatableOptions): void {
+export function checkSchedule({ every, offset, limit, startDate, endDate }: RepeatableOptions): void {
+  warnOfNonNumbers("A scheduler's", { offset, limit });
   if (every && !(every > 0 && every < Infinity)) throw badValue("A scheduler's every", "finite and above 0", every);
   if (offset === Infinity) throw badValue("A scheduler's offset", "finite", offset);
   if (Number.isNaN(startDate)) throw badValue("A scheduler's startDate", "a valid date", "Invalid Date");
   if (Number.isNaN(endDate)) throw badValue("A scheduler's endDate", "a valid date", "Invalid Date");
 }
 
-/** Redis ignores a delay that is no number, except for a parent that waits for its children. */
-export function effectiveDelay({ delay }: JobsOptions, waitsForChildren: boolean): number | undefined {
-  if (!delay || typeof delay === "number" || waitsForChildren) return delay;
-  warnOnce("A job's delay is no number, so the job is not delayed, as on Redis. Pass Number(delay).");
-  return undefined;
-}
-
-/** Reads a flag as BullMQ's scripts do. In Lua, 0 and "" are true. */
+/** Reads a flag as the client does, so that "false" from an environment variable is false. */
 export function isOn(flag: unknown): boolean {
-  return Boolean(flag) || flag === 0 || flag === "";
+  return typeof flag === "string" ? readFlag(flag, "A flag") === true : Boolean(flag);
 }
 
 /** JSON would turn `Infinity` into `null`, so that `attempts: Infinity` would allow one attempt. */
-export function stringifyOptions(options: object): string {
+export function stringifyOptions(given: JobsOptions): string {
+  // BullMQ expands only a number. It would take text for an unknown strategy, and leave a failed job active.
+  const delay = toNumber(given.backoff);
+  const options =
+    typeof given.backoff === "string" && delay !== undefined ? { ...given, backoff: { type: "fixed", delay } } : given;
   const json = JSON.stringify(options);
   if (!json.includes(":null")) return json;
   return JSON.stringify(options, (_, value: unknown) =>

@@ -1,6 +1,7 @@
 // BullMQ passes on whatever a JavaScript caller gives it: `null`, fractions, numeric text, `NaN` and `Infinity`.
-// A value that works on Redis means the same here. One that fails there gets its plain meaning, or is refused.
+// A value with an evident meaning has that meaning, whatever it does on Redis. An unclear one causes a warning.
 import { MufakatError } from "../client/errors.ts";
+import { warnOnce } from "../client/warnings.ts";
 import { MAX_MS } from "../jobs/fields.ts";
 
 /** Rounds down to an integer in 0…`max`. A value that is not a number becomes 0. */
@@ -8,11 +9,29 @@ export function toNonNegativeInteger(value: unknown, max = MAX_MS): number {
   return Math.min(Math.max(Math.floor(Number(value)) || 0, 0), max);
 }
 
-/** Reads a number or numeric text. Unlike `Number`, it does not take `null`, `false` or "" for 0. */
+/**
+ * Reads a number, numeric text or an object such as a date library's duration. Unlike `Number`, it does not take `null`,
+ * `false` or "" for 0, or a Date for a duration.
+ */
 export function toNumber(value: unknown): number | undefined {
+  const plain: unknown = typeof value === "object" && !(value instanceof Date) ? value?.valueOf?.() : value;
   const number =
-    typeof value === "bigint" || (typeof value === "string" && value.trim() !== "") ? Number(value) : value;
+    typeof plain === "bigint" || (typeof plain === "string" && plain.trim() !== "") ? Number(plain) : plain;
   return typeof number === "number" && !Number.isNaN(number) ? number : undefined;
+}
+
+/** Warns of each value that is set but is no number. The message omits the value, so each name is printed once. */
+export function warnOfNonNumbers(owner: string, values: Readonly<Record<string, unknown>>): void {
+  for (const name in values) {
+    const value = values[name] ?? false;
+    if (value === false || toNumber(value) !== undefined) continue;
+    warnOnce(`${owner} ${name} is not a number, so it counts as not set. Pass a number.`);
+  }
+}
+
+/** Rounds a limit down, but not to 0, which would stop the queue. */
+export function toLimit(value: unknown): number | undefined {
+  return Number(value) > 0 && Number(value) < 1 ? 1 : toIntegerIfSet(value);
 }
 
 export function toIntegerIfSet(value: unknown): number | undefined {
@@ -24,7 +43,7 @@ export function toCount(value: unknown): number | undefined {
   return Number(value) < 0 ? undefined : toIntegerIfSet(value);
 }
 
-/** The first count that reaches a limit. A limit of 2.5 admits three jobs, because two are still below it. */
+/** The first count that reaches a limit which BullMQ compares itself. With 2.5 attempts, it makes three. */
 export function toThreshold(value: unknown): number | undefined {
   return toIntegerIfSet(Math.ceil(toNumber(value) ?? NaN));
 }

@@ -1,21 +1,20 @@
 import type { CommandOf } from "../jobs/commands.ts";
-import { badValue, toNumber } from "./numbers.ts";
+import { toNumber, warnOfNonNumbers } from "./numbers.ts";
 
-/**
- * Converts a queue's metadata. The table rounds the global limits down and takes a negative duration for 0, whereas
- * Redis rounds them up and ignores the sign. A limit without a value is removed.
- *
- * @throws {MufakatError} for a rate limit without a duration
- */
+/** Converts a queue's metadata. A global limit that is no number is removed. */
 export function toMetaFields(values: Record<string, string | number>): CommandOf<"setMeta">["fields"] {
+  const { concurrency, max, duration } = values;
+  warnOfNonNumbers("A queue's", {
+    "global concurrency": concurrency,
+    "streams.events.maxLen": values["opts.maxLenEvents"],
+  });
+  warnOfNonNumbers("A global rate limit's", { max, duration: max && (duration ?? NaN) });
   return Object.entries(values).map(([name, value]) => {
     const number = toNumber(value);
-    if (name === "concurrency" || name === "max") {
-      return { name, value: number === undefined ? undefined : String(Math.ceil(number)) };
-    }
-    if (name !== "duration") return { name, value: String(value) };
-    if (number !== undefined) return { name, value: String(Math.abs(number)) };
-    if (toNumber(values["max"]) !== undefined) throw badValue("A global rate limit's duration", "a number", value);
-    return { name, value: undefined };
+    // Redis ignores the sign. The table takes "NaN" for no duration.
+    if (name === "duration") return { name, value: String(Math.abs(number ?? NaN)) };
+    if (name !== "concurrency" && name !== "max") return { name, value: String(value) };
+    // A fraction must not become 0, which would stop the queue.
+    return { name, value: number === undefined ? undefined : String(Math.floor(number) || Math.ceil(number)) };
   });
 }

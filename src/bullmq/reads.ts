@@ -9,7 +9,7 @@ import { readClientList } from "./client-list.ts";
 import { toJobJson, toPriority, decodeText } from "./convert.ts";
 import { isOutage } from "./errors.ts";
 import { type Listed, toRanks, toJobState } from "./listing.ts";
-import { toThreshold, toNonNegativeInteger, toIntegerIfSet } from "./numbers.ts";
+import { toLimit, toNonNegativeInteger, toIntegerIfSet } from "./numbers.ts";
 import { parseJobKey, type RemoteQueue } from "./remote-queue.ts";
 import { pause, RETRY_MS } from "./session.ts";
 
@@ -143,7 +143,7 @@ export class Reads {
   }
 
   async getRateLimitTtl(maxJobs?: number): Promise<number> {
-    return (await this.settings(Number.isNaN(maxJobs) ? MAX_MS : toThreshold(maxJobs) || undefined)).limitedMs;
+    return (await this.settings(Number.isNaN(maxJobs) ? MAX_MS : toLimit(maxJobs) || undefined)).limitedMs;
   }
 
   async getQueueMeta(): Promise<Record<string, string>> {

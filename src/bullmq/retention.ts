@@ -1,16 +1,40 @@
 import type { KeepJobs } from "bullmq";
+import { readFlag } from "../client/values.ts";
+import { warnOnce } from "../client/warnings.ts";
 import type { CommandOf } from "../jobs/commands.ts";
-import { toCount, toNumber, toNonNegativeInteger } from "./numbers.ts";
+import { toCount, toNumber, toNonNegativeInteger, warnOfNonNumbers } from "./numbers.ts";
 
 /** A value of `removeOnComplete` or `removeOnFail`. */
 export type Retention = boolean | number | KeepJobs | null | undefined;
+type Rule = { count?: unknown; age?: unknown; limit?: unknown };
 type Kept = Pick<CommandOf<"finish">, "keepCount" | "keepMs" | "keepLimit">;
+
+/** "0" is a count, and not a no. */
+function saysNo(retention: unknown): boolean {
+  return typeof retention === "string" && toNumber(retention) === undefined && !readFlag(retention, "A retention");
+}
+
+/** Warns of the values that act as on Redis, because their plain meaning would delete jobs that are kept there. */
+export function checkRetention(owner: "job" | "worker", option: string, retention: Retention | string): void {
+  if (retention === undefined || retention === null || typeof retention === "boolean" || saysNo(retention)) return;
+  if (typeof retention === "object") {
+    const { count, age, limit }: Rule = retention;
+    warnOfNonNumbers(`In a ${owner}'s ${option},`, { count, age, limit });
+    if (Number(age) < 0) warnOnce(`A ${owner}'s ${option}.age is negative, so it counts as 0. Omit it to keep jobs.`);
+  } else if (owner === "worker" && (retention === 0 || typeof retention === "string")) {
+    warnOnce(`A worker's ${option} removes nothing if it is 0 or text. Write { count: N }.`);
+  } else if (typeof retention === "number") {
+    warnOfNonNumbers(`A ${owner}'s`, { [option]: retention });
+  } else if (retention !== "true") {
+    warnOnce(`A job's ${option} is text, so it counts as true and the job is removed. Pass a number or a boolean.`);
+  }
+}
 
 /** Decides which finished jobs stay. A part that is no number removes nothing. */
 export function chooseRetention(ofJob: Retention, ofWorker: Retention): Kept {
-  // On Redis, 0 or text removes the job as a job's option, and removes nothing as a worker's.
-  const chosen = ofJob ?? (ofWorker && typeof ofWorker !== "string" ? ofWorker : false);
-  const rule: { count?: unknown; age?: unknown; limit?: unknown } =
+  const ofAllJobs = ofWorker && typeof ofWorker !== "string" ? ofWorker : false;
+  const chosen = saysNo(ofJob) ? false : (ofJob ?? ofAllJobs);
+  const rule: Rule =
     typeof chosen === "object" ? chosen : { count: typeof chosen === "number" ? chosen : chosen ? 0 : undefined };
   const seconds = toNumber(rule.age);
   return {

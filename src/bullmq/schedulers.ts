@@ -4,7 +4,7 @@ import type { AnswerOf } from "../jobs/questions.ts";
 import { limits } from "../kernel/limits.ts";
 import { encodeText, toJobGroup, encodeJson, toPriority, decodeText } from "./convert.ts";
 import { overLimit } from "./errors.ts";
-import { checkPriority, checkSchedule, isOn, stringifyOptions } from "./job-options.ts";
+import { checkJobOptions, checkSchedule, isOn, stringifyOptions } from "./job-options.ts";
 import { toRanks } from "./listing.ts";
 import { toNonNegativeInteger, toIntegerIfSet } from "./numbers.ts";
 import { expected, type RemoteQueue } from "./remote-queue.ts";
@@ -24,7 +24,7 @@ export class Schedulers {
     jobOpts: JobsOptions,
   ): Promise<[string, number]> {
     checkSchedule(schedule);
-    checkPriority(jobOpts.priority);
+    checkJobOptions(templateOpts);
     const { name, every, offset, startDate, endDate, limit, pattern, tz } = schedule;
     const iteration = this.toIteration(id, nextMillis, jobOpts);
     const data = encodeText(templateData);

@@ -3,20 +3,48 @@ import { warnOnce } from "../client/warnings.ts";
 import type { CommandOf } from "../jobs/commands.ts";
 import { type Claim, type ClaimTerms, MAX_MS } from "../jobs/fields.ts";
 import { toGroupLimits, toRateLimit } from "./convert.ts";
-import { badValue, requireAtLeast, toNumber, toNonNegativeInteger, toIntegerIfSet } from "./numbers.ts";
+import { checkGroup } from "./job-options.ts";
+import { requireAtLeast, toNumber, toNonNegativeInteger, toIntegerIfSet, warnOfNonNumbers } from "./numbers.ts";
 import type { BackendOptions } from "./options.ts";
+import { checkRetention } from "./retention.ts";
 
 export const DEFAULT_LOCK_MS = 30_000;
+const DEFAULT_STALL_CHECK_MS = 30_000;
 
-/** @throws {MufakatError} for an option with which the Worker would harm its queue. Redis fails only later on these. */
-export function checkWorkerOptions({ lockDuration, stalledInterval, skipStalledCheck, limiter }: BackendOptions): void {
+/**
+ * @param options is the Worker's own copy, so a correction also reaches BullMQ
+ * @throws {MufakatError} for a lock with which no job could finish. Redis fails only later on it.
+ */
+export function checkWorkerOptions(options: BackendOptions): void {
+  const { lockDuration, limiter, maxStalledCount, metrics } = options;
   if (lockDuration !== undefined) requireAtLeast(1, "A worker's lockDuration", lockDuration);
-  // BullMQ's timer would fire every millisecond. An endless interval would also end the checks of all other workers.
-  if (!skipStalledCheck && typeof stalledInterval === "number" && !Number.isFinite(stalledInterval)) {
-    throw badValue("A worker's stalledInterval", "finite unless skipStalledCheck is set", stalledInterval);
+  correctStalledInterval(options);
+  warnOfNonNumbers("A worker's", { "limiter.max": limiter?.max, "metrics.maxDataPoints": metrics?.maxDataPoints });
+  checkGroup(options.group);
+  checkRetention("worker", "removeOnComplete", options.removeOnComplete);
+  checkRetention("worker", "removeOnFail", options.removeOnFail);
+  if (Number.isNaN(maxStalledCount))
+    warnOnce("A worker's maxStalledCount is NaN, so it limits nothing. Pass a number.");
+  if ((toNumber(limiter?.max) ?? 1) < 1) {
+    warnOnce("A worker's limiter.max is below 1, so one job starts in each duration. For no limit, omit the limiter.");
   }
   if (toRateLimit(limiter) !== undefined && toNumber(limiter?.duration) === undefined) {
     warnOnce("A worker's limiter has no duration, so its max limits nothing. Set limiter.duration in milliseconds.");
+  }
+}
+
+/** BullMQ's timer would fire every millisecond. An endless interval would also end the checks of all other workers. */
+function correctStalledInterval(options: BackendOptions): void {
+  const { stalledInterval, skipStalledCheck } = options;
+  if (skipStalledCheck) return;
+  if (stalledInterval === Infinity) {
+    warnOnce(
+      "A worker's stalledInterval is Infinity, so it never looks for stalled jobs. Set skipStalledCheck instead.",
+    );
+    options.skipStalledCheck = true;
+  } else if (Number.isNaN(stalledInterval)) {
+    warnOnce("A worker's stalledInterval is NaN, so it has its default. Pass a number.");
+    options.stalledInterval = DEFAULT_STALL_CHECK_MS;
   }
 }
 

@@ -6,11 +6,11 @@ import type { JobResult, ResultOf } from "../jobs/results.ts";
 import { limits } from "../kernel/limits.ts";
 import { encodeText, encodeJson, formatJobKey, toNewJob, toPriority, maxEncodedBytes } from "./convert.ts";
 import { acrossPrefixes, refusal } from "./errors.ts";
-import { checkJobOptions, checkPriority } from "./job-options.ts";
+import { checkJobOptions, checkPriority, isOn } from "./job-options.ts";
 import { addInParts } from "./large-flows.ts";
 import { MAX_COMMAND_BYTES } from "./link.ts";
 import { toJobState } from "./listing.ts";
-import { requireAtLeast, toNonNegativeInteger } from "./numbers.ts";
+import { requireAtLeast, toNonNegativeInteger, warnOfNonNumbers } from "./numbers.ts";
 import { toMetaFields } from "./queue-meta.ts";
 import { expected, type RemoteQueue } from "./remote-queue.ts";
 
@@ -79,6 +79,7 @@ export class Writes {
   }
 
   async addLog(jobId: string, row: string, keepLogs?: number): Promise<number> {
+    warnOfNonNumbers("A job's", { keepLogs });
     const keep = toNonNegativeInteger(keepLogs) || undefined;
     return this.queue.count(
       { type: "log", queue: this.queue.name, id: String(jobId), row: encodeText(String(row)), keep },
@@ -88,6 +89,7 @@ export class Writes {
 
   /** A missing job has no logs, so it is no error. */
   async clearLogs(id: string, keepLogs?: number): Promise<void> {
+    if (Number.isNaN(keepLogs)) warnOnce("The count of clearLogs is NaN, so it removes all rows. Pass a number.");
     await this.queue.execute({
       type: "log",
       queue: this.queue.name,
@@ -98,6 +100,7 @@ export class Writes {
   }
 
   async changeDelay(id: string, delay: number): Promise<void> {
+    warnOfNonNumbers("A job's", { delay });
     await this.queue.count(
       { type: "setDelay", queue: this.queue.name, id, wallMs: Date.now(), delayMs: toNonNegativeInteger(delay) },
       { command: "changeDelay", jobId: id, state: "delayed" },
@@ -107,7 +110,7 @@ export class Writes {
   async changePriority(id: string, priority?: number, lifo?: boolean): Promise<void> {
     checkPriority(priority);
     await this.queue.count(
-      { type: "setPriority", queue: this.queue.name, id, priority: toPriority(priority), lifo: Boolean(lifo) },
+      { type: "setPriority", queue: this.queue.name, id, priority: toPriority(priority), lifo: isOn(lifo) },
       { command: "changePriority", jobId: id },
     );
   }
@@ -121,9 +124,9 @@ export class Writes {
 
   async retryFinishedJob(job: MinimalJob, state: FinishedState, opts: RetryOptions = {}): Promise<void> {
     const id = String(job.id);
-    const lifo = Boolean(job.opts.lifo);
-    const resetsMade = Boolean(opts.resetAttemptsMade);
-    const resetsStarted = Boolean(opts.resetAttemptsStarted);
+    const lifo = isOn(job.opts.lifo);
+    const resetsMade = isOn(opts.resetAttemptsMade);
+    const resetsStarted = isOn(opts.resetAttemptsStarted);
     await this.queue.count(
       { type: "retry", queue: this.queue.name, id, state, lifo, resetsMade, resetsStarted },
       { command: "reprocessJob", jobId: id, state },
@@ -131,7 +134,7 @@ export class Writes {
   }
 
   async remove(jobId: string, removeChildren: boolean): Promise<number> {
-    return Number(await this.removeAll(String(jobId), removeChildren ? "tree" : "job"));
+    return Number(await this.removeAll(String(jobId), isOn(removeChildren) ? "tree" : "job"));
   }
 
   async removeUnprocessedChildren(jobId: string): Promise<void> {
@@ -166,17 +169,18 @@ export class Writes {
   }
 
   async drain(delayed: boolean): Promise<void> {
-    const states = ["waiting", "prioritized", ...(delayed ? ["delayed"] : [])];
+    const states = ["waiting", "prioritized", ...(isOn(delayed) ? ["delayed"] : [])];
     await Promise.all(states.map((state) => this.sweep("drain", state)));
   }
 
   cleanJobsByState(state: string, timestamp: number, limit?: number): Promise<string[]> {
+    if (Number.isNaN(timestamp)) warnOnce("The grace of clean is not a number, so it removes nothing. Pass a number.");
     return this.sweep("clean", state, toNonNegativeInteger(timestamp), toNonNegativeInteger(limit) || undefined);
   }
 
   async obliterate({ force }: { force: boolean }): Promise<number> {
     return Number(
-      (await this.queue.run("ids", { type: "obliterate", queue: this.queue.name, force: Boolean(force) })).more,
+      (await this.queue.run("ids", { type: "obliterate", queue: this.queue.name, force: isOn(force) })).more,
     );
   }
 
@@ -198,6 +202,7 @@ export class Writes {
   }
 
   async setRateLimit(expireTimeMs: number): Promise<void> {
+    warnOfNonNumbers("In rateLimit,", { expireTimeMs });
     await this.queue.count({
       type: "throttle",
       queue: this.queue.name,

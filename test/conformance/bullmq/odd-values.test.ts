@@ -1,4 +1,4 @@
-/** Every option and numeric argument, with each odd value, does what it does on Redis or is refused before any effect. */
+/** Every option and numeric argument, with each odd value, acts as on Redis unless its row says otherwise. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { has } from "../../support/needs.ts";
 import { ARGUMENTS } from "./odd-values/arguments.ts";
@@ -15,7 +15,7 @@ describe.if(has("redis-server")).each(VERSIONS)("odd values with the %s BullMQ",
   afterAll(() => stores[Symbol.asyncDispose]());
 
   const rows = [...OPTIONS, ...ARGUMENTS, ...(version === "newest" ? NEWER_OPTIONS : [])];
-  test.each(rows.map((row) => [row.name, row] as const))("%s acts as on Redis, or is refused", async (_, row) => {
+  test.each(rows.map((row) => [row.name, row] as const))("%s acts as on Redis, or as its row says", async (_, row) => {
     const faults = await judge(bullmq, stores, row);
     if (faults.length > 0) expect.unreachable(faults.join("\n"));
   });

@@ -114,19 +114,26 @@ const MANAGING: Row[] = [
   }),
   call("setGlobalConcurrency", waiting, async ({ queue }, max) => void (await queue.setGlobalConcurrency(max)), {
     show,
+    differs: ["fraction"],
     tidy: { null: Infinity, undefined: Infinity },
   }),
   call(
     "setGlobalRateLimit's max",
     waiting,
     async ({ queue }, max) => void (await queue.setGlobalRateLimit(max, HOUR_MS)),
-    { show },
+    { show, differs: ["fraction"] },
   ),
-  call("setGlobalRateLimit's duration", waiting, ({ queue }, ms) => queue.setGlobalRateLimit(2, ms), {
-    usual: HOUR_MS,
-    show,
-    refused: ["null", "undefined", "NaN"],
-  }),
+  call(
+    "setGlobalRateLimit's duration",
+    waiting,
+    async ({ queue }, ms) => void (await queue.setGlobalRateLimit(2, ms)),
+    {
+      usual: HOUR_MS,
+      show,
+      breaksRedis: ["null", "undefined", "NaN"],
+      tidy: { null: 0, NaN: 0 },
+    },
+  ),
   call("rateLimit", limited, ({ queue }, ms) => queue.rateLimit(ms), {
     usual: HOUR_MS,
     show,
@@ -213,7 +220,9 @@ const READING: Row[] = [
     async ({ queue }, priority) => Object.values(await queue.getCountsPerPriority([priority])),
     { tidy: { null: 0, NaN: 0 } },
   ),
-  call("getRateLimitTtl", limited, async ({ queue }, max) => Math.sign(await queue.getRateLimitTtl(max))),
+  call("getRateLimitTtl", limited, async ({ queue }, max) => Math.sign(await queue.getRateLimitTtl(max)), {
+    differs: ["fraction"],
+  }),
   call("getDelayedCount", delayed, ({ queue }, ms) => queue.getDelayedCount(ms), { usual: START_MS + 3_000 }),
 ];
 

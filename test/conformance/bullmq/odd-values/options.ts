@@ -76,10 +76,16 @@ const parent = rowsOf(
 );
 
 const JOBS: Row[] = [
-  job("delay", { usual: 1_000 }),
-  job("timestamp", { usual: START_MS + 500, beside: { delay: 1_000 }, refused: ["negative", "Infinity"] }),
+  job("delay", { usual: 1_000, differs: ["text"] }),
+  job("timestamp", {
+    usual: START_MS + 500,
+    beside: { delay: 1_000 },
+    refused: ["Infinity"],
+    differs: ["negative"],
+    tidy: { negative: 0.5 },
+  }),
   job("priority", { ...behindOthers, differs: ["negative"], tidy: { negative: 0 } }),
-  job("lifo", behindOthers),
+  job("lifo", { ...behindOthers, differs: ["zero"] }),
   job("jobId", { also: [""] }),
   job("attempts"),
   job("backoff", { usual: 1_000, beside: { attempts: 3 } }),
@@ -104,7 +110,10 @@ const JOBS: Row[] = [
   ...retention(job, "removeOnComplete", "completed"),
   ...retention(job, "removeOnFail", "failed"),
   job("deduplication"),
-  ...["id", "extend", "replace", "keepLastIfActive"].map((name) => job(`deduplication.${name}`, duplicate)),
+  job("deduplication.id", duplicate),
+  ...["extend", "replace", "keepLastIfActive"].map((name) =>
+    job(`deduplication.${name}`, { ...duplicate, differs: ["zero"] }),
+  ),
   job("deduplication.ttl", {
     usual: HOUR_MS,
     beside: { deduplication: { id: "d" } },
@@ -151,7 +160,7 @@ const SCHEDULERS: Row[] = [
     differs: ["negative"],
     tidy: { negative: 0, Infinity: 2 ** 31 },
   }),
-  scheduler("opts.lifo", { ...behindOthers, beside: interval }),
+  scheduler("opts.lifo", { ...behindOthers, beside: interval, differs: ["zero"] }),
   scheduler("opts.attempts", { beside: interval, show: failFour }),
   scheduler("opts.removeOnComplete.age", { usual: 1, beside: interval }),
 ];
@@ -173,7 +182,7 @@ const WORKERS: Row[] = [
   ...retention(worker, "removeOnFail", "failed"),
   worker("name", { breaksRedis: ["NaN", "Infinity"], tidy: { NaN: "NaN", Infinity: "Infinity" } }),
   worker("limiter", { tidy: { negative: undefined, fraction: undefined, Infinity: undefined } }),
-  worker("limiter.max", { beside: { limiter: { duration: HOUR_MS } } }),
+  worker("limiter.max", { beside: { limiter: { duration: HOUR_MS } }, differs: ["fraction"] }),
   worker("limiter.duration", { usual: HOUR_MS, beside: { limiter: { max: 2 } }, tidy: { null: 0, NaN: 0 } }),
   worker("metrics"),
   worker("metrics.maxDataPoints", {
@@ -203,7 +212,7 @@ const WORKERS: Row[] = [
       });
     },
   }),
-  runningWorker("stalledInterval", { usual: HOUR_MS, refused: ["NaN", "Infinity"] }),
+  runningWorker("stalledInterval", { usual: HOUR_MS, breaksRedis: ["NaN", "Infinity"], tidy: { NaN: 30_000 } }),
   runningWorker("drainDelay", { tidy: { NaN: 2, Infinity: 2 } }),
   ...["maxStartedAttempts", "concurrency", "autorun", "skipStalledCheck", "skipLockRenewal"].map((name) =>
     runningWorker(name),
@@ -230,7 +239,7 @@ const listener = rowsOf("a listener's", listen, {});
 
 const QUEUES: Row[] = [
   queue("defaultJobOptions"),
-  queue("defaultJobOptions.delay"),
+  queue("defaultJobOptions.delay", { differs: ["text"] }),
   queue("streams"),
   queue("streams.events.maxLen", { usual: 1_000 }),
   ...["skipMetasUpdate", "skipVersionCheck", "skipWaitingForReady"].map((name) => queue(name)),
@@ -255,4 +264,6 @@ const QUEUES: Row[] = [
 export const OPTIONS: Row[] = [...JOBS, ...SCHEDULERS, ...WORKERS, ...QUEUES];
 
 /** The options that the oldest supported BullMQ lacks. */
-export const NEWER_OPTIONS: Row[] = [job("deduplication.reschedule", { ...duplicate, breaksRedis: ["NaN"] })];
+export const NEWER_OPTIONS: Row[] = [
+  job("deduplication.reschedule", { ...duplicate, differs: ["zero"], breaksRedis: ["NaN"] }),
+];

@@ -7,8 +7,9 @@ import type * as clientEntry from "../client/index.ts";
 import { warnOnce } from "../client/warnings.ts";
 import type * as backendEntry from "./index.ts";
 import type { BullmqModule } from "./preload/copies.ts";
-import { libraryFile } from "./preload/library-file.ts";
-import { watchRedisConnections } from "./preload/redis-guard.ts";
+import { makePreloadAbsolute, warnOfNodeOptionsUnderPm2 } from "./preload/flags.ts";
+import { libraryFile, registerFile } from "./preload/library-file.ts";
+import { watchRedisConnections, watchRedisUse } from "./preload/redis-guard.ts";
 import { requireWithCopy, watchCopies } from "./preload/require-hook.ts";
 import { readClientSettings } from "./preload/settings.ts";
 import { preloadInBunThreads, warnIfBunThreadsAreMissed } from "./preload/threads.ts";
@@ -23,8 +24,20 @@ const REGISTERED = Symbol.for("mufakat.bullmq.registered");
 const knownConnections = new Set<new (...parameters: never[]) => object>();
 let cluster: Cluster | undefined;
 
+function ownFile(): string {
+  const file = registerFile(import.meta.url);
+  if (file !== undefined) return file;
+  throw new MufakatError(
+    "bad_request",
+    'mufakat/bullmq/register cannot run in a bundle. Mark "mufakat" and "bullmq" as external in the bundler, or call `setDefaultBackendFactory(backend(connect()))` in place of the import.',
+  );
+}
+
 /** The client connects on first use, because the application may first load its variables from a file. */
 function connectClient(): Cluster {
+  // pm2 or dotenv may have set NODE_OPTIONS since this module loaded.
+  makePreloadAbsolute(ownFile());
+  warnOfNodeOptionsUnderPm2();
   const { urls, ...options } = readClientSettings();
   const file = libraryFile(import.meta.url, "client/node");
   return (createRequire(file)(file) as typeof clientEntry).connect(urls, options);
@@ -48,6 +61,7 @@ function setDefault(copy: BullmqModule): void {
   };
   defaults.setDefaultBackendFactory(lazyFactory);
   knownConnections.add(RedisConnection);
+  watchRedisUse(RedisConnection.prototype, warnOfRedis);
 }
 
 function checkRedisConnection(connection: object): void {
@@ -57,15 +71,22 @@ function checkRedisConnection(connection: object): void {
       'This copy of BullMQ would use Redis: it is bundled, or another loader has hidden it from mufakat. Mark "bullmq" as external in the bundler, or call `setDefaultBackendFactory(backend(connect()))` in the program. Both need BullMQ 6.2 or a later 6.',
     );
   }
-  warnOnce("one of BullMQ's objects still uses Redis. It is a Relay, or the program has chosen its backend.");
+  warnOfRedis();
+}
+
+function warnOfRedis(): void {
+  warnOnce(
+    "one of BullMQ's objects still uses Redis. It is a Relay, the program has chosen its backend, or it was created before mufakat/bullmq/register loaded.",
+  );
 }
 
 if (!(REGISTERED in globalThis)) {
+  makePreloadAbsolute(ownFile());
   Object.defineProperty(globalThis, REGISTERED, { value: true });
   watchRedisConnections(checkRedisConnection);
   watchCopies(setDefault);
   if ("Bun" in globalThis) {
-    preloadInBunThreads(libraryFile(import.meta.url, "bullmq/register"));
+    preloadInBunThreads(ownFile());
     void warnIfBunThreadsAreMissed();
   }
 }

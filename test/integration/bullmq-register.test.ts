@@ -147,6 +147,46 @@ describe("with register", () => {
     expect(await run("", ["node", "-p", code], variables)).toEqual(success("[]"));
   });
 
+  test.each<[string[], Variables]>([
+    [["node"], { NODE_OPTIONS: `--import ${REGISTER}` }],
+    [["node"], { NODE_OPTIONS: `--no-deprecation --import="${REGISTER}" --no-addons` }],
+    [["node"], { NODE_OPTIONS: `-r ${REGISTER}` }],
+    [["node", "--import", REGISTER], {}],
+    [["node", `--require=${REGISTER}`], {}],
+    [BUN, { BUN_OPTIONS: `--preload ${REGISTER}` }],
+    [PRELOADING_BUN, {}],
+  ])("a child process in another folder starts, and uses the cluster: %j, %j", async (runtime, variables) => {
+    using elsewhere = temporaryDirectory();
+    // This application has its own copy of the package, on a path with spaces.
+    const app = "newest with line";
+    const code = `
+      import { fork } from "node:child_process";
+      fork(process.cwd() + "/add-mail.cjs", { cwd: "${elsewhere.path}" });`;
+    expect(await run(app, [...runtime, save(app, code)], { NODE_OPTIONS: "", ...variables })).toEqual(success("added"));
+  });
+
+  test.each(["newest", "oldest"])("a queue of the %s BullMQ that precedes the import warns of Redis", async (app) => {
+    const code = `
+      import { Queue } from "bullmq";
+      const queue = new Queue("mails", options);
+      await import("${REGISTER}");
+      void queue.add("", {});
+      setImmediate(process.exit);`;
+    const variables = { NODE_OPTIONS: "", REDIS_PORT: String(freePorts(1)[0]) };
+    expect((await run(app, ["node", save(app, code)], variables)).stderr).toContain("still uses Redis");
+  });
+
+  test("a bundle that contains the import stops, and names the remedy", async () => {
+    const file = await bundle("newest", save("newest", `import "${REGISTER}"; import "./thread.mjs";`));
+    expect(await run("newest", ["node", file], { NODE_OPTIONS: "" })).toEqual(stopped(/: \S+ cannot run in a bundle/));
+  });
+
+  test("sandboxes use the cluster of a program that imports it after BullMQ", async () => {
+    const file = save("newest", `import "bullmq"; import "${REGISTER}"; import "./shop.mjs";`);
+    const result = await run("newest", ["node", file, "process", "thread"], { NODE_OPTIONS: "" });
+    expect(result).toEqual(success("process", "thread"));
+  });
+
   test("copies that load before and after it share the jobs, and each gets its own errors", async () => {
     const code = `
       import * as early from "bullmq";

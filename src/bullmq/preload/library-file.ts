@@ -1,3 +1,4 @@
+import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
@@ -10,4 +11,10 @@ import { fileURLToPath } from "node:url";
 export function libraryFile(entry: string, module: string): string {
   const path = entry.startsWith("file:") ? fileURLToPath(entry) : entry;
   return join(path, "../..", `${module}.${path.endsWith(".ts") ? "ts" : "cjs"}`);
+}
+
+/** @returns the path of `register`, or undefined if the entry is part of an application's bundle */
+export function registerFile(entry: string | undefined): string | undefined {
+  const file = entry && libraryFile(entry, "bullmq/register");
+  return file && existsSync(file) ? file : undefined;
 }

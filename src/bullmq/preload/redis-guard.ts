@@ -18,3 +18,15 @@ export function watchRedisConnections(onConnection: (connection: object) => void
     },
   });
 }
+
+/** Reports each use of a `RedisConnection`. This finds those that were created before {@link watchRedisConnections}. */
+export function watchRedisUse(prototype: object, onUse: () => void): void {
+  const original = Object.getOwnPropertyDescriptor(prototype, "client");
+  if (original?.get === undefined) return;
+  Object.defineProperty(prototype, "client", {
+    get(this: object): unknown {
+      onUse();
+      return original.get?.call(this);
+    },
+  });
+}

@@ -1,8 +1,7 @@
-import { existsSync } from "node:fs";
 import { warnOnce } from "../../client/warnings.ts";
 import type { BackendOptions } from "../options.ts";
 import { type Handover, handoverVariables, handToNextThread } from "./handover.ts";
-import { libraryFile } from "./library-file.ts";
+import { registerFile } from "./library-file.ts";
 import { withPreload } from "./threads.ts";
 
 /**
@@ -43,8 +42,8 @@ interface StartOptions {
 }
 
 function findRegister(entry: string | undefined): string | undefined {
-  const file = entry && libraryFile(entry, "bullmq/register");
-  if (file && !("Deno" in globalThis) && existsSync(file)) return file;
+  const file = "Deno" in globalThis ? undefined : registerFile(entry);
+  if (file !== undefined) return file;
   warnOnce(
     "in a bundle or under Deno, a sandboxed processor does not inherit the backend. If it creates queues, call setDefaultBackendFactory in its file too, or they use Redis.",
   );

@@ -14,9 +14,9 @@ import { DESKTOP } from "../telemetry/browser.ts";
 const CUSTOMERS = 8;
 
 /** Creates the project, with the tarball of `mufakat`, and compiles it. */
-export async function installShop(project: string, tarball: string): Promise<void> {
-  await installLocked(project, "nest", "--ignore-scripts", "--omit=optional", tarball);
-  cpSync(join(projectRoot, "test/consumers/nest"), join(project, "src"), { recursive: true });
+export async function installShop(project: string, tarball: string, name: "nest" | "pm2" = "nest"): Promise<void> {
+  await installLocked(project, name, "--ignore-scripts", "--omit=optional", tarball);
+  cpSync(join(projectRoot, "test/consumers", name), join(project, "src"), { recursive: true });
   const decorators = { experimentalDecorators: true, emitDecoratorMetadata: true };
   const checks = { strict: true, target: "es2022", module: "nodenext", skipLibCheck: true, types: ["node"] };
   writeJson(project, "tsconfig.json", {

@@ -45,6 +45,7 @@ test("a newer API is a compile error in a file that ships, but not in one that o
     "new ArrayBuffer(0).transfer();",
     "Temporal.Now.instant();",
     "Bun.sleep(1);",
+    'export { globSync } from "node:fs";',
   ];
   using folder = temporaryDirectory();
   const entry = join(folder.path, "entry.ts");

@@ -276,7 +276,7 @@ describe("package.json", () => {
     const all = { ...dependencies, ...devDependencies };
     // An application shares its Hono with the package, so only the lock file pins that.
     expect(
-      Object.entries(all).filter(([, version]) => !/^(npm:[\w-]+@)?\d+\.\d+\.\d+(-[\w.]+)?$/.test(version)),
+      Object.entries(all).filter(([, version]) => !/^(npm:[@\w/-]+@)?\d+\.\d+\.\d+(-[\w.]+)?$/.test(version)),
     ).toEqual([["hono", "^4"]]);
     const documented = readFileSync(join(projectRoot, "docs", "internals", "dependencies.md"), "utf8");
     expect(Object.keys(all).filter((name) => !documented.includes(`| \`${name}\` |`))).toEqual([]);

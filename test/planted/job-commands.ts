@@ -2,8 +2,10 @@ import type { JobCommand } from "../../src/jobs/commands.ts";
 import { hashText } from "../../src/kernel/hash-table.ts";
 import type { RewriteQueueCommand } from "./queue-commands.ts";
 
-function eachJobCommand(rewrite: (command: JobCommand) => JobCommand): RewriteQueueCommand {
+export function eachJobCommand(rewrite: (command: JobCommand) => JobCommand): RewriteQueueCommand {
   return (request) => {
+    // The torture's plants get the command without the request around it.
+    if (request.type === "jobs") return { ...request, commands: request.commands.map(rewrite) };
     if (request.type !== "numbered" || request.command.type !== "jobs") return request;
     return { ...request, command: { ...request.command, commands: request.command.commands.map(rewrite) } };
   };

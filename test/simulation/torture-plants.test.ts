@@ -1,4 +1,4 @@
-/** The checks of push, `drain`, rate limits and progress each find a planted fault in a simulated run. */
+/** The checks of jobs, push, `drain`, rate limits and progress each find a planted fault in a simulated run. */
 import { expect, test } from "bun:test";
 import { join } from "node:path";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
@@ -11,9 +11,16 @@ const LIMIT_MS = 1_200_000;
 type Run = readonly [load: string, faults: string, minutes: number];
 const push: Run = ["push", "", 0.3];
 const drain: Run = ["drain", "", 0.7];
+const jobs: Run = ["jobs", "", 0.15];
 const rates: Run = ["rate-limits", "", 0.2];
 
 const plants: readonly (readonly [file: string, run: Run, rules: readonly string[]])[] = [
+  ["hasty-parents", ["jobs", "", 0.02], ["a parent starts after its children"]],
+  ["costly-returns", jobs, ["a returned job spends no attempt", "a returned job spends no rate"]],
+  ["clients/reversed-returns", jobs, ["a Worker starts jobs in the queue's order"]],
+  ["clients/kept-surplus", jobs, ["no job waits in a Worker without a slot"]],
+  ["clients/shifted-tokens", jobs, ["a job's token holds its lock"]],
+  ["clients/greedy-shares", ["jobs", "", 0.02], ["idle Workers split a burst evenly"]],
   ["blamed-outages", push, ["an outage alone fails no message"]],
   ["hasty-dead-letters", push, ["a dead letter has used up its deliveries"]],
   ["forgotten-acks", push, ["the endpoint's verdict stands"]],

@@ -1,11 +1,19 @@
 import { longestGap, longestGapWithMajority } from "./availability.ts";
-import { type HistoryRecord, NEAR, type OperationRecord } from "./history.ts";
+import { type BurstRecord, type HistoryRecord, NEAR, type OperationRecord } from "./history.ts";
+import { isEven } from "./checks/bursts.ts";
 import { resumptionsOf } from "./checks/progress.ts";
 import type { Violation } from "./checks/violation.ts";
 import { type Load, loads } from "./workload/kinds.ts";
 import { receiptsOf } from "./workload/messages/consumers.ts";
 
 type Counts = Readonly<Record<string, number>>;
+
+const BURST_WORDS: Partial<Record<BurstRecord["event"], string>> = {
+  started: "starts",
+  share: "shares",
+  returned: "returned jobs",
+  extended: "tokens used elsewhere",
+};
 
 interface Unavailable {
   readonly longest_ms: number;
@@ -29,6 +37,8 @@ export interface Figures {
   readonly grants: number;
   readonly deliveries: number;
   readonly jobs: number;
+  /** What the Workers of the bursts did. A share is a claim of several jobs. */
+  readonly bursts: Counts;
   readonly pushes: number;
   /** Calls of `drain`. */
   readonly drains: number;
@@ -66,6 +76,7 @@ export function figuresOf(records: readonly HistoryRecord[], violations: readonl
     grants: operations.filter(({ operation, outcome }) => operation.includes(".acquire") && outcome === "ok").length,
     deliveries: operations.reduce((sum, operation) => sum + receiptsOf(operation).length, 0),
     jobs: records.filter((record) => record.type === "job" && record.event === "kept").length,
+    bursts: burstCounts(records),
     pushes: records.filter((record) => record.type === "push" && record.event === "request").length,
     drains: records.filter((record) => record.type === "drain").length,
     rate_decisions: records.filter((record) => record.type === "rate" && record.allowed !== undefined).length,
@@ -82,6 +93,16 @@ export function figuresOf(records: readonly HistoryRecord[], violations: readonl
     counters: counters?.totals ?? {},
     violations: counted(violations.map(({ rule }) => rule)),
   };
+}
+
+function burstCounts(records: readonly HistoryRecord[]): Counts {
+  return counted(
+    records.flatMap((record) => {
+      if (record.type !== "burst" || record.is_refused === true) return [];
+      if (record.event === "split") return isEven(record) ? "even splits" : "uneven splits";
+      return BURST_WORDS[record.event] ?? [];
+    }),
+  );
 }
 
 function unavailable(records: readonly HistoryRecord[], load: Load): Unavailable {

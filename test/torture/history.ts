@@ -96,6 +96,42 @@ export interface JobRecord {
   readonly to_us: number;
 }
 
+/** A step of a Worker that serves bursts, or a result of its queue. The README explains the events. */
+export interface BurstRecord {
+  readonly type: "burst";
+  readonly n: number;
+  readonly event:
+    | "share"
+    | "claimed"
+    | "fetched"
+    | "started"
+    | "extended"
+    | "returning"
+    | "returned"
+    | "quiet"
+    | "failed"
+    | "kept"
+    | "counted"
+    | "split";
+  readonly queue: string;
+  readonly worker?: string;
+  /** The job's id, which rises in the queue's order. */
+  readonly job?: number;
+  /** BullMQ's `attemptsStarted`, `attemptsMade` and `stalledCounter`. */
+  readonly starts?: number;
+  readonly attempts?: number;
+  readonly stalls?: number;
+  readonly lock_us?: number;
+  /** The token did not hold the job's lock. */
+  readonly is_refused?: boolean;
+  /** The jobs of a share or a burst, or the starts in a rate limit's window. */
+  readonly count?: number;
+  /** How many jobs of the burst each Worker has started. */
+  readonly split?: readonly number[];
+  readonly from_us: number;
+  readonly to_us: number;
+}
+
 /** A confirmed publish to a queue with a push, a request as its endpoint saw it, or a dead letter at the end. */
 export interface PushRecord {
   readonly type: "push";
@@ -375,6 +411,7 @@ export interface EndRecord {
 export type HistoryRecord =
   | OperationRecord
   | JobRecord
+  | BurstRecord
   | PushRecord
   | OutageRecord
   | ShardRecord

@@ -1,4 +1,5 @@
 import { checkAnswers } from "./checks/answers.ts";
+import { checkBursts } from "./checks/bursts.ts";
 import { checkCachedValues } from "./checks/cached-values.ts";
 import { checkExits, checkLeaders, checkRecovery, checkReplicas } from "./checks/cluster.ts";
 import { checkCycles } from "./checks/cycles.ts";
@@ -81,6 +82,7 @@ const checks: readonly Check[] = [
   checkJobLoss,
   checkJobCompletions,
   checkParents,
+  checkBursts,
   checkPushes,
   checkDrains,
   checkRateLimits,

@@ -162,12 +162,12 @@ export class JobApplications {
 }
 
 /** With type arguments, BullMQ's classes accept only a factory that has the type of their default. */
-function factoryOf(client: Cluster): BackendFactory<RedisQueueBackend> {
+export function factoryOf(client: Cluster): BackendFactory<RedisQueueBackend> {
   return backend(client) as BackendFactory<RedisQueueBackend>;
 }
 
 /** Errors are expected after faults and lost locks. The checks of the history decide whether they did harm. */
-function quiet<Opened extends { on(event: "error", listener: () => void): unknown }>(opened: Opened): Opened {
+export function quiet<Opened extends { on(event: "error", listener: () => void): unknown }>(opened: Opened): Opened {
   opened.on("error", () => {});
   return opened;
 }

@@ -40,7 +40,7 @@ const kinds: Readonly<Record<Load, readonly WorkloadKind[]>> = {
     ...[multiLocks, permits, permitCycles, campaigns],
   ],
   queues: [publishers, consumers, caretakers],
-  // BullMQ drives these: see jobs.ts.
+  // BullMQ drives these: see jobs.ts and bursts/bursts.ts.
   jobs: [],
   cache: [cachedValues],
   sqs: [sqsSenders, sqsConsumers],

@@ -1,4 +1,5 @@
 import { Prng } from "../../../src/kernel/prng.ts";
+import { BurstApplication } from "./bursts/bursts.ts";
 import { DrainApplication } from "./drains.ts";
 import type { Load } from "./kinds.ts";
 import { Pulses } from "./pulses.ts";
@@ -19,11 +20,12 @@ export async function startServices({ load: asked, seed, isReachable, ...place }
   const seeds = new Prng(seed);
   const context = (): ServiceContext => ({ ...place, prng: new Prng(seeds.uint32()) });
   // Each has its context whether it runs or not, so that a seed makes the same choices with fewer loads.
-  const [pulses, push, drain, rates] = [context(), context(), context(), context()] as const;
+  const [pulses, push, drain, rates, bursts] = [context(), context(), context(), context(), context()] as const;
   const services: Service[] = [await Pulses.start(pulses, load)];
   if (load.includes("push")) services.push(await PushApplication.start(push));
   if (load.includes("drain")) services.push(await DrainApplication.start(drain));
   if (load.includes("rate-limits")) services.push(new RateLimitApplication(rates));
+  if (load.includes("jobs")) services.push(new BurstApplication(bursts));
   return {
     async finish(recovery) {
       await Promise.all(services.map((service) => service.finish(recovery)));

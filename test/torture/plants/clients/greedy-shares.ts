@@ -1,0 +1,12 @@
+/** Planted: a Worker overstates the backlog, so its share is a whole burst. */
+import { RemoteQueue } from "../../../../src/bullmq/remote-queue.ts";
+import { type Patch, patch } from "../../../planted/patch.ts";
+
+export const plant: Patch = patch(
+  RemoteQueue.prototype,
+  RemoteQueue.prototype.execute,
+  (original) =>
+    function (command) {
+      return original.call(this, command.type === "claimShare" ? { ...command, seen: 1_000 } : command);
+    },
+);

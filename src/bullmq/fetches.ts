@@ -120,11 +120,12 @@ export class Fetches {
   ): Promise<NextJob> {
     const { queue, options, slots, shares } = this;
     await this.backend.waitUntilReady();
-    if (ofLoop !== undefined && slots.free > 1) await shares.checkSupport(signal);
+    if (ofLoop !== undefined && slots.areSeveral) await shares.checkSupport(signal);
     await shares.yieldToOthers();
     return shares.inOrder(async () => {
       if (signal.aborted) return NO_JOB;
-      if (ofLoop !== undefined && slots.free > 1 && shares.isSupported) {
+      // Even one free slot takes a share, which keeps its job in order with those of the other slots.
+      if (ofLoop !== undefined && shares.isSupported) {
         return shares.claim(ofLoop, toClaimTerms(options), isAbandoned);
       }
       shares.seen = 0;

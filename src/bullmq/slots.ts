@@ -30,7 +30,11 @@ export class Slots {
 
   /** Includes the slot that is fetching. */
   get free(): number {
-    return Math.min(Math.ceil(this.size) - this.busy.size, limits.maxJobsPerStep);
+    return Math.max(1, Math.min(Math.ceil(this.size) - this.busy.size, limits.maxJobsPerStep));
+  }
+
+  get areSeveral(): boolean {
+    return this.size > 1;
   }
 
   /**

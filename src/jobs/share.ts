@@ -10,7 +10,7 @@ export function claimShare(queue: Queue, command: CommandOf<"claimShare">): Resu
   const { wallMs, terms, tokenStem, firstToken, slots } = command;
   promoteDue(queue, wallMs);
   const waiting = countWaiting(queue);
-  const workers = waiting > 1 ? countWorkers(queue) : 1;
+  const workers = waiting > 1 && slots > 1 ? countWorkers(queue) : 1;
   const share = workers > 1 ? Math.floor(jobsToDivide(queue, command, waiting) / workers) : waiting;
   const length = Math.max(1, Math.min(share, slots));
   const tokens = Array.from({ length }, (_, at) => `${tokenStem}${firstToken + at}`);

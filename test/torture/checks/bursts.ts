@@ -39,17 +39,9 @@ function checkOrder(queue: Records): Violation[] {
     starts.flatMap((start, at) => {
       const before = starts[at - 1];
       if (before === undefined || before.job! < start.job!) return [];
-      if (isKnownSwap(queue, before, start)) return [];
       return [found(ORDER, `${start.worker} starts job ${start.job} after job ${before.job}`, before, start)];
     }),
   );
-}
-
-/** A known fault: the job of a single claim passes those that finished jobs have claimed in the same request. */
-function isKnownSwap(queue: Records, before: BurstRecord, start: BurstRecord): boolean {
-  const own = queue.filter(({ worker, n }) => worker === start.worker && n < start.n);
-  const sentUs = ({ job }: BurstRecord) => only(own, "claimed").findLast((claim) => claim.job === job)?.from_us;
-  return sentUs(before) === sentUs(start) && !only(own, "share").some(({ from_us }) => from_us === sentUs(start));
 }
 
 /** When a Worker has nothing more to send, each job that it has claimed was fetched for a slot or sent back. */

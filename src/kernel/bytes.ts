@@ -98,6 +98,16 @@ export class ByteWriter {
     this.length += value.length;
   }
 
+  /** Writes what another writer has. For a few bytes, a loop is faster than a view and a native copy. */
+  append(other: ByteWriter): void {
+    const { bytes: source, length } = other;
+    if (length > 128) return this.raw(other.written());
+    this.reserve(length);
+    const { bytes, length: start } = this;
+    for (let i = 0; i < length; i++) bytes[start + i] = source[i] as number;
+    this.length = start + length;
+  }
+
   /** A varint of the length, then the bytes. */
   blob(value: Uint8Array): void {
     this.varint(value.length);

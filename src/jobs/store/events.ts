@@ -68,7 +68,7 @@ export class Events<Event> {
     const extent = this.extentOf(scope);
     const number = (extent?.last ?? this.total) + scratch.length + 1;
     this.total += scratch.length + 1;
-    rows.add(scope, String(number), "ring", number, event);
+    rows.add(scope, String(number), "ring", number, scratch);
     if (extent === undefined) return number;
     extent.count += 1;
     extent.last = number;

@@ -128,11 +128,14 @@ export class Rows<Head, List extends string = string> {
     this.fill(slot, id, head, body);
   }
 
-  /** Like {@link put}, for a key that is known to be new. */
-  add(scope: number, id: string, list: List, score: number, head: Head): void {
+  /** Like {@link put}, for a key that is known to be new and a head that is encoded already. */
+  add(scope: number, id: string, list: List, score: number, head: ByteWriter): void {
     const slot = this.slots.add(hashOf(scope, id));
     this.place(slot, this.lineOf(scope, list), score, false);
-    this.fill(slot, id, head, undefined);
+    scratch.reset();
+    scratch.string(id);
+    scratch.append(head);
+    this.store(slot, undefined);
   }
 
   /** Changes a row, which keeps its place. */
@@ -350,6 +353,11 @@ export class Rows<Head, List extends string = string> {
     scratch.reset();
     scratch.string(id);
     this.field.write(scratch, head);
+    this.store(slot, body);
+  }
+
+  /** `scratch` has the row's id and head. */
+  private store(slot: Slot, body: Uint8Array | undefined): void {
     this.heads.set(slot, scratch.buffer, scratch.length);
     if (body !== undefined) this.bodies.set(slot, body);
     this.host.note(this.slots.hashOf(slot), checksum(scratch), body?.length ?? -1);

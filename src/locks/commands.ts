@@ -88,23 +88,6 @@ export const lockCommands = [
     when: ({ value }: Acquire) => value === undefined,
     keyed: true,
     fields: oneLock,
-    direct: {
-      write(writer, request) {
-        name.write(writer, request.lock);
-        mode.write(writer, request.mode);
-        principal.write(writer, request.principal);
-        ttlMs.write(writer, request.ttlMs);
-        waitMs.write(writer, request.waitMs);
-      },
-      read: (reader) => ({
-        type: "acquire",
-        lock: name.read(reader),
-        mode: mode.read(reader),
-        principal: principal.read(reader),
-        ttlMs: ttlMs.read(reader),
-        waitMs: waitMs.read(reader),
-      }),
-    },
     fingerprint: hashAcquire,
     result: results.granted,
     execute: acquire,
@@ -138,19 +121,6 @@ export const lockCommands = [
     keyed: true,
     reserved: true,
     fields: { lock: name, ...hold },
-    direct: {
-      write(writer, request) {
-        name.write(writer, request.lock);
-        holder.write(writer, request.holder);
-        hold.fencingToken.write(writer, request.fencingToken);
-      },
-      read: (reader) => ({
-        type: "release",
-        lock: name.read(reader),
-        holder: holder.read(reader),
-        fencingToken: hold.fencingToken.read(reader),
-      }),
-    },
     fingerprint: (hash, request) => hashHold(hash.text(request.lock), request),
     result: results.released,
     execute: release,

@@ -3,6 +3,7 @@ import { type ByteReader, type ByteWriter, demand } from "../kernel/bytes.ts";
 import { limits } from "../kernel/limits.ts";
 import type { BlockReader, BlockWriter, Pieces, Steps } from "../kernel/snapshot-blocks.ts";
 import { readFlag, readText, writeText } from "./codec.ts";
+import { unrolled } from "./unrolled.ts";
 
 /** The format of one value. The writer asserts what the reader checks, so an undecodable value is never stored. */
 export interface Field<Value> {
@@ -154,6 +155,9 @@ export function list<Item>(item: Field<Item>, min = 0, max = Number.MAX_SAFE_INT
   };
 }
 
+/** Most formats are rare, and code of their own would only cost memory. */
+const USES_BEFORE_UNROLLING = 500;
+
 /** An object with these fields. */
 export function struct<Named extends Fields>(fields: Named): Field<Values<Named>> {
   const members = Object.entries(fields).map(([key, field]) => ({ key, field }));
@@ -172,17 +176,24 @@ export function struct<Named extends Fields>(fields: Named): Field<Values<Named>
       return value as Values<Named>;
     },
   };
-  return {
+  let uses = 0;
+  const countUse = (): void => {
+    if (++uses === USES_BEFORE_UNROLLING) Object.assign(format, unrolled(members));
+  };
+  const format: Field<Values<Named>> = {
     write(writer, value) {
       for (const { key, field } of members) field.write(writer, value[key]);
+      countUse();
     },
     read(reader, level) {
       const value: Record<string, unknown> = {};
       for (const { key, field } of members) value[key] = field.read(reader, level);
+      countUse();
       return value as Values<Named>;
     },
     stored: members.some(({ field }) => field.stored !== undefined) ? stored : undefined,
   };
+  return format;
 }
 
 /** One object from three runs of fields, for a format that has a shared run in its middle. */

@@ -30,8 +30,6 @@ export interface VariantOptions<Type extends string, Named extends Fields, Tag e
   /** Omitted if every level has it. */
   readonly since?: number;
   readonly fields: Named;
-  /** A specialized codec for `fields`. Frequent variants use one, because it is faster than the generic `struct`. */
-  readonly direct?: Field<NoInfer<Tagged<Type, Named, Tag>>>;
   /** A rule across fields, and its wording. */
   readonly check?: readonly [holds: (value: Values<Named>) => boolean, rule: string];
   /** For a type with several codes: the first variant in the union that accepts a value writes it. */
@@ -41,8 +39,8 @@ export interface VariantOptions<Type extends string, Named extends Fields, Tag e
 export function variant<const Type extends string, Named extends Fields, const Tag extends string = "type">(
   options: VariantOptions<Type, Named, Tag>,
 ): Variant<Tagged<Type, Named, NoInfer<Tag>>> {
-  const { type, tag = "type", code, since = 0, fields, direct, check, when } = options;
-  const plain = (direct ?? struct({ [tag]: constant(type), ...fields })) as Field<Values<Named>>;
+  const { type, tag = "type", code, since = 0, fields, check, when } = options;
+  const plain = struct({ [tag]: constant(type), ...fields }) as Field<Values<Named>>;
   const body = check === undefined ? plain : checked(plain, ...check);
   return { type, code, since, body, when } as unknown as Variant<Tagged<Type, Named, Tag>>;
 }
@@ -63,7 +61,11 @@ export function union<V extends Variant>(variants: readonly V[], tag = "type"): 
 
   function variantOf(value: VariantValue<V>): V {
     const type = (value as Record<string, unknown>)[tag];
-    for (const each of byType.get(type) ?? []) if (each.when?.(value as object) ?? true) return each;
+    const candidates = byType.get(type) ?? [];
+    for (let at = 0; at < candidates.length; at++) {
+      const each = candidates[at] as V;
+      if (each.when?.(value as object) ?? true) return each;
+    }
     return assert(false, "the value has no code") as never;
   }
   function writeCode(writer: ByteWriter, value: VariantValue<V>): Field<VariantValue<V>> {

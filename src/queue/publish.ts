@@ -1,7 +1,7 @@
 import { numberAt } from "../machine/clock-numbers.ts";
 import { MOMENT_LEVEL, RESTORE_LEVEL } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
-import { type Field, list, name, type Values, varint } from "../machine/fields.ts";
+import { list, name, varint } from "../machine/fields.ts";
 import { limitReached } from "../machine/types.ts";
 import { attributesOf, levelOfMessages } from "./attributes.ts";
 import { boundsInForce, exceededBound } from "./bounds.ts";
@@ -24,29 +24,12 @@ const MIN_FRAME_BYTES = 4096;
 
 const fields = { queue: name, wallMs: varint, messages: list(newMessage, 1, limits.maxPublishMessages) };
 
-function directFormat<Type extends string>(type: Type): Field<Values<typeof fields> & { readonly type: Type }> {
-  return {
-    write(writer, request) {
-      fields.queue.write(writer, request.queue);
-      fields.wallMs.write(writer, request.wallMs);
-      fields.messages.write(writer, request.messages);
-    },
-    read: (reader, level) => ({
-      type,
-      queue: fields.queue.read(reader),
-      wallMs: fields.wallMs.read(reader),
-      messages: fields.messages.read(reader, level),
-    }),
-  };
-}
-
 /** Publishes all messages or none. `wallMs` is the ingress's wall time. Message numbers follow it. */
 export const publish = command({
   type: "publish",
   code: 1,
   keyed: true,
   fields,
-  direct: directFormat("publish"),
   levelOf: ({ messages }) => levelOfMessages(messages),
   result: published,
   // A retry has another wall time.
@@ -66,7 +49,6 @@ export const send = command({
   since: MOMENT_LEVEL,
   keyed: false,
   fields,
-  direct: directFormat("send"),
   result: published,
   execute(state, { queue: key, wallMs, messages }) {
     const queue = state.queues.find(key);

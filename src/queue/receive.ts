@@ -35,23 +35,6 @@ export const receive = command({
   code: 2,
   keyed: false,
   fields,
-  direct: {
-    write(writer, request) {
-      fields.queue.write(writer, request.queue);
-      fields.max.write(writer, request.max);
-      fields.waitMs.write(writer, request.waitMs);
-      fields.visibilityMs.write(writer, request.visibilityMs);
-      fields.nonce.write(writer, request.nonce);
-    },
-    read: (reader) => ({
-      type: "receive",
-      queue: fields.queue.read(reader),
-      max: fields.max.read(reader),
-      waitMs: fields.waitMs.read(reader),
-      visibilityMs: fields.visibilityMs.read(reader),
-      nonce: fields.nonce.read(reader),
-    }),
-  },
   result: received,
   execute: (state, request, operation) => executeReceive(state, request, operation, { takesRuns: false, isSqs: false }),
 });

@@ -54,18 +54,6 @@ export function numbered(commands: readonly Basic[]): Declared<NumberedCommand, 
     since: CLIENT_LEVEL,
     keyed: false,
     fields,
-    direct: {
-      write(writer, request) {
-        assert(keyedTypes.has(request.command.type), "this command takes no request id");
-        fields.id.write(writer, request.id);
-        fields.command.write(writer, request.command);
-      },
-      read: (reader, level) => ({
-        type: "numbered",
-        id: fields.id.read(reader),
-        command: fields.command.read(reader, level),
-      }),
-    },
     execute: (state, request, operation) => executeOnce(state, operation, request, keyed.variantOf(request.command)),
   });
 }

@@ -57,19 +57,6 @@ export const settle = command({
   keyed: true,
   reserved: true,
   fields,
-  direct: {
-    write(writer, request) {
-      fields.queue.write(writer, request.queue);
-      fields.receipts.write(writer, request.receipts);
-      fields.settlement.write(writer, request.settlement);
-    },
-    read: (reader, level) => ({
-      type: "settle",
-      queue: fields.queue.read(reader),
-      receipts: fields.receipts.read(reader),
-      settlement: fields.settlement.read(reader, level),
-    }),
-  },
   levelOf: ({ settlement }) => (settlement.type === "deadLetter" ? WORKER_LEVEL : 0),
   result: settled,
   // A nack loses its reason below `CORRECTIONS_LEVEL`, and its retry may arrive after the level has risen.

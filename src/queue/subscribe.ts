@@ -37,31 +37,6 @@ export const subscribe = command({
   since: CLIENT_LEVEL,
   keyed: false,
   fields,
-  direct: {
-    write(writer, request) {
-      fields.queue.write(writer, request.queue);
-      fields.subscription.write(writer, request.subscription);
-      fields.epoch.write(writer, request.epoch);
-      fields.max.write(writer, request.max);
-      fields.waitMs.write(writer, request.waitMs);
-      fields.visibilityMs.write(writer, request.visibilityMs);
-      fields.nonce.write(writer, request.nonce);
-      fields.acks.write(writer, request.acks);
-      fields.held.write(writer, request.held);
-    },
-    read: (reader) => ({
-      type: "subscribe",
-      queue: fields.queue.read(reader),
-      subscription: fields.subscription.read(reader),
-      epoch: fields.epoch.read(reader),
-      max: fields.max.read(reader),
-      waitMs: fields.waitMs.read(reader),
-      visibilityMs: fields.visibilityMs.read(reader),
-      nonce: fields.nonce.read(reader),
-      acks: fields.acks.read(reader),
-      held: fields.held.read(reader),
-    }),
-  },
   when: (request: Omit<Subscribe, "type">) => request.report === undefined,
   result: [received, partlyAcked],
   execute: executeSubscribe,

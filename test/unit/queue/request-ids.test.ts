@@ -116,5 +116,5 @@ test("the new commands decode only when they are whole and the level allows them
       expect(() => decodeCommand(bytes.subarray(0, end))).toThrow(DecodeError);
   }
   const waiting = numbered(1, 1, 1, { ...subscribing(), type: "receive" });
-  expect(() => encodeCommand({ ...ENVELOPE, command: waiting })).toThrow("takes no request id");
+  expect(() => encodeCommand({ ...ENVELOPE, command: waiting })).toThrow("has no code");
 });

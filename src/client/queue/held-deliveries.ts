@@ -35,7 +35,7 @@ export class HeldDeliveries {
   add(deliveries: readonly Delivery[]): void {
     const [first] = deliveries;
     for (const delivery of deliveries) this.all.add(delivery);
-    if (first !== undefined) this.checkIn(first.safeMs / 3 - first.ageMs(instant(this.caller.networkClock)));
+    if (first !== undefined) this.checkIn(first.safeMs / 3 - first.ageMs(instant(this.caller.clock)));
   }
 
   lose(delivery: Delivery, why: string): void {
@@ -61,7 +61,7 @@ export class HeldDeliveries {
   }
 
   private checkIn(givenMs: number): void {
-    const clock = this.caller.networkClock;
+    const { clock } = this.caller;
     const delayMs = Math.max(1, Math.min(givenMs, MAX_CHECK_MS));
     const atMs = clock.monotonicMs() + delayMs;
     if (atMs >= this.checkAtMs || this.all.size === 0) return;
@@ -71,7 +71,7 @@ export class HeldDeliveries {
   }
 
   private check(): void {
-    const now = instant(this.caller.networkClock);
+    const now = instant(this.caller.clock);
     const due: Delivery[] = [];
     let nextMs = Infinity;
     this.checkAtMs = Infinity;
@@ -94,7 +94,7 @@ export class HeldDeliveries {
   private async extend(deliveries: readonly Delivery[], visibilityMs: number): Promise<void> {
     const { caller, queue, signal } = this;
     // A retry may get the first attempt's result (rule Q1), so the extension counts from before the first.
-    const since = instant(caller.networkClock);
+    const since = instant(caller.clock);
     let results: readonly string[] = [];
     for (const delivery of deliveries) delivery.extension = "pending";
     try {
@@ -107,7 +107,7 @@ export class HeldDeliveries {
       });
       if ("results" in reply) results = reply.results;
     } catch (error) {
-      this.retryAtMs = caller.networkClock.monotonicMs() + RETRY_MS;
+      this.retryAtMs = caller.clock.monotonicMs() + RETRY_MS;
       if (this.all.size > 0 && !signal.aborted) this.report(error);
     }
     deliveries.forEach((delivery, at) => {

@@ -74,7 +74,7 @@ export class Publisher {
       if (signal?.aborted === true) throw abortError(signal);
       // A steady publisher would otherwise keep `close` waiting.
       if (this.onEmpty !== undefined) throw closedError();
-      const deadlineMs = caller.networkClock.monotonicMs() + inRange("timeoutMs", timeoutMs, 1, limits.maxRetryMs);
+      const deadlineMs = caller.clock.monotonicMs() + inRange("timeoutMs", timeoutMs, 1, limits.maxRetryMs);
       const parts = split(caller, messages);
       const count = messages.length;
       if (count === 0) return resolve([]);
@@ -89,7 +89,7 @@ export class Publisher {
       const aborted = (): void => signal && publish.end(abortError(signal, publish.withdraw && "unknown"));
       const stopListening = onAbort(signal, aborted);
       const hasTimer = options.timeoutMs !== undefined;
-      const stopTimer = hasTimer ? caller.networkClock.after(timeoutMs, () => timeOut(queue, publish)) : undefined;
+      const stopTimer = hasTimer ? caller.clock.after(timeoutMs, () => timeOut(queue, publish)) : undefined;
       const publish: Publish = {
         parts,
         groups: messages.flatMap(({ group }) => group ?? []),
@@ -131,9 +131,9 @@ export class Publisher {
 
   private flushSoon(outbox: Outbox): void {
     if (outbox.isDeferred) return;
-    this.caller.networkClock.defer(() => {
+    this.caller.clock.defer(() => {
       while (outbox.requests < MAX_REQUESTS) {
-        const batch = nextBatch(outbox, this.caller.networkClock.monotonicMs());
+        const batch = nextBatch(outbox, this.caller.clock.monotonicMs());
         if (batch.length === 0) break;
         void this.sendInOrder(outbox, batch);
       }
@@ -149,7 +149,7 @@ export class Publisher {
 
   /** A call with the default timeout has no timer, but may share or wait for a request with a longer timeout. */
   private sweep(outbox: Outbox): (() => void) | undefined {
-    const clock = this.caller.networkClock;
+    const { clock } = this.caller;
     const nowMs = clock.monotonicMs();
     for (const publish of outbox.publishes) {
       if (publish.hasTimer) continue;
@@ -218,7 +218,7 @@ export class Publisher {
     };
     for (const publish of batch) publish.withdraw = withdraw;
     const lists = batch.map(({ parts }) => parts[0]?.messages ?? []);
-    const restMs = Math.max(...batch.map(({ deadlineMs }) => deadlineMs)) - caller.networkClock.monotonicMs();
+    const restMs = Math.max(...batch.map(({ deadlineMs }) => deadlineMs)) - caller.clock.monotonicMs();
     const options = { signal: abandoned.signal, timeoutMs: Math.max(1, Math.floor(restMs)) };
     const { ids, duplicates } = await caller.call("queues.publishBatch", { queue, messages: lists.flat() }, options);
     const known = new Set(duplicates);

@@ -106,7 +106,7 @@ export class Subscription {
 
   flushSoon(): void {
     if (this.isDeferred) return;
-    this.caller.networkClock.defer(() => {
+    this.caller.clock.defer(() => {
       this.isDeferred = false;
       this.flush();
     });
@@ -198,7 +198,7 @@ export class Subscription {
       ack_tokens: tokensOf(request.acks),
       held,
     };
-    let since = instant(caller.networkClock);
+    let since = instant(caller.clock);
     const options: CallOptions = {
       // A request that only takes messages ends with its epoch. Otherwise it could be sent after the worker has stopped.
       signal: wait > 0 || (credit > 0 && request.acks.length === 0) ? this.epochEnd.signal : this.held.signal,
@@ -207,7 +207,7 @@ export class Subscription {
       retryMs: this.isConfirmed && held === undefined ? 0 : undefined,
       onSend: () => {
         this.hasSent = true;
-        since = instant(caller.networkClock);
+        since = instant(caller.clock);
       },
       onWaiting: () => this.confirm(request, []),
     };
@@ -259,7 +259,7 @@ export class Subscription {
     this.describedAtMs = nowMs;
     this.mustDescribe = false;
     this.stopDescribing?.();
-    this.stopDescribing = this.caller.networkClock.after(limits.workerReportMs, () => {
+    this.stopDescribing = this.caller.clock.after(limits.workerReportMs, () => {
       this.mustDescribe = true;
       this.flush();
     });
@@ -271,15 +271,14 @@ export class Subscription {
       if (!this.held.all.delete(delivery)) return;
       // A repeated ack is stale if its first copy succeeded. Before the deadline, nothing else can make it stale.
       const isAcked = (results[at] ?? "acknowledged") === "acknowledged";
-      if (isAcked || delivery.ageMs(instant(this.caller.networkClock)) < delivery.safeMs)
-        this.options.onAcked(delivery);
+      if (isAcked || delivery.ageMs(instant(this.caller.clock)) < delivery.safeMs) this.options.onAcked(delivery);
       else this.held.lose(delivery, "its ack was not confirmed in time");
     });
     request.acks = [];
   }
 
   private backOff(error: MufakatError): void {
-    const clock = this.caller.networkClock;
+    const { clock } = this.caller;
     // A node's restart or an election interrupts requests, and the resume repairs that without a loss.
     const isInterruption =
       error.code === "outcome_unknown" && (this.isDraining || this.interruptions++ < MAX_INTERRUPTIONS);

@@ -173,7 +173,7 @@ export class QueueWorker<Data> implements Worker {
       const [next] = waiting;
       // Read the clock each time: the previous handler may have blocked the event loop, and so delayed the timers.
       if (this.drain !== undefined && caller.clock.monotonicMs() > this.drain.lastStartMs) return this.finishRunning();
-      if (next.loss === undefined && !next.canStart(instant(caller.networkClock))) break;
+      if (next.loss === undefined && !next.canStart(instant(caller.clock))) break;
       waiting.shift();
       if (next.loss === undefined) void this.run(next);
     }

@@ -114,7 +114,11 @@ export class IdleWorkers {
       const before = known;
       if (isReady || wasReady) known = await source.count(wallMs);
       if (!isReady) continue;
-      for (const leave of [...workers.values()].slice(0, Math.max(1, known - before))) leave(Math.max(1, known));
+      let toWake = known - before;
+      for (const leave of workers.values()) {
+        leave(Math.max(1, known));
+        if (--toWake <= 0) break;
+      }
       nextDueMs = 0;
     }
   }

@@ -1,7 +1,7 @@
 import { onAbort } from "./abort.ts";
 import { limits } from "./api/limits.ts";
 import type { JobFailureListener } from "./backend-access.ts";
-import { type Clock, networkClockOf, sleep } from "./clock.ts";
+import { type Clock, type NetworkClock, networkClockOf, sleep } from "./clock.ts";
 import { type ConnectionState, ConnectionWatch, PROBE_MS } from "./connection-watch.ts";
 import { abortError, closedError, connectionError, inRange, messageOf, MufakatError } from "./errors.ts";
 import { type RawJson, toRawJson } from "./json.ts";
@@ -90,8 +90,6 @@ const SUBJECTS = ["queue", "lock_name", "semaphore", "resource", "key"];
  */
 export class Caller {
   readonly clock: Clock;
-  /** Times requests and deliveries. An application's fake timers do not move it. */
-  readonly networkClock: Clock;
   readonly timeoutMs: number;
   /** Tells operators which process holds a lock or works on a queue. */
   readonly name: string;
@@ -110,6 +108,7 @@ export class Caller {
     closing: new Set(),
     closeTimedOut: new Set(),
   };
+  private readonly networkClock: NetworkClock;
   private readonly ids = new RequestIds();
   private closing: Promise<void> | undefined;
   private isClosed = false;
@@ -148,6 +147,7 @@ export class Caller {
    * A client that has made other calls stays connected, because locks and deliveries may depend on its connections.
    */
   retainForJobs(user: JobFailureListener): () => void {
+    this.networkClock.useRealTime();
     this.jobUsers.add(user);
     return () => {
       this.jobUsers.delete(user);

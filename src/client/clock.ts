@@ -40,8 +40,8 @@ export const systemClock: Clock = {
 /** Keeps the present globals, so that fake timers that are installed later do not reach the clock. */
 function captureSystemClock(): Clock {
   const { setTimeout, clearTimeout, performance, Date } = globalThis;
-  // Jest, Vitest and Sinon mark their fakes with `clock`. A captured fake would never fire again after its test.
-  if ("clock" in setTimeout) return systemClock;
+  // A captured fake would never fire again after its test. Sinon's has a `clock`, and the others have other names.
+  if ("clock" in setTimeout || setTimeout.name !== "setTimeout") return systemClock;
   return {
     ...systemClock,
     monotonicMs: () => performance.now(),
@@ -55,12 +55,27 @@ function captureSystemClock(): Clock {
 
 const realClock = captureSystemClock();
 
-/**
- * Returns the clock that times links, requests and deliveries. Nodes answer in real time, so a jump of an application's fake
- * timers would otherwise look like an outage, and the pause before the retry would never end.
- */
-export function networkClockOf(clock: Clock): Clock {
-  return clock === systemClock ? realClock : clock;
+/** Times links and requests. It follows an application's fake timers, by which its tests end a call during an outage. */
+export interface NetworkClock extends Clock {
+  /**
+   * From now on, a jump of a fake clock does not look like an outage. BullMQ needs that: it pauses after an outage, and
+   * under fake timers that pause would never end.
+   */
+  useRealTime(): void;
+}
+
+export function networkClockOf(given: Clock): NetworkClock {
+  let clock = given;
+  return {
+    monotonicMs: () => clock.monotonicMs(),
+    wallMs: () => clock.wallMs(),
+    after: (delayMs, run) => clock.after(delayMs, run),
+    defer: (run) => clock.defer(run),
+    random: () => clock.random(),
+    useRealTime() {
+      if (clock === systemClock) clock = realClock;
+    },
+  };
 }
 
 /** @throws {MufakatError} `aborted` */

@@ -58,7 +58,7 @@ export interface Attempt {
 /** A way to send requests to one node. It has no timeouts and does not retry. */
 export interface Link {
   readonly view: ClusterView;
-  /** The node runs in this process. It cannot fall silent or close an idle link, however far the clock jumps. */
+  /** The node runs in this process. However far the clock jumps, it is not silent, and neither an idle link nor a long wait times out. */
   readonly isInMemory?: boolean | undefined;
   /**
    * @returns a function that withdraws the request

@@ -92,18 +92,21 @@ describe.each<[string, () => Cluster]>([
       await runJob(4);
       expect(app.errors).toEqual([]);
     });
-
-    test("a native worker goes on", async () => {
-      using time = new FakeTime();
-      await using cluster = open();
-      const queue = cluster.queue(crypto.randomUUID());
-      const seen: unknown[] = [];
-      const worker = queue.work((data) => void seen.push(data), { onError: (error) => seen.push(error) });
-      await eventually(() => worker.health().state === "working", { what: "the worker starts" });
-      time[jump](ms);
-      await queue.publish("later");
-      await eventually(() => seen.length > 0, { what: "the message arrives" });
-      expect(seen).toEqual(["later"]);
-    });
   });
+});
+
+test("without BullMQ, the fake clock ends a call to a cluster that is down", async () => {
+  using time = new FakeTime();
+  const fetch = () => Promise.reject(new TypeError("fetch failed"));
+  await using cluster = connect(nodes.url("node1"), { transport: "http", timeoutMs: 120_000, fetch });
+  let code: unknown;
+  cluster
+    .queue("mails")
+    .publish(1)
+    .catch((error) => (code = error.code));
+  for (let second = 0; second < 200; second++) {
+    await new Promise(setImmediate);
+    time.runTimers(1_000);
+  }
+  expect(code).toBe("no_connection");
 });

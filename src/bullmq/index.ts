@@ -6,7 +6,7 @@ import type { Cluster } from "../client/cluster.ts";
 import { MufakatError } from "../client/errors.ts";
 import { JobBackend } from "./backend.ts";
 import type { BackendOptions } from "./options.ts";
-import { loadedCopies } from "./preload/copies.ts";
+import { loadedCopies, OWN_FACTORY } from "./preload/copies.ts";
 import { prepareSandboxes } from "./preload/sandbox.ts";
 import { pause, Session } from "./session.ts";
 import { checkLoopTokens } from "./slots.ts";
@@ -70,7 +70,7 @@ export function backend(cluster: Cluster): BackendFactory<IQueueBackend, unknown
     if (isWorker) void made.setName(made.clientName(options.name ? `:w:${options.name}` : ""));
     return made;
   };
-  return factory;
+  return Object.assign(factory, { [OWN_FACTORY]: true });
 }
 
 /** A linked package imports another copy of BullMQ than the application does. */

@@ -6,7 +6,7 @@ import { MufakatError } from "../client/errors.ts";
 import type * as clientEntry from "../client/index.ts";
 import { warnOnce } from "../client/warnings.ts";
 import type * as backendEntry from "./index.ts";
-import type { BullmqModule } from "./preload/copies.ts";
+import { type BullmqModule, OWN_FACTORY } from "./preload/copies.ts";
 import { makePreloadAbsolute, warnOfNodeOptionsUnderPm2 } from "./preload/flags.ts";
 import { libraryFile, registerFile } from "./preload/library-file.ts";
 import { watchRedisConnections, watchRedisUse } from "./preload/redis-guard.ts";
@@ -59,7 +59,8 @@ function setDefault(copy: BullmqModule): void {
     if (defaults.getDefaultBackendFactory() === lazyFactory) defaults.setDefaultBackendFactory(factory);
     return factory(...parameters);
   };
-  defaults.setDefaultBackendFactory(lazyFactory);
+  // A test may have chosen `memoryCluster()` before it imports the application, and must not reach the real cluster.
+  if (!(OWN_FACTORY in defaults.getDefaultBackendFactory())) defaults.setDefaultBackendFactory(lazyFactory);
   knownConnections.add(RedisConnection);
   watchRedisUse(RedisConnection.prototype, warnOfRedis);
 }

@@ -304,3 +304,14 @@ test.if(has("registry"))("BullMQ 5 stops with the name of the upgrade, with regi
   cpSync(join(root.path, PACKAGE), join(folder, PACKAGE), { recursive: true });
   expect(await run("five", ["node", save("five", withLine(""))], NO_VARIABLES)).toEqual(upgrade);
 });
+
+test("the import keeps a backend that a test has chosen before", async () => {
+  const code = `import { getDefaultBackendFactory, setDefaultBackendFactory } from "bullmq";
+    import { backend } from "@mufakat/client/bullmq";
+    const chosen = backend({ call() {} });
+    setDefaultBackendFactory(chosen);
+    await import("${REGISTER}");
+    console.log(getDefaultBackendFactory() === chosen);`;
+  const app = "newest with line";
+  expect((await run(app, ["node", save(app, code)], NO_VARIABLES)).stdout).toContain("true");
+});

@@ -28,3 +28,6 @@ export function loadedCopies(): BullmqModule[] {
     .filter((filename) => MAIN_FILE.test(filename) && isBullmq(filename, moduleCache[filename]?.exports))
     .flatMap((filename) => moduleCache[filename] ?? []);
 }
+
+/** Marks the backend factories of every copy of this library. */
+export const OWN_FACTORY: symbol = Symbol.for("mufakat.bullmq.factory");

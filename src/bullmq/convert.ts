@@ -50,7 +50,7 @@ export function toRateLimit(limiter: RateLimiterOptions | undefined): RateLimit 
 }
 
 export function toGroupLimits(group: GroupOptions | undefined): GroupLimits | undefined {
-  const concurrency = toNonNegativeInteger(group?.concurrency) || undefined;
+  const concurrency = toLimit(Number(group?.concurrency)) || undefined;
   // Groups do not exist on Redis. For their limits, 0 is no limit.
   const rate = group?.limit?.max
     ? toRateLimit({ ...group.limit, max: toNonNegativeInteger(group.limit.max) })

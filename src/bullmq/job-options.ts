@@ -23,6 +23,7 @@ export function checkJobOptions(options: JobsOptions): void {
     delay,
     attempts,
     keepLogs,
+    backoff: typeof backoff === "string" && backoff,
     "backoff.delay": typeof backoff === "object" && backoff?.delay,
     "deduplication.ttl": deduplication?.ttl,
   });
@@ -36,7 +37,8 @@ export function checkGroup(group: GroupOptions | undefined): void {
   if (!group) return;
   const { concurrency, limit } = group;
   warnOfNonNumbers("A group's", { concurrency, "limit.duration": limit?.duration });
-  if (Number.isNaN(Number(limit?.max ?? 0))) warnOnce("A group's limit.max is not a number. Pass a number.");
+  if (Number.isNaN(Number(limit?.max ?? 0)))
+    warnOnce(`A group's limit.max is not a number, so it counts as ${limit?.max ? 1 : "not set"}. Pass a number.`);
 }
 
 /** Redis and release 0.3.0 accept a negative priority, so it is not refused. */
@@ -63,8 +65,7 @@ export function isOn(flag: unknown): boolean {
 export function stringifyOptions(given: JobsOptions): string {
   // BullMQ expands only a number. It would take text for an unknown strategy, and leave a failed job active.
   const delay = toNumber(given.backoff);
-  const options =
-    typeof given.backoff === "string" && delay !== undefined ? { ...given, backoff: { type: "fixed", delay } } : given;
+  const options = typeof given.backoff === "string" ? { ...given, backoff: delay && { type: "fixed", delay } } : given;
   const json = JSON.stringify(options);
   if (!json.includes(":null")) return json;
   return JSON.stringify(options, (_, value: unknown) =>

@@ -9,12 +9,13 @@ export function toMetaFields(values: Record<string, string | number>): CommandOf
     "streams.events.maxLen": values["opts.maxLenEvents"],
   });
   warnOfNonNumbers("A global rate limit's", { max, duration: max && (duration ?? NaN) });
-  return Object.entries(values).map(([name, value]) => {
+  return Object.entries(values).flatMap(([name, value]): CommandOf<"setMeta">["fields"] => {
     const number = toNumber(value);
-    // Redis ignores the sign. The table takes "NaN" for no duration.
-    if (name === "duration") return { name, value: String(Math.abs(number ?? NaN)) };
-    if (name !== "concurrency" && name !== "max") return { name, value: String(value) };
-    // A fraction must not become 0, which would stop the queue.
-    return { name, value: number === undefined ? undefined : String(Math.floor(number) || Math.ceil(number)) };
+    if (name !== "concurrency" && name !== "max" && name !== "duration") return [{ name, value: String(value) }];
+    // Without its stored duration, a rate limit would limit nothing.
+    if (number === undefined)
+      return name === "duration" && toNumber(max) !== undefined ? [] : [{ name, value: undefined }];
+    // Redis ignores the sign of a duration. A fraction must not become 0, which would stop the queue.
+    return [{ name, value: String(name === "duration" ? Math.abs(number) : Math.floor(number) || Math.ceil(number)) }];
   });
 }

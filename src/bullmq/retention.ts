@@ -9,12 +9,12 @@ export type Retention = boolean | number | KeepJobs | null | undefined;
 type Rule = { count?: unknown; age?: unknown; limit?: unknown };
 type Kept = Pick<CommandOf<"finish">, "keepCount" | "keepMs" | "keepLimit">;
 
-/** "0" is a count, and not a no. */
+/** Whether the value is text such as "false". Numeric text, even "0", removes the job, as on Redis. */
 function saysNo(retention: unknown): boolean {
   return typeof retention === "string" && toNumber(retention) === undefined && !readFlag(retention, "A retention");
 }
 
-/** Warns of the values that act as on Redis, because their plain meaning would delete jobs that are kept there. */
+/** Warns of unclear values, and of those whose plain meaning would delete jobs that Redis keeps. */
 export function checkRetention(owner: "job" | "worker", option: string, retention: Retention | string): void {
   if (retention === undefined || retention === null || typeof retention === "boolean" || saysNo(retention)) return;
   if (typeof retention === "object") {
@@ -24,7 +24,8 @@ export function checkRetention(owner: "job" | "worker", option: string, retentio
   } else if (owner === "worker" && (retention === 0 || typeof retention === "string")) {
     warnOnce(`A worker's ${option} removes nothing if it is 0 or text. Write { count: N }.`);
   } else if (typeof retention === "number") {
-    warnOfNonNumbers(`A ${owner}'s`, { [option]: retention });
+    if (Number.isNaN(retention))
+      warnOnce(`A ${owner}'s ${option} is not a number, so it removes nothing. Pass a number.`);
   } else if (retention !== "true") {
     warnOnce(`A job's ${option} is text, so it counts as true and the job is removed. Pass a number or a boolean.`);
   }

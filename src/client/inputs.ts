@@ -9,7 +9,23 @@ export type Shape = "text" | "number" | "switch" | "json" | readonly [Shape] | {
 type Fields<Value> = Readonly<Record<string, Value>>;
 
 /** The numbers that a call can go without. Leaving out another, such as a fencing token or a TTL, could do harm. */
-const DISPENSABLE = /^(limit|from|priority|permits|wait|timeout|visibility|backoff|dedupe_window|max|(max|rate)_\w+)$/;
+const DISPENSABLE: ReadonlySet<string> = new Set([
+  "limit",
+  "from",
+  "priority",
+  "wait",
+  "timeout",
+  "visibility",
+  "backoff",
+  "max_backoff",
+  "dedupe_window",
+  "max_deliveries",
+  "max_in_flight",
+  "max_messages",
+  "max_bytes",
+  "rate_limit",
+  "rate_interval",
+]);
 
 /**
  * Converts the input of `cluster.call` to the operation's types. Otherwise the transports would disagree, because HTTP
@@ -26,7 +42,7 @@ function read(value: unknown, name: string, shape: Shape | undefined): unknown {
   if (shape === undefined) return value;
   if (shape === "json") return toRawJson(value);
   if (shape === "text") return readText(value, name);
-  if (shape === "number") return (DISPENSABLE.test(name) ? readNumberIfFinite : readNumber)(value, name);
+  if (shape === "number") return (DISPENSABLE.has(name) ? readNumberIfFinite : readNumber)(value, name);
   if (shape === "switch") return readSwitch(value, name);
   if (Array.isArray(shape)) return readList(value, name).map((element) => read(element, name, shape[0] as Shape));
   return readFields(withOwnMembers(readObject(value, name), shape), shape as Fields<Shape>);

@@ -246,7 +246,7 @@ const scheduleOptions: OptionReaders<ScheduleOptions<unknown>> = {
   overlap: readText,
 };
 const purgeOptions = { ...requestOptions, part: readText };
-const redriveOptions = { ...requestOptions, max: unlessNaN(readLimit) };
+const redriveOptions = { ...requestOptions, max: readLimit };
 
 /** Whether the options of a purge may ask for the dead letters in a way that would be ignored, such as `{ parts: "dead" }`. */
 function misspellsDeadPart(given: unknown): boolean {
@@ -307,7 +307,7 @@ function queueOf<Data>(caller: Caller, publisher: Publisher, givenName: string):
       return (await caller.call("queues.purge", { queue: queue(), part: options.part }, options)).purged;
     },
     async redrive(given) {
-      if (Number.isFinite(given) || (typeof given === "string" && given !== ""))
+      if ((typeof given === "number" && given !== Infinity) || (typeof given === "string" && given !== ""))
         throw wrongValue("The options of queue.redrive", "an object such as { max: 10 }", given);
       const options = readOptions("queue.redrive", given, redriveOptions);
       const max = options.max === Infinity ? undefined : options.max;

@@ -119,7 +119,7 @@ export function unlessNaN<Value>(read: Reader<Value>): Reader<Value | undefined>
 
 /** Like {@link unlessNaN} for a number, but it also leaves out an infinite one. */
 export function readNumberIfFinite(value: unknown, name: string): number | undefined {
-  return (typeof value === "number" ? orWarning(readNumber) : readNumber)(value, name);
+  return (typeof value === "number" && !Number.isFinite(value) ? orWarning(readNumber) : readNumber)(value, name);
 }
 
 /**

@@ -158,7 +158,7 @@ export function list<Item>(item: Field<Item>, min = 0, max = Number.MAX_SAFE_INT
 /** Most formats are rare, and code of their own would only cost memory. */
 const USES_BEFORE_UNROLLING = 500;
 
-/** An object with these fields. */
+/** An object with these fields. A frequent one gets faster methods later, which a copy of `read` or `write` would miss. */
 export function struct<Named extends Fields>(fields: Named): Field<Values<Named>> {
   const members = Object.entries(fields).map(([key, field]) => ({ key, field }));
   const stored: StoredForm<Values<Named>> = {

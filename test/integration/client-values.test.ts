@@ -91,7 +91,7 @@ const hold: Places<api.HoldOptions> = {
   within: optional(exactly(undefined)),
 };
 const lock: Places<api.LockOptions> = { ...hold, shared: toggle, value: nanIsUnset(optional(name)) };
-const permit: Places<api.PermitOptions> = { ...hold, permits: nanIsUnset(optional(number(2))) };
+const permit: Places<api.PermitOptions> = { ...hold, permits: optional(number(2)) };
 const scheduled = {
   delayMs: duration,
   expiresMs: duration,
@@ -260,7 +260,7 @@ const ofQueue: Rows<api.Queue> = {
   deadLetters: onQueue((queue, options) => first(queue.deadLetters(options))),
   redrive: onQueue((queue, options) => queue.redrive(options), {
     ...request,
-    max: except(optional(number(5)), { Infinity: undefined, NaN: undefined }),
+    max: except(optional(number(5)), { Infinity: undefined }),
   }),
   schedule: {
     takes: { a: name, b: name },
@@ -943,7 +943,7 @@ test.each([
   expect(cluster.nearCacheStats()!.evictions).toBeGreaterThan(0);
 });
 
-const DISPENSABLE = /^(limit|from|priority|permits|wait|timeout|visibility|backoff|dedupe_window|max.*|rate_.*)$/;
+const DISPENSABLE = /^(limit|from|priority|wait|timeout|visibility|backoff|dedupe_window|max_.*|rate_.*)$/;
 
 // Both transports get the same input, so a transport that only notes it is enough.
 test.each(registry.map(({ operation }) => [operation.name, operation] as const))(

@@ -112,9 +112,7 @@ describe.each(libraries)("the library of %s", (version, library) => {
   test.each<[string, () => Promise<unknown>]>([
     ["The settings must", () => queue().configure(false as never)],
     ["priority must", () => queue().publish(1, { priority: Infinity })],
-    ["max must", () => queue().redrive({ max: NaN })],
     ["queue.redrive takes", () => queue().redrive(Infinity as never)],
-    ["permits must", () => cluster.semaphore("values", 2).with(() => {}, { permits: NaN })],
     ["value must", () => cluster.withLock("values", () => {}, { value: NaN as never })],
     ["from must", () => Array.fromAsync(cluster.ledger.entries({ from: NaN }))],
     ["attemptMs must", () => cluster.call("cluster.status", {}, { attemptMs: NaN })],

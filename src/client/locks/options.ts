@@ -12,6 +12,6 @@ export const holdOptions: OptionReaders<HoldOptions> = {
 export const claimOptions: OptionReaders<ClaimOptions> = { ...requestOptions, keepMs: readNumber };
 const handlerOptions: OptionReaders<HandlerOptions> = { backgroundRelease: readFlag };
 export const lockOptions: OptionReaders<LockOptions> = { ...holdOptions, shared: readFlag, value: unlessNaN(readText) };
-export const permitOptions: OptionReaders<PermitOptions> = { ...holdOptions, permits: unlessNaN(readNumber) };
+export const permitOptions: OptionReaders<PermitOptions> = { ...holdOptions, permits: readNumber };
 export const withLockOptions: OptionReaders<LockOptions & HandlerOptions> = { ...lockOptions, ...handlerOptions };
 export const withPermitOptions: OptionReaders<PermitOptions & HandlerOptions> = { ...permitOptions, ...handlerOptions };

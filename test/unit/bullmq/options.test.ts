@@ -69,6 +69,7 @@ test.each<[ofJob: object, ofWorker: object, completed: number, warning: string |
   [{}, { removeOnFail: "1" }, 2, "A worker's removeOnFail removes nothing"],
   [{ removeOnComplete: { age: "1h" } }, {}, 2, "removeOnComplete, age is not a number"],
   [{ delay: "5s" }, {}, 2, "delay is not a number"],
+  [{ backoff: "5s" }, {}, 2, "backoff is not a number"],
   [{ attempts: NaN }, {}, 2, "attempts is not a number"],
   [{}, { limiter: { max: NaN, duration: 60_000 } }, 2, "limiter.max is not a number"],
   [{}, { limiter: { max: 0, duration: 60_000 } }, 1, "limiter.max is below 1"],
@@ -81,4 +82,23 @@ test.each<[ofJob: object, ofWorker: object, completed: number, warning: string |
   }
   expect(await queue.getCompletedCount()).toBe(completed);
   expect(warn.mock.calls).toEqual(warning === undefined ? [] : [[expect.stringContaining(warning)]]);
+});
+
+test("a job whose backoff is unclear is retried at once", async () => {
+  await using app = new BullmqApp(memoryCluster());
+  await app.queue().addBulk(jobs(1, { attempts: 2, backoff: "5s" }));
+  await (await app.worker(null).getNextJob("t"))!.moveToFailed(new Error("broken"), "t");
+  expect(await app.queue().getJobState("1")).toBe("waiting");
+});
+
+test("a global rate limit keeps its duration if the new one is no number", async () => {
+  await using app = new BullmqApp(memoryCluster());
+  const queue = app.queue();
+  await queue.setGlobalRateLimit(5, 60_000);
+  await queue.setGlobalRateLimit(1, NaN);
+  expect(await queue.getGlobalRateLimit()).toEqual({ max: 1, duration: 60_000 });
+});
+
+test("a group's concurrency between 0 and 1 counts as 1", () => {
+  expect(toGroupLimits({ concurrency: 0.5 })?.concurrency).toBe(1);
 });

@@ -126,8 +126,8 @@ export const limits = {
   maxDedupeIds: 1_000_000,
   /** Messages in flight per queue. */
   maxInFlight: 100_000,
-  /** Released SQS messages that wait behind the others, per queue and priority. At the limit they go first. */
-  maxReleasedMessages: 100_000,
+  /** The deliveries of other messages that a released SQS message waits for (rule U10). */
+  maxReleasedWait: 1_000,
   maxSchedulesPerQueue: 100,
   /** Queues with a push, per shard. */
   maxPushes: 5_000,

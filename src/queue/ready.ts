@@ -38,10 +38,10 @@ class Lane {
   get returnedNext(): Message | undefined {
     const returned = this.returned.peek();
     const number = Math.min(this.fresh.firstNumber, returned?.number ?? Number.POSITIVE_INFINITY);
-    const { released } = this;
-    if (released?.next !== undefined) {
-      // Only new messages are paged out whole. Without the limit, failing receivers would load the entire backlog.
-      if (released.next.place < number || released.size >= limits.maxReleasedMessages) return released.next;
+    const released = this.released?.next;
+    // Behind a whole backlog, a message could outlive its retention, and failing receivers would load all pages.
+    if (released !== undefined && (released.place < number || this.waitOf(released) >= limits.maxReleasedWait)) {
+      return released;
     }
     return returned?.number === number ? returned : undefined;
   }
@@ -57,9 +57,14 @@ class Lane {
     return this.released?.get(number) ?? this.fresh.find(number);
   }
 
-  addReturned(message: Message): void {
+  /** The deliveries that a released message has waited for. */
+  waitOf(message: Message): number {
+    return this.released?.waitOf(message) ?? 0;
+  }
+
+  addReturned(message: Message, wait = 0): void {
     if (message.place === 0) this.returned.push(message);
-    else (this.released ??= new ReleasedMessages()).push(message);
+    else (this.released ??= new ReleasedMessages()).push(message, wait);
   }
 
   /** Removes an in-memory message. */
@@ -72,6 +77,7 @@ class Lane {
 
   shift(): Message | undefined {
     const next = this.returnedNext;
+    if (this.released !== undefined) this.released.deliveries += 1;
     return next === undefined ? this.fresh.shift() : this.remove(next);
   }
 

@@ -60,7 +60,10 @@ export function* readQueues(input: BlockReader, state: QueueState): Steps {
     if (state.tracksClients) yield* readSubscriptions(input, state, queue);
     if (state.pagesBodies) yield* readBodyPages(input, state, queue);
     yield* readReady(input, state, queue);
-    for (const message of yield* readMessages(input, state, queue, "delayed")) queue.delayed.push(message);
+    yield* readMessages(input, state, queue, "delayed", (message) => {
+      message.deadlineMs = input.bytes.varint();
+      queue.delayed.push(message);
+    });
     yield* readInFlight(input, state, queue);
     yield* readWaiting(input, state, queue);
     yield* readPagedList(input, state, queue, queue.dead, "dead");
@@ -136,7 +139,9 @@ function* writeReady(out: BlockWriter, state: QueueState, queue: Queue): Pieces<
     if (out.isFull) yield out.take();
     out.bytes.u8(priority);
     yield* writePagedList(out, state, lane.fresh);
-    yield* writeMessages(out, sorted(lane.allReturned()), () => {});
+    yield* writeMessages(out, sorted(lane.allReturned()), (message) => {
+      if (message.place > 0) out.bytes.varint(lane.waitOf(message));
+    });
   }
 }
 
@@ -148,7 +153,9 @@ function* readReady(input: BlockReader, state: QueueState, queue: Queue): Steps 
     demand(lane.size === 0, "duplicate priority");
     const before = queue.ready.size;
     yield* readPagedList(input, state, queue, lane.fresh, "ready");
-    for (const message of yield* readMessages(input, state, queue, "ready")) lane.addReturned(message);
+    yield* readMessages(input, state, queue, "ready", (message) => {
+      lane.addReturned(message, message.place > 0 ? input.bytes.varint() : 0);
+    });
     queue.ready.size = before + lane.size;
   }
 }
@@ -168,16 +175,10 @@ function* readMessages(
   state: QueueState,
   queue: Queue,
   where: "ready" | "delayed",
-): Steps<Message[]> {
+  place: (message: Message) => void,
+): Steps {
   if (input.isEmpty) yield;
-  const count = input.bytes.varint();
-  const messages: Message[] = [];
-  for (let i = 0; i < count; i++) {
-    const message = yield* readStoredMessage(input, state, queue, where);
-    if (where === "delayed") message.deadlineMs = input.bytes.varint();
-    messages.push(message);
-  }
-  return messages;
+  for (let left = input.bytes.varint(); left > 0; left--) place(yield* readStoredMessage(input, state, queue, where));
 }
 
 function* writeInFlight(out: BlockWriter, state: QueueState, queue: Queue): Pieces {

@@ -51,7 +51,7 @@ export function sendActions(register: Register, queues: SqsQueues, clusterId: st
   register(actions.SendMessage, async (input, context) => {
     const queue = await queues.recent(input.queue);
     const prepared = prepare(queue, input, traceHeaderOf(queue, context));
-    // SQS reports this fault with another code than in a batch.
+    // SQS answers MissingParameter here, but InvalidParameterValue for an entry of a batch.
     if (isFifo(queue.name) && input.MessageGroupId === undefined)
       throw sqsError("MissingRequiredParameterException", NO_GROUP);
     return single(prepared, (all) => publish(queue, all));

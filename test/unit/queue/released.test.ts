@@ -12,6 +12,12 @@ function release(harness: Harness, max = 1): readonly TakenMessage[] {
   return result.messages;
 }
 
+function withBacklog(): Harness {
+  const harness = new Harness();
+  for (let batch = 0; batch < 3; batch++) harness.publish("q", ...Array<string>(1_000).fill("m"));
+  return harness;
+}
+
 // Rule U10.
 describe("a message that an SQS receiver releases", () => {
   test("goes behind the others, also with a snapshot after every step", () => {
@@ -56,16 +62,19 @@ describe("a message that an SQS receiver releases", () => {
     expect(harness.restored().view("q")).toMatchObject({ ready: 0, inFlight: 2 });
   });
 
-  test("goes first while too many are released, so that the rest of a backlog stays in its pages", () => {
-    const harness = new Harness();
-    const batch = Array<string>(1_000).fill("m");
-    for (let count = 0; count < limits.maxReleasedMessages; count += batch.length) harness.publish("q", ...batch);
-    harness.publish("q", "last");
-    for (let count = 0; count < limits.maxReleasedMessages; count += batch.length) release(harness, batch.length);
-    const again = [...release(harness), ...release(harness)];
-    expect(again).toMatchObject([1, 2].map((message) => ({ message, attempt: 2 })));
-    harness.ack("q", harness.take("q"));
-    expect(release(harness).map(bodyOf)).toEqual(["last"]);
+  test("waits for only so many of a long backlog, also across a snapshot", () => {
+    const harness = withBacklog();
+    release(harness);
+    harness.receive("q", { max: 400 });
+    harness.machine = harness.restored();
+    const attempts = harness.receive("q", { max: 1_000 })!.map(({ attempt }) => attempt);
+    expect(400 + attempts.indexOf(2)).toBe(limits.maxReleasedWait);
+  });
+
+  test("does not load the rest of a backlog from its pages while all messages fail", () => {
+    const harness = withBacklog();
+    const tried = new Set(Array.from({ length: 400 }, () => release(harness, 10).map(({ message }) => message)).flat());
+    expect(tried.size).toBeLessThanOrEqual(limits.maxReleasedWait + 10);
   });
 });
 

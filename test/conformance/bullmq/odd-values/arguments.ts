@@ -126,12 +126,16 @@ const MANAGING: Row[] = [
   call(
     "setGlobalRateLimit's duration",
     waiting,
-    async ({ queue }, ms) => void (await queue.setGlobalRateLimit(2, ms)),
+    async ({ queue }, ms) => {
+      await queue.setGlobalRateLimit(3, HOUR_MS);
+      await queue.setGlobalRateLimit(2, ms);
+    },
     {
       usual: HOUR_MS,
       show,
       breaksRedis: ["null", "undefined", "NaN"],
-      tidy: { null: 0, NaN: 0 },
+      // The stored duration stays.
+      tidy: { null: HOUR_MS, undefined: HOUR_MS, NaN: HOUR_MS },
     },
   ),
   call("rateLimit", limited, ({ queue }, ms) => queue.rateLimit(ms), {

@@ -128,7 +128,7 @@ export class JobBackend extends EventEmitter implements IQueueBackend {
       this.entry?.remove();
       this.closing = this.queue.session.close().then(() => void this.emit("close"));
     }
-    if (!force) await this.closing;
+    await (force ? this.fetches.awaitReturns(this.closing) : this.closing);
   }
 
   disconnect(): Promise<void> {

@@ -80,6 +80,14 @@ export class Fetches {
     if (this.fetching.signal.aborted && this.backend.closing === undefined) this.fetching = new AbortController();
   }
 
+  /** The process may exit after a forced close. So even that waits briefly, if unstarted jobs have to go back. */
+  async awaitReturns(closing: Promise<void>): Promise<void> {
+    if (!this.shares.isUnderWay) return;
+    const hasClosed = new AbortController();
+    void closing.then(() => hasClosed.abort());
+    await pause(LAST_CLAIM_MS, hasClosed.signal);
+  }
+
   private async wait(mostMs: number, signal: AbortSignal): Promise<AnswerOf<"work" | "backlog">> {
     const { session, prefix, name: queue } = this.queue;
     const { shares, dueMs: knownDueMs } = this;

@@ -44,6 +44,11 @@ export class Shares {
     private readonly slots: Slots,
   ) {}
 
+  /** Whether jobs may be claimed that have not been handed over. */
+  get isUnderWay(): boolean {
+    return this.current !== undefined;
+  }
+
   /** Asks a question, because a refused command would also fail the others in its request. */
   async checkSupport(signal: AbortSignal): Promise<void> {
     if (this.isSupported || performance.now() < this.askAgainMs) return;
@@ -66,12 +71,10 @@ export class Shares {
   }
 
   /** Sends a command that claims. It waits for a share that is under way, whose earlier jobs might yet go back. */
-  inOrder<Result>(send: () => Promise<Result>): Promise<Result> {
-    if (this.current === undefined) return send();
-    return this.queue.session.keepOpen(async () => {
-      while (this.current !== undefined) await this.current;
-      return send();
-    });
+  async inOrder<Result>(send: () => Promise<Result>): Promise<Result> {
+    while (this.current !== undefined) await this.current;
+    // Each result must take the same number of microtasks from here on, or the jobs of one reply would change places.
+    return await send();
   }
 
   /** Must be called through {@link inOrder}. @returns the answer to the first fetch */
@@ -140,7 +143,8 @@ export class Shares {
   private begin(): () => void {
     let release = (): void => {};
     const current = new Promise<void>((resolve) => (release = resolve));
-    this.queue.session.keepOpen(() => current).catch(() => {});
+    // The further `await` keeps the session open until the commands that wait in `inOrder` are sent.
+    this.queue.session.keepOpen(async () => await current).catch(() => {});
     this.current = current;
     this.seen = 0;
     this.mayYield = true;

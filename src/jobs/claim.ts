@@ -45,7 +45,9 @@ function mayFollow(job: Job, previous: JobView | undefined): boolean {
   if (previous === undefined) return true;
   // After a scheduler's job, a Worker awaits a commit for the next iteration before it fetches again.
   if (previous.scheduler !== undefined) return false;
-  // A job that has stalled waits ahead of its priority, and `unclaim` could not put it back there.
+  // A job that has stalled may have crashed its worker. A second crash would fail all jobs of its share.
+  if (previous.stalls > 0 || job.head.stalls > 0) return false;
+  // After `retryJobs`, a job waits ahead of its priority, and `unclaim` could not put it back there.
   return job.list === "prioritized" || job.head.priority === 0;
 }
 

@@ -198,3 +198,21 @@ test("on a cluster without shares, a Worker starts each job before it claims the
   await until("four jobs", () => held.started.length === 4);
   expect([startedAtClaims, refusals, app.errors]).toEqual([[0, 1, 2, 3], 1, []]);
 });
+
+test("jobs start in order when some of their predecessors have ended during the handover of a share", async () => {
+  await using app = new BullmqApp(memoryCluster());
+  const ran: string[] = [];
+  await app.queue().addBulk(jobs(60));
+  app.worker(async (job) => void ran.push(job.id!), { concurrency: 20 });
+  await until("all jobs", () => ran.length === 60);
+  expect(ran).toEqual(numbers(60));
+});
+
+test("a forced close waits for the return of unstarted jobs, because the process may exit next", async () => {
+  await using app = new BullmqApp(memoryCluster());
+  await app.queue().addBulk(jobs(6));
+  await new Promise((closed) => {
+    const worker: Worker = app.worker(async () => closed(worker.close(true)), { concurrency: 6 });
+  });
+  expect(app.sent("unclaim")).toHaveLength(1);
+});

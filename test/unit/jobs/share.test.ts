@@ -105,3 +105,11 @@ test.each([
   });
   expect(jobs.ids("waiting")).toEqual(waiting);
 });
+
+test("a job that has stalled is claimed alone, so that a second crash does not fail a whole share", () => {
+  const jobs = withWorkers(1, ...many(4));
+  jobs.claim(2, { lockMs: 0 });
+  jobs.run({ type: "recoverStalled", queue, maxStalls: 1, intervalMs: 0 });
+  jobs.add(newJob("front", { lifo: true }));
+  expect(fourShares(jobs, 0)).toEqual([1, 1, 1, 2]);
+});

@@ -50,6 +50,10 @@ export class Slots {
     return { tokenStem, firstToken: Number(digits) };
   }
 
+  isBusy(token: string): boolean {
+    return this.busy.has(token);
+  }
+
   fill(token: string): void {
     if (this.busy.has(token) || !LOOP_TOKEN.test(token)) return;
     // A program that fetches jobs itself may end them through other objects, which this one never hears of.

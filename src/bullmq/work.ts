@@ -128,7 +128,7 @@ export class Work {
   }
 
   private async finish(
-    job: MinimalJob,
+    job: MinimalJob & { readonly stalledCounter?: number },
     token = "0",
     state: FinishedState,
     value: Uint8Array,
@@ -137,7 +137,9 @@ export class Work {
     fetchNext: boolean,
   ): Finished {
     const finishedOn = Date.now();
-    const next = fetchNext ? toClaim(this.options, token) : undefined;
+    // The next job has probably stalled in the same crash, and may be its cause. The loop fetches such jobs one by one.
+    const leavesNextToLoop = (job.stalledCounter ?? 0) > 0 && this.slots.isBusy(token);
+    const next = fetchNext && !leavesNextToLoop ? toClaim(this.options, token) : undefined;
     const ofWorker = state === "completed" ? this.options.removeOnComplete : this.options.removeOnFail;
     const { keepCount, keepMs, keepLimit } = chooseRetention(retention, ofWorker);
     const claimed = await this.leave("claimed", "moveToFinished", {

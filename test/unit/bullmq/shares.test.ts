@@ -216,3 +216,15 @@ test("a forced close waits for the return of unstarted jobs, because the process
   });
   expect(app.sent("unclaim")).toHaveLength(1);
 });
+
+test("short jobs that have stalled together run one after another, because one of them may crash the process", async () => {
+  await using app = new BullmqApp(memoryCluster());
+  const crashed = app.worker(null, { lockDuration: 1 });
+  for (const _ of await app.queue().addBulk(jobs(30))) await crashed.getNextJob("t");
+  const unconfirmed: number[] = [];
+  let completed = 0;
+  const run = async () => void unconfirmed.push(unconfirmed.length - completed);
+  app.worker(run, { concurrency: 50, stalledInterval: 20 }).on("completed", () => completed++);
+  await until("all jobs", () => completed === 30);
+  expect(Math.max(...unconfirmed)).toBeLessThanOrEqual(1);
+});

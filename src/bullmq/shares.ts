@@ -1,6 +1,6 @@
 import { systemClock } from "../client/clock.ts";
 import { warnOnce } from "../client/warnings.ts";
-import type { ClaimTerms } from "../jobs/fields.ts";
+import type { ClaimTerms, JobView } from "../jobs/fields.ts";
 import type { ResultOf } from "../jobs/results.ts";
 import { type NextJob, NO_JOB, toNextJob } from "./convert.ts";
 import { isUnsupported } from "./errors.ts";
@@ -17,7 +17,8 @@ const MAX_HANDOVER_MS = 1_000;
 
 /** What a share answers to the Worker's next fetches, which follow within one turn of the event loop. */
 interface Handover {
-  readonly answers: { readonly token: string; readonly next: NextJob }[];
+  readonly answers: { readonly token: string; readonly job: JobView | undefined }[];
+  readonly limitedMs: number;
   readonly untilMs: number;
   readonly end: () => void;
 }
@@ -95,15 +96,14 @@ export class Shares {
     // The same reply may have had earlier jobs for other slots, which take longer on their way through BullMQ.
     if (jobs.length > 0) await new Promise<void>((resolve) => systemClock.defer(resolve));
     const nowMs = performance.now();
-    const nexts = jobs.map((job) => toNextJob(queue.prefix, job, 0));
     const isLast = jobs.length === 0 || !hasMore || limitedMs > 0;
-    if (isLast && jobs.length < slots) nexts.push(toNextJob(queue.prefix, undefined, limitedMs));
+    const nexts = isLast && jobs.length < slots ? [...jobs, undefined] : jobs;
     if (isDivided && !isLast) this.yieldUntilMs = nowMs + Math.min((jobs.length - 1) * (nowMs - sentMs), MAX_YIELD_MS);
 
-    const answers = nexts.map((next, at) => ({ token: `${first.tokenStem}${first.firstToken + at}`, next }));
+    const answers = nexts.map((job, at) => ({ token: `${first.tokenStem}${first.firstToken + at}`, job }));
     // The locks began with the commit. After a late reply, other workers may have taken the jobs over.
     const untilMs = Math.min(nowMs + MAX_HANDOVER_MS, sentMs + terms.lockMs / 4);
-    const handover = { answers, untilMs, end };
+    const handover = { answers, limitedMs, untilMs, end };
     this.handover = handover;
     systemClock.defer(() => this.close(handover));
     return isAbandoned() ? NO_JOB : this.next(handover);
@@ -154,16 +154,17 @@ export class Shares {
     };
   }
 
+  /** @throws {SyntaxError} if the job is unreadable, which fails only this fetch */
   private next(handover: Handover): NextJob {
     const answer = handover.answers.shift();
     if (handover.answers.length === 0) this.close(handover);
-    return answer?.next ?? NO_JOB;
+    return toNextJob(this.queue.prefix, answer?.job, handover.limitedMs);
   }
 
   private close(handover: Handover): void {
     if (this.handover !== handover) return;
     this.handover = undefined;
-    const locks = handover.answers.flatMap(({ token, next: [, id] }) => (id === null ? [] : [{ id, token }]));
+    const locks = handover.answers.flatMap(({ token, job }) => (job === undefined ? [] : [{ id: job.id, token }]));
     if (locks.length > 0) {
       this.slots.shrink();
       this.queue.unclaim(locks);

@@ -6,6 +6,8 @@ import { Worker as OldestWorker } from "bullmq-oldest";
 import { backend } from "../../../src/bullmq/index.ts";
 import { checkLoopTokens } from "../../../src/bullmq/slots.ts";
 import { MufakatError } from "../../../src/client/errors.ts";
+import { jobCommands } from "../../../src/jobs/batch.ts";
+import { encode } from "../../../src/machine/variants.ts";
 import { memoryCluster } from "../../../src/testing/index.ts";
 import { eventually } from "../../support/eventually.ts";
 import { BullmqApp, HeldJobs, idleWorkers, isClaim, jobs } from "../../support/jobs/bullmq-app.ts";
@@ -227,4 +229,15 @@ test("short jobs that have stalled together run one after another, because one o
   app.worker(run, { concurrency: 50, stalledInterval: 20 }).on("completed", () => completed++);
   await until("all jobs", () => completed === 30);
   expect(Math.max(...unconfirmed)).toBeLessThanOrEqual(1);
+});
+
+test("a job that another program has made unreadable fails one fetch, and the rest of its share runs", async () => {
+  await using app = new BullmqApp(memoryCluster());
+  await app.queue().addBulk(jobs(4));
+  const commands = encode(jobCommands, [{ type: "setProgress", queue: "mail", id: "2", progress: Buffer.from("{") }]);
+  await app.cluster.call("jobs.execute", { key_prefix: "bull", commands: Buffer.from(commands).toString("base64") });
+  const held = new HeldJobs();
+  app.worker(held.processor, { concurrency: 4, runRetryDelay: 1 });
+  await until("three jobs", () => held.started.length === 3);
+  expect([held.started, app.errors.map((error) => error.name)]).toEqual([["1", "3", "4"], ["SyntaxError"]]);
 });

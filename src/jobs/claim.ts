@@ -1,5 +1,5 @@
 import { assert } from "../kernel/assert.ts";
-import type { Claim, JobView } from "./fields.ts";
+import type { Claim, ClaimTerms, JobView } from "./fields.ts";
 import { countStart, nextInTurn } from "./groups.ts";
 import { enqueue, GROUPED, place } from "./moves.ts";
 import type { Queue } from "./queue.ts";
@@ -16,7 +16,12 @@ export function claimJobs(queue: Queue, claim: Claim, wallMs: number): ResultOf<
 }
 
 /** Takes the jobs without a priority first, then the prioritized ones. `groups.ts` decides when a group has its turn. */
-export function startJobs(queue: Queue, claim: Claim, wallMs: number, isShare: boolean): ResultOf<"claimed"> {
+export function startJobs(
+  queue: Queue,
+  claim: ClaimTerms & { readonly tokens: Iterable<string> },
+  wallMs: number,
+  isShare: boolean,
+): ResultOf<"claimed"> {
   const { nowMs } = queue;
   const max = queue.head.rateMax ?? claim.limiter?.max;
   const isSpent = queue.table.budget();
@@ -52,11 +57,11 @@ function mayFollow(job: Job, previous: JobView | undefined): boolean {
 }
 
 /** The queue's duration overrides the worker's, as in BullMQ 6.9. Lower levels follow 6.7, where the worker's won. */
-function windowMs({ head, table }: Queue, { limiter }: Claim): number {
+function windowMs({ head, table }: Queue, { limiter }: ClaimTerms): number {
   return (table.hasMomentLevel ? (head.rateMs ?? limiter?.durationMs) : (limiter?.durationMs ?? head.rateMs)) ?? 0;
 }
 
-function start(queue: Queue, job: Job, by: { claim: Claim; token: string; wallMs: number }): JobView {
+function start(queue: Queue, job: Job, by: { claim: ClaimTerms; token: string; wallMs: number }): JobView {
   assert(job.list === "waiting" || job.list === "prioritized", "only a waiting job may start");
   assert(!queue.head.isPaused, "a paused queue must not start a job");
   countStart(queue, job, by.claim.groups);

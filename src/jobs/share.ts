@@ -7,15 +7,19 @@ import type { ResultOf } from "./results.ts";
 // A worker with several free slots claims its share of the waiting jobs with one command (rule J7).
 
 export function claimShare(queue: Queue, command: CommandOf<"claimShare">): ResultOf<"share"> {
-  const { wallMs, terms, tokenStem, firstToken, slots } = command;
+  const { wallMs, terms, slots } = command;
   promoteDue(queue, wallMs);
   const waiting = countWaiting(queue);
   const workers = waiting > 1 && slots > 1 ? countWorkers(queue) : 1;
   const share = workers > 1 ? Math.floor(jobsToDivide(queue, command, waiting) / workers) : waiting;
-  const length = Math.max(1, Math.min(share, slots));
-  const tokens = Array.from({ length }, (_, at) => `${tokenStem}${firstToken + at}`);
+  const tokens = tokensOf(command, Math.max(1, Math.min(share, slots)));
   const { jobs, limitedMs } = startJobs(queue, { ...terms, tokens }, wallMs, true);
   return { type: "share", jobs, limitedMs, hasMore: hasWork(queue, wallMs), isDivided: workers > 1 };
+}
+
+/** Lazy, because a share of thousands of slots may end after one job. */
+function* tokensOf({ tokenStem, firstToken }: CommandOf<"claimShare">, count: number): Iterable<string> {
+  for (let at = 0; at < count; at++) yield `${tokenStem}${firstToken + at}`;
 }
 
 /** Includes the jobs that a pause or a limit holds back. */

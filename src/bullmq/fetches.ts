@@ -113,8 +113,9 @@ export class Fetches {
           resolve(NO_JOB);
         });
       });
+      // After a forced close, the Worker would still start the job, and then discard its result.
       void this.queue.session
-        .keepOpen(() => this.claim(token, ofLoop, signal, () => isAbandoned))
+        .keepOpen(() => this.claim(token, ofLoop, signal, () => isAbandoned || this.backend.closing !== undefined))
         .then(resolve, reject)
         .finally(() => stopWaiting());
     });

@@ -241,3 +241,15 @@ test("a job that another program has made unreadable fails one fetch, and the re
   await until("three jobs", () => held.started.length === 3);
   expect([held.started, app.errors.map((error) => error.name)]).toEqual([["1", "3", "4"], ["SyntaxError"]]);
 });
+
+test("after a forced close, a claim that was under way starts no job, whose result would be lost", async () => {
+  await using app = new BullmqApp(memoryCluster());
+  const held = new HeldJobs();
+  await app.queue().addBulk(jobs(3));
+  await new Promise((closed) => {
+    const worker = app.worker(held.processor, { concurrency: 3 });
+    app.beforeSending = (all) => all.some(isClaim) && closed(worker.close(true));
+  });
+  await until("the return", async () => app.sent("unclaim").length > 0);
+  expect([held.started, app.sent("unclaim")[0]!.locks.length]).toEqual([[], 3]);
+});

@@ -54,6 +54,7 @@ function captureSystemClock(): Clock {
 }
 
 const realClock = captureSystemClock();
+const firstSetTimeout = setTimeout;
 
 /** Times links and requests. It follows an application's fake timers, by which its tests end a call during an outage. */
 export interface NetworkClock extends Clock {
@@ -66,14 +67,34 @@ export interface NetworkClock extends Clock {
 
 export function networkClockOf(given: Clock): NetworkClock {
   let clock = given;
+  // Calls may be under way at the change. So the readings continue, and each pending timer starts again.
+  let [monotonicShiftMs, wallShiftMs] = [0, 0];
+  const restarts = new Set<() => void>();
   return {
-    monotonicMs: () => clock.monotonicMs(),
-    wallMs: () => clock.wallMs(),
-    after: (delayMs, run) => clock.after(delayMs, run),
+    monotonicMs: () => clock.monotonicMs() + monotonicShiftMs,
+    wallMs: () => clock.wallMs() + wallShiftMs,
+    after(delayMs, run) {
+      if (clock !== systemClock || setTimeout === firstSetTimeout) return clock.after(delayMs, run);
+      let stop = clock.after(delayMs, () => restarts.delete(restart) && run());
+      const restart = (): void => {
+        stop();
+        stop = clock.after(delayMs, run);
+      };
+      restarts.add(restart);
+      return () => {
+        restarts.delete(restart);
+        stop();
+      };
+    },
     defer: (run) => clock.defer(run),
     random: () => clock.random(),
     useRealTime() {
-      if (clock === systemClock) clock = realClock;
+      if (clock !== systemClock || clock === realClock) return;
+      monotonicShiftMs = clock.monotonicMs() - realClock.monotonicMs();
+      wallShiftMs = clock.wallMs() - realClock.wallMs();
+      clock = realClock;
+      for (const restart of restarts) restart();
+      restarts.clear();
     },
   };
 }

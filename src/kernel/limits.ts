@@ -126,7 +126,7 @@ export const limits = {
   maxDedupeIds: 1_000_000,
   /** Messages in flight per queue. */
   maxInFlight: 100_000,
-  /** The deliveries of other messages that a released SQS message waits for (rule U10). */
+  /** The turns of other messages after which a released SQS message goes before new ones (rule U10). */
   maxReleasedWait: 1_000,
   maxSchedulesPerQueue: 100,
   /** Queues with a push, per shard. */

@@ -30,6 +30,9 @@ const EVENTS = [
   "retries-exhausted",
 ] as const;
 
+/** A job of a share that went back unstarted (rule J7). A job that has started reports progress or stalls. */
+const RETURNED = / active waiting(?! stalled)/g;
+
 /** With these worker options no lock expires by accident, however slow the machine is. */
 const PATIENT = { lockDuration: 3_600_000, skipStalledCheck: true };
 
@@ -62,6 +65,10 @@ export class Program implements AsyncDisposable {
       for (const event of EVENTS) source.on(event, ({ jobId }: { jobId: string }) => heard.push([jobId, event]));
       return { source, heard };
     });
+  }
+
+  get isOnMufakat(): boolean {
+    return this.store.factory !== undefined;
   }
 
   startWorker(options: object = {}): Worker {
@@ -117,7 +124,7 @@ export class Program implements AsyncDisposable {
 
   async until(what: string, holds: () => boolean | Promise<boolean>): Promise<void> {
     await eventually(() => this.errors.length > 0 || holds(), {
-      what: `${what} on ${this.store.factory ? "mufakat" : "Redis"}`,
+      what: `${what} on ${this.isOnMufakat ? "mufakat" : "Redis"}`,
       intervalMs: 2,
     });
     if (this.errors.length > 0) throw new Error(`An object emitted an error before ${what}: ${this.errors[0]}`);
@@ -146,6 +153,7 @@ export class Program implements AsyncDisposable {
     const [first = [], second] = this.listeners.map(({ heard }) => heard.splice(0));
     const events: Record<string, string> = {};
     for (const [id, event] of first) events[id] = `${events[id] ?? ""} ${event}`;
+    if (this.isOnMufakat) for (const id in events) events[id] = events[id]!.replaceAll(RETURNED, "");
     const jobs: Record<string, string> = {};
     for (const state of STATES) {
       for (const job of await this.queue.getJobs(state)) {

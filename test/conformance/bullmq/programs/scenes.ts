@@ -254,7 +254,8 @@ const limits = scene(
     expect(program.starts.at(-1)!.atMs - sinceMs).toBeGreaterThan(2 * duration - ROUNDING_MS);
     await program.closeWorkers();
 
-    await program.queue.setGlobalConcurrency(most);
+    // Redis would exceed a fractional limit.
+    await program.queue.setGlobalConcurrency(program.isOnMufakat ? most : Math.floor(most));
     await program.add("bounded", times(6, HELD));
     for (const options of times(3, { concurrency: 6 })) program.startWorker(options);
     await program.untilIdle();

@@ -48,10 +48,7 @@ function faultsIn(records: readonly HistoryRecord[]): Set<string> {
 }
 
 /** The run goes on until it has had every fault and the wanted operations, so no seed misses one by chance. */
-async function survive(
-  options: Chosen & Pick<TortureOptions, "load" | "isCalmWhenExtended">,
-  wanted: Counts,
-): Promise<void> {
+async function survive(options: Chosen & Pick<TortureOptions, "load">, wanted: Counts): Promise<void> {
   sweepLeftovers();
   const seed = variedSeed(options.seed);
   const lines: string[] = [];
@@ -59,7 +56,7 @@ async function survive(
   const common = { nodes: 3, clients: 12, program: defaultProgram(), keep: undefined, log };
   const isEnough = (records: readonly HistoryRecord[]) =>
     lacking(records, wanted).length === 0 && faultsIn(records).isSupersetOf(new Set(options.faults));
-  const report = await torture({ ...common, ...options, seed, isEnough });
+  const report = await torture({ ...common, ...options, seed, isEnough, isCalmWhenExtended: true });
   const summary = `${lines.join("\n")}\n${summaryOf(report)}`;
   expect(report.violations, summary).toEqual([]);
   expect(faultsIn(report.records), summary).toEqual(new Set(options.faults));
@@ -140,10 +137,7 @@ test(
   async () => {
     const faults = ["kill", "pause", "partition", "one-way", "clock-step"] as const;
     const wanted = { "cache.read": 50, "cache.write": 20, "near hit": 50, "tagged hit": 50 };
-    await survive(
-      { minutes: 0.25, network: "proxy", faults, seed: 4, load: ["cache", "tags"], isCalmWhenExtended: true },
-      wanted,
-    );
+    await survive({ minutes: 0.25, network: "proxy", faults, seed: 4, load: ["cache", "tags"] }, wanted);
   },
   LIMIT_MS,
 );

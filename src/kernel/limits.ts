@@ -248,6 +248,10 @@ export const limits = {
   maxTaggedTtlMs: 604_800_000,
   /** The old values that a Keyv store is deleting because their writes have failed. Beyond that, it clears its namespace. */
   maxDroppedKeyvValues: 100,
+  /** The reads and writes that a Keyv store runs at once. Further calls wait for their turn. */
+  maxRunningKeyvCalls: 256,
+  /** The calls that wait for their turn in a Keyv store. Beyond that, the oldest one starts, and may time out. */
+  maxWaitingKeyvCalls: 100_000,
   /** The size of one entry of Next.js, in bytes. */
   maxNextEntryBytes: 64 * 1024 * 1024,
   /** The tags whose invalidation a Next.js server keeps retrying. Beyond that, it clears its namespace. */

@@ -1,14 +1,15 @@
 import { EventEmitter } from "node:events";
 import type { Cluster } from "../client/cluster.ts";
 import { deferCallback } from "../client/context.ts";
-import { messageOf, type MufakatError } from "../client/errors.ts";
+import { messageOf, MufakatError } from "../client/errors.ts";
 import type { CacheNamespace, NamespaceReadOptions } from "../client/namespace.ts";
 import { PendingChanges } from "../client/namespace/pending-changes.ts";
 import { isWorkerd } from "../client/runtime.ts";
-import { failureWarning, warn } from "../client/warnings.ts";
+import { failureWarning, warn, warnOnce } from "../client/warnings.ts";
 import { limits } from "../kernel/limits.ts";
 import { OldValues } from "./old-values.ts";
 import type { KeyvStoreOptions } from "./options.ts";
+import { Turns } from "./turns.ts";
 
 interface Item {
   readonly key: string;
@@ -23,6 +24,7 @@ interface Item {
 interface Opened {
   readonly name: string;
   readonly handle: CacheNamespace<unknown>;
+  readonly turns: Turns;
   readonly pending: PendingChanges;
   readonly oldValues: OldValues | undefined;
 }
@@ -32,8 +34,11 @@ interface Opened {
  * counts as a time unless it lies further in the past than this. As a TTL, it would be more than 50 years.
  */
 const MAX_PAST_MS = 86_400_000;
-/** The keys of a call for many that are under way at once. More would wait for each other until they time out. */
-const CHUNK = 256;
+/** A call for many keys joins the line piece by piece, so that other calls get their turns in between. */
+const CHUNK = limits.maxRunningKeyvCalls;
+const SHARED_STORE =
+  "two Keyvs seem to share one store, which mixes their namespaces. Call keyvStore() once for each Keyv. " +
+  "If you listen for the store's errors yourself, use its option onError instead.";
 
 /** A Keyv store on the cache namespace that has the name of Keyv's own namespace. */
 export class KeyvStore extends EventEmitter {
@@ -55,14 +60,13 @@ export class KeyvStore extends EventEmitter {
     super();
     this.failOpen = options.failOpen ?? true;
     this.onError = options.onError && deferCallback(options.onError);
+    // A call does not say which Keyv makes it. But each Keyv listens for its store's errors.
+    this.on("newListener", (event) => event === "error" && this.listenerCount(event) > 0 && warnOnce(SHARED_STORE));
   }
 
-  async get(key: string): Promise<unknown> {
-    const { handle, pending, oldValues } = this.open();
-    const mayBeOld = !(await pending.settled(key)) || oldValues?.has(key);
-    // A store that does not fail open asks all the same, and so reports the outage.
-    if (mayBeOld && this.failOpen) return undefined;
-    return handle.get(key, this.request()).catch((error: unknown) => this.survive(error));
+  get(key: string): Promise<unknown> {
+    const opened = this.open();
+    return opened.turns.run(() => this.read(opened, key));
   }
 
   async has(key: string): Promise<boolean> {
@@ -70,36 +74,25 @@ export class KeyvStore extends EventEmitter {
   }
 
   /** @param end the time of the expiry or a TTL, in ms */
-  async set(key: string, value: unknown, end?: number): Promise<boolean> {
-    const { handle, pending, oldValues } = this.open();
+  set(key: string, value: unknown, end?: number): Promise<boolean> {
+    const opened = this.open();
     const nowMs = Date.now();
     const leftMs = end !== undefined && end >= nowMs - MAX_PAST_MS ? end - nowMs : end || Infinity;
     if (leftMs <= 0) return this.delete(key).then(() => true);
     const ttlMs = Math.min(Math.ceil(leftMs), limits.maxCacheTtlMs);
-    const isTurn = pending.settled(key);
-    const written = pending.write(key, () => handle.set(key, value, { ...this.request(), ttlMs }));
-    // The write keeps its place, even if its caller stops waiting.
-    written.catch(() => {});
-    try {
-      const isStored = ((await isTurn) || !this.failOpen) && (await written);
-      if (!isStored) oldValues?.drop(key);
-      return isStored;
-    } catch (error) {
-      // After a lasting refusal, such as that of a large value, the cache is up and can delete the old value at once.
-      if ((error as MufakatError).retryable) oldValues?.drop(key);
-      else await handle.delete(key).catch(() => {});
-      return this.survive(error) ?? false;
-    }
+    return opened.turns.run(() => this.write(opened, key, value, ttlMs));
   }
 
   delete(key: string): Promise<boolean> {
-    const { handle, pending } = this.open();
-    return pending.remove(key, () => handle.delete(key)).catch((error: unknown) => this.failToInvalidate(error));
+    const { handle, turns, pending } = this.open();
+    return turns
+      .inOrder(() => pending.remove(key, () => handle.delete(key)))
+      .catch((error: unknown) => this.failToInvalidate(error));
   }
 
   async clear(): Promise<void> {
-    const { handle, pending } = this.open();
-    await pending.allSettled();
+    const { handle, turns, pending } = this.open();
+    await turns.inOrder(() => pending.allSettled());
     await handle.clear().catch((error: unknown) => this.failToInvalidate(error));
   }
 
@@ -121,7 +114,41 @@ export class KeyvStore extends EventEmitter {
 
   /** Leaves the client open, because it belongs to the application and may hold its locks. */
   disconnect(): Promise<void> {
-    return this.open().pending.allSettled();
+    const { turns, pending } = this.open();
+    return turns.inOrder(() => pending.allSettled());
+  }
+
+  private async read({ handle, pending, oldValues }: Opened, key: string): Promise<unknown> {
+    const mayBeOld = !(await pending.settled(key)) || oldValues?.has(key);
+    // A store that does not fail open asks all the same, and so reports the outage.
+    if (mayBeOld && this.failOpen) return undefined;
+    return handle.get(key, this.request()).catch((error: unknown) => this.survive(error));
+  }
+
+  private async write(
+    { handle, pending, oldValues }: Opened,
+    key: string,
+    value: unknown,
+    ttlMs: number,
+  ): Promise<boolean> {
+    const isFree = pending.settled(key);
+    const written = pending.write(key, () => handle.set(key, value, { ...this.request(), ttlMs }));
+    // The write keeps its place, even if its caller stops waiting.
+    written.catch(() => {});
+    try {
+      if (!(await isFree) && this.failOpen) {
+        const facts = { outcome: "unknown", retryable: true } as const;
+        throw new MufakatError("no_connection", "The cache has not answered an earlier change of this key.", facts);
+      }
+      const isStored = await written;
+      if (!isStored) oldValues?.drop(key);
+      return isStored;
+    } catch (error) {
+      // After a lasting refusal, such as that of a large value, the cache is up and can delete the old value at once.
+      if ((error as MufakatError).retryable) oldValues?.drop(key);
+      else await handle.delete(key).catch(() => {});
+      return this.survive(error) ?? false;
+    }
   }
 
   /** On workerd, work that is under way ends with its request, so other requests must not wait for it. */
@@ -132,7 +159,7 @@ export class KeyvStore extends EventEmitter {
     const onFailure = (error: unknown): void =>
       this.report("Keyv could not delete a value after a failed write, so it may be served", error);
     const oldValues = isWorkerd ? undefined : new OldValues(handle, onFailure);
-    return (this.opened = { name, handle, pending: new PendingChanges(), oldValues });
+    return (this.opened = { name, handle, turns: new Turns(), pending: new PendingChanges(), oldValues });
   }
 
   private request(): NamespaceReadOptions {

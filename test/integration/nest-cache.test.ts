@@ -50,6 +50,7 @@ test.if(has("registry"))(
     await nodes.kill("node1");
     expect(await price(one)).toBeWithin(0, 1);
     await eventually(() => one.output.includes("a read or write of Keyv has failed"), { what: "a warning" });
+    expect((await one.fetch("/price", { method: "PUT" })).status).toBe(500);
   },
   300_000,
 );

@@ -1,6 +1,6 @@
 // shared-cache.ts is the example of docs/guides/keyv.md.
 import { CACHE_MANAGER, type Cache, CacheInterceptor } from "@nestjs/cache-manager";
-import { Controller, Delete, Get, Inject, Module, UseInterceptors } from "@nestjs/common";
+import { Controller, Delete, Get, Inject, Module, Put, UseInterceptors } from "@nestjs/common";
 import { NestFactory } from "@nestjs/core";
 import { SharedCacheModule } from "./shared-cache.js";
 
@@ -12,6 +12,11 @@ class PriceController {
   @UseInterceptors(CacheInterceptor)
   read(): string {
     return String(Math.random());
+  }
+
+  @Put()
+  async change(): Promise<void> {
+    await this.cache.set("/price", "2");
   }
 
   @Delete()

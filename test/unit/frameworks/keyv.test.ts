@@ -1,4 +1,5 @@
-import { afterEach, beforeEach, describe, expect, mock, test } from "bun:test";
+import { afterEach, beforeEach, describe, expect, mock, spyOn, test } from "bun:test";
+import { setImmediate } from "node:timers/promises";
 import { createCache } from "cache-manager";
 import { Keyv } from "keyv";
 import { connect, type TraceHook } from "../../../src/client/index.ts";
@@ -103,7 +104,7 @@ test("of many writes of one key, the last one stays, and those between are skipp
   const trace: TraceHook = (operation, call) => ((writes += Number(operation === "cache.write")), call());
   const store = keyvStore(cluster.connect({ trace } as never));
   await Promise.all(Array.from({ length: 300 }, (_, at) => store.set("k", String(at))));
-  expect([await store.get("k"), writes < 5]).toEqual(["299", true]);
+  expect([await store.get("k"), writes < 10]).toEqual(["299", true]);
 });
 
 test("after many failed writes, one clear takes the place of their deletes", async () => {
@@ -119,10 +120,12 @@ test("a change that is stuck keeps later ones in order, and holds up no read or 
   const namespace = cluster.cacheNamespace("keyv");
   const stalled = Promise.withResolvers<void>();
   const slow = { ...namespace, delete: (key: string) => stalled.promise.then(() => namespace.delete(key)) };
-  const store = keyvStore({ cacheNamespace: () => slow } as never);
+  const onError = mock();
+  const store = keyvStore({ cacheNamespace: () => slow } as never, { onError });
   await store.set("k", "older");
   const first = store.delete("k");
   expect([await store.set("k", "old"), await store.get("k")]).toEqual([false, undefined]);
+  expect(onError).toHaveBeenCalledTimes(1);
   const last = store.delete("k");
   stalled.resolve();
   await Promise.all([first, last]);
@@ -143,4 +146,53 @@ test("cache-manager shares what it has wrapped between processes", async () => {
   expect([await one!.wrap("k", () => 1), await other!.wrap("k", () => 2)]).toEqual([1, 1]);
   await other!.del("k");
   expect(await one!.wrap("k", () => 3)).toBe(3);
+});
+
+test("a store warns when a second Keyv uses it", () => {
+  using warned = spyOn(console, "warn").mockImplementation(() => {});
+  const store = keyvStore(cluster);
+  new Keyv5(store).namespace = "renamed";
+  new Keyv(keyvStore(cluster)).namespace = "renamed";
+  expect(warned).not.toHaveBeenCalled();
+  expect(new Keyv(store, { namespace: "other" }).namespace).toBe("other");
+  expect(warned.mock.calls.join()).toContain("two Keyvs");
+});
+
+test("thousands of calls wait their turn instead of timing out, and a delete or clear overtakes none", async () => {
+  const values = new Map<string, unknown>();
+  let running = 0;
+  const busy = async <Result>(answer: () => Result) => {
+    const isInTime = ++running <= 300;
+    await setImmediate();
+    running--;
+    return isInTime && answer();
+  };
+  const namespace = {
+    get: (key: string) => busy(() => values.get(key)),
+    set: (key: string, value: unknown) => busy(() => values.set(key, value).has(key)),
+    delete: async (key: string) => values.delete(key),
+    clear: async () => values.clear(),
+  };
+  const store = keyvStore({ cacheNamespace: () => namespace } as never);
+  const keys = Array.from({ length: 5_000 }, (_, at) => String(at));
+  const setAll = () => keys.map((key) => store.set(key, key));
+  expect(new Set(await Promise.all([...setAll(), store.delete("4999")]))).toEqual(new Set([true]));
+  expect(await Promise.all(keys.map((key) => store.get(key)))).toEqual([...keys.slice(0, -1), undefined] as never);
+  await Promise.all([...setAll(), store.clear()]);
+  expect(values.size).toBe(0);
+});
+
+test("in an outage, the time limits of waiting calls do not add up", async () => {
+  const timeouts: (() => void)[] = [];
+  const get = () => new Promise((_, reject) => timeouts.push(() => reject({ retryable: true })));
+  const store = keyvStore({ cacheNamespace: () => ({ get }) } as never, { failOpen: false, onError() {} });
+  const rounds: number[] = [];
+  for (const _burst of [1, 2]) {
+    void Promise.allSettled(Array.from({ length: 1_000 }, (_, at) => store.get(String(at))));
+    for (await setImmediate(); timeouts.length > 0; await setImmediate()) {
+      rounds.push(timeouts.length);
+      for (const timeOut of timeouts.splice(0)) timeOut();
+    }
+  }
+  expect(rounds).toEqual([256, 744, 256, 744]);
 });

@@ -1,6 +1,7 @@
 /**
  * `npm run build:all` builds a release in dist/release: an executable per platform, the npm packages, a bill of
- * materials and checksums. Add `-- --target linux-x64` to build for one platform.
+ * materials and checksums. Add `-- --target linux-x64` to build for one platform. `--wheel` adds the Python client, and
+ * needs Python.
  */
 import { createHash } from "node:crypto";
 import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
@@ -12,10 +13,11 @@ import { root } from "./command.ts";
 import { buildExecutable } from "./executable.ts";
 import { packClient, packExecutable, packLauncher } from "./npm/packages.ts";
 import { targets } from "./targets.ts";
+import { buildWheel } from "./wheel.ts";
 
 const { values } = parseArgs({
   args: process.argv.slice(2),
-  options: { target: { type: "string", multiple: true } },
+  options: { target: { type: "string", multiple: true }, wheel: { type: "boolean" } },
 });
 const names = values.target ?? targets.map(({ name }) => name);
 const unknown = names.filter((name) => !targets.some((target) => target.name === name));
@@ -35,6 +37,7 @@ for (const target of targets.filter(({ name }) => names.includes(name))) {
 }
 await packLauncher(folder);
 await packClient(folder);
+if (values.wheel === true) buildWheel(folder);
 writeFileSync(join(folder, `mufakat-${packageJson.version}.cdx.json`), billOfMaterials());
 
 const files = readdirSync(folder).sort();

@@ -1,12 +1,14 @@
 /** Installs the Python client as a user does, and runs it in real frameworks. */
 import { describe, expect, test } from "bun:test";
-import { readdirSync } from "node:fs";
+import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
+import { tryWheel } from "../../deploy/build/release/try-release.ts";
+import { buildWheel } from "../../deploy/build/wheel.ts";
 import { version } from "../../src/server/version.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 import { codeBlocks, missing, readPage, withPorts } from "../support/docs/manual.ts";
 import { has } from "../support/needs.ts";
-import { WHEEL_CONSTRAINTS } from "../support/python/environments.ts";
+import { PINNED_PIP, pythonTools } from "../support/python/environments.ts";
 import { expectPytest, PYTEST_MS, SLOW_PYTEST_FILES } from "../support/python/pytest.ts";
 import { projectRoot } from "../support/source-files.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
@@ -15,10 +17,7 @@ import { temporaryDirectory } from "../support/temporary-directory.ts";
 const OLDEST_PYTHON = process.env["MUFAKAT_TEST_OLDEST_PYTHON"] || "python3";
 
 async function run(cwd: string, ...command: string[]): Promise<string> {
-  // From version 25.3 on, pip has a separate setting for the packages that build a wheel.
-  const pinned = { PIP_CONSTRAINT: WHEEL_CONSTRAINTS, PIP_BUILD_CONSTRAINT: WHEEL_CONSTRAINTS };
-  const env = { ...process.env, ...pinned, PIP_DISABLE_PIP_VERSION_CHECK: "1" };
-  const child = Bun.spawn(command, { cwd, env, stdout: "pipe", stderr: "pipe" });
+  const child = Bun.spawn([...PINNED_PIP, ...command], { cwd, stdout: "pipe", stderr: "pipe" });
   const [code, output, errors] = await Promise.all([
     child.exited,
     new Response(child.stdout).text(),
@@ -31,6 +30,24 @@ async function run(cwd: string, ...command: string[]): Promise<string> {
 describe.if(has("python tools", "git"))("the Python client", () => {
   test.each(SLOW_PYTEST_FILES)("passes %s", (file) => expectPytest([file]), PYTEST_MS);
 
+  test("has a copy of the project's license", () => {
+    const [own, original] = ["src/python/LICENSE", "LICENSE"].map((path) =>
+      readFileSync(join(projectRoot, path), "utf8"),
+    );
+    expect(own).toBe(original);
+  });
+
+  test(
+    "is a wheel in a release",
+    async () => {
+      using folder = temporaryDirectory();
+      buildWheel(folder.path);
+      expect(readdirSync(folder.path)).toEqual([`mufakat-${version}-py3-none-any.whl`]);
+      await tryWheel(folder.path, version);
+    },
+    PYTEST_MS,
+  );
+
   test(
     "installs from a wheel and from a git URL, and runs the guide's first example",
     async () => {
@@ -40,7 +57,8 @@ describe.if(has("python tools", "git"))("the Python client", () => {
       const [example] = codeBlocks(readPage("docs/guides/python.md"), "python");
       const python = (...words: string[]) => run(folder.path, join(folder.path, "venv/bin/python"), ...words);
       await run(folder.path, OLDEST_PYTHON, "-m", "venv", "venv");
-      await python("-m", "pip", "wheel", "--no-deps", join(projectRoot, "src/python"));
+      // Like `uv build`, this builds the wheel from the source archive.
+      await run(folder.path, pythonTools.program("python"), "-m", "build", "-o", ".", join(projectRoot, "src/python"));
       const wheel = `mufakat-${version}-py3-none-any.whl`;
       expect(readdirSync(folder.path)).toContain(wheel);
       for (const [at, source] of [wheel, `git+file://${projectRoot}#subdirectory=src/python`].entries()) {

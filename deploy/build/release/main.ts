@@ -31,7 +31,7 @@ async function release([version, flag, ...rest]: readonly string[]): Promise<voi
 
   // The build has its own process, so that it imports the new package.json.
   console.log("Building dist/release");
-  console.log(output(process.execPath, "deploy/build/build-all.ts"));
+  console.log(output(process.execPath, "deploy/build/build-all.ts", "--wheel"));
   await tryRelease(join(root, "dist/release"), version, target);
   console.log(`\nRelease ${version} works on ${target.name}. The other executables were built, but not run.`);
   if (mode === "tagged") return;

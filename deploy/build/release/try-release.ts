@@ -5,6 +5,7 @@ import { cleanEnvironment } from "../../../test/support/cluster/process-cluster.
 import { runIn, writeJson } from "../../../test/support/consumer-projects.ts";
 import { eventually } from "../../../test/support/eventually.ts";
 import { freePorts } from "../../../test/support/free-ports.ts";
+import { PINNED_PIP } from "../../../test/support/python/environments.ts";
 import { temporaryDirectory } from "../../../test/support/temporary-directory.ts";
 import type { Target } from "../targets.ts";
 
@@ -51,6 +52,17 @@ export async function tryRelease(folder: string, version: string, target: Target
     console.log(`Trying ${name}`);
     await tryInstallation(installation, version);
   }
+  console.log("Trying the Python wheel");
+  await tryWheel(folder, version);
+}
+
+/** Installs the wheel in `folder` into an empty virtual environment, and imports it. */
+export async function tryWheel(folder: string, version: string): Promise<void> {
+  using project = temporaryDirectory();
+  const wheel = join(folder, `mufakat-${version}-py3-none-any.whl`);
+  await runIn(project.path, "python3", "-m", "venv", "venv");
+  await runIn(project.path, ...PINNED_PIP, "venv/bin/pip", "install", wheel);
+  await runIn(project.path, "venv/bin/python", "-I", "-c", "import mufakat");
 }
 
 /** Starts three nodes in an empty project, and uses a lock, the cache, the ledger and a queue from Node. */

@@ -77,6 +77,14 @@ export const pythonTools: VirtualEnvironment = new VirtualEnvironment("test/pyth
 /** Pins what pip fetches to build and install the client's wheel. `npm run lock:consumers` writes it. */
 export const WHEEL_CONSTRAINTS: string = join(projectRoot, "test/consumers/packages/wheel-constraints.txt");
 
+/** Goes before a command that runs pip. From version 25.3 on, pip has a separate setting for the packages that build a wheel. */
+export const PINNED_PIP: readonly string[] = [
+  "env",
+  `PIP_CONSTRAINT=${WHEEL_CONSTRAINTS}`,
+  `PIP_BUILD_CONSTRAINT=${WHEEL_CONSTRAINTS}`,
+  "PIP_DISABLE_PIP_VERSION_CHECK=1",
+];
+
 /** Lets a Python program import the client from the sources, without leaving files there. */
 export const PYTHON_VARIABLES: Readonly<Record<string, string>> = {
   PYTHONPATH: join(projectRoot, "src/python"),

@@ -1,17 +1,25 @@
-"""The blocking client. Each class runs the methods of its twin in `aio`, and has their signatures and docstrings."""
+"""The blocking client. Each class runs the methods of its twin in `aio`.
+
+The signatures and docstrings are written out, because editors and mocks do not see through a wrapper. A test compares
+them with the twins'.
+"""
 
 from __future__ import annotations
 
 import functools
 import os
-from collections.abc import Awaitable, Callable, Iterable, Iterator
-from typing import Any, Concatenate, Generic, ParamSpec, TypeVar, cast
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from typing import Any, Generic, ParamSpec, TypeVar, cast
 
 from . import aio
 from ._client import Client
-from ._locks import Held, Leader
+from ._delivery import Job
+from ._ledger import Receipt
+from ._locks import Held, Leader, OnLost
 from ._namespace import DAY, Tags
 from ._once import Once
+from ._queue import Published
+from ._rate_limit import RateDecision
 from ._settings import Settings
 from ._values import Duration, Name
 from ._waiting import BLOCKING, run
@@ -43,20 +51,6 @@ def connect(
     return Cluster(aio.Cluster(Client(Settings(urls, token, ca, name, timeout, discover), BLOCKING)))
 
 
-def _mapping(
-    method: Callable[Concatenate[Any, P], Twin], convert: Callable[[Twin], T]
-) -> Callable[Concatenate[Any, P], T]:
-    @functools.wraps(method)
-    def call(self: Any, /, *arguments: P.args, **keywords: P.kwargs) -> T:
-        return convert(method(self._twin, *arguments, **keywords))
-
-    return call
-
-
-def _blocking(method: Callable[Concatenate[Any, P], Awaitable[T]]) -> Callable[Concatenate[Any, P], T]:
-    return _mapping(method, run)
-
-
 class _Facade(Generic[Twin]):
     def __init__(self, twin: Twin) -> None:
         self._twin = twin
@@ -70,8 +64,13 @@ class Lock(Held):
         self._twin = twin
         self._hold.outlives_handle = True
 
-    release = _blocking(aio.Lock.release)
-    wait_lost = _blocking(aio.Lock.wait_lost)
+    def release(self) -> bool:
+        """Returns False if the lock had been lost. Without a cluster it raises no error, because the hold expires."""
+        return run(self._twin.release())
+
+    def wait_lost(self, timeout: Duration | None = None) -> bool:
+        """Returns True as soon as the lock is lost or released, and False after the timeout."""
+        return run(self._twin.wait_lost(timeout))
 
     def __enter__(self) -> Lock:
         self._hold.outlives_handle = False
@@ -82,21 +81,23 @@ class Lock(Held):
         run(self._twin.__aexit__(kind, raised, traceback))
 
 
-def _to_lock(acquiring: Awaitable[aio.Lock]) -> Lock:
-    return Lock(run(acquiring))
-
-
-def _to_optional_lock(acquiring: Awaitable[aio.Lock | None]) -> Lock | None:
-    return None if (lock := run(acquiring)) is None else Lock(lock)
-
-
 class Semaphore(_Facade[aio.Semaphore]):
-    acquire = _mapping(aio.Semaphore.acquire, _to_lock)
+    def acquire(
+        self, permits: int = 1, *, ttl: Duration = 30, wait: Duration | None = 10, on_lost: OnLost | None = None
+    ) -> Lock:
+        """Waits for permits, as `lock` waits for a lock."""
+        return Lock(run(self._twin.acquire(permits, ttl=ttl, wait=wait, on_lost=on_lost)))
 
 
 class Election(_Facade[aio.Election]):
-    campaign = _mapping(aio.Election.campaign, _to_lock)
-    leader = _blocking(aio.Election.leader)
+    def campaign(
+        self, value: str, *, ttl: Duration = 30, wait: Duration | None = None, on_lost: OnLost | None = None
+    ) -> Lock:
+        """Waits to become the leader, and publishes the value. Lead while the lock is held. Release it to resign."""
+        return Lock(run(self._twin.campaign(value, ttl=ttl, wait=wait, on_lost=on_lost)))
+
+    def leader(self) -> Leader | None:
+        return run(self._twin.leader())
 
     def leaders(self) -> Iterator[Leader | None]:
         """Yields the leader and then each change, until the client closes. It outlasts outages, but may skip a term."""
@@ -109,9 +110,16 @@ class Election(_Facade[aio.Election]):
 
 
 class Cache(_Facade[aio.Cache]):
-    get = _blocking(aio.Cache.get)
-    set = _blocking(aio.Cache.set)
-    delete = _blocking(aio.Cache.delete)
+    def get(self, key: Name, default: Any = None) -> Any:
+        return run(self._twin.get(key, default))
+
+    def set(self, key: Name, value: Any, *, ttl: Duration | None = None) -> bool:
+        """Returns False if the call has failed open. It is not sent again after an unknown outcome."""
+        return run(self._twin.set(key, value, ttl=ttl))
+
+    def delete(self, key: Name) -> bool:
+        """Returns whether there was a value. It never fails open, and a running loader's value will not be stored."""
+        return run(self._twin.delete(key))
 
     def get_or_load(
         self, key: Name, loader: Callable[[], T], *, ttl: Duration | None = None, wait: Duration | None = 60
@@ -122,11 +130,24 @@ class Cache(_Facade[aio.Cache]):
 
 
 class CacheNamespace(_Facade[aio.CacheNamespace]):
-    get = _blocking(aio.CacheNamespace.get)
-    set = _blocking(aio.CacheNamespace.set)
-    delete = _blocking(aio.CacheNamespace.delete)
-    invalidate = _blocking(aio.CacheNamespace.invalidate)
-    clear = _blocking(aio.CacheNamespace.clear)
+    def get(self, key: Name, default: Any = None) -> Any:
+        return run(self._twin.get(key, default))
+
+    def set(self, key: Name, value: Any, *, tags: Tags = (), ttl: Duration = DAY) -> bool:
+        """Returns whether the entry counts. The value counts as read now, so prefer `get_or_load` for a query."""
+        return run(self._twin.set(key, value, tags=tags, ttl=ttl))
+
+    def delete(self, key: Name) -> bool:
+        """Returns whether there was an entry. The value of a loader that is already running will not be stored."""
+        return run(self._twin.delete(key))
+
+    def invalidate(self, tags: Tags) -> None:
+        """Once it has returned, no later read gets a value with one of the tags whose load began before the call."""
+        run(self._twin.invalidate(tags))
+
+    def clear(self) -> None:
+        """Invalidates all entries, with the promise of `invalidate`."""
+        run(self._twin.clear())
 
     def get_or_load(
         self,
@@ -148,7 +169,12 @@ class CacheNamespace(_Facade[aio.CacheNamespace]):
 
 
 class Worker(_Facade[aio.Worker]):
-    run = _blocking(aio.Worker.run)
+    def run(self) -> None:
+        """Works until `stop`, Ctrl-C, a cancellation or a permanent error. It outlasts outages.
+
+        It then waits for the running handlers. A cancellation cancels them too, and their messages return to the queue.
+        """
+        run(self._twin.run())
 
     def stop(self) -> None:
         """Makes `run` return once the running handlers have ended. Any thread or signal handler may call it."""
@@ -156,32 +182,103 @@ class Worker(_Facade[aio.Worker]):
 
 
 class Queue(_Facade[aio.Queue]):
-    publish = _blocking(aio.Queue.publish)
-    worker = _mapping(aio.Queue.worker, Worker)
+    def publish(
+        self,
+        data: Any,
+        *,
+        delay: Duration | None = None,
+        priority: int | None = None,
+        group: Name | None = None,
+        dedupe_id: Name | None = None,
+        expires: Duration | None = None,
+    ) -> Published:
+        """Stores a JSON value once, however often the client has to retry."""
+        return run(
+            self._twin.publish(data, delay=delay, priority=priority, group=group, dedupe_id=dedupe_id, expires=expires)
+        )
+
+    def worker(
+        self, handler: Callable[[Job], object], *, concurrency: int = 1, visibility: Duration | None = None
+    ) -> Worker:
+        """Returns a worker, which `run` starts. `visibility` is how long a dead worker keeps its messages."""
+        return Worker(self._twin.worker(handler, concurrency=concurrency, visibility=visibility))
 
 
 class RateLimit(_Facade[aio.RateLimit]):
-    take = _blocking(aio.RateLimit.take)
-    reset = _blocking(aio.RateLimit.reset)
+    def take(self, key: Name, cost: int = 1) -> RateDecision:
+        """Counts a call, unless it exceeds the key's limit. It is not sent again after an unknown outcome."""
+        return run(self._twin.take(key, cost))
+
+    def reset(self, key: Name) -> None:
+        """Gives the key its whole limit again."""
+        run(self._twin.reset(key))
 
 
 class Ledger(_Facade[aio.Ledger]):
-    submit = _blocking(aio.Ledger.submit)
+    def submit(self, operation: Mapping[str, Any], *, identity: tuple[str, int] | None = None) -> Receipt:
+        """Appends a JSON object once. After an unknown outcome, submit it again with `error.details["identity"]`."""
+        return run(self._twin.submit(operation, identity=identity))
 
 
 class Cluster(_Facade[aio.Cluster]):
-    lock = _mapping(aio.Cluster.lock, _to_lock)
-    try_lock = _mapping(aio.Cluster.try_lock, _to_optional_lock)
-    semaphore = _mapping(aio.Cluster.semaphore, Semaphore)
-    election = _mapping(aio.Cluster.election, Election)
-    check_fence = _blocking(aio.Cluster.check_fence)
-    claim = _blocking(aio.Cluster.claim)
-    cache = _mapping(aio.Cluster.cache, Cache)
-    cache_namespace = _mapping(aio.Cluster.cache_namespace, CacheNamespace)
-    queue = _mapping(aio.Cluster.queue, Queue)
-    rate_limit = _mapping(aio.Cluster.rate_limit, RateLimit)
-    request = _blocking(aio.Cluster.request)
-    close = _blocking(aio.Cluster.close)
+    def lock(
+        self,
+        name: Name,
+        *,
+        ttl: Duration = 30,
+        wait: Duration | None = 10,
+        shared: bool = False,
+        on_lost: OnLost | None = None,
+    ) -> Lock:
+        """Waits for a lock, or raises `LockHeldError`. Each call is a separate holder, even in one thread.
+
+        `ttl` is how long a crashed holder blocks others. A `wait` of None waits indefinitely.
+        """
+        return Lock(run(self._twin.lock(name, ttl=ttl, wait=wait, shared=shared, on_lost=on_lost)))
+
+    def try_lock(
+        self, name: Name, *, ttl: Duration = 30, wait: Duration = 0, shared: bool = False, on_lost: OnLost | None = None
+    ) -> Lock | None:
+        """Returns None if the lock is taken."""
+        lock = run(self._twin.try_lock(name, ttl=ttl, wait=wait, shared=shared, on_lost=on_lost))
+        return None if lock is None else Lock(lock)
+
+    def semaphore(self, name: Name, limit: int) -> Semaphore:
+        """Names a semaphore. All of its users must give the same limit."""
+        return Semaphore(self._twin.semaphore(name, limit))
+
+    def election(self, name: Name) -> Election:
+        return Election(self._twin.election(name))
+
+    def check_fence(self, resource: Name, token: int) -> None:
+        """Records the fencing token, or raises `StaleTokenError` if the resource has seen a larger one."""
+        run(self._twin.check_fence(resource, token))
+
+    def claim(self, name: Name, *, keep: Duration) -> bool:
+        """Returns True for the first call with this name, and False for all others until `keep` has passed."""
+        return run(self._twin.claim(name, keep=keep))
+
+    def cache(self, *, fail_open: bool = False) -> Cache:
+        """Returns the plain keys of the cache, which have no tags."""
+        return Cache(self._twin.cache(fail_open=fail_open))
+
+    def cache_namespace(self, name: str, *, fail_open: bool = False) -> CacheNamespace:
+        return CacheNamespace(self._twin.cache_namespace(name, fail_open=fail_open))
+
+    def queue(self, name: str) -> Queue:
+        return Queue(self._twin.queue(name))
+
+    def rate_limit(self, name: str, *, limit: int, window: Duration) -> RateLimit:
+        """Names a rate limit. A key may take `limit` at once, and regains that within `window`."""
+        return RateLimit(self._twin.rate_limit(name, limit=limit, window=window))
+
+    def request(self, method: str, path: str, fields: Mapping[str, Any] | None = None) -> dict[str, Any]:
+        """Sends any request of the HTTP API, with fail-over. Only a read is sent again after an unknown outcome."""
+        return run(self._twin.request(method, path, fields))
+
+    def close(self) -> None:
+        """Ends the waits, stops the workers and releases the locks. The end of the interpreter does the same."""
+        run(self._twin.close())
 
     @property
     def ledger(self) -> Ledger:

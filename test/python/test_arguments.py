@@ -155,3 +155,23 @@ def test_an_error_survives_pickling(cluster, name):
     assert (type(copy), vars(copy)) == (mufakat.LockHeldError, vars(error))
     assert str(copy).endswith(f'(locks.acquire "{name}")')
     assert socket.gethostname() in str(copy.details)
+
+
+@pytest.mark.parametrize("base", [enum.Enum, enum.IntEnum, enum.IntFlag])
+def test_an_enum_s_member_counts_as_its_number(other, name, base, caplog):
+    shop = base("Shop", {"TEA": 4}, type=int if base is enum.Enum else None)
+    with other.lock(shop.TEA):
+        assert other.try_lock(4) is None
+    pages = other.cache_namespace(name)
+    pages.set(shop.TEA, "tea", tags=shop.TEA)
+    assert pages.get(4) == "tea"
+    pages.invalidate(4)
+    assert pages.get(4) is None
+    assert caplog.text.count("named it") == (str(shop.TEA) != "4")
+
+
+def test_combined_flags_are_one_tag(other, name, caplog):
+    rights, pages = enum.IntFlag("Rights", "READ WRITE"), other.cache_namespace(name)
+    pages.set("a", 1, tags=rights.READ | rights.WRITE)
+    pages.invalidate(3)
+    assert (pages.get("a"), caplog.text.count("named it")) == (None, 1)

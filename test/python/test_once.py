@@ -1,4 +1,5 @@
 import asyncio
+import enum
 import random
 import time
 from datetime import datetime, timezone
@@ -109,3 +110,11 @@ def test_a_claim_that_takes_longer_than_its_time_is_not_won(relayed, relay, othe
     eventually(lambda: other.claim(name, keep=60))
     relay.flowing.set()
     assert slow.exception(DEADLINE) is not None or slow.result() is False
+
+
+@pytest.mark.parametrize(("kind", "value"), [(int, 7), (str, "tea"), (None, "tea")])
+def test_an_enum_s_member_in_the_name_counts_as_its_value(other, name, clock, caplog, kind, value):
+    member = enum.Enum("Shop", {"TEA": value}, type=kind).TEA
+    job = other.once(name + ":{shop}", every=60)(lambda shop: "ran")
+    assert [job(member), job(value), job(member)] == ["ran", None, None]
+    assert caplog.text.count("named it") == (f"{member}" != f"{value}")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Iterable, Mapping
+from enum import IntFlag
 from time import monotonic
 from typing import Any, TypeVar
 
@@ -13,7 +14,7 @@ from ._client import Client
 from ._errors import MufakatError, bad_request
 from ._routes import DELETE_STEP, WRITE, Fields
 from ._stamps import VOID_MARK, Mark, Stamps
-from ._values import Duration, Name, integer, text, wait_seconds
+from ._values import Duration, Name, integer, text, wait_seconds, warn_if_renamed
 from ._waiting import BLOCKING
 
 T = TypeVar("T")
@@ -164,7 +165,10 @@ class _TaggedLoad(Load):
 
 
 def _read_tags(tags: object) -> list[str]:
-    is_list = isinstance(tags, Iterable) and not isinstance(tags, str | bytes | Mapping)
+    # From Python 3.11 on, a flag is iterable. It is one tag in every version.
+    if isinstance(tags, IntFlag) and isinstance(tags, Iterable):
+        warn_if_renamed(tags, [str(flag) for flag in tags], [str(int(tags))])
+    is_list = isinstance(tags, Iterable) and not isinstance(tags, str | bytes | int | Mapping)
     names = list(dict.fromkeys(text("A tag", tag) for tag in (tags if is_list else [tags])))  # type: ignore[attr-defined]
     integer("The number of tags", len(names), 0, limits.MAX_CACHE_TAGS)
     if "" in names:

@@ -20,7 +20,7 @@ from ._client import Client
 from ._errors import bad_request, log
 from ._hold import Hold
 from ._routes import ACQUIRE_LOCK
-from ._values import Duration, Name, seconds, text
+from ._values import Duration, Name, seconds, text, warn_if_renamed
 from ._waiting import BLOCKING
 
 MAX_KEEP = limits.MAX_TTL_MS / 1000
@@ -51,6 +51,10 @@ class _NameFormatter(string.Formatter):
         if not isinstance(value, str | int | float | UUID | date | Enum | None):
             kind = type(value).__name__
             raise bad_request(f"The text of a {kind} could differ between processes. Name its id, as in {{tenant.id}}.")
+        if isinstance(value, Enum) and isinstance(value.value, str | int | float | UUID | date):
+            own = super().convert_field(value.value, conversion)
+            warn_if_renamed(value, format(super().convert_field(value, conversion)), format(own))
+            return own
         return super().convert_field(value, conversion)
 
 

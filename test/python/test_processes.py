@@ -283,3 +283,30 @@ def test_a_child_that_leaves_its_handler_ends_and_leaves_the_message_alone(pytho
     """)
     code, output = program.ended()
     assert (code, "delivered again" in output, stats(other, name)["acked"]) == (0, False, 1)
+
+
+@pytest.mark.parametrize("error", ["TimeoutError('mine')", "OSError(110, 'mine')"])
+@pytest.mark.parametrize("step", ["connecting", "waiting"])
+def test_the_error_of_a_signal_handler_reaches_the_caller(python, other, relay, name, error, step):
+    if step == "connecting":
+        relay.flowing.clear()
+    with other.lock(name):
+        program = python(f"""
+            def interrupt(*_):
+                raise {error}
+
+            signal.signal(signal.SIGALRM, interrupt)
+            mufakat.connect({relay.url!r}, discover=False).lock(NAME, wait=None)
+        """)
+        eventually(lambda: relay.is_holding_back or waiters(other, name))
+        program.process.send_signal(signal.SIGALRM)
+        program.prints("TimeoutError: .*mine\n$")
+
+
+def test_the_error_of_a_gevent_timeout_reaches_the_caller(python, other, name):
+    with other.lock(name):
+        python("""
+            import gevent.monkey; gevent.monkey.patch_all()
+            with gevent.Timeout(0.5, TimeoutError("mine")):
+                mufakat.connect().lock(NAME, wait=None)
+        """).prints("TimeoutError: mine\n$")

@@ -14,7 +14,7 @@ from time import monotonic, time
 import h11
 
 from . import _limits as limits
-from ._connection import Connection, Reply
+from ._connection import Connection, Reply, SilenceError, is_network_failure
 from ._errors import MufakatError, closed_error, connection_error, copy_error
 from ._nodes import Node, Nodes
 from ._retries import Retries
@@ -219,7 +219,7 @@ class Caller:
             if isinstance(error, MufakatError) and has_handed_over and error.code != "lock_held":
                 # The previous request of the wait may still be granted.
                 error.outcome = "unknown"
-            if call.undo is not None and sent and not isinstance(error, Exception):
+            if call.undo is not None and sent and not isinstance(error, MufakatError):
                 self.clean_up(functools.partial(self._undo, call.undo, node, sent.pop()))
             raise
         finally:
@@ -261,10 +261,12 @@ class Caller:
                     end_turn()
                 silent, replies = (silent + 1 if node.replies == replies else 0), node.replies
                 if silent >= most:
-                    raise TimeoutError(f"it was silent for {most * TICK:g} s")
+                    raise SilenceError(f"it was silent for {most * TICK:g} s")
                 if silent >= PROBE_TICKS:
                     self.nodes.probe(node)
-        except (OSError, h11.RemoteProtocolError) as error:
+        except Exception as error:
+            if not is_network_failure(error):
+                raise
             raise connection_error(node.url, getattr(error, "strerror", None) or error, "unknown") from error
         return reply
 

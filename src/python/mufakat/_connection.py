@@ -7,6 +7,7 @@ a request was sent, and tie a connection to one event loop. This socket never bl
 from __future__ import annotations
 
 import contextlib
+import errno
 import functools
 import os
 import socket
@@ -19,12 +20,24 @@ from urllib.parse import urlsplit
 import h11
 
 from . import _limits as limits
+from ._errors import is_from_signal
 from ._waiting import Waiter
 
 T = TypeVar("T")
 
 MAX_IDLE = limits.CONNECTION_IDLE_MS / 1000 - 6
 """A node closes an idle connection, and its timer is coarse. A write that met the closing would be unanswered."""
+
+
+class SilenceError(OSError):
+    """The node has not answered in time. Unlike after the system's `TimeoutError`, the connection still works."""
+
+
+def is_network_failure(error: BaseException) -> bool:
+    """False for an application's own `TimeoutError`, which a signal handler or gevent raises within the client."""
+    if isinstance(error, SilenceError | h11.RemoteProtocolError):
+        return True
+    return isinstance(error, OSError) and error.errno is not None and not is_from_signal(error)
 
 
 class Reply(NamedTuple):
@@ -34,7 +47,7 @@ class Reply(NamedTuple):
 
 
 class Connection:
-    """Its methods raise `OSError` or `h11.RemoteProtocolError`, after which it must be closed."""
+    """Its methods raise errors that `is_network_failure` knows, after which it must be closed."""
 
     def __init__(self, url: str, token: str | None) -> None:
         self._url = urlsplit(url)
@@ -58,9 +71,9 @@ class Connection:
                 self._socket = socket.socket(family, kind, protocol)
                 await self._connect(waiter, address, seconds / min(left, 2))
                 break
-            except OSError:
+            except OSError as error:
                 self.close()
-                if left == 1:
+                if left == 1 or not is_network_failure(error):
                     raise
         if tls is not None and self._url.scheme == "https":
             self._socket = secure = tls.wrap_socket(self._socket, server_hostname=host, do_handshake_on_connect=False)
@@ -85,9 +98,9 @@ class Connection:
             while (reply := self._parse()) is None:
                 data = await self._retry(waiter, functools.partial(self._socket.recv, 65536), False, until)
                 if not data and not self._received:
-                    raise ConnectionError("the connection closed")
+                    raise ConnectionError(errno.ECONNRESET, "the connection closed")
                 self._http.receive_data(data)
-        except _TimeIsUpError:
+        except SilenceError:
             return None
         return reply
 
@@ -98,14 +111,21 @@ class Connection:
             return False
         try:
             self._socket.recv(1)
+        except (BlockingIOError, ssl.SSLWantReadError):
+            return True
         except OSError as error:
-            return isinstance(error, BlockingIOError | ssl.SSLWantReadError)
+            if not is_network_failure(error):
+                raise
         return False
 
     def close(self) -> None:
         """Sends nothing if another process has the descriptor too, so the child of a `fork` may call it."""
-        with contextlib.suppress(OSError, AttributeError):
-            self._socket.close()
+        try:
+            if hasattr(self, "_socket"):
+                self._socket.close()
+        except OSError as error:
+            if not is_network_failure(error):
+                raise
 
     def _parse(self) -> Reply | None:
         while (event := self._http.next_event()) is not h11.NEED_DATA:
@@ -129,8 +149,10 @@ class Connection:
             raise OSError(code, os.strerror(code))
         try:
             self._socket.getpeername()
-        except OSError:
-            raise _TimeIsUpError("no connection in time") from None
+        except OSError as error:
+            if not is_network_failure(error):
+                raise
+            raise SilenceError("no connection in time") from None
 
     async def _retry(self, waiter: Waiter, operation: Callable[[], T], is_writing: bool, until: float) -> T:
         """Gives up only after a wait in vain, so that a busy or paused process does not blame the node."""
@@ -141,9 +163,5 @@ class Connection:
             except (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError) as error:
                 must_write = is_writing if isinstance(error, BlockingIOError) else type(error) is ssl.SSLWantWriteError
             if is_over:
-                raise _TimeIsUpError("no reply in time")
+                raise SilenceError("no reply in time")
             is_over = not await waiter.ready(self._socket, must_write, max(0, until - monotonic()))
-
-
-class _TimeIsUpError(OSError):
-    """Differs from the system's `TimeoutError`, which has broken the connection."""

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import itertools
 import logging
+import traceback
 from typing import Any, Literal
 
 Outcome = Literal["definite", "unknown"]
@@ -66,6 +68,19 @@ def copy_error(error: MufakatError, **changes: Any) -> MufakatError:
     copy = new_error(**{**vars(error), **changes})
     copy.__cause__ = error.__cause__
     return copy
+
+
+def is_from_signal(error: BaseException) -> bool:
+    """Whether a signal handler has raised the error, which can then have any class and appear in any `try` block.
+
+    Python calls such a handler with the frame that it interrupts, so the traceback shows that frame as an argument.
+    """
+    frames = (frame for frame, _ in traceback.walk_tb(error.__traceback__))
+    for interrupted, called in itertools.pairwise(frames):
+        for value in list(called.f_locals.values()):
+            if value is interrupted or (type(value) is tuple and value and value[-1] is interrupted):
+                return True
+    return False
 
 
 def bad_request(message: str) -> MufakatError:

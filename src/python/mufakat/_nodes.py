@@ -9,9 +9,7 @@ import threading
 from collections import deque
 from time import monotonic
 
-import h11
-
-from ._connection import Connection
+from ._connection import Connection, SilenceError, is_network_failure
 from ._errors import MufakatError, connection_error, copy_error, log
 from ._routes import STATUS, Fields, foreign_reply, format_request, read_reply
 from ._settings import Settings, parse_url
@@ -89,7 +87,7 @@ class Nodes:
             self.discard(connection)
             if isinstance(error, MufakatError):
                 raise copy_error(error, outcome="definite") from None
-            if isinstance(error, OSError | h11.RemoteProtocolError):
+            if is_network_failure(error):
                 raise connection_error(node.url, _explain(error, node.url), "definite") from error
             raise
         return connection
@@ -148,7 +146,7 @@ class Nodes:
         connection.begin(*_READ_VIEW)
         reply = await connection.advance(waiter, monotonic() + seconds)
         if reply is None:
-            raise TimeoutError("no reply in time")
+            raise SilenceError("no reply in time")
         # A token's rate limit must not block a renewal. Only the same cluster knows the token.
         if reply.status != 429 or node.cluster_id is None:
             view = read_reply(node.url, reply)
@@ -215,7 +213,7 @@ class Nodes:
         self.all = nodes + [Node(url, own) for url, own in members.items() if url not in urls and own not in ids]
 
 
-def _explain(error: Exception, url: str) -> str:
+def _explain(error: BaseException, url: str) -> str:
     if isinstance(error, ssl.SSLCertVerificationError):
         return f"its certificate is not trusted ({error.verify_message}); pass the cluster's ca.pem as `ca`"
     if isinstance(error, ssl.SSLError):

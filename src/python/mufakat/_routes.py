@@ -9,7 +9,7 @@ from urllib.parse import quote
 
 from . import _limits as limits
 from ._connection import Reply
-from ._errors import MufakatError, bad_request, new_error
+from ._errors import MufakatError, bad_request, is_from_signal, new_error
 from ._values import to_json
 
 Fields = dict[str, Any]
@@ -84,6 +84,8 @@ def read_reply(url: str, reply: Reply) -> Fields:
     try:
         output = json.loads(body)
     except (ValueError, RecursionError) as cause:
+        if is_from_signal(cause):
+            raise
         if status == 200 and body.startswith(b"{"):
             message = f"Python cannot parse the reply of {url}: {cause}."
             # A message's ack token comes before its data, so a worker can still report the failure.

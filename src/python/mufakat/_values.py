@@ -12,7 +12,7 @@ from enum import Enum
 from typing import Any
 from uuid import UUID
 
-from ._errors import bad_request, log
+from ._errors import bad_request, is_from_signal, log
 
 Duration = float | timedelta
 """Seconds, or a timedelta."""
@@ -77,6 +77,8 @@ def to_json(value: Any) -> bytes:
     try:
         return _encoder.encode(value).encode()
     except (TypeError, ValueError, RecursionError) as error:
+        if is_from_signal(error):
+            raise
         raise bad_request(f"The value cannot be written as JSON: {error}.") from error
 
 

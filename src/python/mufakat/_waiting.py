@@ -17,7 +17,7 @@ import threading
 from collections.abc import Awaitable, Callable, Coroutine, Iterator
 from typing import Any, TypeVar
 
-from ._errors import bad_request, log
+from ._errors import bad_request, is_from_signal, log
 
 T = TypeVar("T")
 
@@ -237,7 +237,9 @@ def spawn(work: Callable[[], object]) -> bool:
     """Starts a thread that does not keep the interpreter alive. Python 3.12 starts none once it shuts down."""
     try:
         threading.Thread(target=work, name="mufakat", daemon=True).start()
-    except RuntimeError:
+    except RuntimeError as error:
+        if is_from_signal(error):
+            raise
         return False
     return True
 

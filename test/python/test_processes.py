@@ -1,10 +1,12 @@
 """Fork, the GIL, signals and the end of the interpreter, each in a program of its own."""
 
 import signal
+import sys
+import textwrap
 
 import pytest
 
-from support import eventually, holders, stats, waiters
+from support import Program, eventually, holders, stats, waiters
 
 # From Python 3.12 on, a fork beside threads prints a warning.
 QUIET = "import warnings; warnings.simplefilter('ignore', DeprecationWarning)"
@@ -310,3 +312,22 @@ def test_the_error_of_a_gevent_timeout_reaches_the_caller(python, other, name):
             with gevent.Timeout(0.5, TimeoutError("mine")):
                 mufakat.connect().lock(NAME, wait=None)
         """).prints("TimeoutError: mine\n$")
+
+
+@pytest.mark.parametrize("is_imported_first", [True, False])
+def test_waits_and_renewals_go_on_under_freezegun(nodes, stack, name, is_imported_first):
+    code = f"""
+        import asyncio, freezegun{", mufakat" * is_imported_first}
+        with freezegun.freeze_time("2020-01-01") as frozen:
+            import mufakat
+
+            async def main():
+                async with mufakat.aio.connect().lock({name!r}, ttl=5) as lock:
+                    frozen.tick(3600)
+                    print(mufakat.connect().try_lock({name!r}, wait=1), await lock.wait_lost(5))
+
+            asyncio.run(main())
+    """
+    program = Program([sys.executable, "-c", textwrap.dedent(code)], nodes.variables())
+    stack.callback(program.close)
+    assert program.ended() == (0, "None False\n")

@@ -6,12 +6,12 @@ import functools
 import json
 import weakref
 from collections.abc import Awaitable, Callable
-from time import monotonic
 from typing import Any, NamedTuple, TypeVar
 
 from . import _limits as limits
 from ._caller import MAX_WAIT, Call, Caller
 from ._client import Client
+from ._clock import monotonic
 from ._errors import MufakatError, new_error
 from ._leases import Keeper, Lease, now
 from ._outage import Outage

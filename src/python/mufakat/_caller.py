@@ -9,11 +9,11 @@ import os
 import threading
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
-from time import monotonic, time
 
 import h11
 
 from . import _limits as limits
+from ._clock import monotonic, time
 from ._connection import Connection, Reply, SilenceError, is_network_failure
 from ._errors import MufakatError, closed_error, connection_error, copy_error
 from ._nodes import Node, Nodes

@@ -6,9 +6,9 @@ import atexit
 import functools
 import os
 import weakref
-from time import monotonic
 
 from ._caller import Call, Caller
+from ._clock import monotonic
 from ._hold import Hold
 from ._leases import Keeper
 from ._routes import Fields

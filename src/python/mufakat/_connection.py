@@ -13,13 +13,13 @@ import os
 import socket
 import ssl
 from collections.abc import Callable
-from time import monotonic, time
 from typing import Any, NamedTuple, TypeVar
 from urllib.parse import urlsplit
 
 import h11
 
 from . import _limits as limits
+from ._clock import monotonic, time
 from ._errors import is_from_signal
 from ._waiting import Waiter
 

@@ -6,10 +6,10 @@ import itertools
 import json
 import secrets
 from collections.abc import Callable
-from time import monotonic
 
 from . import _limits as limits
 from ._caller import Call
+from ._clock import monotonic
 from ._errors import MufakatError, closed_error, copy_error, log
 from ._leases import JUMP, Keeper, Lease, now
 from ._routes import ACQUIRE_LOCK, RELEASE_LOCK, RELEASE_PERMITS, Fields, Route

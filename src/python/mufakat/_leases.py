@@ -8,9 +8,9 @@ import os
 import threading
 from collections import defaultdict
 from collections.abc import Callable
-from time import monotonic, time
 
 from ._caller import Call, Caller
+from ._clock import monotonic, time
 from ._errors import MufakatError, copy_error, log, new_error
 from ._routes import Fields, Route
 from ._threads import Threads

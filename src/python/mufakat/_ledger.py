@@ -6,12 +6,12 @@ import json
 import os
 import threading
 from collections.abc import Mapping
-from time import time
 from typing import Any, NamedTuple, TypedDict
 
 from . import _limits as limits
 from ._caller import Call
 from ._client import Client
+from ._clock import time
 from ._errors import MufakatError, bad_request
 from ._routes import SUBMIT
 from ._values import integer, random_id, text, to_json

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from enum import IntFlag
-from time import monotonic
 from typing import Any, TypeVar
 
 from . import _limits as limits
 from ._cache import Cell, Load, Store, read_ttl
 from ._caller import Call
 from ._client import Client
+from ._clock import monotonic
 from ._errors import MufakatError, bad_request
 from ._routes import DELETE_STEP, WRITE, Fields
 from ._stamps import VOID_MARK, Mark, Stamps

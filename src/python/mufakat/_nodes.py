@@ -7,8 +7,8 @@ import re
 import ssl
 import threading
 from collections import deque
-from time import monotonic
 
+from ._clock import monotonic
 from ._connection import Connection, SilenceError, is_network_failure
 from ._errors import MufakatError, connection_error, copy_error, log
 from ._routes import STATUS, Fields, foreign_reply, format_request, read_reply

@@ -101,6 +101,7 @@ class Once:
                 raise bad_request(f"The job's name has {{{field}}}, but the job has no such parameter.")
 
     async def _claim_period(self, name: str) -> datetime | None:
+        """Follows the application's clock, as the scheduler does, so that a test can choose the period."""
         every = self._every
         start = math.floor((time() + min(every / 10, MAX_EARLY)) / every) * every
         period = datetime.fromtimestamp(start, timezone.utc)

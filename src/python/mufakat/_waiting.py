@@ -17,6 +17,7 @@ import threading
 from collections.abc import Awaitable, Callable, Coroutine, Iterator
 from typing import Any, TypeVar
 
+from ._clock import is_faked
 from ._errors import bad_request, is_from_signal, log
 
 T = TypeVar("T")
@@ -258,7 +259,14 @@ def _wake(woken: asyncio.Future[bool], is_ready: bool = False) -> None:
 
 
 async def _until(woken: asyncio.Future[bool], seconds: float) -> bool:
-    timer = woken.get_loop().call_later(min(seconds, threading.TIMEOUT_MAX), _wake, woken)
+    loop, seconds = woken.get_loop(), min(seconds, threading.TIMEOUT_MAX)
+    timer: asyncio.TimerHandle | threading.Timer
+    if is_faked():
+        timer = threading.Timer(seconds, _call_in, (loop, _wake, woken))
+        timer.daemon = True
+        timer.start()
+    else:
+        timer = loop.call_later(seconds, _wake, woken)
     try:
         return await woken
     finally:

@@ -10,11 +10,11 @@ import math
 import os
 from collections import deque
 from collections.abc import Callable
-from time import monotonic
 
 from . import _limits as limits
 from ._caller import Call
 from ._client import Client
+from ._clock import monotonic
 from ._delivery import GONE, Delivery, Job, describe_failure
 from ._errors import MufakatError, bad_request, log
 from ._leases import NEVER, now

@@ -20,6 +20,7 @@ from ._namespace import DAY, Tags
 from ._once import Once
 from ._queue import Published
 from ._rate_limit import RateDecision
+from ._serializer import Dumps, Loads
 from ._settings import Settings
 from ._values import Duration, Name
 from ._waiting import BLOCKING, run
@@ -37,6 +38,8 @@ def connect(
     name: str | None = None,
     timeout: Duration = 15,
     discover: bool = True,
+    dumps: Dumps | None = None,
+    loads: Loads | None = None,
 ) -> Cluster:
     """Creates a client. It connects on first use, and fails over by itself. Threads and forked children may share it.
 
@@ -47,8 +50,10 @@ def connect(
         name: Shows operators which process holds a lock or works on a queue. Defaults to HOST:PID.
         timeout: How long a request may take with its retries, on top of any wait that it asks for.
         discover: False limits the client to the given addresses, for example behind a load balancer.
+        dumps: Replaces `json.dumps` for messages, cached values and ledger entries. It must return JSON.
+        loads: Replaces `json.loads` for messages and cached values.
     """
-    return Cluster(aio.Cluster(Client(Settings(urls, token, ca, name, timeout, discover), BLOCKING)))
+    return Cluster(aio.Cluster(Client(Settings(urls, token, ca, name, timeout, discover, dumps, loads), BLOCKING)))
 
 
 class _Facade(Generic[Twin]):

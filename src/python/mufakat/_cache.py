@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import functools
-import json
 import weakref
 from collections.abc import Awaitable, Callable
 from typing import Any, NamedTuple, TypeVar
@@ -16,7 +15,7 @@ from ._errors import MufakatError, new_error
 from ._leases import Keeper, Lease, now
 from ._outage import Outage
 from ._routes import BEGIN_FILL, CANCEL_FILL, COMPLETE_FILL, DELETE, EXTEND_FILL, READ, WRITE, Fields, Route
-from ._values import Duration, Name, seconds, text, to_json, wait_seconds
+from ._values import Duration, Name, seconds, text, wait_seconds
 from ._waiting import Waiter
 
 T = TypeVar("T")
@@ -45,7 +44,7 @@ class Store:
 
     async def call(self, route: Route, fields: Fields, wait: float = 0) -> Fields:
         keeper = self.client.keeper
-        call = Call(route, fields, wait)
+        call = Call(route, fields, wait, serializer=self.client.serializer)
         if route is BEGIN_FILL and wait == 0:
             call.undo = functools.partial(_cancel_unread_fill, keeper)
         if not self.fail_open:
@@ -112,17 +111,18 @@ class Store:
 class Load:
     """Runs a loader. A namespace adds steps around a run whose value is to be stored."""
 
-    def __init__(self, waiter: Waiter, loader: Callable[[], object]) -> None:
-        waiter.check_function("The loader", loader)
-        self._waiter = waiter
+    def __init__(self, client: Client, loader: Callable[[], object]) -> None:
+        client.waiter.check_function("The loader", loader)
+        self._waiter = client.waiter
+        self._serializer = client.serializer
         self._loader = loader
 
     async def prepare(self) -> None:
         pass
 
     async def run(self) -> Any:
-        """Returns the value as JSON gives it back, so that a load and a hit look the same."""
-        return json.loads(to_json(await self._waiter.invoke(self._loader)))
+        """Returns the data as JSON gives it back, so that a load and a hit look the same."""
+        return self._serializer.read(self._serializer.dump(await self._waiter.invoke(self._loader)))
 
     async def finish(self) -> bool:
         """Returns False to store nothing."""
@@ -134,6 +134,7 @@ class Cache:
 
     def __init__(self, client: Client, fail_open: bool) -> None:
         self._store = Store(client, fail_open)
+        self._serializer = client.serializer
 
     async def get(self, key: Name, default: Any = None) -> Any:
         try:
@@ -141,12 +142,13 @@ class Cache:
         except MufakatError as error:
             self._store.survive(error)
             return default
-        return default if cell is None else cell.data
+        return default if cell is None else self._serializer.to_value(cell.data)
 
     async def set(self, key: Name, value: Any, *, ttl: Duration | None = None) -> bool:
         """Returns False if the call has failed open. It is not sent again after an unknown outcome."""
+        fields = {"key": text("The key", key), "data": self._serializer.to_data(value), "ttl": read_ttl(ttl)}
         try:
-            await self._store.call(WRITE, {"key": text("The key", key), "data": value, "ttl": read_ttl(ttl)})
+            await self._store.call(WRITE, fields)
         except MufakatError as error:
             self._store.survive(error)
             return False
@@ -161,9 +163,10 @@ class Cache:
         wait: Duration | None = 60,
     ) -> T:
         """On a miss, one caller in the cluster runs its loader, and the others wait for up to `wait`."""
-        load = Load(self._store.client.waiter, loader)
+        load = Load(self._store.client, loader)
         until = monotonic() + wait_seconds("wait", wait)
-        value: T = (await self._store.fill(text("The key", key), load, read_ttl(ttl), until)).data
+        cell = await self._store.fill(text("The key", key), load, read_ttl(ttl), until)
+        value: T = self._serializer.to_value(cell.data)
         return value
 
     async def delete(self, key: Name) -> bool:

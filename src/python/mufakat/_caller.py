@@ -19,6 +19,7 @@ from ._errors import MufakatError, closed_error, connection_error, copy_error
 from ._nodes import Node, Nodes
 from ._retries import Retries
 from ._routes import Fields, Route, format_request, read_reply
+from ._serializer import PLAIN, Serializer
 from ._settings import Settings
 from ._threads import Threads
 from ._values import random_id
@@ -57,6 +58,8 @@ class Call:
     """Called when the earlier calls of the event loop have made room."""
     undo: Callable[[Fields, Waiter], Awaitable[object]] | None = None
     """Gets the result in the background, if the call is cancelled while its reply is on the way."""
+    serializer: Serializer = PLAIN
+    """The client's, if the fields or the result hold the application's data."""
 
 
 class Caller:
@@ -199,7 +202,7 @@ class Caller:
                 rest = max(0, wait_end - monotonic())
                 if call.wait > 0:
                     call.fields[route.wait] = math.ceil(min(rest, MAX_WAIT) * 1000) / 1000
-                request = format_request(route, call.fields)
+                request = format_request(route, call.fields, call.serializer)
                 open_timeout = max(0.001, min(OPEN_TIMEOUT * patience, end - monotonic()))
                 sent.append(connection := await nodes.take(waiter, node, open_timeout))
                 if call.on_send is not None:
@@ -209,7 +212,7 @@ class Caller:
                 reply = await self._receive(waiter, call, node, connection, until, patience, end_turn)
                 if reply is not None:
                     nodes.give_back(node, sent.pop())
-                    return read_reply(node.url, reply)
+                    return read_reply(node.url, reply, call.serializer)
                 if rest <= MAX_WAIT:
                     raise connection_error(node.url, "no reply in time", "unknown")
                 has_handed_over = True

@@ -25,6 +25,7 @@ _keepers: weakref.WeakSet[Keeper] = weakref.WeakSet()
 class Client:
     def __init__(self, settings: Settings, waiter: Waiter) -> None:
         self.waiter = waiter
+        self.serializer = settings.serializer
         self._settings = settings
         self._keeper = Keeper(Caller(settings))
         self._successors: dict[Keeper, Keeper] = {}

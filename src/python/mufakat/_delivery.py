@@ -56,11 +56,11 @@ class Delivery(Lease):
 class Job:
     """One delivery of a message, as its handler sees it."""
 
-    def __init__(self, delivery: Delivery) -> None:
+    def __init__(self, delivery: Delivery, data: Any) -> None:
         message = delivery.message
         self._delivery = delivery
         self.id: str = message["id"]
-        self.data: Any = message["data"]
+        self.data: Any = data
         self.attempt: int = message["attempt"]
         """The number of this delivery, from 1. It includes deliveries that were returned without a failure."""
         self.failures: int = message.get("failures", 0)

@@ -14,7 +14,7 @@ from ._client import Client
 from ._clock import time
 from ._errors import MufakatError, bad_request
 from ._routes import SUBMIT
-from ._values import integer, random_id, text, to_json
+from ._values import integer, random_id, text
 
 MAX_NAMES = 8
 """The names that one submission tries while other processes' timestamps conflict with its own."""
@@ -48,7 +48,7 @@ class Ledger:
 
     async def submit(self, operation: Mapping[str, Any], *, identity: tuple[str, int] | None = None) -> Receipt:
         """Appends a JSON object once. After an unknown outcome, submit it again with `error.details["identity"]`."""
-        body = to_json(dict(operation) if isinstance(operation, Mapping) else operation)
+        body = self._client.serializer.dump(dict(operation) if isinstance(operation, Mapping) else operation)
         if self._identities.pid != os.getpid():
             self._identities = _Identities()
         names = 0

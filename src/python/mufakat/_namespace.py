@@ -36,6 +36,7 @@ class CacheNamespace:
         if "~" in name:
             raise bad_request('A namespace\'s name must not contain "~".')
         self._client = client
+        self._serializer = client.serializer
         self._store = Store(client, fail_open)
         self._stamps = Stamps(self._store, name)
         self._changes = Stamps(Store(client, fail_open=False), name)
@@ -43,7 +44,7 @@ class CacheNamespace:
     async def get(self, key: Name, default: Any = None) -> Any:
         try:
             entry = _to_entry(await self._store.read(self._key(key)))
-            return entry["value"] if entry and await self._is_current(entry, []) else default
+            return self._serializer.to_value(entry["value"]) if entry and await self._is_current(entry, []) else default
         except MufakatError as error:
             self._store.survive(error)
             return default
@@ -51,11 +52,12 @@ class CacheNamespace:
     async def set(self, key: Name, value: Any, *, tags: Tags = (), ttl: Duration = DAY) -> bool:
         """Returns whether the entry counts. The value counts as read now, so prefer `get_or_load` for a query."""
         fields, names = {"key": self._key(key), "ttl": read_ttl(ttl)}, _read_tags(tags)
+        data = self._serializer.to_data(value)
         try:
             standing = await self._stamps.stamp(names)
             # The latest stamp can stand for the present, because the next invalidation of any of the tags is later.
             mark = Mark(standing.generation or VOID_MARK.generation, max(["0", *filter(None, standing.times)]))
-            await self._store.call(WRITE, {**fields, "data": _new_entry(mark, names, value)})
+            await self._store.call(WRITE, {**fields, "data": _new_entry(mark, names, data)})
         except MufakatError as error:
             self._store.survive(error)
             return False
@@ -74,7 +76,7 @@ class CacheNamespace:
         """On a miss, one caller in the cluster runs its loader. `more_tags` derives further tags from its value."""
         cache_key, seconds, until = self._key(key), read_ttl(ttl), monotonic() + wait_seconds("wait", wait)
         load = _TaggedLoad(self._store, self._stamps, loader, _read_tags(tags), more_tags)
-        value: T = (await self._find_or_load(cache_key, load, seconds, until))["value"]
+        value: T = self._serializer.to_value((await self._find_or_load(cache_key, load, seconds, until))["value"])
         return value
 
     async def delete(self, key: Name) -> bool:
@@ -135,7 +137,7 @@ class _TaggedLoad(Load):
         tags: list[str],
         more_tags: Callable[[Any], Tags] | None,
     ) -> None:
-        super().__init__(store.client.waiter, loader)
+        super().__init__(store.client, loader)
         if more_tags is not None:
             BLOCKING.check_function("more_tags", more_tags)
         self.tags = tags
@@ -154,9 +156,9 @@ class _TaggedLoad(Load):
             self._store.survive(error)
 
     async def run(self) -> Fields:
-        value = await super().run()
-        self._learned = _read_tags(self._more_tags(value)) if self._more_tags else []
-        return _new_entry(self._mark, _read_tags([*self.tags, *self._learned]), value)
+        data = await super().run()
+        self._learned = _read_tags(self._more_tags(self._serializer.to_value(data))) if self._more_tags else []
+        return _new_entry(self._mark, _read_tags([*self.tags, *self._learned]), data)
 
     async def finish(self) -> bool:
         if self._mark != VOID_MARK and (unstamped := set(self._learned) - {*self.tags, *self.expected}):

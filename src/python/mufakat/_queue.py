@@ -12,7 +12,7 @@ from ._client import Client
 from ._delivery import Job
 from ._errors import bad_request
 from ._routes import PUBLISH
-from ._values import Duration, Name, integer, seconds, text, to_json
+from ._values import Duration, Name, integer, seconds, text
 from ._worker import Worker
 
 
@@ -43,7 +43,7 @@ class Queue:
         """Stores a JSON value once, however often the client has to retry."""
         fields = {
             "queue": self._name,
-            "data": to_json(data),
+            "data": self._client.serializer.dump(data),
             "delay": None if delay is None else seconds("delay", delay, 0, limits.MAX_DELAY_MS),
             "priority": None if priority is None else integer("priority", priority, 0, 9),
             "group": None if group is None else text("group", group),

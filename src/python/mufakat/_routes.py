@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import re
 from typing import Any, Literal, NamedTuple
 from urllib.parse import quote
@@ -10,6 +9,7 @@ from urllib.parse import quote
 from . import _limits as limits
 from ._connection import Reply
 from ._errors import MufakatError, bad_request, is_from_signal, new_error
+from ._serializer import PLAIN, Serializer
 from ._values import to_json
 
 Fields = dict[str, Any]
@@ -60,13 +60,13 @@ RESET = Route("rateLimits.reset", "POST", "/rate-limit/{}/reset", "unsafe", "nam
 SUBMIT = Route("ledger.submit", "POST", "/pbft/request", "harmless", body="operation")
 
 
-def format_request(route: Route, given: Fields) -> tuple[str, str, bytes | None]:
+def format_request(route: Route, given: Fields, serializer: Serializer = PLAIN) -> tuple[str, str, bytes | None]:
     """Returns the method, the target and the body."""
     fields = {name: value for name, value in given.items() if value is not None or name == "data"}
     target = route.path.format(_to_segment(route.subject, fields.pop(route.subject))) if route.subject else route.path
     body = fields.pop(route.body) if route.body else None
     if body is None and route.method not in ("GET", "DELETE"):
-        body = to_json(fields)
+        body = serializer.write(fields)
     elif fields:
         target += "?" + "&".join([f"{name}={_to_parameter(value)}" for name, value in fields.items()])
     # A node may close the connection instead of reading such a body, which would leave the outcome unknown.
@@ -76,13 +76,13 @@ def format_request(route: Route, given: Fields) -> tuple[str, str, bytes | None]
     return route.method, target, body
 
 
-def read_reply(url: str, reply: Reply) -> Fields:
+def read_reply(url: str, reply: Reply, serializer: Serializer = PLAIN) -> Fields:
     """Raises the node's refusal. Only 500 and 504 leave its outcome unknown (rule Q2)."""
     status, headers, body = reply
     if b"mufakat-served-by" in headers:
         raise MufakatError("bad_reply", "The cached value is not JSON.", url=url)
     try:
-        output = json.loads(body)
+        output = serializer.read(body)
     except (ValueError, RecursionError) as cause:
         if is_from_signal(cause):
             raise

@@ -12,6 +12,7 @@ from urllib.parse import urlsplit
 
 from . import _limits as limits
 from ._errors import bad_request
+from ._serializer import PLAIN, CustomSerializer, Dumps, Loads
 from ._values import Duration, seconds
 
 DEFAULT_URL = "http://127.0.0.1:8001"
@@ -26,7 +27,12 @@ class Settings:
         name: str | None,
         timeout: Duration,
         discover: bool,
+        dumps: Dumps | None,
+        loads: Loads | None,
     ) -> None:
+        if not all(function is None or callable(function) for function in (dumps, loads)):
+            raise bad_request("dumps and loads must be functions, such as json.dumps and json.loads.")
+        self.serializer = CustomSerializer(dumps, loads) if dumps or loads else PLAIN
         self.ca = _read_ca(ca)
         given = urls if urls is not None else os.environ.get("MUFAKAT_URL") or DEFAULT_URL
         listed = ",".join(map(str, given)) if isinstance(given, Iterable) and not isinstance(given, str) else str(given)

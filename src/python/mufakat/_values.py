@@ -7,6 +7,7 @@ import math
 import reprlib
 import secrets
 import weakref
+from collections.abc import Callable
 from datetime import timedelta
 from enum import Enum
 from typing import Any
@@ -73,9 +74,9 @@ def warn_if_renamed(member: Enum, before: object, now: object) -> None:
         )
 
 
-def to_json(value: Any) -> bytes:
+def to_json(value: Any, encode: Callable[[Any], str] = _encoder.encode) -> bytes:
     try:
-        return _encoder.encode(value).encode()
+        return encode(value).encode()
     except (TypeError, ValueError, RecursionError) as error:
         if is_from_signal(error):
             raise

@@ -151,6 +151,7 @@ class Worker:
             self._credit = credit
             call = Call(SUBSCRIBE, {**fields, "credit": credit}, WAIT if credit else 0, stop=self._stopping)
         call.on_send = on_send
+        call.serializer = self._client.serializer
         call.attempt_timeout = min(call.attempt_timeout, ATTEMPT)
         call.fields["epoch"] = self._epoch
         if self._must_resume or monotonic() > self._described_at + DESCRIBE_INTERVAL:
@@ -225,7 +226,8 @@ class Worker:
         try:
             try:
                 if await self._start(delivery):
-                    await self._waiter.isolate(self._waiter.invoke(self._handler, Job(delivery)))
+                    job = Job(delivery, self._client.serializer.to_value(delivery.message["data"]))
+                    await self._waiter.isolate(self._waiter.invoke(self._handler, job))
                     nack = None
             except (Exception, asyncio.CancelledError) as error:
                 # A cancellation is the handler's own failure, unless the worker is cancelled too. `asyncio.run` cancels

@@ -19,6 +19,7 @@ from ._once import Once, claim
 from ._queue import Queue
 from ._rate_limit import RateLimit
 from ._routes import ACQUIRE_LOCK, CHECK_FENCE, Route
+from ._serializer import Dumps, Loads
 from ._settings import Settings
 from ._values import Duration, Name, integer, seconds, text
 from ._waiting import AsyncioWaiter
@@ -50,9 +51,11 @@ def connect(
     name: str | None = None,
     timeout: Duration = 15,
     discover: bool = True,
+    dumps: Dumps | None = None,
+    loads: Loads | None = None,
 ) -> Cluster:
     """Creates a client for asyncio. The arguments are those of `mufakat.connect`."""
-    return Cluster(Client(Settings(urls, token, ca, name, timeout, discover), AsyncioWaiter()))
+    return Cluster(Client(Settings(urls, token, ca, name, timeout, discover, dumps, loads), AsyncioWaiter()))
 
 
 class Cluster:

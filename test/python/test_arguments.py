@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 import mufakat
-from support import holders
+from support import free_port, holders
 
 
 def refusal(call):
@@ -175,3 +175,23 @@ def test_combined_flags_are_one_tag(other, name, caplog):
     pages.set("a", 1, tags=rights.READ | rights.WRITE)
     pages.invalidate(3)
     assert (pages.get("a"), caplog.text.count("named it")) == (None, 1)
+
+
+@pytest.mark.parametrize("is_down", [False, True])
+def test_failing_open_keeps_the_error_of_a_bad_argument(connect, other, is_down):
+    cluster = connect(urls=f"https://127.0.0.1:{free_port()}") if is_down else connect()
+    calls = [
+        lambda cache, _: cache.get(""),
+        lambda cache, _: cache.get_or_load("..", list),
+        lambda cache, _: cache.set("a" * 600, 1),
+        lambda cache, _: cache.set("a", {1}),
+        lambda _, pages: pages.set("a", {1}),
+        lambda _, pages: pages.set("a", "x" * 2**20),
+    ]
+
+    def codes(client, **options):
+        cache, pages = client.cache(**options), client.cache_namespace("odd", **options)
+        cache.get("a")
+        return [refusal(lambda call=call: call(cache, pages)).code for call in calls]
+
+    assert codes(cluster, fail_open=True) == codes(other)

@@ -12,7 +12,7 @@ from ._caller import Call
 from ._client import Client
 from ._clock import monotonic
 from ._errors import MufakatError, bad_request
-from ._routes import DELETE_STEP, WRITE, Fields
+from ._routes import DELETE_STEP, WRITE, Fields, format_request
 from ._stamps import VOID_MARK, Mark, Stamps
 from ._values import Duration, Name, integer, text, wait_seconds, warn_if_renamed
 from ._waiting import BLOCKING
@@ -60,6 +60,8 @@ class CacheNamespace:
             await self._store.call(WRITE, {**fields, "data": _new_entry(mark, names, data)})
         except MufakatError as error:
             self._store.survive(error)
+            # This raises the error of a bad value, which the outage must not hide.
+            format_request(WRITE, {**fields, "data": data}, self._serializer)
             return False
         return standing.admits(mark)
 

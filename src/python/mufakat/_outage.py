@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from ._caller import Call, Caller
 from ._errors import MufakatError, log
-from ._routes import READ, Fields
+from ._routes import READ, Fields, format_request
 from ._waiting import BLOCKING, Signal, Waiter, run, spawn
 
 TIMEOUT = 1.0
@@ -24,10 +24,12 @@ class Outage:
 
     async def guard(self, caller: Caller, waiter: Waiter, call: Call) -> Fields:
         """Runs the call with a short time limit, or fails at once during an outage."""
-        key = call.fields.get("key") or call.fields["operations"][0]["key"]
+        key = call.fields["key"] if "key" in call.fields else call.fields["operations"][0]["key"]
 
         def check() -> None:
             if (cause := self._cause) is not None:
+                # This raises the error of a bad key or value, which the outage must not hide.
+                format_request(call.route, call.fields, call.serializer)
                 self._probe(caller, key)
                 raise MufakatError(cause.code, cause.message, retryable=True)
 

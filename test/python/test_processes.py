@@ -331,3 +331,43 @@ def test_waits_and_renewals_go_on_under_freezegun(nodes, stack, name, is_importe
     program = Program([sys.executable, "-c", textwrap.dedent(code)], nodes.variables())
     stack.callback(program.close)
     assert program.ended() == (0, "None False\n")
+
+
+STOPPABLE_WORKERS = {
+    "blocking": """
+        worker = mufakat.connect().queue(NAME).worker(handle)
+        signal.signal(signal.SIGTERM, lambda *_: worker.stop())
+        worker.run()
+    """,
+    "asyncio": """
+        async def main():
+            worker = mufakat.aio.connect().queue(NAME).worker(lambda job: asyncio.to_thread(handle, job))
+            asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, worker.stop)
+            await worker.run()
+        asyncio.run(main())
+    """,
+}
+
+
+@pytest.mark.parametrize("kind", STOPPABLE_WORKERS)
+def test_a_handler_can_terminate_its_children(python, other, name, kind):
+    program = python(f"""
+        {QUIET}
+        import multiprocessing
+        forking = multiprocessing.get_context("fork")
+
+        def handle(job):
+            with forking.Pool(2) as pool:
+                pool.apply_async(time.sleep, [600])
+                pool.apply(abs, [1])
+            child = forking.Process(target=time.sleep, args=[600])
+            child.start()
+            child.terminate()
+            child.join()
+        {STOPPABLE_WORKERS[kind]}
+    """)
+    for message in range(5):
+        other.queue(name).publish(message)
+    eventually(lambda: stats(other, name)["acked"] == 5)
+    program.process.terminate()
+    assert program.ended() == (0, "")

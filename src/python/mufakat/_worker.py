@@ -13,6 +13,7 @@ from collections.abc import Callable
 
 from . import _limits as limits
 from ._caller import Call
+from ._children import running_workers
 from ._client import Client
 from ._clock import monotonic
 from ._delivery import GONE, Delivery, Job, describe_failure
@@ -81,6 +82,7 @@ class Worker:
         self._id = random_id()
         finish = self._keeper.caller.begin()
         try:
+            running_workers.add(self)
             try:
                 with self._keeper.caller.closing.calling(self.stop), self._stopping.calling(self._wake):
                     await self._fetch()
@@ -95,6 +97,7 @@ class Worker:
             await self._finish()
             raise
         finally:
+            running_workers.discard(self)
             finish()
         # A handler's `sys.exit` would otherwise end only its thread.
         if self._exit is not None:

@@ -294,3 +294,18 @@ def test_a_cancellation_does_not_wait_for_a_release_in_an_outage(run, relay, oth
         await until(lambda: not holders(other, name))
 
     run(main, urls=relay.url, discover=False, timeout=300)
+
+
+def test_the_time_limit_cancels_a_handler(run, other, name):
+    async def main(cluster):
+        async def handle(job):
+            with contextlib.suppress(asyncio.CancelledError):
+                await asyncio.sleep(600)
+            worker.stop()
+
+        worker = cluster.queue(name).worker(handle, handler_timeout=0.1)
+        await asyncio.wait_for(worker.run(), DEADLINE)
+
+    other.queue(name).publish(1)
+    run(main)
+    assert (stats(other, name)["nacked"], stats(other, name)["acked"]) == (1, 0)

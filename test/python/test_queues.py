@@ -176,3 +176,33 @@ def test_a_receipt_verifies_and_an_identity_appends_once(cluster, nodes, name, t
     assert nodes.command("ledger", "verify", str(tmp_path / "receipt.json"), "--genesis", nodes.genesis)
     with pytest.raises(mufakat.MufakatError, match="timestamp_reused"):
         cluster.ledger.submit({"to": "b"}, identity=(name, 1))
+
+
+def test_a_handler_past_its_time_limit_fails_and_frees_its_slot(cluster, other, name, work, stack):
+    other.request("PUT", f"/queue/{name}/settings", {"max_deliveries": 1})
+    jobs, may_end = [], threading.Event()
+    hang = blocked_until(may_end, cluster, jobs.append)
+    worker, running = work(cluster, lambda job: job.data == "hangs" and hang(job), handler_timeout=2)
+    stack.callback(may_end.set)
+    for message in ("hangs", "returns"):
+        other.queue(name).publish(message)
+    eventually(lambda: stats(other, name)["acked"] == 1)
+    with pytest.raises(mufakat.MufakatError, match="job_timeout"):
+        jobs[0].assert_held()
+    may_end.set()
+    other.queue(name).publish("returns")
+    eventually(lambda: stats(other, name)["acked"] == 2)
+    worker.stop()
+    running.result(DEADLINE)
+    [dead] = other.request("GET", f"/queue/{name}/dead")["messages"]
+    assert "job_timeout" in dead["reason"]
+
+
+def test_too_many_threads_past_their_time_limit_stop_the_worker(other, name, work, stack, monkeypatch):
+    monkeypatch.setattr("mufakat._worker.MAX_OVERDUE", 2)
+    may_end = threading.Event()
+    _, running = work(other, lambda _: may_end.wait(), handler_timeout=0.01)
+    stack.callback(may_end.set)
+    for message in range(3):
+        other.queue(name).publish(message)
+    assert running.exception(DEADLINE).code == "job_timeout"

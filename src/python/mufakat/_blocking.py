@@ -203,10 +203,20 @@ class Queue(_Facade[aio.Queue]):
         )
 
     def worker(
-        self, handler: Callable[[Job], object], *, concurrency: int = 1, visibility: Duration | None = None
+        self,
+        handler: Callable[[Job], object],
+        *,
+        concurrency: int = 1,
+        visibility: Duration | None = None,
+        handler_timeout: Duration | None = None,
     ) -> Worker:
-        """Returns a worker, which `run` starts. `visibility` is how long a dead worker keeps its messages."""
-        return Worker(self._twin.worker(handler, concurrency=concurrency, visibility=visibility))
+        """Returns a worker, which `run` starts. `visibility` is how long a dead worker keeps its messages.
+
+        After `handler_timeout`, the delivery fails. A task is cancelled then, but a thread keeps running.
+        """
+        return Worker(
+            self._twin.worker(handler, concurrency=concurrency, visibility=visibility, handler_timeout=handler_timeout)
+        )
 
 
 class RateLimit(_Facade[aio.RateLimit]):

@@ -76,7 +76,7 @@ class Job:
         return self._delivery.check()
 
     def assert_held(self) -> None:
-        """Raises `delivery_lost` unless the message is held."""
+        """Raises `delivery_lost` or `job_timeout` unless the message is held."""
         self._delivery.assert_held()
 
     def __repr__(self) -> str:

@@ -55,7 +55,15 @@ class Queue:
         return Published(reply["id"], reply["duplicate"])
 
     def worker(
-        self, handler: Callable[[Job], object], *, concurrency: int = 1, visibility: Duration | None = None
+        self,
+        handler: Callable[[Job], object],
+        *,
+        concurrency: int = 1,
+        visibility: Duration | None = None,
+        handler_timeout: Duration | None = None,
     ) -> Worker:
-        """Returns a worker, which `run` starts. `visibility` is how long a dead worker keeps its messages."""
-        return Worker(self._client, self._name, handler, concurrency, visibility)
+        """Returns a worker, which `run` starts. `visibility` is how long a dead worker keeps its messages.
+
+        After `handler_timeout`, the delivery fails. A task is cancelled then, but a thread keeps running.
+        """
+        return Worker(self._client, self._name, handler, concurrency, visibility, handler_timeout)

@@ -8,6 +8,7 @@ import functools
 import itertools
 import math
 import os
+import threading
 from collections import deque
 from collections.abc import Callable
 
@@ -30,7 +31,20 @@ ATTEMPT = 2.0
 DESCRIBE_INTERVAL = 2.0
 """The worker's description makes a log entry larger, so a busy worker sends it only this often."""
 MAY_PASS = ("limit", "bad_reply", "wrong_cluster")
+MAX_OVERDUE = 2 * limits.MAX_WORKER_MESSAGES
+"""The handlers that may keep running after their time limit. Each keeps a thread, so one more stops the worker."""
 RETURN: Fields = {"unstarted": True}
+
+
+class _Slot:
+    """A thread or task that runs one handler after another. A thread lasts, and so keeps its database connection."""
+
+    def __init__(self) -> None:
+        self.cancel: Callable[[], object] = lambda: None
+
+
+class _Overdue(BaseException):
+    """Ends a slot whose handler has exceeded its time limit. The message and the slot's place have gone to others."""
 
 
 class Worker:
@@ -41,6 +55,7 @@ class Worker:
         handler: Callable[[Job], object],
         concurrency: int,
         visibility: Duration | None,
+        handler_timeout: Duration | None,
     ) -> None:
         client.waiter.check_function("The handler", handler)
         self._client = client
@@ -50,6 +65,7 @@ class Worker:
         self._concurrency = integer("concurrency", concurrency, 1, limits.MAX_WORKER_MESSAGES)
         bounds = limits.MIN_VISIBILITY_MS, limits.MAX_VISIBILITY_MS
         self._visibility = None if visibility is None else seconds("visibility", visibility, *bounds)
+        self._limit = None if handler_timeout is None else seconds("handler_timeout", handler_timeout, 1, bounds[1])
         self._stopping = Signal()
         self._has_run = False
         self._exit: BaseException | None = None
@@ -58,8 +74,9 @@ class Worker:
         """Set when a delivery is finished."""
         self._waiting: deque[Delivery] = deque()
         self._idle_slots: deque[Signal] = deque()
-        self._slots: list[Callable[[], object]] = []
-        """The results of `Waiter.start`. A slot's thread lasts, and so keeps its database connection."""
+        self._slots: set[_Slot] = set()
+        self._overdue: set[Signal] = set()
+        """The ends of the handlers that have exceeded their time limit."""
         self._epoch = 1
         self._credit = self._singles = 0
         self._must_resume = False
@@ -92,8 +109,8 @@ class Worker:
             await self._finish()
         except asyncio.CancelledError:
             self.stop()
-            for cancel in self._slots:
-                cancel()
+            for slot in self._slots.copy():
+                slot.cancel()
             await self._finish()
             raise
         finally:
@@ -181,8 +198,9 @@ class Worker:
     def _dispatch(self, delivery: Delivery) -> None:
         self._held.add(delivery)
         self._waiting.append(delivery)
-        if len(self._slots) < len(self._held):
-            self._slots.append(self._waiter.start(self._serve()))
+        if len(self._held) > len(self._slots):
+            self._slots.add(slot := _Slot())
+            slot.cancel = self._waiter.start(self._serve(slot))
         elif self._idle_slots:
             self._idle_slots.pop().set()
 
@@ -211,10 +229,13 @@ class Worker:
         except IndexError:
             return None
 
-    async def _serve(self) -> None:
+    async def _serve(self, slot: _Slot) -> None:
         while not self._stopping.is_set:
             if delivery := self._next():
-                await self._handle(delivery)
+                try:
+                    await self._handle(delivery, slot)
+                except _Overdue:
+                    return
                 continue
             self._idle_slots.append(woken := Signal())
             # Another thread may have dispatched or stopped before it could see this slot.
@@ -224,13 +245,12 @@ class Worker:
             else:
                 await self._waiter.wait(woken, math.inf)
 
-    async def _handle(self, delivery: Delivery) -> None:
+    async def _handle(self, delivery: Delivery, slot: _Slot) -> None:
         nack: Fields | None = RETURN
         try:
             try:
                 if await self._start(delivery):
-                    job = Job(delivery, self._client.serializer.to_value(delivery.message["data"]))
-                    await self._waiter.isolate(self._waiter.invoke(self._handler, job))
+                    await self._run_handler(delivery, slot)
                     nack = None
             except (Exception, asyncio.CancelledError) as error:
                 # A cancellation is the handler's own failure, unless the worker is cancelled too. `asyncio.run` cancels
@@ -241,7 +261,7 @@ class Worker:
                     log.exception("%s has failed.", delivery.title)
                     nack = describe_failure(error)
         except BaseException as error:
-            if self._keeper.caller.pid != os.getpid():
+            if self._keeper.caller.pid != os.getpid() or isinstance(error, _Overdue):
                 raise
             self.stop()
             if not isinstance(error, asyncio.CancelledError | KeyboardInterrupt | GeneratorExit):
@@ -256,6 +276,40 @@ class Worker:
             # The handler has forked, and this is the child. It must neither answer for the message nor wait for more.
             raise SystemExit(nack is not None)
         await self._keeper.caller.complete(self._waiter, functools.partial(self._settle, delivery, nack))
+
+    async def _run_handler(self, delivery: Delivery, slot: _Slot) -> None:
+        job = Job(delivery, self._client.serializer.to_value(delivery.message["data"]))
+        ended = Signal()
+        # The handler and its timer race for this lock. The winner answers for the message.
+        answering = threading.Lock()
+
+        async def watch(limit: float) -> None:
+            if not await self._waiter.wait(ended, limit) and answering.acquire(blocking=False):
+                await self._time_out(delivery, slot, ended)
+
+        try:
+            if self._limit is not None:
+                self._waiter.start(watch(self._limit))
+            await self._waiter.isolate(self._waiter.invoke(self._handler, job))
+        finally:
+            ended.set()
+            if not answering.acquire(blocking=False):
+                raise _Overdue
+
+    async def _time_out(self, delivery: Delivery, slot: _Slot, ended: Signal) -> None:
+        error = MufakatError("job_timeout", f"{delivery.title} took longer than {self._limit:g} s.")
+        log.error("%s Its delivery has failed.", error.message)
+        delivery.loss = error
+        delivery.ended.set()
+        self._slots.discard(slot)
+        slot.cancel()
+        self._overdue.add(ended)
+        self._overdue.difference_update([each for each in self._overdue.copy() if each.is_set])
+        if len(self._overdue) > MAX_OVERDUE:
+            message = f"More than {MAX_OVERDUE} handlers still run after their time limit. Restart this process."
+            self._exit = MufakatError("job_timeout", message)
+            self.stop()
+        await delivery.caller.complete(self._waiter, functools.partial(self._settle, delivery, describe_failure(error)))
 
     async def _start(self, delivery: Delivery) -> bool:
         """The delivery could have been made at any time of its poll, so it is extended first if that was long."""

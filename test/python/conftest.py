@@ -106,3 +106,17 @@ def python(nodes, stack, name):
     return lambda code: stack.enter_context(
         contextlib.closing(Program.python(f"NAME = {name!r}\n{textwrap.dedent(code)}", nodes.variables()))
     )
+
+
+@pytest.fixture
+def run(nodes):
+    """Runs a coroutine function with a client, in an event loop of its own."""
+
+    def run(main, **changes):
+        async def with_client():
+            async with mufakat.aio.connect(**nodes.options(**changes)) as cluster:
+                return await main(cluster)
+
+        return asyncio.run(with_client())
+
+    return run

@@ -15,6 +15,8 @@ import threading
 import time
 from pathlib import Path
 
+import pytest
+
 import mufakat
 
 ROOT = Path(__file__).parents[2]
@@ -27,6 +29,16 @@ def eventually(check, what="the condition", deadline=DEADLINE):
         assert time.monotonic() < end, f"timed out waiting for {what() if callable(what) else what}"
         time.sleep(0.02)
     return result
+
+
+async def cancel(task):
+    task.cancel()
+    with pytest.raises(asyncio.CancelledError):
+        await task
+
+
+def until(check):
+    return asyncio.to_thread(eventually, check)
 
 
 def free_port():

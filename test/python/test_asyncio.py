@@ -7,31 +7,7 @@ import time
 import pytest
 
 import mufakat
-from support import DEADLINE, eventually, holders, stats, waiters
-
-
-@pytest.fixture
-def run(nodes):
-    """Runs a coroutine function with a client, in an event loop of its own."""
-
-    def run(main, **changes):
-        async def with_client():
-            async with mufakat.aio.connect(**nodes.options(**changes)) as cluster:
-                return await main(cluster)
-
-        return asyncio.run(with_client())
-
-    return run
-
-
-async def cancel(task):
-    task.cancel()
-    with pytest.raises(asyncio.CancelledError):
-        await task
-
-
-def until(check):
-    return asyncio.to_thread(eventually, check)
+from support import DEADLINE, cancel, holders, stats, until, waiters
 
 
 def test_a_cancelled_waiter_leaves_the_queue(run, other, name):

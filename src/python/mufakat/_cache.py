@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import functools
 import weakref
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Hashable
 from typing import Any, NamedTuple, TypeVar
 
 from . import _limits as limits
@@ -12,6 +12,7 @@ from ._caller import MAX_WAIT, Call, Caller
 from ._client import Client
 from ._clock import monotonic
 from ._errors import MufakatError, new_error
+from ._flights import Flight
 from ._leases import Keeper, Lease, now
 from ._outage import Outage
 from ._routes import BEGIN_FILL, CANCEL_FILL, COMPLETE_FILL, DELETE, EXTEND_FILL, READ, WRITE, Fields, Route
@@ -65,8 +66,18 @@ class Store:
                 raise
             return None
 
+    async def share(self, key: Hashable, load: Load, until: float, find: Callable[[], Awaitable[Any]]) -> Any:
+        """Returns the data that `find` returns, here or for a concurrent caller with the same key."""
+
+        def work(flight: Flight) -> Awaitable[Any]:
+            load.flight = flight
+            return find()
+
+        waiter = self.client.waiter
+        return await self.client.keeper.caller.flights.get(waiter).share(waiter, (key, self.fail_open), until, work)
+
     async def fill(self, key: str, load: Load, ttl: float | None, until: float) -> Cell:
-        """Waits for one load of another caller. If that leaves no value, each waiting call runs its own loader."""
+        """Waits for one load of another caller. If that leaves no value, this call runs its own loader."""
         fill_id = None
         while True:
             wait = 0 if fill_id is None else min(max(0, until - monotonic()), MAX_WAIT)
@@ -79,11 +90,13 @@ class Store:
                 return to_cell(reply)
             if reply["status"] == "granted":
                 return await self._load(key, reply["fill_token"], load, ttl)
-            if fill_id not in (None, reply["fill_id"]):
+            if fill_id not in (None, reply.get("fill_id")):
                 break
             if monotonic() >= until:
                 raise new_error("lock_held", f"Another caller is still loading {key!r} after the wait.")
-            fill_id = reply["fill_id"]
+            # A node names no fill if it has lost several races for the key.
+            fill_id = reply.get("fill_id")
+            load.flight.has_waited = True
         return Cell(await load.run(), None)
 
     async def _load(self, key: str, token: str, load: Load, ttl: float | None) -> Cell:
@@ -116,12 +129,14 @@ class Load:
         self._waiter = client.waiter
         self._serializer = client.serializer
         self._loader = loader
+        self.flight: Flight
 
     async def prepare(self) -> None:
         pass
 
     async def run(self) -> Any:
         """Returns the data as JSON gives it back, so that a load and a hit look the same."""
+        self.flight.begin_loading()
         return self._serializer.read(self._serializer.dump(await self._waiter.invoke(self._loader)))
 
     async def finish(self) -> bool:
@@ -165,8 +180,12 @@ class Cache:
         """On a miss, one caller in the cluster runs its loader, and the others wait for up to `wait`."""
         load = Load(self._store.client, loader)
         until = monotonic() + wait_seconds("wait", wait)
-        cell = await self._store.fill(text("The key", key), load, read_ttl(ttl), until)
-        value: T = self._serializer.to_value(cell.data)
+        name, lifetime = text("The key", key), read_ttl(ttl)
+
+        async def find() -> Any:
+            return (await self._store.fill(name, load, lifetime, until)).data
+
+        value: T = self._serializer.to_value(await self._store.share(name, load, until, find))
         return value
 
     async def delete(self, key: Name) -> bool:

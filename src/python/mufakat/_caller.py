@@ -9,13 +9,17 @@ import os
 import threading
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
+from typing import Literal
 
 import h11
 
 from . import _limits as limits
 from ._clock import monotonic, time
 from ._connection import Connection, Reply, SilenceError, is_network_failure
+from ._descriptors import is_shortage
 from ._errors import MufakatError, closed_error, connection_error, copy_error
+from ._flights import Flights
+from ._lines import Lines
 from ._nodes import Node, Nodes
 from ._retries import Retries
 from ._routes import Fields, Route, format_request, read_reply
@@ -23,7 +27,7 @@ from ._serializer import PLAIN, Serializer
 from ._settings import Settings
 from ._threads import Threads
 from ._values import random_id
-from ._waiting import BLOCKING, Signal, Waiter
+from ._waiting import BACKGROUND, PerLoop, Signal, Waiter
 
 TICK = 0.25
 """The seconds between two looks at an unanswered request. Counting ticks keeps a pause here from blaming the node."""
@@ -37,6 +41,9 @@ BALANCED_ATTEMPT = 6.0
 """Behind a load balancer, a probe may reach another node than the request. This outlasts a node's wait for a leader."""
 MAX_WAIT = limits.MAX_WAIT_MS / 1000
 HAND_OVER = MAX_WAIT * 0.75
+MIN_POLL = 0.25
+POLLS_PER_SECOND = 200
+"""About how often all calls together ask, if they find no socket to wait on."""
 
 
 @dataclass(slots=True)
@@ -44,7 +51,7 @@ class Call:
     route: Route
     fields: Fields
     wait: float = 0
-    """How long the node may wait. A retry asks only for the rest."""
+    """How long the node may wait. A retry asks only for the rest. It becomes 0 if no socket is free for it."""
     timeout: float | None = None
     """The time for all attempts, on top of the wait. Defaults to the client's."""
     attempt_timeout: float = math.inf
@@ -55,7 +62,11 @@ class Call:
     on_send: Callable[[], None] | None = None
     """Called just before each attempt. The result belongs to the last one."""
     on_turn: Callable[[], None] | None = None
-    """Called when the earlier calls of the event loop have made room."""
+    """Called when the earlier calls have made room."""
+    lane: Literal["calls", "fail open", "releases", "acks"] | None = "calls"
+    """Each lane has its own sockets, so that stuck requests cannot delay a release. None waits for no turn."""
+    socket_wait: float | None = None
+    """How long a call with a `wait` waits for a socket. Defaults to the interval of polling."""
     undo: Callable[[Fields, Waiter], Awaitable[object]] | None = None
     """Gets the result in the background, if the call is cancelled while its reply is on the way."""
     serializer: Serializer = PLAIN
@@ -75,6 +86,8 @@ class Caller:
         self.close_by = math.inf
         self.unfinished: set[Signal] = set()
         """The work that `close` waits for."""
+        self.lines = PerLoop(Lines)
+        self.flights = PerLoop(functools.partial(Flights, settings.serializer, self.closing))
         self._clean_ups = (Threads(8), Threads(2))
         self._ids = _RequestIds()
 
@@ -83,30 +96,14 @@ class Caller:
         call.stop = call.stop or self.closing
         if self._may_be_balanced and route.repetition != "unsafe":
             call.attempt_timeout = min(call.attempt_timeout, BALANCED_ATTEMPT)
-        asked = monotonic()
-        # Each kind has its own turns. Waiters must not delay a release, nor stuck requests a cache that fails open.
-        kind = (call.wait > 0, call.on_turn is None)
-        end_turn = await waiter.take_turn(kind, call.wait + self.timeout)
-        # The time for a turn shortens the wait, but not the timeout, because it says nothing about the nodes.
-        start = monotonic()
-        call.wait = call.wait and max(0.001, call.wait - (start - asked))
-        budget = call.wait + (call.timeout or self.timeout)
-        sequence = self._ids.take() if route.repetition == "deduplicated" else None
         try:
-            if end_turn is None:
-                raise MufakatError("no_connection", "Too many earlier calls are still under way.", retryable=True)
-            if call.on_turn is not None:
-                call.on_turn()
-            return await self._retry(waiter, call, start, budget, sequence, end_turn)
+            if call.lane is None or waiter is BACKGROUND:
+                return await self._send(waiter, call)
+            return await self._send_in_turn(waiter, call)
         except MufakatError as error:
             subject = call.fields.get(route.subject)
             shown = f" {json.dumps(subject[: limits.MAX_SHOWN_NAME], ensure_ascii=False)}" if subject else ""
             raise copy_error(error, message=f"{error.message} ({route.name}{shown})") from error.__cause__
-        finally:
-            if end_turn is not None:
-                end_turn()
-            if sequence is not None:
-                self._ids.finish(sequence)
 
     def begin(self, signal: Signal | None = None) -> Callable[[], None]:
         """Makes `close` wait until the returned function is called."""
@@ -127,8 +124,8 @@ class Caller:
 
         async def task() -> None:
             try:
-                await BLOCKING.wait(self.closing, due - monotonic())
-                await work(BLOCKING)
+                await BACKGROUND.wait(self.closing, due - monotonic())
+                await work(BACKGROUND)
             finally:
                 finish()
 
@@ -144,15 +141,49 @@ class Caller:
                 self.clean_up(work)
             raise
 
-    async def _retry(
-        self,
-        waiter: Waiter,
-        call: Call,
-        start: float,
-        budget: float,
-        sequence: int | None,
-        end_turn: Callable[[], None],
-    ) -> Fields:
+    async def _send_in_turn(self, waiter: Waiter, call: Call) -> Fields:
+        """A wait that gets no socket asks without waiting, and its caller asks again.
+
+        It must not just stay in line, because the waits ahead of it may last until it has got and released its lock.
+        """
+        lines, budget, place = self.lines.get(waiter), self.nodes.budget, Signal()
+        lane: str | None = "waits"
+        try:
+            if call.wait > 0:
+                asked, patience = monotonic(), call.socket_wait
+                if patience is None:
+                    patience = max(MIN_POLL, lines.count_waiting(lane) / POLLS_PER_SECOND)
+                if await lines.enter(waiter, lane, budget.waits, place, min(call.wait, patience)):
+                    call.wait = max(0.001, call.wait - (monotonic() - asked))
+                    return await self._send(waiter, call)
+                if patience > 0:
+                    self.nodes.warn_once(
+                        f"All {budget.waits} sockets for waits are in use. Further calls poll, and other processes can "
+                        "overtake them. An eighth of `ulimit -n` may wait, up to 4,096."
+                    )
+                call.wait = call.fields[call.route.wait] = 0
+            lane, place = call.lane, Signal()
+            # The time for a turn does not shorten the timeout, because it says nothing about the nodes.
+            if not await lines.enter(waiter, lane, budget.calls, place, self.timeout):
+                raise MufakatError("no_connection", "Too many earlier calls are still under way.", retryable=True)
+            return await self._send(waiter, call)
+        finally:
+            try:
+                lines.leave(lane, place)
+            finally:
+                lines.leave(lane, place)
+
+    async def _send(self, waiter: Waiter, call: Call) -> Fields:
+        if call.on_turn is not None:
+            call.on_turn()
+        sequence = self._ids.take() if call.route.repetition == "deduplicated" else None
+        try:
+            return await self._retry(waiter, call, monotonic(), call.wait + (call.timeout or self.timeout), sequence)
+        finally:
+            if sequence is not None:
+                self._ids.finish(sequence)
+
+    async def _retry(self, waiter: Waiter, call: Call, start: float, budget: float, sequence: int | None) -> Fields:
         retries = Retries(call.route.repetition, budget, call.retry_for)
         wants_leader = call.route.subject in ("lock_name", "semaphore", "resource")
         # After a long sleep of this machine, the cluster has forgotten the request id and would execute it again.
@@ -165,12 +196,13 @@ class Caller:
             try:
                 # A slow or distant cluster gets more time in each round.
                 patience = min(1 + retries.count // len(self.nodes.all), MAX_PATIENCE)
-                return await self._attempt(waiter, call, node, start + call.wait, start + budget, patience, end_turn)
+                return await self._attempt(waiter, call, node, start + call.wait, start + budget, patience)
             except MufakatError as error:
-                if error.retryable and error.code != "limit":
+                lacks_socket = is_shortage(error.__cause__)
+                if error.retryable and error.code != "limit" and not lacks_socket:
                     self.nodes.fail(node)
                 retries.record(error, node, monotonic() - began)
-            node = self.nodes.choose(wants_leader)
+            node = self.nodes.most_idle() if lacks_socket else self.nodes.choose(wants_leader)
             pause = retries.pause(node, monotonic() - start)
             if pause is not None:
                 await waiter.wait(call.stop or self.closing, pause)
@@ -178,14 +210,7 @@ class Caller:
                 raise retries.failure()
 
     async def _attempt(
-        self,
-        waiter: Waiter,
-        call: Call,
-        node: Node,
-        wait_end: float,
-        end: float,
-        patience: int,
-        end_turn: Callable[[], None],
+        self, waiter: Waiter, call: Call, node: Node, wait_end: float, end: float, patience: int
     ) -> Fields:
         """Waits for longer than one request can, if need be.
 
@@ -204,12 +229,12 @@ class Caller:
                     call.fields[route.wait] = math.ceil(min(rest, MAX_WAIT) * 1000) / 1000
                 request = format_request(route, call.fields, call.serializer)
                 open_timeout = max(0.001, min(OPEN_TIMEOUT * patience, end - monotonic()))
-                sent.append(connection := await nodes.take(waiter, node, open_timeout))
+                sent.append(connection := await nodes.take(waiter, node, open_timeout, will_wait=rest > 0))
                 if call.on_send is not None:
                     call.on_send()
                 connection.begin(*request)
                 until = monotonic() + HAND_OVER if rest > MAX_WAIT else end
-                reply = await self._receive(waiter, call, node, connection, until, patience, end_turn)
+                reply = await self._receive(waiter, call, node, connection, until, patience)
                 if reply is not None:
                     nodes.give_back(node, sent.pop())
                     return read_reply(node.url, reply, call.serializer)
@@ -243,14 +268,7 @@ class Caller:
             await undo(read_reply(node.url, reply), waiter)
 
     async def _receive(
-        self,
-        waiter: Waiter,
-        call: Call,
-        node: Node,
-        connection: Connection,
-        until: float,
-        patience: int,
-        end_turn: Callable[[], None],
+        self, waiter: Waiter, call: Call, node: Node, connection: Connection, until: float, patience: int
     ) -> Reply | None:
         most = UNSAFE_SILENT_TICKS if call.route.repetition == "unsafe" else SILENT_TICKS * patience
         silent, replies = 0, node.replies
@@ -260,8 +278,6 @@ class Caller:
                     break
                 if self.pid != os.getpid() or (call.stop and call.stop.is_set):
                     raise closed_error("unknown")
-                if call.wait > 0:
-                    end_turn()
                 silent, replies = (silent + 1 if node.replies == replies else 0), node.replies
                 if silent >= most:
                     raise SilenceError(f"it was silent for {most * TICK:g} s")

@@ -65,6 +65,8 @@ class Connection:
     async def open(self, waiter: Waiter, tls: ssl.SSLContext | None, seconds: float) -> None:
         self._http = h11.Connection(h11.CLIENT)
         host = self._url.hostname or ""
+        # Without a free descriptor, this raises the true cause. The resolver might report an unknown name instead.
+        socket.socket().close()
         addresses = await waiter.resolve(host, self._url.port or (443 if self._url.scheme == "https" else 80))
         for left, (family, kind, protocol, _, address) in zip(range(len(addresses), 0, -1), addresses, strict=True):
             try:

@@ -13,7 +13,7 @@ from ._clock import monotonic
 from ._errors import MufakatError, closed_error, copy_error, log
 from ._leases import JUMP, Keeper, Lease, now
 from ._routes import ACQUIRE_LOCK, RELEASE_LOCK, RELEASE_PERMITS, Fields, Route
-from ._waiting import Waiter
+from ._waiting import Signal, Waiter
 
 KEEPS_WAITING = {"lock_held", "no_connection", "no_leader", "outcome_unknown"}
 PAUSE = 0.05
@@ -61,7 +61,7 @@ class Hold(Lease):
     async def acquire(self, waiter: Waiter, wait: float) -> None:
         finish = self.caller.begin()
         try:
-            await self._wait_for_grant(waiter, monotonic() + wait)
+            await (self._wait_in_line if wait > 0 else self._wait_for_grant)(waiter, monotonic() + wait)
             self.keeper.add(self)
             if self.caller.closing.is_set:
                 raise closed_error()
@@ -125,22 +125,43 @@ class Hold(Lease):
         elif self.check():
             self.since = since
 
+    async def _wait_in_line(self, waiter: Waiter, wait_end: float) -> None:
+        """Only the front of the line asks the cluster, so each next caller queues behind the other processes' waiters.
+
+        A caller whose wait ends in the line still asks once, which gets it the cluster's refusal with the holders.
+        """
+        sharing = self._fields.get("limit") or self._fields.get("lock_type")
+        width = self.caller.nodes.budget.calls // 2 if sharing else 1
+        lines, key, place = self.caller.lines.get(waiter), (self.name, sharing), Signal()
+        try:
+            await lines.enter(waiter, key, width, place, wait_end - monotonic())
+            await self._wait_for_grant(waiter, max(wait_end, monotonic()))
+        finally:
+            try:
+                lines.leave(key, place, has_given_up=not self.grant)
+            finally:
+                lines.leave(key, place)
+
     async def _wait_for_grant(self, waiter: Waiter, wait_end: float) -> None:
         end = wait_end + self.caller.timeout
+        # The lock may be free, so the first request does not wait for the sockets of other waits.
+        socket_wait: float | None = 0
         while (start := monotonic()) < end:
+            call = Call(
+                self._route, dict(self._fields), max(0, wait_end - start), min(self.caller.timeout, end - start)
+            )
+            call.socket_wait, socket_wait = socket_wait, None
             try:
-                wait = max(0, wait_end - start)
-                call = Call(self._route, dict(self._fields), wait, min(self.caller.timeout, end - start))
                 self.grant, self.since = await self._submit(waiter, call)
                 # The deadline counts from before the wait. No token has been handed out yet, so a new one is as good.
                 if self.renew_in() <= 0:
-                    call = Call(self._route, dict(self._fields), attempt_timeout=self.usable / 2)
+                    call = Call(self._route, dict(self._fields), attempt_timeout=self.usable / 2, lane="releases")
                     self.grant, self.since = await self._submit(waiter, call)
                 if self.remaining() > 0 and not self.is_orphan():
                     return
             except MufakatError as error:
                 # Lease time may run faster than this clock, so a nearly complete wait counts as complete.
-                if wait_end - monotonic() <= JUMP or error.code not in KEEPS_WAITING:
+                if wait_end - monotonic() <= (JUMP if call.wait else 0) or error.code not in KEEPS_WAITING:
                     # A node's advice names the field of the HTTP API.
                     raise copy_error(error, message=error.message.replace("`timeout`", "`wait`")) from error.__cause__
                 await waiter.wait(self.caller.closing, PAUSE)

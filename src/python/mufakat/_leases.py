@@ -14,7 +14,7 @@ from ._clock import monotonic, time
 from ._errors import MufakatError, copy_error, log, new_error
 from ._routes import Fields, Route
 from ._threads import Threads
-from ._waiting import BLOCKING, Signal, Waiter, run, spawn
+from ._waiting import BACKGROUND, Signal, Waiter, run, spawn
 
 DRIFT = 0.02
 """The leader's clock may run 1 % fast, and this one 1 % slow (rule T2)."""
@@ -131,7 +131,9 @@ class Lease:
             if on_send is not None:
                 on_send()
 
-        call = Call(route, fields, stop=NEVER, on_send=check_sender)
+        call = Call(
+            route, fields, stop=NEVER, on_send=check_sender, lane="releases" if self.lane == "locks" else "acks"
+        )
         call.attempt_timeout = max(MIN_ATTEMPT, self.usable / 4)
         # The keeper starts a failed renewal again. It then knows the cause, in case the lease runs out.
         call.retry_for = self.usable / 6
@@ -145,7 +147,7 @@ class Keeper:
         self.caller = caller
         self.leases: set[Lease] = set()
         self.mutex = threading.RLock()
-        self._lanes: defaultdict[str, Threads] = defaultdict(lambda: Threads(16))
+        self._lanes: defaultdict[str, Threads] = defaultdict(lambda: Threads(caller.nodes.budget.renewals))
         self._changed = Signal()
         self._is_running = False
         self._used_at = 0.0
@@ -154,6 +156,7 @@ class Keeper:
     def add(self, lease: Lease) -> None:
         with self.mutex:
             self.leases.add(lease)
+            self.caller.nodes.has_leases = True
             self._used_at = monotonic()
             if not self._is_running:
                 self._is_running = spawn(self._run)
@@ -166,6 +169,7 @@ class Keeper:
         """No renewal starts after this. One that is under way is in `lease.renewal`."""
         with self.mutex:
             self.leases.discard(lease)
+            self.caller.nodes.has_leases = bool(self.leases)
 
     def renew_soon(self, lease: Lease) -> None:
         self._lanes[lease.lane].submit(functools.partial(self._renew, lease))
@@ -188,7 +192,7 @@ class Keeper:
                 self.caller.nodes.probe(self.caller.nodes.choose(wants_leader=False))
             sleep = max(MIN_SLEEP, min([MAX_SLEEP, *(lease.tend() for lease in leases)]))
             self._wake_at = monotonic() + sleep
-            run(BLOCKING.wait(self._changed, sleep))
+            run(BACKGROUND.wait(self._changed, sleep))
 
     async def _renew(self, lease: Lease) -> None:
         if lease.is_orphan():
@@ -199,7 +203,7 @@ class Keeper:
                 return
             lease.renewal = renewal = Signal()
         try:
-            await lease.renew(BLOCKING)
+            await lease.renew(BACKGROUND)
             lease.renewal_error = None
         except MufakatError as error:
             lease.renewal_error = error

@@ -78,7 +78,11 @@ class CacheNamespace:
         """On a miss, one caller in the cluster runs its loader. `more_tags` derives further tags from its value."""
         cache_key, seconds, until = self._key(key), read_ttl(ttl), monotonic() + wait_seconds("wait", wait)
         load = _TaggedLoad(self._store, self._stamps, loader, _read_tags(tags), more_tags)
-        value: T = self._serializer.to_value((await self._find_or_load(cache_key, load, seconds, until))["value"])
+        # A call's own tags can make an entry outdated, so only calls with the same tags share a result.
+        entry = await self._store.share(
+            (cache_key, frozenset(load.tags)), load, until, lambda: self._find_or_load(cache_key, load, seconds, until)
+        )
+        value: T = self._serializer.to_value(entry["value"])
         return value
 
     async def delete(self, key: Name) -> bool:

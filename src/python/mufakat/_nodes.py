@@ -10,11 +10,12 @@ from collections import deque
 
 from ._clock import monotonic
 from ._connection import Connection, SilenceError, is_network_failure
+from ._descriptors import is_shortage, read_budget, shortage_error
 from ._errors import MufakatError, connection_error, copy_error, log
 from ._routes import STATUS, Fields, foreign_reply, format_request, read_reply
 from ._settings import Settings, parse_url
 from ._threads import Threads
-from ._waiting import BLOCKING, MAX_TURNS, Waiter
+from ._waiting import BLOCKING, Waiter
 
 AVOID = 5.0
 """The seconds for which a node is not tried as the leader after it has failed."""
@@ -44,6 +45,9 @@ class Nodes:
         self.leader: str | None = None
         self.generation = 0
         """Rises when the cluster is replaced, which voids every lease."""
+        self.budget = read_budget()
+        self.has_leases = False
+        self._warnings: set[str] = set()
         self._settings = settings
         self._tls: ssl.SSLContext | None = None
         self._cluster_id: str | None = None
@@ -63,6 +67,14 @@ class Nodes:
             self.probe(leader)
         return leader if leader.works else nodes[0]
 
+    def most_idle(self) -> Node:
+        return max(self.all, key=lambda node: len(node.idle))
+
+    def warn_once(self, message: str) -> None:
+        if message not in self._warnings:
+            self._warnings.add(message)
+            log.warning("%s", message)
+
     def fail(self, node: Node) -> None:
         with self._mutex:
             node.works = False
@@ -70,9 +82,12 @@ class Nodes:
             self.all = sorted(self.all, key=lambda other: other is node)
         self._close_idle(node)
 
-    async def take(self, waiter: Waiter, node: Node, seconds: float, must_verify: bool = False) -> Connection:
+    async def take(
+        self, waiter: Waiter, node: Node, seconds: float, must_verify: bool = False, will_wait: bool = False
+    ) -> Connection:
         """Returns a connection for `give_back` or `discard`. An error is definite, because no request was sent."""
-        idle = self._take_idle(node)
+        # A wait leaves the last connection to renewals and releases, in case the process runs out of descriptors.
+        idle = None if will_wait and self.has_leases and len(node.idle) < 2 else self._take_idle(node)
         if idle is not None and not must_verify:
             return idle
         # It is made on first use, because a context from before gevent's patching does not work after it.
@@ -87,6 +102,9 @@ class Nodes:
             self.discard(connection)
             if isinstance(error, MufakatError):
                 raise copy_error(error, outcome="definite") from None
+            if is_shortage(error):
+                self.warn_once(shortage_error().message)
+                raise shortage_error() from error
             if is_network_failure(error):
                 raise connection_error(node.url, _explain(error, node.url), "definite") from error
             raise
@@ -95,8 +113,11 @@ class Nodes:
     def give_back(self, node: Node, connection: Connection) -> None:
         node.replies += 1
         node.idle.append(connection)
-        if self._is_closed or len(node.idle) > 2 * MAX_TURNS:
+        if self._is_closed:
             self._close_idle(node)
+        elif len(self._open) > self.budget.idle and sum(len(each.idle) for each in self.all) > self.budget.idle:
+            with contextlib.suppress(IndexError):
+                self.discard(self.most_idle().idle.popleft())
 
     def discard(self, connection: Connection) -> None:
         self._open.discard(connection)
@@ -123,7 +144,8 @@ class Nodes:
         try:
             self.give_back(node, await self.take(BLOCKING, node, PROBE_TIMEOUT, must_verify=True))
         except MufakatError as error:
-            self.fail(node)
+            if not is_shortage(error.__cause__):
+                self.fail(node)
             # A restore voids the tokens, so this refusal may be all that the client learns of it.
             if error.code == "unauthorized" and node.cluster_id is not None:
                 self.generation += 1

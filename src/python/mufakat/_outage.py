@@ -7,7 +7,7 @@ from dataclasses import replace
 from ._caller import Call, Caller
 from ._errors import MufakatError, log
 from ._routes import READ, Fields, format_request
-from ._waiting import BLOCKING, Signal, Waiter, run, spawn
+from ._waiting import BACKGROUND, Signal, Waiter, run, spawn
 
 TIMEOUT = 1.0
 PROBE_WAIT = 0.5
@@ -34,7 +34,7 @@ class Outage:
                 raise MufakatError(cause.code, cause.message, retryable=True)
 
         def limited(timeout: float) -> Call:
-            return replace(call, timeout=min(caller.timeout, timeout), retry_for=0, on_turn=check)
+            return replace(call, timeout=min(caller.timeout, timeout), retry_for=0, on_turn=check, lane="fail open")
 
         check()
         try:
@@ -65,7 +65,7 @@ class Outage:
 
         def read() -> None:
             try:
-                run(caller.call(BLOCKING, Call(READ, {"key": key})))
+                run(caller.call(BACKGROUND, Call(READ, {"key": key})))
                 end(has_answer=True)
             except MufakatError as error:
                 end(has_answer=not error.retryable)

@@ -30,8 +30,12 @@ class Serializer:
     def write(self, data: Any) -> bytes:
         return to_json(data)
 
-    def read(self, body: bytes) -> Any:
+    def read(self, body: bytes | str) -> Any:
         return json.loads(body)
+
+    def to_text(self, data: Any) -> str:
+        """Unlike `write`, it accepts all that `read` can return, such as half of a surrogate pair from JavaScript."""
+        return _encode(data)
 
     def dump(self, value: Any) -> bytes:
         return self.write(self.to_data(value))
@@ -66,8 +70,11 @@ class CustomSerializer(Serializer):
     def write(self, data: Any) -> bytes:
         return to_json(data, _to_text)
 
-    def read(self, body: bytes) -> Any:
+    def read(self, body: bytes | str) -> Any:
         return json.loads(body, parse_float=_Fraction)
+
+    def to_text(self, data: Any) -> str:
+        return _to_text(data)
 
 
 class _Fraction(float):

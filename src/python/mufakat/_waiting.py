@@ -7,7 +7,6 @@ With `BLOCKING` they block their thread and never suspend, so `run` can finish a
 from __future__ import annotations
 
 import asyncio
-import collections
 import contextlib
 import contextvars
 import inspect
@@ -15,15 +14,12 @@ import select
 import socket
 import threading
 from collections.abc import Awaitable, Callable, Coroutine, Iterator
-from typing import Any, TypeVar
+from typing import Any, Generic, TypeVar
 
 from ._clock import is_faked
 from ._errors import bad_request, is_from_signal, log
 
 T = TypeVar("T")
-
-MAX_TURNS = 64
-"""The requests of one kind and one event loop that are under way at once. Each needs a socket."""
 
 
 class Signal:
@@ -70,10 +66,6 @@ class Waiter:
     async def resolve(self, host: str, port: int) -> list[Any]:
         return socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)
 
-    async def take_turn(self, kind: object, seconds: float) -> Callable[[], None] | None:
-        """Returns the function that ends the turn, or None if the time has passed. Threads need no turns."""
-        return lambda: None
-
     def check_function(self, name: str, function: object) -> None:
         if not callable(function):
             raise bad_request(f"{name} must be a function, not {type(function).__name__}.")
@@ -114,7 +106,6 @@ class AsyncioWaiter(Waiter):
     """Keeps nothing of an event loop that a later one needs, so a client outlives `asyncio.run`."""
 
     def __init__(self) -> None:
-        self._local = threading.local()
         # An event loop holds its tasks only weakly.
         self._tasks: set[asyncio.Task[None]] = set()
 
@@ -135,7 +126,16 @@ class AsyncioWaiter(Waiter):
     async def wait(self, signal: Signal, seconds: float) -> bool:
         loop = asyncio.get_running_loop()
         woken = loop.create_future()
-        with signal.calling(lambda: _call_in(loop, _wake, woken)):
+        thread = threading.get_ident()
+
+        def wake() -> None:
+            # A call from outside writes to the loop's wake-up socket. A crowd would fill it, and signals would be lost.
+            if threading.get_ident() == thread and asyncio.current_task(loop) is not None:
+                _wake(woken)
+            else:
+                _call_in(loop, _wake, woken)
+
+        with signal.calling(wake):
             await _until(woken, seconds)
         return signal.is_set
 
@@ -144,14 +144,6 @@ class AsyncioWaiter(Waiter):
             return socket.getaddrinfo(host, port, type=socket.SOCK_STREAM, flags=socket.AI_NUMERICHOST)
         except socket.gaierror:
             return await asyncio.get_running_loop().getaddrinfo(host, port, type=socket.SOCK_STREAM)
-
-    async def take_turn(self, kind: object, seconds: float) -> Callable[[], None] | None:
-        loop = asyncio.get_running_loop()
-        if getattr(self._local, "loop", None) is not loop:
-            self._local.loop = loop
-            self._local.turns = collections.defaultdict(_Turns)
-        turns: _Turns = self._local.turns[kind]
-        return await turns.take(loop, seconds)
 
     async def invoke(self, function: Callable[..., Any], *arguments: object) -> Any:
         result = function(*arguments)
@@ -189,39 +181,30 @@ class AsyncioWaiter(Waiter):
         return lambda value: _call_in(loop, context.run, lambda: self.start(self._call_back(callback, value)))
 
 
-class _Turns:
-    """A semaphore with a time limit. Before Python 3.12, `asyncio.wait_for` can lose a permit or a cancellation."""
-
-    def __init__(self) -> None:
-        self._holders: set[asyncio.Future[bool]] = set()
-        self._queue: collections.OrderedDict[asyncio.Future[bool], None] = collections.OrderedDict()
-
-    async def take(self, loop: asyncio.AbstractEventLoop, seconds: float) -> Callable[[], None] | None:
-        turn = loop.create_future()
-
-        def end() -> None:
-            self._holders.discard(turn)
-            self._queue.pop(turn, None)
-            while self._queue and len(self._holders) < MAX_TURNS:
-                following, _ = self._queue.popitem(last=False)
-                self._holders.add(following)
-                _wake(following)
-
-        if len(self._holders) < MAX_TURNS:
-            self._holders.add(turn)
-            return end
-        self._queue[turn] = None
-        has_turn = False
-        try:
-            await _until(turn, seconds)
-            has_turn = turn in self._holders
-        finally:
-            if not has_turn:
-                end()
-        return end if has_turn else None
-
-
 BLOCKING = Waiter()
+BACKGROUND = Waiter()
+"""The waiter of the client's own threads. Their number is bounded, so their requests wait for no turn."""
+
+
+class PerLoop(Generic[T]):
+    """One value for the blocking client's threads, and one for each event loop.
+
+    A task never waits for a task of another loop, because that loop may be blocked or stopped.
+    """
+
+    def __init__(self, create: Callable[[], T]) -> None:
+        self._create = create
+        self._of_threads = create()
+        self._local = threading.local()
+
+    def get(self, waiter: Waiter) -> T:
+        if not isinstance(waiter, AsyncioWaiter):
+            return self._of_threads
+        loop = asyncio.get_running_loop()
+        if getattr(self._local, "loop", None) is not loop:
+            self._local.value, self._local.loop = self._create(), loop
+        value: T = self._local.value
+        return value
 
 
 def run(work: Awaitable[T]) -> T:

@@ -171,6 +171,8 @@ class Worker:
             self._credit = credit
             call = Call(SUBSCRIBE, {**fields, "credit": credit}, WAIT if credit else 0, stop=self._stopping)
         call.on_send = on_send
+        # A worker has one such request at a time, and must not depend on the waits of others.
+        call.lane = None
         call.serializer = self._client.serializer
         call.attempt_timeout = min(call.attempt_timeout, ATTEMPT)
         call.fields["epoch"] = self._epoch

@@ -139,7 +139,8 @@ class Cluster:
         given = dict(fields or {})
         waits = "timeout" if "timeout" in given and re.match("(/v1)?/(lock|semaphore)", path) else "wait"
         route = Route(f"{method} {path}", method, path, "read" if is_read else "unsafe", wait=waits)
-        return await self._client.call(Call(route, given, seconds(waits, given.get(waits) or 0, 0, limits.MAX_WAIT_MS)))
+        wait = seconds(waits, given.get(waits) or 0, 0, limits.MAX_WAIT_MS)
+        return await self._client.call(Call(route, given, wait, socket_wait=wait))
 
     async def close(self) -> None:
         """Ends the waits, stops the workers and releases the locks. The end of the interpreter does the same."""

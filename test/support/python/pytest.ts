@@ -6,7 +6,7 @@ import { PYTHON_VARIABLES, pythonTools } from "./environments.ts";
 
 export const PYTEST_MS = 1_080_000;
 /** These start frameworks or whole programs, and run as a job of their own. */
-export const SLOW_PYTEST_FILES: string[] = ["guide", "processes", "replicas"].map(
+export const SLOW_PYTEST_FILES: string[] = ["crowds", "guide", "processes", "replicas"].map(
   (name) => `test/python/test_${name}.py`,
 );
 

@@ -1,0 +1,78 @@
+"""Lines in which threads or tasks wait for their turn."""
+
+from __future__ import annotations
+
+import threading
+from collections import OrderedDict
+from collections.abc import Hashable
+
+from ._clock import monotonic
+from ._waiting import Signal, Waiter
+
+RECHECK = 5.0
+"""A signal handler can interrupt the thread that wakes a waiter, so each waiter also looks for itself this often."""
+MAX_GIVEN_UP = 2
+"""After this many turns in a row were given up, the newest waiter gets the next one.
+
+Under overload, each waiter reaches the front just before its time ends, too late to get through the cluster's queue.
+Without this rule, other processes would get all grants.
+"""
+
+
+class _Line:
+    __slots__ = ("front", "given_up", "waiting", "width")
+
+    def __init__(self, width: int) -> None:
+        self.width = width
+        self.front: set[Signal] = set()
+        self.waiting: OrderedDict[Signal, None] = OrderedDict()
+        self.given_up = 0
+
+    def advance(self) -> None:
+        while self.waiting and len(self.front) < self.width:
+            order = iter(self.waiting)
+            if self.given_up >= MAX_GIVEN_UP:
+                order, self.given_up = reversed(self.waiting), 0
+            self.front.add(place := next(order))
+            place.set()
+            self.waiting.pop(place, None)
+
+
+class Lines:
+    """A line exists while it has callers. Each caller brings a new `Signal`, which stands for its place."""
+
+    def __init__(self) -> None:
+        self._lines: dict[Hashable, _Line] = {}
+        self._mutex = threading.RLock()
+
+    async def enter(self, waiter: Waiter, key: Hashable, width: int, place: Signal, seconds: float) -> bool:
+        """Returns True once the place is among the first `width`. If the time passes first, it leaves the line."""
+        with self._mutex:
+            line = self._lines.get(key) or self._lines.setdefault(key, _Line(width))
+            if len(line.front) < line.width:
+                line.front.add(place)
+                return True
+            line.waiting[place] = None
+        until = monotonic() + seconds
+        while place not in line.front:
+            if (rest := until - monotonic()) <= 0:
+                self.leave(key, place)
+                return False
+            await waiter.wait(place, min(rest, RECHECK))
+        return True
+
+    def leave(self, key: Hashable, place: Signal, has_given_up: bool = False) -> None:
+        """Call it twice, in nested `finally` blocks. A signal handler can interrupt one call, and so block the line."""
+        with self._mutex:
+            if (line := self._lines.get(key)) is None:
+                return
+            line.waiting.pop(place, None)
+            if place in line.front:
+                line.given_up = line.given_up + 1 if has_given_up else 0
+                line.front.remove(place)
+            line.advance()
+            if not line.front:
+                self._lines.pop(key, None)
+
+    def count_waiting(self, key: Hashable) -> int:
+        return len(line.waiting) if (line := self._lines.get(key)) else 0

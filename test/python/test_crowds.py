@@ -1,0 +1,202 @@
+"""Many callers in one process share loads, lines and sockets."""
+
+import asyncio
+import sys
+import threading
+
+import pytest
+
+import mufakat
+from mufakat._lines import Lines
+from support import DEADLINE, ROOT, Program, cancel, holders, until, waiters
+
+
+@pytest.mark.parametrize("kind", ["threads", "asyncio", "gevent"])
+def test_2000_callers_of_a_key_and_400_of_a_lock_fit_into_256_descriptors(nodes, stack, name, kind):
+    program = Program([sys.executable, ROOT / "test/python/crowd.py", kind, name], nodes.variables())
+    stack.callback(program.close)
+    assert program.process.wait(4 * DEADLINE) == 0, program.output
+    assert all("sockets for waits" in line for line in program.output.splitlines()), program.output
+
+
+@pytest.mark.parametrize("host", ["127.0.0.1", "localhost"])
+def test_a_process_without_descriptors_is_told_so_and_keeps_its_lock(python, other, name, host):
+    program = python(f"""
+        import contextlib, resource
+        resource.setrlimit(resource.RLIMIT_NOFILE, (256, 256))
+        cluster = mufakat.connect(os.environ["MUFAKAT_URL"].replace("127.0.0.1", "{host}"), timeout=3)
+        with cluster.lock(NAME, ttl=5):
+            with contextlib.suppress(OSError):
+                while True:
+                    os.dup(0)
+            try:
+                cluster.lock(NAME, wait=4)
+            except mufakat.MufakatError as error:
+                print(error)
+    """)
+    code, output = program.ended()
+    assert (code, "no_connection: This process has run out of file descriptors" in output) == (0, True), output
+    assert holders(other, name) == []
+
+
+async def token(cluster, name, **options):
+    async with cluster.lock(name, **{"wait": None, **options}) as lock:
+        return lock.fencing_token
+
+
+def test_a_line_keeps_its_order_and_lets_another_process_in(run, other, name, background):
+    def foreign_token():
+        with other.lock(name, wait=None) as lock:
+            return lock.fencing_token
+
+    async def main(cluster):
+        async with cluster.lock(name):
+            line = [asyncio.create_task(token(cluster, name)) for _ in range(20)]
+            await until(lambda: waiters(other, name))
+            foreign = background(foreign_token)
+            await until(lambda: len(waiters(other, name)) >= 2)
+            await cancel(line.pop(5))
+            with pytest.raises(mufakat.LockHeldError) as refusal:
+                await token(cluster, name, wait=0.1)
+            assert refusal.value.details["holders"]
+        first, *rest = await asyncio.gather(*line)
+        return [first, foreign.result(DEADLINE), *rest]
+
+    tokens = run(main)
+    assert tokens == sorted(tokens)
+
+
+def test_the_newest_caller_goes_next_after_two_have_given_up(run, other, name):
+    async def main(cluster):
+        async with cluster.lock(name):
+            line = [asyncio.create_task(token(cluster, name)) for _ in range(5)]
+            await until(lambda: waiters(other, name))
+            for _ in range(2):
+                await cancel(line.pop(0))
+        return await asyncio.gather(*line)
+
+    third, fourth, newest = run(main)
+    assert newest < third < fourth
+
+
+def test_all_readers_of_a_line_hold_the_lock_together(run, other, name):
+    async def main(cluster):
+        async with cluster.lock(name):
+            readers = asyncio.gather(*(cluster.lock(name, shared=True, wait=DEADLINE) for _ in range(100)))
+            await until(lambda: waiters(other, name))
+        assert len({lock.fencing_token for lock in await readers}) == 1
+
+    run(main)
+
+
+def test_an_interrupt_while_a_caller_leaves_does_not_block_its_line(other, name, background, monkeypatch):
+    leave = Lines.leave
+
+    def interrupted(lines, key, *rest, **named):
+        if key != (name, None):
+            return leave(lines, key, *rest, **named)
+        monkeypatch.undo()
+        raise KeyboardInterrupt
+
+    monkeypatch.setattr(Lines, "leave", interrupted)
+    with pytest.raises(KeyboardInterrupt):
+        other.lock(name)
+    assert background(other.lock, name, wait=None).result(DEADLINE).release()
+
+
+def test_a_blocked_event_loop_does_not_hold_up_another(run, other, name, background):
+    other.cache().set(name, 1)
+
+    async def main(cluster):
+        cache = cluster.cache()
+        stuck = asyncio.gather(cache.get_or_load(name, list), *(cache.get(name) for _ in range(100)))
+        await asyncio.sleep(0)
+        assert background(asyncio.run, cache.get_or_load(name, list, wait=None)).result(DEADLINE) == 1
+        await stuck
+
+    run(main)
+
+
+def test_closing_ends_the_waits_in_a_line_and_for_a_load(run, name):
+    async def main(cluster):
+        await cluster.lock(name)
+        loading = asyncio.Event()
+        loader, *rest = (
+            asyncio.create_task(cluster.cache().get_or_load(name, lambda: loading.set() or asyncio.sleep(600)))
+            for _ in range(5)
+        )
+        waiting = asyncio.gather(*rest, *(token(cluster, name) for _ in range(5)), return_exceptions=True)
+        await loading.wait()
+        await cluster.close()
+        assert {error.code for error in await waiting} == {"closed"}
+        await cancel(loader)
+
+    run(main)
+
+
+@pytest.mark.parametrize("ending", [asyncio.CancelledError, KeyError])
+def test_a_follower_takes_over_a_load_and_each_gets_its_own_copy(run, name, ending):
+    loads = []
+
+    async def load():
+        loads.append(1)
+        if len(loads) == 1:
+            raise ending
+        return []
+
+    async def main(cluster):
+        return await asyncio.gather(
+            *(cluster.cache().get_or_load(name, load) for _ in range(9)), return_exceptions=True
+        )
+
+    first, *rest = run(main)
+    assert (type(first), rest, len(set(map(id, rest))), len(loads)) == (ending, [[]] * 8, 8, 2)
+
+
+def test_a_caller_after_a_delete_does_not_wait_for_the_older_load(other, name, background, stack):
+    cache, loading, may_end = other.cache(), threading.Event(), threading.Event()
+    stack.callback(may_end.set)
+    background(cache.get_or_load, name, lambda: loading.set() or may_end.wait())
+    assert loading.wait(DEADLINE)
+    cache.delete(name)
+    assert background(cache.get_or_load, name, lambda: "new", wait=None).result(DEADLINE) == "new"
+
+
+def test_a_caller_after_a_delete_does_not_take_an_older_read(run, relay, other, name):
+    other.cache().set(name, "old")
+
+    async def main(cluster):
+        await cluster.request("GET", "/")
+        relay.flowing.clear()
+        early = asyncio.create_task(cluster.cache().get_or_load(name, lambda: "new"))
+        await until(lambda: relay.is_holding_back)
+        other.cache().delete(name)
+        late = asyncio.create_task(cluster.cache().get_or_load(name, lambda: "new"))
+        await asyncio.sleep(0)
+        relay.flowing.set()
+        await early
+        return await late
+
+    assert run(main, urls=relay.url, discover=False) == "new"
+
+
+def test_no_caller_in_a_crowd_gets_a_value_from_before_an_invalidation(cluster, other, name, background):
+    stored = confirmed = 0
+    pages = cluster.cache_namespace(name)
+
+    def load():
+        seen = stored
+        other.request("GET", "/")
+        return seen
+
+    def read():
+        while (least := confirmed) < 60:
+            assert pages.get_or_load("a", load, tags="x") >= least
+
+    readers = [background(read) for _ in range(12)]
+    while confirmed < 60:
+        stored += 1
+        other.cache_namespace(name).invalidate("x")
+        confirmed = stored
+    for reader in readers:
+        reader.result(DEADLINE)

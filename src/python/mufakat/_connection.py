@@ -27,6 +27,7 @@ T = TypeVar("T")
 
 MAX_IDLE = limits.CONNECTION_IDLE_MS / 1000 - 6
 """A node closes an idle connection, and its timer is coarse. A write that met the closing would be unanswered."""
+MAX_CHECKED_HEADERS = 16
 
 
 class SilenceError(OSError):
@@ -54,6 +55,8 @@ class Connection:
         self._headers = [("Host", self._url.netloc), ("User-Agent", "mufakat-python")]
         if token is not None:
             self._headers.append(("Authorization", f"Bearer {token}"))
+        self._checked_headers: dict[int | None, Any] = {}
+        """The headers of earlier requests, by the length of the body. h11 does not check its own objects again."""
         self._http: h11.Connection
         self._socket: socket.socket
         self._unsent = memoryview(b"")
@@ -83,10 +86,14 @@ class Connection:
 
     def begin(self, method: str, target: str, body: bytes | None) -> None:
         """Prepares a request, which `advance` sends."""
-        headers = self._headers
-        if body is not None:
-            headers = [*headers, ("Content-Type", "application/json"), ("Content-Length", str(len(body)))]
-        head = self._http.send(h11.Request(method=method, target=self._url.path + target, headers=headers))
+        length = None if body is None else len(body)
+        kind = [] if body is None else [("Content-Type", "application/json"), ("Content-Length", str(length))]
+        headers = self._checked_headers.get(length) or [*self._headers, *kind]
+        request = h11.Request(method=method, target=self._url.path + target, headers=headers)
+        if len(self._checked_headers) >= MAX_CHECKED_HEADERS:
+            self._checked_headers.clear()
+        self._checked_headers[length] = request.headers
+        head = self._http.send(request)
         content = self._http.send(h11.Data(body)) if body else b""
         self._http.send(h11.EndOfMessage())
         self._unsent = memoryview(head + content)

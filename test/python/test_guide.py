@@ -71,11 +71,12 @@ def fetch(port, path, method="GET"):
         return None
 
 
-@pytest.mark.parametrize("script", SCRIPTS, ids=range(len(SCRIPTS)))
-def test_a_script_prints_what_the_guide_says(python, nodes, script):
+def test_the_scripts_run_in_their_order_and_print_what_the_guide_says(start, nodes, tmp_path):
+    script = "".join(SCRIPTS)
     for number, url in enumerate(nodes.urls.values(), 8001):
         script = script.replace(f"localhost:{number}", url.removeprefix("https://"))
-    code, output = python(f"cluster = mufakat.connect()\n{script}").ended()
+    (tmp_path / "main.py").write_text(script)
+    code, output = start("python main.py").ended()
     stated = "".join(f"{re.escape(line)}\n" for line in re.findall("# prints: (.*)", script))
     assert (code, re.fullmatch(stated.replace("…", r"\d+"), output) is not None) == (0, True), output
 

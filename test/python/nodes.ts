@@ -3,6 +3,7 @@ import { rmSync } from "node:fs";
 import { createInterface } from "node:readline";
 import { connect, RawJson } from "../../src/client/index.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";
+import { createDatabase, postgresFolder } from "../support/postgres/postgres-server.ts";
 
 await using nodes = await ProcessCluster.start({ size: 3, secure: true, ledger: true });
 await nodes.featureLevelRaised();
@@ -30,6 +31,11 @@ const commands: Record<string, (argument: string) => unknown> = {
     rmSync(`${nodes.genesis}.created`, { force: true });
     await heal();
     await nodes.featureLevelRaised();
+  },
+  /** Creates a database in a folder. Returns the command that serves it, or nothing without PostgreSQL. */
+  postgres(place) {
+    const [folder, port] = JSON.parse(place) as [string, number];
+    return postgresFolder() && createDatabase(folder, port);
   },
   /** Evaluates an expression with the JavaScript client as `cluster`. */
   async javascript(expression) {

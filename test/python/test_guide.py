@@ -1,28 +1,42 @@
-"""Runs the examples of docs/guides/python.md. A block that begins with a path is a file of an application."""
+"""Runs the examples of the Python guides. A block that begins with a path is a file of an application."""
 
 import contextlib
 import json
+import os
 import re
+import shlex
 import shutil
+import signal
 import sys
+import tempfile
 import urllib.error
 import urllib.request
 from pathlib import Path
 
+import psycopg
 import pytest
 
-from support import DEADLINE, ROOT, Program, eventually, free_port
+from support import DEADLINE, ROOT, Program, eventually, free_port, stats
 
-BLOCKS = re.findall(r"(?ms)^```python\n(.*?)^```$", (ROOT / "docs/guides/python.md").read_text())
-FILES = {match[1]: block for block in BLOCKS if (match := re.match(r"# (\S+\.py)\n", block))}
+GUIDES = "".join(page.read_text() for page in sorted(ROOT.glob("docs/guides/python*.md")))
+BLOCKS = re.findall(r"(?ms)^```(?:python|ini)\n(.*?)^```$", GUIDES)
+FILES = {match[1]: block for block in BLOCKS if (match := re.match(r"# (\S+\.(py|ini))\n", block))}
 SCRIPTS = [block for block in BLOCKS if block not in FILES.values()]
 
 DJANGO_PROJECT = {
-    "shop/__init__.py": "",
+    "manage.py": "from django.core.management import execute_from_command_line\nexecute_from_command_line()",
+    "seed.py": """import django, django.core.management
+django.setup()
+django.core.management.call_command("migrate", run_syncdb=True, verbosity=0)
+from shop.models import Product
+Product.objects.create(name="Tea", price=0)
+""",
+    # The client then exists as soon as Django reads its settings.
+    "shop/__init__.py": "from . import cluster",
     "shop/models.py": """from django.db import models
 class Product(models.Model):
     name = models.TextField()
-    price = models.IntegerField()
+    price = models.DecimalField(max_digits=9, decimal_places=2)
     fence = models.BigIntegerField(default=0)
 """,
     "shop/urls.py": """from django.urls import path
@@ -32,6 +46,7 @@ urlpatterns = [path("<int:pk>", views.show), path("<int:pk>/raise", views.raise_
     "shop/settings.py": """SECRET_KEY = "test"
 ALLOWED_HOSTS = ["127.0.0.1"]
 INSTALLED_APPS = ["shop"]
+DEFAULT_AUTO_FIELD = "django.db.models.BigAutoField"
 ROOT_URLCONF = "shop.urls"
 DATABASES = {"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": "db.sqlite3"}}
 """,
@@ -47,7 +62,7 @@ products.clear()
 @pytest.fixture
 def start(nodes, stack, tmp_path):
     for path, text in {**FILES, **DJANGO_PROJECT}.items():
-        (tmp_path / path).parent.mkdir(exist_ok=True)
+        (tmp_path / path).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / path).write_text(text)
 
     def start(line, **variables):
@@ -106,19 +121,92 @@ def test_fastapi(start, name, background):
     assert (status, 1 <= int(retry_after) <= 21) == (429, True)
 
 
-def test_django(start, background, tmp_path):
+def test_django(start, background):
     port, settings = free_port(), {"DJANGO_SETTINGS_MODULE": "shop.settings"}
-    (tmp_path / "seed.py").write_text("""import django, django.core.management
-django.setup()
-django.core.management.call_command("migrate", run_syncdb=True, verbosity=0)
-from shop.models import Product
-Product.objects.create(name="Tea", price=0)""")
     assert start("python seed.py", **settings).ended() == (0, "")
     start(f"gunicorn shop.wsgi --preload --workers 3 --no-control-socket --bind 127.0.0.1:{port}", **settings)
-    assert eventually(lambda: fetch(port, "/1")) == (200, {"name": "Tea", "price": 0})
+    assert eventually(lambda: fetch(port, "/1")) == (200, {"name": "Tea", "price": "0.00"})
     raises = [background(fetch, port, "/1/raise", "POST") for _ in range(12)]
     assert [future.result(DEADLINE) for future in raises] == [(200, {"changed": True})] * 12
-    assert [fetch(port, "/1")[1]["price"] for _ in range(6)] == [1200] * 6
+    assert [fetch(port, "/1")[1]["price"] for _ in range(6)] == ["1200.00"] * 6
+
+
+class Postgres:
+    def __init__(self, command, folder, port):
+        self._command, self._folder = [*command, "-F"], folder
+        self.url = f"postgresql://test@127.0.0.1:{port}/postgres"
+
+    def start(self):
+        self._server = Program(self._command, os.environ, self._folder)
+        self._server.prints("ready to accept connections")
+
+    def stop(self):
+        self._server.process.send_signal(signal.SIGINT)
+        self._server.process.wait(DEADLINE)
+        self._server.close()
+
+
+@pytest.fixture
+def postgres(nodes, stack, start, tmp_path):
+    """Starts PostgreSQL, and writes the settings `shop.postgres` for it."""
+    # PostgreSQL may run as another user, who cannot enter `tmp_path`.
+    folder, port = stack.enter_context(tempfile.TemporaryDirectory()), free_port()
+    command = nodes.ask("postgres", json.dumps([folder, port])) or pytest.skip("PostgreSQL's initdb is missing")
+    server = Postgres(command, folder, port)
+    stack.callback(server.stop)
+    server.start()
+    (tmp_path / "shop/postgres.py").write_text(f"""import os
+from .settings import *
+DATABASES["default"] = dict(ENGINE="django.db.backends.postgresql", HOST="127.0.0.1", PORT={port}, USER="test",
+    NAME="postgres", CONN_MAX_AGE=int(os.environ.get("CONN_MAX_AGE", 0)))
+""")
+    return server
+
+
+@pytest.mark.parametrize("max_age", ["0", "600"])
+def test_a_django_worker_survives_a_restart_of_postgresql(start, postgres, other, max_age):
+    settings = {"DJANGO_SETTINGS_MODULE": "shop.postgres", "CONN_MAX_AGE": max_age}
+    # A second failure of any message would show as a dead letter.
+    other.request("PUT", "/queue/renames/settings", {"max_deliveries": 2, "backoff": 0.1})
+    before = stats(other, "renames")["acked"]
+
+    def publish(count, name):
+        for _ in range(count):
+            other.queue("renames").publish({"pk": 1, "name": name})
+
+    def settled(count):
+        counts = stats(other, "renames")
+        assert counts["dead"] == 0, worker.output
+        return counts["acked"] == before + count
+
+    assert start("python seed.py", **settings).ended() == (0, "")
+    worker = start("python manage.py work", **settings)
+    publish(8, "before")
+    eventually(lambda: settled(8))
+    with contextlib.closing(psycopg.connect(postgres.url)) as blocker:
+        # The restart interrupts the query of one handler.
+        blocker.execute("LOCK TABLE shop_product")
+        publish(1, "after")
+        eventually(lambda: blocker.execute("SELECT 1 FROM pg_locks WHERE NOT granted").fetchone())
+        postgres.stop()
+    publish(20, "after")
+    eventually(lambda: worker.output.count("Waiting for the database") >= 8)
+    postgres.start()
+    eventually(lambda: settled(29))
+    with psycopg.connect(postgres.url) as database:
+        assert database.execute("SELECT name FROM shop_product").fetchall() == [("after",)]
+    worker.process.terminate()
+    assert worker.ended()[0] == 0
+
+
+def test_the_guides_tests_run_with_their_fixture(start, postgres, nodes, tmp_path):
+    (tmp_path / "bin").mkdir()
+    (tmp_path / "bin/mufakat").write_text(f'#!/bin/sh\nexec {shlex.join(nodes.program)} "$@"')
+    (tmp_path / "bin/mufakat").chmod(0o755)
+    (tmp_path / "mufakat_fixture.py").write_text(FILES["mufakat_fixture.py"].replace("18001", str(free_port())))
+    # The fixture must replace this address before the application reads it.
+    tests = start("pytest --ds shop.postgres", PATH=f"{tmp_path}/bin:{os.environ['PATH']}", MUFAKAT_URL="unusable")
+    assert (tests.process.wait(3 * DEADLINE), "2 passed" in tests.output) == (0, True), tests.output
 
 
 @pytest.mark.skipif(shutil.which("redis-server") is None, reason="Celery's broker needs redis-server")

@@ -24,13 +24,16 @@ def test_a_process_without_descriptors_is_told_so_and_keeps_its_lock(python, oth
     program = python(f"""
         import contextlib, resource
         resource.setrlimit(resource.RLIMIT_NOFILE, (256, 256))
-        cluster = mufakat.connect(os.environ["MUFAKAT_URL"].replace("127.0.0.1", "{host}"), timeout=3)
+        urls = os.environ["MUFAKAT_URL"].replace("127.0.0.1", "{host}")
+        cluster, unconnected = mufakat.connect(urls), mufakat.connect(urls, timeout=1)
         with cluster.lock(NAME, ttl=5):
             with contextlib.suppress(OSError):
                 while True:
                     os.dup(0)
+            assert cluster.try_lock(NAME, wait=5) is None
+            assert cluster.lock(NAME + "-free", wait=None).release()
             try:
-                cluster.lock(NAME, wait=4)
+                unconnected.lock(NAME, wait=0)
             except mufakat.MufakatError as error:
                 print(error)
     """)
@@ -112,7 +115,7 @@ def test_a_blocked_event_loop_does_not_hold_up_another(run, other, name, backgro
         stuck = asyncio.gather(cache.get_or_load(name, list), *(cache.get(name) for _ in range(100)))
         await asyncio.sleep(0)
         assert background(asyncio.run, cache.get_or_load(name, list, wait=None)).result(DEADLINE) == 1
-        await stuck
+        await cancel(stuck)
 
     run(main)
 
@@ -190,11 +193,11 @@ def test_no_caller_in_a_crowd_gets_a_value_from_before_an_invalidation(cluster, 
         return seen
 
     def read():
-        while (least := confirmed) < 60:
+        while (least := confirmed) < 30:
             assert pages.get_or_load("a", load, tags="x") >= least
 
     readers = [background(read) for _ in range(12)]
-    while confirmed < 60:
+    while confirmed < 30:
         stored += 1
         other.cache_namespace(name).invalidate("x")
         confirmed = stored

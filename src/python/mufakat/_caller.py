@@ -202,6 +202,10 @@ class Caller:
                 if error.retryable and error.code != "limit" and not lacks_socket:
                     self.nodes.fail(node)
                 retries.record(error, node, monotonic() - began)
+            if lacks_socket and call.wait > 0 and not call.socket_wait:
+                # A poll can share the connection that is kept for renewals.
+                await waiter.wait(call.stop or self.closing, min(call.wait, MIN_POLL))
+                call.wait = call.fields[call.route.wait] = 0
             node = self.nodes.most_idle() if lacks_socket else self.nodes.choose(wants_leader)
             pause = retries.pause(node, monotonic() - start)
             if pause is not None:

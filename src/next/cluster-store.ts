@@ -2,6 +2,7 @@ import type { CacheNamespace, NamespaceReadOptions } from "../client/namespace.t
 import { PendingChanges } from "../client/namespace/pending-changes.ts";
 import { failureWarning } from "../client/warnings.ts";
 import { limits } from "../kernel/limits.ts";
+import { PATH_TAG } from "./internals.ts";
 import { Invalidations } from "./invalidations.ts";
 import { Marks } from "./marks.ts";
 import { pack, unpack } from "./packing.ts";
@@ -12,6 +13,8 @@ import { type Hit, type NewEntry, nowMs, PAGE_TAG, type ReadRequest, type Store 
 interface Head extends Parts {
   readonly mark: string;
   readonly tags: readonly string[];
+  /** It was made from a stale value. */
+  readonly isStale?: boolean;
 }
 
 type Found = Hit & Pick<Head, "tags">;
@@ -20,8 +23,6 @@ type Found = Hit & Pick<Head, "tags">;
 const SLOW_READ_MS = 50;
 /** No request waits for a write, so it can have more time than a read. */
 const WRITE_MS = 10_000;
-/** The prefix of the tags that Next.js derives from paths. `revalidatePath` is never lazy. */
-const PATH_TAG = "_N_T_";
 /**
  * Every `revalidatePath` invalidates this tag too. While it is current, no path was revalidated, so the tags of a request's
  * path need no check. That matters because a path that is new has no stamps that are as old as the entry.
@@ -48,7 +49,7 @@ export class ClusterStore implements Store {
     this.parts = new PartStore(namespace);
   }
 
-  async read(key: string, { tags, isDue, isShared }: ReadRequest): Promise<Hit | undefined> {
+  async read(key: string, { tags, isDue }: ReadRequest): Promise<Hit | undefined> {
     const fromMs = nowMs();
     const found = await this.find(key, tags).catch(this.report);
     // Next.js begins a load after this read, and that load needs a recent mark.
@@ -58,18 +59,13 @@ export class ClusterStore implements Store {
     if (nowMs() - fromMs > SLOW_READ_MS && !(await this.isValid(found, tags).catch(this.report))) {
       return void (await this.mark(tags).catch(this.report));
     }
-    if (isShared) this.marks.addShared(fromMs, nowMs(), found.tags);
     return found;
   }
 
   /** It does not wait for the cluster, because Next.js hands the entry to new requests until it has returned. */
-  async write(key: string, pending: Promise<NewEntry | undefined>): Promise<void> {
-    // Next.js reports the failure of a render itself.
-    const entry = await pending.catch(() => undefined);
-    if (entry === undefined) return;
-    const { began, tags } = entry;
-    const mark = typeof began === "string" ? began : this.marks.before(began, tags);
-    if (entry.isShared && typeof began === "number") this.marks.addShared(began, nowMs(), tags);
+  write(key: string, entry: NewEntry): void {
+    const { began } = entry;
+    const mark = typeof began === "string" ? began : this.marks.before(began);
     if (mark !== undefined)
       void this.pending.write(key, () => this.store(key, entry, mark).catch(this.report).then(Boolean));
   }
@@ -96,7 +92,7 @@ export class ClusterStore implements Store {
     // A lost stamp looks like a lazy invalidation. While Next.js renders a stale page again, it serves that page without
     // asking, even after the next invalidation. So an application that never revalidates lazily gets a miss instead.
     if (!isFresh && !isLazyPending && (await this.namespace.get(USES_LAZY, this.open)) === undefined) return undefined;
-    return { value: unpack(text), isStale: !isFresh || isLazyPending, mark, tags };
+    return { value: unpack(text), isStale: !isFresh || isLazyPending || head.isStale === true, mark, tags };
   }
 
   /** Whether an entry with this mark and these tags counts for a request that has the `asked` tags. */
@@ -115,7 +111,7 @@ export class ClusterStore implements Store {
     return tags.length === 0 || this.namespace.isCurrent(mark, { ...this.open, tags });
   }
 
-  private async store(key: string, { value, tags, expire = Infinity }: NewEntry, mark: string): Promise<void> {
+  private async store(key: string, { value, tags, isStale, expire = Infinity }: NewEntry, mark: string): Promise<void> {
     const { namespace } = this;
     const open = { ...this.open, timeoutMs: WRITE_MS };
     const ttlMs = Math.min(Math.ceil(expire * 1000), limits.maxTaggedTtlMs);
@@ -128,7 +124,7 @@ export class ClusterStore implements Store {
     // Do not send the parts of an entry that is already outdated.
     if (text.length > PART_LENGTH && !(await namespace.isCurrent(mark, { ...open, tags }))) return;
     await this.parts.write(key, text, { ...open, ttlMs }, (parts) => {
-      const head: Head = { ...parts, mark, tags };
+      const head: Head = { ...parts, mark, tags, isStale };
       return namespace.set(key, head, { ...open, ttlMs, tags, mark });
     });
   }
@@ -159,6 +155,7 @@ function lazyTag(tag: string): string {
   return `_lazy_:${tag}`;
 }
 
+/** `revalidatePath` and `res.revalidate` are never lazy. */
 function lazyTags(tags: readonly string[]): string[] {
   return tags.filter((tag) => !tag.startsWith(PATH_TAG) && !tag.startsWith(PAGE_TAG)).map(lazyTag);
 }

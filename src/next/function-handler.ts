@@ -1,6 +1,8 @@
+import { type Age, ageBounds, ageTag, splitTags } from "./ages.ts";
+import { addTag, buildIds, renderOfFunction } from "./internals.ts";
 import { type Durations, revalidate } from "./revalidate.ts";
 import { sharedStore } from "./shared-store.ts";
-import { type NewEntry, nowMs } from "./store.ts";
+import { nowMs } from "./store.ts";
 
 /** The result of a function with `"use cache"`. The durations are in seconds. */
 export interface FunctionEntry {
@@ -26,22 +28,8 @@ type Stored = Omit<FunctionEntry, "value"> & { readonly bytes: Uint8Array };
 
 /** The handler for `"use cache"`. */
 export const functionCacheHandler: FunctionCacheHandler = {
-  async get(key, softTags) {
-    const isDue = ({ timestamp, revalidate: seconds }: Stored): boolean => nowMs() >= timestamp + seconds * 1000;
-    const hit = await sharedStore().read(keyOf(key), { tags: softTags ?? [], isDue, isShared: true });
-    if (hit === undefined) return undefined;
-    const { bytes, ...entry } = hit.value as Stored;
-    const value = new ReadableStream<Uint8Array>({
-      start(controller) {
-        // Next.js may transfer the chunk's memory, which a small Buffer shares with others.
-        controller.enqueue(new Uint8Array(bytes));
-        controller.close();
-      },
-    });
-    // With -1, Next.js serves the entry and runs the function in the background.
-    return { ...entry, value, revalidate: hit.isStale ? -1 : entry.revalidate };
-  },
-  set: async (key, pending) => sharedStore().write(keyOf(key), pending.then(toNewEntry)),
+  get,
+  set,
   // There is nothing to refresh, because each `get` checks its tags.
   refreshTags: async () => {},
   // Infinity tells Next.js that `get` checks the soft tags too.
@@ -49,13 +37,58 @@ export const functionCacheHandler: FunctionCacheHandler = {
   updateTags: revalidate,
 };
 
-/** Next.js's key already names the build. It may hold binary data, which JSON turns into well-formed text. */
-function keyOf(key: string): string {
-  return JSON.stringify(["function", key]);
+async function get(key: string, softTags: readonly string[] = []): Promise<FunctionEntry | undefined> {
+  const render = renderOfFunction();
+  const ownKey = keyOf(key);
+  if (ownKey === undefined) return undefined;
+  const sinceMs = nowMs();
+  const hit = await sharedStore().read(ownKey, { tags: softTags, isDue });
+  if (hit === undefined || hit.isStale || isDue(hit.value as Stored)) ageBounds.addMiss(render, nowMs());
+  if (hit === undefined) return undefined;
+  const { bytes, ...entry } = hit.isStale ? asStale(hit.value as Stored) : (hit.value as Stored);
+  const value = new ReadableStream<Uint8Array>({
+    start(controller) {
+      // Next.js may transfer the chunk's memory, which a small Buffer shares with others.
+      controller.enqueue(new Uint8Array(bytes));
+      controller.close();
+    },
+  });
+  if (render !== undefined) passOn({ sinceMs, isStale: hit.isStale }, entry.tags);
+  return { ...entry, value };
 }
 
-async function toNewEntry({ value, ...entry }: FunctionEntry): Promise<NewEntry> {
-  const stored: Stored = { ...entry, bytes: new Uint8Array(await new Response(value).arrayBuffer()) };
-  const tags = entry.tags.filter(Boolean);
-  return { value: stored, tags, expire: entry.expire, began: entry.timestamp, isShared: true };
+async function set(key: string, pending: Promise<FunctionEntry>): Promise<void> {
+  const render = renderOfFunction();
+  // Next.js reports the failure of a function itself.
+  const result = await pending.catch(() => undefined);
+  if (result === undefined) return;
+  const { value, ...entry } = result;
+  const { tags, age } = splitTags(entry.tags, ageBounds.startOfLoad(render, entry.timestamp));
+  const buffer = await new Response(value).arrayBuffer().catch(() => undefined);
+  if (render !== undefined) passOn(age, entry.tags);
+  const ownKey = keyOf(key);
+  if (buffer === undefined || ownKey === undefined) return;
+  const stored: Stored = { ...entry, tags, bytes: new Uint8Array(buffer) };
+  sharedStore().write(ownKey, { value: stored, tags, expire: entry.expire, began: age.sinceMs, isStale: age.isStale });
+}
+
+/** Lets whatever uses a result inherit its age. */
+function passOn(age: Age, tags: string[]): void {
+  addTag(tags, ageTag(age));
+  ageBounds.addResult(age, nowMs());
+}
+
+/** With Turbopack, Next.js's key does not name the build. It may hold binary data, which JSON turns into well-formed text. */
+function keyOf(key: string): string | undefined {
+  const ids = buildIds();
+  return ids && JSON.stringify(["function", ...ids, key]);
+}
+
+function isDue({ timestamp, revalidate: seconds }: Stored): boolean {
+  return nowMs() >= timestamp + seconds * 1000;
+}
+
+/** Makes the entry look older than its `revalidate`. A negative one would do too, but a page that inherits it answers 500. */
+function asStale(entry: Stored): Stored {
+  return { ...entry, timestamp: Math.min(entry.timestamp, nowMs() - 2_000), revalidate: Math.min(entry.revalidate, 1) };
 }

@@ -3,13 +3,14 @@ import { MufakatError } from "../client/errors.ts";
 import { readTags } from "../client/namespace/keys.ts";
 import type { Tags } from "../client/namespace/tagged-load.ts";
 import { readObject } from "../client/values.ts";
+import { TESTED_VERSIONS, warnIfUntested } from "./internals.ts";
 import { revalidate } from "./revalidate.ts";
 import { host } from "./shared-store.ts";
 
 export { functionCacheHandler } from "./function-handler.ts";
 export { PageCacheHandler } from "./page-handler.ts";
 
-const OLDEST_NEXT = "16.4";
+const OLDEST_NEXT = TESTED_VERSIONS.oldest;
 
 /** The settings of Next.js that {@link withCache} makes. */
 export interface CacheSettings {
@@ -23,7 +24,7 @@ export interface CacheSettings {
  *
  * @example
  * ```ts
- * console.log(withCache({ cacheComponents: true }));
+ * console.log(withCache({ cacheComponents: true, partialPrefetching: true }));
  * ```
  */
 export function withCache<Config extends object>(config: Config = {} as Config): Config & CacheSettings {
@@ -37,6 +38,7 @@ export function withCache<Config extends object>(config: Config = {} as Config):
       `mufakat/next needs Next.js ${OLDEST_NEXT} or later, not ${version}. ${why}.`,
     );
   }
+  warnIfUntested(version);
   const functions = host.pathOf("function-handler.mjs");
   return {
     ...config,

@@ -16,9 +16,8 @@ export class LocalStore implements Store {
     return text === undefined ? undefined : { value: unpack(text), isStale: false, mark: "" };
   }
 
-  async write(key: string, pending: Promise<NewEntry | undefined>): Promise<void> {
-    const entry = await pending.catch(() => undefined);
-    if (typeof entry?.began !== "number" || entry.began < this.clearedAtMs) return;
+  write(key: string, entry: NewEntry): void {
+    if (typeof entry.began !== "number" || entry.began < this.clearedAtMs) return;
     const text = pack(entry.value);
     this.remove(key);
     this.entries.set(key, text);

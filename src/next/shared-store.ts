@@ -5,6 +5,7 @@ import { readNumber } from "../client/values.ts";
 import { failureWarning, warn } from "../client/warnings.ts";
 import { limits } from "../kernel/limits.ts";
 import { ClusterStore } from "./cluster-store.ts";
+import { isLocal, variable } from "./internals.ts";
 import { LocalStore } from "./local-store.ts";
 import type { Store } from "./store.ts";
 
@@ -47,17 +48,12 @@ function brokenStore(error: unknown): Store {
   const warnOfFailure = failureWarning();
   return {
     read: async () => warnOfFailure("Next.js goes on without its cache", error) as undefined,
-    write: async (_key, entry) => void (await entry.catch(() => {})),
+    write: () => {},
     invalidate() {
       warn(`revalidating has failed: ${messageOf(error)}`);
       return Promise.reject(error);
     },
   };
-}
-
-/** Whether this process belongs to `next build` or `next dev`. */
-export function isLocal(): boolean {
-  return variable("NEXT_PHASE") === "phase-production-build" || variable("NODE_ENV") === "development";
 }
 
 function openStore(): Store {
@@ -76,9 +72,4 @@ function openStore(): Store {
     write: (key, entry) => outside(() => store.write(key, entry)),
     invalidate: (tags, isLazy) => outside(() => store.invalidate(tags, isLazy)),
   };
-}
-
-/** The name is a parameter, so that no bundler replaces the variable with its value at build time. */
-export function variable(name: string): string | undefined {
-  return process.env[name] || undefined;
 }

@@ -3,7 +3,7 @@ export interface Store {
   /** Never fails: an unavailable cache is a miss. */
   read(key: string, request: ReadRequest): Promise<Hit | undefined>;
   /** Never fails. The write may go on in the background, and reads of the key then wait for it for a short time. */
-  write(key: string, entry: Promise<NewEntry | undefined>): Promise<void>;
+  write(key: string, entry: NewEntry): void;
   /** @param isLazy whether the old entries may be served while they are made again */
   invalidate(tags: readonly string[], isLazy: boolean): Promise<void>;
 }
@@ -13,8 +13,6 @@ export interface ReadRequest {
   readonly tags: readonly string[];
   /** Whether Next.js will make the entry again because of its age. */
   readonly isDue: (value: never) => boolean;
-  /** Whether Next.js hands the result to other requests that ask meanwhile. */
-  readonly isShared?: boolean;
 }
 
 export interface Hit {
@@ -29,9 +27,10 @@ export interface NewEntry {
   readonly tags: readonly string[];
   /** Next.js's `expire`, in seconds. */
   readonly expire: number | undefined;
-  /** When its load began, by {@link nowMs}. For a value that was read from the cache, the mark that it had there. */
+  /** When the load of its oldest part began, by {@link nowMs}. For a value that was read from the cache, the mark that it had there. */
   readonly began: number | string;
-  readonly isShared?: boolean;
+  /** It contains a value that was invalidated lazily. */
+  readonly isStale: boolean;
 }
 
 /** The prefix of the tag that each page has for itself, which only `res.revalidate()` invalidates. */

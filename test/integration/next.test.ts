@@ -7,8 +7,17 @@ import { connect } from "../../src/client/index.ts";
 import { ProcessCluster, SLOW_HEARTBEATS } from "../support/cluster/process-cluster.ts";
 import { codeBlocks, NEXT_PAGE, readPage } from "../support/docs/manual.ts";
 import { eventually } from "../support/eventually.ts";
-import { type Application, buildNext, Database, installNext, Site } from "../support/frameworks/next-site.ts";
+import { runNesting, setSteps, settled } from "../support/frameworks/next-nesting.ts";
+import {
+  type Application,
+  buildNext,
+  Database,
+  installNext,
+  NEW_PROJECT,
+  Site,
+} from "../support/frameworks/next-site.ts";
 import { has } from "../support/needs.ts";
+import { variedSeeds } from "../support/seed.ts";
 import { launchBrowser } from "../support/telemetry/browser.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
 
@@ -34,13 +43,13 @@ describe.if(has("registry")).each(["next", "next-oldest"])("%s", (packages) => {
     let one: Site;
     let other: Site;
     let start: (more?: Record<string, string>) => Promise<Site>;
+    const prepare = (path: string, config = guideConfig): void => {
+      cpSync(join(path, "app/api/revalidate"), join(path, "app/api/webhook"), { recursive: true });
+      writeFileSync(join(path, "app/api/webhook/route.js"), guideRoute);
+      if (!hasEdge) rmSync(join(path, "app/edge"), { recursive: true, force: true });
+      if (application === "components") writeFileSync(join(path, "next.config.ts"), config);
+    };
     beforeAll(async () => {
-      const prepare = (path: string): void => {
-        cpSync(join(path, "app/api/revalidate"), join(path, "app/api/webhook"), { recursive: true });
-        writeFileSync(join(path, "app/api/webhook/route.js"), guideRoute);
-        if (!hasEdge) rmSync(join(path, "app/edge"), { recursive: true, force: true });
-        if (application === "components") writeFileSync(join(path, "next.config.ts"), guideConfig);
-      };
       const built = await buildNext(project, application, database, { prepare });
       // The Edge runtime cannot read a CA's file.
       const secure = application === "components";
@@ -244,6 +253,103 @@ describe.if(has("registry")).each(["next", "next-oldest"])("%s", (packages) => {
       expect((await other.load("/old/unborn")).version).toBe(version);
     });
 
+    const webhook = async (site: Site, id: string): Promise<number> => {
+      const version = database.change(id);
+      expect((await site.server.fetch("/api/webhook", { method: "POST", body: JSON.stringify({ id }) })).ok).toBe(true);
+      return version;
+    };
+
+    testIn("components")("a prerendered page with an empty shell is served, and never from the build", async () => {
+      expect(guideConfig).toContain(NEW_PROJECT);
+      const version = database.change("built");
+      expect((await one.load("/products/built")).version).toBe(version);
+      await one.revalidate({ awaited: "_N_T_/layout" });
+      expect((await other.load("/products/built")).version).toBe(version);
+      const prefetch = { "next-router-prefetch": "1", "next-router-segment-prefetch": "/_tree" };
+      for (const headers of [{ rsc: "1" }, { rsc: "1", ...prefetch }]) {
+        expect((await one.server.fetch(`/products/${newProduct()}`, { headers })).status).toBe(200);
+      }
+      const id = newProduct();
+      database.onQuery.set(id, () => Promise.reject(new Error("down")));
+      expect((await one.server.fetch(`/products/${id}`)).status).toBe(500);
+      database.onQuery.delete(id);
+      await shared(`/products/${id}`);
+    });
+
+    for (const outer of ["use cache", "unstable_cache"]) {
+      testIn("components")(`an old result that a request reuses within ${outer} is not stored as new`, async () => {
+        const [page, card, id, pause] = [newProduct(), newProduct(), newProduct(), newProduct()];
+        const [path, tag] = [`/nested/${page}`, `product:${id}`];
+        setSteps(database, card, [{ call: id }]);
+        setSteps(database, page, [
+          { call: id },
+          { wait: pause },
+          outer === "use cache" ? { call: card } : { wrap: id, tags: [tag] },
+        ]);
+        await settled(database, [one, other], path);
+        database.change(id);
+        await one.revalidate({ tag, profile: "max" });
+        await one.load(path);
+        await settled(database, [one, other], path);
+
+        const held = database.holdNextQuery(pause);
+        const slow = one.load(path);
+        await held.started;
+        await webhook(other, id);
+        held.release();
+        await slow;
+        for (const site of [one, other]) expect((await site.load(path)).text).not.toContain(`${id} has version 1`);
+      });
+    }
+
+    testIn("components")("an old result is not stored as new after it has passed through six requests", async () => {
+      const id = newProduct();
+      const requests = [];
+      let [inner, path] = ["", ""];
+      let release = (): void => {};
+      for (let level = 0; level < 6; level++) {
+        const [page, outer, pause] = [newProduct(), level === 0 ? id : newProduct(), newProduct()];
+        setSteps(database, outer, [...(level === 0 ? [] : [{ start: inner }]), { wait: pause }]);
+        setSteps(database, page, [{ call: outer }]);
+        const held = database.holdNextQuery(pause);
+        [inner, path] = [outer, `/nested/${page}`];
+        requests.push(one.load(path));
+        await held.started;
+        if (level === 0) await webhook(other, id);
+        release();
+        await requests.at(-2);
+        release = held.release;
+      }
+      release();
+      expect((await requests.at(-1))?.text).toContain(`${id} has version 0`);
+      for (const site of [one, other]) expect((await site.load(path)).text).toContain(`${id} has version 1`);
+    });
+
+    testIn("components")(
+      "drawn functions and invalidations end as with Next.js's own cache",
+      async () => {
+        const startOwn = async (): Promise<Site> => {
+          const own = await buildNext(project, application, database, {
+            name: "own",
+            prepare: (path) => prepare(path, `export default ${NEW_PROJECT};`),
+          });
+          return Site.withNextStart(own, { DATABASE: database.url });
+        };
+        // The comparison costs a build, so only one version makes it.
+        await using reference = packages === "next" ? await startOwn() : undefined;
+        for (const seed of variedSeeds(1, 4)) await runNesting(seed, database, [one, other], reference);
+      },
+      600_000,
+    );
+
+    testIn("components")("next start uses the cluster, whatever NODE_ENV says", async () => {
+      await using site = await start({ NODE_ENV: "development" });
+      const id = newProduct();
+      await site.load(`/dynamic/${id}`);
+      const version = await webhook(one, id);
+      expect((await site.load(`/dynamic/${id}`)).version).toBe(version);
+    });
+
     testIn("components", has("chromium"))("a Server Action in Chromium updates both", async () => {
       const id = newProduct();
       await shared(`/products/${id}`);
@@ -328,5 +434,42 @@ describe.if(has("registry")).each(["next", "next-oldest"])("%s", (packages) => {
       await eventually(() => one.server.output.includes("have now succeeded"), { what: "the retry" });
       expect((await shared(path)).version).toBe(version);
     }, 90_000);
+
+    test("no check of Next.js has failed", async () => {
+      expect((await one.server.fetch("/missing")).status).toBe(404);
+      expect(one.server.output + other.server.output).not.toMatch(/caches nothing|Invalid revalidate/);
+    });
+
+    // This comes last, because it replaces the build. Only the same folder gives the functions the same keys.
+    testIn("components", packages === "next")(
+      "two deployments share their invalidations, and no entries",
+      async () => {
+        const id = newProduct();
+        const paths = [`/products/${id}`, `/dynamic/${id}`];
+        const expectOn = async (sites: readonly Site[], version: number): Promise<void> => {
+          for (const path of paths) {
+            for (const site of sites) expect([path, (await site.load(path)).version]).toEqual([path, version]);
+          }
+        };
+        for (const path of paths) await shared(path);
+        await expectOn([other, one], await webhook(one, id));
+        for (const path of paths) await shared(path);
+        // The old servers have loaded all the files that they need.
+        await buildNext(project, application, database, { prepare });
+        await using first = await start();
+        await using second = await start();
+        await expectOn([first, second], database.change(id));
+        for (const site of [one, first]) {
+          await expectOn([second, other, first, one], await webhook(site, id));
+          for (const path of paths) {
+            await shared(path);
+            await eventually(async () => (await first.load(path)).query === (await second.load(path)).query, {
+              what: path,
+            });
+          }
+        }
+      },
+      600_000,
+    );
   });
 });

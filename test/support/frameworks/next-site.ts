@@ -12,6 +12,9 @@ const QUIET = { NEXT_TELEMETRY_DISABLED: "1" };
 /** `classic` has `fetch`, the Pages Router and the Edge runtime. `components` has `"use cache"`. */
 export type Application = "classic" | "components";
 
+/** The settings that create-next-app writes, as far as they concern caching. */
+export const NEW_PROJECT = "{ cacheComponents: true, partialPrefetching: true }";
+
 /** What a page shows. */
 export interface Shown {
   readonly version: number;
@@ -39,9 +42,13 @@ export class Database implements AsyncDisposable {
     this.url = `http://127.0.0.1:${this.server.port}`;
   }
 
+  versionOf(id: string): number {
+    return this.versions.get(id) ?? 0;
+  }
+
   /** @returns the new version */
   change(id: string): number {
-    const version = (this.versions.get(id) ?? 0) + 1;
+    const version = this.versionOf(id) + 1;
     this.versions.set(id, version);
     return version;
   }
@@ -65,7 +72,7 @@ export class Database implements AsyncDisposable {
   private async answer({ url, method }: Request): Promise<Response> {
     const id = decodeURIComponent(new URL(url).pathname.slice(1));
     if (method === "POST") return Response.json(this.change(id));
-    const row = { version: this.versions.get(id) ?? 0, query: ++this.queries, text: this.texts.get(id) ?? "" };
+    const row = { version: this.versionOf(id), query: ++this.queries, text: this.texts.get(id) ?? "" };
     try {
       await this.onQuery.get(id)?.();
       return Response.json(row);
@@ -106,7 +113,7 @@ export async function buildNext(
   const variables = { ...QUIET, NODE_ENV: "production", DATABASE: database.url, MUFAKAT_URL: "127.0.0.1:1" };
   const settings = Object.entries(variables).map(([variable, value]) => `${variable}=${value}`);
   const output = await runIn(folder, "env", ...settings, "../node_modules/.bin/next", "build");
-  if (output.includes("mufakat")) throw new Error(`The build has complained:\n${output}`);
+  if (/mufakat|partialPrefetching`/.test(output)) throw new Error(`The build has complained:\n${output}`);
   return folder;
 }
 

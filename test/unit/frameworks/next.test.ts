@@ -1,5 +1,7 @@
 /** The parts of `mufakat/next` that a real application reaches only by chance. See also integration/next.test.ts. */
 import { afterEach, beforeEach, expect, mock, test } from "bun:test";
+import { limits } from "../../../src/kernel/limits.ts";
+import { AgeBounds, ageTag, splitTags } from "../../../src/next/ages.ts";
 import { ClusterStore } from "../../../src/next/cluster-store.ts";
 import { Marks } from "../../../src/next/marks.ts";
 import { pack, unpack } from "../../../src/next/packing.ts";
@@ -15,11 +17,10 @@ const newStore = (): ClusterStore => new ClusterStore(cluster.connect().cacheNam
 const read = (store: ClusterStore, key: string, tags: string[] = []) => store.read(key, { tags, isDue: () => false });
 
 /** Misses, as Next.js does before a load. @returns a function that ends the load */
-async function begin(store: ClusterStore, key: string, isShared = false) {
+async function begin(store: ClusterStore, key: string, isStale = false) {
   await read(store, key);
   const began = nowMs();
-  return (value: unknown, tags: string[]) =>
-    store.write(key, Promise.resolve({ value, tags, expire: undefined, began, isShared }));
+  return async (value: unknown, tags: string[]) => store.write(key, { value, tags, expire: undefined, began, isStale });
 }
 
 test("packing keeps what JSON would lose, and mistakes no data for its own", () => {
@@ -33,36 +34,37 @@ test("a load gets the latest mark from before it began", () => {
   marks.add("a", 10);
   marks.add("a", 15);
   marks.add("b", 20);
-  expect([5, 10, 19, 25].map((beganMs) => marks.before(beganMs, []))).toEqual([undefined, "a", "a", "b"]);
+  expect([5, 10, 19, 25].map((beganMs) => marks.before(beganMs))).toEqual([undefined, "a", "a", "b"]);
 });
 
-test("a page that may have joined an older function is not stored as new", async () => {
+const age = (sinceMs: number, isStale = false) => ({ sinceMs, isStale });
+
+test("an entry is as old as its oldest part, and stale if any part is", async () => {
+  const tags = ["x", ageTag(age(10.5)), ageTag(age(30, true)), "y"];
+  expect(splitTags(tags, 20)).toEqual({ tags: ["x", "y"], age: age(10.5, true) });
   const store = newStore();
-  const endFunction = await begin(store, "function", true);
-  await newStore().invalidate(["x"], false);
-  const [endPage, endOther] = [await begin(store, "page"), await begin(store, "other")];
-  await endFunction("old", ["x"]);
-  await endPage("old", ["x", "y"]);
-  await endOther("new", ["y"]);
-  expect([await read(store, "page"), (await read(store, "other"))?.value]).toEqual([undefined, "new"]);
-  await (
-    await begin(store, "page")
-  )("new", ["x", "y"]);
-  expect((await read(store, "page"))?.value).toBe("new");
+  const end = await begin(store, "page", true);
+  await end("old", ["x"]);
+  expect(await read(store, "page")).toMatchObject({ value: "old", isStale: true });
 });
 
-test("that holds through nested functions, but functions that merely overlap are stored again", async () => {
-  const store = newStore();
-  let end = await begin(store, "0", true);
-  await newStore().invalidate(["x"], false);
-  const stored = [];
-  for (let level = 1; level <= 6; level++) {
-    const next = await begin(store, String(level), true);
-    await end("value", ["x"]);
-    stored.push((await read(store, String(level - 1))) !== undefined);
-    end = next;
-  }
-  expect(stored).toEqual([false, false, false, false, true, true]);
+test("the loads of a render count from its first miss, or from its start if it reads nothing", () => {
+  const bounds = new AgeBounds();
+  const render = { buildId: "", requestStartTime: 1 };
+  bounds.addMiss(render, 10);
+  bounds.addMiss(render, 20);
+  expect([render, { ...render }].map((each) => bounds.startOfLoad(each, 21))).toEqual([10, 1]);
+});
+
+test("a value that inherits no tags is as old as any result during its request", () => {
+  const bounds = new AgeBounds();
+  bounds.addResult(age(5, true), 1_000);
+  bounds.addResult(age(900), 1_001);
+  bounds.addResult(age(50), 2_000);
+  const since = (fromMs: number) => bounds.withResultsSince(fromMs, age(3_000));
+  expect([1_000, 1_500, 2_500].map(since)).toEqual([age(5, true), age(50), age(3_000)]);
+  for (let atMs = 3_000; atMs <= 3_000 + limits.maxUnstableCacheMs; atMs += 100) bounds.addResult(age(atMs), atMs);
+  expect(since(1_500)).toEqual(age(0));
 });
 
 test("a write returns at once, and a slow read checks its entry again", async () => {
@@ -120,7 +122,7 @@ test("a value that is written again with its old mark does not come back", async
   )("old", ["x"]);
   const { mark } = (await read(store, "page"))!;
   await newStore().invalidate(["x"], false);
-  await store.write("page", Promise.resolve({ value: "old", tags: ["x"], expire: undefined, began: mark }));
+  store.write("page", { value: "old", tags: ["x"], expire: undefined, began: mark, isStale: false });
   expect(await read(store, "page")).toBeUndefined();
 });
 

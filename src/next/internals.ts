@@ -1,0 +1,208 @@
+// Everything that the handlers read of Next.js beyond its documented interfaces. docs/internals/next.md lists the checks.
+import { messageOf } from "../client/errors.ts";
+import { warn, warnOnce } from "../client/warnings.ts";
+
+/** The minor versions in test/consumers/packages. */
+export const TESTED_VERSIONS = { oldest: "16.4", newest: "16.5" } as const;
+
+/** The prefix of the tags that Next.js derives from paths. */
+export const PATH_TAG = "_N_T_";
+
+/** What Next.js gives a page handler. The Edge runtime and the image optimizer pass no `fs`. */
+export interface HandlerContext {
+  readonly dev?: boolean | undefined;
+  readonly fs?: { readFileSync(path: string): { toString(): string } } | undefined;
+  readonly serverDistDir?: string | undefined;
+  readonly _requestHeaders?: Readonly<Record<string, unknown>> | undefined;
+}
+
+/** A page, a route's response, an image or the result of a `fetch`. Null stands for "not found". */
+export type Value = {
+  readonly kind: string;
+  readonly revalidate?: number | undefined;
+  readonly headers?: Readonly<Record<string, unknown>> | undefined;
+  readonly data?: unknown;
+} | null;
+
+/** Next.js's "work store", within which it reuses the results of cached functions. */
+export interface Render {
+  readonly buildId: string;
+  readonly requestStartTime: number;
+}
+
+/** An AsyncLocalStorage. */
+interface Renders {
+  getStore(): Render | undefined;
+}
+
+interface DynamicRoute {
+  readonly routeRegex: string;
+  readonly fallback: string | false | null;
+  readonly isExplicitlyBlocking?: boolean;
+  readonly fallbackRootParams?: readonly unknown[];
+  readonly remainingPrerenderableParams?: readonly unknown[];
+}
+
+interface PrerenderManifest {
+  readonly routes: Readonly<Record<string, { readonly srcRoute: string | null }>>;
+  readonly dynamicRoutes: Readonly<Record<string, DynamicRoute>>;
+  readonly notFoundRoutes: readonly string[];
+}
+
+interface ServerFiles {
+  readonly config: { readonly deploymentId?: string; readonly partialPrefetching?: unknown };
+}
+
+interface Build {
+  readonly id: string;
+  readonly deploymentId: string | undefined;
+  /** What `res.revalidate()` puts in its request's header. */
+  readonly revalidateSecret: string;
+  /** Whether the build has recorded a 404 for this path of the Pages Router. */
+  wasNotFound(path: string): boolean;
+  /** Whether Next.js would answer a miss with its route's shell, and that shell is empty. */
+  hasEmptyShell(path: string): boolean;
+}
+
+/** Makes Next.js render a page before it answers. It never serves the value, but writes it back if the render fails. */
+export const EXPIRED = { value: { kind: "EXPIRED" }, lastModified: -1 } as const;
+
+/** The name of a global symbol, without the version of Next.js at its end. */
+const RENDERS = "@next/work-async-storage@";
+
+let build: Build | undefined;
+let renders: Renders | undefined;
+let isOff = false;
+
+/** Invalidations go on, because other servers may still cache. */
+function turnOff(cause: string): undefined {
+  if (isOff) return;
+  isOff = true;
+  const { oldest, newest } = TESTED_VERSIONS;
+  const remedy = `Use a complete build of Next.js ${oldest} to ${newest}, or upgrade mufakat`;
+  warn(`this server caches nothing, because ${cause}. ${remedy}.`);
+}
+
+export function warnIfUntested(version: string): void {
+  const { newest } = TESTED_VERSIONS;
+  if (version.split(".", 2).join(".").localeCompare(newest, "en", { numeric: true }) <= 0) return;
+  const risk = "so old pages cannot be ruled out";
+  warnOnce(`mufakat/next was not tested with Next.js ${version}, ${risk}. Use Next.js ${newest}, or upgrade mufakat.`);
+}
+
+/** Whether this process belongs to `next build` or `next dev`. NODE_ENV does not tell, because users set it. */
+export function isLocal(): boolean {
+  return variable("NEXT_PHASE") === "phase-production-build" || variable("__NEXT_DEV_SERVER") !== undefined;
+}
+
+/** The name is a parameter, so that no bundler replaces the variable with its value at build time. */
+export function variable(name: string): string | undefined {
+  return process.env[name] || undefined;
+}
+
+/** Reads and checks the build, once. Next.js creates a page handler before it serves its first request. */
+export function checkServer({ dev, fs, serverDistDir, _requestHeaders: headers }: HandlerContext): void {
+  if (build !== undefined || isOff || fs === undefined || isLocal()) return;
+  if (dev) return turnOff("`next dev` has not set __NEXT_DEV_SERVER");
+  try {
+    build = readBuild((name) => fs.readFileSync(`${serverDistDir}/../${name}`).toString());
+  } catch (error) {
+    turnOff(`its build cannot be read: ${messageOf(error)}`);
+  }
+  if (headers === undefined) turnOff("Next.js does not pass the headers of its requests");
+  if (findRenders() === undefined) turnOff("Next.js does not tell its requests apart");
+}
+
+function readBuild(read: (name: string) => string): Build {
+  const { routes, dynamicRoutes, notFoundRoutes } = JSON.parse(read("prerender-manifest.json")) as PrerenderManifest;
+  const { deploymentId, partialPrefetching } = (JSON.parse(read("required-server-files.json")) as ServerFiles).config;
+  const { previewModeId } = JSON.parse(read("server/preview-props.json")) as { previewModeId?: string };
+  if (!previewModeId || !routes || !dynamicRoutes || !notFoundRoutes) throw new Error("a manifest lacks a field");
+  const notFound = new Set(notFoundRoutes);
+  const shells = Object.values(partialPrefetching ? dynamicRoutes : {}).map((route) => ({
+    pattern: new RegExp(route.routeRegex),
+    isEmpty: usesEmptyShell(route),
+  }));
+  return {
+    id: read("BUILD_ID").trim(),
+    deploymentId,
+    revalidateSecret: previewModeId,
+    wasNotFound: (path) => notFound.has(path),
+    // The manifest does not rank its routes, so any match counts. A wrong match costs loads, and a missed one a 500.
+    hasEmptyShell: (path) =>
+      routes[path]?.srcRoute !== path && shells.some(({ pattern, isEmpty }) => isEmpty && pattern.test(path)),
+  };
+}
+
+function usesEmptyShell(route: DynamicRoute): boolean {
+  if (route.isExplicitlyBlocking || route.fallbackRootParams?.length) return false;
+  return route.fallback === null && Boolean(route.remainingPrerenderableParams?.length);
+}
+
+function findRenders(): Renders | undefined {
+  if (renders !== undefined) return renders;
+  const symbol = Object.getOwnPropertySymbols(globalThis).find(({ description }) => description?.startsWith(RENDERS));
+  if (symbol?.description === undefined) return undefined;
+  // A standalone server does not run next.config, where `withCache` warns.
+  warnIfUntested(symbol.description.slice(RENDERS.length));
+  const found = Reflect.get(globalThis, symbol) as Renders | undefined;
+  return (renders = typeof found?.getStore === "function" ? found : undefined);
+}
+
+/** The Pages Router has none. */
+export function currentRender(): Render | undefined {
+  const render = findRenders()?.getStore();
+  return typeof render?.requestStartTime === "number" ? render : undefined;
+}
+
+/** The render that calls a function with `"use cache"`. */
+export function renderOfFunction(): Render | undefined {
+  return isLocal() ? undefined : (currentRender() ?? turnOff("Next.js does not tell which request calls a function"));
+}
+
+/**
+ * What tells this build's entries from those of others. Builds with a `deploymentId` all have the same BUILD_ID.
+ *
+ * @returns undefined if nothing may be cached
+ */
+export function buildIds(kind?: string): readonly (string | undefined)[] | undefined {
+  if (isOff) return undefined;
+  const id = build?.id ?? variable("__NEXT_BUILD_ID") ?? currentRender()?.buildId;
+  if (id || isLocal()) return [id, variable("NEXT_DEPLOYMENT_ID") ?? (build?.deploymentId || undefined)];
+  // The image optimizer may ask before any other handler has read the build.
+  return kind === "IMAGE" ? undefined : turnOff("Next.js does not name its build");
+}
+
+/** Whether the request comes from `res.revalidate()` of the Pages Router. */
+export function isOnDemand({ _requestHeaders: headers }: HandlerContext): boolean {
+  return build !== undefined && headers?.["x-prerender-revalidate"] === build.revalidateSecret;
+}
+
+/**
+ * Whether a miss has to be reported as {@link EXPIRED}. After a plain miss, Next.js would answer with the 404 of its
+ * build, although the page may exist by now. Or it would render an empty shell, which fails outside of a build.
+ */
+export function mustExpire(key: string, kind: string | undefined): boolean {
+  // The path follows a hash of its route. Next.js writes "/index" for "/", and doubles an "/index" at the start.
+  const path = key.replace(/^\/route-cache\/.*?\/\$/, "").replace(/^\/index(?=\/|$)/, "") || "/";
+  return Boolean(kind === "PAGES" ? build?.wasNotFound(path) : kind === "APP_PAGE" && build?.hasEmptyShell(path));
+}
+
+/** In the App Router, every page and route has at least the tags of its path. */
+export function tagsOfPage(value: Value): string[] {
+  const listed = value?.headers?.["x-next-cache-tags"];
+  const tags = typeof listed === "string" ? listed.split(",") : [];
+  if (value?.kind.startsWith("APP_") && !isLocal() && !tags.some((tag) => tag.startsWith(PATH_TAG)))
+    turnOff("Next.js does not list the tags of a page");
+  return tags;
+}
+
+/** Next.js stores the result of `unstable_cache` as that of a `fetch` without a URL. */
+export function isUnstableCache(value: Value): boolean {
+  return value?.kind === "FETCH" && !(value.data as { url?: string } | undefined)?.url;
+}
+
+/** Next.js hands this very list to the later callers of the function, so they inherit the tag. */
+export function addTag(tags: string[], tag: string): void {
+  if (!Reflect.set(tags, tags.length, tag)) turnOff("Next.js does not let a handler add a tag");
+}

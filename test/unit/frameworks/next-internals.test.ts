@@ -1,0 +1,82 @@
+/** What `mufakat/next` does when Next.js is not as it expects. integration/next.test.ts covers the real one. */
+import { afterEach, beforeEach, expect, type Mock, spyOn, test } from "bun:test";
+import { join } from "node:path";
+import type * as Internals from "../../../src/next/internals.ts";
+import { TESTED_VERSIONS } from "../../../src/next/internals.ts";
+import { LOCKED_PROJECTS, readJson } from "../../support/consumer-projects.ts";
+
+const RENDERS = Symbol.for("@next/work-async-storage@16.4.0");
+const STORE = Symbol.for("mufakat.nextStore");
+const emptyShell = { routeRegex: "^/p/[^/]+$", fallback: null, remainingPrerenderableParams: ["id"] };
+const FILES = {
+  BUILD_ID: 7,
+  "prerender-manifest.json": {
+    routes: { "/p/new": { srcRoute: "/p/new" } },
+    dynamicRoutes: { "/p/[id]": emptyShell, "/q/[id]": { ...emptyShell, routeRegex: "^/q/", fallback: "/q/[id]" } },
+    notFoundRoutes: ["/", "/index/a"],
+  },
+  "required-server-files.json": { config: { partialPrefetching: true, deploymentId: "blue" } },
+  "server/preview-props.json": { previewModeId: "secret" },
+};
+
+function context(changed: object = {}): Internals.HandlerContext {
+  const files: Record<string, unknown> = { ...FILES, ...changed };
+  const readFileSync = (path: string): string => JSON.stringify(files[path.replace("server/../", "")]);
+  return { fs: { readFileSync }, serverDistDir: "server", _requestHeaders: {} };
+}
+
+let copies = 0;
+let next: typeof Internals;
+let warn: Mock<typeof console.warn>;
+beforeEach(async () => {
+  // Each test gets its own copy of the module's state.
+  next = (await import(`../../../src/next/internals.ts?${++copies}`)) as typeof Internals;
+  warn = spyOn(console, "warn").mockImplementation(() => {});
+  Reflect.set(globalThis, RENDERS, { getStore: () => undefined });
+});
+afterEach(() => {
+  warn.mockRestore();
+  for (const symbol of [RENDERS, STORE]) Reflect.deleteProperty(globalThis, symbol);
+});
+
+test("keys name the build, even if the image optimizer comes first", () => {
+  next.checkServer({ serverDistDir: "server", _requestHeaders: {} });
+  expect(next.buildIds("IMAGE")).toBeUndefined();
+  next.checkServer(context());
+  expect([next.buildIds("APP_PAGE"), warn.mock.calls]).toEqual([["7", "blue"], []]);
+});
+
+test.each<[string, () => unknown]>([
+  ["a manifest lacks a field", () => next.checkServer(context({ "server/preview-props.json": {} }))],
+  ["its build cannot be read", () => next.checkServer(context({ BUILD_ID: undefined }))],
+  ["does not pass the headers", () => next.checkServer({ ...context(), _requestHeaders: undefined })],
+  ["has not set __NEXT_DEV_SERVER", () => next.checkServer({ ...context(), dev: true })],
+  ["does not tell its requests apart", () => Reflect.deleteProperty(globalThis, RENDERS)],
+  ["does not tell which request", () => next.renderOfFunction()],
+  ["does not name its build", () => next.buildIds("APP_PAGE")],
+  ["does not list the tags", () => next.tagsOfPage({ kind: "APP_PAGE", headers: {} })],
+  ["does not let a handler add a tag", () => next.addTag(Object.freeze([]) as never, "x")],
+])('caching is turned off with "%s"', (cause, breakAssumption) => {
+  breakAssumption();
+  next.checkServer(context());
+  expect([next.buildIds(), warn.mock.calls]).toEqual([undefined, [[expect.stringContaining(cause)]]]);
+});
+
+test("only a minor version beyond the tested ones gets a warning", () => {
+  const [oldest, newest] = ["next-oldest", "next"].map(
+    (name) =>
+      readJson<{ dependencies: { next: string } }>(join(LOCKED_PROJECTS, name), "package.json").dependencies.next,
+  );
+  expect(oldest).toStartWith(`${TESTED_VERSIONS.oldest}.`);
+  expect(newest).toStartWith(`${TESTED_VERSIONS.newest}.`);
+  for (const version of [oldest!, `${newest}9`, "100.0.0-canary.1"]) next.warnIfUntested(version);
+  expect(warn.mock.calls).toEqual([[expect.stringContaining("not tested with Next.js 100.0.0")]]);
+});
+
+test.each([true, false])("a miss counts as expired only where Next.js needs it (partialPrefetching: %p)", (isOn) => {
+  next.checkServer(context({ "required-server-files.json": { config: { partialPrefetching: isOn } } }));
+  const expired = (kind: string, ...paths: string[]): string[] =>
+    paths.filter((path) => next.mustExpire(`/route-cache/${kind}/abc/$${path}`, kind));
+  expect(expired("APP_PAGE", "/p/1", "/p/new", "/q/1", "/index")).toEqual(isOn ? ["/p/1"] : []);
+  expect(expired("PAGES", "/index", "/index/index/a", "/a", "/p/1")).toEqual(["/index", "/index/index/a"]);
+});

@@ -1,8 +1,9 @@
 // The public interface of `mufakat/next`. It imports nothing from Next.js.
-import { MufakatError } from "../client/errors.ts";
+import { messageOf, MufakatError } from "../client/errors.ts";
 import { readTags } from "../client/namespace/keys.ts";
 import type { Tags } from "../client/namespace/tagged-load.ts";
 import { readObject } from "../client/values.ts";
+import { warnOnce } from "../client/warnings.ts";
 import { TESTED_VERSIONS, warnIfUntested } from "./internals.ts";
 import { revalidate } from "./revalidate.ts";
 import { host } from "./shared-store.ts";
@@ -54,10 +55,26 @@ export function withCache<Config extends object>(config: Config = {} as Config):
  *
  * @example
  * ```ts
- * await invalidate("product:7");
+ * await invalidate("product:7", "menu");
  * ```
  */
-export async function invalidate(tags: Tags): Promise<void> {
+export function invalidate(tags: Tags, ...more: readonly Tags[]): Promise<void>;
+export function invalidate(tags: Tags): Promise<void>;
+export async function invalidate(tags: Tags, ...more: readonly unknown[]): Promise<void> {
+  // `list.map(invalidate)` passes an index and the list too. The second signature is for that call.
+  const [index, list] = more;
+  const isCallback = typeof index === "number" && Array.isArray(list) && list[index] === tags;
+  const all = [...readTags(tags), ...(isCallback ? [] : more.flatMap(readFurtherTags))];
   // Next.js percent-encodes what a header cannot hold, in the tags of entries and of its own invalidations.
-  return revalidate(readTags(tags).map((tag) => tag.replace(/[^\t -~]+/g, encodeURIComponent)));
+  return revalidate(all.map((tag) => tag.replace(/[^\t -~]+/g, encodeURIComponent)));
+}
+
+/** It does not throw, because released versions accept a call such as `invalidate(tag, { expire: 0 })`. */
+function readFurtherTags(argument: unknown): string[] {
+  try {
+    return readTags(argument);
+  } catch (error) {
+    warnOnce(`invalidate takes only tags, and has ignored an argument: ${messageOf(error)}`);
+    return [];
+  }
 }

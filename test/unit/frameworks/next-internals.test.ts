@@ -1,6 +1,7 @@
 /** What `mufakat/next` does when Next.js is not as it expects. integration/next.test.ts covers the real one. */
 import { afterEach, beforeEach, expect, type Mock, spyOn, test } from "bun:test";
 import { join } from "node:path";
+import { invalidate } from "../../../src/next/index.ts";
 import type * as Internals from "../../../src/next/internals.ts";
 import { TESTED_VERSIONS } from "../../../src/next/internals.ts";
 import { LOCKED_PROJECTS, readJson } from "../../support/consumer-projects.ts";
@@ -79,4 +80,14 @@ test.each([true, false])("a miss counts as expired only where Next.js needs it (
     paths.filter((path) => next.mustExpire(`/route-cache/${kind}/abc/$${path}`, kind));
   expect(expired("APP_PAGE", "/p/1", "/p/new", "/q/1", "/index")).toEqual(isOn ? ["/p/1"] : []);
   expect(expired("PAGES", "/index", "/index/index/a", "/a", "/p/1")).toEqual(["/index", "/index/index/a"]);
+});
+
+test("every tag that invalidate gets counts, and other arguments get a warning", async () => {
+  const calls: string[] = [];
+  Reflect.set(globalThis, STORE, { invalidate: async (tags: string[]) => calls.push(tags.join("")) });
+  await invalidate("a", ["b"], new Set(["c"]), 7 as never);
+  await Promise.all(["d", "e"].map(invalidate));
+  expect(warn).not.toHaveBeenCalled();
+  await invalidate("f", { expire: 0 } as never, "g");
+  expect([calls, warn.mock.calls]).toEqual([["abc7", "d", "e", "fg"], [[expect.stringContaining("only tags")]]]);
 });

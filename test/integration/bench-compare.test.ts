@@ -23,7 +23,7 @@ const DEADLINE_MS = 900_000;
 const IDLE = ["idle", "idle-queues"];
 const ON_NODE = ["node-locks", "node-messages"];
 /** Each starts several clusters of its own. `next.test.ts` and `cache-namespaces.test.ts` run the same scenarios. */
-const SLOW_TO_SET_UP = ["tags-crash", "next-outage"];
+const SLOW_TO_SET_UP = ["tags-crash", "next-cached", "next-outage"];
 /** They differ from `job-bulk` and `job-restart` only in their size. */
 const LARGE = ["job-bulk-large", "job-restart-large"];
 

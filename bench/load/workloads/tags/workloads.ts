@@ -1,6 +1,6 @@
 import { ours, peer, type Workload } from "../../rounds/workload.ts";
 import { invalidations, keyvReads, survivors, taggedReads } from "./namespaces.ts";
-import { withClusterDown, withoutCache } from "./next-outage.ts";
+import { fromCluster, fromOwnCache, withClusterDown, withoutCache } from "./next-pages.ts";
 
 export const tagWorkloads: readonly Workload[] = [
   {
@@ -35,6 +35,16 @@ export const tagWorkloads: readonly Workload[] = [
         "a namespace, two tags",
         survivors((id) => [`product:${id}`, `category:${id % 7}`]),
       ),
+    ],
+  },
+  {
+    name: "next-cached",
+    title: "a cached page of Next.js",
+    unit: "ms",
+    contenders: [
+      ours("", fromCluster(0)),
+      ours("near cache", fromCluster(16)),
+      peer("Next.js's own cache", fromOwnCache, { needs: [] }),
     ],
   },
   {

@@ -21,6 +21,7 @@ export type Value = {
   readonly kind: string;
   readonly revalidate?: number | undefined;
   readonly headers?: Readonly<Record<string, unknown>> | undefined;
+  readonly status?: number | undefined;
   readonly data?: unknown;
 } | null;
 
@@ -188,13 +189,15 @@ export function mustExpire(key: string, kind: string | undefined): boolean {
   return Boolean(kind === "PAGES" ? build?.wasNotFound(path) : kind === "APP_PAGE" && build?.hasEmptyShell(path));
 }
 
-/** In the App Router, every page and route has at least the tags of its path. */
-export function tagsOfPage(value: Value): string[] {
+/** @returns undefined if the tags are unknown, so that no invalidation could reach the entry */
+export function tagsOfPage(value: Value): string[] | undefined {
   const listed = value?.headers?.["x-next-cache-tags"];
   const tags = typeof listed === "string" ? listed.split(",") : [];
-  if (value?.kind.startsWith("APP_") && !isLocal() && !tags.some((tag) => tag.startsWith(PATH_TAG)))
-    turnOff("Next.js does not list the tags of a page");
-  return tags;
+  // In the App Router, a complete list has at least the tags of the path.
+  if (!value?.kind.startsWith("APP_") || isLocal() || tags.some((tag) => tag.startsWith(PATH_TAG))) return tags;
+  // Next.js drops the tags of a Route Handler that calls `notFound()` or `redirect()`.
+  if (value.kind === "APP_ROUTE" && (value.status ?? 0) >= 300) return undefined;
+  return turnOff("Next.js does not list the tags of a page");
 }
 
 /** Next.js stores the result of `unstable_cache` as that of a `fetch` without a URL. */

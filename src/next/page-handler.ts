@@ -111,7 +111,9 @@ export class PageCacheHandler {
     // After a failed render, Next.js writes the value that it has read again. It must not pass for a new one.
     const isPrevious = hit !== undefined && (hit.value as Stored).value === value;
     if (value === EXPIRED.value || (isPrevious && hit.isStale)) return undefined;
-    const { tags, age } = splitTags(isPage(value) ? [pageTag(key), ...tagsOfPage(value)] : given, endedMs);
+    const listed = isPage(value) ? tagsOfPage(value)?.concat(pageTag(key)) : given;
+    if (listed === undefined) return undefined;
+    const { tags, age } = splitTags(listed, endedMs);
     const stored: Stored = { value, lastModified: Math.floor(nowMs()), cacheControl };
     const entry = { value: stored, tags, expire: cacheControl?.expire, isStale: false };
     if (isPrevious) return { ...entry, began: hit.mark };

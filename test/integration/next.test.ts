@@ -276,6 +276,14 @@ describe.if(has("registry")).each(["next", "next-oldest"])("%s", (packages) => {
       await shared(`/products/${id}`);
     });
 
+    testIn("components")("the 404 of a Route Handler does not outlast an invalidation", async () => {
+      const id = newProduct();
+      const path = `/feed/${id}`;
+      for (const site of [one, one, other]) expect((await site.server.fetch(path)).status).toBe(404);
+      const version = await webhook(one, id);
+      expect([(await other.load(path)).version, (await shared(path)).version]).toEqual([version, version]);
+    });
+
     for (const outer of ["use cache", "unstable_cache"]) {
       testIn("components")(`an old result that a request reuses within ${outer} is not stored as new`, async () => {
         const [page, card, id, pause] = [newProduct(), newProduct(), newProduct(), newProduct()];

@@ -453,7 +453,8 @@ describe.if(has("registry")).each(["next", "next-oldest"])("%s", (packages) => {
       "two deployments share their invalidations, and no entries",
       async () => {
         const id = newProduct();
-        const paths = [`/products/${id}`, `/dynamic/${id}`];
+        // The dynamic page comes first, because a miss of the other one replaces the entry of their function.
+        const paths = [`/dynamic/${id}`, `/products/${id}`];
         const expectOn = async (sites: readonly Site[], version: number): Promise<void> => {
           for (const path of paths) {
             for (const site of sites) expect([path, (await site.load(path)).version]).toEqual([path, version]);

@@ -247,7 +247,7 @@ export const limits = {
   /** How long an entry's tags are kept after it was written, in ms. Without them, the entry misses. */
   maxTaggedTtlMs: 604_800_000,
   /** The old values that a Keyv store is deleting because their writes have failed. Beyond that, it clears its namespace. */
-  maxDroppedKeyvValues: 100,
+  maxDroppedKeyvValues: 256,
   /** The reads and writes that a Keyv store runs at once. Further calls wait for their turn. */
   maxRunningKeyvCalls: 256,
   /** The calls that wait for their turn in a Keyv store. Beyond that, the oldest one starts, and may time out. */

@@ -79,8 +79,7 @@ export class KeyvStore extends EventEmitter {
     const nowMs = Date.now();
     const leftMs = end !== undefined && end >= nowMs - MAX_PAST_MS ? end - nowMs : end || Infinity;
     if (leftMs <= 0) return this.delete(key).then(() => true);
-    const ttlMs = Math.min(Math.ceil(leftMs), limits.maxCacheTtlMs);
-    return opened.turns.run(() => this.write(opened, key, value, ttlMs));
+    return opened.turns.run(() => this.write(opened, key, value, nowMs + leftMs));
   }
 
   delete(key: string): Promise<boolean> {
@@ -129,8 +128,9 @@ export class KeyvStore extends EventEmitter {
     { handle, pending, oldValues }: Opened,
     key: string,
     value: unknown,
-    ttlMs: number,
+    expiresAtMs: number,
   ): Promise<boolean> {
+    const ttlMs = Math.min(Math.max(Math.ceil(expiresAtMs - Date.now()), limits.minCacheTtlMs), limits.maxCacheTtlMs);
     const isFree = pending.settled(key);
     const written = pending.write(key, () => handle.set(key, value, { ...this.request(), ttlMs }));
     // The write keeps its place, even if its caller stops waiting.

@@ -8,9 +8,7 @@ import { limits } from "../kernel/limits.ts";
 export class Turns {
   private running = 0;
   private waiting = 0;
-  private successes = 0;
-  /** A call has timed out while none succeeded. In a line, the time limits of the calls would now add up. */
-  private isStalled = false;
+  private timeoutsInARow = 0;
   /** Resolves when the last call in the line has started. */
   private last: Promise<void> | undefined;
   private wakeFirst = (): void => {};
@@ -26,7 +24,9 @@ export class Turns {
   }
 
   private get hasRoom(): boolean {
-    return this.running < limits.maxRunningKeyvCalls || this.isStalled || this.waiting > limits.maxWaitingKeyvCalls;
+    // One slow moment fails all running calls. More failures mean an outage, in which a line would add up the time limits.
+    const isDown = this.timeoutsInARow > limits.maxRunningKeyvCalls;
+    return this.running < limits.maxRunningKeyvCalls || isDown || this.waiting > limits.maxWaitingKeyvCalls;
   }
 
   private async wait<Result>(call: () => Promise<Result>): Promise<Result> {
@@ -43,20 +43,17 @@ export class Turns {
   }
 
   private count<Result>(running: Promise<Result>): Promise<Result> {
-    const { successes } = this;
     this.running++;
-    running.then(this.succeed, (error: MufakatError) => this.end(error.retryable && this.successes === successes));
+    running.then(
+      () => this.end(false),
+      (error: MufakatError) => this.end(error.retryable),
+    );
     return running;
   }
 
-  private readonly succeed = (): void => {
-    this.successes++;
-    this.end(false);
-  };
-
-  private end(isStalled: boolean): void {
+  private end(hasTimedOut: boolean): void {
     this.running--;
-    this.isStalled = isStalled && this.running + this.waiting > 0;
+    this.timeoutsInARow = hasTimedOut && this.running + this.waiting > 0 ? this.timeoutsInARow + 1 : 0;
     this.wakeFirst();
   }
 }

@@ -65,7 +65,7 @@ describe.each([
     expect([await keyv.set("k", "x".repeat(2 << 20)), await keyv.get("k")]).toEqual([false, undefined]);
     expect([await open("a").get("k"), onError.mock.calls.length]).toEqual([undefined, 1]);
     await keyv.set("other", 1);
-    await Promise.all(Array.from({ length: 120 }, (_each, at) => keyv.set(String(at), "x".repeat(1 << 20))));
+    await Promise.all(Array.from({ length: 260 }, (_each, at) => keyv.set(String(at), "x".repeat(1 << 20))));
     expect(await keyv.get("other")).toBe(1);
   });
 
@@ -113,7 +113,7 @@ test("after many failed writes, one clear takes the place of their deletes", asy
   const down = { cacheNamespace: () => ({ set: async () => false, delete: remove, clear }) };
   const store = keyvStore(down as never, { onError() {} });
   for (let at = 0; at < 1_000; at++) await store.set(String(at), "1");
-  expect([remove.mock.calls.length, clear.mock.calls.length, await store.get("other")]).toEqual([100, 1, undefined]);
+  expect([remove.mock.calls.length, clear.mock.calls.length, await store.get("other")]).toEqual([256, 1, undefined]);
 });
 
 test("a change that is stuck keeps later ones in order, and holds up no read or write for long", async () => {
@@ -182,7 +182,7 @@ test("thousands of calls wait their turn instead of timing out, and a delete or 
   expect(values.size).toBe(0);
 });
 
-test("in an outage, the time limits of waiting calls do not add up", async () => {
+test("one round of timeouts keeps the line, and a second ends it so that time limits do not add up", async () => {
   const timeouts: (() => void)[] = [];
   const get = () => new Promise((_, reject) => timeouts.push(() => reject({ retryable: true })));
   const store = keyvStore({ cacheNamespace: () => ({ get }) } as never, { failOpen: false, onError() {} });
@@ -194,5 +194,15 @@ test("in an outage, the time limits of waiting calls do not add up", async () =>
       for (const timeOut of timeouts.splice(0)) timeOut();
     }
   }
-  expect(rounds).toEqual([256, 744, 256, 744]);
+  expect(rounds).toEqual([256, 256, 488, 256, 256, 488]);
+});
+
+test("a value's time in the line counts against its TTL", async () => {
+  using now = spyOn(Date, "now").mockReturnValue(2e12);
+  const set = mock(async (_key: string, _value: string, _options: object) => true);
+  const store = keyvStore({ cacheNamespace: () => ({ set }) } as never);
+  const writes = Array.from({ length: 257 }, (_, at) => store.set(String(at), "1", 2e12 + 5_000));
+  now.mockReturnValue(2e12 + 3_000);
+  await Promise.all(writes);
+  expect(set.mock.calls.at(-1)![2]).toMatchObject({ ttlMs: 2_000 });
 });

@@ -1,6 +1,5 @@
 // An entry is as old as its oldest part. docs/internals/next.md explains the rule.
-import { limits } from "../kernel/limits.ts";
-import type { Render } from "./internals.ts";
+import { type FinishedCall, finishedCalls, type Render, tagsOfCall } from "./internals.ts";
 
 export interface Age {
   /** The value reflects every invalidation that was confirmed before this time, by this process's clock. */
@@ -9,13 +8,21 @@ export interface Age {
   readonly isStale: boolean;
 }
 
-const AGE_TAG = /^_age_:([\d.]+)(:stale)?$/;
-/** Results share one record for this long, so that the number of records does not grow with the traffic. */
-const PERIOD_MS = 100;
+/** The age of a value without parts. */
+export const NO_AGE: Age = { sinceMs: Infinity, isStale: false };
+
+const AGE_TAG = /^_age_:([\d.]+)(:stale)?(?::estimate)?$/;
+const ESTIMATE = ":estimate";
 
 /** Next.js passes a function's tags on to whatever uses its result. As a tag, the age takes the same way. */
-export function ageTag({ sinceMs, isStale }: Age): string {
-  return `_age_:${sinceMs}${isStale ? ":stale" : ""}`;
+export function ageTag({ sinceMs, isStale }: Age, isEstimate = false): string {
+  return `_age_:${sinceMs}${isStale ? ":stale" : ""}${isEstimate ? ESTIMATE : ""}`;
+}
+
+/** Leaves out the estimates. Otherwise requests that keep sharing each other's calls could pass one on indefinitely. */
+export function knownAge(tags: readonly string[], beganMs: number): Age {
+  const known = tags.filter((tag) => !tag.endsWith(ESTIMATE));
+  return splitTags(known, beganMs).age;
 }
 
 /** @returns the real tags of a load, and the age of its oldest part */
@@ -34,42 +41,48 @@ export function oldest(one: Age, other: Age): Age {
   return { sinceMs: Math.min(one.sinceMs, other.sinceMs), isStale: one.isStale || other.isStale };
 }
 
-/** Bounds the age of the parts that bring no tag with their age. */
-export class AgeBounds {
-  private readonly firstLoadsMs = new WeakMap<Render, number>();
-  private readonly periods: { readonly fromMs: number; toMs: number; age: Age }[] = [];
-  private forgottenToMs = Number.NEGATIVE_INFINITY;
+/** Bounds the age of the parts of one render that bring no tag with their age. */
+export class RenderAges {
+  /** The age of its oldest result of `unstable_cache`, which any of its functions may contain. */
+  estimate: Promise<Age> = Promise.resolve(NO_AGE);
+  private firstLoadMs: number | undefined;
+  private readonly counted = new WeakSet<FinishedCall>();
+
+  constructor(private readonly render: Render) {}
 
   /** Records a read after which Next.js begins a load. */
-  addMiss(render: Render | undefined, atMs: number): void {
-    if (render !== undefined && !this.firstLoadsMs.has(render)) this.firstLoadsMs.set(render, atMs);
+  addMiss(atMs: number): void {
+    this.firstLoadMs ??= atMs;
   }
 
-  /** All loads of a render count from its first, because a load can use another that has not ended and has no age yet. */
-  startOfLoad(render: Render | undefined, beganMs: number): number {
-    if (render === undefined) return beganMs;
-    const firstMs = Math.min(beganMs, this.firstLoadsMs.get(render) ?? render.requestStartTime);
-    this.firstLoadsMs.set(render, firstMs);
-    return firstMs;
+  /** All loads count from the first, because a load can use another that has not ended and has no age yet. */
+  startOfLoad(beganMs: number): number {
+    return (this.firstLoadMs = Math.min(beganMs, this.firstLoadMs ?? this.render.requestStartTime));
   }
 
-  /** Records a function's result, which Next.js may hand to any request that is running. */
-  addResult(age: Age, atMs: number): void {
-    const last = this.periods.at(-1);
-    if (last !== undefined && atMs < last.fromMs + PERIOD_MS) {
-      last.toMs = atMs;
-      last.age = oldest(last.age, age);
-    } else if (this.periods.push({ fromMs: atMs, toMs: atMs, age }) > limits.maxUnstableCacheMs / PERIOD_MS) {
-      this.forgottenToMs = this.periods.shift()?.toMs ?? atMs;
-    }
-  }
-
-  /** The age of a value that may contain any result since `fromMs`. `unstable_cache` inherits no tags that would tell which. */
-  withResultsSince(fromMs: number, own: Age): Age {
-    if (fromMs <= this.forgottenToMs) return { ...own, sinceMs: 0 };
-    const recent = this.periods.slice(this.periods.findLastIndex(({ toMs }) => toMs < fromMs) + 1);
-    return recent.reduce((age, period) => oldest(age, period.age), own);
+  /**
+   * Records a result of `unstable_cache`. It inherits no tags, so it may contain anything that the render has got.
+   *
+   * @param read the age of what the page handler has read for the request
+   */
+  addUnstableCache(read: Age): Promise<Age> {
+    const beganMs = Math.min(read.sinceMs, this.startOfLoad(Infinity));
+    const calls = finishedCalls(this.render).filter((call) => !this.counted.has(call));
+    for (const call of calls) this.counted.add(call);
+    const ofCalls = Promise.all(calls.map(tagsOfCall)).then((lists) => knownAge(lists.flat(), beganMs));
+    return (this.estimate = oldestOf(this.estimate, ofCalls, read));
   }
 }
 
-export const ageBounds: AgeBounds = new AgeBounds();
+export async function oldestOf(...ages: readonly (Age | Promise<Age>)[]): Promise<Age> {
+  let result = NO_AGE;
+  for (const age of ages) result = oldest(result, await age);
+  return result;
+}
+
+const renderAges = new WeakMap<Render, RenderAges>();
+
+export function agesOf(render: Render | undefined): RenderAges | undefined {
+  if (render !== undefined && !renderAges.has(render)) renderAges.set(render, new RenderAges(render));
+  return render && renderAges.get(render);
+}

@@ -7,7 +7,7 @@ import { Invalidations } from "./invalidations.ts";
 import { Marks } from "./marks.ts";
 import { pack, unpack } from "./packing.ts";
 import { PART_LENGTH, type Parts, PartStore } from "./parts.ts";
-import { type Hit, type NewEntry, nowMs, PAGE_TAG, type ReadRequest, type Store } from "./store.ts";
+import { type Hit, type NewEntry, nowMs, PAGE_TAG, type ReadRequest, type Store, WITHDRAWN } from "./store.ts";
 
 /** What is stored under an entry's key. */
 interface Head extends Parts {
@@ -92,7 +92,9 @@ export class ClusterStore implements Store {
     // A lost stamp looks like a lazy invalidation. While Next.js renders a stale page again, it serves that page without
     // asking, even after the next invalidation. So an application that never revalidates lazily gets a miss instead.
     if (!isFresh && !isLazyPending && (await this.namespace.get(USES_LAZY, this.open)) === undefined) return undefined;
-    return { value: unpack(text), isStale: !isFresh || isLazyPending || head.isStale === true, mark, tags };
+    const value = unpack(text);
+    if (value === WITHDRAWN) return undefined;
+    return { value, isStale: !isFresh || isLazyPending || head.isStale === true, mark, tags };
   }
 
   /** Whether an entry with this mark and these tags counts for a request that has the `asked` tags. */

@@ -1,8 +1,8 @@
-import { type Age, ageBounds, ageTag, splitTags } from "./ages.ts";
+import { agesOf, ageTag, knownAge, NO_AGE, oldest, splitTags } from "./ages.ts";
 import { addTag, buildIds, renderOfFunction } from "./internals.ts";
 import { type Durations, revalidate } from "./revalidate.ts";
 import { sharedStore } from "./shared-store.ts";
-import { nowMs } from "./store.ts";
+import { nowMs, WITHDRAWN } from "./store.ts";
 
 /** The result of a function with `"use cache"`. The durations are in seconds. */
 export interface FunctionEntry {
@@ -38,12 +38,12 @@ export const functionCacheHandler: FunctionCacheHandler = {
 };
 
 async function get(key: string, softTags: readonly string[] = []): Promise<FunctionEntry | undefined> {
-  const render = renderOfFunction();
+  const ages = agesOf(renderOfFunction());
   const ownKey = keyOf(key);
   if (ownKey === undefined) return undefined;
   const sinceMs = nowMs();
   const hit = await sharedStore().read(ownKey, { tags: softTags, isDue });
-  if (hit === undefined || hit.isStale || isDue(hit.value as Stored)) ageBounds.addMiss(render, nowMs());
+  if (hit === undefined || hit.isStale || isDue(hit.value as Stored)) ages?.addMiss(nowMs());
   if (hit === undefined) return undefined;
   const { bytes, ...entry } = hit.isStale ? asStale(hit.value as Stored) : (hit.value as Stored);
   const value = new ReadableStream<Uint8Array>({
@@ -53,29 +53,27 @@ async function get(key: string, softTags: readonly string[] = []): Promise<Funct
       controller.close();
     },
   });
-  if (render !== undefined) passOn({ sinceMs, isStale: hit.isStale }, entry.tags);
+  if (ages !== undefined) addTag(entry.tags, ageTag({ sinceMs, isStale: hit.isStale }));
   return { ...entry, value };
 }
 
 async function set(key: string, pending: Promise<FunctionEntry>): Promise<void> {
-  const render = renderOfFunction();
+  const ages = agesOf(renderOfFunction());
   // Next.js reports the failure of a function itself.
   const result = await pending.catch(() => undefined);
   if (result === undefined) return;
   const { value, ...entry } = result;
-  const { tags, age } = splitTags(entry.tags, ageBounds.startOfLoad(render, entry.timestamp));
+  const beganMs = ages?.startOfLoad(entry.timestamp) ?? entry.timestamp;
+  const { tags, age } = splitTags(entry.tags, beganMs);
+  const estimate = (await ages?.estimate) ?? NO_AGE;
   const buffer = await new Response(value).arrayBuffer().catch(() => undefined);
-  if (render !== undefined) passOn(age, entry.tags);
+  if (ages !== undefined) addTag(entry.tags, ageTag(knownAge(entry.tags, beganMs)));
+  if (estimate !== NO_AGE) addTag(entry.tags, ageTag(estimate, true));
   const ownKey = keyOf(key);
   if (buffer === undefined || ownKey === undefined) return;
-  const stored: Stored = { ...entry, tags, bytes: new Uint8Array(buffer) };
-  sharedStore().write(ownKey, { value: stored, tags, expire: entry.expire, began: age.sinceMs, isStale: age.isStale });
-}
-
-/** Lets whatever uses a result inherit its age. */
-function passOn(age: Age, tags: string[]): void {
-  addTag(tags, ageTag(age));
-  ageBounds.addResult(age, nowMs());
+  const stored: Stored | null = estimate.isStale ? WITHDRAWN : { ...entry, tags, bytes: new Uint8Array(buffer) };
+  const { sinceMs, isStale } = oldest(age, estimate);
+  sharedStore().write(ownKey, { value: stored, tags, expire: entry.expire, began: sinceMs, isStale });
 }
 
 /** With Turbopack, Next.js's key does not name the build. It may hold binary data, which JSON turns into well-formed text. */

@@ -23,13 +23,20 @@ export type Value = {
   readonly headers?: Readonly<Record<string, unknown>> | undefined;
   readonly status?: number | undefined;
   readonly data?: unknown;
+  readonly postponed?: string | undefined;
 } | null;
 
 /** Next.js's "work store", within which it reuses the results of cached functions. */
 export interface Render {
   readonly buildId: string;
   readonly requestStartTime: number;
+  readonly completedCacheInvocations?: ReadonlyMap<string, FinishedCall> | undefined;
 }
+
+/** A call of a function with `"use cache"`. Both promises are fulfilled. */
+export type FinishedCall = Promise<{
+  readonly entry?: { readonly pendingMetadata?: Promise<{ readonly tags?: readonly string[] }> };
+}>;
 
 /** An AsyncLocalStorage. */
 interface Renders {
@@ -158,7 +165,22 @@ export function currentRender(): Render | undefined {
 
 /** The render that calls a function with `"use cache"`. */
 export function renderOfFunction(): Render | undefined {
-  return isLocal() ? undefined : (currentRender() ?? turnOff("Next.js does not tell which request calls a function"));
+  if (isLocal()) return undefined;
+  const render = currentRender();
+  if (render === undefined) return turnOff("Next.js does not tell which request calls a function");
+  if (!render.completedCacheInvocations?.values) return turnOff("Next.js does not list the calls of a request");
+  return render;
+}
+
+/** The list includes the calls that the render has shared with another request, of which no handler learns. */
+export function finishedCalls(render: Render): FinishedCall[] {
+  return isLocal() || isOff ? [] : [...(render.completedCacheInvocations?.values() ?? [])];
+}
+
+export async function tagsOfCall(call: FinishedCall): Promise<readonly string[]> {
+  const tags = (await (await call).entry?.pendingMetadata)?.tags;
+  if (tags === undefined) turnOff("Next.js does not keep the tags of a call");
+  return tags ?? [];
 }
 
 /**
@@ -203,6 +225,11 @@ export function tagsOfPage(value: Value): string[] | undefined {
 /** Next.js stores the result of `unstable_cache` as that of a `fetch` without a URL. */
 export function isUnstableCache(value: Value): boolean {
   return value?.kind === "FETCH" && !(value.data as { url?: string } | undefined)?.url;
+}
+
+/** Such a page holds cached results, which Next.js gives to the dynamic part of its request without asking a handler. */
+export function hasResumeData(value: Value): boolean {
+  return Boolean(value?.postponed);
 }
 
 /** Next.js hands this very list to the later callers of the function, so they inherit the tag. */

@@ -1,10 +1,11 @@
-import { type Age, ageBounds, oldest, splitTags } from "./ages.ts";
+import { type Age, agesOf, NO_AGE, oldest, oldestOf, splitTags } from "./ages.ts";
 import {
   buildIds,
   checkServer,
   currentRender,
   EXPIRED,
   type HandlerContext,
+  hasResumeData,
   isOnDemand,
   isUnstableCache,
   mustExpire,
@@ -13,7 +14,7 @@ import {
 } from "./internals.ts";
 import { type Durations, revalidate } from "./revalidate.ts";
 import { sharedStore } from "./shared-store.ts";
-import { type Hit, type NewEntry, nowMs, PAGE_TAG } from "./store.ts";
+import { type Hit, type NewEntry, nowMs, PAGE_TAG, type ReadRequest, WITHDRAWN } from "./store.ts";
 
 /** The parts of Next.js's types that the handler uses. The durations are in seconds. */
 interface CacheControl {
@@ -47,11 +48,12 @@ export class PageCacheHandler {
   private readonly isOnDemand: boolean;
   /** For each key, when this request's first read ended, and what its latest read found. */
   private readonly reads = new Map<string, { readonly endedMs: number; readonly hit: Hit | undefined }>();
-  private readonly createdMs = nowMs();
   /** A load that Next.js starts without a read begins after this time. */
-  private earliestMs = this.createdMs;
+  private earliestMs = nowMs();
+  /** The age of the oldest data that this handler has given to the request, or has made it load. */
+  private readAge: Age = NO_AGE;
   /** The age of this request's oldest result of `unstable_cache`, which no tag brings to its page. */
-  private untaggedAge: Age = { sinceMs: Infinity, isStale: false };
+  private estimate: Promise<Age> = Promise.resolve(NO_AGE);
   /** When this request last began to invalidate its page. */
   private removedAtMs = 0;
 
@@ -68,7 +70,7 @@ export class PageCacheHandler {
       return nowMs() >= lastModified + seconds * 1000;
     };
     const ownKey = keyOf(key, context.kind);
-    const hit = ownKey === undefined ? undefined : await sharedStore().read(ownKey, { tags, isDue });
+    const hit = ownKey === undefined ? undefined : await this.read(ownKey, { tags, isDue }, context.kind);
     if (this.isOnDemand && context.kind !== "FETCH") {
       // Replacing the page is not enough, because a render that began earlier could replace it again.
       await this.removePage(key);
@@ -77,13 +79,13 @@ export class PageCacheHandler {
     }
     // The image optimizer keeps one handler for all its requests.
     if (context.kind !== "IMAGE") this.reads.set(key, { endedMs: this.reads.get(key)?.endedMs ?? nowMs(), hit });
-    if (hit === undefined || hit.isStale || isDue(hit.value as Stored)) ageBounds.addMiss(currentRender(), nowMs());
+    if (hit === undefined || hit.isStale || isDue(hit.value as Stored)) agesOf(currentRender())?.addMiss(nowMs());
     if (hit !== undefined) return hit.isStale ? asStale(hit.value as Stored) : (hit.value as Stored);
     return !context.isFallback && mustExpire(key, context.kind) ? EXPIRED : null;
   }
 
   async set(key: string, value: Value, context: CallContext = {}): Promise<void> {
-    const entry = this.toEntry(key, value, context);
+    const entry = await this.toEntry(key, value, context);
     const ownKey = keyOf(key, value?.kind);
     if (entry === undefined || ownKey === undefined) return;
     const store = sharedStore();
@@ -106,7 +108,26 @@ export class PageCacheHandler {
   /** The handler keeps no values for a request. */
   resetRequestCache(): void {}
 
-  private toEntry(key: string, value: Value, { tags: given = [], cacheControl }: CallContext): NewEntry | undefined {
+  private async read(ownKey: string, request: ReadRequest, kind: string | undefined): Promise<Hit | undefined> {
+    const sinceMs = nowMs();
+    const hit = await sharedStore().read(ownKey, request);
+    const value = (hit?.value as Stored | undefined)?.value ?? null;
+    // If the refresh of a stale `unstable_cache` fails, Next.js uses the old value as if it were new.
+    if (hit === undefined || (hit.isStale && isUnstableCache(value))) {
+      if (kind === "FETCH") this.readAge = oldest(this.readAge, { sinceMs: nowMs(), isStale: false });
+      return undefined;
+    }
+    if (kind === "FETCH" || (hasResumeData(value) && !this.isOnDemand)) {
+      this.readAge = oldest(this.readAge, { sinceMs, isStale: hit.isStale });
+    }
+    return hit;
+  }
+
+  private async toEntry(
+    key: string,
+    value: Value,
+    { tags: given = [], cacheControl }: CallContext,
+  ): Promise<NewEntry | undefined> {
     const { hit, endedMs = this.earliestMs } = this.reads.get(key) ?? {};
     // After a failed render, Next.js writes the value that it has read again. It must not pass for a new one.
     const isPrevious = hit !== undefined && (hit.value as Stored).value === value;
@@ -118,17 +139,15 @@ export class PageCacheHandler {
     const entry = { value: stored, tags, expire: cacheControl?.expire, isStale: false };
     if (isPrevious) return { ...entry, began: hit.mark };
     if (value?.kind === "IMAGE") return { ...entry, began: nowMs() };
-    const { sinceMs, isStale } = this.withUntaggedParts(value, age);
-    return { ...entry, began: sinceMs, isStale };
-  }
-
-  private withUntaggedParts(value: Value, age: Age): Age {
-    if (isPage(value)) return oldest(age, this.untaggedAge);
-    if (!isUnstableCache(value)) return age;
-    const sinceMs = ageBounds.startOfLoad(currentRender(), age.sinceMs);
-    const bound = ageBounds.withResultsSince(this.createdMs, { ...age, sinceMs });
-    this.untaggedAge = oldest(this.untaggedAge, bound);
-    return bound;
+    if (isUnstableCache(value)) {
+      // No await may come before this, because Next.js passes the result on without waiting for `set`.
+      const read = oldest(this.readAge, age);
+      this.estimate = oldestOf(this.estimate, agesOf(currentRender())?.addUnstableCache(read) ?? read);
+    }
+    // The response of a `fetch` depends only on its key.
+    const estimate = isPage(value) || isUnstableCache(value) ? await this.estimate : NO_AGE;
+    const { sinceMs, isStale } = oldest(age, estimate);
+    return { ...entry, value: estimate.isStale && hasResumeData(value) ? WITHDRAWN : stored, began: sinceMs, isStale };
   }
 
   private removePage(key: string): Promise<void> {

@@ -33,6 +33,12 @@ export interface NewEntry {
   readonly isStale: boolean;
 }
 
+/**
+ * Written as a value, it makes the next read miss. It replaces an entry that may contain a stale part of its request. Stored
+ * as stale, that entry would itself be such a part of the request that refreshes it, and so would never become fresh.
+ */
+export const WITHDRAWN: null = null;
+
 /** The prefix of the tag that each page has for itself, which only `res.revalidate()` invalidates. */
 export const PAGE_TAG = "_page_:";
 

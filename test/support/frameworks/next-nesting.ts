@@ -51,9 +51,14 @@ function drawPages(random: Prng, database: Database, ids: readonly string[], pau
       random.chance(0.7) ? { call: random.pick(callees) } : { start: random.pick(callees) },
       ...(random.chance(0.5) ? [{ wait: pause }] : []),
     ]).flat();
-  ids.forEach((id, at) => setSteps(database, id, draw(ids.slice(0, at).slice(-3), Math.min(at, random.pick([1, 2])))));
+  // Only the last function uses `unstable_cache`, and is never wrapped in it, because the guide rules out two in a chain.
+  const wrap = (): Step => ({ wrap: random.pick(ids.slice(0, -1)), tags: ids.map((id) => `product:${id}`) });
+  ids.forEach((id, at) => {
+    const steps = draw(ids.slice(0, at).slice(-3), Math.min(at, random.pick([1, 2])));
+    setSteps(database, id, at === ids.length - 1 ? [...steps, wrap()] : steps);
+  });
   return ["nested", "nested", "nested-static", "streamed"].map((route, at) => {
-    const wrapped = at === 0 ? [{ wrap: random.pick(ids), tags: ids.map((id) => `product:${id}`) }] : [];
+    const wrapped = at === 0 ? [wrap()] : [];
     setSteps(database, `${pause}-${at}`, [...draw(ids, 3), ...wrapped]);
     return `/${route}/${pause}-${at}`;
   });

@@ -26,6 +26,11 @@ function context(changed: object = {}): Internals.HandlerContext {
   return { fs: { readFileSync }, serverDistDir: "server", _requestHeaders: {} };
 }
 
+function callFunction(render: object): void {
+  Reflect.set(globalThis, RENDERS, { getStore: () => ({ requestStartTime: 1, ...render }) });
+  next.renderOfFunction();
+}
+
 let copies = 0;
 let next: typeof Internals;
 let warn: Mock<typeof console.warn>;
@@ -54,11 +59,13 @@ test.each<[string, () => unknown]>([
   ["has not set __NEXT_DEV_SERVER", () => next.checkServer({ ...context(), dev: true })],
   ["does not tell its requests apart", () => Reflect.deleteProperty(globalThis, RENDERS)],
   ["does not tell which request", () => next.renderOfFunction()],
+  ["does not list the calls", () => callFunction({})],
+  ["does not keep the tags of a call", () => next.tagsOfCall(Promise.resolve({}))],
   ["does not name its build", () => next.buildIds("APP_PAGE")],
   ["does not list the tags", () => next.tagsOfPage({ kind: "APP_PAGE", headers: {} })],
   ["does not let a handler add a tag", () => next.addTag(Object.freeze([]) as never, "x")],
-])('caching is turned off with "%s"', (cause, breakAssumption) => {
-  breakAssumption();
+])('caching is turned off with "%s"', async (cause, breakAssumption) => {
+  await breakAssumption();
   next.checkServer(context());
   expect([next.buildIds(), warn.mock.calls]).toEqual([undefined, [[expect.stringContaining(cause)]]]);
 });

@@ -1,7 +1,6 @@
 /** The parts of `mufakat/next` that a real application reaches only by chance. See also integration/next.test.ts. */
 import { afterEach, beforeEach, expect, mock, test } from "bun:test";
-import { limits } from "../../../src/kernel/limits.ts";
-import { AgeBounds, ageTag, splitTags } from "../../../src/next/ages.ts";
+import { ageTag, RenderAges, splitTags } from "../../../src/next/ages.ts";
 import { ClusterStore } from "../../../src/next/cluster-store.ts";
 import { Marks } from "../../../src/next/marks.ts";
 import { pack, unpack } from "../../../src/next/packing.ts";
@@ -49,22 +48,11 @@ test("an entry is as old as its oldest part, and stale if any part is", async ()
 });
 
 test("the loads of a render count from its first miss, or from its start if it reads nothing", () => {
-  const bounds = new AgeBounds();
   const render = { buildId: "", requestStartTime: 1 };
-  bounds.addMiss(render, 10);
-  bounds.addMiss(render, 20);
-  expect([render, { ...render }].map((each) => bounds.startOfLoad(each, 21))).toEqual([10, 1]);
-});
-
-test("a value that inherits no tags is as old as any result during its request", () => {
-  const bounds = new AgeBounds();
-  bounds.addResult(age(5, true), 1_000);
-  bounds.addResult(age(900), 1_001);
-  bounds.addResult(age(50), 2_000);
-  const since = (fromMs: number) => bounds.withResultsSince(fromMs, age(3_000));
-  expect([1_000, 1_500, 2_500].map(since)).toEqual([age(5, true), age(50), age(3_000)]);
-  for (let atMs = 3_000; atMs <= 3_000 + limits.maxUnstableCacheMs; atMs += 100) bounds.addResult(age(atMs), atMs);
-  expect(since(1_500)).toEqual(age(0));
+  const ages = new RenderAges(render);
+  ages.addMiss(10);
+  ages.addMiss(20);
+  expect([ages, new RenderAges(render)].map((each) => each.startOfLoad(21))).toEqual([10, 1]);
 });
 
 test("a write returns at once, and a slow read checks its entry again", async () => {

@@ -77,6 +77,11 @@ export class PageCacheHandler {
       if (ownKey !== undefined) await sharedStore().read(ownKey, { tags, isDue: () => true });
       this.earliestMs = nowMs();
     }
+    // A 404 is null, so `set` could not tell a new one from an outdated one that Next.js writes back.
+    if (hit !== undefined && (hit.value as Stored).value === null && (hit.isStale || this.isOnDemand)) {
+      this.reads.set(key, { endedMs: nowMs(), hit: undefined });
+      return EXPIRED;
+    }
     // The image optimizer keeps one handler for all its requests.
     if (context.kind !== "IMAGE") this.reads.set(key, { endedMs: this.reads.get(key)?.endedMs ?? nowMs(), hit });
     if (hit === undefined || hit.isStale || isDue(hit.value as Stored)) agesOf(currentRender())?.addMiss(nowMs());

@@ -174,3 +174,14 @@ test("a stale function is due, and has a revalidate that a page can inherit", as
   expect(revalidate).toBeGreaterThan(0);
   expect(timestamp + revalidate * 1000).toBeLessThan(nowMs());
 });
+
+test.each([false, true])("res.revalidate stores a 404 again, unless its render fails (fails: %p)", async (fails) => {
+  const context = { kind: "PAGES" };
+  const { handler } = new Visit();
+  await handler.get("/gone", context);
+  await handler.set("/gone", null);
+  const onDemand = new Visit({ "x-prerender-revalidate": "secret" }).handler;
+  const previous = await onDemand.get("/gone", context);
+  await onDemand.set("/gone", fails ? previous!.value : null);
+  expect((await new Visit().handler.get("/gone", context)) === null).toBe(fails);
+});

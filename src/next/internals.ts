@@ -5,6 +5,9 @@ import { warn, warnOnce } from "../client/warnings.ts";
 /** The minor versions in test/consumers/packages. */
 export const TESTED_VERSIONS = { oldest: "16.4", newest: "16.5" } as const;
 
+/** The first version that is known to pass on all the tags of a function. docs/guides/next.md has the two cases. */
+const KEEPS_TAGS_FROM = "16.5.3";
+
 /** The prefix of the tags that Next.js derives from paths. */
 export const PATH_TAG = "_N_T_";
 
@@ -80,6 +83,8 @@ const RENDERS = "@next/work-async-storage@";
 
 let build: Build | undefined;
 let renders: Renders | undefined;
+/** The running version, if it is older than {@link KEEPS_TAGS_FROM}. */
+let versionThatLosesTags: string | undefined;
 let isOff = false;
 
 /** Invalidations go on, because other servers may still cache. */
@@ -151,8 +156,10 @@ function findRenders(): Renders | undefined {
   if (renders !== undefined) return renders;
   const symbol = Object.getOwnPropertySymbols(globalThis).find(({ description }) => description?.startsWith(RENDERS));
   if (symbol?.description === undefined) return undefined;
+  const version = symbol.description.slice(RENDERS.length);
+  if (version.localeCompare(KEEPS_TAGS_FROM, "en", { numeric: true }) < 0) versionThatLosesTags = version;
   // A standalone server does not run next.config, where `withCache` warns.
-  warnIfUntested(symbol.description.slice(RENDERS.length));
+  warnIfUntested(version);
   const found = Reflect.get(globalThis, symbol) as Renders | undefined;
   return (renders = typeof found?.getStore === "function" ? found : undefined);
 }
@@ -169,6 +176,10 @@ export function renderOfFunction(): Render | undefined {
   const render = currentRender();
   if (render === undefined) return turnOff("Next.js does not tell which request calls a function");
   if (!render.completedCacheInvocations?.values) return turnOff("Next.js does not list the calls of a request");
+  if (versionThatLosesTags !== undefined) {
+    const risk = 'can lose the tags of a function with "use cache", so an old value can outlast its revalidation';
+    warnOnce(`Next.js ${versionThatLosesTags} ${risk}. Upgrade to Next.js ${KEEPS_TAGS_FROM} or later.`);
+  }
   return render;
 }
 

@@ -70,6 +70,13 @@ test.each<[string, () => unknown]>([
   expect([next.buildIds(), warn.mock.calls]).toEqual([undefined, [[expect.stringContaining(cause)]]]);
 });
 
+test("a version that loses the tags of functions gets one warning when a function runs, and still caches", () => {
+  const render = { buildId: "7", completedCacheInvocations: new Map() };
+  callFunction(render);
+  callFunction(render);
+  expect([next.buildIds()?.[0], warn.mock.calls]).toEqual(["7", [[expect.stringContaining("16.4.0 can lose")]]]);
+});
+
 test("only a minor version beyond the tested ones gets a warning", () => {
   const [oldest, newest] = ["next-oldest", "next"].map(
     (name) =>

@@ -170,11 +170,13 @@ def test_an_enum_s_member_counts_as_its_number(other, name, base, caplog):
     assert caplog.text.count("named it") == (str(shop.TEA) != "4")
 
 
-def test_combined_flags_are_one_tag(other, name, caplog):
-    rights, pages = enum.IntFlag("Rights", "READ WRITE"), other.cache_namespace(name)
-    pages.set("a", 1, tags=rights.READ | rights.WRITE)
-    pages.invalidate(3)
-    assert (pages.get("a"), caplog.text.count("named it")) == (None, 1)
+def test_each_member_of_a_combined_flag_is_a_tag(other, name, caplog):
+    rights, pages = enum.IntFlag("Rights", {"READ": 1, "WRITE": 2, "BOTH": 3, "RUN": 4}), other.cache_namespace(name)
+    for tags, left in [(rights.READ, None), (2, None), (rights.WRITE | rights.RUN, None), (rights.RUN, 1), (3, 1)]:
+        pages.set("a", 1, tags=rights.READ | rights.WRITE)
+        pages.invalidate(tags)
+        assert pages.get("a") == left
+    assert caplog.text.count("named it") == (str(rights.READ) != "1")
 
 
 @pytest.mark.parametrize("is_down", [False, True])

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Iterable, Mapping
-from enum import IntFlag
+from enum import Flag
 from typing import Any, TypeVar
 
 from . import _limits as limits
@@ -173,10 +173,12 @@ class _TaggedLoad(Load):
 
 
 def _read_tags(tags: object) -> list[str]:
-    # From Python 3.11 on, a flag is iterable. It is one tag in every version.
-    if isinstance(tags, IntFlag) and isinstance(tags, Iterable):
-        warn_if_renamed(tags, [str(flag) for flag in tags], [str(int(tags))])
-    is_list = isinstance(tags, Iterable) and not isinstance(tags, str | bytes | int | Mapping)
+    if isinstance(tags, Flag) and not isinstance(tags, Iterable):
+        # Python 3.10 cannot iterate over a flag. Later versions yield these members.
+        members = [member for member in type(tags) if member.value.bit_count() == 1 and member in tags]
+        warn_if_renamed(tags, [str(tags)], [str(member.value) for member in members])
+        tags = members
+    is_list = isinstance(tags, Iterable) and not isinstance(tags, str | bytes | Mapping)
     names = list(dict.fromkeys(text("A tag", tag) for tag in (tags if is_list else [tags])))  # type: ignore[attr-defined]
     integer("The number of tags", len(names), 0, limits.MAX_CACHE_TAGS)
     if "" in names:

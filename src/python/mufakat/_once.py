@@ -29,6 +29,9 @@ MAX_EARLY = 5.0
 MAX_SKEW = 30.0
 """The seconds by which the clocks of two replicas may differ."""
 
+_Stable = str | int | float | UUID | date
+"""The types whose text is the same in every process."""
+
 _period: ContextVar[datetime] = ContextVar("mufakat.period")
 
 
@@ -48,10 +51,11 @@ async def claim(client: Client, name: Name, keep: Duration) -> bool:
 
 class _NameFormatter(string.Formatter):
     def convert_field(self, value: Any, conversion: str | None) -> Any:
-        if not isinstance(value, str | int | float | UUID | date | Enum | None):
+        if not isinstance(value, _Stable | Enum | None):
             kind = type(value).__name__
             raise bad_request(f"The text of a {kind} could differ between processes. Name its id, as in {{tenant.id}}.")
-        if isinstance(value, Enum) and isinstance(value.value, str | int | float | UUID | date):
+        # The text of a member with a mixin type depends on Python's version. That of a plain member does not.
+        if isinstance(value, Enum) and isinstance(value, _Stable) and isinstance(value.value, _Stable):
             own = super().convert_field(value.value, conversion)
             warn_if_renamed(value, format(super().convert_field(value, conversion)), format(own))
             return own

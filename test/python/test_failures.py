@@ -1,5 +1,6 @@
 """Nodes die, pause and are replaced, and replies get lost."""
 
+import asyncio
 import contextlib
 import logging
 import threading
@@ -8,8 +9,9 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 import pytest
 
 from mufakat import LockLostError, MufakatError
+from mufakat._caller import Caller
 from mufakat._nodes import Node
-from support import DEADLINE, Nodes, eventually, free_port, holders, stats, waiters
+from support import DEADLINE, Nodes, cancel, eventually, free_port, holders, stats, waiters
 
 
 def sequences(cluster, name):
@@ -179,3 +181,24 @@ def test_a_request_that_a_load_balancer_swallows_is_sent_again(relayed, relay, o
     relay.is_swallowing = True
     relayed.queue(name).publish(1)
     assert (relay.is_swallowing, stats(other, name)["published"]) == (False, 1)
+
+
+def test_stuck_publishes_do_not_hold_up_other_kinds_of_calls(run, name, monkeypatch):
+    attempt = Caller._attempt
+
+    async def stick(caller, waiter, call, *rest):
+        if call.route.name == "queues.publish":
+            await asyncio.Event().wait()
+        return await attempt(caller, waiter, call, *rest)
+
+    async def main(cluster):
+        stuck = asyncio.gather(*(cluster.queue(name).publish(1) for _ in range(140)), return_exceptions=True)
+        await asyncio.sleep(0)
+        assert await cluster.cache().delete(name) is False
+        await cluster.cache_namespace(name).invalidate("x")
+        assert await cluster.claim(name, keep=1)
+        await cluster.ledger.submit({})
+        await cancel(stuck)
+
+    monkeypatch.setattr(Caller, "_attempt", stick)
+    run(main)

@@ -44,6 +44,15 @@ HAND_OVER = MAX_WAIT * 0.75
 MIN_POLL = 0.25
 POLLS_PER_SECOND = 200
 """About how often all calls together ask, if they find no socket to wait on."""
+SERVICES = {
+    "locks": "locks",
+    "semaphores": "locks",
+    "fences": "locks",
+    "queues": "queues",
+    "cache": "cache",
+    "ledger": "ledger",
+}
+"""Splits the lane `calls` by the first word of a route's name, because one service can fail while the others work."""
 
 
 @dataclass(slots=True)
@@ -163,6 +172,8 @@ class Caller:
                     )
                 call.wait = call.fields[call.route.wait] = 0
             lane, place = call.lane, Signal()
+            if lane == "calls":
+                lane = SERVICES.get(call.route.name.partition(".")[0], lane)
             # The time for a turn does not shorten the timeout, because it says nothing about the nodes.
             if not await lines.enter(waiter, lane, budget.calls, place, self.timeout):
                 raise MufakatError("no_connection", "Too many earlier calls are still under way.", retryable=True)

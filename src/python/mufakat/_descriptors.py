@@ -13,7 +13,7 @@ class Budget(NamedTuple):
     """Each number counts sockets."""
 
     calls: int
-    """For each lane of requests that do not wait."""
+    """For each of the eight lanes of requests that do not wait."""
     waits: int
     """For requests that wait at a node. A wait of more than a minute has a second one."""
     renewals: int
@@ -29,7 +29,7 @@ def read_budget() -> Budget:
         limit, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
         most = sys.maxsize if limit == resource.RLIM_INFINITY else max(limit, 64)
     return Budget(
-        calls=min(most // 16, 64), waits=min(most // 8, 4096), renewals=min(most // 32, 16), idle=min(most // 8, 128)
+        calls=min(most // 32, 64), waits=min(most // 8, 4096), renewals=min(most // 32, 16), idle=min(most // 8, 128)
     )
 
 

@@ -131,7 +131,7 @@ class Hold(Lease):
         A caller whose wait ends in the line still asks once, which gets it the cluster's refusal with the holders.
         """
         sharing = self._fields.get("limit") or self._fields.get("lock_type")
-        width = self.caller.nodes.budget.calls // 2 if sharing else 1
+        width = self.caller.nodes.budget.calls if sharing else 1
         lines, key, place = self.caller.lines.get(waiter), (self.name, sharing), Signal()
         try:
             await lines.enter(waiter, key, width, place, wait_end - monotonic())

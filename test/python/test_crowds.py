@@ -7,8 +7,9 @@ import threading
 import pytest
 
 import mufakat
+from mufakat._cache import Store
 from mufakat._lines import Lines
-from support import DEADLINE, ROOT, Program, cancel, holders, until, waiters
+from support import DEADLINE, ROOT, Program, cancel, free_port, holders, until, waiters
 
 
 @pytest.mark.parametrize("kind", ["threads", "asyncio", "gevent"])
@@ -203,3 +204,77 @@ def test_no_caller_in_a_crowd_gets_a_value_from_before_an_invalidation(cluster, 
         confirmed = stored
     for reader in readers:
         reader.result(DEADLINE)
+
+
+def crowd(count, cache, key, loader):
+    return asyncio.gather(*(cache.get_or_load(key, loader, wait=None) for _ in range(count)), return_exceptions=True)
+
+
+@pytest.fixture
+def cache_waits(monkeypatch):
+    """The `wait` of each request that a cache has begun."""
+    waits, call = [], Store.call
+    monkeypatch.setattr(
+        Store, "call", lambda store, route, fields, wait=0: waits.append(wait) or call(store, route, fields, wait)
+    )
+    return waits
+
+
+def test_followers_in_an_outage_share_the_next_load(run, name, monkeypatch):
+    monkeypatch.setattr("mufakat._flights.PATIENCE", DEADLINE)
+
+    async def main(cluster):
+        for cache in (cluster.cache(fail_open=True), cluster.cache_namespace(name, fail_open=True)):
+            await cache.get(name)
+            loads = iter(range(400))
+            assert await crowd(400, cache, name, lambda loads=loads: asyncio.sleep(0, next(loads))) == [0] + [1] * 399
+
+    run(main, urls=f"https://127.0.0.1:{free_port()}")
+
+
+def test_followers_share_the_first_failure_of_the_cluster(run, name, cache_waits):
+    errors = run(
+        lambda cluster: crowd(9, cluster.cache(), name, list), urls=f"https://127.0.0.1:{free_port()}", timeout=1
+    )
+    assert ({error.code for error in errors}, len(cache_waits), len(set(map(id, errors)))) == ({"no_connection"}, 1, 9)
+
+
+def test_followers_get_their_own_copies_of_a_loader_s_error(run, name):
+    def load():
+        error = mufakat.StaleTokenError("stale_token", "Another call has failed.")
+        error.__notes__ = ["The application has added this."]
+        raise error
+
+    errors = run(lambda cluster: crowd(9, cluster.cache(), name, load))
+    assert (set(map(type, errors)), len(set(map(id, errors)))) == ({mufakat.StaleTokenError}, 9)
+
+
+def test_followers_load_again_after_a_first_failure_that_follows_a_wait(run, other, name, cache_waits):
+    other.request("POST", f"/cache-fill/{name}", {"lease": DEADLINE})
+    divisors = iter(range(9))
+
+    async def main(cluster):
+        callers = crowd(9, cluster.cache(), name, lambda: 7 // next(divisors))
+        await until(lambda: any(cache_waits))
+        other.cache().delete(name)
+        return await callers
+
+    first, *rest = run(main)
+    assert (type(first), rest) == (ZeroDivisionError, [7] * 8)
+
+
+@pytest.mark.parametrize("change", ["delete", "set", "outage"])
+def test_followers_get_past_a_loader_that_hangs(run, other, name, change):
+    async def main(cluster):
+        cache, loading = cluster.cache(fail_open=change == "outage"), asyncio.Event()
+        leader = asyncio.create_task(cache.get_or_load(name, lambda: loading.set() or asyncio.Event().wait()))
+        followers = crowd(8, cache, name, lambda: "loaded")
+        await loading.wait()
+        if change == "set":
+            other.cache().set(name, "set")
+        elif change == "delete":
+            other.cache().delete(name)
+        assert await asyncio.wait_for(followers, DEADLINE) == ["set" if change == "set" else "loaded"] * 8
+        await cancel(leader)
+
+    run(main, **({"urls": f"https://127.0.0.1:{free_port()}"} if change == "outage" else {}))

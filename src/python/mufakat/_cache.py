@@ -96,7 +96,6 @@ class Store:
                 raise new_error("lock_held", f"Another caller is still loading {key!r} after the wait.")
             # A node names no fill if it has lost several races for the key.
             fill_id = reply.get("fill_id")
-            load.flight.has_waited = True
         return Cell(await load.run(), None)
 
     async def _load(self, key: str, token: str, load: Load, ttl: float | None) -> Cell:

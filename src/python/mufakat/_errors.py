@@ -57,6 +57,8 @@ class StaleTokenError(MufakatError):
 
 
 _CLASSES = {"lock_held": LockHeldError, "lock_lost": LockLostError, "stale_token": StaleTokenError}
+_FIELDS = tuple(vars(MufakatError("", "")))
+"""An application can add other attributes to an error, for example with `add_note`."""
 
 
 def new_error(code: str, message: str, **facts: Any) -> MufakatError:
@@ -65,7 +67,7 @@ def new_error(code: str, message: str, **facts: Any) -> MufakatError:
 
 def copy_error(error: MufakatError, **changes: Any) -> MufakatError:
     """Raising an exception changes its traceback, so an error that several callers share is copied for each."""
-    copy = new_error(**{**vars(error), **changes})
+    copy = new_error(**{**{name: getattr(error, name) for name in _FIELDS}, **changes})
     copy.__cause__ = error.__cause__
     return copy
 

@@ -7,106 +7,143 @@ invalidation that was confirmed before it arrived (rules C1 and C10).
 from __future__ import annotations
 
 import itertools
+import math
 import threading
+import weakref
 from collections.abc import Awaitable, Callable, Hashable
 from types import TracebackType
-from typing import Any
+from typing import Any, NamedTuple
 
-from . import _limits as limits
 from ._clock import monotonic
-from ._errors import LockHeldError, closed_error, is_from_signal
+from ._errors import LockHeldError, MufakatError, closed_error, copy_error, is_from_signal
+from ._lines import RECHECK
 from ._serializer import Serializer
 from ._waiting import Signal, Waiter
+
+PATIENCE = 1.0
+"""The seconds for which a loader delays the next flight. Only the cluster knows whether a slow load still counts."""
 
 _moments = itertools.count()
 
 
-class Flight:
-    """One caller's `get_or_load`, which others may follow. It runs in that caller's thread or task."""
+class _Failure(NamedTuple):
+    moment: int
+    """Only callers that arrived before it may get the error."""
+    is_outage: bool
+    error: Exception
+    traceback: TracebackType | None
+
+    def to_error(self) -> Exception:
+        """An exception of the application's own class has no safe way to be copied."""
+        copy = copy_error(self.error) if isinstance(self.error, MufakatError) else self.error
+        return (copy if type(copy) is type(self.error) else self.error).with_traceback(self.traceback)
+
+
+class _Crowd:
+    """What the concurrent callers of one key know. It lives as long as one of them refers to it."""
 
     def __init__(self) -> None:
+        self.changed = Signal()
+        self.is_shared = False
+        self.latest: Flight | None = None
+        self.result = (-1, "")
+        """When the newest successful flight began, and its JSON. Each caller parses it, and may change its value."""
+        self.failure: _Failure | None = None
+        self.failures = 0
+
+
+class Flight:
+    """One caller's read or load. It runs in that caller's thread or task."""
+
+    def __init__(self, crowd: _Crowd) -> None:
         self.began = next(_moments)
-        self.ended = Signal()
-        self.is_loading = False
-        self.has_waited = False
-        """It has waited at a node for another load."""
-        self.is_followed = False
-        self.json: str | None = None
-        """Each follower parses it, because a caller may change its value."""
-        self.failure: tuple[Exception, TracebackType | None] | None = None
+        self.overdue_at = math.inf
+        self._crowd = crowd
+
+    @property
+    def is_loading(self) -> bool:
+        return self.overdue_at < math.inf
 
     def begin_loading(self) -> None:
-        """The load serves all callers so far. Later ones ask the cluster, which knows whether the load still counts."""
+        """The load is new enough for all callers so far."""
         self.began = next(_moments)
-        self.is_loading = True
+        self.overdue_at = monotonic() + PATIENCE
+        self._crowd.changed.set()
 
 
 Work = Callable[[Flight], Awaitable[Any]]
 
 
 class Flights:
+    """A key's next flight starts when the latest has ended or is overdue. Any flight can serve the waiting callers."""
+
     def __init__(self, serializer: Serializer, closing: Signal) -> None:
         self._serializer = serializer
         self._closing = closing
-        self._open: dict[Hashable, Flight] = {}
+        self._crowds: weakref.WeakValueDictionary[Hashable, _Crowd] = weakref.WeakValueDictionary()
         self._mutex = threading.RLock()
 
     async def share(self, waiter: Waiter, key: Hashable, until: float, work: Work) -> Any:
-        """Returns the data of this caller's work or of another's.
-
-        A first failure may be due to its caller, so the followers try once more. They share a second failure.
-        """
-        arrived = next(_moments)
-        has_seen_failure = False
-        while (rest := until - monotonic()) > 0:
-            own = Flight()
+        """Returns the data of this caller's work or of another's."""
+        with self._mutex:
+            crowd = self._crowds.setdefault(key, new := _Crowd())
+            crowd.is_shared = crowd is not new
+            arrived, earlier_failures = next(_moments), crowd.failures
+        while True:
+            with self._mutex:
+                changed = crowd.changed = Signal() if crowd.changed.is_set else crowd.changed
+                (began, json), failure, failures = crowd.result, crowd.failure, crowd.failures - earlier_failures
+            if arrived < began:
+                return self._serializer.read(json)
+            # A first failure may be due to its caller, so the others try once more.
+            if failure and arrived < failure.moment and (failure.is_outage or failures > 1):
+                raise failure.to_error()
+            own = Flight(crowd)
             try:
-                if (flight := self._join(key, own)) is own:
-                    return await self._lead(own, work)
+                # After the wait, only the cluster can tell whether the value is there, or is still being loaded.
+                if monotonic() >= until or (flight := self._join(crowd, own)) is own:
+                    return await self._lead(crowd, own, work)
             finally:
                 # A signal handler can interrupt one of the two calls.
                 try:
-                    self._end(key, own)
+                    self._end(crowd, own)
                 finally:
-                    self._end(key, own)
-            flight.is_followed = True
+                    self._end(crowd, own)
             woken = Signal()
-            with flight.ended.calling(woken.set), self._closing.calling(woken.set):
-                # A loader that hangs loses its fill token after that time.
-                await waiter.wait(woken, min(rest, limits.MAX_FILL_MS / 1000))
+            with changed.calling(woken.set), self._closing.calling(woken.set):
+                await waiter.wait(woken, min(min(until, flight.overdue_at) - monotonic(), RECHECK))
             if self._closing.is_set:
                 raise closed_error()
-            if flight.json is not None and arrived < flight.began:
-                return self._serializer.read(flight.json)
-            if flight.failure is not None:
-                if arrived < flight.began and (has_seen_failure or flight.has_waited):
-                    error, traceback = flight.failure
-                    raise error.with_traceback(traceback)
-                has_seen_failure = True
-        # Only the cluster can tell whether the value is there, or another caller is still loading it.
-        return await work(Flight())
 
-    def _join(self, key: Hashable, own: Flight) -> Flight:
+    def _join(self, crowd: _Crowd, own: Flight) -> Flight:
         with self._mutex:
-            flight = self._open.get(key)
-            if flight is None or flight.is_loading:
-                flight = self._open[key] = own
-            return flight
+            if crowd.latest is None or monotonic() >= crowd.latest.overdue_at:
+                crowd.latest = own
+            return crowd.latest
 
-    async def _lead(self, flight: Flight, work: Work) -> Any:
+    async def _lead(self, crowd: _Crowd, flight: Flight, work: Work) -> Any:
         try:
             data = await work(flight)
         except Exception as error:
             # The end of this caller's wait, like its cancellation, is no reason to fail the others.
-            if not is_from_signal(error) and (flight.is_loading or not isinstance(error, LockHeldError)):
-                flight.failure = error, error.__traceback__
+            has_given_up = isinstance(error, LockHeldError) and not flight.is_loading
+            if crowd.is_shared and not has_given_up and not is_from_signal(error):
+                is_outage = isinstance(error, MufakatError) and error.retryable and not flight.is_loading
+                moment = next(_moments) if is_outage else flight.began
+                with self._mutex:
+                    crowd.failure = _Failure(moment, is_outage, error, error.__traceback__)
+                    crowd.failures += 1
+                crowd.changed.set()
             raise
-        if flight.is_followed:
-            flight.json = self._serializer.to_text(data)
+        if crowd.is_shared:
+            result = flight.began, self._serializer.to_text(data)
+            with self._mutex:
+                crowd.result = max(crowd.result, result)
+            crowd.changed.set()
         return data
 
-    def _end(self, key: Hashable, flight: Flight) -> None:
+    def _end(self, crowd: _Crowd, flight: Flight) -> None:
         with self._mutex:
-            if self._open.get(key) is flight:
-                del self._open[key]
-        flight.ended.set()
+            if crowd.latest in (flight, None):
+                crowd.latest = None
+                crowd.changed.set()

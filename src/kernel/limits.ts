@@ -258,8 +258,6 @@ export const limits = {
   maxRetriedTags: 10_000,
   /** The changes of its namespace that a Next.js server remembers. A render that began before them is not stored. */
   maxRememberedMarks: 10_000,
-  /** How long a Next.js server remembers the ages of its functions' results, which `unstable_cache` may contain. */
-  maxUnstableCacheMs: 600_000,
   /** The `maxBytes` of a client's near cache. */
   maxNearCacheBytes: 4 * 1024 * 1024 * 1024,
   /** The clients with a near cache that a node knows, and how long it keeps the loans of one that rests, in ms. */

@@ -168,7 +168,6 @@ export const documentedLimits: Readonly<Record<string, Rows>> = {
     ],
     maxNextEntryBytes: ["a page or other entry of Next.js", "it is not cached"],
     maxRetriedTags: ["the failed invalidations that a Next.js server retries", "it clears its namespace"],
-    maxUnstableCacheMs: ["a request of Next.js that fills `unstable_cache`", "the result may not be cached"],
     maxRememberedMarks: ["the invalidations during one render of Next.js", "its result is not cached"],
     maxNearCacheBytes: ["the `maxBytes` of a near cache", "`connect` throws"],
     maxBorrowers: ["near caches on a node", "further clients read without one"],

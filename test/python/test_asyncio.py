@@ -7,7 +7,7 @@ import time
 import pytest
 
 import mufakat
-from support import DEADLINE, cancel, holders, stats, until, waiters
+from support import DEADLINE, cancel, eventually, holders, stats, until, waiters
 
 
 def test_a_cancelled_waiter_leaves_the_queue(run, other, name):
@@ -285,3 +285,20 @@ def test_the_time_limit_cancels_a_handler(run, other, name):
     other.queue(name).publish(1)
     run(main)
     assert (stats(other, name)["nacked"], stats(other, name)["acked"]) == (1, 0)
+
+
+def test_the_time_limit_fails_a_handler_that_blocks_the_loop(run, other, name):
+    held = []
+
+    async def main(cluster):
+        async def handle(job):
+            worker.stop()
+            eventually(lambda: stats(other, name)["nacked"])
+            held.append(job.held)
+
+        worker = cluster.queue(name).worker(handle, handler_timeout=0.5)
+        await worker.run()
+
+    other.queue(name).publish(1)
+    run(main)
+    assert (held, stats(other, name)["nacked"], stats(other, name)["acked"]) == ([False], 1, 0)

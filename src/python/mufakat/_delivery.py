@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+import math
+import os
+from collections.abc import Callable
 from datetime import datetime, timedelta, timezone
 from typing import Any
 
 from . import _limits as limits
+from ._clock import monotonic
 from ._errors import MufakatError, log
 from ._leases import Keeper, Lease, now
 from ._routes import EXTEND, Fields
@@ -39,6 +43,15 @@ class Delivery(Lease):
         self.token: str = message["ack_token"]
         self.since = since
         self.on_lost = lambda error: log.warning("%s It may be delivered again.", error.message)
+        self.deadline = math.inf
+        """The end of the handler's time limit."""
+        self.on_deadline: Callable[[], None] = lambda: None
+
+    def check(self) -> bool:
+        """The keeper's thread calls it too, so the time limit holds while a handler blocks its event loop."""
+        if monotonic() >= self.deadline and self.caller.pid == os.getpid():
+            self.on_deadline()
+        return super().check()
 
     async def renew(self, waiter: Waiter) -> None:
         # A retry may get the first attempt's result (rule Q1), so the extension counts from before the first.

@@ -7,7 +7,7 @@ import math
 import os
 import threading
 from collections import defaultdict
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 
 from ._caller import Call, Caller
 from ._clock import monotonic, time
@@ -172,7 +172,11 @@ class Keeper:
             self.caller.nodes.has_leases = bool(self.leases)
 
     def renew_soon(self, lease: Lease) -> None:
-        self._lanes[lease.lane].submit(functools.partial(self._renew, lease))
+        self.submit(lease, functools.partial(self._renew, lease))
+
+    def submit(self, lease: Lease, work: Callable[[], Awaitable[object]]) -> None:
+        """Runs the work in a thread of the lease's lane."""
+        self._lanes[lease.lane].submit(work)
 
     def _run(self) -> None:
         verified_at = monotonic()

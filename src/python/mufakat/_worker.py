@@ -22,7 +22,7 @@ from ._errors import MufakatError, bad_request, log
 from ._leases import NEVER, now
 from ._routes import ACK, NACK, RESUME, SUBSCRIBE, Fields
 from ._values import Duration, integer, jitter, random_id, seconds
-from ._waiting import Signal, Waiter
+from ._waiting import BACKGROUND, Signal, Waiter
 
 WAIT = 10.0
 """With the default visibility, a message that arrives within this wait can start without an extension."""
@@ -285,33 +285,40 @@ class Worker:
         # The handler and its timer race for this lock. The winner answers for the message.
         answering = threading.Lock()
 
-        async def watch(limit: float) -> None:
-            if not await self._waiter.wait(ended, limit) and answering.acquire(blocking=False):
-                await self._time_out(delivery, slot, ended)
+        def time_out() -> None:
+            if answering.acquire(blocking=False):
+                self._time_out(delivery, slot, ended)
+
+        async def watch() -> None:
+            # Only the handler's event loop can cancel it, and the keeper forgets a delivery that the queue took back.
+            if not await self._waiter.wait(ended, delivery.deadline - monotonic()):
+                time_out()
+                slot.cancel()
 
         try:
             if self._limit is not None:
-                self._waiter.start(watch(self._limit))
+                delivery.on_deadline, delivery.deadline = time_out, monotonic() + self._limit
+                self._waiter.start(watch())
             await self._waiter.isolate(self._waiter.invoke(self._handler, job))
         finally:
             ended.set()
             if not answering.acquire(blocking=False):
                 raise _Overdue
 
-    async def _time_out(self, delivery: Delivery, slot: _Slot, ended: Signal) -> None:
+    def _time_out(self, delivery: Delivery, slot: _Slot, ended: Signal) -> None:
+        """Any thread may call it."""
         error = MufakatError("job_timeout", f"{delivery.title} took longer than {self._limit:g} s.")
         log.error("%s Its delivery has failed.", error.message)
         delivery.loss = error
         delivery.ended.set()
         self._slots.discard(slot)
-        slot.cancel()
         self._overdue.add(ended)
         self._overdue.difference_update([each for each in self._overdue.copy() if each.is_set])
         if len(self._overdue) > MAX_OVERDUE:
             message = f"More than {MAX_OVERDUE} handlers still run after their time limit. Restart this process."
             self._exit = MufakatError("job_timeout", message)
             self.stop()
-        await delivery.caller.complete(self._waiter, functools.partial(self._settle, delivery, describe_failure(error)))
+        self._keeper.submit(delivery, functools.partial(self._settle, delivery, describe_failure(error), BACKGROUND))
 
     async def _start(self, delivery: Delivery) -> bool:
         """The delivery could have been made at any time of its poll, so it is extended first if that was long."""

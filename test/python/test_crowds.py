@@ -8,6 +8,7 @@ import pytest
 
 import mufakat
 from mufakat._cache import Store
+from mufakat._caller import Caller
 from mufakat._lines import Lines
 from support import DEADLINE, ROOT, Program, cancel, free_port, holders, until, waiters
 
@@ -278,3 +279,22 @@ def test_followers_get_past_a_loader_that_hangs(run, other, name, change):
         await cancel(leader)
 
     run(main, **({"urls": f"https://127.0.0.1:{free_port()}"} if change == "outage" else {}))
+
+
+@pytest.mark.parametrize(("code", "are_all_sent"), [(None, True), ("absent", True), ("no_leader", False)])
+def test_a_burst_keeps_waiting_for_turns_while_the_cluster_answers(run, name, monkeypatch, code, are_all_sent):
+    sent = []
+
+    async def send(_caller, _waiter, call):
+        await asyncio.sleep(0)
+        sent.append(call)
+        if code:
+            raise mufakat.MufakatError(code, "The node has refused.", retryable=code == "no_leader")
+        return {"data": 1, "version": "1"}
+
+    monkeypatch.setattr(Caller, "_send", send)
+    # Each request takes a second, and the waiters look at that clock constantly.
+    monkeypatch.setattr("mufakat._lines.monotonic", lambda: len(sent))
+    monkeypatch.setattr("mufakat._lines.RECHECK", 0)
+    run(lambda cluster: asyncio.gather(*(cluster.cache().get(name) for _ in range(500)), return_exceptions=True))
+    assert (len(sent) == 500) == are_all_sent

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import threading
 from collections import OrderedDict
 from collections.abc import Hashable
@@ -20,13 +21,14 @@ Without this rule, other processes would get all grants.
 
 
 class _Line:
-    __slots__ = ("front", "given_up", "waiting", "width")
+    __slots__ = ("front", "given_up", "restarted_at", "waiting", "width")
 
     def __init__(self, width: int) -> None:
         self.width = width
         self.front: set[Signal] = set()
         self.waiting: OrderedDict[Signal, None] = OrderedDict()
         self.given_up = 0
+        self.restarted_at = -math.inf
 
     def advance(self) -> None:
         while self.waiting and len(self.front) < self.width:
@@ -53,9 +55,9 @@ class Lines:
                 line.front.add(place)
                 return True
             line.waiting[place] = None
-        until = monotonic() + seconds
+        entered_at = monotonic()
         while place not in line.front:
-            if (rest := until - monotonic()) <= 0:
+            if (rest := max(entered_at, line.restarted_at) + seconds - monotonic()) <= 0:
                 self.leave(key, place)
                 return False
             await waiter.wait(place, min(rest, RECHECK))
@@ -73,6 +75,11 @@ class Lines:
             line.advance()
             if not line.front:
                 self._lines.pop(key, None)
+
+    def restart_waits(self, key: Hashable) -> None:
+        """Gives each waiter of the line its full time again."""
+        if line := self._lines.get(key):
+            line.restarted_at = monotonic()
 
     def count_waiting(self, key: Hashable) -> int:
         return len(line.waiting) if (line := self._lines.get(key)) else 0

@@ -9,8 +9,10 @@ import pytest
 import mufakat
 from mufakat._cache import Store
 from mufakat._caller import Caller
+from mufakat._descriptors import read_budget
 from mufakat._lines import Lines
-from support import DEADLINE, ROOT, Program, cancel, free_port, holders, until, waiters
+from mufakat._routes import ACK
+from support import DEADLINE, ROOT, Program, cancel, free_port, holders, stats, until, waiters
 
 
 @pytest.mark.parametrize("kind", ["threads", "asyncio", "gevent"])
@@ -298,3 +300,31 @@ def test_a_burst_keeps_waiting_for_turns_while_the_cluster_answers(run, name, mo
     monkeypatch.setattr("mufakat._lines.RECHECK", 0)
     run(lambda cluster: asyncio.gather(*(cluster.cache().get(name) for _ in range(500)), return_exceptions=True))
     assert (len(sent) == 500) == are_all_sent
+
+
+def test_the_stuck_acks_of_one_queue_do_not_delay_those_of_another(run, other, name, monkeypatch):
+    send, stuck, may_end = Caller._send, [], asyncio.Event()
+
+    async def stall(caller, waiter, call):
+        if call.route is ACK and len(stuck) < 2:
+            stuck.append(call)
+            await may_end.wait()
+        return await send(caller, waiter, call)
+
+    async def main(cluster):
+        workers = [cluster.queue(queue).worker(lambda _: None, concurrency=3) for queue in (f"{name}-stuck", name)]
+        running = asyncio.gather(*(worker.run() for worker in workers))
+        try:
+            for message in range(3):
+                await cluster.queue(f"{name}-stuck").publish(message)
+            await until(lambda: len(stuck) == 2)
+            await cluster.queue(name).publish(1)
+            await until(lambda: stats(other, name)["acked"] == 1)
+            assert stats(other, f"{name}-stuck")["acked"] == 0
+        finally:
+            may_end.set()
+            await cancel(running)
+
+    monkeypatch.setattr(Caller, "_send", stall)
+    monkeypatch.setattr("mufakat._nodes.read_budget", lambda: read_budget()._replace(calls=2))
+    run(main)

@@ -205,7 +205,7 @@ def to_cell(found: Fields) -> Cell:
 
 class _Fill(Lease):
     is_renewed_after_loss = True
-    lane = "cache"
+    lane = "fills"
 
     def __init__(self, keeper: Keeper, key: str, token: str) -> None:
         super().__init__(keeper, "A fill token", FILL_LEASE)

@@ -9,7 +9,6 @@ import os
 import threading
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
-from typing import Literal
 
 import h11
 
@@ -72,7 +71,7 @@ class Call:
     """Called just before each attempt. The result belongs to the last one."""
     on_turn: Callable[[], None] | None = None
     """Called when the earlier calls have made room."""
-    lane: Literal["calls", "fail open", "releases", "acks"] | None = "calls"
+    lane: str | None = "calls"
     """Each lane has its own sockets, so that stuck requests cannot delay a release. None waits for no turn."""
     socket_wait: float | None = None
     """How long a call with a `wait` waits for a socket. Defaults to the interval of polling."""

@@ -13,7 +13,7 @@ class Budget(NamedTuple):
     """Each number counts sockets."""
 
     calls: int
-    """For each of the eight lanes of requests that do not wait."""
+    """For each lane of requests that do not wait. There are seven, and one for each queue with a worker."""
     waits: int
     """For requests that wait at a node. A wait of more than a minute has a second one."""
     renewals: int

@@ -155,7 +155,7 @@ class Hold(Lease):
                 self.grant, self.since = await self._submit(waiter, call)
                 # The deadline counts from before the wait. No token has been handed out yet, so a new one is as good.
                 if self.renew_in() <= 0:
-                    call = Call(self._route, dict(self._fields), attempt_timeout=self.usable / 2, lane="releases")
+                    call = Call(self._route, dict(self._fields), attempt_timeout=self.usable / 2, lane=self.lane)
                     self.grant, self.since = await self._submit(waiter, call)
                 if self.remaining() > 0 and not self.is_orphan():
                     return

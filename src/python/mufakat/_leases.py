@@ -38,8 +38,8 @@ class Lease:
 
     code = "lock_lost"
     is_renewed_after_loss = False
-    lane = "locks"
-    """Each lane has its own threads, so that a queue without a leader cannot delay the renewal of a lock."""
+    lane = "held locks"
+    """Each lane has its own threads and sockets, so that a queue without a leader delays no lock or other queue."""
 
     def __init__(self, keeper: Keeper, title: str, ttl: float) -> None:
         self.keeper = keeper
@@ -131,9 +131,7 @@ class Lease:
             if on_send is not None:
                 on_send()
 
-        call = Call(
-            route, fields, stop=NEVER, on_send=check_sender, lane="releases" if self.lane == "locks" else "acks"
-        )
+        call = Call(route, fields, stop=NEVER, on_send=check_sender, lane=self.lane)
         call.attempt_timeout = max(MIN_ATTEMPT, self.usable / 4)
         # The keeper starts a failed renewal again. It then knows the cause, in case the lease runs out.
         call.retry_for = self.usable / 6

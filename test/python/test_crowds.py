@@ -10,6 +10,7 @@ import mufakat
 from mufakat._cache import Store
 from mufakat._caller import Caller
 from mufakat._descriptors import read_budget
+from mufakat._flights import Flight
 from mufakat._lines import Lines
 from mufakat._routes import ACK
 from support import DEADLINE, ROOT, Program, cancel, free_port, holders, stats, until, waiters
@@ -328,3 +329,22 @@ def test_the_stuck_acks_of_one_queue_do_not_delay_those_of_another(run, other, n
     monkeypatch.setattr(Caller, "_send", stall)
     monkeypatch.setattr("mufakat._nodes.read_budget", lambda: read_budget()._replace(calls=2))
     run(main)
+
+
+def test_each_running_loader_doubles_the_wait_for_the_next(run, name, monkeypatch):
+    starts, begin_loading = [0], Flight.begin_loading
+
+    def skip_patience(flight):
+        begin_loading(flight)
+        if len(starts) < 5:
+            starts.append(flight.overdue_at)
+
+    async def main(cluster):
+        callers = crowd(9, cluster.cache(fail_open=True), name, asyncio.Event().wait)
+        await until(lambda: len(starts) == 5)
+        await cancel(callers)
+
+    monkeypatch.setattr("mufakat._flights.monotonic", lambda: starts[-1])
+    monkeypatch.setattr(Flight, "begin_loading", skip_patience)
+    run(main, urls=f"https://127.0.0.1:{free_port()}")
+    assert starts == [0, 1, 3, 7, 15]

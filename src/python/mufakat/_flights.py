@@ -22,6 +22,8 @@ from ._waiting import Signal, Waiter
 
 PATIENCE = 1.0
 """The seconds for which a loader delays the next flight. Only the cluster knows whether a slow load still counts."""
+MAX_DOUBLINGS = 5
+"""Each loader that is still running doubles the patience, because further loads would slow its database down."""
 
 _moments = itertools.count()
 
@@ -46,6 +48,7 @@ class _Crowd:
         self.changed = Signal()
         self.is_shared = False
         self.latest: Flight | None = None
+        self.loading: set[Flight] = set()
         self.result = (-1, "")
         """When the newest successful flight began, and its JSON. Each caller parses it, and may change its value."""
         self.failure: _Failure | None = None
@@ -67,7 +70,8 @@ class Flight:
     def begin_loading(self) -> None:
         """The load is new enough for all callers so far."""
         self.began = next(_moments)
-        self.overdue_at = monotonic() + PATIENCE
+        self.overdue_at = monotonic() + PATIENCE * 2 ** min(len(self._crowd.loading), MAX_DOUBLINGS)
+        self._crowd.loading.add(self)
         self._crowd.changed.set()
 
 
@@ -144,6 +148,7 @@ class Flights:
 
     def _end(self, crowd: _Crowd, flight: Flight) -> None:
         with self._mutex:
+            crowd.loading.discard(flight)
             if crowd.latest in (flight, None):
                 crowd.latest = None
                 crowd.changed.set()

@@ -172,11 +172,22 @@ def test_an_enum_s_member_counts_as_its_number(other, name, base, caplog):
 
 def test_each_member_of_a_combined_flag_is_a_tag(other, name, caplog):
     rights, pages = enum.IntFlag("Rights", {"READ": 1, "WRITE": 2, "BOTH": 3, "RUN": 4}), other.cache_namespace(name)
-    for tags, left in [(rights.READ, None), (2, None), (rights.WRITE | rights.RUN, None), (rights.RUN, 1), (3, 1)]:
+    for tags, left in [(rights.READ, None), (2, None), (rights.WRITE | rights.RUN, None), (rights.RUN, 1), (4, 1)]:
         pages.set("a", 1, tags=rights.READ | rights.WRITE)
         pages.invalidate(tags)
         assert pages.get("a") == left
     assert caplog.text.count("named it") == (str(rights.READ) != "1")
+
+
+@pytest.mark.parametrize("value", [0, 3, 8])
+def test_a_flag_is_the_same_tag_alone_in_a_list_and_as_a_number(other, name, value):
+    flag, pages = enum.IntFlag("Rights", {"NONE": 0, "READ": 1, "WRITE": 2})(value), other.cache_namespace(name)
+    forms = [flag, [flag, "user:1"], value]
+    for stored in forms:
+        for invalidated in forms:
+            assert pages.set("a", 1, tags=stored)
+            pages.invalidate(invalidated)
+            assert pages.get("a") is None, (stored, invalidated)
 
 
 @pytest.mark.parametrize("is_down", [False, True])

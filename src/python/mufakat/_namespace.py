@@ -14,7 +14,7 @@ from ._clock import monotonic
 from ._errors import MufakatError, bad_request
 from ._routes import DELETE_STEP, WRITE, Fields, format_request
 from ._stamps import VOID_MARK, Mark, Stamps
-from ._values import Duration, Name, integer, text, wait_seconds, warn_if_renamed
+from ._values import Duration, Name, integer, text, wait_seconds
 from ._waiting import BLOCKING
 
 T = TypeVar("T")
@@ -172,14 +172,16 @@ class _TaggedLoad(Load):
         return self._mark != VOID_MARK
 
 
+def _with_members(tag: object) -> list[object]:
+    """A flag stands for its own value and for each of its members. Python 3.10 cannot iterate over a flag."""
+    if not isinstance(tag, Flag):
+        return [tag]
+    return [tag, *(member for member in type(tag) if member.value.bit_count() == 1 and member in tag)]
+
+
 def _read_tags(tags: object) -> list[str]:
-    if isinstance(tags, Flag) and not isinstance(tags, Iterable):
-        # Python 3.10 cannot iterate over a flag. Later versions yield these members.
-        members = [member for member in type(tags) if member.value.bit_count() == 1 and member in tags]
-        warn_if_renamed(tags, [str(tags)], [str(member.value) for member in members])
-        tags = members
-    is_list = isinstance(tags, Iterable) and not isinstance(tags, str | bytes | Mapping)
-    names = list(dict.fromkeys(text("A tag", tag) for tag in (tags if is_list else [tags])))  # type: ignore[attr-defined]
+    given = tags if isinstance(tags, Iterable) and not isinstance(tags, str | bytes | Mapping | Flag) else [tags]
+    names = list(dict.fromkeys(text("A tag", each) for tag in given for each in _with_members(tag)))
     integer("The number of tags", len(names), 0, limits.MAX_CACHE_TAGS)
     if "" in names:
         raise bad_request("A tag must not be empty.")

@@ -39,10 +39,6 @@ class Product(models.Model):
     price = models.DecimalField(max_digits=9, decimal_places=2)
     fence = models.BigIntegerField(default=0)
 """,
-    "shop/urls.py": """from django.urls import path
-from . import views
-urlpatterns = [path("<int:pk>", views.show), path("<int:pk>/raise", views.raise_price)]
-""",
     "shop/settings.py": """SECRET_KEY = "test"
 ALLOWED_HOSTS = ["127.0.0.1"]
 INSTALLED_APPS = ["shop"]
@@ -204,8 +200,12 @@ def test_the_guides_tests_run_with_their_fixture(start, postgres, nodes, tmp_pat
     (tmp_path / "bin/mufakat").write_text(f'#!/bin/sh\nexec {shlex.join(nodes.program)} "$@"')
     (tmp_path / "bin/mufakat").chmod(0o755)
     (tmp_path / "mufakat_fixture.py").write_text(FILES["mufakat_fixture.py"].replace("18001", str(free_port())))
+    with (tmp_path / "shop/settings.py").open("a") as settings:
+        settings.write("from .postgres import DATABASES\n")
+    path = f"{tmp_path}/bin:{Path(sys.executable).parent}:{os.environ['PATH']}"
+    [command] = re.findall(r"(?m)^```sh\n(.*\bpytest)\n```$", GUIDES)
     # The fixture must replace this address before the application reads it.
-    tests = start("pytest --ds shop.postgres", PATH=f"{tmp_path}/bin:{os.environ['PATH']}", MUFAKAT_URL="unusable")
+    tests = start(f"env {command}", PATH=path, MUFAKAT_URL="unusable")
     assert (tests.process.wait(3 * DEADLINE), "2 passed" in tests.output) == (0, True), tests.output
 
 

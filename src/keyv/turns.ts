@@ -8,7 +8,8 @@ import { limits } from "../kernel/limits.ts";
 export class Turns {
   private running = 0;
   private waiting = 0;
-  private timeoutsInARow = 0;
+  /** Counts since a turn was last free. A success does not reset it, because one node can hang while others answer. */
+  private timeouts = 0;
   /** Resolves when the last call in the line has started. */
   private last: Promise<void> | undefined;
   private wakeFirst = (): void => {};
@@ -25,7 +26,7 @@ export class Turns {
 
   private get hasRoom(): boolean {
     // One slow moment fails all running calls. More failures mean an outage, in which a line would add up the time limits.
-    const isDown = this.timeoutsInARow > limits.maxRunningKeyvCalls;
+    const isDown = this.timeouts > limits.maxRunningKeyvCalls;
     return this.running < limits.maxRunningKeyvCalls || isDown || this.waiting > limits.maxWaitingKeyvCalls;
   }
 
@@ -53,7 +54,8 @@ export class Turns {
 
   private end(hasTimedOut: boolean): void {
     this.running--;
-    this.timeoutsInARow = hasTimedOut && this.running + this.waiting > 0 ? this.timeoutsInARow + 1 : 0;
+    if (this.running + this.waiting < limits.maxRunningKeyvCalls) this.timeouts = 0;
+    else if (hasTimedOut) this.timeouts++;
     this.wakeFirst();
   }
 }

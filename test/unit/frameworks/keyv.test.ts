@@ -206,3 +206,22 @@ test("a value's time in the line counts against its TTL", async () => {
   await Promise.all(writes);
   expect(set.mock.calls.at(-1)![2]).toMatchObject({ ttlMs: 2_000 });
 });
+
+test.each([
+  ["a paused node's timeouts end the line, although other keys get answers", 3, false],
+  ["occasional timeouts keep the line", 25, true],
+])("%s", async (_name, period, isKept) => {
+  const ends: (() => void)[] = [];
+  const get = (key: string) =>
+    new Promise((resolve, reject) =>
+      ends.push(() => (Number(key) % period ? resolve(1) : reject({ retryable: true }))),
+    );
+  const store = keyvStore({ cacheNamespace: () => ({ get }) } as never, { failOpen: false, onError() {} });
+  void Promise.allSettled(Array.from({ length: 5_000 }, (_, at) => store.get(String(at))));
+  let most = 0;
+  for (await setImmediate(); ends.length > 0; await setImmediate()) {
+    most = Math.max(most, ends.length);
+    for (const end of ends.splice(0)) end();
+  }
+  expect(most === 256).toBe(isKept);
+});

@@ -14,12 +14,14 @@ export interface ClientSettings {
   readonly followLeaders?: boolean | undefined;
 }
 
-/** What `mufakat/bullmq` needs of a client besides its public methods. */
+/** What `mufakat/bullmq` and `mufakat/keyv` need of a client besides its public methods. */
 export interface BackendAccess {
   /** @returns undefined if only this process can reach the cluster, as with one in memory */
   settings(): ClientSettings | undefined;
   /** Counts one of BullMQ's objects as a user of the client. @returns a function to call when it has closed */
   retain(onFailure: JobFailureListener): () => void;
+  /** Makes `close()` wait for the work. A client of 0.4.0 lacks it. */
+  closeAfter?<Result>(work: Promise<Result>): Promise<Result>;
 }
 
 /** The symbol is global, because the backend and the client may come from two copies of the library. */

@@ -303,6 +303,14 @@ export class Caller {
     for (const stop of stopTimers) stop();
   }
 
+  /** Makes {@link close} wait for the work. */
+  closeAfter<Result>(work: Promise<Result>): Promise<Result> {
+    const { publishers } = this.closers;
+    const finish = (): Promise<Result> => work;
+    publishers.add(finish);
+    return work.finally(() => publishers.delete(finish));
+  }
+
   private async closeInStages(): Promise<void> {
     const gaveUp = new Promise<void>((resolve) => (this.giveUp = resolve));
     this.watch.set("closed");

@@ -274,11 +274,7 @@ class Namespace {
     { signal, timeoutMs }: RequestOptions,
     run: (budget: Budget) => Promise<Result>,
   ): Promise<Result> {
-    const { publishers } = this.parts.caller.closers;
-    const running = run(this.budget({ signal, timeoutMs }));
-    const finish = (): Promise<Result> => running;
-    publishers.add(finish);
-    return running.finally(() => publishers.delete(finish));
+    return this.parts.caller.closeAfter(run(this.budget({ signal, timeoutMs })));
   }
 
   private budget({ signal, failOpen, timeoutMs }: NamespaceReadOptions): Budget {

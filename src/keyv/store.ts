@@ -1,4 +1,5 @@
 import { EventEmitter } from "node:events";
+import { backendAccessOf } from "../client/backend-access.ts";
 import type { Cluster } from "../client/cluster.ts";
 import { deferCallback } from "../client/context.ts";
 import { messageOf, MufakatError } from "../client/errors.ts";
@@ -84,15 +85,12 @@ export class KeyvStore extends EventEmitter {
 
   delete(key: string): Promise<boolean> {
     const { handle, turns, pending } = this.open();
-    return turns
-      .inOrder(() => pending.remove(key, () => handle.delete(key)))
-      .catch((error: unknown) => this.failToInvalidate(error));
+    return this.finishRemoval(turns.inOrder(() => pending.remove(key, () => handle.delete(key))));
   }
 
   async clear(): Promise<void> {
     const { handle, turns, pending } = this.open();
-    await turns.inOrder(() => pending.allSettled());
-    await handle.clear().catch((error: unknown) => this.failToInvalidate(error));
+    await this.finishRemoval(turns.inOrder(() => pending.allSettled()).then(() => handle.clear()));
   }
 
   getMany(keys: readonly string[]): Promise<unknown[]> {
@@ -175,6 +173,12 @@ export class KeyvStore extends EventEmitter {
   private survive(error: unknown): undefined {
     this.report("a read or write of Keyv has failed", error);
     if (!this.failOpen) throw error;
+  }
+
+  /** The client does not know of a removal that waits in line here, and would close without it. */
+  private finishRemoval<Result>(removal: Promise<Result>): Promise<Result> {
+    const awaited = backendAccessOf(this.cluster)?.closeAfter?.(removal) ?? removal;
+    return awaited.catch((error: unknown) => this.failToInvalidate(error));
   }
 
   private failToInvalidate(error: unknown): never {

@@ -225,3 +225,14 @@ test.each([
   }
   expect(most === 256).toBe(isKept);
 });
+
+test.each(["delete", "clear"] as const)("closing the client waits for a %s that is still in line", async (method) => {
+  const client = cluster.connect();
+  const store = keyvStore(client, { onError() {} });
+  await store.set("k", "old");
+  const reads = Array.from({ length: 600 }, (_, at) => store.get(String(at)));
+  const calls = Promise.allSettled([...reads, store[method]("k")]);
+  await client.close();
+  expect(await keyvStore(cluster).get("k")).toBeUndefined();
+  await calls;
+});

@@ -1,5 +1,5 @@
 // An entry is as old as its oldest part. docs/internals/next.md explains the rule.
-import { type FinishedCall, finishedCalls, type Render, tagsOfCall } from "./internals.ts";
+import type { Render } from "./internals.ts";
 
 export interface Age {
   /** The value reflects every invalidation that was confirmed before this time, by this process's clock. */
@@ -11,18 +11,11 @@ export interface Age {
 /** The age of a value without parts. */
 export const NO_AGE: Age = { sinceMs: Infinity, isStale: false };
 
-const AGE_TAG = /^_age_:([\d.]+)(:stale)?(?::estimate)?$/;
-const ESTIMATE = ":estimate";
+const AGE_TAG = /^_age_:([\d.]+)(:stale)?$/;
 
 /** Next.js passes a function's tags on to whatever uses its result. As a tag, the age takes the same way. */
-export function ageTag({ sinceMs, isStale }: Age, isEstimate = false): string {
-  return `_age_:${sinceMs}${isStale ? ":stale" : ""}${isEstimate ? ESTIMATE : ""}`;
-}
-
-/** Leaves out the estimates. Otherwise requests that keep sharing each other's calls could pass one on indefinitely. */
-export function knownAge(tags: readonly string[], beganMs: number): Age {
-  const known = tags.filter((tag) => !tag.endsWith(ESTIMATE));
-  return splitTags(known, beganMs).age;
+export function ageTag({ sinceMs, isStale }: Age): string {
+  return `_age_:${sinceMs}${isStale ? ":stale" : ""}`;
 }
 
 /** @returns the real tags of a load, and the age of its oldest part */
@@ -44,9 +37,8 @@ export function oldest(one: Age, other: Age): Age {
 /** Bounds the age of the parts of one render that bring no tag with their age. */
 export class RenderAges {
   /** The age of its oldest result of `unstable_cache`, which any of its functions may contain. */
-  estimate: Promise<Age> = Promise.resolve(NO_AGE);
+  unstableCache: Promise<Age> = Promise.resolve(NO_AGE);
   private firstLoadMs: number | undefined;
-  private readonly counted = new WeakSet<FinishedCall>();
 
   constructor(private readonly render: Render) {}
 
@@ -60,24 +52,12 @@ export class RenderAges {
     return (this.firstLoadMs = Math.min(beganMs, this.firstLoadMs ?? this.render.requestStartTime));
   }
 
-  /**
-   * Records a result of `unstable_cache`. It inherits no tags, so it may contain anything that the render has got.
-   *
-   * @param read the age of what the page handler has read for the request
-   */
-  addUnstableCache(read: Age): Promise<Age> {
-    const beganMs = Math.min(read.sinceMs, this.startOfLoad(Infinity));
-    const calls = finishedCalls(this.render).filter((call) => !this.counted.has(call));
-    for (const call of calls) this.counted.add(call);
-    const ofCalls = Promise.all(calls.map(tagsOfCall)).then((lists) => knownAge(lists.flat(), beganMs));
-    return (this.estimate = oldestOf(this.estimate, ofCalls, read));
+  /** Records a result of `unstable_cache`, which is as old as the render and as the calls that it may contain. */
+  addUnstableCache(ofCalls: Promise<Age>): Promise<Age> {
+    const own = ofCalls.then((age) => oldest(age, { sinceMs: this.render.requestStartTime, isStale: false }));
+    this.unstableCache = Promise.all([this.unstableCache, own]).then((both) => oldest(...both));
+    return own;
   }
-}
-
-export async function oldestOf(...ages: readonly (Age | Promise<Age>)[]): Promise<Age> {
-  let result = NO_AGE;
-  for (const age of ages) result = oldest(result, await age);
-  return result;
 }
 
 const renderAges = new WeakMap<Render, RenderAges>();

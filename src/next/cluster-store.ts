@@ -7,17 +7,15 @@ import { Invalidations } from "./invalidations.ts";
 import { Marks } from "./marks.ts";
 import { pack, unpack } from "./packing.ts";
 import { PART_LENGTH, type Parts, PartStore } from "./parts.ts";
-import { type Hit, type NewEntry, nowMs, PAGE_TAG, type ReadRequest, type Store, WITHDRAWN } from "./store.ts";
+import { type Hit, type NewEntry, nowMs, PAGE_TAG, type ReadRequest, type Store } from "./store.ts";
 
 /** What is stored under an entry's key. */
 interface Head extends Parts {
   readonly mark: string;
   readonly tags: readonly string[];
-  /** It was made from a stale value. */
+  /** It was made from a stale value, and counts as a miss. */
   readonly isStale?: boolean;
 }
-
-type Found = Hit & Pick<Head, "tags">;
 
 /** A read that has taken longer, for example during a fail-over, checks its entry again. */
 const SLOW_READ_MS = 50;
@@ -76,10 +74,14 @@ export class ClusterStore implements Store {
     return this.invalidations.run(isLazy ? tags.map(lazyTag) : withAnyPath(tags));
   }
 
-  private async find(key: string, asked: readonly string[]): Promise<Found | undefined> {
+  markBefore(beganMs: number): string | undefined {
+    return this.marks.before(beganMs);
+  }
+
+  private async find(key: string, asked: readonly string[]): Promise<Hit | undefined> {
     await this.pending.settled(key);
     const head = (await this.namespace.get(key, this.open)) as Head | undefined;
-    if (head === undefined) return undefined;
+    if (head === undefined || head.isStale) return undefined;
     const { mark, tags } = head;
     const lazy = lazyTags([...tags, ...asked]);
     const [text, isValid, isFresh] = await Promise.all([
@@ -92,9 +94,7 @@ export class ClusterStore implements Store {
     // A lost stamp looks like a lazy invalidation. While Next.js renders a stale page again, it serves that page without
     // asking, even after the next invalidation. So an application that never revalidates lazily gets a miss instead.
     if (!isFresh && !isLazyPending && (await this.namespace.get(USES_LAZY, this.open)) === undefined) return undefined;
-    const value = unpack(text);
-    if (value === WITHDRAWN) return undefined;
-    return { value, isStale: !isFresh || isLazyPending || head.isStale === true, mark, tags };
+    return { value: unpack(text), isStale: !isFresh || isLazyPending, mark, tags };
   }
 
   /** Whether an entry with this mark and these tags counts for a request that has the `asked` tags. */
@@ -120,7 +120,7 @@ export class ClusterStore implements Store {
     if (ttlMs < 1) return;
     // Without the stamps of its lazy tags, the entry would be stale at once. Nothing is packed during an outage.
     if (!(await this.mark(tags))) return;
-    const text = pack(value);
+    const text = pack(isStale ? null : value);
     if (text.length > limits.maxNextEntryBytes)
       throw new Error(`An entry has more than ${limits.maxNextEntryBytes} bytes.`);
     // Do not send the parts of an entry that is already outdated.

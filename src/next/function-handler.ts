@@ -1,8 +1,9 @@
-import { agesOf, ageTag, knownAge, NO_AGE, oldest, splitTags } from "./ages.ts";
+import { type Age, agesOf, ageTag, NO_AGE, oldest, splitTags } from "./ages.ts";
 import { addTag, buildIds, renderOfFunction } from "./internals.ts";
+import { oldResults } from "./old-results.ts";
 import { type Durations, revalidate } from "./revalidate.ts";
 import { sharedStore } from "./shared-store.ts";
-import { nowMs, WITHDRAWN } from "./store.ts";
+import { nowMs } from "./store.ts";
 
 /** The result of a function with `"use cache"`. The durations are in seconds. */
 export interface FunctionEntry {
@@ -53,7 +54,7 @@ async function get(key: string, softTags: readonly string[] = []): Promise<Funct
       controller.close();
     },
   });
-  if (ages !== undefined) addTag(entry.tags, ageTag({ sinceMs, isStale: hit.isStale }));
+  if (ages !== undefined) passOn(key, entry.tags, { sinceMs, isStale: hit.isStale });
   return { ...entry, value };
 }
 
@@ -64,16 +65,21 @@ async function set(key: string, pending: Promise<FunctionEntry>): Promise<void> 
   if (result === undefined) return;
   const { value, ...entry } = result;
   const beganMs = ages?.startOfLoad(entry.timestamp) ?? entry.timestamp;
-  const { tags, age } = splitTags(entry.tags, beganMs);
-  const estimate = (await ages?.estimate) ?? NO_AGE;
+  const { tags, age: inherited } = splitTags(entry.tags, beganMs);
+  const age = oldest(inherited, (await ages?.unstableCache) ?? NO_AGE);
   const buffer = await new Response(value).arrayBuffer().catch(() => undefined);
-  if (ages !== undefined) addTag(entry.tags, ageTag(knownAge(entry.tags, beganMs)));
-  if (estimate !== NO_AGE) addTag(entry.tags, ageTag(estimate, true));
+  if (ages !== undefined) passOn(key, entry.tags, age);
   const ownKey = keyOf(key);
   if (buffer === undefined || ownKey === undefined) return;
-  const stored: Stored | null = estimate.isStale ? WITHDRAWN : { ...entry, tags, bytes: new Uint8Array(buffer) };
-  const { sinceMs, isStale } = oldest(age, estimate);
-  sharedStore().write(ownKey, { value: stored, tags, expire: entry.expire, began: sinceMs, isStale });
+  const stored: Stored = { ...entry, tags, bytes: new Uint8Array(buffer) };
+  sharedStore().write(ownKey, { value: stored, tags, expire: entry.expire, began: age.sinceMs, isStale: age.isStale });
+}
+
+/** Tells the users of a result its age. No await may follow, because more requests could join the call meanwhile. */
+function passOn(key: string, list: string[], age: Age): void {
+  oldResults.nameCall(list, key);
+  oldResults.add({ kind: "function", key, tags: splitTags(list, Infinity).tags, age });
+  addTag(list, ageTag(age));
 }
 
 /** With Turbopack, Next.js's key does not name the build. It may hold binary data, which JSON turns into well-formed text. */

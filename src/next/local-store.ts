@@ -13,7 +13,7 @@ export class LocalStore implements Store {
 
   async read(key: string): Promise<Hit | undefined> {
     const text = this.entries.get(key);
-    return text === undefined ? undefined : { value: unpack(text), isStale: false, mark: "" };
+    return text === undefined ? undefined : { value: unpack(text), isStale: false, mark: "", tags: [] };
   }
 
   write(key: string, entry: NewEntry): void {
@@ -33,6 +33,10 @@ export class LocalStore implements Store {
     this.entries.clear();
     this.length = 0;
     this.clearedAtMs = nowMs();
+  }
+
+  markBefore(beganMs: number): string | undefined {
+    return beganMs < this.clearedAtMs ? undefined : "";
   }
 
   private remove(key: string): void {

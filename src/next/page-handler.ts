@@ -1,4 +1,4 @@
-import { type Age, agesOf, NO_AGE, oldest, oldestOf, splitTags } from "./ages.ts";
+import { type Age, agesOf, NO_AGE, oldest, splitTags } from "./ages.ts";
 import {
   buildIds,
   checkServer,
@@ -12,9 +12,10 @@ import {
   tagsOfPage,
   type Value,
 } from "./internals.ts";
+import { mayContain, oldResults } from "./old-results.ts";
 import { type Durations, revalidate } from "./revalidate.ts";
 import { sharedStore } from "./shared-store.ts";
-import { type Hit, type NewEntry, nowMs, PAGE_TAG, type ReadRequest, WITHDRAWN } from "./store.ts";
+import { type Hit, type NewEntry, nowMs, PAGE_TAG, type ReadRequest } from "./store.ts";
 
 /** The parts of Next.js's types that the handler uses. The durations are in seconds. */
 interface CacheControl {
@@ -41,8 +42,15 @@ interface Stored {
 const MAX_REMOVALS = 3;
 /** When the latest request of a `res.revalidate()` arrived at this server. */
 let demandedAtMs = Number.NEGATIVE_INFINITY;
+/** When this server last got a new result of `unstable_cache`. */
+let unstableCacheAtMs = Number.NEGATIVE_INFINITY;
+/** Next.js serves an outdated page until it writes the new one. After a prefetch it writes none, so the wait needs an end. */
+const MAX_RENDER_MS = 60_000;
 
-/** The handler for pages, routes, `fetch` and `unstable_cache`. Next.js makes one for each request. */
+/**
+ * The handler for pages, routes, `fetch` and `unstable_cache`. Next.js makes one for the data of each request, and others
+ * for its page. Nothing tells which of them belong together.
+ */
 export class PageCacheHandler {
   /** The request comes from `res.revalidate()` of the Pages Router. */
   private readonly isOnDemand: boolean;
@@ -50,10 +58,9 @@ export class PageCacheHandler {
   private readonly reads = new Map<string, { readonly endedMs: number; readonly hit: Hit | undefined }>();
   /** A load that Next.js starts without a read begins after this time. */
   private earliestMs = nowMs();
-  /** The age of the oldest data that this handler has given to the request, or has made it load. */
-  private readAge: Age = NO_AGE;
-  /** The age of this request's oldest result of `unstable_cache`, which no tag brings to its page. */
-  private estimate: Promise<Age> = Promise.resolve(NO_AGE);
+  /** The tags of the stale responses of `fetch` that this request has got. */
+  private readonly staleTags = new Set<string>();
+  private pathTags: readonly string[] | undefined;
   /** When this request last began to invalidate its page. */
   private removedAtMs = 0;
 
@@ -70,7 +77,8 @@ export class PageCacheHandler {
       return nowMs() >= lastModified + seconds * 1000;
     };
     const ownKey = keyOf(key, context.kind);
-    const hit = ownKey === undefined ? undefined : await this.read(ownKey, { tags, isDue }, context.kind);
+    this.pathTags ??= context.softTags;
+    const hit = ownKey === undefined ? undefined : await this.read(ownKey, { tags, isDue });
     if (this.isOnDemand && context.kind !== "FETCH") {
       // Replacing the page is not enough, because a render that began earlier could replace it again.
       await this.removePage(key);
@@ -92,7 +100,12 @@ export class PageCacheHandler {
   async set(key: string, value: Value, context: CallContext = {}): Promise<void> {
     const entry = await this.toEntry(key, value, context);
     const ownKey = keyOf(key, value?.kind);
+    if (ownKey !== undefined && isPage(value)) oldResults.end(ownKey);
     if (entry === undefined || ownKey === undefined) return;
+    if (hasResumeData(value) && typeof entry.began === "number") {
+      const age = { sinceMs: entry.began, isStale: entry.isStale };
+      oldResults.add({ kind: "page", key: ownKey, tags: entry.tags, age });
+    }
     const store = sharedStore();
     if (!this.isOnDemand || !isPage(value)) return store.write(ownKey, entry);
     // Next.js lets a second `res.revalidate()` of the path wait for this render, and asks no handler. The handler that it
@@ -113,17 +126,17 @@ export class PageCacheHandler {
   /** The handler keeps no values for a request. */
   resetRequestCache(): void {}
 
-  private async read(ownKey: string, request: ReadRequest, kind: string | undefined): Promise<Hit | undefined> {
+  private async read(ownKey: string, request: ReadRequest): Promise<Hit | undefined> {
     const sinceMs = nowMs();
     const hit = await sharedStore().read(ownKey, request);
     const value = (hit?.value as Stored | undefined)?.value ?? null;
     // If the refresh of a stale `unstable_cache` fails, Next.js uses the old value as if it were new.
-    if (hit === undefined || (hit.isStale && isUnstableCache(value))) {
-      if (kind === "FETCH") this.readAge = oldest(this.readAge, { sinceMs: nowMs(), isStale: false });
-      return undefined;
-    }
-    if (kind === "FETCH" || (hasResumeData(value) && !this.isOnDemand)) {
-      this.readAge = oldest(this.readAge, { sinceMs, isStale: hit.isStale });
+    if (hit === undefined || (hit.isStale && isUnstableCache(value))) return undefined;
+    const { isStale, tags } = hit;
+    if (isStale && value?.kind === "FETCH") for (const tag of [...tags, ...request.tags]) this.staleTags.add(tag);
+    if (hasResumeData(value)) {
+      const servedMs = isStale || request.isDue(hit.value as never) ? MAX_RENDER_MS : 0;
+      oldResults.add({ kind: "page", key: ownKey, tags, age: { sinceMs, isStale } }, servedMs);
     }
     return hit;
   }
@@ -144,15 +157,23 @@ export class PageCacheHandler {
     const entry = { value: stored, tags, expire: cacheControl?.expire, isStale: false };
     if (isPrevious) return { ...entry, began: hit.mark };
     if (value?.kind === "IMAGE") return { ...entry, began: nowMs() };
-    if (isUnstableCache(value)) {
-      // No await may come before this, because Next.js passes the result on without waiting for `set`.
-      const read = oldest(this.readAge, age);
-      this.estimate = oldestOf(this.estimate, agesOf(currentRender())?.addUnstableCache(read) ?? read);
-    }
-    // The response of a `fetch` depends only on its key.
-    const estimate = isPage(value) || isUnstableCache(value) ? await this.estimate : NO_AGE;
-    const { sinceMs, isStale } = oldest(age, estimate);
-    return { ...entry, value: estimate.isStale && hasResumeData(value) ? WITHDRAWN : stored, began: sinceMs, isStale };
+    let ofParts = NO_AGE;
+    // No await may come before this, because Next.js passes the result on without waiting for `set`.
+    if (isUnstableCache(value)) ofParts = await this.addUnstableCache(tags);
+    // Any `unstable_cache` during the render may be the page's, and hide a function's result from it.
+    else if (isPage(value) && unstableCacheAtMs >= endedMs) ofParts = oldResults.ageOfFunctions(endedMs, tags);
+    const { sinceMs, isStale } = oldest(age, ofParts);
+    return { ...entry, began: sinceMs, isStale };
+  }
+
+  /** @returns the age of the result, which may contain anything that the request has got */
+  private async addUnstableCache(tags: readonly string[]): Promise<Age> {
+    unstableCacheAtMs = nowMs();
+    const isStale = this.staleTags.size > 0 && mayContain(tags, [...this.staleTags]);
+    const resumed = oldResults.ageOfPages(this.earliestMs, tags, this.pathTags);
+    const render = currentRender();
+    const ofRender = render && (await agesOf(render)?.addUnstableCache(oldResults.ageOfCalls(render, tags)));
+    return oldest(oldest({ sinceMs: this.earliestMs, isStale }, resumed), ofRender ?? NO_AGE);
   }
 
   private removePage(key: string): Promise<void> {

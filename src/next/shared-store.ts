@@ -49,6 +49,7 @@ function brokenStore(error: unknown): Store {
   return {
     read: async () => warnOfFailure("Next.js goes on without its cache", error) as undefined,
     write: () => {},
+    markBefore: () => undefined,
     invalidate() {
       warn(`revalidating has failed: ${messageOf(error)}`);
       return Promise.reject(error);
@@ -70,6 +71,7 @@ function openStore(): Store {
   return {
     read: (key, request) => outside(() => store.read(key, request)),
     write: (key, entry) => outside(() => store.write(key, entry)),
+    markBefore: (beganMs) => store.markBefore(beganMs),
     invalidate: (tags, isLazy) => outside(() => store.invalidate(tags, isLazy)),
   };
 }

@@ -6,6 +6,8 @@ export interface Store {
   write(key: string, entry: NewEntry): void;
   /** @param isLazy whether the old entries may be served while they are made again */
   invalidate(tags: readonly string[], isLazy: boolean): Promise<void>;
+  /** The mark of a load that began at this time. Two times with the same mark are equally old. */
+  markBefore(beganMs: number): string | undefined;
 }
 
 export interface ReadRequest {
@@ -20,6 +22,7 @@ export interface Hit {
   /** One of its tags was invalidated lazily. */
   readonly isStale: boolean;
   readonly mark: string;
+  readonly tags: readonly string[];
 }
 
 export interface NewEntry {
@@ -29,15 +32,12 @@ export interface NewEntry {
   readonly expire: number | undefined;
   /** When the load of its oldest part began, by {@link nowMs}. For a value that was read from the cache, the mark that it had there. */
   readonly began: number | string;
-  /** It contains a value that was invalidated lazily. */
+  /**
+   * It may contain a value that was invalidated lazily, so the write only makes the next read miss. Stored as stale, the
+   * entry could count as a part of its own refresh, and never become fresh.
+   */
   readonly isStale: boolean;
 }
-
-/**
- * Written as a value, it makes the next read miss. It replaces an entry that may contain a stale part of its request. Stored
- * as stale, that entry would itself be such a part of the request that refreshes it, and so would never become fresh.
- */
-export const WITHDRAWN: null = null;
 
 /** The prefix of the tag that each page has for itself, which only `res.revalidate()` invalidates. */
 export const PAGE_TAG = "_page_:";

@@ -310,6 +310,38 @@ describe.if(has("registry")).each(["next", "next-oldest"])("%s", (packages) => {
       });
     }
 
+    testIn("components")("a page is not stored if its unstable_cache has joined an old call", async () => {
+      const [page, id, pause] = [newProduct(), newProduct(), newProduct()];
+      setSteps(database, page, [{ wrap: id, tags: [`product:${id}`] }]);
+      setSteps(database, pause, [{ call: id }]);
+      const held = database.holdNextQuery(id);
+      const first = one.load(`/nested/${pause}`);
+      await held.started;
+      await webhook(other, id);
+      const steps = database.holdNextQuery(page);
+      const second = one.load(`/wrapped/${page}`);
+      await steps.started;
+      steps.release();
+      // The second request has joined the call once the server has served a few later ones.
+      for (let left = 5; left > 0; left--) await one.load("/dynamic/any");
+      held.release();
+      expect([(await first).version, (await second).version]).toEqual([0, 0]);
+      for (const site of [one, other]) expect((await site.load(`/wrapped/${page}`)).version).toBe(1);
+      await settled(database, [one, other], `/wrapped/${page}`);
+    });
+
+    testIn("components")("unstable_cache does not store the resume data of a stale page as new", async () => {
+      const id = newProduct();
+      const path = `/resumed/${id}`;
+      await settled(database, [one, other], path);
+      database.change(id);
+      const held = database.holdNextQuery(id);
+      await one.revalidate({ tag: `product:${id}`, profile: "max" });
+      for (let left = 4; left > 0; left--) expect((await one.load(path)).version).toBe(0);
+      held.release();
+      await settled(database, [one, other], path);
+    });
+
     testIn("components")("an old result is not stored as new after it has passed through six requests", async () => {
       const id = newProduct();
       const requests = [];

@@ -51,15 +51,16 @@ function drawPages(random: Prng, database: Database, ids: readonly string[], pau
       random.chance(0.7) ? { call: random.pick(callees) } : { start: random.pick(callees) },
       ...(random.chance(0.5) ? [{ wait: pause }] : []),
     ]).flat();
-  // Only the last function uses `unstable_cache`, and is never wrapped in it, because the guide rules out two in a chain.
-  const wrap = (): Step => ({ wrap: random.pick(ids.slice(0, -1)), tags: ids.map((id) => `product:${id}`) });
+  const tags = ids.map((id) => `product:${id}`);
+  const wrap = (callees: readonly string[]): Step => ({ wrap: random.pick(callees), tags });
   ids.forEach((id, at) => {
-    const steps = draw(ids.slice(0, at).slice(-3), Math.min(at, random.pick([1, 2])));
-    setSteps(database, id, at === ids.length - 1 ? [...steps, wrap()] : steps);
+    const callees = ids.slice(0, at).slice(-3);
+    const steps = draw(callees, Math.min(at, random.pick([1, 2])));
+    setSteps(database, id, at > 0 && random.chance(0.4) ? [...steps, wrap(callees)] : steps);
   });
-  return ["nested", "nested", "nested-static", "streamed"].map((route, at) => {
-    const wrapped = at === 0 ? [wrap()] : [];
-    setSteps(database, `${pause}-${at}`, [...draw(ids, 3), ...wrapped]);
+  return ["nested", "nested", "nested-static", "streamed", "wrapped"].map((route, at) => {
+    const wrapped = at === 0 ? [wrap(ids)] : [];
+    setSteps(database, `${pause}-${at}`, route === "wrapped" ? [wrap(ids)] : [...draw(ids, 3), ...wrapped]);
     return `/${route}/${pause}-${at}`;
   });
 }

@@ -4,6 +4,7 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import { ClusterStore } from "../../../src/next/cluster-store.ts";
 import { functionCacheHandler, PageCacheHandler } from "../../../src/next/index.ts";
 import { TESTED_VERSIONS } from "../../../src/next/internals.ts";
+import { OldResults } from "../../../src/next/old-results.ts";
 import { nowMs } from "../../../src/next/store.ts";
 import { type MemoryCluster, memoryCluster } from "../../../src/testing/index.ts";
 
@@ -34,35 +35,53 @@ interface Result {
   readonly tags: string[];
 }
 
-/** A request. All its entries have the tag "t". */
+/** A request. */
 class Visit {
+  /** Next.js creates one handler for the data of a request, and another for its page. */
+  private readonly dataHandler: PageCacheHandler;
   readonly handler: PageCacheHandler;
+  /** The tag of the entries that it uses next. */
+  tag = "t";
+  pathTag = "_N_T_/";
   /** The keys that it has missed, or found stale. */
   readonly loads: string[] = [];
-  private readonly render = { requestStartTime: nowMs(), completedCacheInvocations: new Map<string, unknown>() };
+  private render: { requestStartTime: number; completedCacheInvocations?: Map<string, unknown> } | undefined;
 
   constructor(headers: Record<string, string> = {}) {
     const fs = { readFileSync: (): string => JSON.stringify(MANIFEST) };
+    this.dataHandler = new PageCacheHandler({ fs, _requestHeaders: { ...headers } });
     this.handler = new PageCacheHandler({ fs, _requestHeaders: headers });
   }
 
   run<Value>(work: () => Value): Value {
-    return renders.run(this.render, work);
+    return renders.run((this.render ??= { requestStartTime: nowMs() }), work);
+  }
+
+  /** Next.js creates the list when the render first calls a function. */
+  beginCall(): Map<string, unknown> {
+    return this.run(() => (this.render!.completedCacheInvocations ??= new Map()));
   }
 
   /** Takes the result of a function, which may come from another request. */
   join(key: string, result: Result): Result {
     const entry = { pendingMetadata: Promise.resolve(result) };
-    this.render.completedCacheInvocations.set(key, Promise.resolve({ entry }));
+    this.beginCall().set(key, Promise.resolve({ entry }));
     return result;
   }
 
   async useCache(key: string, load: Load = () => data, inherited: readonly string[] = []): Promise<Result> {
-    const hit = await this.run(() => functionCacheHandler.get(key, []));
+    this.beginCall();
+    const hit = await this.run(() => functionCacheHandler.get(key, [this.pathTag]));
     const found = hit && this.join(key, { text: await new Response(hit.value).text(), tags: hit.tags });
     if (hit?.revalidate === SECONDS) return found!;
     this.loads.push(key);
-    const entry = { timestamp: nowMs(), tags: ["t", ...inherited], stale: 300, revalidate: SECONDS, expire: SECONDS };
+    const entry = {
+      timestamp: nowMs(),
+      tags: [this.tag, ...inherited],
+      stale: 300,
+      revalidate: SECONDS,
+      expire: SECONDS,
+    };
     const text = await load();
     await this.run(() => functionCacheHandler.set(key, Promise.resolve({ ...entry, value: new Response(text).body! })));
     return found ?? this.join(key, { text, tags: entry.tags });
@@ -73,11 +92,12 @@ class Visit {
   }
 
   async fetch(key: string, load: Load = () => data, url = "/data"): Promise<string> {
-    const hit = await this.run(() => this.handler.get(key, { kind: "FETCH", tags: ["t"] }));
+    const tags = [this.tag];
+    const hit = await this.run(() => this.dataHandler.get(key, { kind: "FETCH", tags, softTags: [this.pathTag] }));
     const refresh = async (): Promise<string> => {
       this.loads.push(key);
       const body = await load();
-      void this.run(() => this.handler.set(key, { kind: "FETCH", data: { url, body } }, { tags: ["t"] }));
+      void this.run(() => this.dataHandler.set(key, { kind: "FETCH", data: { url, body } }, { tags }));
       return body;
     };
     if (hit === null) return refresh();
@@ -89,8 +109,14 @@ class Visit {
     const hit = await this.handler.get(key, { kind: "APP_PAGE" });
     if (hit !== null && hit.cacheControl === undefined) return hit.value!.postponed!;
     this.loads.push(key);
-    const postponed = await load();
-    await this.handler.set(key, { kind: "APP_PAGE", postponed, headers: { "x-next-cache-tags": "_N_T_/,t" } });
+    const postponed = await this.run(load);
+    // The dynamic part is another render.
+    this.render = undefined;
+    await this.handler.set(key, {
+      kind: "APP_PAGE",
+      postponed,
+      headers: { "x-next-cache-tags": `${this.pathTag},${this.tag}` },
+    });
     return hit?.value?.postponed ?? postponed;
   }
 }
@@ -108,6 +134,33 @@ async function cached(show: (visit: Visit) => Promise<string>): Promise<string> 
     if (visit.loads.length === 0) return text;
   }
   throw new Error("Caching has not resumed.");
+}
+
+/** Begins a load that reads the data at once. @returns a function that ends it */
+async function hold<Value>(begin: (load: Load) => Promise<Value>): Promise<() => Promise<Value>> {
+  const [started, released] = [Promise.withResolvers<string>(), Promise.withResolvers<void>()];
+  const result = begin(() => {
+    started.resolve(data);
+    return released.promise.then(() => started.promise);
+  });
+  await started.promise;
+  return () => {
+    released.resolve();
+    return result;
+  };
+}
+
+/** Lets the server learn of the latest invalidation, as any miss does. */
+async function miss(): Promise<void> {
+  await store.read("missing", { tags: ["t", "_N_T_/"], isDue: () => false });
+}
+
+/** Begins the function "inner", and invalidates it while it runs. */
+async function holdOldCall(): Promise<() => Promise<Result>> {
+  const end = await hold((load) => new Visit().useCache("inner", load));
+  await change(false);
+  await miss();
+  return end;
 }
 
 const KINDS = {
@@ -132,7 +185,9 @@ for (const [kind, read] of Object.entries(KINDS)) {
     const show = async (visit: Visit, between?: () => Promise<void>): Promise<string> => {
       const text = await read(visit, "inner");
       await between?.();
-      return KINDS.function(visit, "outer", () => visit.unstableCache("middle", () => text));
+      const middle = (): Promise<string> => visit.unstableCache("middle", () => text);
+      // Of its request's values, a function can reach only the results of other functions.
+      return kind === "function" ? KINDS.function(visit, "outer", middle) : middle();
     };
     await cached(show);
     if (isLazy) await change(true);
@@ -144,33 +199,115 @@ for (const [kind, read] of Object.entries(KINDS)) {
 test("a stale function concerns only the requests that get its result", async () => {
   await cached((visit) => KINDS.function(visit, "inner"));
   await change(true);
+  await miss();
   const [joined, unrelated, later] = [new Visit(), new Visit(), new Visit()];
+  for (const visit of [joined, unrelated]) visit.beginCall();
   const { text } = joined.join("inner", await new Visit().useCache("inner"));
-  await joined.page("/joined", () => joined.unstableCache("joined", () => text));
-  await unrelated.page("/unrelated", () => unrelated.unstableCache("unrelated"));
-  for (const key of ["joined", "unrelated"]) {
-    await later.unstableCache(key);
-    await later.page(`/${key}`);
-  }
-  expect(later.loads).toEqual(["joined", "/joined"]);
+  await joined.unstableCache("joined", () => text);
+  await unrelated.unstableCache("unrelated");
+  for (const key of ["joined", "unrelated"]) await later.unstableCache(key);
+  expect(later.loads).toEqual(["joined"]);
 });
 
-test("an estimated age reaches the callers in other requests, and does not circulate among them", async () => {
-  await cached((visit) => KINDS.function(visit, "inner"));
+test("a page is not stored if its unstable_cache has joined an old call", async () => {
+  const end = await holdOldCall();
+  const visit = new Visit();
+  await visit.page("/", () => visit.unstableCache("middle", async () => visit.join("inner", await end()).text));
+  expect(await cached((later) => later.page("/"))).toBe("new");
+});
+
+test("unstable_cache does not store a row that its request has read before an invalidation", async () => {
+  const [visit, row] = [new Visit(), data];
+  await change(false);
+  await visit.unstableCache("middle", () => row);
+  expect(await cached((later) => later.unstableCache("middle"))).toBe("new");
+});
+
+test("a stale page concerns the requests for its path until it is replaced", async () => {
+  const resumed = await cached((visit) => visit.page("/"));
   await change(true);
-  const [first, second, third] = [new Visit(), new Visit(), new Visit()];
-  const { text } = await first.useCache("inner");
-  const outer = second.join("outer", await first.useCache("outer", () => first.unstableCache("middle", () => text)));
-  await second.useCache("caller", () => outer.text, outer.tags);
-  await second.useCache("sibling", () => second.unstableCache("other"));
-  for (const key of ["caller", "sibling"]) await third.useCache(key);
-  expect(third.loads).toEqual(["caller"]);
+  const end = await hold((load) => new Visit().page("/", load));
+  await new Visit().unstableCache("middle", () => resumed);
+  await cached((visit) => Object.assign(visit, { pathTag: "_N_T_/other" }).unstableCache("other"));
+  await end();
+  expect(await cached((visit) => visit.unstableCache("middle"))).toBe("new");
+});
+
+test("unstable_cache does not store the data of an old render that its request has waited for", async () => {
+  const end = await hold((load) => new Visit().page("/", load));
+  await change(false);
+  await miss();
+  await new Visit().unstableCache("middle", end);
+  expect(await cached((visit) => visit.unstableCache("middle"))).toBe("new");
+});
+
+test("an old call counts after a forced render has repeated it", async () => {
+  const end = await holdOldCall();
+  const visit = new Visit();
+  await visit.unstableCache("middle", async () => {
+    const { text } = visit.join("inner", await end());
+    visit.join("inner", await new Visit().useCache("inner"));
+    return text;
+  });
+  expect(await cached((later) => later.unstableCache("middle"))).toBe("new");
+});
+
+test("a stale fetch that cannot be refreshed does not concern other tags", async () => {
+  await cached((visit) => visit.fetch("gone"));
+  await change(true);
+  const text = await cached(async (visit) => {
+    await visit.fetch("gone", () => Promise.reject(new Error("404")));
+    visit.loads.pop();
+    visit.tag = "other";
+    await visit.unstableCache("middle");
+    return KINDS.function(visit, "sibling");
+  });
+  expect(text).toBe("new");
+});
+
+test("an age passes through a function between two unstable_cache calls", async () => {
+  const end = await holdOldCall();
+  const [first, second] = [new Visit(), new Visit()];
+  const lower = () => first.unstableCache("lower", async () => first.join("inner", await end()).text);
+  await second.unstableCache("upper", async () => second.join("between", await first.useCache("between", lower)).text);
+  expect(await cached((visit) => visit.unstableCache("upper"))).toBe("new");
+});
+
+test("a forgotten result concerns the requests that began before it, and repeated ones take no room", () => {
+  const results = new OldResults(1);
+  const fromMs = nowMs();
+  const ages = ["a", "a", "b"].map((key) => {
+    results.add({ kind: "function", key, tags: ["t"], age: { sinceMs: nowMs(), isStale: true } });
+    return results.ageOfFunctions(fromMs, ["other"]).sinceMs;
+  });
+  expect([...ages, results.ageOfFunctions(nowMs() + 1, ["t"]).sinceMs]).toEqual([Infinity, Infinity, 0, Infinity]);
+});
+
+test("caching resumes while requests overlap and other tags are invalidated", async () => {
+  const begin = async (visit: Visit): Promise<Visit> => {
+    visit.beginCall();
+    await store.invalidate(["unrelated"], false);
+    return visit;
+  };
+  await miss();
+  let visit = await begin(new Visit());
+  await change(false);
+  const loads = [];
+  for (let round = 0; round < 6; round++) {
+    const running = visit;
+    visit = await begin(new Visit());
+    for (const key of ["a", "b"]) await running.useCache(key, () => running.unstableCache(key));
+    loads.push(running.loads.length);
+  }
+  expect(loads.slice(-2)).toEqual([0, 0]);
 });
 
 test("a stale function is due, and has a revalidate that a page can inherit", async () => {
   await cached((visit) => KINDS.function(visit, "inner"));
   await change(true);
-  const { timestamp, revalidate } = (await new Visit().run(() => functionCacheHandler.get("inner", [])))!;
+  const visit = new Visit();
+  visit.beginCall();
+  const { timestamp, revalidate } = (await visit.run(() => functionCacheHandler.get("inner", [])))!;
   expect(revalidate).toBeGreaterThan(0);
   expect(timestamp + revalidate * 1000).toBeLessThan(nowMs());
 });

@@ -38,13 +38,15 @@ test("a load gets the latest mark from before it began", () => {
 
 const age = (sinceMs: number, isStale = false) => ({ sinceMs, isStale });
 
-test("an entry is as old as its oldest part, and stale if any part is", async () => {
+test("an entry is as old as its oldest part, and a stale part makes it a miss", async () => {
   const tags = ["x", ageTag(age(10.5)), ageTag(age(30, true)), "y"];
   expect(splitTags(tags, 20)).toEqual({ tags: ["x", "y"], age: age(10.5, true) });
   const store = newStore();
-  const end = await begin(store, "page", true);
-  await end("old", ["x"]);
-  expect(await read(store, "page")).toMatchObject({ value: "old", isStale: true });
+  for (const isStale of [false, true]) {
+    const end = await begin(store, "page", isStale);
+    await end("old", ["x"]);
+    expect((await read(store, "page"))?.value).toBe(isStale ? undefined : "old");
+  }
 });
 
 test("the loads of a render count from its first miss, or from its start if it reads nothing", () => {

@@ -12,6 +12,10 @@ export async function product(id) {
 /** Reads a product, and runs the steps in its text. */
 export async function load(id) {
   const { version, query, text } = await readProduct(id);
+  return [`${id} has version ${version} of query ${query}`, ...(await runSteps(text))].join(", ");
+}
+
+export async function runSteps(text) {
   const parts = [];
   for (const { call, start, wait, wrap, tags } of JSON.parse(text || "[]")) {
     if (call) parts.push(await product(call));
@@ -19,5 +23,5 @@ export async function load(id) {
     if (wait) await readProduct(wait);
     if (wrap) parts.push(await unstable_cache(() => product(wrap), [wrap], { tags })());
   }
-  return [`${id} has version ${version} of query ${query}`, ...(await Promise.all(parts))].join(", ");
+  return Promise.all(parts);
 }

@@ -24,8 +24,10 @@ const WRITE_MS = 10_000;
 /**
  * Every `revalidatePath` invalidates this tag too. While it is current, no path was revalidated, so the tags of a request's
  * path need no check. That matters because a path that is new has no stamps that are as old as the entry.
+ *
+ * A read whose result may become part of a function asks for this tag itself, because any path may use that function.
  */
-const ANY_PATH = `${PATH_TAG}any`;
+export const ANY_PATH: string = `${PATH_TAG}any`;
 
 /** The key of an entry that says that some tag was invalidated lazily within the life of the other entries. */
 const USES_LAZY = "uses-lazy";

@@ -1,4 +1,5 @@
 import { type Age, agesOf, ageTag, NO_AGE, oldest, splitTags } from "./ages.ts";
+import { ANY_PATH } from "./cluster-store.ts";
 import { addTag, buildIds, renderOfFunction } from "./internals.ts";
 import { oldResults } from "./old-results.ts";
 import { type Durations, revalidate } from "./revalidate.ts";
@@ -43,7 +44,7 @@ async function get(key: string, softTags: readonly string[] = []): Promise<Funct
   const ownKey = keyOf(key);
   if (ownKey === undefined) return undefined;
   const sinceMs = nowMs();
-  const hit = await sharedStore().read(ownKey, { tags: softTags, isDue });
+  const hit = await sharedStore().read(ownKey, { tags: [...softTags, ANY_PATH], isDue });
   if (hit === undefined || hit.isStale || isDue(hit.value as Stored)) ages?.addMiss(nowMs());
   if (hit === undefined) return undefined;
   const { bytes, ...entry } = hit.isStale ? asStale(hit.value as Stored) : (hit.value as Stored);

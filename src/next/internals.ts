@@ -183,6 +183,11 @@ export function renderOfFunction(): Render | undefined {
   return render;
 }
 
+/** Next.js creates the list before the render's first function runs, which {@link renderOfFunction} checks. */
+export function hasCalledFunction(): boolean {
+  return currentRender()?.completedCacheInvocations !== undefined;
+}
+
 /** The list includes the calls that the render has shared with another request, of which no handler learns. */
 export function finishedCalls(render: Render): FinishedCall[] {
   return isLocal() || isOff ? [] : [...(render.completedCacheInvocations?.values() ?? [])];

@@ -1,10 +1,12 @@
 import { type Age, agesOf, NO_AGE, oldest, splitTags } from "./ages.ts";
+import { ANY_PATH } from "./cluster-store.ts";
 import {
   buildIds,
   checkServer,
   currentRender,
   EXPIRED,
   type HandlerContext,
+  hasCalledFunction,
   hasResumeData,
   isOnDemand,
   isUnstableCache,
@@ -72,6 +74,7 @@ export class PageCacheHandler {
 
   async get(key: string, context: CallContext = {}): Promise<Stored | null> {
     const tags = [...(context.tags ?? []), ...(context.softTags ?? [])].filter(Boolean);
+    if (context.kind === "FETCH" && hasCalledFunction()) tags.push(ANY_PATH);
     const isDue = ({ value, lastModified, cacheControl }: Stored): boolean => {
       const seconds = context.revalidate || cacheControl?.revalidate || value?.revalidate || Infinity;
       return nowMs() >= lastModified + seconds * 1000;

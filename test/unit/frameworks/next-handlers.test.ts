@@ -302,6 +302,19 @@ test("caching resumes while requests overlap and other tags are invalidated", as
   expect(loads.slice(-2)).toEqual([0, 0]);
 });
 
+for (const kind of ["function", "fetch", "unstable_cache"] as const) {
+  test(`after revalidatePath, another path does not pass an old ${kind} on to a function`, async () => {
+    const other = (visit: Visit): Visit => Object.assign(visit, { pathTag: "_N_T_/other" });
+    const show = (visit: Visit) => KINDS.function(visit, "outer", () => KINDS[kind](visit, "inner"));
+    await cached((visit) => KINDS[kind](other(visit), "inner"));
+    data = "new";
+    await store.invalidate(["_N_T_/"], false);
+    if (kind !== "function") expect(await KINDS[kind](other(new Visit()), "inner")).toBe("old");
+    await show(other(new Visit()));
+    expect(await cached(show)).toBe("new");
+  });
+}
+
 test("a stale function is due, and has a revalidate that a page can inherit", async () => {
   await cached((visit) => KINDS.function(visit, "inner"));
   await change(true);

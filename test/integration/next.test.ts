@@ -39,6 +39,8 @@ describe.if(has("registry")).each(["next", "next-oldest"])("%s", (packages) => {
   describe.each([...applications])("the %s application", (application) => {
     // Next.js 16.4 cannot build an Edge route beside `cacheHandlers`, as the guide says.
     const hasEdge = application === "classic" && packages === "next";
+    // Next.js 16.4 runs `unstable_cache` again in the last pass of a forced render, so /wrapped answers 500.
+    const hasWrapped = packages === "next";
     let nodes: ProcessCluster;
     let one: Site;
     let other: Site;
@@ -310,7 +312,7 @@ describe.if(has("registry")).each(["next", "next-oldest"])("%s", (packages) => {
       });
     }
 
-    testIn("components")("a page is not stored if its unstable_cache has joined an old call", async () => {
+    testIn("components", hasWrapped)("a page is not stored if its unstable_cache has joined an old call", async () => {
       const [page, id, pause] = [newProduct(), newProduct(), newProduct()];
       setSteps(database, page, [{ wrap: id, tags: [`product:${id}`] }]);
       setSteps(database, pause, [{ call: id }]);
@@ -377,7 +379,7 @@ describe.if(has("registry")).each(["next", "next-oldest"])("%s", (packages) => {
         };
         // The comparison costs a build, so only one version makes it.
         await using reference = packages === "next" ? await startOwn() : undefined;
-        for (const seed of variedSeeds(1, 4)) await runNesting(seed, database, [one, other], reference);
+        for (const seed of variedSeeds(1, 4)) await runNesting(seed, database, [one, other], { reference, hasWrapped });
       },
       600_000,
     );

@@ -14,6 +14,12 @@ export type Step =
   /** Calls one through `unstable_cache`. */
   | { readonly wrap: string; readonly tags: readonly string[] };
 
+interface NestingOptions {
+  /** Has Next.js's own cache. It learns of the changes between its requests, because it dates a page by the end of its render. */
+  readonly reference: Site | undefined;
+  readonly hasWrapped: boolean;
+}
+
 const FUNCTIONS = 6;
 const ROUNDS = 3;
 
@@ -68,19 +74,17 @@ function drawPages(random: Prng, database: Database, ids: readonly string[], pau
 /**
  * Products change during the queries of concurrent requests. Afterwards no old value may stay, and caching must resume.
  * The seed fixes the functions and the changes, but not the order in which the servers make their queries.
- *
- * @param reference has Next.js's own cache. It learns of the changes between its requests, because it dates a page by the end of its render.
  */
 export async function runNesting(
   seed: number,
   database: Database,
   sites: readonly Site[],
-  reference?: Site,
+  { reference, hasWrapped }: NestingOptions,
 ): Promise<void> {
   const random = new Prng(seed);
   const pause = `s${seed}`;
   const ids = Array.from({ length: FUNCTIONS }, (_, at) => `${pause}f${at}`);
-  const paths = drawPages(random, database, ids, pause);
+  const paths = drawPages(random, database, ids, pause).filter((path) => hasWrapped || !path.startsWith("/wrapped/"));
   for (let round = 0; round < ROUNDS; round++) {
     const changes = Array.from({ length: 3 }, (_, at) => ({
       id: random.pick(ids),

@@ -14,6 +14,8 @@ export interface NodeOptions {
   readonly followLeaders?: boolean | undefined;
 }
 
+type Incarnations = NonNullable<ClusterView["incarnations"]>;
+
 /** The next address is tried after this long, while the previous one keeps connecting (as in RFC 8305). */
 const STAGGER_MS = 250;
 const CONTROL_OPERATION = /^(locks|semaphores|sessions|fences)\./;
@@ -27,7 +29,9 @@ export class Nodes {
   /** The node that failed last is at the end. */
   private nodes: RemoteNode[];
   private clusterId: string | undefined;
-  private incarnations: NonNullable<ClusterView["incarnations"]> = {};
+  private incarnations: Incarnations = {};
+  /** The last ones from a given address. They identify the cluster until a node with a leader has answered. */
+  private givenIncarnations: Incarnations = {};
   private groups: ClusterView["groups"] = [];
   private readonly homes: KeyHomes | undefined;
   private connecting: Promise<void> | undefined;
@@ -155,12 +159,14 @@ export class Nodes {
     const { incarnations = {} } = view;
     const leader = view.groups[0]?.leader;
     const hasSameId = view.cluster_id === (this.clusterId ??= view.cluster_id);
-    // A recreated cluster has the old id if it has the old names, but a replica never changes its incarnation (rule M1).
-    if (!hasSameId || Object.entries(incarnations).some(([id, own]) => (this.incarnations[id] ?? own) !== own)) {
-      // Follow a restored cluster only at a given address of the old one. A single wiped node finds no leader.
-      const isReplaced = hasSameId
-        ? leader
-        : this.options.urls.includes(url) && node.view?.cluster_id === this.clusterId;
+    const isGiven = this.options.urls.includes(url);
+    const isTwin = isGiven
+      ? hasOtherIncarnation(this.incarnations, incarnations)
+      : isUnrelated({ ...this.givenIncarnations, ...this.incarnations }, incarnations);
+    if (!hasSameId || isTwin) {
+      // Only a given address may lead to a new cluster, because an advertised name can mean another node here. A restored
+      // cluster must be at an address of the old one. A single wiped node finds no leader.
+      const isReplaced = isGiven && (hasSameId ? leader : node.view?.cluster_id === this.clusterId);
       if (!isReplaced || this.firstUsable()) {
         for (const other of this.nodes) other.refresh();
         throw new MufakatError("wrong_cluster", `${url} belongs to another cluster.`, { url, retryable: hasSameId });
@@ -172,6 +178,7 @@ export class Nodes {
       this.onReplaced();
     }
     if (leader) Object.assign(this.incarnations, incarnations);
+    if (isGiven) this.givenIncarnations = incarnations;
     node.view = view;
     node.id = view.node_id;
     this.homes?.learn(view, this.nodes);
@@ -202,6 +209,18 @@ export class Nodes {
       }
     }
   }
+}
+
+/** Clusters with the same names have the same id, but a replica never changes its incarnation (rule M1). */
+function hasOtherIncarnation(known: Incarnations, shown: Incarnations): boolean {
+  return Object.entries(shown).some(([id, own]) => (known[id] ?? own) !== own);
+}
+
+/** The stricter check for an advertised address: if both sides list replicas, they must also have one in common. */
+export function isUnrelated(known: Incarnations = {}, shown: Incarnations = {}): boolean {
+  const ids = Object.keys(shown);
+  if (ids.length === 0 || Object.keys(known).length === 0) return false;
+  return hasOtherIncarnation(known, shown) || !ids.some((id) => id in known);
 }
 
 function isUsable(node: RemoteNode): boolean {

@@ -52,6 +52,8 @@ class Nodes:
         self._tls: ssl.SSLContext | None = None
         self._cluster_id: str | None = None
         self._incarnations: dict[str, str] = {}
+        self._given_incarnations: dict[str, str] = {}
+        """The last ones from a given address. They identify the cluster until a node with a leader has answered."""
         self._open: set[Connection] = set()
         self._is_closed = False
         self._probes = Threads(8)
@@ -190,13 +192,13 @@ class Nodes:
         incarnations = view.get("incarnations") or {}
         self._cluster_id = self._cluster_id or view["cluster_id"]
         has_same_id = view["cluster_id"] == self._cluster_id
-        # A recreated cluster has the old id if it has the old names, but a replica keeps its incarnation (rule M1).
-        if not has_same_id or any(self._incarnations.get(replica, own) != own for replica, own in incarnations.items()):
-            # Follow a restored cluster only at a given address of the old one. Follow a recreated one only if it has a
-            # leader, because otherwise this may be a single node that has lost its disk.
-            is_old_address = node.url in self._settings.urls and node.cluster_id == self._cluster_id
+        is_given = node.url in self._settings.urls
+        if not has_same_id or self._is_twin(incarnations, is_given):
+            # Only a given address may lead to a new cluster, because an advertised name can mean another node here. A
+            # restored cluster must be at an address of the old one. A single wiped node finds no leader.
+            is_replaced = is_given and (leader if has_same_id else node.cluster_id == self._cluster_id)
             working = [other for other in self.all if other.works and other is not node]
-            if working or not (leader if has_same_id else is_old_address):
+            if working or not is_replaced:
                 for other in working:
                     self.probe(other)
                 message = f"{node.url} belongs to another cluster."
@@ -211,11 +213,22 @@ class Nodes:
         if leader:
             self.leader = leader
             self._incarnations.update(incarnations)
+        if is_given:
+            self._given_incarnations = incarnations
         node.id = view["node_id"]
         node.cluster_id = self._cluster_id
         node.works = True
         if self._settings.discover:
             self._discover(view)
+
+    def _is_twin(self, shown: dict[str, str], is_given: bool) -> bool:
+        """Clusters with the same names have the same id, but a replica keeps its incarnation (rule M1)."""
+        known = self._incarnations if is_given else self._given_incarnations | self._incarnations
+        common = known.keys() & shown.keys()
+        # A node at an advertised address must also have a replica in common with the known cluster.
+        if known and shown and not common:
+            return not is_given
+        return any(known[replica] != shown[replica] for replica in common)
 
     def _discover(self, view: Fields) -> None:
         # One https address is enough. Otherwise a plain node's view could send the token unencrypted to any address.

@@ -5,8 +5,11 @@ import type { ClusterView } from "../../../src/client/transport.ts";
 import { Prng } from "../../../src/kernel/prng.ts";
 import { Timeline } from "../../simulation/client-locks/timeline.ts";
 
-/** `foreign` has another cluster id. `recreated` has other incarnations, and `wiped` also lacks a leader. */
-type Behaviour = "ok" | "down" | "unroutable" | "silent" | "foreign" | "recreated" | "wiped" | ErrorCode;
+/**
+ * `foreign` has another cluster id. `recreated` has other incarnations, and `wiped` also lacks a leader. `renumbered` has
+ * only other replicas.
+ */
+type Behaviour = "ok" | "down" | "unroutable" | "silent" | "foreign" | "recreated" | "wiped" | "renumbered" | ErrorCode;
 
 /** Node `c` leads the control group, and `b` the only shard. The client is given the address of `a`. */
 export function scripted(behaviours: Record<"a" | "b" | "c", Behaviour>, options: ConnectOptions = {}, urls = "a:1") {
@@ -30,7 +33,9 @@ export function scripted(behaviours: Record<"a" | "b" | "c", Behaviour>, options
     const view = {
       cluster_id: behaviour === "foreign" ? "theirs" : "ours",
       node_id: node,
-      incarnations: { 1: behaviour === "recreated" || behaviour === "wiped" ? "new" : "old" },
+      incarnations: {
+        [behaviour === "renumbered" ? 4 : 1]: behaviour === "recreated" || behaviour === "wiped" ? "new" : "old",
+      },
       members: Object.keys(behaviours).map((id) => ({ node_id: id, address: `${id}:1` })),
       groups: ["c", "b"].map((leader) => ({ leader: behaviour === "wiped" ? null : leader, term: 1 })),
     };

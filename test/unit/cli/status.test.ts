@@ -349,6 +349,15 @@ describe("status", () => {
     }
   });
 
+  test("does not take a node of another cluster with the same id for a member", async () => {
+    const ports = { node1: freePort(), node2: freePort() };
+    const view = (id: string) => Response.json({ ...cluster(id, "node1", ports), incarnations: { 1: `of ${id}` } });
+    const url = serve(ports.node1, () => view("node1"));
+    serve(ports.node2, () => view("node2"));
+    const { nodes } = JSON.parse((await cli(["status", "--url", url, "--json"])).stdout);
+    expect(nodes[1].error).toMatchObject({ code: "wrong_cluster" });
+  });
+
   test("shows the modes and the feature level, beside nodes of releases that do not report them", async () => {
     const ports = { node1: freePort(), node2: freePort(), node3: freePort(), node4: freePort(), node5: freePort() };
     const security = { peer_tls: "off", client_tls: "off", tokens: "accept" };

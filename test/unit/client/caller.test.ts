@@ -162,7 +162,7 @@ describe("the choice of a node", () => {
     ["a later epoch", { cache: { epoch: 10, homes: [1, 2, 3] } }, [1, 2, 3]],
     ["an earlier epoch", { cache: { epoch: 8, homes: [1, 2, 3] } }, [1, 2]],
     ["a release that announces no homes", {}, [1, 2, 3]],
-    ["a recreated cluster", { cache: { epoch: 1, homes: [1, 3] }, incarnations: { 2: "new" } }, [1, 3]],
+    ["a recreated cluster", { cache: { epoch: 1, homes: [1, 3] }, incarnations: { 1: "old", 2: "new" } }, [1, 3]],
   ])("uses the announced homes, and then hears of %s", async (_, view, homes) => {
     const nodes = scripted({ a: "ok", b: "ok", c: "ok" }, { followLeaders: true });
     await spread(nodes);
@@ -213,6 +213,21 @@ describe("the choice of a node", () => {
     const { cluster, end, route } = scripted({ a: "not_ready", b: "foreign", c: "down" }, {}, "a:1,b:1");
     expect(await end(cluster.call("locks.list", {}))).toMatchObject({ code: "not_ready" });
     expect(route()).toMatch(/^a+$/);
+  });
+
+  test.each([
+    ["has other incarnations", "ok", "recreated"],
+    ["has other replicas", "ok", "renumbered"],
+    ["is the first to show a leader", "wiped", "ok"],
+  ] as const)("never follows a discovered address to a cluster with the same id that %s", async (_name, own, twin) => {
+    const { cluster, end, behaviours, breaks, route } = scripted({ a: own, b: twin, c: twin });
+    await end(cluster.status());
+    behaviours.a = "down";
+    breaks.get("a")?.("killed");
+    expect(await end(cluster.call("queues.publish", message))).toMatchObject({ code: "wrong_cluster" });
+    behaviours.a = own;
+    await end(cluster.call("queues.publish", message));
+    expect(route()).toBe("aa");
   });
 
   test("follows a cluster that was recreated at the given address", async () => {

@@ -1,4 +1,5 @@
 /** Reaches as many members as this machine can, for commands that ask every node. */
+import { isUnrelated } from "../../../client/nodes.ts";
 import type { NodeTarget } from "../../../server/outgoing/node-client.ts";
 import { CliError } from "../cli-error.ts";
 import { ANSWER_MS, type AnsweringNode, firstNode, nodesOf } from "./choose-node.ts";
@@ -51,7 +52,7 @@ export async function surveyCluster(target: ClusterTarget, timeoutMs: number = A
     asked.members.map(async (member): Promise<MemberAnswer> => {
       const identify = ({ url }: NodeTarget, answer: MemberAnswer["answer"]): MemberAnswer["answer"] => {
         if (answer instanceof CliError) return answer;
-        if (answer.cluster_id !== asked.cluster_id)
+        if (answer.cluster_id !== asked.cluster_id || isUnrelated(asked.incarnations, answer.incarnations))
           return new CliError("wrong_cluster", `${url} belongs to another cluster.`);
         if (answer.node_id === member.node_id) return answer;
         return new CliError("unreachable", `${answer.node_id} answers at ${url}: check --advertise.`);

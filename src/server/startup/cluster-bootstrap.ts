@@ -5,7 +5,12 @@ import {
   type InspectedDirectory,
   openDataDirectory,
 } from "../../io/disk/data-directory.ts";
-import { type FreshIdentity, SHARD_REPLICAS, type WantedIdentity } from "../../io/disk/directory-identity.ts";
+import {
+  type DirectoryIdentity,
+  type FreshIdentity,
+  SHARD_REPLICAS,
+  type WantedIdentity,
+} from "../../io/disk/directory-identity.ts";
 import { systemRandom } from "../../io/crypto/random.ts";
 import { type HostPort, isLoopback, readHostPort } from "../../text/addresses.ts";
 import { assert } from "../../kernel/assert.ts";
@@ -201,7 +206,7 @@ export class ClusterBootstrap {
   /**
    * `--peers` lists the members of a new cluster; later it only supplies addresses. Listing a non-member gives a
    * warning. It is an error if half or more are unknown, because they could have formed the intended cluster without
-   * this node.
+   * this node. A restored node is exempt: it begins alone, and the listed nodes are meant to join it.
    */
   private checkNamed({ path, identity }: InspectedDirectory, known: KnownNodes): void {
     const { members = new Map<string, HostPort>(), join: url } = this.configuration;
@@ -211,6 +216,7 @@ export class ClusterBootstrap {
     if (
       url === undefined &&
       !isOwn &&
+      !isRestored(identity) &&
       2 * (unknownNodes.length - known.unnamed) >= members.size &&
       unknownNodes.length > 0
     ) {
@@ -295,6 +301,11 @@ class KnownNodes {
   get names(): string {
     return [...this.all].join(", ");
   }
+}
+
+/** A restore or recovery founds a cluster with one voter, whose replica id follows those of the old cluster. */
+function isRestored({ membership }: DirectoryIdentity): boolean {
+  return membership?.voters.length === 1 && membership.voters[0] !== 1;
 }
 
 /** Two clusters created with the same names have the same id, so compare incarnations too. */

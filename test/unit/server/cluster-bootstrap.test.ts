@@ -1,6 +1,9 @@
 /** Tests bootstrap settings against an existing data directory. */
 import { afterAll, describe, expect, test } from "bun:test";
 import { join } from "node:path";
+import { ControlMachine } from "../../../src/control/control-machine.ts";
+import { NewDataDirectory } from "../../../src/io/disk/new-data-directory.ts";
+import { foundCluster } from "../../../src/server/backup/found-cluster.ts";
 import { nodeConfiguration, type NodeFlags } from "../../../src/settings/node-configuration.ts";
 import { StartError } from "../../../src/kernel/start-error.ts";
 import type { Configuration } from "../../../src/raft/types.ts";
@@ -94,6 +97,19 @@ describe("the data directory of a single-node cluster", () => {
       expect(await checkOn(data, { peers: named })).toBe(said);
     }
     expect(await startOn(data, { peers: peers("node1") })).toBe("");
+  });
+
+  test("accepts --peers with any number of nodes after a restore, and warns that they must join", async () => {
+    const directory = new NewDataDirectory(join(temporary.path, "restored"));
+    const state = { machine: new ControlMachine(), point: { index: 1, term: 1, leaseTimeMs: 0 }, stateBytes: 0 };
+    const old = { configuration: grown("node1"), clusterName: "mufakat", nodeId: "node1", shards: [] };
+    const { path } = await foundCluster(directory, { ...state, ...old }, () => {});
+    directory.finish();
+    directory.close();
+    const five = { peers: peers("node1", "node2", "node3", "node4", "node5") };
+    const said = await startOn(path, five);
+    expect(said).toStartWith("node2 is not a member of this cluster: start it with --join");
+    expect(await checkOn(path, five)).toBe(said);
   });
 
   test("accepts the names of nodes that have since joined or left", async () => {

@@ -28,7 +28,9 @@ spec:
     matchLabels: { app.kubernetes.io/name: mufakat-backup-files }
   template:
     metadata:
-      labels: { app.kubernetes.io/name: mufakat-backup-files }
+      labels:
+        app.kubernetes.io/instance: mufakat
+        app.kubernetes.io/name: mufakat-backup-files
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
@@ -81,7 +83,10 @@ spec:
       template:
         metadata:
           # The network policy admits clients. With the nodes' own name, their service would send requests here.
-          labels: { app.kubernetes.io/name: mufakat-backup, mufakat-client: "true" }
+          labels:
+            app.kubernetes.io/instance: mufakat
+            app.kubernetes.io/name: mufakat-backup
+            mufakat-client: "true"
         spec:
           # A retry is a new pod, which begins with the first step.
           restartPolicy: Never

@@ -17,6 +17,7 @@ spec:
   template:
     metadata:
       labels:
+        app.kubernetes.io/instance: mufakat
         app.kubernetes.io/name: mufakat
     spec:
       # A container's first process misses a SIGTERM that arrives before it has set its handler.
@@ -33,9 +34,10 @@ spec:
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
-            - topologyKey: kubernetes.io/hostname
-              labelSelector:
-                matchLabels: { app.kubernetes.io/name: mufakat }
+          - labelSelector:
+              matchLabels:
+                app.kubernetes.io/name: mufakat
+            topologyKey: kubernetes.io/hostname
       topologySpreadConstraints:
         - topologyKey: topology.kubernetes.io/zone
           maxSkew: 1
@@ -61,12 +63,13 @@ spec:
             - name: NAMESPACE
               valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
             - name: MUFAKAT_HOSTS
-              value: "mufakat,mufakat.$(NAMESPACE),mufakat.$(NAMESPACE).svc.cluster.local,$(MUFAKAT_ID).mufakat-nodes.$(NAMESPACE),$(MUFAKAT_ID).mufakat-nodes.$(NAMESPACE).svc.cluster.local"
-            - { name: MUFAKAT_ADVERTISE, value: "$(MUFAKAT_ID).mufakat-nodes:8001" }
+              value: "mufakat,mufakat.$(NAMESPACE),mufakat.$(NAMESPACE).svc.cluster.local,$(MUFAKAT_ID).mufakat-nodes,$(MUFAKAT_ID).mufakat-nodes.$(NAMESPACE),$(MUFAKAT_ID).mufakat-nodes.$(NAMESPACE).svc.cluster.local"
+            # Without the namespace, a client would look the name up in its own. Every pod's resolver adds the cluster's domain.
+            - { name: MUFAKAT_ADVERTISE, value: "$(MUFAKAT_ID).mufakat-nodes.$(NAMESPACE).svc:8001" }
             # Otherwise two founders that have lost their volumes could found a second cluster.
             - { name: MUFAKAT_AWAIT_FOUNDERS, value: "true" }
-            # A rollout ignores the disruption budget, so a node itself waits until the others have a majority without it.
-            - { name: MUFAKAT_STOP_WAIT, value: "86400" }
+            # A rollout ignores the disruption budget, so a node itself waits this long for the others to have a majority without it.
+            - { name: MUFAKAT_STOP_WAIT, value: "120" }
             - { name: MUFAKAT_TLS, value: "/etc/mufakat/$(MUFAKAT_ID).tls.pem" }
             - { name: MUFAKAT_ACCESS, value: /etc/mufakat/access.json }
           # While this Secret exists, a pod with an empty volume joins the cluster. Creating it restarts no pod.

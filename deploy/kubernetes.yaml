@@ -36,6 +36,8 @@ metadata:
     app.kubernetes.io/name: mufakat
 spec:
   maxUnavailable: 1
+  # Otherwise the pods of a cluster without a majority would block every drain.
+  unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels: { app.kubernetes.io/name: mufakat }
 ---
@@ -85,10 +87,11 @@ spec:
   template:
     metadata:
       labels:
+        app.kubernetes.io/instance: mufakat
         app.kubernetes.io/name: mufakat
     spec:
       # The wait for a safe stop, and then time to transfer leadership and shut down.
-      terminationGracePeriodSeconds: 86430
+      terminationGracePeriodSeconds: 150
       automountServiceAccountToken: false
       enableServiceLinks: false
       securityContext:
@@ -101,9 +104,10 @@ spec:
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
-            - topologyKey: kubernetes.io/hostname
-              labelSelector:
-                matchLabels: { app.kubernetes.io/name: mufakat }
+          - labelSelector:
+              matchLabels:
+                app.kubernetes.io/name: mufakat
+            topologyKey: kubernetes.io/hostname
       topologySpreadConstraints:
         - topologyKey: topology.kubernetes.io/zone
           maxSkew: 1
@@ -129,12 +133,13 @@ spec:
             - name: NAMESPACE
               valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
             - name: MUFAKAT_HOSTS
-              value: "mufakat,mufakat.$(NAMESPACE),mufakat.$(NAMESPACE).svc.cluster.local,$(MUFAKAT_ID).mufakat-nodes.$(NAMESPACE),$(MUFAKAT_ID).mufakat-nodes.$(NAMESPACE).svc.cluster.local"
-            - { name: MUFAKAT_ADVERTISE, value: "$(MUFAKAT_ID).mufakat-nodes:8001" }
+              value: "mufakat,mufakat.$(NAMESPACE),mufakat.$(NAMESPACE).svc.cluster.local,$(MUFAKAT_ID).mufakat-nodes,$(MUFAKAT_ID).mufakat-nodes.$(NAMESPACE),$(MUFAKAT_ID).mufakat-nodes.$(NAMESPACE).svc.cluster.local"
+            # Without the namespace, a client would look the name up in its own. Every pod's resolver adds the cluster's domain.
+            - { name: MUFAKAT_ADVERTISE, value: "$(MUFAKAT_ID).mufakat-nodes.$(NAMESPACE).svc:8001" }
             # Otherwise two founders that have lost their volumes could found a second cluster.
             - { name: MUFAKAT_AWAIT_FOUNDERS, value: "true" }
-            # A rollout ignores the disruption budget, so a node itself waits until the others have a majority without it.
-            - { name: MUFAKAT_STOP_WAIT, value: "86400" }
+            # A rollout ignores the disruption budget, so a node itself waits this long for the others to have a majority without it.
+            - { name: MUFAKAT_STOP_WAIT, value: "120" }
             - { name: MUFAKAT_TLS, value: "/etc/mufakat/$(MUFAKAT_ID).tls.pem" }
             - { name: MUFAKAT_ACCESS, value: /etc/mufakat/access.json }
           # While this Secret exists, a pod with an empty volume joins the cluster. Creating it restarts no pod.
@@ -148,16 +153,18 @@ spec:
           lifecycle:
             preStop: { sleep: { seconds: 5 } }
           # A node is live if it answers, even while loading data, and ready if it has a leader. An election must not
-          # cause a restart.
+          # cause a restart. A hung process ignores SIGTERM, so a failed probe has a shorter grace period than the pod.
           startupProbe:
             httpGet: { path: /healthz, port: clients, scheme: HTTPS }
-            periodSeconds: 1
             failureThreshold: 120
+            periodSeconds: 1
+            terminationGracePeriodSeconds: 20
           livenessProbe:
             httpGet: { path: /healthz, port: clients, scheme: HTTPS }
-            periodSeconds: 10
-            timeoutSeconds: 5
             failureThreshold: 6
+            periodSeconds: 10
+            terminationGracePeriodSeconds: 20
+            timeoutSeconds: 5
           readinessProbe:
             httpGet: { path: /readyz, port: clients, scheme: HTTPS }
             periodSeconds: 2

@@ -5,8 +5,12 @@ import { output, root } from "./command.ts";
 
 const CHART = "deploy/helm/mufakat";
 const ALERTS = "deploy/monitoring/alerts.yaml";
-/** Without these lines, a manifest fits any namespace and does not claim to belong to Helm. */
-const RELEASE_LINES = /^(?:# Source:| {2}namespace:| {4}app\.kubernetes\.io\/(?:instance|managed-by):).*\n|^\n/gm;
+/**
+ * Without these lines, a manifest fits any namespace and does not claim to belong to Helm. The pods keep their labels, so
+ * that Helm can take them over without a restart.
+ */
+const RELEASE_LINES =
+  /^(?:# Source:| {2}namespace:| {4}(?:app\.kubernetes\.io\/(?:instance|managed-by)|helm\.sh\/chart):).*\n|^\n/gm;
 
 function render(purpose: string, ...flags: readonly string[]): string {
   const objects = output("helm", "template", "mufakat", CHART, "--kube-version", "1.30.0", ...flags);

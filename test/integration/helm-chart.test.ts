@@ -1,5 +1,6 @@
 /** Lints and renders the chart. `npm run test:kubernetes` installs it. */
 import { describe, expect, test } from "bun:test";
+import { cpSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { generatedManifests } from "../../deploy/build/manifests.ts";
 import { nodeVariables } from "../../src/settings/node-configuration.ts";
@@ -8,7 +9,10 @@ import { faultsOf, type Manifest } from "../support/containers/kubernetes-types.
 import { readPage } from "../support/docs/manual.ts";
 import { has } from "../support/needs.ts";
 import { projectRoot } from "../support/source-files.ts";
+import { temporaryDirectory } from "../support/temporary-directory.ts";
 
+const CHART = "deploy/helm/mufakat";
+const PREFERRED = "preferredDuringSchedulingIgnoredDuringExecution";
 const EVERYTHING = [
   "replicas=5,queueReplicas=5,ledger.enabled=true,backup.enabled=true,podMonitor.enabled=true,prometheusRule.enabled=true",
   "spread.machines=preferred,spread.zones=required,storage.className=fast,tls.issuerRef.name=ca,tls.clientSecret=site",
@@ -16,16 +20,13 @@ const EVERYTHING = [
   "imagePullSecrets[0].name=pull,tolerations[0].operator=Exists,nodeSelector.pool=a,priorityClassName=high,podLabels.a=b",
   "extraEnv[0].name=TZ,extraVolumes[0].name=a,extraVolumeMounts[0].name=a,extraVolumeMounts[0].mountPath=/a",
   "podAnnotations.a=b,service.annotations.a=b,networkPolicy.extraClients[0].ipBlock.cidr=10.0.0.0/8,podMonitor.labels.a=b",
+  "serviceAccountName=own,commonLabels.team=shop,initContainers[0].name=first,readinessProbe.periodSeconds=7",
+  "backup.podLabels.c=d,backup.podAnnotations.e=f",
+  `affinity.podAntiAffinity.${PREFERRED}[0].weight=1,affinity.podAntiAffinity.${PREFERRED}[0].podAffinityTerm.topologyKey=rack`,
 ].join();
 
 function helm(values: string, ...command: string[]) {
-  return runCommand([
-    "helm",
-    ...command,
-    join(projectRoot, "deploy/helm/mufakat"),
-    "--kube-version=1.30.0",
-    `--set=${values}`,
-  ]);
+  return runCommand(["helm", ...command, join(projectRoot, CHART), "--kube-version=1.30.0", `--set=${values}`]);
 }
 
 async function render(values: string) {
@@ -84,6 +85,63 @@ describe.if(has("helm"))("the chart", () => {
     });
   });
 
+  test("kills a node that fails a probe within seconds, even with the long wait", async () => {
+    const probe = { terminationGracePeriodSeconds: 20 };
+    expect(await specOf("StatefulSet", "stopWaitSeconds=86400,livenessProbe=null")).toMatchObject({
+      template: {
+        spec: { terminationGracePeriodSeconds: 86_430, containers: [{ startupProbe: probe, livenessProbe: probe }] },
+      },
+    });
+  });
+
+  test("adds the user's labels, rules and times to its own, and leaves the immutable fields alone", async () => {
+    const objects = await render(EVERYTHING);
+    const spec = (kind: string) => objects.find((object) => object.kind === kind)!.spec;
+    const labels = { team: "shop", "app.kubernetes.io/instance": "shop" };
+    for (const object of objects) expect(object).toMatchObject({ metadata: { labels } });
+    expect(spec("StatefulSet")["template"]).toMatchObject({
+      metadata: { labels },
+      spec: {
+        serviceAccountName: "own",
+        affinity: { podAntiAffinity: { [PREFERRED]: [{ weight: 1 }, { weight: 100 }] } },
+        initContainers: [{ name: "first" }],
+        containers: [{ readinessProbe: { periodSeconds: 7, timeoutSeconds: 2 } }],
+      },
+    });
+    const template = {
+      metadata: { labels: { ...labels, c: "d" }, annotations: { e: "f" } },
+      spec: { serviceAccountName: "own" },
+    };
+    expect(spec("Deployment")).toMatchObject({ template });
+    expect(spec("CronJob")).toMatchObject({ jobTemplate: { spec: { template } } });
+    const { selector, volumeClaimTemplates } = spec("StatefulSet");
+    expect(JSON.stringify([selector, volumeClaimTemplates, spec("Deployment")["selector"]])).not.toMatch(
+      /team|instance/,
+    );
+  });
+
+  test.each([
+    ["tls.issuerRef.name=ca", ".$(NAMESPACE).svc"],
+    ["tls.secretPerNode=true", ""],
+    ["tls.clientSecret=site", ""],
+  ])("advertises a name that the certificates cover with %s", async (values, suffix) => {
+    expect(JSON.stringify(await specOf("StatefulSet", values))).toContain(`.shop-mufakat-nodes${suffix}:8001`);
+  });
+
+  test("refuses two aliases with one name, and keeps the name that an alias had in 0.4.0", async () => {
+    using umbrella = temporaryDirectory();
+    cpSync(join(projectRoot, CHART), join(umbrella.path, "charts/mufakat"), { recursive: true });
+    const dependencies = ["locks", "jobs"].map((alias) => ({ name: "mufakat", version: ">=0.0.0-0", alias }));
+    writeFileSync(
+      join(umbrella.path, "Chart.yaml"),
+      JSON.stringify({ apiVersion: "v2", name: "shop", version: "1.0.0", dependencies }),
+    );
+    const command = ["helm", "template", "shop", umbrella.path, "--kube-version=1.30.0"];
+    expect(await runCommand(command)).toMatchObject({ code: 1, stderr: expect.stringContaining("Give nameOverride") });
+    const { stdout } = await runCommand([...command, "--set=jobs.nameOverride=jobs"]);
+    expect(stdout.match(/(?<=serviceName: ).*/g)?.toSorted()).toEqual(["shop-jobs-nodes", "shop-mufakat-nodes"]);
+  });
+
   test("pins the image by its digest", async () => {
     const digest = `sha256:${"a".repeat(64)}`;
     const spec = JSON.stringify(await specOf("StatefulSet", `image.tag=v1,image.digest=${digest}`));
@@ -100,6 +158,8 @@ describe.if(has("helm"))("the chart", () => {
     ["replicaCount=3", "replicaCount"],
     ["founders=1", "cannot grow"],
     ["extraEnv[0].name=A,extraEnv[0].value=1", "extraEnv"],
+    ["livenessProbe.period=1", "period"],
+    [String.raw`commonLabels.app\.kubernetes\.io/name=a`, "app.kubernetes.io/name"],
     ["replicas=8", "replicas"],
     ["backup=null", "schema"],
     ["image.repository=r/m@sha256:abc", "repository"],

@@ -10,6 +10,10 @@ import { has } from "../support/needs.ts";
 import { executableOf, releases } from "../support/releases/releases.ts";
 
 const SCENARIOS: Record<string, { machines: number; namespace: string }> = {
+  defaults: { machines: 3, namespace: "mufakat" },
+  namespaces: { machines: 1, namespace: "staging" },
+  "old-chart": { machines: 3, namespace: "mufakat" },
+  "new-site": { machines: 3, namespace: "mufakat" },
   operations: { machines: 5, namespace: "mufakat" },
   upgrade: { machines: 3, namespace: "default" },
   variants: { machines: 3, namespace: "mufakat" },
@@ -24,21 +28,24 @@ async function cluster(...inputs: string[]): Promise<boolean> {
 
 function saveImages(file: string): void {
   const base = baseImage();
-  const tags = [`${REGISTRY}/mufakat:${packageJson.version}`, `${REGISTRY}/mufakat:0.3.0`];
-  buildImage({ base, tags: tags.slice(0, 1) });
-  buildImage({
-    base,
-    tags: tags.slice(1),
-    executable: executableOf(releases.find(({ version }) => version === "0.3.0")!),
-  });
+  const tags = [`${REGISTRY}/mufakat:${packageJson.version}`];
+  buildImage({ base, tags });
+  for (const release of releases.filter(({ version }) => ["0.3.0", "0.4.0"].includes(version))) {
+    const tag = `${REGISTRY}/mufakat:${release.version}`;
+    buildImage({ base, tags: [tag], executable: executableOf(release) });
+    tags.push(tag);
+  }
   output("docker", "save", "--output", file, ...tags);
   for (const tag of tags) removeImage(tag);
 }
 
 async function passes(name: string, directory: string, images: string): Promise<boolean> {
   const { machines, namespace } = SCENARIOS[name]!;
-  // With this search domain, the test's clients resolve names as a pod in that namespace does.
-  const environment = [`LOCALDOMAIN=${namespace}.svc.cluster.local`, `REGISTRY=${REGISTRY}`];
+  // With these search domains, the test's clients resolve names as a pod in that namespace does.
+  const environment = [
+    `LOCALDOMAIN=${namespace}.svc.cluster.local svc.cluster.local cluster.local`,
+    `REGISTRY=${REGISTRY}`,
+  ];
   const test = [process.execPath, "test", "--bail", "--timeout=900000", join(import.meta.dir, `scenarios/${name}.ts`)];
   const interrupted = (): void => void cluster("down", directory).then(() => process.exit(130));
   process.on("SIGINT", interrupted).on("SIGTERM", interrupted);

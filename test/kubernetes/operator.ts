@@ -9,7 +9,7 @@ import { Terminal } from "../support/docs/terminal.ts";
 import { eventually } from "../support/eventually.ts";
 import { projectRoot } from "../support/source-files.ts";
 
-const PAGES = ["kubernetes", "kubernetes-changes", "kubernetes-backups"];
+const PAGES = ["kubernetes", "kubernetes-changes", "kubernetes-stops", "kubernetes-backups"];
 const DEADLINE_MS = 300_000;
 export const NODES = "--selector=app.kubernetes.io/name=mufakat";
 export const home = mkdtempSync(join(tmpdir(), "operator-"));
@@ -50,16 +50,16 @@ export async function until(what: string, probe: () => Promise<boolean> | boolea
   await eventually(probe, { what, deadlineMs: DEADLINE_MS, intervalMs: 1_000 }).catch(showPods);
 }
 
-export async function forward(): Promise<void> {
+export async function forward(nodes = 3): Promise<void> {
   await run(`(${block("Connect", 0)}) > forward.log 2>&1 &`);
-  await run(block("Connect", 1));
+  await run(block("Connect", 1).replace("NODES=3", `NODES=${nodes}`));
 }
 
 export function readKey(name: string): string {
   return readFileSync(join(home, "keys", name), "utf8");
 }
 
-/** Connects as an application in the nodes' namespace does. Without `discover`, it acts as one in another namespace. */
+/** Connects as an application in the nodes' namespace does. Without `discover`, it uses only the Service. */
 export function client(discover = true): Cluster {
   return connect("https://mufakat:8001", { ca: readKey("ca.pem"), token: readKey("admin.token").trim(), discover });
 }
@@ -68,6 +68,22 @@ export function client(discover = true): Cluster {
 export function containersOf(...pods: number[]): Promise<string> {
   const names = pods.map((pod) => `mufakat-${pod}`);
   return kubectl("get", "pods", ...names, "-o=custom-columns=ID:.status.containerStatuses[0].containerID");
+}
+
+/** Stops a pod's process with SIGSTOP. The scenario sees only the processes of its own Kubernetes. */
+export async function freeze(pod: string): Promise<void> {
+  const container = await kubectl("get", "pod", pod, "-o=jsonpath={.status.containerStatuses[0].containerID}");
+  const file = await Bun.$`find /sys/fs/cgroup/pids -path ${`*${container.split("//")[1]!}/cgroup.procs`}`.text();
+  const pid = Number.parseInt(readFileSync(file.trim(), "utf8"), 10);
+  if (!(pid > 1)) throw new Error(`${pod} has no process`);
+  process.kill(pid, "SIGSTOP");
+}
+
+/** Prints how long a step took. */
+export async function timed(what: string, step: Promise<unknown>): Promise<void> {
+  const startMs = performance.now();
+  await step;
+  console.log(`${what} took ${Math.round((performance.now() - startMs) / 1_000)} s`);
 }
 
 /** Waits until each of three nodes presents the certificate in its `file`. */

@@ -1,6 +1,8 @@
 # docs/operating/kubernetes.md explains how to install this chart. NAME stands for the name of the StatefulSet.
 
-# NAME is the release's name, with `-mufakat` appended unless it contains that word. This value sets another.
+# NAME is the release's name, with `-mufakat` appended unless it contains that word. `nameOverride` replaces that word, and
+# `fullnameOverride` all of NAME. The volumes are named after NAME, so never change it after the installation.
+nameOverride: ""
 fullnameOverride: ""
 
 # The number of nodes. To change it later, follow docs/operating/kubernetes-changes.md.
@@ -92,6 +94,8 @@ backup:
   resources:
     requests: { cpu: 100m, memory: 256Mi }
     limits: { memory: 1Gi }
+  podLabels: {}
+  podAnnotations: {}
 
 # These two need the Prometheus Operator. `labels` are those by which your Prometheus selects them.
 podMonitor:
@@ -115,17 +119,34 @@ networkPolicy:
   # Further sources to admit, such as { ipBlock: { cidr: 10.0.0.0/8 } }.
   extraClients: []
 
-# How long a deleted pod keeps serving while its stop would cost the majority.
-stopWaitSeconds: 86400
-# The pods idle instead of serving, so that you can run `restore` or `recover` in them.
+# How long a deleted pod keeps serving while its stop would cost the majority. It then stops anyway.
+# Read docs/operating/kubernetes-stops.md before you raise this.
+stopWaitSeconds: 120
+# New pods idle instead of serving, so that you can run `restore` or `recover` in them.
 maintenance: false
 
 # Further settings of the nodes, such as { name: MUFAKAT_CACHE_MIB, value: "256" }, and files that they name.
 extraEnv: []
 extraVolumes: []
 extraVolumeMounts: []
+
+# For the nodes' pods.
 podLabels: {}
 podAnnotations: {}
+initContainers: []
+# The chart adds the rule of `spread.machines` to this. A nodeAffinity also applies to the pods of the backup.
+affinity: {}
+# Other times and thresholds, such as { failureThreshold: 12 }. By default, a node has two minutes to open its port. It is
+# restarted after a minute without an answer, and leaves the Service after six seconds of not being ready.
+startupProbe: {}
+livenessProbe: {}
+readinessProbe: {}
+
+# For all pods, and all objects but the nodes' volume claims, whose template cannot change.
+commonLabels: {}
+
+# For all pods. The service account must exist, and needs no rights.
+serviceAccountName: ""
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""

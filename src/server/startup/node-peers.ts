@@ -88,8 +88,13 @@ export class NodePeers {
       const { membership, replica } = this.directory.identity;
       const founders = membership?.voters.filter((voter) => voter !== replica) ?? [];
       const awaitsAll = this.configuration.awaitsFounders === true;
-      if (awaitsAll)
-        this.owner.log.info({}, "the data directory is new: waiting until every founder accepts this node");
+      if (awaitsAll) {
+        this.owner.log.info(
+          {},
+          `the data directory is new: waiting until all ${founders.length + 1} founders run. ` +
+            "If the cluster has never started and should have fewer, begin again with empty data directories",
+        );
+      }
       this.firstContact = new FirstContact({ founders, awaitsAll, engine, persist: (met) => this.persist(met) });
     }
     this.network.start(this.firstContact ?? engine);

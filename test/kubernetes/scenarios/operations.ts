@@ -19,10 +19,10 @@ test("the chart installs one pod in each zone", async () => {
   load = new Load({ hasLedger: true });
 });
 
-test("an upgrade replaces the pods and keeps the keys", async () => {
+test("an upgrade to the long wait replaces the pods and keeps the keys", async () => {
   const secret = await kubectl("get", "secret", "mufakat", "-o=json");
   const containers = await containersOf(0);
-  await run(block("Upgrade").replace(" &&", " --set podAnnotations.round=second &&"));
+  await run(block("Wait longer"));
   expect(await containersOf(0)).not.toBe(containers);
   expect(await kubectl("get", "secret", "mufakat", "-o=json")).toBe(secret);
   await load.check();
@@ -33,8 +33,8 @@ test("a rollout waits while a machine is drained", async () => {
   const containers = await containersOf(1, 2);
   await run(`kubectl drain ${machine} && kubectl rollout restart statefulset/mufakat`);
   await until("the wait", async () => /wait.*mufakat-0/.test(await kubectl("logs", "mufakat-2", "--tail=5")));
-  // This outlasts both the usual grace period of a pod and the client's retries.
-  await run("! kubectl rollout status statefulset/mufakat --timeout=35s");
+  // This outlasts the chart's default grace period.
+  await run("! kubectl rollout status statefulset/mufakat --timeout=160s");
   expect(await containersOf(1, 2)).toBe(containers);
   await run(`kubectl uncordon ${machine} && kubectl rollout status statefulset/mufakat && mufakat status --wait-for 3`);
   await load.check();

@@ -58,9 +58,15 @@ describe("deploy/kubernetes.yaml", () => {
     return made;
   };
 
+  test("stops a pod within minutes, and lets a drain evict one that is not ready", () => {
+    expect(set.spec.template.spec).toMatchObject({ terminationGracePeriodSeconds: 150 });
+    expect(manifests[1]).toMatchObject({ spec: { maxUnavailable: 1, unhealthyPodEvictionPolicy: "AlwaysAllow" } });
+  });
+
   test("makes each node accept all its DNS names, in any namespace", () => {
     const variables = variablesOf({ "metadata.name": "mufakat-0", "metadata.namespace": "prod" });
-    const guard = createGuard(["mufakat-0.mufakat-nodes", ...(variables["MUFAKAT_HOSTS"] ?? "").split(",")]);
+    const guard = createGuard((variables["MUFAKAT_HOSTS"] ?? "").split(","));
+    expect(variables["MUFAKAT_ADVERTISE"]).toBe("mufakat-0.mufakat-nodes.prod.svc:8001");
     for (const name of ["mufakat", "mufakat-0.mufakat-nodes"]) {
       for (const domain of ["", ".prod", ".prod.svc", ".prod.svc.cluster.local"]) {
         const host = `${name}${domain}:8001`;
@@ -105,7 +111,7 @@ describe("deploy/kubernetes-backup.yaml", () => {
 
   test("runs this version as a client, and asks the nodes of kubernetes.yaml", () => {
     const { metadata, spec } = backupPod();
-    expect(metadata.labels).toEqual({ "app.kubernetes.io/name": "mufakat-backup", "mufakat-client": "true" });
+    expect(metadata.labels).toMatchObject({ "app.kubernetes.io/name": "mufakat-backup", "mufakat-client": "true" });
     for (const { image } of [...spec.initContainers, ...spec.containers]) {
       expect(image).toBe(`mufakat:${packageJson.version}`);
     }

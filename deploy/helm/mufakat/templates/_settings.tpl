@@ -5,9 +5,10 @@
 {{- range until (include "mufakat.founders" . | int) -}}
 {{- $peers = append $peers (printf "%s-%d=%s-%d.%s-nodes:9001" $name . $name . $name) -}}
 {{- end -}}
-{{- $hosts := list $name -}}
-{{- range list $name (print "$(MUFAKAT_ID)." $name "-nodes") -}}
-{{- $hosts = concat $hosts (list (print . ".$(NAMESPACE)") (print . ".$(NAMESPACE).svc." $.Values.clusterDomain)) -}}
+{{- $pod := print "$(MUFAKAT_ID)." $name "-nodes" -}}
+{{- $hosts := list -}}
+{{- range list $name $pod -}}
+{{- $hosts = concat $hosts (list . (print . ".$(NAMESPACE)") (print . ".$(NAMESPACE).svc." $.Values.clusterDomain)) -}}
 {{- end -}}
 - name: MUFAKAT_ID
   valueFrom: { fieldRef: { fieldPath: metadata.name } }
@@ -18,10 +19,16 @@
   valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
 - name: MUFAKAT_HOSTS
   value: {{ concat $hosts (.Values.hosts | default list) | join "," | quote }}
-- { name: MUFAKAT_ADVERTISE, value: "$(MUFAKAT_ID).{{ $name }}-nodes:8001" }
+{{- if and (not .Values.insecure) (or .Values.tls.clientSecret (and .Values.tls.secretPerNode (not .Values.tls.issuerRef))) }}
+# A certificate that the operator supplies has to cover only this short name.
+- { name: MUFAKAT_ADVERTISE, value: "{{ $pod }}:8001" }
+{{- else }}
+# Without the namespace, a client would look the name up in its own. Every pod's resolver adds the cluster's domain.
+- { name: MUFAKAT_ADVERTISE, value: "{{ $pod }}.$(NAMESPACE).svc:8001" }
+{{- end }}
 # Otherwise two founders that have lost their volumes could found a second cluster.
 - { name: MUFAKAT_AWAIT_FOUNDERS, value: "true" }
-# A rollout ignores the disruption budget, so a node itself waits until the others have a majority without it.
+# A rollout ignores the disruption budget, so a node itself waits this long for the others to have a majority without it.
 - { name: MUFAKAT_STOP_WAIT, value: "{{ int .Values.stopWaitSeconds }}" }
 {{- if .Values.insecure }}
 - { name: MUFAKAT_INSECURE, value: "1" }

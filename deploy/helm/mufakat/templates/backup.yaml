@@ -29,6 +29,14 @@ volumeMounts:
   - { name: backups, mountPath: /backups, readOnly: true }
 {{- end -}}
 
+{{- /* The pods of the backup run on the same kind of machine as the nodes, but need not avoid other pods. */ -}}
+{{- define "mufakat.backupPod" -}}
+{{ include "mufakat.pod" . }}
+{{- with pick (.Values.affinity | default dict) "nodeAffinity" }}
+affinity: {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end -}}
+
 {{- if .Values.backup.enabled -}}
 {{- $name := print (include "mufakat.name" .) "-backup" -}}
 apiVersion: v1
@@ -54,11 +62,14 @@ spec:
       template:
         metadata:
           # The network policy admits clients. With the nodes' own name, their service would send requests here.
-          labels: { app.kubernetes.io/name: {{ $name }}, mufakat-client: "true" }
+          labels: {{- include "mufakat.labels" (list . "-backup" (dict "mufakat-client" "true") .Values.backup.podLabels) | nindent 12 }}
+          {{- with .Values.backup.podAnnotations }}
+          annotations: {{- toYaml . | nindent 12 }}
+          {{- end }}
         spec:
           # A retry is a new pod, which begins with the first step.
           restartPolicy: Never
-          {{- include "mufakat.pod" . | nindent 10 }}
+          {{- include "mufakat.backupPod" . | nindent 10 }}
           # The image has no shell, so each step is a container. Only the last one deletes old backups and tells the
           # cluster of the new one.
           initContainers:
@@ -91,9 +102,12 @@ spec:
     matchLabels: { app.kubernetes.io/name: {{ $name }}-files }
   template:
     metadata:
-      labels: { app.kubernetes.io/name: {{ $name }}-files }
+      labels: {{- include "mufakat.labels" (list . "-backup-files" .Values.backup.podLabels) | nindent 8 }}
+      {{- with .Values.backup.podAnnotations }}
+      annotations: {{- toYaml . | nindent 8 }}
+      {{- end }}
     spec:
-      {{- include "mufakat.pod" . | nindent 6 }}
+      {{- include "mufakat.backupPod" . | nindent 6 }}
       containers:
         - name: files
           args: [backups, wait]

@@ -4,10 +4,7 @@
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
-{{ include "mufakat.metadata" (list . "") }}
-    {{- with .Values.podMonitor.labels }}
-    {{- toYaml . | nindent 4 }}
-    {{- end }}
+{{ include "mufakat.metadata" (list . "" .Values.podMonitor.labels) }}
 spec:
   selector:
     matchLabels: {{ include "mufakat.selector" . }}
@@ -32,9 +29,6 @@ spec:
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
-{{ include "mufakat.metadata" (list . "") }}
-    {{- with .Values.prometheusRule.labels }}
-    {{- toYaml . | nindent 4 }}
-    {{- end }}
+{{ include "mufakat.metadata" (list . "" .Values.prometheusRule.labels) }}
 spec: {{- .Files.Get "files/alerts.yaml" | nindent 2 }}
 {{- end }}

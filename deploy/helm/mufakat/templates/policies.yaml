@@ -4,6 +4,8 @@ kind: PodDisruptionBudget
 {{ include "mufakat.metadata" (list . "") }}
 spec:
   maxUnavailable: 1
+  # Otherwise the pods of a cluster without a majority would block every drain.
+  unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels: {{ include "mufakat.selector" . }}
 {{- if .Values.networkPolicy.enabled }}

@@ -1,3 +1,4 @@
+{{- include "mufakat.reserveName" . -}}
 {{- $name := include "mufakat.name" . -}}
 {{- $selector := include "mufakat.selector" . -}}
 {{- $scheme := include "mufakat.scheme" . | upper -}}
@@ -13,7 +14,7 @@ spec:
     matchLabels: {{ $selector }}
   template:
     metadata:
-      labels: {{- merge (fromYaml $selector) (.Values.podLabels | default dict) | toYaml | nindent 8 }}
+      labels: {{- include "mufakat.labels" (list . "" .Values.podLabels) | nindent 8 }}
       {{- with .Values.podAnnotations }}
       annotations: {{- toYaml . | nindent 8 }}
       {{- end }}
@@ -26,22 +27,8 @@ spec:
       terminationGracePeriodSeconds: {{ add .Values.stopWaitSeconds 30 }}
       {{- end }}
       {{- include "mufakat.pod" . | nindent 6 }}
-      {{- if ne .Values.spread.machines "none" }}
-      affinity:
-        podAntiAffinity:
-          {{- if eq .Values.spread.machines "required" }}
-          requiredDuringSchedulingIgnoredDuringExecution:
-            - topologyKey: kubernetes.io/hostname
-              labelSelector:
-                matchLabels: {{ $selector }}
-          {{- else }}
-          preferredDuringSchedulingIgnoredDuringExecution:
-            - weight: 100
-              podAffinityTerm:
-                topologyKey: kubernetes.io/hostname
-                labelSelector:
-                  matchLabels: {{ $selector }}
-          {{- end }}
+      {{- with include "mufakat.affinity" . }}
+      affinity: {{- nindent 8 . }}
       {{- end }}
       {{- if ne .Values.spread.zones "none" }}
       topologySpreadConstraints:
@@ -50,6 +37,9 @@ spec:
           whenUnsatisfiable: {{ eq .Values.spread.zones "required" | ternary "DoNotSchedule" "ScheduleAnyway" }}
           labelSelector:
             matchLabels: {{ $selector }}
+      {{- end }}
+      {{- with .Values.initContainers }}
+      initContainers: {{- toYaml . | nindent 8 }}
       {{- end }}
       containers:
         - name: mufakat
@@ -69,20 +59,16 @@ spec:
           lifecycle:
             preStop: { sleep: { seconds: 5 } }
           # A node is live if it answers, even while loading data, and ready if it has a leader. An election must not
-          # cause a restart.
+          # cause a restart. A hung process ignores SIGTERM, so a failed probe has a shorter grace period than the pod.
           startupProbe:
             httpGet: { path: /healthz, port: clients, scheme: {{ $scheme }} }
-            periodSeconds: 1
-            failureThreshold: 120
+            {{- include "mufakat.probeTimes" (list .Values.startupProbe (dict "periodSeconds" 1 "failureThreshold" 120 "terminationGracePeriodSeconds" 20)) | nindent 12 }}
           livenessProbe:
             httpGet: { path: /healthz, port: clients, scheme: {{ $scheme }} }
-            periodSeconds: 10
-            timeoutSeconds: 5
-            failureThreshold: 6
+            {{- include "mufakat.probeTimes" (list .Values.livenessProbe (dict "periodSeconds" 10 "timeoutSeconds" 5 "failureThreshold" 6 "terminationGracePeriodSeconds" 20)) | nindent 12 }}
           readinessProbe:
             httpGet: { path: /readyz, port: clients, scheme: {{ $scheme }} }
-            periodSeconds: 2
-            timeoutSeconds: 2
+            {{- include "mufakat.probeTimes" (list .Values.readinessProbe (dict "periodSeconds" 2 "timeoutSeconds" 2)) | nindent 12 }}
           {{- end }}
           resources: {{- toYaml .Values.resources | nindent 12 }}
           volumeMounts:

@@ -70,7 +70,7 @@ export class Connections implements ConnectionHost {
     const endpointOf = (operation: Operation, segments: readonly string[]): CallEndpoint => ({
       operation,
       segments,
-      statistics: dispatcher.statistics.route("WS", operation.name),
+      statistics: dispatcher.statistics.route("WS", operation.name, operation),
       attributes: { "mufakat.transport": "connection" },
       print: operation.returnsPayload === true ? printJsonText : JSON.stringify,
     });

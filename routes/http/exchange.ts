@@ -61,7 +61,7 @@ export class HttpEndpoint implements Endpoint {
     const { method, pattern, operation, variant } = route;
     const { access, statistics } = front.dispatcher;
     this.operation = variant ?? operation;
-    this.statistics = statistics.route(method, shownPattern(pattern), operation.name);
+    this.statistics = statistics.route(method, shownPattern(pattern), operation);
     this.attributes = {
       "mufakat.transport": "http",
       "http.request.method": method,

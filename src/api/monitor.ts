@@ -12,7 +12,7 @@ const Nothing = z.strictObject({});
 const Numbers = z.array(z.number()).readonly();
 /** `counts` are not cumulative, and have one more element for durations above the last bound. */
 const Durations = z.strictObject({ bounds_ms: Numbers, counts: Numbers });
-const Subsystem = z.enum(["locks", "queues", "cache", "ledger"]);
+const Subsystem = z.enum(["locks", "queues", "cache", "rate-limits", "ledger"]);
 
 export const nodeFigures = operation({
   name: "node.figures",

@@ -8,7 +8,7 @@ export interface Durations {
 
 export interface RouteCounts extends Durations {
   readonly route: string;
-  readonly subsystem: "locks" | "queues" | "cache" | "ledger";
+  readonly subsystem: "locks" | "queues" | "cache" | "rate-limits" | "ledger";
   readonly failed: number;
 }
 

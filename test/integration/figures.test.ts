@@ -85,6 +85,14 @@ async function chartedRequests(): Promise<Record<string, number>> {
   return Object.fromEntries(requests.map(({ route, counts }) => [route, counts.reduce((sum, each) => sum + each, 0)]));
 }
 
+test("the throughput includes rate limits, and leaves out the dashboard's own reads", async () => {
+  await client.call("rateLimits.reset", { name: "logins", key: "alice", limit: 1, window: 1 });
+  await client.call("jobs.list", {});
+  const routes = Object.keys(await chartedRequests());
+  expect(routes).toContain("rateLimits.reset");
+  expect(routes.filter((route) => /^node|list$/.test(route))).toEqual([]);
+});
+
 describe("the cache", () => {
   const nearCache = { maxBytes: 1 << 20 };
 

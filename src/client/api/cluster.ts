@@ -281,7 +281,7 @@ export interface ClusterOperations {
         bounds_ms: readonly number[];
         counts: readonly number[];
         route: string;
-        subsystem: "locks" | "queues" | "cache" | "ledger";
+        subsystem: "locks" | "queues" | "cache" | "rate-limits" | "ledger";
         failed: number;
       }[];
       fsync: { bounds_ms: readonly number[]; counts: readonly number[] };
@@ -343,7 +343,7 @@ export interface ClusterOperations {
         to_ms: number;
         requests: readonly {
           route: string;
-          subsystem: "locks" | "queues" | "cache" | "ledger";
+          subsystem: "locks" | "queues" | "cache" | "rate-limits" | "ledger";
           failed: number;
           counts: readonly number[];
         }[];

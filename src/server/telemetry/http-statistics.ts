@@ -1,4 +1,5 @@
 import type { ApiError } from "../../api/errors.ts";
+import type { Access, Operation } from "../../api/operation.ts";
 import type { limits } from "../../kernel/limits.ts";
 import type { Histogram } from "../cluster/control-group.ts";
 
@@ -63,6 +64,8 @@ export class RouteStatistics {
     /** The route pattern without `/v1`. For the method `WS`, the operation's name. */
     readonly pattern: string,
     readonly operation: string,
+    /** Undefined for requests that match no operation. */
+    readonly scope: Access["scope"] | undefined,
   ) {}
 
   observe(status: number, durationMs: number, isWaiting: boolean = false): void {
@@ -117,11 +120,11 @@ export class HttpStatistics {
   }
 
   /** Returns a route's counters, creating them on first use. */
-  route(method: string, pattern: string, operation: string = method === "WS" ? pattern : "(none)"): RouteStatistics {
+  route(method: string, pattern: string, operation?: Operation): RouteStatistics {
     const key = `${method} ${pattern}`;
     const found = this.byRoute.get(key);
     if (found !== undefined) return found;
-    const made = new RouteStatistics(method, pattern, operation);
+    const made = new RouteStatistics(method, pattern, operation?.name ?? "(none)", operation?.access.scope);
     this.byRoute.set(key, made);
     return made;
   }

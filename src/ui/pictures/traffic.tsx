@@ -22,11 +22,18 @@ export function latencyOf(moment: Moment | undefined, part: number, only?: strin
   );
 }
 
+const LABELS: Readonly<Record<RouteCounts["subsystem"], string>> = {
+  queues: "Queues",
+  locks: "Locks",
+  cache: "Cache",
+  ledger: "Ledger",
+  "rate-limits": "Rate limits",
+};
+
 export function Throughput(): VNode {
-  const series = ["Queues", "Locks", "Cache", "Ledger"].map((label): Series<Moment> => [
+  const series = Object.entries(LABELS).map(([charted, label]): Series<Moment> => [
     label,
-    (moment) =>
-      overNodes(moment, ({ requests }) => total(requests.filter(({ subsystem }) => subsystem === label.toLowerCase()))),
+    (moment) => overNodes(moment, ({ requests }) => total(requests.filter(({ subsystem }) => subsystem === charted))),
   ]);
   return (
     <ChartOfAllNodes title="Throughput" note="Requests per second; a batch counts once" series={series} format={rate} />

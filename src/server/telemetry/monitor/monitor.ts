@@ -1,8 +1,8 @@
 import type { cacheLine, nodeFigures } from "../../../api/monitor.ts";
-import type { OperationOutput } from "../../../api/operation.ts";
+import type { Access, OperationOutput } from "../../../api/operation.ts";
 import { lineStates } from "../../../cache/line-table.ts";
 import { formatHostPort, type HostPort } from "../../../text/addresses.ts";
-import type { Counters } from "../../../kernel/rates.ts";
+import type { Counters, RouteCounts } from "../../../kernel/rates.ts";
 import type { CacheSubsystem } from "../../cache/open.ts";
 import type { Histogram, NodeStatistics, NodeStatus } from "../../cluster/control-group.ts";
 import type { HttpStatistics, RequestDurations, RouteStatistics } from "../http-statistics.ts";
@@ -24,15 +24,19 @@ export interface MonitorSources {
 
 /** The timeline can miss a shorter fault, unless that changes a leader. */
 const OBSERVE_MS = 1_000;
-/** These match both route patterns and operation names. */
-const SUBSYSTEMS = [
-  ["locks", /^\/?(lock|semaphore|session|fence)/],
-  ["queues", /^\/?(queue|schedule|sqs|jobs.execute)/],
-  ["cache", /^\/?cache/],
-  ["ledger", /^(\/pbft|ledger)/],
-] as const;
+/** The series for each scope that an operation can declare. Health checks and administration are not charted. */
+const SUBSYSTEMS: Readonly<Record<Access["scope"], RouteCounts["subsystem"] | undefined>> = {
+  locks: "locks",
+  queues: "queues",
+  jobs: "queues",
+  cache: "cache",
+  "rate-limits": "rate-limits",
+  ledger: "ledger",
+  status: undefined,
+  all: undefined,
+};
 /** The dashboard polls these, and would otherwise chart itself. */
-const INSPECTION = /\.(overview|history|line|list|stats|settings|workers|browse|entries|evidence|loans)$/;
+const INSPECTION = /\.(overview|history|line|list|stats|settings|workers|browse|entries|evidence|failures|push)$/;
 /** A near cache sends these by itself, so they are not part of an application's throughput. */
 const UPKEEP: ReadonlySet<string> = new Set(["cache.poll", "cache.keep"]);
 
@@ -148,7 +152,7 @@ export class Monitor {
 function requestFigures(route: RouteStatistics): Figures["requests"] {
   const { method, pattern } = route;
   if (route.count === 0 || INSPECTION.test(pattern) || UPKEEP.has(route.operation)) return [];
-  const subsystem = SUBSYSTEMS.find(([, routes]) => routes.test(pattern))?.[0];
+  const subsystem = route.scope && SUBSYSTEMS[route.scope];
   if (subsystem === undefined) return [];
   const name = method === "WS" ? pattern : `${method} ${pattern}`;
   const row = (label: string, requests: RequestDurations): Figures["requests"] =>

@@ -201,8 +201,9 @@ class Namespace {
     try {
       const [cell] = await cells.read([await key], budget);
       const entry = cell && parseEntry(cell.text);
-      if (!cell || !entry || !(await stamps.isCurrent(entry, entry.tags, budget))) return undefined;
-      return valueOf(caller, entry, cell.text);
+      const isCurrent = entry !== undefined && (await stamps.isCurrent(entry, entry.tags, budget));
+      cell?.onChecked?.(isCurrent);
+      return cell && isCurrent ? valueOf(caller, entry, cell.text) : undefined;
     } catch (error) {
       return survive(options, error);
     }

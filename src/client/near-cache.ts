@@ -1,11 +1,12 @@
 import { ChurnMap } from "../kernel/churn.ts";
+import { kindOfKey } from "../kernel/namespace-keys.ts";
 import { leftMs, type LentValue, type Moment, type NearCopy, NearCopies } from "../cache/near-copies.ts";
 import { limits } from "./api/limits.ts";
 import type { CacheEntry, CacheKey } from "./cache.ts";
 import type { Loader } from "./cache/fill.ts";
 import type { LoadOptions } from "./cache/loads.ts";
 import { requireJsonValue, unlessMiss } from "./cache/replies.ts";
-import { Lenders, momentOf } from "./cache/lenders.ts";
+import { Lenders, momentOf, noteRead } from "./cache/lenders.ts";
 import type { Caller, CallOptions, RequestOptions } from "./caller.ts";
 import { inRange, type MufakatError } from "./errors.ts";
 import type { Output } from "./operations.ts";
@@ -32,7 +33,7 @@ export interface NearCacheStats {
   readonly bytes: number;
 }
 
-type Found = LentValue | undefined;
+type Found = (LentValue & { readonly onChecked?: (isCurrent: boolean) => void }) | undefined;
 type HandleFactory = (key: string) => CacheKey<unknown>;
 
 /**
@@ -95,7 +96,7 @@ export class NearCache {
   }
 
   /**
-   * Reads several keys, without parsing their values.
+   * Reads several keys of a namespace, without parsing their values.
    *
    * @param send makes the request for a key that has no copy
    */
@@ -104,7 +105,7 @@ export class NearCache {
     options: RequestOptions,
     send: (key: string, request: (options: CallOptions) => Promise<Found>) => Promise<Found>,
   ): Promise<Found[]> {
-    const hits = keys.map((key) => this.withRemainingTtl(this.find(key, options)));
+    const hits = keys.map((key) => this.findUnchecked(key, options));
     if (!hits.includes(undefined)) return this.pause?.then(() => hits) ?? hits;
     return Promise.all(keys.map(async (key, at) => hits[at] ?? send(key, (each) => this.request(key, each))));
   }
@@ -115,17 +116,20 @@ export class NearCache {
   }
 
   /**
-   * Counts the hits of copies from {@link peek}, and parses the value that was made of them.
+   * Parses the value that was made of copies from {@link peek}.
    *
+   * @param counted the one copy that counts as a hit
    * @returns undefined unless all of them may still be served
    */
   serve(
     copies: readonly NearCopy[],
     { monotonicMs, wallMs }: Moment,
     json: Pick<LentValue, "text">,
+    counted: NearCopy | undefined,
   ): Promise<unknown> | undefined {
     for (const copy of copies) if (!this.copies.serves(copy, monotonicMs, wallMs)) return undefined;
-    for (const copy of copies) this.countHit(copy, monotonicMs);
+    for (const copy of copies) this.use(copy, monotonicMs);
+    if (counted !== undefined) this.count(counted);
     return this.pause?.then(() => this.caller.parse(json)) ?? Promise.resolve(this.caller.parse(json));
   }
 
@@ -169,18 +173,39 @@ export class NearCache {
   }
 
   private find(key: string, options: RequestOptions | undefined): NearCopy | undefined {
+    const copy = this.findUncounted(key, options);
+    this.count(copy);
+    return copy;
+  }
+
+  /** Of a namespace's keys only an entry counts, and its copy is a hit only once its tags are checked. */
+  private findUnchecked(key: string, options: RequestOptions): Found {
+    const copy = this.findUncounted(key, options);
+    const value = this.withRemainingTtl(copy);
+    if (kindOfKey(key) !== "entry") return value;
+    if (value === undefined) this.misses++;
+    return value && { ...value, onChecked: (isCurrent) => this.count(isCurrent ? copy : undefined) };
+  }
+
+  private findUncounted(key: string, options: RequestOptions | undefined): NearCopy | undefined {
     const { clock } = this.caller;
     const nowMs = clock.monotonicMs();
     // An aborted read counts as a miss, so that the request to the cluster throws the abort error.
     const copy = options?.signal?.aborted === true ? undefined : this.copies.find(key, nowMs, clock.wallMs());
-    if (copy === undefined) this.misses++;
-    else this.countHit(copy, nowMs);
+    if (copy !== undefined) this.use(copy, nowMs);
     return copy;
   }
 
-  private countHit(copy: NearCopy, nowMs: number): void {
-    this.hits++;
-    copy.lender.hits++;
+  private count(hit: NearCopy | undefined): void {
+    if (hit === undefined) this.misses++;
+    else {
+      this.hits++;
+      hit.lender.hits++;
+    }
+  }
+
+  private use(copy: NearCopy, nowMs: number): void {
+    noteRead(copy);
     if (this.run === undefined) this.beginRun(nowMs);
     else if (nowMs - this.run.sinceMs >= YIELD_MS) this.pause = this.run.ended;
   }

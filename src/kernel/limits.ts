@@ -246,6 +246,8 @@ export const limits = {
   maxCacheTags: 10_000,
   /** How long an entry's tags are kept after it was written, in ms. Without them, the entry misses. */
   maxTaggedTtlMs: 604_800_000,
+  /** The entries of namespaces whose reads a node remembers, so that it can count an outdated one as a miss. */
+  maxRecentEntryReads: 16_384,
   /** The old values that a Keyv store is deleting because their writes have failed. Beyond that, it clears its namespace. */
   maxDroppedKeyvValues: 256,
   /** The reads and writes that a Keyv store runs at once. Further calls wait for their turn. */

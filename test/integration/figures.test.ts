@@ -1,6 +1,8 @@
 /** The listings and figures of a real node say what its applications did. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { type Cluster, connect, type ConnectOptions } from "../../src/client/index.ts";
+import { ClusterStore } from "../../src/next/cluster-store.ts";
+import { PART_LENGTH } from "../../src/next/parts.ts";
 import { cli } from "../support/cli/cli-context.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 import { eventually } from "../support/eventually.ts";
@@ -122,6 +124,50 @@ describe("the cache", () => {
       for (let at = 0; at < 40; at++) await near.cache(`load/${at}`).getOrLoad(() => at);
     });
     expect(counted).toEqual({ hits: 0, misses: 40 });
+  });
+
+  test.each([
+    ["getOrLoad", "without"],
+    ["getOrLoad", "with"],
+    ["get and set", "without"],
+    ["get and set", "with"],
+  ])("counts a tagged read by %s once, %s a near cache", async (how, near) => {
+    await using own = open(near === "with" ? { nearCache } : {});
+    if (near === "with") await untilHit(own, "warm");
+    const pages = own.cacheNamespace(`${how} ${near}`);
+    const options = { tags: ["a", "b"] };
+    const nearHits = () => own.nearCacheStats()?.hits ?? 0;
+    const read = async () => {
+      if (how === "getOrLoad") await pages.getOrLoad("k", () => 1, options);
+      else if ((await pages.get("k")) === undefined) await pages.set("k", 1, options);
+    };
+    const before = nearHits();
+    // Only the total is exact: the node's own sampling may report a hit just before it turns out as a miss.
+    const { hits, misses } = await countedDuring(async () => {
+      await read();
+      await pages.invalidate("a");
+      await read();
+      await pages.clear();
+      for (let n = 0; n < 5; n++) await read();
+      await pages.set("k", 2, options);
+    });
+    expect({ hits: hits + nearHits() - before, misses }).toEqual({ hits: 4, misses: 3 });
+  });
+
+  test("counts the reads of Next.js once, even of a page in several parts", async () => {
+    const namespace = client.cacheNamespace("next");
+    const store = new ClusterStore(namespace);
+    const read = () => store.read('["page"]', { tags: [], isDue: () => false });
+    const counted = await countedDuring(async () => {
+      for (let n = 0; n < 2; n++) {
+        await store.invalidate(["a"], false);
+        expect(await read()).toBeUndefined();
+        const began = await namespace.mark();
+        store.write('["page"]', { value: "x".repeat(PART_LENGTH), tags: ["a"], isStale: false, expire: 60, began });
+        expect(await read()).toBeDefined();
+      }
+    });
+    expect(counted).toEqual({ hits: 2, misses: 2 });
   });
 
   test("counts a wait for another client's load as one miss", async () => {

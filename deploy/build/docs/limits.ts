@@ -160,6 +160,7 @@ export const documentedLimits: Readonly<Record<string, Rows>> = {
     maxCacheNamespaceBytes: ["the name of a cache namespace", "its methods throw"],
     maxCacheTags: ["the tags of an entry, or of one invalidation", "the call throws"],
     maxTaggedTtlMs: ["the life of an entry with tags", "it may be loaded again"],
+    maxRecentEntryReads: ["the tagged entries whose reads a node remembers", "an outdated one may count as a hit"],
     maxRunningKeyvCalls: ["the reads and writes that a Keyv store runs at once", "further calls wait"],
     maxWaitingKeyvCalls: ["the calls that wait in a Keyv store", "the oldest starts, and may time out"],
     maxDroppedKeyvValues: [

@@ -1,6 +1,6 @@
 import { LEASE_MS } from "../../cache/lease.ts";
 import type { Poll } from "../../cache/loan-messages.ts";
-import { Lender, type Moment, type NearCopies } from "../../cache/near-copies.ts";
+import { Lender, type Moment, type NearCopies, type NearCopy } from "../../cache/near-copies.ts";
 import type { Caller } from "../caller.ts";
 import type { Clock } from "../clock.ts";
 import type { MufakatError } from "../errors.ts";
@@ -8,10 +8,21 @@ import { type Output, routes } from "../operations.ts";
 import type { RemoteNode } from "../remote-node.ts";
 import { warnOnce } from "../warnings.ts";
 
+class PolledLender extends Lender {
+  /** A copy was read since the last poll ended. `hits` cannot tell, because the reads of tags do not count there. */
+  wasRead = false;
+}
+
+/** Keeps the lease of a copy's lender alive. */
+export function noteRead({ lender }: NearCopy): void {
+  // The cast is safe: `Lenders` creates all of a client's lenders.
+  (lender as PolledLender).wasRead = true;
+}
+
 /** A node that lends copies of cached values to this client. */
 interface Source {
   readonly node: RemoteNode;
-  readonly lender: Lender;
+  readonly lender: PolledLender;
   isPolling: boolean;
   /** About when the application last read one of the node's keys. */
   readAtMs: number;
@@ -54,7 +65,7 @@ export class Lenders {
     }
     let source = this.sources.get(node);
     if (source === undefined) {
-      this.sources.set(node, (source = { node, lender: new Lender(), isPolling: false, readAtMs: 0 }));
+      this.sources.set(node, (source = { node, lender: new PolledLender(), isPolling: false, readAtMs: 0 }));
     }
     source.readAtMs = monotonicMs;
     if (!source.isPolling && monotonicMs >= source.lender.barredUntilMs) void this.keepPolling(source);
@@ -69,7 +80,8 @@ export class Lenders {
       for (let isReading = true; isReading && !this.isClosed;) {
         const { barred_ms: barredMs } = await this.poll(source, "reading", POLL_TIMEOUT_MS);
         const nowMs = clock.monotonicMs();
-        if (lender.hits > 0) source.readAtMs = nowMs;
+        if (lender.wasRead) source.readAtMs = nowMs;
+        lender.wasRead = false;
         if (barredMs > LEASE_MS) this.wasSlow();
         isReading = barredMs === 0 && nowMs - source.readAtMs < IDLE_MS;
       }

@@ -26,6 +26,8 @@ export interface Cell {
   readonly text: string;
   readonly version: string;
   readonly expiresInMs: number | undefined;
+  /** Set for an entry from the near cache, which then counts a hit or a miss. */
+  readonly onChecked?: (isCurrent: boolean) => void;
 }
 
 export interface Write {

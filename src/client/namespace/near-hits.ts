@@ -1,4 +1,5 @@
 import type { LentValue, Moment, NearCopy } from "../../cache/near-copies.ts";
+import { kindOfKey } from "../../kernel/namespace-keys.ts";
 import { momentOf } from "../cache/lenders.ts";
 import type { Caller } from "../caller.ts";
 import type { NearCache } from "../near-cache.ts";
@@ -13,6 +14,7 @@ interface Verdict {
   readonly text: string;
   /** The entry, the generation and the stamps. */
   readonly copies: readonly NearCopy[];
+  readonly counted: NearCopy | undefined;
 }
 
 /** Serves an entry at once if the near cache has all that it depends on. Otherwise the ordinary read decides. */
@@ -34,7 +36,7 @@ export class NearHits {
     if (entry === undefined || lent === undefined) return undefined;
     const verdict = this.verdicts.get(lent) ?? this.check(namespace, entry, lent, now);
     if (verdict === undefined || !tags.every((tag) => verdict.tags.includes(tag))) return undefined;
-    const hit = near.serve(verdict.copies, now, verdict);
+    const hit = near.serve(verdict.copies, now, verdict, verdict.counted);
     if (hit === undefined) this.verdicts.delete(lent);
     return hit;
   }
@@ -47,7 +49,13 @@ export class NearHits {
     const others = [namespace.generation, ...stamps].map((key) => this.near.peek(key, now));
     const [generation, ...values] = others.map((other) => other?.value);
     if (!counts(entry, toStanding(generation, values))) return undefined;
-    const verdict = { tags: entry.tags, text, copies: [copy, ...others.filter((other) => other !== undefined)] };
+    const counted = kindOfKey(copy.key) === "entry" ? copy : undefined;
+    const verdict = {
+      tags: entry.tags,
+      text,
+      counted,
+      copies: [copy, ...others.filter((other) => other !== undefined)],
+    };
     this.verdicts.set(lent, verdict);
     return verdict;
   }

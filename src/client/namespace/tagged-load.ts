@@ -75,7 +75,9 @@ export class TaggedLoad implements LoadSteps {
         const budget = newBudget();
         const cell = waitedFor ?? (await cells.read([key], budget))[0];
         const entry = cell && parseEntry(cell.text);
-        if (cell && entry && (await this.isUsable(entry, budget))) return valueOf(caller, entry, cell.text);
+        const isUsable = entry !== undefined && (await this.isUsable(entry, budget));
+        cell?.onChecked?.(isUsable);
+        if (cell && isUsable) return valueOf(caller, entry, cell.text);
         if (round === MAX_OUTDATED) break;
         this.expected = entry?.tags ?? [];
         if (waitedFor) this.asked ??= await this.parts.stamps.mark([], budget);

@@ -8,6 +8,7 @@ import {
   type Written,
 } from "../../engine/cache/cache-backend.ts";
 import type { NodeClock } from "../../io/clocks.ts";
+import { kindOfKey } from "../../kernel/namespace-keys.ts";
 import { contended, isMismatch, MAX_ATTEMPTS, placeholder, type PlaceholderFilter, tokenIn } from "./placeholders.ts";
 
 /** The bounds of the interval at which a node checks a placeholder. A check is local while the line is unchanged. */
@@ -56,8 +57,7 @@ export class Fills {
   async begin(key: string, { newToken, leaseMs, waitMs, fillId, signal }: FillRequest): Promise<FillStart> {
     const untilMs = this.clock.monotonicMs() + waitMs;
     const isAborted = (): boolean => signal?.aborted === true;
-    // A request with a `fillId` continues a read that has already counted as a miss.
-    let found = await (fillId === undefined
+    let found = await (isNewRead(key, fillId)
       ? this.cache.readUnfiltered(key, { signal })
       : this.cache.inspect(key, { signal }));
     for (let attempt = 0; !isAborted(); attempt++) {
@@ -153,6 +153,11 @@ export class Fills {
     this.waiters.delete(token);
     for (const wake of waiters) wake();
   }
+}
+
+/** A request with a `fillId` continues a read that has counted already. A namespace, too, reads before it fills. */
+export function isNewRead(key: string, fillId: string | undefined): boolean {
+  return fillId === undefined && kindOfKey(key) === "plain";
 }
 
 async function unlessMismatch<Result>(change: () => Result | Promise<Result>): Promise<Result | undefined> {

@@ -19,6 +19,7 @@ import type { DurationHistogram } from "../../engine/duration-histogram.ts";
 import type { Sender } from "../../kernel/interrupt.ts";
 import { limits } from "../../kernel/limits.ts";
 import type { CacheApi } from "./cache-api.ts";
+import { isNewRead } from "./fills.ts";
 import type { Register, RunContext } from "../dispatch/handler.ts";
 import { randomId } from "../random-id.ts";
 
@@ -66,7 +67,7 @@ function cacheFillOperations(register: Register, cache: CacheApi): void {
   const { fills } = cache;
 
   register(beginFill, async ({ key, lease: leaseMs, wait: waitMs, fill_id: fillId }, context) => {
-    const hit = fillId === undefined ? cache.peek(key) : cache.peekUncounted(key);
+    const hit = isNewRead(key, fillId) ? cache.peek(key) : cache.peekUncounted(key);
     if (hit !== undefined) return { status: "found" as const, ...entryOutput(key, hit) };
     const start = await cache.explained(
       fills.begin(key, { newToken: randomId, leaseMs, waitMs, fillId, signal: context.signal }),

@@ -12,6 +12,7 @@ import {
   type WriteOptions,
   type Written,
 } from "../../engine/cache/cache-backend.ts";
+import { ReadCounts } from "./read-counts.ts";
 
 /** A header cannot contain a line feed, so no client's value has this type. */
 const PLACEHOLDER_TYPE = "\nfill";
@@ -49,28 +50,33 @@ export function contended(): CacheError {
  * placeholder like any value, so a delete or a failed condition needs a read to tell the two apart.
  */
 export class PlaceholderFilter implements CacheBackend {
-  /** Corrections to the inner counters. A read of a placeholder is a miss, and internal reads do not count. */
-  private hits = 0;
-  private misses = 0;
+  /** A read of a placeholder is a miss, and internal reads do not count. */
+  private readonly counts = new ReadCounts();
 
   constructor(readonly inner: CacheBackend) {}
 
   peek(key: string): CacheHit | undefined {
     const hit = this.inner.peek(key);
-    if (tokenIn(hit) === undefined) return hit;
-    this.hits--;
-    return undefined;
+    if (hit === undefined) return undefined;
+    if (tokenIn(hit) !== undefined) {
+      this.counts.ignore(true);
+      return undefined;
+    }
+    this.counts.read(key, true);
+    return hit;
   }
 
   /** An internal {@link peek}, which does not count as a hit. */
   peekUncounted(key: string): CacheHit | undefined {
-    const hit = this.peek(key);
-    if (hit !== undefined) this.hits--;
-    return hit;
+    const hit = this.inner.peek(key);
+    if (hit !== undefined) this.counts.ignore(true);
+    return tokenIn(hit) === undefined ? hit : undefined;
   }
 
   recall(key: string): object | undefined {
-    return this.inner.recall(key);
+    const made = this.inner.recall(key);
+    if (made !== undefined) this.counts.read(key, true);
+    return made;
   }
 
   remember(key: string, made: object, bytes: number): void {
@@ -85,10 +91,9 @@ export class PlaceholderFilter implements CacheBackend {
   /** A client's read that may return a placeholder. */
   async readUnfiltered(key: string, options?: ReadOptions): Promise<CacheHit | Absence> {
     const found = await this.inner.read(key, options);
-    if (isLocal(found) && tokenIn(found) !== undefined) {
-      this.hits--;
-      this.misses++;
-    }
+    const isHit = isLocal(found) && tokenIn(found) === undefined;
+    if (isLocal(found) && !isHit) this.counts.hitWasMiss();
+    this.counts.read(key, isHit);
     return found;
   }
 
@@ -99,12 +104,12 @@ export class PlaceholderFilter implements CacheBackend {
       found = await this.inner.read(key, options);
       return found;
     } finally {
-      if (isLocal(found)) this.hits--;
-      else this.misses--;
+      this.counts.ignore(isLocal(found));
     }
   }
 
   write(key: string, value: CachedValue, options?: WriteOptions): Written | Promise<Written> {
+    if (this.counts.hasHit(key)) this.counts.replaced(key, this.peekUncounted(key)?.value, value);
     if (options?.condition === undefined) return this.inner.write(key, value, options);
     return this.changeIf(key, options, (condition) => this.inner.write(key, value, { ...options, condition }));
   }
@@ -112,6 +117,7 @@ export class PlaceholderFilter implements CacheBackend {
   async remove(key: string, options: RemoveOptions = {}): Promise<boolean> {
     const wanted = options.condition;
     if (wanted !== undefined) {
+      this.counts.removedVersion(key);
       const existed = await this.changeIf(key, options, (condition) =>
         this.inner.remove(key, { ...options, condition }),
       );
@@ -128,13 +134,12 @@ export class PlaceholderFilter implements CacheBackend {
 
   async invalidate(key: string): Promise<boolean> {
     const hit = this.inner.peek(key);
-    if (hit !== undefined) this.hits--;
+    if (hit !== undefined) this.counts.ignore(true);
     return tokenIn(hit) === undefined && this.inner.invalidate(key);
   }
 
   statistics(): CacheStatistics {
-    const counted = this.inner.statistics();
-    return { ...counted, hits: counted.hits + this.hits, misses: counted.misses + this.misses };
+    return this.counts.corrected(this.inner.statistics());
   }
 
   lines(limit: number): readonly { readonly key: string; readonly state: LineState }[] {

@@ -104,6 +104,20 @@ describe("a fill token", () => {
   });
 });
 
+test("a hit that turns out as a miss never lowers the counter", async () => {
+  const { nodes, on } = start();
+  const { backend } = nodes[0]!;
+  const key = "pages:~key:k";
+  const { version } = await on(0, () => backend.write(key, json(1)));
+  backend.peek(key);
+  expect(backend.statistics()).toMatchObject({ hits: 1, misses: 0 });
+  await on(0, () => backend.remove(key, { condition: { version } }));
+  expect(backend.statistics()).toMatchObject({ hits: 1, misses: 1 });
+  await on(0, () => backend.write(key, json(2)));
+  for (let n = 0; n < 2; n++) backend.peek(key);
+  expect(backend.statistics()).toMatchObject({ hits: 2, misses: 1 });
+});
+
 describe.each([0, 1, 2])("during a fill, node %d", (node) => {
   test("reports and counts a miss", async () => {
     const { nodes, on, grant } = start();

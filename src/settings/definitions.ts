@@ -264,13 +264,13 @@ export const nodeSettings = {
   access: {
     type: "text",
     placeholder: "FILE",
-    unset: "access.json beside --secrets or --tls",
+    unset: "access.json beside --secrets or --tls, or in --tls",
     brief: "Hash of the first admin token",
   },
   sqsKey: {
     type: "text",
     placeholder: "FILE",
-    unset: "sqs.key beside --access",
+    unset: "sqs.key beside --access, or in --tls",
     brief: "Key from which the secrets of SQS clients derive",
     note: "All nodes need the same one. Without it, SQS clients need session tokens.",
   },

@@ -1,6 +1,6 @@
 /** Reads the settings for TLS and tokens. */
 import { existsSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { basename, dirname, join } from "node:path";
 import { formatHostPort, type HostPort, isLoopback } from "../text/addresses.ts";
 import { StartError } from "../kernel/start-error.ts";
 import { ACCESS_FILE, type SecurityConfiguration, SQS_KEY_FILE, tlsFileName } from "../server/configuration.ts";
@@ -34,21 +34,21 @@ export function readSecurity(
 ): SecurityConfiguration {
   const isExposed = exposure !== undefined;
   const fallback = isExposed ? "require" : "off";
-  const accessFile =
-    pathOf(settings, "access") ?? beside(findSecrets(settings)?.path ?? pathOf(settings, "tls"), ACCESS_FILE);
+  const tls = pathOf(settings, "tls");
+  const accessBeside = pathOf(settings, "access") ?? beside(findSecrets(settings)?.path ?? tls, ACCESS_FILE);
   const security: SecurityConfiguration = {
     peerTls: settings.value("peerTls") ?? fallback,
     clientTls: settings.value("clientTls") ?? fallback,
     tokens: settings.value("tokens") ?? fallback,
     tlsFile: tlsFileOf(settings, nodeId),
-    accessFile,
-    sqsKeyFile: pathOf(settings, "sqsKey") ?? beside(accessFile, SQS_KEY_FILE),
+    accessFile: pathOf(settings, "access") ?? orInside(accessBeside, tls),
+    sqsKeyFile: pathOf(settings, "sqsKey") ?? orInside(beside(accessBeside, SQS_KEY_FILE), tls),
     tlsPort: settings.value("tlsPort") || undefined,
     outsideFiles: readOutsideFiles(settings),
     caFile: pathOf(settings, "ca"),
     joinToken: joinTokenOf(settings, environment),
   };
-  if (isExposed && pathOf(settings, "tls") === undefined && !existsSync(security.tlsFile ?? "")) {
+  if (isExposed && tls === undefined && !existsSync(security.tlsFile ?? "")) {
     throw unprotected(settings, nodeId, exposure);
   }
   for (const step of ["peerTls", "clientTls", "tokens"] as const) {
@@ -139,6 +139,13 @@ function tlsFileOf(settings: NodeSettings, nodeId: string): string | undefined {
 
 function pathOf(settings: NodeSettings, name: keyof typeof nodeSettings): string | undefined {
   return settings.find(name)?.text || undefined;
+}
+
+/** Returns `path`, unless only the directory of `--tls` has a file of that name. */
+function orInside(path: string | undefined, tls: string | undefined): string | undefined {
+  if (path === undefined || tls === undefined || existsSync(path)) return path;
+  const inside = join(tls, basename(path));
+  return existsSync(inside) ? inside : path;
 }
 
 function beside(path: string | undefined, name: string): string | undefined {

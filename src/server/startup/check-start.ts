@@ -24,8 +24,15 @@ export async function checkStart(configuration: NodeConfiguration): Promise<Star
   const warnings = memoryWarnings(configuration);
   const warn = (message: string): void => void warnings.push(message);
   const log: Logger = { debug() {}, info() {}, warn: (_fields, message) => warn(message), error() {} };
-  void new NodeFiles(configuration, log);
+  const { firstToken } = new NodeFiles(configuration, log);
   const plan = await planStart(configuration, warn);
+  // Only a warning, because one founder with the file is enough.
+  if (plan.state === "new" && security?.tokens === "require" && firstToken === undefined) {
+    const place = security.accessFile === undefined ? "" : ` at ${security.accessFile}`;
+    warn(
+      `There is no access file${place}. A new cluster becomes ready only if a node has one: give --access the access.json of "mufakat init".`,
+    );
+  }
   // Only a warning, because the node may run as another user than the check.
   const unwritable = unwritableDirectory(dataDirectory);
   if (unwritable !== undefined) warn(unwritable);

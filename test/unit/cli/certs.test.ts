@@ -1,5 +1,14 @@
 import { afterEach, beforeEach, describe, expect, mock, test } from "bun:test";
-import { chmodSync, copyFileSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import {
+  chmodSync,
+  copyFileSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
 import { join } from "node:path";
 import { readSecurity } from "../../../src/settings/security.ts";
 import { loadSettings } from "../../../src/settings/load-settings.ts";
@@ -242,6 +251,17 @@ describe("a node", () => {
       return warnings.length;
     });
     expect(counts).toEqual([0, 1, 1, 2]);
+  });
+
+  test("finds access.json and sqs.key beside a --tls directory, or else inside it", () => {
+    const tls = at("mounted/tls");
+    mkdirSync(tls, { recursive: true });
+    const security = () => readSecurity(loadSettings("serve", { tls }, {}).settings, "node1", undefined, {});
+    for (const place of [tls, at("mounted")]) {
+      const files = { accessFile: join(place, "access.json"), sqsKeyFile: join(place, "sqs.key") };
+      for (const file of Object.values(files)) writeFileSync(file, "");
+      expect(security()).toMatchObject(files);
+    }
   });
 
   test("requires every step beyond loopback, and finds its files beside --secrets", () => {

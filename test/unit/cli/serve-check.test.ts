@@ -55,6 +55,13 @@ describe("serve --check", () => {
     expect(await check("--tokens", "accept")).toMatchObject({ code: 0, stderr: expect.stringContaining("not signed") });
   });
 
+  test("warns that a new cluster needs an access file", async () => {
+    expect(await check(...own, "--tokens", "require", "--access", at("none.json"))).toMatchObject({
+      code: 0,
+      stderr: expect.stringContaining(`There is no access file at ${at("none.json")}`),
+    });
+  });
+
   test("prints the modes of TLS and tokens", async () => {
     const flags = [...own, "--peer-tls", "dial", "--client-tls", "accept", "--tls-port", "8443", "--tokens", "require"];
     expect(await check(...flags)).toMatchObject({

@@ -4,7 +4,7 @@ import { asInFirstRelease, isOfFirstRelease } from "../../src/api/first-release.
 import { printJson } from "../../src/api/json-text.ts";
 import { type Operation, waitMsOf } from "../../src/api/operation.ts";
 import { assert } from "../../src/kernel/assert.ts";
-import type { Sender } from "../../src/kernel/interrupt.ts";
+import { type CancelSignal, Interrupt, type Sender } from "../../src/kernel/interrupt.ts";
 import { limits } from "../../src/kernel/limits.ts";
 import { utf8Length } from "../../src/kernel/utf8.ts";
 import type { Absences } from "../../src/server/dispatch/absences.ts";
@@ -12,6 +12,7 @@ import type { Requester, Run } from "../../src/server/dispatch/handler.ts";
 import type { Dispatcher } from "../../src/server/dispatch/dispatcher.ts";
 import type { Endpoint, Exchange } from "../../src/server/dispatch/exchange.ts";
 import type { RawInput } from "../../src/server/dispatch/validate.ts";
+import { isEndedByStop } from "../../src/server/dispatch/waits.ts";
 import { bearerToken, type Guard, hasTls } from "./guard.ts";
 import {
   badHeader,
@@ -38,6 +39,8 @@ export interface Front {
 
 /** Time allowed on top of the requested wait, for forwarding, an election and reading the reply. */
 const SLACK_SECONDS = 15;
+/** A 503 would claim that the request had no effect, but it may have renewed a hold or acked messages (rule Q2). */
+const STOPPED_WAIT = { message: "The wait was cancelled. This node is stopping: try another node." };
 
 /** The facts about a route that are computed once, instead of for every request. */
 export class HttpEndpoint implements Endpoint {
@@ -88,8 +91,8 @@ export class HttpExchange implements Exchange<Response> {
   requester: Requester | undefined;
   sender: Sender | undefined;
   isWaiting = false;
-  /** Ends a waiting request when its token stops being valid. Only a request that waits and has a token gets one. */
-  private controller: AbortController | undefined;
+  /** Ends a request that may wait, when its client leaves, its token stops being valid or the node stops. */
+  private interrupt: Interrupt | undefined;
   /** Counts the body towards the node's memory for requests. Only a body that may be large is counted. */
   private upload: Upload | undefined;
 
@@ -139,8 +142,8 @@ export class HttpExchange implements Exchange<Response> {
     throw badHeader("Idempotency-Key", `must be 1 to ${limits.maxIdempotencyKeyBytes} bytes`);
   }
 
-  get signal(): AbortSignal {
-    return this.controller?.signal ?? this.request.signal;
+  get signal(): CancelSignal {
+    return this.interrupt ?? this.request.signal;
   }
 
   /** Only acquires get it. A subscription would take it as the promise of an interim reply, which HTTP lacks. */
@@ -155,7 +158,7 @@ export class HttpExchange implements Exchange<Response> {
   }
 
   cancel(): void {
-    this.controller?.abort();
+    this.interrupt?.abort();
   }
 
   screen(): void {
@@ -227,7 +230,8 @@ export class HttpExchange implements Exchange<Response> {
       throw badHeader("Idempotency-Key", `is not supported here; ${remedy}`);
     }
     const waitMs = route.takesMs ?? waitMsOf(input);
-    if (waitMs > 0) this.prepareToWait(waitMs);
+    if (waitMs > 0) this.controls?.timeout?.(this.request, Math.ceil(waitMs / 1000) + SLACK_SECONDS);
+    if (waitMs > 0 || this.isWaiting) this.prepareToWait();
     return route.headers?.run?.(run, operation, input, this) ?? run(operation, input, this);
   }
 
@@ -238,11 +242,13 @@ export class HttpExchange implements Exchange<Response> {
   }
 
   fail(error: ApiError, traceId: string | undefined): Response {
-    return this.limitSockets(errorResponse(error, traceId));
+    const isStopped = error.code === "outcome_unknown" && isEndedByStop(this.interrupt);
+    return this.limitSockets(errorResponse(isStopped ? new ApiError(error.code, STOPPED_WAIT) : error, traceId));
   }
 
   end(): void {
     this.upload?.end();
+    if (this.interrupt !== undefined) this.endpoint.front.dispatcher.waits?.delete(this.interrupt);
   }
 
   private printed(output: unknown): Response {
@@ -258,12 +264,11 @@ export class HttpExchange implements Exchange<Response> {
     return closeIfSurplus(this.endpoint.front.dispatcher, this.request, this.controls, response);
   }
 
-  private prepareToWait(waitMs: number): void {
-    const { request } = this;
-    this.controls?.timeout?.(request, Math.ceil(waitMs / 1000) + SLACK_SECONDS);
-    if (this.requester?.rights === undefined) return;
-    this.controller = new AbortController();
-    if (request.signal.aborted) this.cancel();
-    else request.signal.addEventListener("abort", () => this.cancel());
+  private prepareToWait(): void {
+    const { signal } = this.request;
+    this.interrupt = new Interrupt();
+    this.endpoint.front.dispatcher.waits?.add(this.interrupt);
+    if (signal.aborted) this.cancel();
+    else signal.addEventListener("abort", () => this.cancel());
   }
 }

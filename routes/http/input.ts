@@ -184,7 +184,7 @@ export function hasBody(request: Request): boolean {
  * Reads the whole body.
  *
  * @param hold learns the size so far before the bytes are kept, and may refuse them by throwing
- * @throws {ApiError} if it exceeds `maxBytes`
+ * @throws {ApiError} if it exceeds `maxBytes`, or the client disconnects
  */
 export async function bodyBytes(
   request: Request,
@@ -195,9 +195,26 @@ export async function bodyBytes(
   if (Number(length) > maxBytes) throw tooLarge(maxBytes);
   if (length !== null) {
     hold?.(Number(length));
-    return new Uint8Array(await request.arrayBuffer());
+    try {
+      return new Uint8Array(await request.arrayBuffer());
+    } catch (error) {
+      throw readError(request, error);
+    }
   }
-  // A chunked body has no declared length, so enforce the limit while reading.
+  return chunkedBytes(request, maxBytes, hold).catch((error: unknown) => Promise.reject(readError(request, error)));
+}
+
+/** The dispatcher counts `outcome_unknown` for a client that has left as 499, and not as a failure of the node. */
+function readError(request: Request, error: unknown): unknown {
+  return request.signal.aborted ? new ApiError("outcome_unknown") : error;
+}
+
+/** A chunked body has no declared length, so this enforces the limit while reading. */
+async function chunkedBytes(
+  request: Request,
+  maxBytes: number,
+  hold: ((size: number) => void) | undefined,
+): Promise<Uint8Array<ArrayBuffer>> {
   const chunks: Uint8Array[] = [];
   let size = 0;
   const reader = request.body?.getReader();

@@ -1,4 +1,4 @@
-import { ApiError } from "../../src/api/errors.ts";
+import type { ApiError } from "../../src/api/errors.ts";
 import { sqsErrorResponse, sqsResponse } from "../../src/api/sqs/replies.ts";
 import { limits } from "../../src/kernel/limits.ts";
 import type { TokenProof } from "../../src/server/dispatch/handler.ts";
@@ -40,9 +40,6 @@ export class SqsExchange extends HttpExchange {
 
   override body(): Promise<Uint8Array> {
     const isUnverified = this.proof !== undefined;
-    return (this.bytes ??= this.countedBody(limits.maxSqsRequestBytes, isUnverified).catch((error: unknown) => {
-      // Otherwise any client that knows a key id could fill the log with internal errors, by hanging up.
-      throw this.isAbandoned ? new ApiError("outcome_unknown") : error;
-    }));
+    return (this.bytes ??= this.countedBody(limits.maxSqsRequestBytes, isUnverified));
   }
 }

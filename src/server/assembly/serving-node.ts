@@ -4,6 +4,7 @@ import type { PeerStatistics } from "../../io/peer/options.ts";
 import { EventLoopTurns } from "../../io/turns.ts";
 import { assert } from "../../kernel/assert.ts";
 import { FIRST_FEATURE_LEVEL } from "../../kernel/feature-level.ts";
+import type { Interrupt } from "../../kernel/interrupt.ts";
 import type { Steps } from "../../kernel/steps.ts";
 import type { ReplicaId } from "../../raft/types.ts";
 import type { SegmentedLog } from "../../wal/log.ts";
@@ -19,6 +20,7 @@ import type { NodeConfiguration } from "../configuration.ts";
 import { Absences, TICK_MS } from "../dispatch/absences.ts";
 import type { Run } from "../dispatch/handler.ts";
 import { createRun } from "../dispatch/run.ts";
+import { endWaits } from "../dispatch/waits.ts";
 import type { HttpServer } from "../http-server.ts";
 import type { Logger } from "../running-node.ts";
 import { openSqs, type SqsParts } from "../sqs/open.ts";
@@ -73,6 +75,8 @@ interface Running extends AssembledNode {
 const SUBSYSTEM_TICK_MS = 250;
 /** How long a shutdown lets requests in flight finish before it closes their connections. */
 const DRAIN_MS = 2_000;
+/** After this much of that time, it cancels the requests that still wait. The rest is for their replies. */
+const WAIT_MS = 1_500;
 /** A restarted node waits this many election timeouts for a shard's leader before it is ready without that shard. */
 const ELECTIONS_OF_PATIENCE = 4;
 
@@ -82,6 +86,7 @@ const ELECTIONS_OF_PATIENCE = 4;
  */
 export class ServingNode {
   private readonly turns = new EventLoopTurns();
+  private readonly waits = new Set<Interrupt>();
   private readonly counters: NonNullable<NodeContext["counters"]>;
   private readonly leaderChanges: LeaderChangeLogger;
   private core: NodeCore | undefined;
@@ -156,7 +161,9 @@ export class ServingNode {
       await handOver();
       if (!isBroken()) await subsystems.finish();
       await subsystems.refuse();
+      const stopTimer = systemClock.after(WAIT_MS, () => endWaits(this.waits));
       await http.stop(DRAIN_MS);
+      stopTimer();
       await context.groups.cancelsSent();
       if (!isBroken()) await subsystems.leave();
       // Another stopping node may have transferred leadership here in the meantime.
@@ -227,6 +234,7 @@ export class ServingNode {
       ),
       statistics: this.counters.http,
       absences: watchAbsences(node, log),
+      waits: this.waits,
       cache: opened.cache.api,
       sqs: sqs.credentials,
       access: gate,

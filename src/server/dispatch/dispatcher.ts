@@ -1,5 +1,6 @@
 import { ApiError } from "../../api/errors.ts";
 import { isLongPoll, type Operation } from "../../api/operation.ts";
+import type { Interrupt } from "../../kernel/interrupt.ts";
 import { limits } from "../../kernel/limits.ts";
 import type { AccessGate } from "../access/gate.ts";
 import { overLimit } from "../access/refusals.ts";
@@ -22,6 +23,8 @@ export interface DispatcherOptions {
   readonly intake?: Intake | undefined;
   /** Enables the refusal of late writes. */
   readonly absences?: Absences | undefined;
+  /** Is kept equal to the HTTP requests that may wait. A connection ends its own requests when the node stops. */
+  readonly waits?: Set<Interrupt>;
   /** Enables spans. */
   readonly tracer?: Tracer | undefined;
   /** Receives unexpected errors. The client sees only `internal`. */
@@ -47,11 +50,13 @@ export class Dispatcher {
   readonly statistics: HttpStatistics;
   readonly intake: Intake | undefined;
   readonly absences: Absences | undefined;
+  readonly waits: Set<Interrupt> | undefined;
   private readonly run: Run;
 
   constructor(private readonly options: DispatcherOptions) {
     this.access = options.access;
     this.absences = options.absences;
+    this.waits = options.waits;
     this.intake = options.intake;
     this.statistics = options.statistics ?? new HttpStatistics();
     this.run = this.guard(options.run);

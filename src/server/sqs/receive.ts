@@ -6,7 +6,7 @@ import { ACCOUNT, isFifo } from "../../api/sqs/fields.ts";
 import type { Delivery } from "../../queue/types.ts";
 import type { Register, RunContext } from "../dispatch/handler.ts";
 import { decodeEnvelope, type Envelope } from "../queues/envelope.ts";
-import { abandon } from "../queues/operations/messages.ts";
+import { delivered } from "../queues/operations/messages.ts";
 import { arnOf } from "./addresses.ts";
 import { digestOf, isAskedFor } from "./message-attributes.ts";
 import { messageIdOf, sequenceNumberOf } from "./message-ids.ts";
@@ -53,8 +53,7 @@ async function receive(
   const { backend } = queues.store;
   const waitMs = (input.WaitTimeSeconds ?? queue.attributes.ReceiveMessageWaitTimeSeconds ?? 0) * 1000;
   const request = { max, waitMs, visibilityMs: visibility === undefined ? undefined : visibilityMsOf(visibility) };
-  const deliveries = await queues.receive(queue, request, { signal });
-  if (signal?.aborted === true) return abandon(backend, deliveries);
+  const deliveries = await delivered(backend, queues.receive(queue, request, { signal }), signal);
   if (deliveries[0]?.visibilityMs === NO_VISIBILITY_MS) {
     const receipts = deliveries.map(({ receipt }) => receipt);
     await backend.settle(queue.name, receipts, { type: "nack", delayMs: 0 });

@@ -6,6 +6,7 @@ import { nativeData } from "../traced-message.ts";
 import { assert } from "../../../kernel/assert.ts";
 import type { Delivery, NewMessage } from "../../../queue/types.ts";
 import type { Register, RunContext } from "../../dispatch/handler.ts";
+import { isEndedByStop } from "../../dispatch/waits.ts";
 import { changeOptions, type JsonQueues, publishError, type QueueStore } from "./store.ts";
 import { type AttributeFields, attributeFields, withAttributeFields } from "../../../api/queues/declared.ts";
 
@@ -84,14 +85,28 @@ async function publish(
   }
 }
 
-async function receive(
+function receive(
   backend: JsonQueues,
   queue: string,
   request: ReceiveRequest,
   { signal }: RunContext,
 ): Promise<readonly Delivery<JsonBytes>[]> {
-  const deliveries = await backend.receive(queue, request, { signal });
-  return signal?.aborted === true ? abandon(backend, deliveries) : deliveries;
+  return delivered(backend, backend.receive(queue, request, { signal }), signal);
+}
+
+/** Awaits a receive that `signal` may cancel. If a stopping node has cancelled it, the result is empty. */
+export async function delivered<Received extends Delivery>(
+  backend: JsonQueues,
+  receiving: Promise<readonly Received[]>,
+  signal: RunContext["signal"],
+): Promise<readonly Received[]> {
+  try {
+    const deliveries = await receiving;
+    return signal?.aborted === true && !isEndedByStop(signal) ? await abandon(backend, deliveries) : deliveries;
+  } catch (error) {
+    if (error instanceof QueueError && error.code === "aborted" && isEndedByStop(signal)) return [];
+    throw error;
+  }
 }
 
 /**

@@ -1,0 +1,13 @@
+import type { CancelSignal, Interrupt } from "../../kernel/interrupt.ts";
+
+const NODE_STOPS = Symbol("the node stops");
+
+/** Cancels the HTTP requests that still wait, so that they get a reply before a stopping node closes its port. */
+export function endWaits(waits: ReadonlySet<Interrupt>): void {
+  for (const wait of waits) wait.abort(NODE_STOPS);
+}
+
+/** Whether {@link endWaits} has cancelled the request. Its client is then still there. */
+export function isEndedByStop(signal: CancelSignal | undefined): boolean {
+  return signal?.reason === NODE_STOPS;
+}

@@ -1,5 +1,5 @@
 /** Parses addresses, node names and member lists. */
-import { formatHostPort, type HostPort, isWildcard, readHostPort } from "../text/addresses.ts";
+import { formatHostPort, type HostPort, isLoopback, isWildcard, readHostPort } from "../text/addresses.ts";
 import { StartError } from "../kernel/start-error.ts";
 import type { Setting } from "./settings.ts";
 import { nodeSettings } from "./definitions.ts";
@@ -151,4 +151,14 @@ export function parseUrl(text: string, source: string, scheme: Scheme = "http"):
   throw new StartError(
     `${source} must be the address of a node, such as 127.0.0.1:8001 or http://127.0.0.1:8001, not "${text}".`,
   );
+}
+
+/** Warns of what {@link parseUrls} drops. It does not show the address, which may have a password. */
+export function droppedUrlParts(setting: Setting | undefined): string[] {
+  if (setting === undefined || !splitList(setting.text).some((item) => /@|:\/\/[^/]+\/+[^/]/.test(item))) return [];
+  return [`${setting.source} has a path or credentials, which are ignored: give only the scheme, host and port.`];
+}
+
+export function isLoopbackUrl(url: string): boolean {
+  return isLoopback(new URL(url).hostname.replace(/^\[|\]$/g, ""));
 }

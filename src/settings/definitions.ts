@@ -194,7 +194,7 @@ export const nodeSettings = {
     field: "memoryMib",
     up: "flag",
     brief: "Memory budget per node in MiB",
-    note: "0 selects the cgroup's limit, else the machine's memory. The nodes of `up` share that.",
+    note: "0 selects the cgroup's limit, else the machine's memory. If unset, the nodes of `up` share that.",
   },
   cacheMib: {
     type: "integer",

@@ -5,6 +5,8 @@ import { type NodeConfiguration, type SecurityConfiguration } from "../server/co
 import { hasNodeData } from "../server/startup/data-survey.ts";
 import {
   checkName,
+  droppedUrlParts,
+  isLoopbackUrl,
   listenAddress,
   parseClientUrls,
   parseHostPort,
@@ -17,7 +19,6 @@ import { variableName } from "./setting.ts";
 import { type LogFormat, type LogLevel, nodeSettings } from "./definitions.ts";
 import { genesisMembers, keyNotices, readLedger } from "./ledger.ts";
 import { loadSettings } from "./load-settings.ts";
-import { didYouMean } from "./closest-spelling.ts";
 import { readPushTo } from "./push-to.ts";
 import { readSecurity } from "./security.ts";
 import { type Environment, findVariable, type NodeSettings, type SettingFlags } from "./settings.ts";
@@ -25,6 +26,9 @@ import { readCache, readQueueRedis } from "./stores.ts";
 import { readTraceExport } from "./trace-export.ts";
 import { checkWorkingDirectory } from "./working-directory.ts";
 import { CLIENT_LEVEL } from "../kernel/feature-level.ts";
+import { isPresent } from "../text/read-file.ts";
+import { unusedNodeSettings } from "./unused-settings.ts";
+import { misplacedVariables, unknownVariables } from "./variables.ts";
 
 /** The flags of `serve` that configure the node. */
 export type NodeFlags = SettingFlags<typeof nodeSettings> & { readonly config?: string | undefined };
@@ -106,7 +110,11 @@ export function nodeConfiguration(flags: NodeFlags, environment: Environment): C
     logFormat: settings.value("logFormat"),
     logLevel: settings.value("logLevel"),
     stopWaitMs: settings.value("stopWait") * 1000,
-    notices: [...notices(configuration, environment), ...keyNotices(genesis, nodeId, settings), ...traces.notices],
+    notices: [
+      ...notices(configuration, settings, environment),
+      ...keyNotices(genesis, nodeId, settings),
+      ...traces.notices,
+    ],
   };
 }
 
@@ -250,12 +258,14 @@ function checkTimes({ heartbeatIntervalMs, electionTimeoutMs }: NodeConfiguratio
   );
 }
 
-function storeNotices({ redis, cache, members, nodeId }: NodeConfiguration, environment: Environment): string[] {
+function storeNotices(
+  { redis, cache, members, nodeId }: NodeConfiguration,
+  settings: NodeSettings,
+  environment: Environment,
+): string[] {
   if (redis === undefined) {
-    if (cache?.behind?.type === "redis") return [];
-    const named = ["MUFAKAT_REDIS", "REDIS_HOST", "REDIS_PORT"].find(
-      (name) => findVariable(environment, name) !== undefined,
-    );
+    if (cache?.behind?.type === "redis" || settings.find("redis") !== undefined) return [];
+    const named = ["REDIS_HOST", "REDIS_PORT"].find((name) => findVariable(environment, name) !== undefined);
     if (named === undefined) return [];
     return [`${named} is set but unused: add --queue-store redis to store queues in Redis.`];
   }
@@ -264,31 +274,21 @@ function storeNotices({ redis, cache, members, nodeId }: NodeConfiguration, envi
   return [`${redis.shown} is a loopback address, but nodes on other machines must use the same Redis.`];
 }
 
-/** Variables that other parts of this program read. */
-const OTHER_VARIABLES = [
-  "MUFAKAT_URL",
-  "MUFAKAT_TOKEN",
-  "MUFAKAT_CONFIG",
-  "MUFAKAT_NEXT_NAMESPACE",
-  "MUFAKAT_NEXT_NEAR_CACHE_MB",
-  // `lock run` sets these for its command, which may be a node.
-  "MUFAKAT_LOCK",
-  "MUFAKAT_FENCING_TOKEN",
-  "MUFAKAT_LOCK_SESSION",
-];
-
 /** The variables that configure one node. `up` does not pass them to its children. */
 export const nodeVariables: readonly string[] = [
   ...Object.keys(nodeSettings).map(variableName),
   ...Object.values(nodeSettings).flatMap((definition) => ("alias" in definition ? [definition.alias] : [])),
 ];
 
-/** Matches the variables that Kubernetes injects into a pod for each service in its namespace. */
-function isServiceLink(name: string): boolean {
-  return /_SERVICE_(?:HOST|PORT(?:_\w+)?)$|_PORT(?:_\d+_(?:TCP|UDP)(?:_(?:PROTO|PORT|ADDR))?)?$/.test(name);
+function joinNotices({ join, peerListen, peerAddress }: NodeConfiguration): string[] {
+  if (join === undefined || !isWildcard(peerListen.host) || !isLoopback(peerAddress.host)) return [];
+  if (splitList(join).every(isLoopbackUrl)) return [];
+  return [
+    `This node tells its peers to dial ${formatHostPort(peerAddress)}, which other machines cannot reach: give --advertise.`,
+  ];
 }
 
-function notices(configuration: NodeConfiguration, environment: Environment): string[] {
+function notices(configuration: NodeConfiguration, settings: NodeSettings, environment: Environment): string[] {
   const said: string[] = [];
   const nodes = configuration.members?.size ?? 1;
   const { ledger } = configuration;
@@ -316,11 +316,23 @@ function notices(configuration: NodeConfiguration, environment: Environment): st
       `The data directory is a folder named "~" in the working directory: only a shell expands ~, and not after "=". Give the full path.`,
     );
   }
-  said.push(...storeNotices(configuration, environment));
-  const known = [...nodeVariables, ...OTHER_VARIABLES];
-  for (const name of Object.keys(environment)) {
-    if (!/^MUFAKAT_/i.test(name) || known.includes(name) || isServiceLink(name)) continue;
-    said.push(`${name} is not a setting and is ignored${didYouMean(name, known)}.`);
+  const behind = configuration.cache?.behind;
+  if (behind?.type === "url" && /\{(?!key\})\w+\}/.test(behind.url)) {
+    said.push(`${settings.source("cacheOrigin")} has an unknown placeholder: only {key} is replaced.`);
   }
-  return said;
+  const sqsKey = settings.find("sqsKey");
+  if (sqsKey?.text && configuration.security?.tokens !== "off" && !isPresent(sqsKey.text)) {
+    said.push(
+      `${sqsKey.source} names ${sqsKey.text}, which does not exist: SQS clients need session tokens without it.`,
+    );
+  }
+  return [
+    ...said,
+    ...joinNotices(configuration),
+    ...droppedUrlParts(settings.find("join")),
+    ...storeNotices(configuration, settings, environment),
+    ...unusedNodeSettings(settings, configuration),
+    ...misplacedVariables("serve", environment),
+    ...unknownVariables(environment),
+  ];
 }

@@ -137,8 +137,12 @@ export function findVariable(environment: Environment, name: string): Setting | 
   const text = environment[name] ?? environment[`${MARK}${name}`];
   const setting = text === undefined ? undefined : settingOf(text, name);
   // Ignore the NAME_PORT variables that Kubernetes and Docker inject for linked services.
-  const isLink = setting !== undefined && name.startsWith("MUFAKAT_") && /^(?:tcp|udp):\/\//.test(setting.text);
+  const isLink = setting !== undefined && name.startsWith("MUFAKAT_") && isLinkAddress(setting.text);
   return setting?.text === "" || isLink ? undefined : setting;
+}
+
+export function isLinkAddress(text: string): boolean {
+  return /^(?:tcp|udp):\/\//.test(text);
 }
 
 /** The byte order mark of an environment file becomes part of its first variable's name. */

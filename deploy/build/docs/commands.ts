@@ -55,6 +55,9 @@ ${table(["flag", "description"], commonFlags.map(flagRow))}
 
 Every command except \`lock run\` takes \`--json\`. \`NO_COLOR\` turns colours off.
 
+If a command ignores an input or cannot check something, it prints a line with \`warning:\` on standard error. The exit
+code stays the same. \`--json\` turns most warnings off.
+
 A \`FILE\` may be \`-\` for standard input or output; only one input can be. No command replaces a pipe, a device or a
 directory, and a symbolic link stays one: its target is replaced.
 

@@ -20,7 +20,9 @@ ${GENERATED}
 
 \`mufakat serve --check\` reads the settings and every file that they name, asks Redis and the \`join\` node, and prints the
 result with the warnings of a start. It changes nothing and binds no port, so it works beside a running node. Run it as
-the node's user. Only a start finds a taken port or a damaged log.
+the node's user. Only a start finds a taken port or a damaged log. The check does not contact an HTTP origin.
+
+Both commands warn of a variable that they ignore, and of a setting that needs another one.
 
 ## Settings of \`serve\`
 

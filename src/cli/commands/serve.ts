@@ -22,6 +22,7 @@ import { createLogger } from "./serve/log.ts";
 import { Reloader } from "./serve/reload.ts";
 import { command, type CommandContext } from "../support/definition/command.ts";
 import { primariesText } from "./status/redis.ts";
+import { plain } from "../support/streams/output.ts";
 
 type ServeFlags = NodeFlags & { readonly supervised: boolean };
 
@@ -53,13 +54,15 @@ export const serveCommand = command({
       brief: "Also stop when standard input closes; used by `up`",
     },
   },
+  checksVariables: true,
   async run(context) {
     const checked = nodeConfiguration(context.flags, context.environment);
     if (context.flags.check) {
       const { plan, probes, warnings } = await checkStart(checked.configuration);
       const report = { ...checked, notices: [...checked.notices, ...warnings], plan, probes };
       context.print(checkJson(report), checkText(report));
-      if (!context.json) context.process.stderr.write(report.notices.map((notice) => `mufakat: ${notice}\n`).join(""));
+      if (!context.json)
+        context.process.stderr.write(report.notices.map((notice) => plain`mufakat: ${notice}\n`).join(""));
       const unfit = [probes.queues, probes.cache].find((probe) => probe?.state === "unfit");
       if (unfit !== undefined) throw new StartError(unfit.detail);
       return;

@@ -14,8 +14,8 @@ import { checkPortsAreFree, type ClusterPlan, planCluster, withLedger } from "./
 import { findLeader, greeting, readyLine } from "./up/readiness.ts";
 import { type CacheSeed, readSeed, seedCache } from "./up/seed-cache.ts";
 import { Cluster } from "./up/supervisor.ts";
-import { nodeEnvironment } from "./up/forward.ts";
-import { command } from "../support/definition/command.ts";
+import { forwardWarnings, nodeEnvironment } from "./up/forward.ts";
+import { command, warningLine } from "../support/definition/command.ts";
 
 const LEADER_POLL_MS = 100;
 const NO_LEADER_WARNING_MS = 15_000;
@@ -43,8 +43,11 @@ export const upCommand = command({
     ...flagsOf(clusterSettings),
     config: configFlag,
   },
+  checksVariables: true,
   async run(context) {
     const { settings } = loadSettings("up", context.flags, context.environment);
+    // Standard error has the nodes' logs under --json, so warnings need not be held back.
+    for (const text of forwardWarnings(settings, context.environment)) context.process.stderr.write(warningLine(text));
     readQueueRedis(settings, context.environment);
     const { behind } = readCache(settings, context.environment);
     const file = settings.find("cacheSeed");

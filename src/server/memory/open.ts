@@ -77,6 +77,13 @@ export function memoryWarnings(configuration: MemoryConfiguration): string[] {
   const budgetBytes = budgetBytesOf(configuration);
   const tooSmall = tooSmallBudget(budgetBytes);
   if (tooSmall !== undefined) return [tooSmall];
+  const limitBytes = memoryLimitBytes();
+  if (budgetBytes > limitBytes) {
+    return [
+      `The memory budget is ${budgetBytes / MIB} MiB, but this process may use only ${Math.floor(limitBytes / MIB)} MiB, so the ` +
+        "system may kill it before it refuses work: lower --memory-mib, or give the node more memory.",
+    ];
+  }
   if (maxBytes <= Math.max(DEFAULT_CACHE.maxBytes, budgetBytes / 2)) return [];
   return [
     `The cache may take ${maxBytes / MIB} MiB of a memory budget of ${Math.floor(budgetBytes / MIB)} MiB, so it may ` +

@@ -53,17 +53,27 @@ export class Reloader {
     else this.log.info(fields, "SIGHUP: reloaded");
   }
 
+  private warnIfInvalid(settings: NodeSettings, name: keyof typeof nodeSettings): void {
+    try {
+      settings.value(name);
+    } catch (error) {
+      if (!(error instanceof StartError)) throw error;
+      this.log.warn({}, `${error.message} Correct it before a restart.`);
+    }
+  }
+
   private reloadSettings(): Reloaded {
     const { configurationFile, settings: first } = this.started;
     if (configurationFile === undefined || stampOf(configurationFile) === undefined) return NOTHING;
     try {
       const settings = this.readSettings();
-      const changedSince = (former: NodeSettings): string[] =>
+      const changedSince = (former: NodeSettings): typeof SETTING_NAMES =>
         SETTING_NAMES.filter((name) => settings.find(name)?.text !== former.find(name)?.text);
       const reloaded = changedSince(this.applied).filter((name) => LIVE_SETTINGS.has(name));
       const waiting = changedSince(first).filter((name) => !LIVE_SETTINGS.has(name));
       this.log.adjust(settings.value("logLevel"), settings.value("logFormat"));
       this.applied = settings;
+      for (const name of waiting) this.warnIfInvalid(settings, name);
       return { reloaded: reloaded.map(kebabCase), needsRestart: waiting.map(kebabCase), failed: [] };
     } catch (error) {
       if (!(error instanceof StartError)) throw error;

@@ -5,6 +5,8 @@ import { kebabCase, variableName } from "../../../settings/setting.ts";
 import type { ClusterSettings, Environment } from "../../../settings/settings.ts";
 import { redisUrl } from "../../../settings/stores.ts";
 import { jitSettings } from "./jit-settings.ts";
+import { describeUnused, unusedForStores } from "../../../settings/unused-settings.ts";
+import { misplacedVariables } from "../../../settings/variables.ts";
 
 const NAMES = Object.keys(forwardedSettings) as (keyof typeof forwardedSettings)[];
 const OWN_VARIABLES = [...nodeVariables, ...[...Object.keys(clusterSettings), "config"].map(variableName)];
@@ -13,12 +15,14 @@ const OWN_VARIABLES = [...nodeVariables, ...[...Object.keys(clusterSettings), "c
 export function forwardedFlags(settings: ClusterSettings): string[] {
   // Validate the log level here, so that a misspelt one is reported once instead of by every node.
   settings.value("logLevel");
-  return NAMES.filter((name) => forwardedSettings[name].up === "flag").flatMap((name) => {
-    const flag = `--${kebabCase(name)}`;
-    if (forwardedSettings[name].type === "switch") return settings.value(name) ? [flag] : [];
-    const setting = settings.find(name);
-    return setting === undefined ? [] : [flag, setting.text];
-  });
+  return usedNames(settings)
+    .filter((name) => forwardedSettings[name].up === "flag")
+    .flatMap((name) => {
+      const flag = `--${kebabCase(name)}`;
+      if (forwardedSettings[name].type === "switch") return settings.value(name) ? [flag] : [];
+      const setting = settings.find(name);
+      return setting === undefined ? [] : [flag, setting.text];
+    });
 }
 
 /**
@@ -27,12 +31,27 @@ export function forwardedFlags(settings: ClusterSettings): string[] {
  */
 export function nodeEnvironment(settings: ClusterSettings, environment: Environment): Environment {
   const kept = Object.entries(environment).filter(([name]) => !OWN_VARIABLES.includes(name));
-  const usesRedis = settings.value("queueStore") === "redis" || settings.value("cacheStore") === "redis";
-  // A node would warn of a Redis that it does not use.
-  const redis = usesRedis ? redisUrl(settings, environment) : undefined;
-  const forwarded = NAMES.filter((name) => forwardedSettings[name].up === "variable").flatMap((name) => {
-    const setting = name === "redis" ? redis : settings.find(name);
-    return setting === undefined ? [] : [[variableName(name), setting.text] as const];
-  });
+  const forwarded = usedNames(settings)
+    .filter((name) => forwardedSettings[name].up === "variable")
+    .flatMap((name) => {
+      const setting = name === "redis" ? redisUrl(settings, environment) : settings.find(name);
+      return setting === undefined ? [] : [[variableName(name), setting.text] as const];
+    });
   return { ...Object.fromEntries([...kept, ...forwarded]), ...jitSettings(environment) };
+}
+
+/** Names what the nodes do not get. They report unknown variables themselves. @throws {StartError} */
+export function forwardWarnings(settings: ClusterSettings, environment: Environment): string[] {
+  const warnings = [...misplacedVariables("up", environment), ...describeUnused(settings, unusedForStores(settings))];
+  const budget = settings.find("memoryMib");
+  if (budget?.text === "0" && settings.value("nodes") > 1) {
+    warnings.push(`${budget.source} is 0, so each node may take all the memory: omit it to let them share.`);
+  }
+  return warnings;
+}
+
+/** Leaves out the unused settings, because every node would repeat the warning of `up`. */
+function usedNames(settings: ClusterSettings): typeof NAMES {
+  const unused = unusedForStores(settings).flatMap(({ names }) => names);
+  return NAMES.filter((name) => !unused.includes(name));
 }

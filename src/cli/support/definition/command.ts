@@ -4,7 +4,9 @@ import type { CliContext } from "../../context.ts";
 import { checkDashes } from "./dash-checks.ts";
 import { type Argument, type FlagDefinitions, jsonFlag } from "./flags.ts";
 import { type CommandHelp, help } from "./help.ts";
-import { jsonText } from "../streams/output.ts";
+import { jsonText, plain } from "../streams/output.ts";
+import { kebabCase } from "../../../settings/setting.ts";
+import { misspelledVariables } from "../../../settings/variables.ts";
 
 type Parsed<Definition> = Definition extends { readonly parse: (input: string) => infer Value } ? Value : string;
 
@@ -37,6 +39,8 @@ export interface CommandContext<Flags = unknown> extends CliContext {
   readonly json: boolean;
   /** Prints the result with `--json`, and otherwise the text. A function is called only if its text is needed. */
   print(result: unknown, text: string | (() => string)): void;
+  /** Prints a sentence once. It prints nothing with `--json`, because scripts then parse standard error. */
+  readonly warn: (sentence: string) => void;
 }
 
 export interface CommandDefinition<Flags, Args extends readonly Argument[], Context> extends CommandHelp {
@@ -44,6 +48,8 @@ export interface CommandDefinition<Flags, Args extends readonly Argument[], Cont
   readonly flags?: Flags;
   /** Omits `--json`, for a command whose output is another program's. */
   readonly withoutJson?: boolean;
+  /** The command reports ignored variables itself. */
+  readonly checksVariables?: boolean;
   run(context: Context, ...values: ArgumentValues<Args>): void | Promise<void>;
 }
 
@@ -53,6 +59,7 @@ export function command<const Flags extends FlagDefinitions, const Args extends 
   const { args = [], flags: own, withoutJson = false } = definition;
   const flags = { ...own, ...(!withoutJson && { json: jsonFlag }) };
   function func(this: CliContext, { json = false, ...given }: { json?: boolean }, ...values: unknown[]): unknown {
+    const warned = new Set<string>();
     const context: CommandContext<FlagValues<Flags>> = {
       ...this,
       flags: given as FlagValues<Flags>,
@@ -60,12 +67,32 @@ export function command<const Flags extends FlagDefinitions, const Args extends 
       input: checkDashes(this, { flags, args }, given, values),
       print: (result, text) =>
         this.process.stdout.write(json ? jsonText(result) : typeof text === "string" ? text : text()),
+      warn: (sentence) => {
+        if (!json && !warned.has(sentence)) this.process.stderr.write(warningLine(sentence));
+        warned.add(sentence);
+      },
     };
+    if (definition.checksVariables !== true) misspelledVariables(this.environment).forEach(context.warn);
     return definition.run(context, ...(values as ArgumentValues<Args>));
   }
   // The cast is needed because Stricli checks definitions against declared types, whereas these types are derived from
   // the definitions.
   return buildCommand({ docs: help(definition), parameters: { flags, positional: positionalOf(args) }, func } as never);
+}
+
+/** The line does not begin with `mufakat:`, because scripts around `lock run` take that for a failure. */
+export function warningLine(sentence: string): string {
+  return plain`warning: ${sentence}\n`;
+}
+
+/** Warns of those of the flags that were given. @param condition such as `without --pbft` */
+export function warnOfUnused<Flags>(
+  { flags, warn }: CommandContext<Flags>,
+  names: readonly (keyof Flags & string)[],
+  condition: string,
+): void {
+  const given = names.filter((name) => (flags[name] ?? false) !== false).map((name) => `--${kebabCase(name)}`);
+  if (given.length > 0) warn(`${given.join(", ")} ${given.length === 1 ? "has" : "have"} no effect ${condition}.`);
 }
 
 function positionalOf(args: readonly Argument[]): object {

@@ -1,0 +1,79 @@
+/** Finds the `MUFAKAT_…` variables that a command ignores. */
+import { closestSpelling, didYouMean } from "./closest-spelling.ts";
+import { clusterSettings, nodeSettings } from "./definitions.ts";
+import { variableName } from "./setting.ts";
+import { type Environment, isLinkAddress } from "./settings.ts";
+
+const PREFIX = "MUFAKAT_";
+const SERVE_VARIABLES = Object.keys(nodeSettings).map(variableName);
+const UP_VARIABLES = Object.keys(clusterSettings).map(variableName);
+
+/** The variables of the other commands and of the library. A shell that starts a node may have any of them. */
+export const CLIENT_VARIABLES: readonly string[] = [
+  "MUFAKAT_URL",
+  "MUFAKAT_CA",
+  "MUFAKAT_TOKEN",
+  "MUFAKAT_TOKEN_FILE",
+  "MUFAKAT_CONFIG",
+  "MUFAKAT_NEXT_NAMESPACE",
+  "MUFAKAT_NEXT_NEAR_CACHE_MB",
+  // `lock run` sets these for its command, which may be a node.
+  "MUFAKAT_LOCK",
+  "MUFAKAT_FENCING_TOKEN",
+  "MUFAKAT_LOCK_SESSION",
+];
+
+const KNOWN = [...SERVE_VARIABLES, ...UP_VARIABLES, ...CLIENT_VARIABLES];
+
+/** Warns of the known variables that the command does not use. */
+export function misplacedVariables(command: "serve" | "up", environment: Environment): string[] {
+  const [own, other] = command === "serve" ? [SERVE_VARIABLES, "up"] : [UP_VARIABLES, "serve"];
+  return givenNames(environment).flatMap((name) => {
+    if (own.includes(name)) return mistakenForLink(name, environment);
+    if (!KNOWN.includes(name) || CLIENT_VARIABLES.includes(name)) return [];
+    return [`${name} is a setting of "${other}", not of "${command}", and is ignored.`];
+  });
+}
+
+export function unknownVariables(environment: Environment): string[] {
+  return givenNames(environment)
+    .filter((name) => !KNOWN.includes(name))
+    .map((name) => `${name} is not a setting and is ignored${didYouMean(name, KNOWN)}.`);
+}
+
+/**
+ * Warns only of a name that resembles an unset variable of the commands. Compose and users' scripts have variables
+ * with the same prefix.
+ */
+export function misspelledVariables(environment: Environment): string[] {
+  return givenNames(environment).flatMap((name) => {
+    if (name === "MUFAKAT_URL") return mistakenForLink(name, environment);
+    const meant = KNOWN.includes(name) ? undefined : closestSuffix(name.slice(PREFIX.length).toUpperCase());
+    if (meant === undefined || environment[PREFIX + meant]) return [];
+    return [`${name} is not a setting and is ignored (did you mean ${PREFIX}${meant}?).`];
+  });
+}
+
+function closestSuffix(suffix: string): string | undefined {
+  const stem = suffix.replace(/_(?:DIR|FILE|PATH|CERT)$/, "");
+  if (stem === "TOKEN" && stem !== suffix) return "TOKEN_FILE";
+  // Too many names are one letter away from CA.
+  return stem === "CA" ? stem : closestSpelling(stem, ["URL", "TOKEN", "TOKEN_FILE", "CONFIG", "DATA", "GENESIS"]);
+}
+
+function mistakenForLink(name: string, environment: Environment): string[] {
+  if (!isLinkAddress(environment[name] ?? "")) return [];
+  return [`${name} is ignored, because it begins with tcp:// or udp://: remove that scheme.`];
+}
+
+function givenNames(environment: Environment): string[] {
+  return Object.entries(environment)
+    .filter(([name, text]) => name.toUpperCase().startsWith(PREFIX) && text && !isServiceLink(name, text))
+    .map(([name]) => name);
+}
+
+/** Matches the variables that Kubernetes injects into a pod for each service in its namespace. */
+function isServiceLink(name: string, text: string): boolean {
+  if (name.endsWith("_PORT") && isLinkAddress(text)) return true;
+  return /_SERVICE_(?:HOST|PORT(?:_\w+)?)$|_PORT_\d+_(?:TCP|UDP)(?:_(?:PROTO|PORT|ADDR))?$/.test(name);
+}

@@ -1,0 +1,84 @@
+/** Tests that `serve` and `up` name the settings that they ignore, and stay quiet in the documented setups. */
+import { expect, test } from "bun:test";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { createLogger } from "../../../src/cli/commands/serve/log.ts";
+import { Reloader } from "../../../src/cli/commands/serve/reload.ts";
+import { forwardedFlags } from "../../../src/cli/commands/up/forward.ts";
+import { memoryLimitBytes } from "../../../src/server/memory/limit.ts";
+import { memoryWarnings } from "../../../src/server/memory/open.ts";
+import { loadSettings } from "../../../src/settings/load-settings.ts";
+import { nodeConfiguration, type NodeFlags } from "../../../src/settings/node-configuration.ts";
+import type { Environment } from "../../../src/settings/settings.ts";
+import { cli } from "../../support/cli/cli-context.ts";
+import { temporaryDirectory } from "../../support/temporary-directory.ts";
+
+const wildcard = { listen: "0.0.0.0:8001", insecure: true };
+const forCommands = { MUFAKAT_URL: "a:1", MUFAKAT_CA: "ca.pem", MUFAKAT_TOKEN_FILE: "admin.token" };
+
+test.each<[string, NodeFlags, Environment]>([
+  ["--redis is set but unused", { redis: "redis://u:secret@db" }, { REDIS_HOST: "db" }],
+  ["--redis-wait, --redis-cert are set but unused", { redisWait: "banana", redisCert: "c" }, {}],
+  ["--redis-sentinel-password is set but unused", { queueStore: "redis", redisSentinelPassword: "secret" }, {}],
+  ["--cache-absent-ttl is set but unused", { cacheAbsentTtl: "5", cacheOrigin: "file:x" }, {}],
+  ["--tls, --access are set but unused", { tls: "t", access: "a" }, {}],
+  ["--access is set but unused", { tls: "t", access: "a", peerTls: "require" }, {}],
+  ["--ca is set but unused", { ca: "c" }, {}],
+  ["--token-file is set but unused", { tokenFile: "t" }, {}],
+  ["typo.key, which does not exist", { tokens: "require", sqsKey: "typo.key" }, {}],
+  ["give --advertise", { ...wildcard, join: "10.0.0.1:8001" }, {}],
+  ["--join has a path or credentials", { join: "http://u:secret@127.0.0.1:8002" }, {}],
+  ["only {key} is replaced", { cacheOrigin: "https://api.example/{id}?k=secret" }, {}],
+  ['MUFAKAT_PORT is a setting of "up"', {}, { MUFAKAT_PORT: "8005" }],
+  ["MUFAKAT_PEER_PORT is not a setting", {}, { MUFAKAT_PEER_PORT: "9005" }],
+  ["MUFAKAT_JOIN is ignored", {}, { MUFAKAT_JOIN: "tcp://a:8001" }],
+])("serve warns once: %s", (text, flags, environment) => {
+  const { notices } = nodeConfiguration(flags, environment);
+  expect(notices).toEqual([expect.stringContaining(text)]);
+  expect(notices[0]).not.toContain("secret");
+});
+
+test.each<[string, NodeFlags, Environment]>([
+  ["the variables of the commands", {}, forCommands],
+  ["a container before its move to TLS", wildcard, { MUFAKAT_TLS: "t", MUFAKAT_ACCESS: "a" }],
+  ["a key that only signs the audit log", { tls: "t", tokens: "require" }, {}],
+  ["empty and default values", { redisCert: "", redisWait: "0", cacheAbsentTtl: "0" }, {}],
+  ["a joining container", { ...wildcard, join: "node2:8001", peers: "node1=node1:9001", tokenFile: "t" }, {}],
+  ["Sentinel", { queueStore: "redis", redis: "redis+sentinel://a/main", redisSentinelUser: "u" }, {}],
+  ["an origin", { cacheOrigin: "https://api.example/{key}", cacheAbsentTtl: "5" }, {}],
+  ["Service links", {}, { MUFAKAT_TLS_PORT: "tcp://a:1", MUFAKAT_A_PORT: "tcp://a:1", MUFAKAT_PORT_1_TCP_PORT: "1" }],
+])("serve does not warn of %s", (_what, flags, environment) => {
+  expect(nodeConfiguration(flags, environment).notices).toEqual([]);
+});
+
+test("up names what it does not pass on to its nodes", async () => {
+  const environment = { ...forCommands, MUFAKAT_HOLD_LEVEL: "14", MUFAKAT_NODES: "3", MUFAKAT_TOKENS: "" };
+  // The port is refused, so no node starts.
+  const { stderr } = await cli(["up", "--port=65535", "--redis=db", "--memory-mib=0"], { environment });
+  expect(stderr.match(/^warning: \S+/gm)).toEqual([
+    "warning: MUFAKAT_HOLD_LEVEL",
+    "warning: --redis",
+    "warning: --memory-mib",
+  ]);
+  expect(forwardedFlags(loadSettings("up", { redisWait: "1" }, {}).settings)).toEqual([]);
+});
+
+test("a node warns of a memory budget above its limit", () => {
+  const limitMib = Math.floor(memoryLimitBytes() / 2 ** 20);
+  expect(memoryWarnings({ memoryMib: limitMib + 1 })).toEqual([expect.stringContaining("lower --memory-mib")]);
+  expect(memoryWarnings({ memoryMib: limitMib })).toEqual([]);
+});
+
+test("SIGHUP warns of a value that a restart would refuse", () => {
+  using directory = temporaryDirectory();
+  const config = join(directory.path, "mufakat.toml");
+  writeFileSync(config, "");
+  let logged = "";
+  const write = (line: string): void => void (logged += line);
+  const log = createLogger({ format: "json", defaultFormat: "json", level: "info", nodeId: "node1", write });
+  const read = () => loadSettings("serve", { config }, {}).settings;
+  const reloader = new Reloader(nodeConfiguration({ config }, {}), read, log);
+  writeFileSync(config, "cache-mib = 0");
+  reloader.reload(undefined);
+  expect(logged).toContain("must be a whole number");
+});

@@ -102,7 +102,7 @@ export const deleteQueue = operation({
   since: SQS_LEVEL,
 });
 
-const DEFAULT_REDRIVE = 1000;
+export const DEFAULT_REDRIVE = 1000;
 
 export const redriveQueue = operation({
   name: "queues.redrive",

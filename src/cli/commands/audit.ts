@@ -21,7 +21,10 @@ import { integerBetween, nameFlag, optionalFlag, switchFlag, textFlag } from "..
 import { openInput } from "../support/streams/input.ts";
 import { plain, printExactly } from "../support/streams/output.ts";
 import { pause } from "../support/pause.ts";
-import { command, type FlagValues } from "../support/definition/command.ts";
+import { command, type CommandContext, type FlagValues, warnOfUnused } from "../support/definition/command.ts";
+import { StartError } from "../../kernel/start-error.ts";
+import { loadSettings } from "../../settings/load-settings.ts";
+import { dataDirectoryOf } from "../../settings/node-configuration.ts";
 
 const FOLLOW_MS = 250;
 const logFlags = {
@@ -40,7 +43,7 @@ const tailCommand = command({
   },
   async run(context) {
     const { lines = 10, follow } = context.flags;
-    const { folder } = await locateAuditLog(context.flags, context.environment);
+    const { folder } = await locateAuditLog(context);
     if (!existsSync(folder))
       throw new CliError(
         "usage",
@@ -114,7 +117,8 @@ const verifyCommand = command({
   exitCodes: "0 valid, 65 changed, incomplete or unsigned, 78 unusable genesis or CA file",
   flags: verifyFlags,
   async run(context) {
-    const { node, folder } = await locateAuditLog(context.flags, context.environment);
+    if (context.flags.ledger === undefined) warnOfUnused(context, ["replaced"], "without --ledger");
+    const { node, folder } = await locateAuditLog(context);
     const trust = readTrust(context.flags, context.environment);
     const { ledger: file, earlierLedger, replaced } = context.flags;
     const ledger = await anchorsIn(context, "--ledger", file, trust, node);
@@ -164,14 +168,37 @@ function reportText({ valid, node, first, last, anchored, findings }: AuditRepor
 }
 
 /** The node's name never comes from the data directory, or another node's intact log would pass as its own. */
-async function locateAuditLog(
-  flags: FlagValues<typeof logFlags>,
-  environment: Environment,
-): Promise<{ node: string; folder: string }> {
+async function locateAuditLog({
+  flags,
+  environment,
+  warn,
+}: CommandContext<FlagValues<typeof logFlags>>): Promise<{ node: string; folder: string }> {
   const node = flags.id ?? findVariable(environment, "MUFAKAT_ID")?.text ?? "node1";
   const data = flags.data ?? findVariable(environment, "MUFAKAT_DATA")?.text ?? `.mufakat/${node}`;
+  const configured = configuredNode(flags, environment);
+  if (configured !== undefined && (configured.node !== node || configured.data !== data)) {
+    warn(
+      `This command ignores MUFAKAT_CONFIG, and reads ${data} as ${node}: give --id ${configured.node} --data ${configured.data}.`,
+    );
+  }
   await explainReadErrors(`--data ${data}`, () => readdirSync(data));
   return { node, folder: join(data, AUDIT_FOLDER) };
+}
+
+/** The node that `serve` would run with MUFAKAT_CONFIG, unless that file is unusable. */
+function configuredNode(
+  { id, data }: FlagValues<typeof logFlags>,
+  environment: Environment,
+): { node: string; data: string } | undefined {
+  try {
+    const { settings, configurationFile } = loadSettings("serve", { id, data }, environment);
+    return configurationFile === undefined
+      ? undefined
+      : { node: settings.value("id"), data: dataDirectoryOf(settings) };
+  } catch (error) {
+    if (error instanceof StartError) return undefined;
+    throw error;
+  }
 }
 
 async function explainReadErrors<T>(what: string, read: () => T | Promise<T>): Promise<T> {

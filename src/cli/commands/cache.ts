@@ -15,6 +15,7 @@ import { pause } from "../support/pause.ts";
 import type { CliContext } from "../context.ts";
 import { clientCommand, type ClientContext } from "../support/definition/client-command.ts";
 import type { CommandContext } from "../support/definition/command.ts";
+import { messageOf } from "../../client/errors.ts";
 
 const keyParameter = { brief: "Cache key", placeholder: "KEY" } as const;
 
@@ -180,7 +181,10 @@ const statsCommand = clientCommand({
     const { members, answering } = await surveyCluster(context.target());
     const asked = members.map(async ({ member }) => {
       const at = answering.find(({ status }) => status.node_id === member.node_id)?.node;
-      const statistics = at === undefined ? undefined : await fetchStatistics(at);
+      const onFailure = (error: unknown): undefined => {
+        context.warn(`${member.node_id} gave no statistics: ${messageOf(error)}`);
+      };
+      const statistics = at === undefined ? undefined : await fetchStatistics(at).catch(onFailure);
       // A load balancer may have chosen another node this time.
       return { node: member.node_id, statistics: statistics?.node === member.node_id ? statistics : undefined };
     });
@@ -214,12 +218,12 @@ const statsCommand = clientCommand({
   },
 });
 
-async function fetchStatistics(node: NodeTarget): Promise<Statistics | undefined> {
+async function fetchStatistics(node: NodeTarget): Promise<Statistics> {
   const [own, near] = await Promise.all([
-    callNode(node, "cache.statistics", {}, { timeoutMs: TIMEOUT_MS }).catch(() => undefined),
+    callNode(node, "cache.statistics", {}, { timeoutMs: TIMEOUT_MS }),
     callNode(node, "cache.loans", {}, { timeoutMs: TIMEOUT_MS }).catch(() => undefined),
   ]);
-  return own && { ...own, near_cache: near };
+  return { ...own, near_cache: near };
 }
 
 function slowClientsText(context: CliContext, nodes: readonly Statistics[]): string {

@@ -62,13 +62,15 @@ const clusterRemoveCommand = clientCommand({
   flags: { wait: switchFlag("Keep trying while the node hands over its queues, for up to an hour") },
   async run(context, node) {
     const target = await chooseNode(context.target(), node);
-    const warning = await validatorWarning(target, node, "remove");
+    const doubts: string[] = [];
+    const warning = await validatorWarning(target, node, "remove", (doubt) => doubts.push(doubt));
     const removed = await repeatWhileBusy(
       () => submitChange(target, "cluster.remove", { node_id: node }),
       context.flags.wait ? limits.maxRemovalWaitMs : 0,
       (reason) => context.process.stderr.write(plain`mufakat: still trying: ${reason}\n`),
     );
     context.process.stderr.write(warning);
+    doubts.forEach(context.warn);
     context.print(removed, plain`${removed.node_id} was removed\n`);
   },
 });
@@ -115,13 +117,15 @@ const clusterReplaceCommand = clientCommand({
       const text = plain`${node} is up as replica ${replicaUp}, so it was not replaced\n`;
       return context.print({ status: "unchanged", node_id: node, replica: replicaUp }, text);
     }
-    const warning = await validatorWarning(target, node, "replace");
+    const doubts: string[] = [];
+    const warning = await validatorWarning(target, node, "replace", (doubt) => doubts.push(doubt));
     const replaced = await submitChange(target, "cluster.add", {
       node_id: node,
       replace: true,
       peer_address: context.flags.at,
     });
     context.process.stderr.write(warning);
+    doubts.forEach(context.warn);
     const { node_id: id, replica } = replaced;
     const text = plain`${id} can rejoin as replica ${replica}: start it with --join ${await joinUrl(target)} and an empty --data`;
     context.print(replaced, `${text}\n`);

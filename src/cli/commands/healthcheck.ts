@@ -7,6 +7,8 @@ import { caFlag, type TargetFlags, urlFlag } from "../support/definition/flags.t
 import { nodeUrls } from "../support/cluster/node-url.ts";
 import { clusterTarget, isLocal } from "../support/cluster/target.ts";
 import { command, type CommandContext } from "../support/definition/command.ts";
+import { health } from "../../api/cluster.ts";
+import { parseReply } from "../../api/parse-reply.ts";
 
 const TIMEOUT_MS = 2_000;
 
@@ -23,9 +25,10 @@ export const healthcheckCommand = command({
   flags: { url: urlFlag, ca: caFlag },
   async run(context) {
     const environment = { ...context.environment, MUFAKAT_TOKEN: undefined, MUFAKAT_TOKEN_FILE: undefined };
-    const { url, problem } = await (isLocal(context.flags, environment) && context.flags.ca === undefined
+    const { url, problem, isForeign } = await (isLocal(context.flags, environment) && context.flags.ca === undefined
       ? checkLocal(environment)
       : checkHealth(namedNode(context, environment)));
+    if (isForeign === true) context.warn(`${url} does not answer as a node does, so it may be another program.`);
     const text = problem === undefined ? `${url} is alive\n` : `${url} ${problem}\n`;
     context.print({ url, alive: problem === undefined, reason: problem ?? null }, text);
     context.process.exitCode = problem === undefined ? exitCode.ok : exitCode.failure;
@@ -47,6 +50,8 @@ interface Health {
   readonly url: string;
   /** Undefined if the node is alive. */
   readonly problem: string | undefined;
+  /** The status was 200, but the body is not that of a node. */
+  readonly isForeign?: boolean;
   readonly mayNeedTls?: boolean;
 }
 
@@ -62,8 +67,13 @@ async function checkLocal(environment: Environment): Promise<Health> {
 
 async function checkHealth({ url, ca }: NodeTarget, rejectUnauthorized: boolean = true): Promise<Health> {
   try {
-    const { status } = await httpRequest("GET", `${url}/healthz`, { timeoutMs: TIMEOUT_MS, ca, rejectUnauthorized });
-    return { url, problem: status === 200 ? undefined : `is not healthy: it answered ${status}` };
+    const { status, body } = await httpRequest("GET", `${url}/healthz`, {
+      timeoutMs: TIMEOUT_MS,
+      ca,
+      rejectUnauthorized,
+    });
+    if (status !== 200) return { url, problem: `is not healthy: it answered ${status}` };
+    return { url, problem: undefined, isForeign: !parseReply(health.output, body).success };
   } catch (error) {
     const fault = tlsFault(url, error)?.slice(url.length + 1);
     return { url, problem: fault ?? `does not answer: ${messageOf(error)}`, mayNeedTls: fault !== undefined };

@@ -34,6 +34,7 @@ import type { HostPort } from "../../text/addresses.ts";
 import { shellWord } from "../../text/shell-word.ts";
 import { printable, programName } from "../support/streams/output.ts";
 import { command } from "../support/definition/command.ts";
+import { keptKeyWarnings } from "../../server/tls/kept-keys.ts";
 
 const DEFAULT_REPLICAS = 3;
 
@@ -79,6 +80,8 @@ export const initCommand = command({
     const sqsKey = join(directory, SQS_KEY_FILE);
     if (!existsSync(sqsKey)) writing(directory, () => writeSqsKey(sqsKey));
     warnOfDays(context, days);
+    const wanted = { ...context.flags, names: splitList(names) };
+    if (isThere) keptKeyWarnings(directory, genesis, certified, wanted).forEach(context.warn);
     const written = listWrittenKeys(directory, genesis);
     const program = programName(context.selfCommand);
     context.print(

@@ -83,8 +83,17 @@ async function lockRun(context: ClientContext<FlagValues<typeof lockRunFlags>>, 
       signal: signals.asked,
     });
     switch (taken.type) {
-      case "granted":
-        return await runHolding(context, taken, { name, command, graceMs, signals });
+      case "granted": {
+        const code = await runHolding(context, taken, { name, command, graceMs, signals });
+        const { closeFailure } = taken.keeper;
+        if (closeFailure !== undefined) {
+          context.warn(
+            `${name} may stay locked for up to ${shortDuration(flags.ttl)}, unless you free it with "mufakat session close". ` +
+              `Its release failed: ${failureText(closeFailure)}`,
+          );
+        }
+        return code;
+      }
       case "held":
         say(context, describeHolders(name, taken.refusal));
         return flags.conflictExitCode ?? exitCode.notAcquired;

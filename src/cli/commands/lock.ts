@@ -11,7 +11,7 @@ import { lockRunCommand } from "./lock-run.ts";
 import { plain, shortDuration, tableText } from "../support/streams/output.ts";
 import { validName } from "../support/definition/names.ts";
 import { clientCommand } from "../support/definition/client-command.ts";
-import type { FlagValues } from "../support/definition/command.ts";
+import type { CommandContext, FlagValues } from "../support/definition/command.ts";
 
 type LockState = Output<"locks.list">["locks"][string];
 
@@ -75,7 +75,7 @@ const releaseFlags = {
  */
 function grantFields(
   command: string,
-  flags: FlagValues<typeof releaseFlags>,
+  { flags, warn }: CommandContext<FlagValues<typeof releaseFlags>>,
 ): Omit<Input<"locks.release">, "lock_name"> {
   const { owner, session, token = flags.fencingToken } = flags;
   if ((owner ?? session ?? token) === undefined || (owner !== undefined && session !== undefined)) {
@@ -84,6 +84,7 @@ function grantFields(
       `${command} needs --token, --session or --owner; --session and --owner cannot be combined.`,
     );
   }
+  if ((flags.fencingToken ?? token) !== token) warn("--fencing-token has no effect with --token.");
   return { owner, session, fencing_token: token === undefined ? undefined : Number(token) };
 }
 
@@ -102,7 +103,7 @@ const lockReleaseCommand = clientCommand({
   args: [{ brief: "Name of the lock", placeholder: "NAME" }],
   flags: releaseFlags,
   async run(context, name) {
-    const input = { lock_name: validName("lock", name), ...grantFields("lock release", context.flags) };
+    const input = { lock_name: validName("lock", name), ...grantFields("lock release", context) };
     const released = await context.call("locks.release", input, once());
     const next = released.granted_to === null ? "" : `; granted to ${released.granted_to.join(", ")}`;
     context.print(released, plain`${name} was released by ${released.released_by}${next}\n`);
@@ -200,7 +201,7 @@ const semaphoreReleaseCommand = clientCommand({
   args: [semaphoreName],
   flags: releaseFlags,
   async run(context, name) {
-    const input = { ...grantFields("semaphore release", context.flags), semaphore: validName("semaphore", name) };
+    const input = { ...grantFields("semaphore release", context), semaphore: validName("semaphore", name) };
     const released = await context.call("semaphores.release", input, once());
     const next = released.granted_to === null ? "" : `; granted to ${released.granted_to.join(", ")}`;
     context.print(released, plain`permits of ${name} were released by ${released.released_by}${next}\n`);

@@ -23,7 +23,7 @@ import { nameFlag, optionalFlag, switchFlag, textFlag } from "../support/definit
 import { shellWord } from "../../text/shell-word.ts";
 import { plain, printable, programName, progressBar } from "../support/streams/output.ts";
 import { dataDirectoryOf, readNodeId } from "../../settings/node-configuration.ts";
-import { command, type FlagValues } from "../support/definition/command.ts";
+import { command, type FlagValues, warnOfUnused } from "../support/definition/command.ts";
 
 /** Flags of the commands that create a data directory. They mean the same as for `serve`. */
 const dataFlags = {
@@ -212,6 +212,11 @@ export const restoreCommand = command({
         exported: ledger === undefined ? undefined : readExport(context, ledger),
       };
       if (check) {
+        warnOfUnused(
+          context,
+          ["id", "data", "cluster", "queueReplicas", "tokensAbove", "keepAccessTokens"],
+          "with --check",
+        );
         const checked = await checkBackup(source, bar.update);
         bar.end();
         return context.print(checkedJson(checked), checkedText(checked));

@@ -2,7 +2,7 @@ import { exitCode } from "../support/exit-code.ts";
 import { isStandardOutput } from "../support/streams/output-stream.ts";
 import { printExactly } from "../support/streams/output.ts";
 import { adversaryNames, simFlags } from "./sim/flags.ts";
-import { command } from "../support/definition/command.ts";
+import { command, warnOfUnused } from "../support/definition/command.ts";
 
 export const simCommand = command({
   brief: "Run clusters in a deterministic simulation",
@@ -20,6 +20,12 @@ export const simCommand = command({
   flags: simFlags,
   async run(context) {
     const flags = { ...context.flags, json: context.json };
+    if (flags.pbft) warnOfUnused(context, ["queues", "workers", "jobs", "cache", "losses", "history"], "with --pbft");
+    else warnOfUnused(context, ["adversary", "changes"], "without --pbft");
+    if (flags.losses && !(flags.pbft || flags.queues || flags.workers || flags.jobs)) {
+      context.warn("--losses has no shard to destroy without --queues.");
+    }
+    if (flags.seeds === 0) context.warn("--seeds 0 checks nothing.");
     // Loaded on demand, so that a production node never evaluates the simulator.
     const { runSeed } = await import("../../sim/run-seed.ts");
     const { runLedgerSeed } = await import("../../sim/ledger/run-ledger-seed.ts");

@@ -108,7 +108,8 @@ const revokeCommand = clientCommand({
   flags: { yes: switchFlag("Revoke the last admin token without asking") },
   async run(context, id) {
     const { yes } = context.flags;
-    if (await isLastAdmin(context, id)) {
+    const isLast = await isLastAdmin(context, id);
+    if (isLast === true) {
       context.process.stderr.write(
         plain`mufakat: ${id} is the last admin token. A new one will need \`mufakat token bootstrap\` and the restart of a node.\n`,
       );
@@ -117,16 +118,19 @@ const revokeCommand = clientCommand({
       }
     }
     const revoked = await context.call("tokens.revoke", { id });
+    if (isLast === undefined)
+      context.warn(`Could not check whether ${id} was the last admin token: see "mufakat token ls".`);
     context.print(revoked, () => revokedText(revoked));
   },
 });
 
 /**
- * Returns false if the tokens cannot be listed, so that the revocation goes ahead. A node refuses a listing above the
+ * Returns undefined if the tokens cannot be listed, and the revocation goes ahead. A node refuses a listing above the
  * caller's rate limit, but still serves a revocation.
  */
-async function isLastAdmin(context: ClientContext, id: string): Promise<boolean> {
-  const { tokens } = await context.call("tokens.list", {}).catch(() => ({ tokens: [] }));
+async function isLastAdmin(context: ClientContext, id: string): Promise<boolean | undefined> {
+  const { tokens } = await context.call("tokens.list", {}).catch(() => ({ tokens: undefined }));
+  if (tokens === undefined) return undefined;
   const admins = tokens.filter(({ role, expired }) => role === "admin" && !expired);
   return admins.length === 1 && admins[0]?.id === id;
 }

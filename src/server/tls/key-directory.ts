@@ -19,7 +19,7 @@ export const CA_KEY_FILE = "ca.key";
 export const CA_DAYS = 3_650;
 const NODE_DAYS = 730;
 /** A new certificate works even if the issuer's clock is a day ahead and the verifier's is a day behind. */
-const BACKDATED_DAYS = 3;
+export const BACKDATED_DAYS = 3;
 const LOOPBACK_HOSTS = ["localhost", "127.0.0.1", "::1"];
 
 export interface IssueOptions {

@@ -56,7 +56,8 @@ describe("cluster add, remove and replace", () => {
     expect(removed).toEqual({
       code: 0,
       stdout: "node4 was removed\n",
-      stderr: "mufakat: still trying: Still copying.\n",
+      // The fake node's status is too incomplete for the check of the validators.
+      stderr: expect.stringMatching(/^mufakat: still trying: Still copying\.\nwarning: Could not check whether .*\n$/),
     });
   });
 

@@ -4,6 +4,7 @@ import { queryLedgers } from "../../support/cluster/find-ledger.ts";
 import { isClosed, type LedgerStatus, listSigners } from "../../support/cluster/ledger-signers.ts";
 import { surveyCluster } from "../../support/cluster/survey.ts";
 import { plain } from "../../support/streams/output.ts";
+import { messageOf } from "../../../client/errors.ts";
 
 const SHORT_TIMEOUT = { timeoutMs: 4_000 };
 
@@ -16,12 +17,13 @@ export async function validatorWarning(
   target: NodeTarget,
   node: string,
   change: "replace" | "remove",
+  warn: (sentence: string) => void,
 ): Promise<string> {
   const { url, ...credentials } = target;
   try {
     const ledger = await callNode(target, "ledger.status", {}, SHORT_TIMEOUT).catch(async () => {
       // Only validators know the ledger.
-      const [other] = await queryLedgers(await surveyCluster({ urls: [url], ...credentials }));
+      const [other] = await queryLedgers(await surveyCluster({ urls: [url], ...credentials, warn }));
       return other?.ledger;
     });
     if (ledger === undefined || !ledger.validators.includes(node)) return "";
@@ -31,8 +33,9 @@ export async function validatorWarning(
     const isAlone = ledger.node_id === node && ledger.reachable <= 1 && ledger.sequence > 0;
     const keep = isAlone ? " Keep its data directory, which may have the only copy of some entries." : "";
     return plain`warning: ${node} is a validator of the ledger and will never sign again with its key. ${describeToleranceAfter(ledger, node, isConnected, change)}${keep}\n`;
-  } catch {
+  } catch (error) {
     // A warning that cannot be computed must not prevent the membership change.
+    warn(`Could not check whether ${node} is a validator of the ledger: ${messageOf(error)}`);
     return "";
   }
 }

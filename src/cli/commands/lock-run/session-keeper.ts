@@ -27,6 +27,8 @@ const CLOSE_ATTEMPTS = 3;
  * before it *sent* the last confirmed renewal, so the local deadline always comes first.
  */
 export class SessionKeeper {
+  /** Why {@link close} could not end a session that was still alive. */
+  closeFailure: MufakatError | undefined;
   private readonly closed = new AbortController();
   private readonly loss = Promise.withResolvers<string>();
   private lossReason: string | undefined;
@@ -92,8 +94,10 @@ export class SessionKeeper {
       return true;
     } catch (error) {
       if (!(error instanceof MufakatError)) throw error;
+      if (error.code === "session_expired") return false;
       // After any other failure, the session will expire on its own.
-      return error.code !== "session_expired";
+      if (this.lossReason === undefined) this.closeFailure = error;
+      return true;
     }
   }
 

@@ -1,5 +1,11 @@
 import { knownFields } from "../../../api/parse-reply.ts";
-import { changeDefaults, changeSettings, readSettings, redriveQueue } from "../../../api/queues/control.ts";
+import {
+  changeDefaults,
+  changeSettings,
+  readSettings,
+  DEFAULT_REDRIVE,
+  redriveQueue,
+} from "../../../api/queues/control.ts";
 import type { Input, OperationName, Output } from "../../../client/operations.ts";
 import { CliError } from "../../support/cli-error.ts";
 import { once } from "../../support/cluster/cluster-client.ts";
@@ -60,6 +66,9 @@ export const redriveCommand = clientCommand({
     }
     const result = await sendQueueChange(context, "queues.redrive", { queue, max });
     const { redriven, dead_letter_queue: from } = result;
+    if (from !== queue && max === undefined && redriven === DEFAULT_REDRIVE) {
+      context.warn(`${queue} may have more dead letters than these ${redriven}: run the command again.`);
+    }
     if (from === undefined) return context.print(result, plain`${redriven} dead letters of ${queue} are ready again\n`);
     const target = from === queue ? "their queues" : queue;
     const rest = from === queue ? await describeRest(context, queue) : "";

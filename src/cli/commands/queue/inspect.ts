@@ -57,6 +57,8 @@ export const peekCommand = clientCommand({
       "data",
     ];
     context.process.stdout.write(tableText(context, head, rows));
+    if (output.next !== undefined && rows.length !== limit)
+      context.warn(`There are more messages: continue with --after ${output.next}.`);
   },
 });
 

@@ -4,6 +4,7 @@ import { CliError } from "../cli-error.ts";
 import type { LedgerStatus } from "./ledger-signers.ts";
 import { SLOW_ANSWER_MS, type Survey, surveyCluster } from "./survey.ts";
 import type { ClusterTarget } from "./target.ts";
+import { messageOf, MufakatError } from "../../../client/errors.ts";
 
 export interface LedgerNode {
   readonly node: NodeTarget;
@@ -11,18 +12,27 @@ export interface LedgerNode {
 }
 
 /** Lists the nodes that sign first, and then those with the most entries. Nodes that do not answer are left out. */
-export async function queryLedgers({ answering }: Survey): Promise<LedgerNode[]> {
+export async function queryLedgers({ answering, warn }: Survey): Promise<LedgerNode[]> {
   const results = await Promise.allSettled(
     answering.map(async ({ node }) => ({
       node,
       ledger: await callNode(node, "ledger.status", {}, { timeoutMs: SLOW_ANSWER_MS }),
     })),
   );
+  if (results.every((result) => result.status === "rejected")) {
+    const failed = results.find(({ reason }) => !deniesLedger(reason));
+    if (failed !== undefined) warn?.(`The state of the ledger is unknown: ${messageOf(failed.reason)}`);
+  }
   return results
     .flatMap((result) =>
       result.status === "fulfilled" && Array.isArray(result.value.ledger.notices) ? [result.value] : [],
     )
     .toSorted(({ ledger: a }, { ledger: b }) => Number(b.signs) - Number(a.signs) || b.sequence - a.sequence);
+}
+
+/** Whether the node has no ledger, or none that this token may see. Nodes without a ledger also refuse such a token. */
+function deniesLedger(error: unknown): boolean {
+  return error instanceof MufakatError && (["no_ledger", "forbidden"].includes(error.code) || error.status === 404);
 }
 
 /** @param refusal the `no_ledger` of the nodes that were tried. It is thrown if no other node has the ledger. */

@@ -21,7 +21,7 @@ export interface MemberAnswer {
   readonly lacksRelay?: boolean;
 }
 
-export interface Survey {
+export interface Survey extends Pick<ClusterTarget, "warn"> {
   /** The status of the node that listed the members. */
   readonly asked: ClusterStatus;
   readonly members: readonly MemberAnswer[];
@@ -48,12 +48,17 @@ export async function surveyCluster(target: ClusterTarget, timeoutMs: number = A
     nodesOf(target).map(async (node) => ({ node, answer: await queryOnce(node).catch(expectedFailure) })),
   );
   const { node: first, status: asked } = await firstNode(target, undefined, queryOnce);
+  const isForeign = (status: ClusterStatus): boolean =>
+    status.cluster_id !== asked.cluster_id || isUnrelated(asked.incarnations, status.incarnations);
+  for (const { node, answer } of given) {
+    if (answer instanceof CliError || !isForeign(answer)) continue;
+    target.warn?.(`${node.url} belongs to another cluster than ${first.url}, and is left out.`);
+  }
   const members = await Promise.all(
     asked.members.map(async (member): Promise<MemberAnswer> => {
       const identify = ({ url }: NodeTarget, answer: MemberAnswer["answer"]): MemberAnswer["answer"] => {
         if (answer instanceof CliError) return answer;
-        if (answer.cluster_id !== asked.cluster_id || isUnrelated(asked.incarnations, answer.incarnations))
-          return new CliError("wrong_cluster", `${url} belongs to another cluster.`);
+        if (isForeign(answer)) return new CliError("wrong_cluster", `${url} belongs to another cluster.`);
         if (answer.node_id === member.node_id) return answer;
         return new CliError("unreachable", `${answer.node_id} answers at ${url}: check --advertise.`);
       };
@@ -75,7 +80,7 @@ export async function surveyCluster(target: ClusterTarget, timeoutMs: number = A
   const answering = members.flatMap(({ node, answer, relayed }) =>
     node === undefined || answer instanceof CliError ? (relayed ?? []) : [{ node, status: answer }],
   );
-  return { asked, members, answering };
+  return { asked, members, answering, warn: target.warn };
 }
 
 /** Whether a member answered neither directly nor through the asked node, although that node can relay. */

@@ -5,23 +5,40 @@ import { localTlsFile } from "../../../settings/security.ts";
 import { type Environment, findVariable } from "../../../settings/settings.ts";
 import type { TargetFlags } from "../definition/flags.ts";
 import { nodeUrls } from "./node-url.ts";
+import { droppedUrlParts, isLoopbackUrl } from "../../../settings/addresses.ts";
 
 export interface ClusterTarget extends Credentials {
   readonly urls: readonly string[];
+  /** Receives what a survey of these nodes leaves out. */
+  readonly warn?: ((sentence: string) => void) | undefined;
 }
 
 /** With a CA, an address without a scheme means https. @throws {StartError} */
-export function clusterTarget(flags: TargetFlags, environment: Environment): ClusterTarget {
+export function clusterTarget(
+  flags: TargetFlags,
+  environment: Environment,
+  warn?: ClusterTarget["warn"],
+): ClusterTarget {
   const caFile =
     flags.ca ??
     findVariable(environment, "MUFAKAT_CA")?.text ??
     (isLocal(flags, environment) ? localTlsFile(loadLocalSettings(environment)) : undefined);
   const ca = caFile === undefined ? undefined : readCaFile(caFile);
-  return {
-    urls: nodeUrls(flags.url, environment, ca === undefined ? "http" : "https"),
-    ca,
-    token: tokenOf(flags, environment),
-  };
+  const urls = nodeUrls(flags.url, environment, ca === undefined ? "http" : "https");
+  const target = { urls, ca, token: tokenOf(flags, environment), warn };
+  for (const sentence of addressWarnings(target, flags, environment)) warn?.(sentence);
+  return target;
+}
+
+function addressWarnings({ urls, ca }: ClusterTarget, flags: TargetFlags, environment: Environment): string[] {
+  const warnings = droppedUrlParts(
+    flags.url === undefined ? findVariable(environment, "MUFAKAT_URL") : { text: flags.url, source: "--url" },
+  );
+  // A shell may have MUFAKAT_CA for one cluster while it also uses a local one.
+  const plain = urls.find((url) => url.startsWith("http:") && (flags.ca !== undefined || !isLoopbackUrl(url)));
+  if (plain === undefined || (ca === undefined && urls.every((url) => url.startsWith("http:")))) return warnings;
+  const despite = ca === undefined ? "another address has it" : "a CA is given";
+  return [...warnings, `Requests go to ${plain} without TLS, although ${despite}: begin the address with https://.`];
 }
 
 /** Whether the command has no address, and so contacts the node on this machine. */

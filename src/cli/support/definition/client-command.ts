@@ -29,7 +29,7 @@ export function clientCommand<const Flags extends FlagDefinitions, const Args ex
     flags: { ...definition.flags, ...clusterFlags },
     run(context, ...values) {
       const { url, ca, tokenFile, ...own } = context.flags as TargetFlags;
-      const target = (): ClusterTarget => clusterTarget({ url, ca, tokenFile }, context.environment);
+      const target = (): ClusterTarget => clusterTarget({ url, ca, tokenFile }, context.environment, context.warn);
       let caller: Caller | undefined;
       const client = (): Caller => (caller ??= clusterClient(target()));
       let validator: Caller | undefined;

@@ -13,6 +13,8 @@ import { toClaim, toClaimTerms } from "./worker-options.ts";
 
 /** How long a Worker that pauses or closes waits for a claim that is under way. */
 const LAST_CLAIM_MS = 250;
+/** How long a forced close waits for such a claim and the return of its jobs. It covers an election. */
+const RETURN_MS = 3_000;
 
 /** The methods by which a Worker waits for jobs and fetches them (rule J7). */
 export class Fetches {
@@ -80,12 +82,12 @@ export class Fetches {
     if (this.fetching.signal.aborted && this.backend.closing === undefined) this.fetching = new AbortController();
   }
 
-  /** The process may exit after a forced close. So even that waits briefly, if unstarted jobs have to go back. */
+  /** The process may exit after a forced close. So even that waits, if unstarted jobs have to go back. */
   async awaitReturns(closing: Promise<void>): Promise<void> {
     if (!this.shares.isUnderWay) return;
     const hasClosed = new AbortController();
     void closing.then(() => hasClosed.abort());
-    await pause(LAST_CLAIM_MS, hasClosed.signal);
+    await pause(RETURN_MS, hasClosed.signal);
   }
 
   private async wait(mostMs: number, signal: AbortSignal): Promise<AnswerOf<"work" | "backlog">> {

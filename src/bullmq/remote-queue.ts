@@ -65,7 +65,11 @@ export class RemoteQueue {
       if (count > 0) warn(`A Worker of ${this.qualifiedName} could not return ${count} unstarted jobs: ${cause}`);
     };
     this.run("ids", { type: "unclaim", queue: this.name, locks }).then(
-      ({ ids }) => report(ids.length, "they have stalled meanwhile. Does a processor block the event loop?"),
+      ({ ids }) =>
+        report(
+          ids.length,
+          "they have stalled meanwhile. Was the cluster slow, or does a processor block the event loop?",
+        ),
       (error: unknown) => report(locks.length, `they will stall. ${messageOf(error)}`),
     );
   }

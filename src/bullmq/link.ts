@@ -1,4 +1,4 @@
-import { systemClock } from "../client/clock.ts";
+import { deferFor } from "../client/backend-access.ts";
 import type { Cluster } from "../client/cluster.ts";
 import { MufakatError } from "../client/errors.ts";
 import { type JobCommand, jobCommand, OPERATOR_COMMANDS } from "../jobs/commands.ts";
@@ -87,7 +87,7 @@ export class JobLink {
   /** Waits for the end of the turn, in which the handlers of the last results give their next commands. */
   private sendSoon(): void {
     this.isSending = this.pending.length > 0;
-    if (this.isSending) systemClock.defer(() => void this.send().finally(() => this.sendSoon()));
+    if (this.isSending) deferFor(this.cluster, () => void this.send().finally(() => this.sendSoon()));
   }
 
   private async send(): Promise<void> {

@@ -1,5 +1,5 @@
 import * as bullmq from "bullmq";
-import { backendAccessOf } from "../client/backend-access.ts";
+import { backendAccessOf, deferFor } from "../client/backend-access.ts";
 import type { Cluster } from "../client/cluster.ts";
 import { deferCallback } from "../client/context.ts";
 import type { MufakatError } from "../client/errors.ts";
@@ -64,6 +64,10 @@ export class Session {
   /** Aborts when the session begins to close. */
   get signal(): AbortSignal {
     return this.closer.signal;
+  }
+
+  defer(run: () => void): void {
+    deferFor(this.cluster, run);
   }
 
   execute(prefix: string, command: JobCommand): Promise<JobResult> {

@@ -1,4 +1,3 @@
-import { systemClock } from "../client/clock.ts";
 import { warnOnce } from "../client/warnings.ts";
 import type { ClaimTerms, JobView } from "../jobs/fields.ts";
 import type { ResultOf } from "../jobs/results.ts";
@@ -94,7 +93,7 @@ export class Shares {
     }
     const { jobs, limitedMs, hasMore, isDivided } = share;
     // The same reply may have had earlier jobs for other slots, which take longer on their way through BullMQ.
-    if (jobs.length > 0) await new Promise<void>((resolve) => systemClock.defer(resolve));
+    if (jobs.length > 0) await new Promise<void>((resolve) => queue.session.defer(resolve));
     const nowMs = performance.now();
     const isLast = jobs.length === 0 || !hasMore || limitedMs > 0;
     const nexts = isLast && jobs.length < slots ? [...jobs, undefined] : jobs;
@@ -105,7 +104,7 @@ export class Shares {
     const untilMs = Math.min(nowMs + MAX_HANDOVER_MS, sentMs + terms.lockMs / 4);
     const handover = { answers, limitedMs, untilMs, end };
     this.handover = handover;
-    systemClock.defer(() => this.close(handover));
+    queue.session.defer(() => this.close(handover));
     return isAbandoned() ? NO_JOB : this.next(handover);
   }
 

@@ -1,3 +1,4 @@
+import { systemClock } from "./clock.ts";
 import type { MufakatError } from "./errors.ts";
 
 /** Called after each failed attempt at a job request, even if a retry follows. It must not throw. */
@@ -22,6 +23,8 @@ export interface BackendAccess {
   retain(onFailure: JobFailureListener): () => void;
   /** Makes `close()` wait for the work. A client of 0.4.0 lacks it. */
   closeAfter?<Result>(work: Promise<Result>): Promise<Result>;
+  /** The `defer` of the client's clock. A client of 0.4.0 lacks it. */
+  defer?(run: () => void): void;
 }
 
 /** The symbol is global, because the backend and the client may come from two copies of the library. */
@@ -33,4 +36,14 @@ export function withBackendAccess<Client extends object>(client: Client, access:
 
 export function backendAccessOf(client: object): BackendAccess | undefined {
   return (client as { [ACCESS]?: BackendAccess })[ACCESS];
+}
+
+/**
+ * Runs at the end of the client's turn. A cluster in memory has its own turns, for which fake timers wait. They would leap
+ * ahead while a request waits for a real `setImmediate`.
+ */
+export function deferFor(client: object, run: () => void): void {
+  const access = backendAccessOf(client);
+  if (access?.defer === undefined) systemClock.defer(run);
+  else access.defer(run);
 }

@@ -134,6 +134,7 @@ export function connect(
   const caller = create();
   const settings = portableSettings(urls, options);
   return withBackendAccess(clusterOver(caller, options.nearCache), {
+    defer: (run) => caller.clock.defer(run),
     closeAfter: (work) => caller.closeAfter(work),
     settings: () => settings,
     retain: (onFailure) => caller.retainForJobs(onFailure),

@@ -1,5 +1,5 @@
 import { MessageChannel } from "node:worker_threads";
-import type { Clock } from "../client/clock.ts";
+import { type Clock, systemClock } from "../client/clock.ts";
 import { Heap, type HeapElement } from "../kernel/heap.ts";
 
 interface Timer extends HeapElement {
@@ -41,6 +41,7 @@ export class MemoryClock implements Clock {
   private skippedMs = 0;
   private tickedAtMs = 0;
   private stepsSinceTimers = 0;
+  private isStopped = false;
   private isStepDue = false;
   private stopAlarm: (() => void) | undefined;
 
@@ -53,8 +54,10 @@ export class MemoryClock implements Clock {
   /** Lets the process exit. */
   stop(): void {
     this.node = undefined;
+    this.isStopped = true;
     this.stopAlarm?.();
     this.channel.port1.close();
+    for (const run of this.deferred.splice(0)) this.defer(run);
     for (const resolve of this.onSettled.splice(0)) resolve();
   }
 
@@ -83,7 +86,9 @@ export class MemoryClock implements Clock {
     };
   }
 
+  /** It works after `stop` too, so that a late call fails instead of hanging. */
   defer(run: () => void): void {
+    if (this.isStopped) return systemClock.defer(run);
     this.deferred.push(run);
     this.wake();
   }

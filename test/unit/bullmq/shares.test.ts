@@ -1,8 +1,9 @@
 /** How a Worker's fetches get the jobs of one claim (rule J7). */
-import { expect, spyOn, test } from "bun:test";
+import { expect, spyOn, spyOn, test } from "bun:test";
 import { once } from "node:events";
 import { DelayedError, type Job, WaitingError, Worker } from "bullmq";
 import { Worker as OldestWorker } from "bullmq-oldest";
+import { systemClock } from "../../../src/client/clock.ts";
 import { backend } from "../../../src/bullmq/index.ts";
 import { checkLoopTokens } from "../../../src/bullmq/slots.ts";
 import { MufakatError } from "../../../src/client/errors.ts";
@@ -252,4 +253,29 @@ test("after a forced close, a claim that was under way starts no job, whose resu
   });
   await until("the return", async () => app.sent("unclaim").length > 0);
   expect([held.started, app.sent("unclaim")[0]!.locks.length]).toEqual([[], 3]);
+});
+
+test("a forced close waits for a slow claim's jobs to go back, because the process may exit next", async () => {
+  await using app = new BullmqApp(memoryCluster());
+  await app.queue().addBulk(jobs(3));
+  await new Promise((closed) => {
+    const worker = app.worker(new HeldJobs().processor, { concurrency: 3 });
+    app.beforeSending = async (all) => {
+      if (!all.some(isClaim)) return;
+      closed(worker.close(true));
+      const slowUntilMs = performance.now() + 600;
+      await until("the end of the network's delay", () => performance.now() > slowUntilMs);
+    };
+  });
+  expect(app.sent("unclaim")).toHaveLength(1);
+});
+
+test("in memory, a Worker waits for no real `setImmediate`, during which fake timers would leap ahead", async () => {
+  await using app = new BullmqApp(memoryCluster());
+  using realTurns = spyOn(systemClock, "defer");
+  const held = new HeldJobs();
+  await app.queue().addBulk(jobs(3));
+  app.worker(held.processor, { concurrency: 3 });
+  await until("three jobs", () => held.started.length === 3);
+  expect(realTurns).not.toHaveBeenCalled();
 });

@@ -71,6 +71,8 @@ export const clusterStatus = operation({
     queue_replicas: z.int().optional(),
     /** Present while this node is near its memory budget. Only with `detail=all`. */
     memory_short: z.boolean().optional(),
+    /** Present while this node's disk has no space for new data: how much must become free. Only with `detail=all`. */
+    disk_missing_bytes: z.int().optional(),
     /** Present while `--stop-wait` delays this node's stop. Only with `detail=all`. */
     waiting_to_stop: z.boolean().optional(),
     /** This node's `--peer-tls`, `--client-tls` and `--tokens`. Only with `detail=all`. */

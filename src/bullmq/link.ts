@@ -134,7 +134,8 @@ export class JobLink {
       details: cause.details,
       retryable: true,
     });
-    const mayPass = ({ command }: Pending): boolean => cause.code === "limit" && !("jobs" in command);
+    const lacksRoom = cause.code === "limit" || cause.code === "disk_full";
+    const mayPass = ({ command }: Pending): boolean => lacksRoom && !("jobs" in command);
     const waited = this.pending.splice(0, count);
     for (const each of waited) if (!mayPass(each)) each.reject(error);
     this.pending = [...waited.filter(mayPass), ...this.pending];

@@ -10,11 +10,22 @@ export type DiskState = (typeof diskStates)[number];
 /** Codes on the wire: append only, never renumber. */
 export const diskStates = ["ok", "full", "exhausted"] as const;
 
+/**
+ * `reached`: only the reserve for draining is free. `refusing`: all nodes refuse new data because of
+ * that (rule D12).
+ */
+export type ReserveState = (typeof reserveStates)[number];
+
+/** Codes on the wire: append only, never renumber. */
+export const reserveStates = ["kept", "reached", "refusing"] as const;
+
 /** A node's report to its peers about its disk. */
 export interface DiskReport {
   readonly state: DiskState;
   /** The median duration of recent fdatasyncs in µs, or 0 if there are too few samples. */
   readonly medianSyncUs: number;
+  /** Absent for `kept`. Only a cluster at `LEVEL_0_5` has another state, so no earlier release receives one. */
+  readonly reserve?: ReserveState | undefined;
 }
 
 /** A leader transfers leadership if its median exceeds its peers' by this factor (rule D9). */

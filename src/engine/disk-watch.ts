@@ -1,7 +1,7 @@
 import type { EntryRoom } from "../raft/options.ts";
 import type { Configuration, EntryKind, ReplicaId } from "../raft/types.ts";
 import type { LogRoom } from "../wal/records.ts";
-import { type DiskReport, type DiskState, isSlowDisk } from "./disk-report.ts";
+import { type DiskReport, type DiskState, isSlowDisk, type ReserveState } from "./disk-report.ts";
 import type { SyncTimes } from "./sync-times.ts";
 
 /** An upper bound on an entry's overhead in a flush. */
@@ -19,9 +19,12 @@ const SLOW_FOR_MS = 3_000;
  * members of the control group count. `GroupDisks` acts on them for each group.
  */
 export class DiskWatch implements EntryRoom {
+  /** The host measures the free space, and sets this (rule D12). */
+  reserve: { readonly state: ReserveState; readonly missingBytes: number } = { state: "kept", missingBytes: 0 };
   private readonly peers = new Map<ReplicaId, DiskReport & { readonly heardAtMs: number }>();
   /** True unless a peer has reported a full disk. */
   private peersHaveRoom = true;
+  private refusingPeers: ReplicaId[] = [];
   /** The size of the entries appended since the last flush began. */
   private pendingBytes = 0;
   /** The space left when an entry first failed to fit on a full disk. Entries are refused until there is more. */
@@ -29,6 +32,7 @@ export class DiskWatch implements EntryRoom {
   private retryAtMs = 0;
   private retryMs = FIRST_RETRY_MS;
   private reported: DiskState = "ok";
+  private reportedReserve: ReserveState = "kept";
   private reportedAtMs: number | undefined;
   private slowSinceMs: number | undefined;
   private peerIds: readonly ReplicaId[] = [];
@@ -52,7 +56,17 @@ export class DiskWatch implements EntryRoom {
   }
 
   get report(): DiskReport {
-    return { state: this.state, medianSyncUs: this.syncs.medianUs };
+    const report = { state: this.state, medianSyncUs: this.syncs.medianUs };
+    return this.reserve.state === "kept" ? report : { ...report, reserve: this.reserve.state };
+  }
+
+  /** Whether {@link refusingReplicas} has any. Every publish asks. */
+  get isAnyRefusing(): boolean {
+    return this.reserve.state === "refusing" || this.refusingPeers.length > 0;
+  }
+
+  get refusingReplicas(): readonly ReplicaId[] {
+    return this.reserve.state === "refusing" ? [this.self, ...this.refusingPeers] : this.refusingPeers;
   }
 
   /** The out-of-space error, or undefined while there is room. */
@@ -87,8 +101,8 @@ export class DiskWatch implements EntryRoom {
 
   heard(peer: ReplicaId, report: DiskReport, nowMs: number): void {
     if (!this.peerIds.includes(peer)) return;
-    const { state, medianSyncUs } = report;
-    this.peers.set(peer, { state, medianSyncUs, heardAtMs: nowMs });
+    const { state, medianSyncUs, reserve } = report;
+    this.peers.set(peer, { state, medianSyncUs, reserve, heardAtMs: nowMs });
     this.countPeers();
   }
 
@@ -113,8 +127,10 @@ export class DiskWatch implements EntryRoom {
   due(nowMs: number): DiskReport | undefined {
     const { state } = this;
     this.reportedAtMs ??= nowMs;
-    if (state === this.reported && nowMs - this.reportedAtMs < REPORT_MS) return undefined;
+    const isSame = state === this.reported && this.reserve.state === this.reportedReserve;
+    if (isSame && nowMs - this.reportedAtMs < REPORT_MS) return undefined;
     this.reported = state;
+    this.reportedReserve = this.reserve.state;
     this.reportedAtMs = nowMs;
     return this.report;
   }
@@ -130,7 +146,11 @@ export class DiskWatch implements EntryRoom {
 
   private countPeers(): void {
     this.peersHaveRoom = true;
-    for (const { state } of this.peers.values()) if (state !== "ok") this.peersHaveRoom = false;
+    this.refusingPeers = [];
+    for (const [peer, { state, reserve }] of this.peers) {
+      if (state !== "ok") this.peersHaveRoom = false;
+      if (reserve === "refusing") this.refusingPeers.push(peer);
+    }
   }
 
   private askForRoom(nowMs: number): void {

@@ -24,7 +24,7 @@ import {
 } from "./consensus/membership-change.ts";
 import { type TransferRefusal, transferRefusals } from "./consensus/transfers.ts";
 import { type CutMessage, readCutMessage, writeCutMessage } from "./cuts/cut-messages.ts";
-import { type DiskReport, diskStates } from "./disk-report.ts";
+import { type DiskReport, diskStates, reserveStates } from "./disk-report.ts";
 import { readShardMessage, type ShardMessage, writeShardMessage } from "./shards/shard-messages.ts";
 import { readStopMessage, type StopMessage, writeStopMessage } from "./stopping/stop-messages.ts";
 
@@ -189,6 +189,7 @@ const MEMORY_HOLDERS = 34;
 const STOP = 35;
 const POINT_REQUEST = 36;
 const WRITE_PAUSE = 37;
+const DISK_WITH_RESERVE = 38;
 const LEDGER = 40;
 const VALIDATOR = 41;
 const PAST_LEDGER = 42;
@@ -280,10 +281,16 @@ function writeMembershipMessage(
   writeChange(writer, message.change);
 }
 
-function writeDiskReport(writer: ByteWriter, { state, medianSyncUs }: DiskReport): void {
-  writer.u8(DISK);
+function writeDiskReport(writer: ByteWriter, { state, medianSyncUs, reserve }: DiskReport): void {
+  writer.u8(reserve === undefined ? DISK : DISK_WITH_RESERVE);
   writer.u8(diskStates.indexOf(state));
   writer.varint(medianSyncUs);
+  if (reserve !== undefined) writer.u8(reserveStates.indexOf(reserve));
+}
+
+function readDiskReport(reader: ByteReader, hasReserve: boolean): PeerMessage {
+  const report = { type: "disk", state: readOneOf(reader, diskStates), medianSyncUs: reader.varint() } as const;
+  return hasReserve ? { ...report, reserve: readOneOf(reader, reserveStates) } : report;
 }
 
 function writeStateHash(writer: ByteWriter, message: Extract<PeerMessage, { readonly type: "stateHash" }>): void {
@@ -426,7 +433,8 @@ function readPeerMessage(reader: ByteReader): PeerMessage {
     case RATE_REPLY:
       return { type: "rateReply", ...rateReply.read(reader) };
     case DISK:
-      return { type: "disk", state: readOneOf(reader, diskStates), medianSyncUs: reader.varint() };
+    case DISK_WITH_RESERVE:
+      return readDiskReport(reader, type === DISK_WITH_RESERVE);
     case MEMORY_SHORT:
       return { type: "memoryShort" };
     case MEMORY_HOLDERS:

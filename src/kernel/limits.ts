@@ -420,6 +420,8 @@ export const limits = {
 
   /** The least memory budget under which a node works under load, and the size below which its cache does not give way. */
   minMemoryBytes: 256 * 1024 * 1024,
+  /** The disk space that a node keeps for the log of a drain, beside the space for its next checkpoints (rule D12). */
+  drainReserveBytes: 128 * 1024 * 1024,
   minCacheBytes: 4 * 1024 * 1024,
   /** A request of at most this many bytes does not wait behind large ones for memory. */
   smallRequestBytes: 4096,

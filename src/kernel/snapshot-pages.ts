@@ -136,3 +136,12 @@ function* cut(bytes: Uint8Array): Pieces {
     yield bytes.subarray(at, at + limits.maxSnapshotChunkBytes);
   }
 }
+
+/** The disk space of a state's own pages. A store in memory has none of the members. */
+export interface PageFile {
+  readonly usedBytes?: number | undefined;
+  /** The size of all pages so far, including the deleted ones. */
+  readonly writtenBytes?: number | undefined;
+  /** Gives a few megabytes of unused space back to the file system, which may move pages. @returns whether it did */
+  shrink?(): boolean;
+}

@@ -59,5 +59,7 @@ export const { encode: encodeCommand, decode: decodeCommand, fingerprint } = que
 export function usesReserve(command: QueueCommand): boolean {
   if (command.type === "subscribe") return command.max === 0 && endsDeliveries(command);
   const inner = command.type === "numbered" ? command.command : command;
+  // A purge frees a full disk. Declaring it as reserved would also change the replicated limits on request ids.
+  if (inner.type === "purge") return true;
   return inner.type === "jobs" ? isReservedBatch(inner) : isReserved(queueCommands.traits, inner);
 }

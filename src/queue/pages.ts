@@ -1,14 +1,14 @@
 import { ByteReader, ByteWriter, demand } from "../kernel/bytes.ts";
 import type { MessageAttributes } from "./message-attributes.ts";
-import { type KeptPages, type PagePlace, pageSum } from "../kernel/snapshot-pages.ts";
+import { type KeptPages, type PageFile, type PagePlace, pageSum } from "../kernel/snapshot-pages.ts";
 import { attributeBits, readAttributes, REASON_BIT, writeAttributes } from "./attributes.ts";
 import { type Body, bytesOf } from "./bodies.ts";
 
 /** Storage for pages, whose contents are part of the replicated state. */
-export interface PageStore {
+export interface PageStore extends PageFile {
   put(id: number, content: Uint8Array): void;
   get(id: number): Uint8Array;
-  /** The place is valid until the page is deleted or the store is closed. */
+  /** The place is valid until the page is deleted, or the store shrinks or is closed. */
   placeOf(id: number): PagePlace;
   delete(id: number): void;
   /** Discards all pages. */
@@ -130,6 +130,18 @@ export class PagesOverSnapshot implements PageStore {
     private readonly kept: KeptPages,
     private readonly own: PageStore,
   ) {}
+
+  get writtenBytes(): number | undefined {
+    return this.own.writtenBytes;
+  }
+
+  get usedBytes(): number | undefined {
+    return this.own.usedBytes;
+  }
+
+  shrink(): boolean {
+    return this.own.shrink?.() ?? false;
+  }
 
   put(id: number, content: Uint8Array): void {
     this.own.put(id, content);

@@ -28,6 +28,19 @@ export class PinnedPages implements PageStore {
     };
   }
 
+  get writtenBytes(): number | undefined {
+    return this.pages.writtenBytes;
+  }
+
+  get usedBytes(): number | undefined {
+    return this.pages.usedBytes;
+  }
+
+  /** A frozen state reads its pages by their places, so none may move while there is a pin. */
+  shrink(): boolean {
+    return this.pins.length === 0 && this.pages.shrink?.() === true;
+  }
+
   put(id: number, content: Uint8Array): void {
     this.pages.put(id, content);
   }

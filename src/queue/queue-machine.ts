@@ -5,7 +5,7 @@ import type { BlockRestoration } from "../kernel/block-restoration.ts";
 import { crc32c } from "../kernel/crc32c.ts";
 import { CORRECTIONS_LEVEL, MOMENT_LEVEL } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
-import { type FrozenState, type KeptPages, snapshotBytes } from "../kernel/snapshot-pages.ts";
+import { type FrozenState, type KeptPages, type PageFile, snapshotBytes } from "../kernel/snapshot-pages.ts";
 import { type MachineRules, ReplicatedMachine } from "../machine/replicated-machine.ts";
 import { snapshotParts } from "../machine/snapshot.ts";
 import type { Emit } from "../machine/state.ts";
@@ -142,6 +142,11 @@ export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
   get countsTime(): boolean {
     const { queues, jobs } = this.state;
     return this.featureLevel >= MOMENT_LEVEL && (queues.size > 0 || jobs.tables.queues.size > 0);
+  }
+
+  /** See `StateMachine.pageFile`. */
+  get pageFile(): PageFile {
+    return this.state.pages;
   }
 
   /** See `StateMachine.bodyBytes`. */

@@ -16,6 +16,8 @@ export interface CheckpointRows {
   remove(table: RowTable, id: number): void;
   /** All changes so far are durable when `done` is called without an error, which may happen synchronously. */
   commit(done: (error?: Error) => void): void;
+  /** Gives up to this much unused space back to the file system, if it can. No transaction may be open. */
+  shrink?(bytes: number): void;
   /** Discards the open transaction. */
   rollback(): void;
   close(): void;
@@ -36,6 +38,10 @@ export interface CheckpointDatabases {
   /** Notes for the next start that a read has found damage, or that there is none. It never throws. */
   setSuspect?(name: string, isSuspect: boolean): void;
   isSuspect?(name: string): boolean;
-  /** Whether the database, which never shrinks, is much larger than the `usedBytes` that it holds. */
-  isWasteful(name: string, usedBytes: number): boolean;
+  /**
+   * Whether to replace the database, because it is much larger than the `usedBytes` that it holds.
+   *
+   * @param isRead a state reads its pages from it, which would keep its space in use after its removal
+   */
+  isWasteful(name: string, usedBytes: number, isRead?: boolean): boolean;
 }

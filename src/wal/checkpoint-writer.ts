@@ -2,7 +2,7 @@ import { assert } from "../kernel/assert.ts";
 import { combineCrc32c, crc32c } from "../kernel/crc32c.ts";
 import { pageBlocks, type SnapshotPiece } from "../kernel/snapshot-pages.ts";
 import type { Configuration, GroupId, LogPoint, Snapshot } from "../raft/types.ts";
-import { decodeOutline, encodeOutline, type Outline, type Piece } from "./checkpoint-outline.ts";
+import { decodeOutline, encodeOutline, type Piece } from "./checkpoint-outline.ts";
 import type { CheckpointRows } from "./checkpoint-rows.ts";
 import { DatabaseDamagedError } from "./errors.ts";
 import { asError } from "./segment-pool.ts";
@@ -18,6 +18,8 @@ export interface CheckpointTarget {
 
 /** With one commit at the end, all data would reach the disk at once and delay the log's fdatasync. */
 const COMMIT_EVERY_BYTES = 2 * 1024 * 1024;
+/** A deletion needs space in the database's journal until its commit. This many bytes are counted for each piece. */
+const REMOVAL_BYTES = 8 * 1024;
 /** An outline row with this id means that orphaned pieces may exist. No log entry has index 0. */
 export const UNFINISHED = 0;
 const EMPTY = new Uint8Array(0);
@@ -29,9 +31,8 @@ const EMPTY = new Uint8Array(0);
  */
 export class CheckpointWriter {
   private readonly pieces: Piece[] = [];
-  /** The pieces of all checkpoints in the database, by id. */
+  /** The pieces of the kept checkpoints, by id. */
   private readonly stored = new Map<number, Piece>();
-  private readonly old: Outline[] = [];
   private nextOwn = -1;
   private totalBytes = 0;
   /** The CRC-32C of the content so far. */
@@ -80,7 +81,6 @@ export class CheckpointWriter {
     this.attempt(() => {
       this.rows.put("outline", index, encodeOutline({ group: this.group, snapshot, pieces: this.pieces }));
       this.rows.remove("outline", UNFINISHED);
-      this.sweep();
       this.commit();
     });
     this.committed = (): void => {
@@ -108,29 +108,41 @@ export class CheckpointWriter {
     }
   }
 
+  /** Deletes what is not kept first, so that the new pieces can take its space on a full disk. */
   private begin(): void {
     const { rows } = this;
     const indexes = rows.ids("outline");
+    // An interrupted checkpoint has left pieces that no outline lists.
+    const present = new Set(indexes.includes(UNFINISHED) ? rows.ids("piece") : []);
+    rows.put("outline", UNFINISHED, EMPTY);
     for (const index of indexes) {
       if (index === UNFINISHED) continue;
       const outline = decodeOutline(rows.read("outline", index) ?? EMPTY);
       if (outline === undefined || outline === "newer")
         throw new DatabaseDamagedError(`checkpoint ${index} is damaged`);
-      this.old.push(outline);
-      for (const piece of outline.pieces) this.stored.set(piece.id, piece);
+      for (const { id } of outline.pieces) present.add(id);
+      if (this.kept.includes(index)) for (const piece of outline.pieces) this.stored.set(piece.id, piece);
+      else rows.remove("outline", index);
     }
-    // Delete the pieces of an interrupted checkpoint.
-    if (indexes.includes(UNFINISHED)) {
-      for (const id of rows.ids("piece")) if (!this.stored.has(id)) rows.remove("piece", id);
+    for (const id of present) {
+      this.nextOwn = Math.min(this.nextOwn, id - 1);
+      if (!this.stored.has(id)) this.remove(id);
     }
-    rows.put("outline", UNFINISHED, EMPTY);
-    for (const id of this.stored.keys()) this.nextOwn = Math.min(this.nextOwn, id - 1);
   }
 
   private add(id: number, bytes: Uint8Array): void {
     this.attempt(() => this.rows.put("piece", id, bytes));
     this.append({ id, bytes: bytes.length, crc: crc32c(bytes) });
-    this.uncommittedBytes += bytes.length;
+    this.countChange(bytes.length);
+  }
+
+  private remove(id: number): void {
+    this.attempt(() => this.rows.remove("piece", id));
+    this.countChange(REMOVAL_BYTES);
+  }
+
+  private countChange(bytes: number): void {
+    this.uncommittedBytes += bytes;
     if (this.uncommittedBytes >= COMMIT_EVERY_BYTES) this.commit();
   }
 
@@ -138,20 +150,6 @@ export class CheckpointWriter {
     this.pieces.push(piece);
     this.crc = combineCrc32c(this.crc, piece.crc, piece.bytes);
     this.totalBytes += piece.bytes;
-  }
-
-  /** Deletes the checkpoints that are not kept, and all unreferenced pieces. */
-  private sweep(): void {
-    const isKept = ({ snapshot: { index } }: Outline): boolean => this.kept.includes(index);
-    const needed = new Set(
-      [...this.old.filter(isKept).flatMap(({ pieces }) => pieces), ...this.pieces].map(({ id }) => id),
-    );
-    for (const outline of this.old) {
-      if (isKept(outline)) continue;
-      const { index } = outline.snapshot;
-      if (index !== this.point.index) this.rows.remove("outline", index);
-    }
-    for (const id of this.stored.keys()) if (!needed.has(id)) this.rows.remove("piece", id);
   }
 
   private commit(): void {

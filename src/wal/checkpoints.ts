@@ -28,7 +28,7 @@ export class Checkpoints {
   /** The pages that {@link check} has left for {@link verifyRest}, by database. */
   private readonly unverified = new Map<string, readonly Piece[]>();
   /** The databases whose pages a state uses. Damage in another must not stop the node. */
-  private readonly restored = new Set<string>();
+  private readonly restored = new Map<string, PagesOfCheckpoint>();
 
   /**
    * @param isFor selects the groups with paged state; other groups use snapshot files
@@ -171,9 +171,15 @@ export class Checkpoints {
   pages(database: string, snapshot: Snapshot): KeptPages | undefined {
     const pages = this.outline(database, snapshot).pieces.filter(({ id }) => id > 0);
     if (pages.length === 0) return undefined;
-    this.restored.add(database);
     const rows = this.databases.open(database);
-    return new PagesOfCheckpoint(rows, pages, (piece) => this.readPiece(database, rows, piece));
+    const opened = new PagesOfCheckpoint(rows, pages, (piece) => this.readPiece(database, rows, piece));
+    this.restored.set(database, opened);
+    return opened;
+  }
+
+  /** Whether the state that was last restored from the database still has pages there. */
+  isRead(database: string): boolean {
+    return this.restored.get(database)?.isOpen === true;
   }
 
   remove(database: string): void {
@@ -225,6 +231,10 @@ class PagesOfCheckpoint implements KeptPages {
     private readonly read: (piece: Piece) => Uint8Array,
   ) {
     this.pieces = new Map(pieces.map((piece) => [piece.id, piece]));
+  }
+
+  get isOpen(): boolean {
+    return this.pieces.size > 0;
   }
 
   has(id: number): boolean {

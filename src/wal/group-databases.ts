@@ -61,7 +61,10 @@ export class GroupDatabases {
   target(newest: Snapshot | undefined, keptIn: (database: string) => readonly number[]): CheckpointTarget {
     const last = this.names.at(-1);
     const isGood = !this.isNewestClosed && last !== undefined;
-    if (isGood && !this.checkpoints.databases.isWasteful(last, newest?.totalBytes ?? 0)) {
+    if (
+      isGood &&
+      !this.checkpoints.databases.isWasteful(last, newest?.totalBytes ?? 0, this.checkpoints.isRead(last))
+    ) {
       return { database: last, kept: keptIn(last) };
     }
     this.lastNumber += 1;

@@ -4,29 +4,12 @@ import { eventually } from "../support/eventually.ts";
 import { FenceWriters } from "../support/locks/fence-writers.ts";
 import { call, success } from "../support/cluster/node-client.ts";
 import { ProcessCluster, sourceProgram } from "../support/cluster/process-cluster.ts";
-import { SmallDisk } from "../support/cluster/small-disk.ts";
+import { SmallDisks } from "../support/cluster/small-disk.ts";
 import { has } from "../support/needs.ts";
 
 /** Fits the three 16 MiB segments that a node allocates at startup, and a few more. */
 const SIZE_MIB = 120;
 const report = (line: string): void => console.log(`    ${line}`);
-
-/** Mounts a small disk at each node's data directory. Create it before the nodes start. */
-class SmallDisks implements Disposable {
-  private readonly byNode = new Map<string, SmallDisk>();
-
-  constructor(cluster: ProcessCluster) {
-    for (const { id, dataDirectory } of cluster.nodes) this.byNode.set(id, new SmallDisk(dataDirectory, SIZE_MIB));
-  }
-
-  of(id: string): SmallDisk {
-    return this.byNode.get(id)!;
-  }
-
-  [Symbol.dispose](): void {
-    for (const disk of this.byNode.values()) disk[Symbol.dispose]();
-  }
-}
 
 async function started(cluster: ProcessCluster): Promise<void> {
   for (const id of cluster.ids) cluster.startNode(id);
@@ -44,13 +27,14 @@ describe.if(has("tmpfs"))("a full disk", () => {
   // Rule D9.
   test("on every node fails writes with 507 but allows reads and releases, and writes resume once space is freed", async () => {
     await using cluster = await ProcessCluster.start({ size: 3, startOnly: [] });
-    using disks = new SmallDisks(cluster);
+    using disks = new SmallDisks(cluster, SIZE_MIB);
     await started(cluster);
     const client = cluster.client("node1");
     const held = success(await client.acquire("held", { owner: "a", ttl: 3_600 }));
     success(await client.acquire("released", { owner: "a", ttl: 3_600 }));
     const { session } = success(await client.openSession(60));
     const permits = success(await client.acquirePermits("pool", { limit: 3, owner: "a", ttl: 3_600 }));
+    success(await client.call("POST", "/queue/backlog", { body: {} }));
     for (const id of cluster.ids) disks.of(id).fill();
     const startMs = performance.now();
     const writers = new FenceWriters(
@@ -67,7 +51,8 @@ describe.if(has("tmpfs"))("a full disk", () => {
     await writers.stop();
     expect(writers.failures).toEqual([]);
 
-    // Reads, releases and keepalives still work.
+    // Purges, reads, releases and keepalives still work.
+    success(await client.call("POST", "/queue/backlog/purge", { body: {} }));
     expect(success(await client.inspect("held")).fencing_token).toBe(held.fencing_token);
     success(await client.release("released", { owner: "a" }));
     success(await client.keepalive(session));
@@ -113,7 +98,7 @@ describe.if(has("tmpfs"))("a full disk", () => {
   // Rule D9.
   test("on the leader alone moves leadership to a node with free space, and no write fails", async () => {
     await using cluster = await ProcessCluster.start({ size: 3, startOnly: [] });
-    using disks = new SmallDisks(cluster);
+    using disks = new SmallDisks(cluster, SIZE_MIB);
     await started(cluster);
     const first = await cluster.leader();
     const others = cluster.others(first);
@@ -153,7 +138,7 @@ describe.if(has("tmpfs"))("a full disk", () => {
 
   test("shows in `mufakat status`, and prevents startup if the log does not fit", async () => {
     await using cluster = await ProcessCluster.start({ size: 1, startOnly: [] });
-    using disks = new SmallDisks(cluster);
+    using disks = new SmallDisks(cluster, SIZE_MIB);
     disks.of("node1").fill(10);
     cluster.startNode("node1");
     const { process: child } = cluster.node("node1");

@@ -28,10 +28,7 @@ test.if(has("tmpfs"))(
     await follow("A full disk", async (section) => {
       const client = deployment.client(nodes[0]!);
       for (const disk of full) disk.fill();
-      // A node notices when it cannot create the next segment of its log.
-      const body = "x".repeat(1_000_000);
       await soon(async () => {
-        for (let i = 0; i < 4; i++) await client.call("POST", "/queue/ballast", { body });
         expect((await operator.run(section.command("mufakat status"))).stdout).toMatch(
           /node3 .* full .*\n.*node4 .* full /,
         );

@@ -10,6 +10,8 @@ const WRITING_MS = 25_000;
 const WRITERS = 8;
 const NAMES = 63;
 const NAME_BYTES = 400;
+const BALLAST_PATH = "/queue/ballast/schedules/leap-day";
+const BALLAST = { body: { cron: "0 0 29 2 *", data: "x".repeat(50_000) }, timeoutMs: 2_000 };
 
 /** Mounts a small file system at each node's data directory, so that it can be filled and freed. */
 export class Disks implements Disposable {
@@ -59,6 +61,8 @@ export class Disks implements Disposable {
     for (let n = writer; !signal.aborted; n++) {
       const url = this.cluster.url(ids[n % ids.length] ?? "");
       const reply = await call("POST", `${url}/locks`, { body, timeoutMs: 2_000 }).catch(() => undefined);
+      // A majority without its reserve refuses new locks long before its log is full, but still takes schedules.
+      if (reply?.status === 507) await call("PUT", url + BALLAST_PATH, BALLAST).catch(() => undefined);
       if (reply?.status !== 423) await Bun.sleep(50);
     }
   }

@@ -275,6 +275,10 @@ export const documentedLimits: Readonly<Record<string, Rows>> = {
       `${REFUSED} for requests that store data`,
     ],
     slowUploadMs: ["time that a large body takes to arrive, if other requests need its memory", REFUSED],
+    drainReserveBytes: [
+      "free disk space that is [kept for draining](../operating/troubleshoot.md#a-full-disk)",
+      "507 `disk_full` for new data",
+    ],
     backupPauseMs: ["the pause of writes for a backup", "writes go on, and the backup tries again"],
     maxBackupPauseMs: ["that pause after four such attempts", "the same"],
     maxBackupAttemptsMs: ["time for a backup's attempts", "`backup_failed`"],

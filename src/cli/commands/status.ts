@@ -38,6 +38,8 @@ interface NodeRow extends NodeModes {
   readonly applied_index: number | null;
   /** `ok` or `full`. A node with a full disk writes no new locks. */
   readonly disk: string | null;
+  /** Present while its disk has no space for new data. */
+  readonly disk_missing_bytes: number | undefined;
   /** Present while the node is near its memory budget. */
   readonly memory_short: boolean | undefined;
   readonly waiting_to_stop: boolean | undefined;
@@ -87,7 +89,7 @@ export const statusCommand = clientCommand({
   },
   json:
     "{cluster_name, cluster_id, leader, feature_level, last_backup_at_ms, spare_nodes: {locks, cache, queues, ledger}, shards, nodes: [{node_id, address, peer_address, membership, " +
-    "up, reachable, seen_through, error: {code, message}, role, term, commit_index, applied_index, disk, memory_short, waiting_to_stop, " +
+    "up, reachable, seen_through, error: {code, message}, role, term, commit_index, applied_index, disk, disk_missing_bytes, memory_short, waiting_to_stop, " +
     "version, repairing, damaged_snapshots, stopped, unreached, security: {peer_tls, client_tls, tokens}, feature_level: {current, supported, hold}, " +
     "tls, client_certificate, redis}]}, with null for unknown values",
   exitCodes: "0 there is a leader and a serving node, 1 there is not or --wait-for timed out, 69 node unavailable",
@@ -158,6 +160,7 @@ function row({ member, node, answer, relayed }: MemberAnswer, survey: Survey): N
     commit_index: group?.commit_index ?? null,
     applied_index: group?.applied_index ?? null,
     disk: status?.members.find((each) => each.node_id === nodeId)?.disk ?? (isSeen ? member.disk : null),
+    disk_missing_bytes: status?.disk_missing_bytes,
     memory_short: status?.memory_short,
     waiting_to_stop: status?.waiting_to_stop,
     version: status?.version ?? null,
@@ -199,7 +202,7 @@ function statusText(asked: ClusterStatus, leader: string | null, nodes: readonly
   });
   for (const node of nodes) {
     const cells = node.up
-      ? [state(node), node.term, node.commit_index, node.applied_index, node.disk]
+      ? [state(node), node.term, node.commit_index, node.applied_index, diskText(node)]
       : ["unreachable", "", "", "", ""];
     const row = [node.node_id, node.address, node.peer_address, ...cells, node.version];
     table.push(row.map((cell) => printable(String(cell ?? ""))));
@@ -232,7 +235,18 @@ function statusText(asked: ClusterStatus, leader: string | null, nodes: readonly
     .join("");
   const verb = nodes.some((node) => node.up && !node.reachable) ? "are up" : "answer";
   const answering = plain`cluster ${asked.cluster_name}: ${up} of ${nodes.length} nodes ${verb}, ${led}\n`;
-  return `${table.toString()}\n${answering}${nodes.map(noAnswerText).join("")}${behind}${repair}${damaged}${short}${stopping}${why}${partitionText(nodes)}`;
+  return `${table.toString()}\n${answering}${nodes.map(noAnswerText).join("")}${behind}${repair}${damaged}${nodes.map(missingSpaceText).join("")}${short}${stopping}${why}${partitionText(nodes)}`;
+}
+
+/** The field `disk` tells only whether the log can be written. */
+function diskText({ disk, disk_missing_bytes: missingBytes }: NodeRow): string | null {
+  return disk === "ok" && missingBytes !== undefined ? "full" : disk;
+}
+
+function missingSpaceText({ node_id: id, disk, disk_missing_bytes: missingBytes }: NodeRow): string {
+  if (missingBytes === undefined) return "";
+  const drain = disk === "ok" ? ", or consume or purge messages" : "";
+  return plain`${id} has no disk space for new data: free ${Math.ceil(missingBytes / 2 ** 20)} MiB there${drain}\n`;
 }
 
 function noAnswerText({ node_id: id, up, seen_through: witnesses, error }: NodeRow): string {

@@ -43,6 +43,7 @@ export interface ClusterOperations {
       version: string;
       queue_replicas?: number;
       memory_short?: boolean;
+      disk_missing_bytes?: number;
       waiting_to_stop?: boolean;
       security?: { peer_tls: string; client_tls: string; tokens: string };
       feature_level?: { current: number; supported: number; hold: number | null };
@@ -210,6 +211,7 @@ export interface ClusterOperations {
         version: string;
         queue_replicas?: number;
         memory_short?: boolean;
+        disk_missing_bytes?: number;
         waiting_to_stop?: boolean;
         security?: { peer_tls: string; client_tls: string; tokens: string };
         feature_level?: { current: number; supported: number; hold: number | null };

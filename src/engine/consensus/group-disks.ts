@@ -10,6 +10,8 @@ export type Admission = "yes" | "elsewhere" | "diskFull";
 /** The intervals between leadership transfers attempted because of a full or a slow disk. */
 const FULL_PAUSE_MS = 1_000;
 const SLOW_PAUSE_MS = 60_000;
+/** A peer that is up has connected and reported within this time. */
+const UNHEARD_MS = 2_000;
 
 /**
  * Decides from the disks of a group's voters which proposals the leader accepts, whether lease time runs, and where to
@@ -22,6 +24,7 @@ export class GroupDisks {
   private selfVotes = true;
   /** Kept per group. With one pause per node, a node with a slow disk would transfer only one group a minute. */
   private handOverNotBeforeMs = Number.NEGATIVE_INFINITY;
+  private unheardSinceMs = Infinity;
 
   constructor(
     private readonly self: ReplicaId,
@@ -51,6 +54,21 @@ export class GroupDisks {
     const takes = (state: DiskState): boolean => state === "ok" || (reserved && state === "full");
     if (!this.isMajority(takes)) return "diskFull";
     return takes(node.state) ? "yes" : "elsewhere";
+  }
+
+  /**
+   * Whether the other voters with room for new data are no majority by themselves (rule D12). Call it regularly.
+   *
+   * A voter without a report counts as down only once the group has had a leader for a while. Otherwise a node that
+   * has just connected to its first peer would make the whole cluster refuse.
+   */
+  needsThisDisk(hasLeader: boolean, nowMs: number): boolean {
+    const reports = this.voters.map((voter) => this.node.peerReport(voter));
+    const unheard = reports.filter((report) => report === undefined).length;
+    this.unheardSinceMs = hasLeader && unheard > 0 ? Math.min(this.unheardSinceMs, nowMs) : Infinity;
+    let withRoom = reports.filter((report) => report?.state === "ok" && report.reserve === undefined).length;
+    if (nowMs - this.unheardSinceMs < UNHEARD_MS) withRoom += unheard;
+    return this.selfVotes && withRoom < majority(this.voters.length + 1);
   }
 
   /** Whether a time entry would be accepted now. */

@@ -58,7 +58,7 @@ export class GroupHost<Command, Result> {
   private seenLeader: ReplicaId = 0;
   /** The most recent known leader. Unlike `seenLeader`, it is not reset during elections. */
   private lastLeader: ReplicaId = 0;
-  private readonly disks: GroupDisks;
+  readonly disks: GroupDisks;
   private readonly entries: LeaderEntries;
   private readonly router: Router<Command, Result>;
   private refilling: boolean;

@@ -1,4 +1,4 @@
-import type { FrozenState, KeptPages, SnapshotPiece } from "../../kernel/snapshot-pages.ts";
+import type { FrozenState, KeptPages, PageFile, SnapshotPiece } from "../../kernel/snapshot-pages.ts";
 import type { Entry } from "../../raft/types.ts";
 
 /** Identifies an operation across retries (rule Q1). */
@@ -48,6 +48,8 @@ export interface StateMachine<Result> {
   readonly changes?: number | undefined;
   /** The bytes of clients' data that the state keeps in memory beside its records. */
   readonly bodyBytes?: number | undefined;
+  /** Where the state keeps what is not in memory. */
+  readonly pageFile?: PageFile | undefined;
   /**
    * The whole state as of the last applied entry, as pages and pieces of at most `limits.maxSnapshotChunkBytes`. No
    * entry may be applied during iteration. Replicas at the same entry produce the same bytes (`snapshotBytes`), whether

@@ -8,6 +8,7 @@ import type { WriteAheadLog } from "../../wal/records.ts";
 import type { SnapshotStore } from "../../wal/snapshot-store.ts";
 import type { StateMachine } from "../consensus/state-machine.ts";
 import type { EngineStatistics } from "../statistics.ts";
+import { type CheckpointSize, Reclaiming } from "./reclaiming.ts";
 import { type BudgetedGroup, LiveWork, WritePacer } from "./replay-budget.ts";
 import { SnapshotInstaller } from "./snapshot-installer.ts";
 import type { SnapshotFailure, SnapshotMaker } from "./snapshot-maker.ts";
@@ -57,6 +58,10 @@ export interface GroupSnapshotsOptions extends SnapshotPorts {
 
 /** After its replay, a replica asks for no point for this long, so that no build delays the replicas that still replay. */
 const AFTER_REPLAY_MS = 3_000;
+/** The estimated size of a record in a snapshot. */
+const RECORD_BYTES = 128;
+/** More segments than `maxTrailingBytes` can span. */
+const TRAILING_SEGMENTS = 4;
 
 /**
  * One group's snapshots on one node. {@link SnapshotScheduler} has local snapshots built off the loop so that the log
@@ -66,6 +71,7 @@ export class GroupSnapshots implements BudgetedGroup {
   readonly budget: number;
   /** The newest point that this replica has applied, or 0. A snapshot that it has restored may be of another entry. */
   pointIndex = 0;
+  readonly reclaiming = new Reclaiming();
   private readonly points: SnapshotPoints;
   private readonly scheduler: SnapshotScheduler;
   private readonly installer: SnapshotInstaller;
@@ -88,6 +94,7 @@ export class GroupSnapshots implements BudgetedGroup {
       ...options,
       present: () => ({ index: raft.log.appliedIndex, stateHash: machine.stateHash(), applied: this.appliedSoFar }),
       holdsLog: () => this.holdsLog,
+      wantedBytes: () => this.reclaiming.wantedBytes,
       taken: (snapshot, durationMs, isCaptured) => this.taken(snapshot, durationMs, isCaptured),
       failed: (index, failure, isUnrecoverable) => this.takeFailed(index, failure, isUnrecoverable),
     });
@@ -118,7 +125,23 @@ export class GroupSnapshots implements BudgetedGroup {
     this.installer.tidy();
     // Ask only when no build runs. Otherwise the capture would be replaced before it is written.
     if (!this.scheduler.isFree(nowMs)) return;
-    if (this.points.hasEnoughBytes(this.options.appliedBytes()) || this.needsPointForLog()) this.askForPoint();
+    const hasEnoughBytes = this.points.hasEnoughBytes(this.options.appliedBytes());
+    if (this.needsPointForSpace(nowMs) || hasEnoughBytes || this.needsPointForLog()) this.askForPoint();
+  }
+
+  get checkpointSize(): CheckpointSize {
+    const { machine, store, group } = this.options;
+    const { records = 0, bodyBytes = 0, pageFile } = machine;
+    const newest = store.newest(group);
+    // A snapshot from a leader or a backup is a file, with which the next checkpoint cannot share pages.
+    const sharesPages = newest !== undefined && store.database(group, newest) !== undefined;
+    const usedBytes = pageFile?.usedBytes ?? 0;
+    const writtenBytes = (pageFile?.writtenBytes ?? 0) - (this.scheduler.covered.pageBytes ?? 0);
+    return {
+      stateBytes: records * RECORD_BYTES + bodyBytes,
+      newPageBytes: sharesPages ? Math.min(usedBytes, Math.max(0, writtenBytes)) : usedBytes,
+      backlogBytes: sharesPages ? newest.totalBytes + usedBytes : 0,
+    };
   }
 
   /** Lets go of what the next snapshot would have needed, because the state is being discarded. */
@@ -167,7 +190,8 @@ export class GroupSnapshots implements BudgetedGroup {
 
   private get appliedSoFar(): Applied {
     const bytes = this.options.appliedBytes();
-    return { bytes, work: workOf(this.options.machine.changes ?? 0, bytes), liveWork: this.live.total };
+    const { changes = 0, pageFile } = this.options.machine;
+    return { bytes, work: workOf(changes, bytes), liveWork: this.live.total, pageBytes: pageFile?.writtenBytes };
   }
 
   /** A larger state makes a snapshot cost more, so every four records allow one more unit of work. */
@@ -180,7 +204,14 @@ export class GroupSnapshots implements BudgetedGroup {
   }
 
   private get holdsLog(): boolean {
-    return this.isBudgeted && this.heldSegments >= (this.options.pace.maxHeldSegments ?? limits.maxHeldSegments);
+    return this.isBudgeted && this.heldSegments >= this.maxHeldSegments;
+  }
+
+  /** A nearly full disk keeps trailing entries only for a large state, whose snapshot might not fit on a follower. */
+  private get maxHeldSegments(): number {
+    const { pace, raft } = this.options;
+    if (this.reclaiming.wantedBytes === 0) return pace.maxHeldSegments ?? limits.maxHeldSegments;
+    return (raft.log.snapshot?.totalBytes ?? 0) > limits.maxTrailingBytes ? TRAILING_SEGMENTS : 1;
   }
 
   /**
@@ -189,6 +220,14 @@ export class GroupSnapshots implements BudgetedGroup {
    */
   private needsPointForLog(): boolean {
     return this.holdsLog && this.heldSegments !== this.pointedSegments;
+  }
+
+  private needsPointForSpace(nowMs: number): boolean {
+    const { reclaiming, options } = this;
+    if (reclaiming.wantedBytes === 0) return false;
+    // Every entry counts as one change, even a point.
+    const changes = (options.machine.changes ?? 0) - options.raft.log.appliedIndex;
+    return reclaiming.isDue(changes, this.holdsLog, nowMs);
   }
 
   private countFromHere(): void {
@@ -252,6 +291,7 @@ export class GroupSnapshots implements BudgetedGroup {
   private taken(snapshot: Snapshot, durationMs: number, isCaptured: boolean): void {
     const { statistics, news, wake } = this.options;
     statistics.snapshotsTaken++;
+    this.reclaiming.taken(this.options.nowMs());
     this.prune();
     news({ type: "taken", snapshot, durationMs, isCaptured });
     wake();
@@ -261,6 +301,8 @@ export class GroupSnapshots implements BudgetedGroup {
     const { statistics, news, failed, group, raft } = this.options;
     statistics.snapshotsFailed++;
     news({ type: "failed", index, failure });
+    // A retry of the same point would never see the drain or the purge that makes the state fit.
+    if (failure.reason === "noRoom" && this.reclaiming.wantedBytes > 0) this.askForPoint();
     if (failure.reason === "disk") failed(new Error(failure.message));
     // Checkpoints share pages, so one bad page can damage both. Stop for a repair then: no further snapshot can be
     // built, and the log would grow until the disk is full.

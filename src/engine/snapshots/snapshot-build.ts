@@ -8,6 +8,7 @@ import {
   snapshotBytes,
 } from "../../kernel/snapshot-pages.ts";
 import type { EntryReader } from "../../raft/storage.ts";
+import type { Snapshot } from "../../raft/types.ts";
 import { CheckpointWriter } from "../../wal/checkpoint-writer.ts";
 import { DatabaseDamagedError, isNoRoom, LogCorruptError } from "../../wal/errors.ts";
 import { contentOf, type SnapshotPlaces } from "../../wal/snapshot-content.ts";
@@ -77,7 +78,7 @@ export class SnapshotBuild {
     } catch (error) {
       this.ended = true;
       this.writer?.abandon();
-      this.done(toSnapshotFailure(error), undefined);
+      this.end(toSnapshotFailure(error), undefined);
     }
     if (this.ended) this.basePages?.close();
     return !this.ended;
@@ -170,7 +171,20 @@ export class SnapshotBuild {
     if (captured !== undefined && writer.crc !== captured.checksum) {
       throw new BuildError("diverged", "the written state differs from the one that a majority has confirmed");
     }
-    writer.finish((error, snapshot) => this.done(error && writeFailure(error), snapshot));
+    writer.finish((error, snapshot) => this.end(error && writeFailure(error), snapshot));
+  }
+
+  /** The database also shrinks after a build that found no room, because that build has taken the last free bytes. */
+  private end(failure: SnapshotFailure | undefined, snapshot: Snapshot | undefined): void {
+    const { target, wantedBytes = 0 } = this.order;
+    try {
+      const isSound = failure === undefined || failure.reason === "noRoom";
+      if (target && wantedBytes > 0 && isSound) this.parts.checkpoints?.rows(target.database).shrink?.(wantedBytes);
+    } catch (error) {
+      const found = toSnapshotFailure(error);
+      if (found.reason !== "noRoom") return this.done(found, undefined);
+    }
+    this.done(failure, snapshot);
   }
 }
 

@@ -26,6 +26,8 @@ export interface SnapshotOrder {
   readonly point: LogPoint & { readonly configuration: Configuration };
   /** The loop's state hash at `point`. The build fails if its own differs (rule R8). */
   readonly stateHash: number;
+  /** How much disk space the node wants back (rule D12). The target gives up to this much of its unused space. */
+  readonly wantedBytes?: number;
 }
 
 /**

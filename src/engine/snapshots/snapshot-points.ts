@@ -22,6 +22,8 @@ export interface Applied {
   readonly work: number;
   /** The part of it that `LiveWork` has counted. */
   readonly liveWork: number;
+  /** `PageFile.writtenBytes`. */
+  readonly pageBytes?: number | undefined;
 }
 
 /** Copying and checksumming this many bytes takes about as long as one change of the state. */

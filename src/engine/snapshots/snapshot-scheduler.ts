@@ -35,6 +35,8 @@ export interface SchedulerOptions {
   readonly present: () => Checkpoint;
   /** Whether the group's entries keep too many segments of the node's log on disk. */
   readonly holdsLog: () => boolean;
+  /** How much disk space the node wants back. */
+  readonly wantedBytes: () => number;
   readonly nowMs: () => number;
   readonly taken: (snapshot: Snapshot, durationMs: number, isCaptured: boolean) => void;
   /** @param isUnrecoverable neither of the two kept snapshots is usable, because it or the log after it is unreadable */
@@ -236,8 +238,19 @@ export class SnapshotScheduler {
     const point = { ...raft.log.point(index), configuration };
     const baseDatabase = base && store.database(group, base);
     const target = store.target(group);
+    const wantedBytes = this.options.wantedBytes();
     const captured = capture && this.toOrder(capture, base);
-    const order: SnapshotOrder = { group, base, baseDatabase, target, captured, excerpt, point, stateHash };
+    const order: SnapshotOrder = {
+      group,
+      base,
+      baseDatabase,
+      target,
+      captured,
+      excerpt,
+      point,
+      stateHash,
+      wantedBytes,
+    };
     const covered = [this.pending, this.confirmed].find((each) => each !== undefined && each.index <= index);
     // The build has the capture now.
     if (capture !== undefined) this.confirmed = undefined;

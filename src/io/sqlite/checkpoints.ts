@@ -3,6 +3,7 @@ import { existsSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { CheckpointDatabases, CheckpointRows, RowTable } from "../../wal/checkpoint-rows.ts";
 import { DatabaseDamagedError, isNoRoom } from "../../wal/errors.ts";
+import { diskSpaceOf } from "../disk/disk-space.ts";
 import { syncDirectory } from "../disk/durable-file.ts";
 import { fileSize, openDatabaseFile, openUnchanged, writeError } from "./files.ts";
 
@@ -15,6 +16,8 @@ const BUSY_MS = 10_000;
 /** Smaller databases are not worth rewriting. */
 const MIN_WASTE_BYTES = 64 * 1024 * 1024;
 const WASTE_FACTOR = 4;
+/** One transaction of `shrink` moves at most 2 MiB, which need space in the WAL. */
+const SHRINK_PAGES = 128;
 /** Ends the name of the empty file that marks a database as suspect. */
 const SUSPECT = ".suspect";
 
@@ -27,7 +30,11 @@ export class SqliteCheckpoints implements CheckpointDatabases {
   /** Databases opened without a WAL because the disk had no space for one. They must not be modified again. */
   private readonly frozen = new Set<string>();
 
-  constructor(private readonly directory: string) {}
+  /** @param mayShrink whether a new database gets SQLite's map of pages, without which it cannot shrink */
+  constructor(
+    private readonly directory: string,
+    private readonly mayShrink: () => boolean = () => false,
+  ) {}
 
   list(): string[] {
     return readdirSync(this.directory).filter(isCheckpoints);
@@ -47,7 +54,7 @@ export class SqliteCheckpoints implements CheckpointDatabases {
 
   open(name: string): CheckpointRows {
     try {
-      return new SqliteRows(this.directory, name);
+      return new SqliteRows(this.directory, name, this.mayShrink());
     } catch (error) {
       const path = join(this.directory, name);
       if (!(error instanceof Error) || !isNoRoom(error) || fileSize(path) === 0 || fileSize(`${path}-wal`) > 0)
@@ -76,9 +83,27 @@ export class SqliteCheckpoints implements CheckpointDatabases {
     return existsSync(join(this.directory, name + SUSPECT));
   }
 
-  isWasteful(name: string, usedBytes: number): boolean {
+  isWasteful(name: string, usedBytes: number, isRead: boolean = false): boolean {
     if (this.frozen.has(name)) return true;
-    return fileSize(join(this.directory, name)) > Math.max(MIN_WASTE_BYTES, WASTE_FACTOR * usedBytes);
+    const fileBytes = fileSize(join(this.directory, name));
+    if (fileBytes <= Math.max(MIN_WASTE_BYTES, WASTE_FACTOR * usedBytes)) return false;
+    // A copy that fills the disk would stop the log, and with it the drain that makes the copy smaller.
+    const freeBytes = diskSpaceOf(this.directory)?.freeBytes ?? Infinity;
+    const sizes = this.list().map((each) => fileSize(join(this.directory, each)));
+    const allBytes = sizes.reduce((sum, bytes) => sum + bytes, 0);
+    // Every shard may decide this at once, so each gets the share of the free space that it has of the used space.
+    if (2 * usedBytes > (freeBytes * fileBytes) / allBytes) return false;
+    return !isRead || !this.canShrink(name);
+  }
+
+  /** A database that cannot be opened counts as one to replace. */
+  private canShrink(name: string): boolean {
+    try {
+      using database = openDatabaseFile(join(this.directory, name));
+      return pragma(database, "auto_vacuum") !== 0;
+    } catch {
+      return false;
+    }
   }
 }
 
@@ -165,10 +190,10 @@ export class SqliteReads implements CheckpointRows {
 class SqliteRows extends SqliteReads {
   private isChanging = false;
 
-  constructor(directory: string, name: string) {
+  constructor(directory: string, name: string, mayShrink: boolean) {
     const path = join(directory, name);
     const isNew = !existsSync(path);
-    super(path, () => openDatabase(path));
+    super(path, () => openDatabase(path, mayShrink && fileSize(path) === 0));
     if (isNew) syncDirectory(directory);
   }
 
@@ -190,6 +215,21 @@ class SqliteRows extends SqliteReads {
       return;
     }
     done();
+  }
+
+  shrink(bytes: number): void {
+    const { database } = this;
+    this.translated(() => {
+      if (pragma(database, "auto_vacuum") === 0) return;
+      for (
+        let left = Math.min(bytes / PAGE_BYTES, pragma(database, "freelist_count"));
+        left > 0;
+        left -= SHRINK_PAGES
+      ) {
+        database.run(`PRAGMA incremental_vacuum(${SHRINK_PAGES})`);
+        this.sync();
+      }
+    });
   }
 
   override rollback(): void {
@@ -215,11 +255,16 @@ class SqliteRows extends SqliteReads {
   }
 }
 
-function openDatabase(path: string): Database {
+function pragma(database: Database, name: "auto_vacuum" | "freelist_count"): number {
+  return Number(database.query(`PRAGMA ${name}`).values()[0]?.[0]);
+}
+
+function openDatabase(path: string, addsPageMap: boolean): Database {
   const database = openDatabaseFile(path);
   try {
     database.run(`PRAGMA busy_timeout = ${BUSY_MS}`);
     database.run(`PRAGMA page_size = ${PAGE_BYTES}`);
+    if (addsPageMap) database.run("PRAGMA auto_vacuum = INCREMENTAL");
     database.run(`PRAGMA cache_size = -${CACHE_KIB}`);
     database.run("PRAGMA journal_mode = WAL");
     database.run("PRAGMA synchronous = NORMAL");

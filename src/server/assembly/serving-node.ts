@@ -119,6 +119,7 @@ export class ServingNode {
         ...ports.report(core),
         levels: core.engine.features,
         isShortOfMemory: core.engine.memory.isShort,
+        missingDiskBytes: core.engine.disk.reserve.missingBytes,
         isWaitingToStop: this.running?.stopWait.isWaiting === true,
         behind: this.running?.catchUp.behind(systemClock.monotonicMs()),
       }),

@@ -1,4 +1,4 @@
-import { existsSync, readdirSync, renameSync, statfsSync, statSync } from "node:fs";
+import { existsSync, readdirSync, renameSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { DesiredPlacement } from "../../engine/shards/desired-placement.ts";
 import { systemClock } from "../../io/clocks.ts";
@@ -8,6 +8,7 @@ import { lockDirectory } from "../../io/disk/directory-lock.ts";
 import { settleSwap, stagingOf, swapIn } from "../../io/disk/directory-swap.ts";
 import { syncDirectory } from "../../io/disk/durable-file.ts";
 import { finishDirectory, isSealed, NewDataDirectory } from "../../io/disk/new-data-directory.ts";
+import { diskSpaceOf } from "../../io/disk/disk-space.ts";
 import { limits } from "../../kernel/limits.ts";
 import { snapshotBytes } from "../../kernel/snapshot-pages.ts";
 import { StartError } from "../../kernel/start-error.ts";
@@ -124,10 +125,8 @@ function shortageOf(path: string, survivor: Survivor): Survey["shortage"] {
   for (const { machine } of [survivor, ...survivor.shards]) {
     for (const bytes of snapshotBytes(machine.snapshot())) neededBytes += bytes.length;
   }
-  const { blocks, bavail, bsize } = statfsSync(path);
-  const freeBytes = bavail * bsize;
-  // Some file systems report no size at all.
-  return blocks > 0 && freeBytes < neededBytes ? { neededBytes, freeBytes } : undefined;
+  const freeBytes = diskSpaceOf(path)?.freeBytes ?? Infinity;
+  return freeBytes < neededBytes ? { neededBytes, freeBytes } : undefined;
 }
 
 /**

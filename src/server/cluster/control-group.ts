@@ -59,7 +59,7 @@ export interface ObserveOptions {
  */
 export interface ControlGroup {
   readonly nodeId: string;
-  /** Call before work that needs memory on every member. @throws {ApiError} `limit` while one is short of it */
+  /** Call before work that stores new data. @throws {ApiError} `limit` for lack of memory, or `disk_full` */
   admit?(): void;
   /**
    * Proposes a command through the leader and resolves with the result of the applied entry.
@@ -178,6 +178,7 @@ export interface NodeStatus extends GroupStatus {
   /** The value of `--hold-level`. */
   readonly holdLevel?: number | undefined;
   readonly isShortOfMemory?: boolean | undefined;
+  readonly missingDiskBytes?: number | undefined;
   /** The node was told to stop, and keeps serving because a majority needs it. */
   readonly isWaitingToStop?: boolean | undefined;
   readonly nodeId: string;

@@ -21,6 +21,7 @@ import {
 import { GroupClient } from "./group-client.ts";
 import { type NodeClock, systemClock } from "../../io/clocks.ts";
 import { Observers } from "./observers.ts";
+import { diskRefusal } from "../disk/refusal.ts";
 import { memoryRefusal } from "../memory/refusal.ts";
 import { stoppedError } from "./stopped-group.ts";
 
@@ -95,13 +96,13 @@ export class EngineControlGroup implements ControlGroup {
   }
 
   admit(): void {
-    const refusal = memoryRefusal(this.engine.memory, this);
+    const refusal = this.refusalOfNewData();
     if (refusal !== undefined) throw refusal;
   }
 
   submit(command: ControlCommand, options: SubmitOptions = {}): Promise<ControlResult> {
     if (!("principal" in command)) return this.client.submit(command, options);
-    const refusal = options.isBusy === true ? new GroupError("limit") : memoryRefusal(this.engine.memory, this);
+    const refusal = options.isBusy === true ? new GroupError("limit") : this.refusalOfNewData();
     const isRefused = refusal !== undefined && !this.state.isRenewal(command, options.idempotencyKey);
     const submitted = isRefused ? Promise.reject(refusal) : this.client.submit(command, options);
     return submitted.catch((error: unknown) => this.submitRenewal(command, options, error));
@@ -133,6 +134,10 @@ export class EngineControlGroup implements ControlGroup {
 
   changeMembers(change: MembershipChange): Promise<MembershipResult> {
     return this.client.request((resolve) => this.host.changeMembers(change, this.engine.nowMs(), resolve));
+  }
+
+  private refusalOfNewData(): ApiError | undefined {
+    return memoryRefusal(this.engine.memory, this) ?? diskRefusal(this.engine.disk, this);
   }
 
   /**

@@ -52,6 +52,7 @@ export interface ReportSources {
   readonly groups: readonly GroupSources[];
   readonly disk: Pick<DiskWatch, "report" | "peerReport">;
   readonly isShortOfMemory?: boolean;
+  readonly missingDiskBytes?: number;
   readonly isWaitingToStop?: boolean;
   readonly behind?: readonly ShardBehind[] | undefined;
   isConnected(replica: ReplicaId): boolean;
@@ -98,6 +99,7 @@ export function nodeStatus(sources: ReportSources): NodeStatus {
     security: sources.security,
     supportedLevel: sources.levels?.own,
     isShortOfMemory: sources.isShortOfMemory,
+    missingDiskBytes: sources.missingDiskBytes,
     isWaitingToStop: sources.isWaitingToStop,
     holdLevel: sources.levels?.policy?.hold,
   };

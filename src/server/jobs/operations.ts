@@ -17,7 +17,7 @@ import { flagMissingWorkers } from "./missing-workers.ts";
 export interface JobParts {
   /** Throws if the cluster keeps no jobs. */
   readonly shards: () => JobShards;
-  /** Throws if the nodes have no memory for further jobs. */
+  /** Throws if the nodes have no memory or disk space for further jobs. */
   readonly admit: () => void;
   readonly wallMs: () => number;
 }

@@ -10,6 +10,7 @@ import { FileReads } from "../../io/disk/file-reads.ts";
 import { SnapshotDirectory } from "../../io/disk/snapshot-directory.ts";
 import { SqliteCheckpoints } from "../../io/sqlite/checkpoints.ts";
 import { blockingCollector, GarbageLimit } from "../../io/garbage-limit.ts";
+import { LEVEL_0_5 } from "../../kernel/feature-level.ts";
 import type { Snapshot } from "../../raft/types.ts";
 import { ExcerptReader } from "../../wal/entry-source.ts";
 import { type GroupKind, machineOf, openCheckpoints } from "../cluster/group-kinds.ts";
@@ -61,7 +62,9 @@ self.onmessage = ({ data }: MessageEvent<WorkerOrder>): void => {
   const order = loaded === undefined ? data.order : { ...data.order, base: undefined };
   const machine = loaded ?? machineOf(kind, snapshotDirectory);
   const files = new SnapshotDirectory(snapshotDirectory);
-  const checkpoints = openCheckpoints(new SqliteCheckpoints(snapshotDirectory));
+  const checkpoints = openCheckpoints(
+    new SqliteCheckpoints(snapshotDirectory, () => machine.featureLevel >= LEVEL_0_5),
+  );
   const reads = new FileReads(logDirectory);
   const entries = new ExcerptReader(reads, order.excerpt, (name) => `${logDirectory}/${name}`);
   const build = new SnapshotBuild(order, { machine, files, checkpoints, entries, readExtent }, (failure, snapshot) => {

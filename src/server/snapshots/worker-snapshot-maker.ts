@@ -34,6 +34,7 @@ interface Maker {
   readonly worker: Worker;
   /** Resolves when the thread has exited. */
   readonly gone: Promise<void>;
+  hasLowPriority: boolean;
   /** Completes the current order. Undefined while idle. */
   end: ((answer: WorkerAnswer) => void) | undefined;
 }
@@ -61,10 +62,13 @@ export class WorkerSnapshotMaker implements SnapshotMaker {
     const kind = (this.options.kindOf ?? kindOf)(order.group);
     clearTimeout(this.retiring);
     // At a low priority, a large capture's build falls behind under load, and a restart replays the difference.
-    const hurries = order.captured !== undefined && (order.base?.totalBytes ?? 0) > MAX_KEPT_BYTES;
+    const isLargeCapture = order.captured !== undefined && (order.base?.totalBytes ?? 0) > MAX_KEPT_BYTES;
+    // On a nearly full disk, the builds must keep up with the log of the drain.
+    const hurries = isLargeCapture || (order.wantedBytes ?? 0) > 0;
     // A thread that has lowered its priority may not raise it again.
-    if (hurries) this.shrink();
+    if (hurries && this.maker?.hasLowPriority === true) this.shrink();
     const maker = (this.maker ??= this.start());
+    maker.hasLowPriority = !hurries;
     const timer = setTimeout(() => maker.end?.(died(`timed out after ${deadlineMs} ms`)), deadlineMs);
     timer.unref();
     maker.end = ({ failure, snapshot }) => {
@@ -92,7 +96,7 @@ export class WorkerSnapshotMaker implements SnapshotMaker {
   private start(): Maker {
     const { promise: gone, resolve } = Promise.withResolvers<void>();
     const worker = new Worker(WORKER);
-    const maker: Maker = { worker, gone, end: undefined };
+    const maker: Maker = { worker, gone, hasLowPriority: false, end: undefined };
     worker.addEventListener("message", ({ data }: MessageEvent<WorkerAnswer>) => maker.end?.(data));
     worker.addEventListener("error", ({ message }) => maker.end?.(died(message)));
     worker.addEventListener("close", () => {

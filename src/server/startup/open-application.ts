@@ -9,6 +9,7 @@ import { openPartSources } from "../backup/part-sources.ts";
 import type { EngineControlGroup } from "../cluster/engine-control-group.ts";
 import { withRelay } from "../cluster/relay.ts";
 import type { NodeConfiguration } from "../configuration.ts";
+import { openDiskReserve } from "../disk/open.ts";
 import { openMemory } from "../memory/open.ts";
 import { dashboardPage } from "../pages/dashboard.ts";
 import { pageAsset } from "../pages/page-assets.ts";
@@ -43,6 +44,7 @@ export function openApplication(
   const { advertise, listen, hostNames = [] } = configuration;
   const { dial } = files.clientPort;
   const { intake } = subsystems.add(openMemory(context, configuration, cache.host));
+  if (context.directory !== undefined) subsystems.add(openDiskReserve(context, context.directory));
   if (gate !== undefined) subsystems.add(openAudit(configuration, gate, ledger.service, log));
   return {
     sqs: { key: files.sqsKey, keyConflict: () => peers.sqsKeys.conflict() },

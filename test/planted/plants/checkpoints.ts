@@ -54,11 +54,11 @@ export const checkpointPlants: Plants = {
     breaks: "a page is deleted while the previous checkpoint still needs it",
     check: "D8 durable snapshots cover compacted entries",
     patches: [
-      patch(CheckpointWriter.prototype, CheckpointWriter.prototype["sweep"], (original) => {
-        return function sweep() {
-          original.call(this);
+      patch(CheckpointWriter.prototype, CheckpointWriter.prototype.finish, (original) => {
+        return function finish(done) {
           const needed = new Set(this["pieces"].map(({ id }) => id));
-          for (const id of this["stored"].keys()) if (!needed.has(id)) this["rows"].remove("piece", id);
+          for (const id of this["stored"].keys()) if (!needed.has(id)) this["remove"](id);
+          original.call(this, done);
         };
       }),
     ],

@@ -18,6 +18,7 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { errorCode } from "../../../src/io/disk/durable-file.ts";
+import type { ProcessCluster } from "./process-cluster.ts";
 
 const MIB = 1024 * 1024;
 
@@ -77,6 +78,23 @@ export class SmallDisk implements Disposable {
   [Symbol.dispose](): void {
     // Unmount lazily, because a process may still be exiting.
     spawnSync("umount", ["-l", this.path]);
+  }
+}
+
+/** Mounts a small disk at each node's data directory. Create it before the nodes start. */
+export class SmallDisks implements Disposable {
+  private readonly byNode = new Map<string, SmallDisk>();
+
+  constructor(cluster: ProcessCluster, sizeMib: number) {
+    for (const { id, dataDirectory } of cluster.nodes) this.byNode.set(id, new SmallDisk(dataDirectory, sizeMib));
+  }
+
+  of(id: string): SmallDisk {
+    return this.byNode.get(id)!;
+  }
+
+  [Symbol.dispose](): void {
+    for (const disk of this.byNode.values()) disk[Symbol.dispose]();
   }
 }
 

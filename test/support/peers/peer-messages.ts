@@ -1,7 +1,7 @@
 /* A generator for the messages that engines exchange. */
 import fc from "fast-check";
 import { type PeerMessage } from "../../../src/engine/peer-messages.ts";
-import { diskStates } from "../../../src/engine/disk-report.ts";
+import { diskStates, reserveStates } from "../../../src/engine/disk-report.ts";
 import { membershipEnds } from "../../../src/engine/consensus/membership-change.ts";
 import { transferRefusals } from "../../../src/engine/consensus/transfers.ts";
 import { stopPhases } from "../../../src/engine/stopping/stop-messages.ts";
@@ -98,6 +98,12 @@ export const peerMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
   fc.record({ type: fc.constant("features" as const), level: whole }),
   fc.record({ type: fc.constant("memoryShort" as const), holders: fc.string() }, { requiredKeys: ["type"] }),
   fc.record({ type: fc.constant("disk" as const), state: fc.constantFrom(...diskStates), medianSyncUs: whole }),
+  fc.record({
+    type: fc.constant("disk" as const),
+    state: fc.constantFrom(...diskStates),
+    medianSyncUs: whole,
+    reserve: fc.constantFrom(...reserveStates),
+  }),
   fc.record({ type: fc.constant("stateHash" as const), group: whole, formula: whole, index: whole, hash: whole }),
   fc.record({ type: fc.constant("pointRequest" as const), group: whole, after: whole }),
   fc.record({ type: fc.constant("writePause" as const), group: whole, pauseMs: whole }),

@@ -1,5 +1,5 @@
 /** How a Worker's fetches get the jobs of one claim (rule J7). */
-import { expect, spyOn, spyOn, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
 import { once } from "node:events";
 import { DelayedError, type Job, WaitingError, Worker } from "bullmq";
 import { Worker as OldestWorker } from "bullmq-oldest";

@@ -218,3 +218,30 @@ describe("a leader whose disk is slow (D9)", () => {
     expect(nodes.node(1).handedTo).toEqual([]);
   });
 });
+
+// Rule D12.
+describe("a disk that has only its reserve left", () => {
+  test("is needed once the others with room are no majority, and its refusal reaches them", () => {
+    const nodes = cluster();
+    const isNeeded = (): boolean => nodes.node(1).host.disks.needsThisDisk(true, nodes.node(1).nowMs);
+    expect(isNeeded()).toBe(false);
+    for (const [state, needs, refusing] of [
+      ["reached", true, []],
+      ["refusing", true, [2]],
+      ["kept", false, []],
+    ] as const) {
+      nodes.node(2).engine.disk.reserve = { state, missingBytes: 0 };
+      nodes.pass(100);
+      expect(isNeeded()).toBe(needs);
+      expect(nodes.node(3).engine.disk.refusingReplicas).toEqual(refusing);
+    }
+  });
+
+  test("is needed in place of a silent node, but not before that one has had time to connect", () => {
+    const { engine, host } = cluster().node(1);
+    engine.disk.forget(2);
+    expect(host.disks.needsThisDisk(false, 0)).toBe(false);
+    expect(host.disks.needsThisDisk(true, 60_000)).toBe(false);
+    expect(host.disks.needsThisDisk(true, 62_000)).toBe(true);
+  });
+});

@@ -1,8 +1,10 @@
 import { describe, expect, test } from "bun:test";
-import { existsSync } from "node:fs";
+import { existsSync, fstatSync } from "node:fs";
 import { join } from "node:path";
 import { FilePages } from "../../../src/io/disk/file-pages.ts";
 import { Prng } from "../../../src/kernel/prng.ts";
+import type { PageExtent } from "../../../src/kernel/snapshot-pages.ts";
+import { PinnedPages } from "../../../src/queue/pinned-pages.ts";
 import { variedSeed } from "../../support/seed.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
 
@@ -26,6 +28,38 @@ describe("pages in a file", () => {
     }
     for (const [id, page] of known) expect(Buffer.compare(pages.get(id), page)).toBe(0);
     expect(() => pages.get(9_999)).toThrow("does not exist");
+    pages.close();
+  });
+
+  test("read back unchanged while the file shrinks to what they use, and grows again", () => {
+    using temporary = temporaryDirectory();
+    const pages = new FilePages(join(temporary.path, "pages"));
+    const random = new Prng(variedSeed(2));
+    const source = content(1, 81_000);
+    const known = new Map<number, Uint8Array>();
+    for (let id = 1; id <= 900; id++) {
+      known.set(id, source.subarray(id, id + 1 + random.int(80_000)));
+      pages.put(id, known.get(id)!);
+      if (id % 300 !== 0) continue;
+      for (const gone of known.keys()) if (random.chance(0.6) && known.delete(gone)) pages.delete(gone);
+      expect(pages.shrink()).toBe(true);
+    }
+    while (pages.shrink());
+    for (const [id, page] of known) expect(Buffer.compare(pages.get(id), page)).toBe(0);
+    const { fd } = pages.placeOf([...known.keys()][0]!).source as PageExtent;
+    expect(fstatSync(fd).size).toBeLessThan(pages.usedBytes + 2 ** 20);
+    pages.close();
+  });
+
+  test("stay in their places while a snapshot reads them", () => {
+    using temporary = temporaryDirectory();
+    const pages = new PinnedPages(new FilePages(join(temporary.path, "pages")));
+    for (const id of [1, 2]) pages.put(id, new Uint8Array(2 ** 21));
+    pages.delete(1);
+    const release = pages.pin(2);
+    expect(pages.shrink()).toBe(false);
+    release();
+    expect(pages.shrink()).toBe(true);
     pages.close();
   });
 

@@ -297,3 +297,47 @@ describe("SqliteCheckpoints", () => {
     expect(() => new SqliteCheckpointReads(temporary.path).open(NAME)).toThrow(DatabaseDamagedError);
   });
 });
+
+// Rule D12.
+describe("a database whose first rows were deleted", () => {
+  const MIB = 2 ** 20;
+
+  function drained(directory: string, mayShrink: boolean, mib: number) {
+    const databases = new SqliteCheckpoints(directory, () => mayShrink);
+    const rows = databases.open(NAME);
+    for (let id = 1; id <= mib; id++) {
+      rows.put("piece", id, new Uint8Array(MIB).fill(id));
+      if (id % 4 === 0) commit(rows);
+    }
+    for (let id = 1; id <= mib - 2; id++) rows.remove("piece", id);
+    commit(rows);
+    return { databases, rows, mib: () => Math.floor(statSync(join(directory, NAME)).size / MIB) };
+  }
+
+  test.each([
+    [true, 8, 2],
+    [false, 12, 12],
+  ])("shrinks by what is asked if it was created for that: %p", (mayShrink, first, second) => {
+    using temporary = temporaryDirectory();
+    const { databases, rows, mib } = drained(temporary.path, mayShrink, 12);
+    const reader = databases.open(NAME);
+    const before = reader.read("piece", 12)!;
+    rows.shrink!(4 * MIB);
+    expect(mib()).toBe(first);
+    rows.shrink!(100 * MIB);
+    expect(mib()).toBe(second);
+    expect(Buffer.compare(reader.read("piece", 12)!, before)).toBe(0);
+    for (const each of [rows, reader]) each.close();
+  });
+
+  test.if(has("tmpfs"))("is replaced only if the copy fits, and its removal would free its space", () => {
+    using temporary = temporaryDirectory();
+    using disk = new SmallDisk(join(temporary.path, "disk"), 80);
+    const { databases, rows } = drained(disk.path, true, 66);
+    rows.close();
+    expect(databases.isWasteful(NAME, 2 * MIB)).toBe(true);
+    expect(databases.isWasteful(NAME, 2 * MIB, true)).toBe(false);
+    disk.fill(3);
+    expect(databases.isWasteful(NAME, 2 * MIB)).toBe(false);
+  });
+});

@@ -24,7 +24,10 @@ function watchedLink(refuse: (sent: readonly JobCommand[]) => string | undefined
     const code = refuse(sent);
     if (code !== undefined) {
       const outcome = code === "no_connection" ? "unknown" : "definite";
-      throw new MufakatError(code as "forbidden", code, { outcome, retryable: /no_connection|limit/.test(code) });
+      throw new MufakatError(code as "forbidden", code, {
+        outcome,
+        retryable: /no_connection|limit|disk_full/.test(code),
+      });
     }
     return await cluster.call(name, input);
   };
@@ -73,13 +76,16 @@ test("the commands that have waited through a request's whole timeout fail with 
   expect(requests).toEqual(["add"]);
 });
 
-test("while memory is short, the waiting jobs are refused together, and a removal passes", async () => {
-  const { link, requests } = watchedLink(([first]) => (first?.type === "add" ? "limit" : undefined));
-  const remove = { type: "remove", queue: "q", id: "1", what: "job" } as const;
-  const ends = await Promise.allSettled([add("q"), remove, add("q")].map((command) => link.execute(command)));
-  expect(ends.map(({ status }) => status)).toEqual(["rejected", "fulfilled", "rejected"]);
-  expect(requests).toEqual(["add", "remove"]);
-});
+test.each(["limit", "disk_full"] as const)(
+  "after %s, the waiting jobs are refused together, and a removal passes",
+  async (code) => {
+    const { link, requests } = watchedLink(([first]) => (first?.type === "add" ? code : undefined));
+    const remove = { type: "remove", queue: "q", id: "1", what: "job" } as const;
+    const ends = await Promise.allSettled([add("q"), remove, add("q")].map((command) => link.execute(command)));
+    expect(ends.map(({ status }) => status)).toEqual(["rejected", "fulfilled", "rejected"]);
+    expect(requests).toEqual(["add", "remove"]);
+  },
+);
 
 test("a writer's command for metadata cannot pause a queue, which only an operator may", async () => {
   const setMeta = { type: "setMeta", queue: "q", fields: [{ name: "pauses", value: "1" }] } as const;

@@ -57,7 +57,7 @@ groups:
         annotations:
           summary: "Group {{ $labels.group }} has stopped on {{ $labels.instance }}."
       - alert: MufakatDiskFull
-        expr: mufakat_disk_full > 0
+        expr: mufakat_disk_full > 0 or max_over_time(mufakat_disk_missing_bytes[1m]) > 0
         labels: { severity: critical }
         annotations:
           summary: "The disk of {{ $labels.instance }} is full."

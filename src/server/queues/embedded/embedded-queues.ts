@@ -67,7 +67,7 @@ export interface EmbeddedQueuesOptions {
   /** A cryptographically random integer in 0…2⁴⁸−1, for receipts. */
   readonly nonce: () => number;
   readonly wallMs: () => number;
-  /** Throws if the nodes have no memory for further messages. */
+  /** Throws if the nodes have no memory or disk space for further messages. */
   readonly admit?: () => void;
 }
 

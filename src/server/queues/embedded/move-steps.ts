@@ -24,7 +24,7 @@ export interface MovedShard extends QueueShard {
 export interface MoveParts {
   readonly backend: Pick<QueueBackend, "publish" | "capabilities">;
   readonly wallMs: () => number;
-  /** Throws if the nodes have no memory for further messages. */
+  /** Throws if the nodes have no memory or disk space for further messages. */
   readonly admit: () => void;
 }
 

@@ -1,0 +1,49 @@
+/** Estimates a group's use of the disk. */
+export interface CheckpointSize {
+  /** The records and bodies in memory, which every snapshot writes again. */
+  readonly stateBytes: number;
+  /** The pages that no checkpoint has yet. */
+  readonly newPageBytes: number;
+  /** The newest checkpoint and the working copy of its pages, which a drain would free. */
+  readonly backlogBytes: number;
+}
+
+/** Two snapshots are kept, and the third deletes what only their predecessor had. */
+const SNAPSHOTS_TO_FREE = 3;
+const SHORT_REST_MS = 1_000;
+/** All replicas build each snapshot, so a disk that merely stays nearly full must not keep them busy. */
+const LONG_REST_MS = 60_000;
+
+/** Decides when a group takes further snapshots, to delete old entries and pages from a disk that is nearly full (rule D12). */
+export class Reclaiming {
+  /** How much space the node wants back, or 0. */
+  wantedBytes = 0;
+  private isUrgent = false;
+  private quickSnapshots = 0;
+  private seenChanges = 0;
+  private takenAtMs = Number.NEGATIVE_INFINITY;
+
+  /** @param isUrgent the node has no space for new data */
+  want(bytes: number, isUrgent: boolean): void {
+    if (this.wantedBytes === 0 || (isUrgent && !this.isUrgent)) this.quickSnapshots = SNAPSHOTS_TO_FREE;
+    this.wantedBytes = bytes;
+    this.isUrgent = isUrgent;
+  }
+
+  /**
+   * Call only while space is wanted, and every point has its snapshot.
+   *
+   * @param changes differs from the last call's if the state has changed
+   * @param holdsLog whether the group's entries keep too many segments on disk
+   */
+  isDue(changes: number, holdsLog: boolean, nowMs: number): boolean {
+    if (this.isUrgent && changes !== this.seenChanges) this.quickSnapshots = SNAPSHOTS_TO_FREE;
+    this.seenChanges = changes;
+    return nowMs - this.takenAtMs >= (this.quickSnapshots > 0 || holdsLog ? SHORT_REST_MS : LONG_REST_MS);
+  }
+
+  taken(nowMs: number): void {
+    this.quickSnapshots--;
+    this.takenAtMs = nowMs;
+  }
+}

@@ -258,7 +258,7 @@ export const limits = {
   maxNextEntryBytes: 64 * 1024 * 1024,
   /** The tags whose invalidation a Next.js server keeps retrying. Beyond that, it clears its namespace. */
   maxRetriedTags: 10_000,
-  /** The changes of its namespace that a Next.js server remembers. A render that began before them is not stored. */
+  /** The changes of its namespace, and the old results, that a Next.js server remembers. A render that began before them is not stored. */
   maxRememberedMarks: 10_000,
   /** The `maxBytes` of a client's near cache. */
   maxNearCacheBytes: 4 * 1024 * 1024 * 1024,

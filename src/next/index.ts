@@ -4,7 +4,7 @@ import { readTags } from "../client/namespace/keys.ts";
 import type { Tags } from "../client/namespace/tagged-load.ts";
 import { readObject } from "../client/values.ts";
 import { warnOnce } from "../client/warnings.ts";
-import { TESTED_VERSIONS, warnIfUntested } from "./internals.ts";
+import { MAX_TAG_LENGTH, TESTED_VERSIONS, usesOwnCache, warnIfUntested } from "./internals.ts";
 import { revalidate } from "./revalidate.ts";
 import { host } from "./shared-store.ts";
 
@@ -65,6 +65,12 @@ export async function invalidate(tags: Tags, ...more: readonly unknown[]): Promi
   const [index, list] = more;
   const isCallback = typeof index === "number" && Array.isArray(list) && list[index] === tags;
   const all = [...readTags(tags), ...(isCallback ? [] : more.flatMap(readFurtherTags))];
+  if (usesOwnCache()) warnOnce("invalidate does not reach this server's pages. Wrap its next.config in withCache.");
+  if (all.some((tag) => tag.length > MAX_TAG_LENGTH)) {
+    warnOnce(
+      `invalidate got a tag of more than ${MAX_TAG_LENGTH} characters, which Next.js gives to no entry. Shorten it.`,
+    );
+  }
   // Next.js percent-encodes what a header cannot hold, in the tags of entries and of its own invalidations.
   return revalidate(all.map((tag) => tag.replace(/[^\t -~]+/g, encodeURIComponent)));
 }

@@ -11,6 +11,9 @@ const KEEPS_TAGS_FROM = "16.5.3";
 /** The prefix of the tags that Next.js derives from paths. */
 export const PATH_TAG = "_N_T_";
 
+/** Next.js drops a longer tag from its entries. */
+export const MAX_TAG_LENGTH = 256;
+
 /** What Next.js gives a page handler. The Edge runtime and the image optimizer pass no `fs`. */
 export interface HandlerContext {
   readonly dev?: boolean | undefined;
@@ -69,6 +72,7 @@ interface Build {
   readonly deploymentId: string | undefined;
   /** What `res.revalidate()` puts in its request's header. */
   readonly revalidateSecret: string;
+  readonly hasEmptyShells: boolean;
   /** Whether the build has recorded a 404 for this path of the Pages Router. */
   wasNotFound(path: string): boolean;
   /** Whether Next.js would answer a miss with its route's shell, and that shell is empty. */
@@ -80,6 +84,9 @@ export const EXPIRED = { value: { kind: "EXPIRED" }, lastModified: -1 } as const
 
 /** The name of a global symbol, without the version of Next.js at its end. */
 const RENDERS = "@next/work-async-storage@";
+
+/** Marks a process that has a page handler. It is global, because routes get their own copy of this module. */
+const HAS_HANDLER = Symbol.for("mufakat.nextHandler");
 
 let build: Build | undefined;
 let renders: Renders | undefined;
@@ -116,6 +123,7 @@ export function variable(name: string): string | undefined {
 /** Reads and checks the build, once. Next.js creates a page handler before it serves its first request. */
 export function checkServer({ dev, fs, serverDistDir, _requestHeaders: headers }: HandlerContext): void {
   if (build !== undefined || isOff || fs === undefined || isLocal()) return;
+  Reflect.set(globalThis, HAS_HANDLER, true);
   if (dev) return turnOff("`next dev` has not set __NEXT_DEV_SERVER");
   try {
     build = readBuild((name) => fs.readFileSync(`${serverDistDir}/../${name}`).toString());
@@ -124,6 +132,16 @@ export function checkServer({ dev, fs, serverDistDir, _requestHeaders: headers }
   }
   if (headers === undefined) turnOff("Next.js does not pass the headers of its requests");
   if (findRenders() === undefined) turnOff("Next.js does not tell its requests apart");
+  if (versionThatLosesTags !== undefined && build?.hasEmptyShells === true) {
+    const risk =
+      'a page that awaits `params` outside <Suspense> answers 500 if it calls unstable_cache outside "use cache"';
+    warnOnce(`On Next.js ${versionThatLosesTags}, ${risk}. Upgrade to Next.js ${KEEPS_TAGS_FROM} or later.`);
+  }
+}
+
+/** Whether this call comes from a request of a Node server that keeps its pages in Next.js's own cache. */
+export function usesOwnCache(): boolean {
+  return !("EdgeRuntime" in globalThis || HAS_HANDLER in globalThis || isLocal()) && currentRender() !== undefined;
 }
 
 function readBuild(read: (name: string) => string): Build {
@@ -140,6 +158,7 @@ function readBuild(read: (name: string) => string): Build {
     id: read("BUILD_ID").trim(),
     deploymentId,
     revalidateSecret: previewModeId,
+    hasEmptyShells: shells.some(({ isEmpty }) => isEmpty),
     wasNotFound: (path) => notFound.has(path),
     // The manifest does not rank its routes, so any match counts. A wrong match costs loads, and a missed one a 500.
     hasEmptyShell: (path) =>

@@ -6,7 +6,8 @@ import type * as Internals from "../../../src/next/internals.ts";
 import { TESTED_VERSIONS } from "../../../src/next/internals.ts";
 import { LOCKED_PROJECTS, readJson } from "../../support/consumer-projects.ts";
 
-const RENDERS = Symbol.for("@next/work-async-storage@16.4.0");
+const RENDERS = Symbol.for("@next/work-async-storage@16.5.3");
+const OLDER_RENDERS = Symbol.for("@next/work-async-storage@16.4.0");
 const STORE = Symbol.for("mufakat.nextStore");
 const emptyShell = { routeRegex: "^/p/[^/]+$", fallback: null, remainingPrerenderableParams: ["id"] };
 const FILES = {
@@ -26,8 +27,9 @@ function context(changed: object = {}): Internals.HandlerContext {
   return { fs: { readFileSync }, serverDistDir: "server", _requestHeaders: {} };
 }
 
-function callFunction(render: object): void {
-  Reflect.set(globalThis, RENDERS, { getStore: () => ({ requestStartTime: 1, ...render }) });
+function callFunction(render: object, renders: symbol = RENDERS): void {
+  Reflect.deleteProperty(globalThis, RENDERS);
+  Reflect.set(globalThis, renders, { getStore: () => ({ requestStartTime: 1, ...render }) });
   next.renderOfFunction();
 }
 
@@ -42,7 +44,7 @@ beforeEach(async () => {
 });
 afterEach(() => {
   warn.mockRestore();
-  for (const symbol of [RENDERS, STORE]) Reflect.deleteProperty(globalThis, symbol);
+  for (const symbol of [RENDERS, OLDER_RENDERS, STORE]) Reflect.deleteProperty(globalThis, symbol);
 });
 
 test("keys name the build, even if the image optimizer comes first", () => {
@@ -72,8 +74,8 @@ test.each<[string, () => unknown]>([
 
 test("a version that loses the tags of functions gets one warning when a function runs, and still caches", () => {
   const render = { buildId: "7", completedCacheInvocations: new Map() };
-  callFunction(render);
-  callFunction(render);
+  callFunction(render, OLDER_RENDERS);
+  callFunction(render, OLDER_RENDERS);
   expect([next.buildIds()?.[0], warn.mock.calls]).toEqual(["7", [[expect.stringContaining("16.4.0 can lose")]]]);
 });
 
@@ -104,4 +106,22 @@ test("every tag that invalidate gets counts, and other arguments get a warning",
   expect(warn).not.toHaveBeenCalled();
   await invalidate("f", { expire: 0 } as never, "g");
   expect([calls, warn.mock.calls]).toEqual([["abc7", "d", "e", "fg"], [[expect.stringContaining("only tags")]]]);
+});
+
+test("invalidate warns of a server without the handlers, and of a tag that no entry can have", async () => {
+  Reflect.set(globalThis, RENDERS, { getStore: () => ({ requestStartTime: 1 }) });
+  Reflect.deleteProperty(globalThis, Symbol.for("mufakat.nextHandler"));
+  expect(next.usesOwnCache()).toBe(true);
+  next.checkServer(context());
+  expect(next.usesOwnCache()).toBe(false);
+  Reflect.set(globalThis, STORE, { invalidate: async () => {} });
+  await invalidate("x".repeat(257));
+  expect(warn.mock.calls.join()).toContain("more than 256 characters");
+});
+
+test("an older Next.js gets a warning at the start if a route has an empty shell", () => {
+  Reflect.deleteProperty(globalThis, RENDERS);
+  Reflect.set(globalThis, OLDER_RENDERS, { getStore: () => undefined });
+  next.checkServer(context());
+  expect(warn.mock.calls.join()).toContain("answers 500");
 });

@@ -250,7 +250,7 @@ export const limits = {
   maxRecentEntryReads: 16_384,
   /** The old values that a Keyv store is deleting because their writes have failed. Beyond that, it clears its namespace. */
   maxDroppedKeyvValues: 256,
-  /** The reads and writes that a Keyv store runs at once. Further calls wait for their turn. */
+  /** The reads that a Keyv store runs at once. A write counts for four. Further calls wait for their turn. */
   maxRunningKeyvCalls: 256,
   /** The calls that wait for their turn in a Keyv store. Beyond that, the oldest one starts, and may time out. */
   maxWaitingKeyvCalls: 100_000,

@@ -37,6 +37,8 @@ interface Opened {
 const MAX_PAST_MS = 86_400_000;
 /** A call for many keys joins the line piece by piece, so that other calls get their turns in between. */
 const CHUNK = limits.maxRunningKeyvCalls;
+/** Writes are slower than reads. And if as many ran at once, one slow moment would fail enough to clear the namespace. */
+const WRITE_TURNS = 4;
 const SHARED_STORE =
   "two Keyvs seem to share one store, which mixes their namespaces. Call keyvStore() once for each Keyv. " +
   "If you listen for the store's errors yourself, use its option onError instead.";
@@ -80,7 +82,7 @@ export class KeyvStore extends EventEmitter {
     const nowMs = Date.now();
     const leftMs = end !== undefined && end >= nowMs - MAX_PAST_MS ? end - nowMs : end || Infinity;
     if (leftMs <= 0) return this.delete(key).then(() => true);
-    return opened.turns.run(() => this.write(opened, key, value, nowMs + leftMs));
+    return opened.turns.run(() => this.write(opened, key, value, nowMs + leftMs), WRITE_TURNS);
   }
 
   delete(key: string): Promise<boolean> {

@@ -14,9 +14,9 @@ export class Turns {
   private last: Promise<void> | undefined;
   private wakeFirst = (): void => {};
 
-  /** Runs a read or a write. */
-  run<Result>(call: () => Promise<Result>): Promise<Result> {
-    return this.inOrder(() => this.count(call()));
+  /** Runs a read or a write. @param turns how many calls it counts for */
+  run<Result>(call: () => Promise<Result>, turns: number = 1): Promise<Result> {
+    return this.inOrder(() => this.count(call(), turns));
   }
 
   /** Starts a call after the earlier ones. It holds up no later call, so it may retry for long. */
@@ -43,17 +43,17 @@ export class Turns {
     return call();
   }
 
-  private count<Result>(running: Promise<Result>): Promise<Result> {
-    this.running++;
+  private count<Result>(running: Promise<Result>, turns: number): Promise<Result> {
+    this.running += turns;
     running.then(
-      () => this.end(false),
-      (error: MufakatError) => this.end(error.retryable),
+      () => this.end(turns, false),
+      (error: MufakatError) => this.end(turns, error.retryable),
     );
     return running;
   }
 
-  private end(hasTimedOut: boolean): void {
-    this.running--;
+  private end(turns: number, hasTimedOut: boolean): void {
+    this.running -= turns;
     if (this.running + this.waiting < limits.maxRunningKeyvCalls) this.timeouts = 0;
     else if (hasTimedOut) this.timeouts++;
     this.wakeFirst();

@@ -161,7 +161,7 @@ export const documentedLimits: Readonly<Record<string, Rows>> = {
     maxCacheTags: ["the tags of an entry, or of one invalidation", "the call throws"],
     maxTaggedTtlMs: ["the life of an entry with tags", "it may be loaded again"],
     maxRecentEntryReads: ["the tagged entries whose reads a node remembers", "an outdated one may count as a hit"],
-    maxRunningKeyvCalls: ["the reads and writes that a Keyv store runs at once", "further calls wait"],
+    maxRunningKeyvCalls: ["the reads that a Keyv store runs at once; a write counts for four", "further calls wait"],
     maxWaitingKeyvCalls: ["the calls that wait in a Keyv store", "the oldest starts, and may time out"],
     maxDroppedKeyvValues: [
       "the old values that a Keyv store deletes at once after failed writes",

@@ -104,7 +104,7 @@ test("of many writes of one key, the last one stays, and those between are skipp
   const trace: TraceHook = (operation, call) => ((writes += Number(operation === "cache.write")), call());
   const store = keyvStore(cluster.connect({ trace } as never));
   await Promise.all(Array.from({ length: 300 }, (_, at) => store.set("k", String(at))));
-  expect([await store.get("k"), writes < 10]).toEqual(["299", true]);
+  expect([await store.get("k"), writes < 20]).toEqual(["299", true]);
 });
 
 test("after many failed writes, one clear takes the place of their deletes", async () => {
@@ -235,4 +235,16 @@ test.each(["delete", "clear"] as const)("closing the client waits for a %s that 
   await client.close();
   expect(await keyvStore(cluster).get("k")).toBeUndefined();
   await calls;
+});
+
+test("so few writes run at once that several slow moments cannot fail enough to clear the namespace", async () => {
+  let [running, most] = [0, 0];
+  const trace: TraceHook = (operation, call) => {
+    if (operation !== "cache.write") return call();
+    most = Math.max(most, ++running);
+    return call().finally(() => running--);
+  };
+  const store = keyvStore(cluster.connect({ trace } as never));
+  await Promise.all(Array.from({ length: 300 }, (_, at) => store.set(`k${at}`, "v")));
+  expect(most).toBeWithin(2, 65);
 });

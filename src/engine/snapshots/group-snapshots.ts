@@ -71,7 +71,7 @@ export class GroupSnapshots implements BudgetedGroup {
   readonly budget: number;
   /** The newest point that this replica has applied, or 0. A snapshot that it has restored may be of another entry. */
   pointIndex = 0;
-  readonly reclaiming = new Reclaiming();
+  readonly reclaiming: Reclaiming;
   private readonly points: SnapshotPoints;
   private readonly scheduler: SnapshotScheduler;
   private readonly installer: SnapshotInstaller;
@@ -88,6 +88,7 @@ export class GroupSnapshots implements BudgetedGroup {
     const { machine, raft, pace } = options;
     this.budget = pace.maxReplayWork ?? limits.maxReplayWork;
     this.startIndex = raft.log.lastIndex;
+    this.reclaiming = new Reclaiming(raft.log.snapshot?.totalBytes ?? 0);
     this.pacer = new WritePacer(this.budget);
     this.points = new SnapshotPoints(pace, machine, raft.log.appliedIndex);
     this.scheduler = new SnapshotScheduler({
@@ -291,7 +292,7 @@ export class GroupSnapshots implements BudgetedGroup {
   private taken(snapshot: Snapshot, durationMs: number, isCaptured: boolean): void {
     const { statistics, news, wake } = this.options;
     statistics.snapshotsTaken++;
-    this.reclaiming.taken(this.options.nowMs());
+    this.reclaiming.taken(snapshot.totalBytes, this.options.nowMs());
     this.prune();
     news({ type: "taken", snapshot, durationMs, isCaptured });
     wake();

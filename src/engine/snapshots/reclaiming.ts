@@ -10,6 +10,8 @@ export interface CheckpointSize {
 
 /** Two snapshots are kept, and the third deletes what only their predecessor had. */
 const SNAPSHOTS_TO_FREE = 3;
+/** A group that has never been larger has nothing to free, and its builds would delay those of the others. */
+const SMALL_BYTES = 1024 * 1024;
 const SHORT_REST_MS = 1_000;
 /** All replicas build each snapshot, so a disk that merely stays nearly full must not keep them busy. */
 const LONG_REST_MS = 60_000;
@@ -22,6 +24,9 @@ export class Reclaiming {
   private quickSnapshots = 0;
   private seenChanges = 0;
   private takenAtMs = Number.NEGATIVE_INFINITY;
+
+  /** @param largestBytes the size of the snapshot from which the group has started */
+  constructor(private largestBytes: number) {}
 
   /** @param isUrgent the node has no space for new data */
   want(bytes: number, isUrgent: boolean): void {
@@ -39,10 +44,12 @@ export class Reclaiming {
   isDue(changes: number, holdsLog: boolean, nowMs: number): boolean {
     if (this.isUrgent && changes !== this.seenChanges) this.quickSnapshots = SNAPSHOTS_TO_FREE;
     this.seenChanges = changes;
-    return nowMs - this.takenAtMs >= (this.quickSnapshots > 0 || holdsLog ? SHORT_REST_MS : LONG_REST_MS);
+    const isQuick = holdsLog || (this.quickSnapshots > 0 && this.largestBytes > SMALL_BYTES);
+    return nowMs - this.takenAtMs >= (isQuick ? SHORT_REST_MS : LONG_REST_MS);
   }
 
-  taken(nowMs: number): void {
+  taken(bytes: number, nowMs: number): void {
+    this.largestBytes = Math.max(this.largestBytes, bytes);
     this.quickSnapshots--;
     this.takenAtMs = nowMs;
   }

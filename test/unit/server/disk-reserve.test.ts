@@ -36,14 +36,14 @@ describe("the reserve of a disk", () => {
 });
 
 test("a group on a nearly full disk takes three quick snapshots, and more only while new data is refused or the log is long", () => {
-  const reclaiming = new Reclaiming();
+  const reclaiming = new Reclaiming(50 * MIB);
   let nowMs = 0;
   const snapshotsInAMinute = (changes: number, isUrgent: boolean, holdsLog = false): number => {
     let count = 0;
     for (const endMs = nowMs + 60_000; nowMs < endMs; nowMs += 250) {
       reclaiming.want(MIB, isUrgent);
       if (!reclaiming.isDue(changes, holdsLog, nowMs)) continue;
-      reclaiming.taken(nowMs);
+      reclaiming.taken(200, nowMs);
       count++;
     }
     return count;
@@ -54,4 +54,11 @@ test("a group on a nearly full disk takes three quick snapshots, and more only w
   expect(snapshotsInAMinute(3, true)).toBe(3);
   expect(snapshotsInAMinute(3, true)).toBe(1);
   expect(snapshotsInAMinute(3, false, true)).toBe(60);
+});
+
+test("a group that has always been small leaves the quick snapshots to the others", () => {
+  const reclaiming = new Reclaiming(0);
+  reclaiming.want(MIB, true);
+  reclaiming.taken(200, 0);
+  expect([reclaiming.isDue(1, false, 5_000), reclaiming.isDue(1, false, 60_000)]).toEqual([false, true]);
 });

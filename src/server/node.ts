@@ -242,7 +242,6 @@ class Node implements RunningNode {
 
   /** The advertised address, with the actual port if 0 was requested. */
   private get advertised(): HostPort {
-    const { advertise } = this.configuration;
-    return advertise.port === 0 ? { host: advertise.host, port: this.address.port } : advertise;
+    return { host: this.files.clientPort.host, port: this.configuration.advertise.port || this.address.port };
   }
 }

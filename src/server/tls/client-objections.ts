@@ -9,18 +9,30 @@ export const APPLE_MAX_DAYS = 825;
 const SERVER_AUTH = "1.3.6.1.5.5.7.3.1";
 const MIN_RSA_BITS = 2048;
 
+function covers(certificate: X509Certificate, given: string): boolean {
+  const host = canonicalHost(given);
+  if (certifiedHosts(certificate).includes(host)) return true;
+  return isIP(host) === 0 && certificate.checkHost(host, { subject: "never" }) !== undefined;
+}
+
+/** The host to advertise. Up to 0.4.0, pods advertised no namespace, so their certificates may cover only that short name. */
+export function coveredHost(certificate: X509Certificate, host: string): string {
+  const short = host.replace(/(?<=-nodes)\.[^.]+\.svc$/, "");
+  return !covers(certificate, host) && covers(certificate, short) ? short : host;
+}
+
 /** @returns causes with their remedies, each to follow "The certificate in FILE" */
 export function certificateObjections(certificate: X509Certificate, advertisedHost: string): string[] {
   const { publicKey, validFromDate, validToDate } = certificate;
   // The runtime puts the extended key usage here, and omits it if the extension is absent.
   const usages = certificate.keyUsage as string[] | undefined;
   const host = canonicalHost(advertisedHost);
-  const isNamed =
-    certifiedHosts(certificate).includes(host) ||
-    (isIP(host) === 0 && certificate.checkHost(host, { subject: "never" }) !== undefined);
+  const told = coveredHost(certificate, host);
   const bits = publicKey.asymmetricKeyDetails?.modulusLength ?? MIN_RSA_BITS;
   return [
-    !isNamed &&
+    told !== host &&
+      `lacks ${host}, so this node advertises ${told}, which works only within its namespace: add the name`,
+    !covers(certificate, told) &&
       `lacks the advertised host ${host} among its alternative names, so clients that discover this node reject it: add the name, or change --advertise`,
     usages === undefined && "has no extended key usage, so Apple's systems reject it: get one with serverAuth",
     usages?.includes(SERVER_AUTH) === false &&

@@ -6,7 +6,7 @@ import { NO_SECURITY, type NodeConfiguration, type SecurityConfiguration } from 
 import { trustedByNode } from "../outgoing/credentials.ts";
 import type { DialMember } from "../outgoing/http-request.ts";
 import type { ClientTls, HttpServer } from "../http-server.ts";
-import { certificateObjections, chainObjection } from "./client-objections.ts";
+import { certificateObjections, chainObjection, coveredHost } from "./client-objections.ts";
 import { type Expiry, expiryOf, expiryWarning } from "./expiry.ts";
 import { FollowedFiles, type RefreshOptions } from "./followed-files.ts";
 import type { NodeTls } from "./node-tls.ts";
@@ -34,6 +34,8 @@ type Presented = Pick<OutsideCertificate, "pem" | "certificate" | "hosts">;
 export class ClientPort {
   /** The names in the certificate, which the node accepts as `Host`. */
   hosts: readonly string[] = [];
+  /** The host that the node advertises, as its first certificate allows. */
+  readonly host: string;
   private readonly security: SecurityConfiguration;
   private readonly advertisedHost: string;
   private readonly outside: FollowedFiles<OutsideCertificate> | undefined;
@@ -51,13 +53,14 @@ export class ClientPort {
     private readonly own: NodeTls | undefined,
   ) {
     this.security = security;
-    this.advertisedHost = advertise.host;
+    this.host = this.advertisedHost = advertise.host;
     const { clientTls, outsideFiles: files, tlsPort, tlsFile, caFile } = security;
     if (clientTls === "off") return;
     this.outside =
       files && new FollowedFiles("--client-cert", [files.cert, files.key], () => readOutsideCertificate(files));
     assert(this.newest !== undefined, "the settings name a certificate for the client port");
     this.setServed(this.newest);
+    this.host = coveredHost(this.newest.certificate, advertise.host);
     this.offset = tlsPort === undefined ? undefined : tlsPort - listen.port;
     const caFiles = [tlsFile && tlsPaths(tlsFile).ca, caFile ?? files?.cert].filter((path) => path !== undefined);
     this.trusted = new FollowedFiles("CA", caFiles, () => trustedByNode(security));

@@ -137,6 +137,11 @@ describe.if(has("openssl"))("a file from openssl", () => {
 
   test.each<[string, () => Promise<CliRun>]>([
     ["lacks the advertised host 127.0.0.1", () => serving(chain(SERVER.with(0, "subjectAltName=DNS:a")), "--ca", root)],
+    [
+      "advertises m-0.m-nodes,",
+      () =>
+        serving(chain(SERVER.with(0, "subjectAltName=DNS:m-0.m-nodes")), "--advertise", "m-0.m-nodes.shop.svc:8001"),
+    ],
     ["serverAuth", () => serving(chain(SERVER.with(1, "extendedKeyUsage=clientAuth")), "--ca", root)],
     ["has no extended key usage", () => serving(chain(SERVER.with(1, "")), "--ca", root)],
     ["825 days", () => serving(chain(SERVER, "-days", "826"), "--ca", root)],

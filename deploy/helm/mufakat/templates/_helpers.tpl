@@ -42,10 +42,14 @@
 {{- $helm := dict "app.kubernetes.io/managed-by" $root.Release.Service "helm.sh/chart" $chart -}}
 {{- /* A restore deletes the claims that have the nodes' label, so the backups need another. */ -}}
 {{- $labelSuffix := hasPrefix "-backup" $suffix | ternary "-backup" "" -}}
+{{- $labels := include "mufakat.labels" (list $root $labelSuffix $helm) | fromYaml -}}
+{{- range rest (rest .) -}}
+{{- $labels = mergeOverwrite $labels (. | default dict) -}}
+{{- end -}}
 metadata:
   name: {{ include "mufakat.name" $root }}{{ $suffix }}
   namespace: {{ $root.Release.Namespace | quote }}
-  labels: {{- include "mufakat.labels" (concat (list $root $labelSuffix $helm) (rest (rest .))) | nindent 4 }}
+  labels: {{- toYaml $labels | nindent 4 }}
 {{- end -}}
 
 {{- /* The pods' template lists the founders and not the replicas, so that scaling restarts no pod. */ -}}

@@ -203,7 +203,7 @@ describe("status", () => {
     const ports = { node1: freePort() };
     const view = cluster("node1", "node1", ports);
     const repair = { until_index: null, until_term: 6 };
-    const groups = view.groups.map((group) => ({ ...group, repair }));
+    const groups = [...view.groups, { ...view.groups[0], group: 1, repair }];
     const url = serve(ports.node1, () => Response.json({ ...view, groups }));
     const { code, stdout } = await cli(["status", "--url", url]);
     expect(code).toBe(0);
@@ -214,7 +214,7 @@ describe("status", () => {
   test("reports nodes with a damaged snapshot", async () => {
     const ports = { node1: freePort() };
     const view = cluster("node1", "node1", ports);
-    const groups = view.groups.map((group) => ({ ...group, damaged_snapshots: 1 }));
+    const groups = [...view.groups, { ...view.groups[0], group: 1, damaged_snapshots: 1 }];
     const url = serve(ports.node1, () => Response.json({ ...view, groups }));
     const { stdout } = await cli(["status", "--url", url]);
     expect(stdout).toContain("node1 found a damaged snapshot and is writing new ones: see its log for the file name\n");

@@ -3,6 +3,7 @@ import { systemClock } from "../../io/clocks.ts";
 import type { PeerStatistics } from "../../io/peer/options.ts";
 import { EventLoopTurns } from "../../io/turns.ts";
 import { assert } from "../../kernel/assert.ts";
+import { ChurnSet } from "../../kernel/churn.ts";
 import { FIRST_FEATURE_LEVEL } from "../../kernel/feature-level.ts";
 import type { Interrupt } from "../../kernel/interrupt.ts";
 import type { Steps } from "../../kernel/steps.ts";
@@ -86,7 +87,7 @@ const ELECTIONS_OF_PATIENCE = 4;
  */
 export class ServingNode {
   private readonly turns = new EventLoopTurns();
-  private readonly waits = new Set<Interrupt>();
+  private readonly waits = new ChurnSet<Interrupt>();
   private readonly counters: NonNullable<NodeContext["counters"]>;
   private readonly leaderChanges: LeaderChangeLogger;
   private core: NodeCore | undefined;

@@ -1,5 +1,6 @@
 import { ApiError } from "../../api/errors.ts";
 import { isLongPoll, type Operation } from "../../api/operation.ts";
+import type { ChurnSet } from "../../kernel/churn.ts";
 import type { Interrupt } from "../../kernel/interrupt.ts";
 import { limits } from "../../kernel/limits.ts";
 import type { AccessGate } from "../access/gate.ts";
@@ -24,7 +25,7 @@ export interface DispatcherOptions {
   /** Enables the refusal of late writes. */
   readonly absences?: Absences | undefined;
   /** Is kept equal to the HTTP requests that may wait. A connection ends its own requests when the node stops. */
-  readonly waits?: Set<Interrupt>;
+  readonly waits?: ChurnSet<Interrupt>;
   /** Enables spans. */
   readonly tracer?: Tracer | undefined;
   /** Receives unexpected errors. The client sees only `internal`. */
@@ -50,7 +51,7 @@ export class Dispatcher {
   readonly statistics: HttpStatistics;
   readonly intake: Intake | undefined;
   readonly absences: Absences | undefined;
-  readonly waits: Set<Interrupt> | undefined;
+  readonly waits: ChurnSet<Interrupt> | undefined;
   private readonly run: Run;
 
   constructor(private readonly options: DispatcherOptions) {

@@ -3,7 +3,7 @@ import type { CancelSignal, Interrupt } from "../../kernel/interrupt.ts";
 const NODE_STOPS = Symbol("the node stops");
 
 /** Cancels the HTTP requests that still wait, so that they get a reply before a stopping node closes its port. */
-export function endWaits(waits: ReadonlySet<Interrupt>): void {
+export function endWaits(waits: Iterable<Interrupt>): void {
   for (const wait of waits) wait.abort(NODE_STOPS);
 }
 

@@ -37,7 +37,10 @@ export class SqliteCheckpoints implements CheckpointDatabases {
   ) {}
 
   list(): string[] {
-    return readdirSync(this.directory).filter(isCheckpoints);
+    // An empty file has no checkpoint, and could not be opened on a full disk.
+    return readdirSync(this.directory).filter(
+      (name) => isCheckpoints(name) && fileSize(join(this.directory, name)) > 0,
+    );
   }
 
   makeDurable(name: string): void {
@@ -53,12 +56,14 @@ export class SqliteCheckpoints implements CheckpointDatabases {
   }
 
   open(name: string): CheckpointRows {
+    const path = join(this.directory, name);
+    const isNew = fileSize(path) === 0;
     try {
       return new SqliteRows(this.directory, name, this.mayShrink());
     } catch (error) {
-      const path = join(this.directory, name);
-      if (!(error instanceof Error) || !isNoRoom(error) || fileSize(path) === 0 || fileSize(`${path}-wal`) > 0)
-        throw error;
+      // The next start would have to finish a half-created database, which needs space too.
+      if (isNew) this.remove(name);
+      if (!(error instanceof Error) || !isNoRoom(error) || isNew || fileSize(`${path}-wal`) > 0) throw error;
       this.frozen.add(name);
       return new SqliteReads(path, () => openUnchanged(path), error);
     }
@@ -192,8 +197,8 @@ class SqliteRows extends SqliteReads {
 
   constructor(directory: string, name: string, mayShrink: boolean) {
     const path = join(directory, name);
-    const isNew = !existsSync(path);
-    super(path, () => openDatabase(path, mayShrink && fileSize(path) === 0));
+    const isNew = fileSize(path) === 0;
+    super(path, () => openDatabase(path, mayShrink && isNew));
     if (isNew) syncDirectory(directory);
   }
 

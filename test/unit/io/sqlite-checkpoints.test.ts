@@ -341,3 +341,23 @@ describe("a database whose first rows were deleted", () => {
     expect(databases.isWasteful(NAME, 2 * MIB)).toBe(false);
   });
 });
+
+test.if(has("tmpfs")).each([0, 4, 16, 20, 40, 80])(
+  "a node starts after its first checkpoint has failed with %i KiB free",
+  (leftKib) => {
+    using temporary = temporaryDirectory();
+    using disk = new SmallDisk(join(temporary.path, "disk"), 1);
+    // A process that was killed at that moment leaves an empty file.
+    writeFileSync(join(disk.path, "2-1.checkpoints"), "");
+    disk.fill(leftKib / 1024);
+    try {
+      new SqliteCheckpoints(disk.path, () => true).open(NAME).close();
+    } catch (error) {
+      expect(isNoRoom(error as Error)).toBe(true);
+    }
+    const checkpoints = openCheckpoints(new SqliteCheckpoints(disk.path));
+    const store = new SnapshotStore(new MemorySnapshotFiles(), undefined, checkpoints);
+    expect([...store.damaged(SHARD), ...store.damaged(2)]).toEqual([]);
+    checkpoints.close();
+  },
+);

@@ -27,7 +27,7 @@ const COUNTING = workloadGroups(WORKLOAD_NAMES)
  */
 const USUAL = COUNTING.filter((name) => !/^node-|-large$|^invalidate$/.test(name));
 /** A node's first snapshot starts and compiles its worker. With a short warm-up, only one version may pay for that. */
-const FURTHER_WARM_UPS = 3;
+const FURTHER_WARM_UPS = 6;
 
 /**
  * Compares the processor time per operation with a release's. Both versions run at the same time, because the speed of a

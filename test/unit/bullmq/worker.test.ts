@@ -29,7 +29,8 @@ describe("idle workers", () => {
     [{ delay: 10 }, 1],
     [{ delay: 10 }, 8],
   ])("take turns, and few of them claim a job with %j and %d slots", async (opts, concurrency) => {
-    await using app = new BullmqApp(memoryCluster());
+    const cluster = memoryCluster();
+    await using app = new BullmqApp(cluster);
     const ran: number[] = [];
     await idleWorkers(
       app,
@@ -41,6 +42,8 @@ describe("idle workers", () => {
     for (let count = 1; count <= 10; count++) {
       await queue.add("", {}, opts);
       await until("the job", async () => (await queue.getCompletedCount()) === count);
+      // A Worker that has just finished is not yet in line, and could take the next job too.
+      await cluster.idle();
     }
     expect(app.claims.length - before).toBeLessThanOrEqual(30);
     expect(new Set(ran).size).toBe(10);

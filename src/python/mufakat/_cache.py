@@ -11,12 +11,12 @@ from . import _limits as limits
 from ._caller import MAX_WAIT, Call, Caller
 from ._client import Client
 from ._clock import monotonic
-from ._errors import MufakatError, new_error
+from ._errors import MufakatError, new_error, warn_once
 from ._flights import Flight
 from ._leases import Keeper, Lease, now
 from ._outage import Outage
 from ._routes import BEGIN_FILL, CANCEL_FILL, COMPLETE_FILL, DELETE, EXTEND_FILL, READ, WRITE, Fields, Route
-from ._values import Duration, Name, seconds, text, wait_seconds
+from ._values import Duration, Name, flag, seconds, text, wait_seconds
 from ._waiting import Waiter
 
 T = TypeVar("T")
@@ -41,7 +41,7 @@ class Store:
 
     def __init__(self, client: Client, fail_open: bool) -> None:
         self.client = client
-        self.fail_open = fail_open
+        self.fail_open = flag("fail_open", fail_open)
 
     async def call(self, route: Route, fields: Fields, wait: float = 0) -> Fields:
         keeper = self.client.keeper
@@ -113,6 +113,11 @@ class Store:
                 # The caller gets the loaded value, unless the refusal means that it can never be stored.
                 if not error.retryable and error.code not in ("stale_token", "closed"):
                     raise
+                if error.retryable:
+                    warn_once(
+                        f"The cache could not store a loaded value ({error.code}), so its loader will run again. "
+                        "If this lasts, check `mufakat status`."
+                    )
             return Cell(data, None)
         finally:
             fill.keeper.remove(fill)

@@ -16,7 +16,7 @@ from . import _limits as limits
 from ._clock import monotonic, time
 from ._connection import Connection, Reply, SilenceError, is_network_failure
 from ._descriptors import is_shortage
-from ._errors import MufakatError, closed_error, connection_error, copy_error
+from ._errors import MufakatError, closed_error, connection_error, copy_error, warn_once
 from ._flights import Flights
 from ._lines import Lines
 from ._nodes import Node, Nodes
@@ -165,7 +165,7 @@ class Caller:
                     call.wait = max(0.001, call.wait - (monotonic() - asked))
                     return await self._send(waiter, call)
                 if patience > 0:
-                    self.nodes.warn_once(
+                    warn_once(
                         f"All {budget.waits} sockets for waits are in use. Further calls poll, and other processes can "
                         "overtake them. An eighth of `ulimit -n` may wait, up to 4,096."
                     )

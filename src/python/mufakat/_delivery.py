@@ -10,7 +10,7 @@ from typing import Any
 
 from . import _limits as limits
 from ._clock import monotonic
-from ._errors import MufakatError, log
+from ._errors import MufakatError, log, warn_once
 from ._leases import Keeper, Lease, now
 from ._routes import EXTEND, Fields
 from ._values import Duration
@@ -111,4 +111,8 @@ def describe_failure(error: BaseException) -> Fields:
         delay = int(delay) if isinstance(delay, str) and delay.isdecimal() else delay
         if isinstance(delay, int | float) and delay == delay:
             fields["delay"] = min(max(0, delay), limits.MAX_DELAY_MS / 1000)
+            if delay > fields["delay"]:
+                warn_once("The delay of a RetryLaterError is cut to 30 days. Pass the seconds to wait, not a time.")
+        elif delay is not None:
+            warn_once("The delay of a RetryLaterError is not a number, so the queue's back-off applies. Pass seconds.")
     return fields

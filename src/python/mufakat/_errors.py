@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import itertools
 import logging
 import traceback
@@ -10,6 +11,12 @@ from typing import Any, Literal
 Outcome = Literal["definite", "unknown"]
 
 log = logging.getLogger("mufakat")
+
+
+@functools.lru_cache
+def warn_once(message: str) -> None:
+    """Logs each message once per process."""
+    log.warning("%s", message)
 
 
 class MufakatError(Exception):

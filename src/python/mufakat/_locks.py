@@ -11,7 +11,7 @@ from typing import Any
 from . import _limits as limits
 from ._caller import Call
 from ._client import Client
-from ._errors import MufakatError, bad_request
+from ._errors import MufakatError, bad_request, log
 from ._hold import Hold
 from ._routes import ACQUIRE_LOCK, ACQUIRE_PERMITS, INSPECT_LOCK, Fields, Route
 from ._values import Duration, Name, integer, seconds, text, wait_seconds
@@ -173,6 +173,7 @@ class Election:
     async def leaders(self) -> AsyncIterator[Leader | None]:
         """Yields the leader and then each change, until the client closes. It outlasts outages, but may skip a term."""
         seen = None
+        has_warned = False
         while not (caller := self._client.keeper.caller).closing.is_set:
             fields = {"lock_name": self._name, "after": seen}
             try:
@@ -180,8 +181,12 @@ class Election:
             except MufakatError as error:
                 if not error.retryable and error.code != "closed":
                     raise
+                if not has_warned and not caller.closing.is_set:
+                    has_warned = True
+                    log.warning("The leader of %r is unknown until the cluster answers: %s", self._name, error)
                 await self._client.waiter.wait(caller.closing, 0.5)
                 continue
+            has_warned = False
             if state["revision"] != seen:
                 seen = state["revision"]
                 yield _to_leader(state)

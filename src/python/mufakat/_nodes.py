@@ -11,7 +11,7 @@ from collections import deque
 from ._clock import monotonic
 from ._connection import Connection, SilenceError, is_network_failure
 from ._descriptors import is_shortage, read_budget, shortage_error
-from ._errors import MufakatError, connection_error, copy_error, log
+from ._errors import MufakatError, connection_error, copy_error, log, warn_once
 from ._routes import STATUS, Fields, foreign_reply, format_request, read_reply
 from ._settings import Settings, parse_url
 from ._threads import Threads
@@ -30,6 +30,8 @@ class Node:
         self.cluster_id: str | None = None
         self.works = False
         """It has shown that it belongs to the cluster, and has not failed since."""
+        self.fault: str | None = None
+        """Why the address is of no use, if waiting will not help."""
         self.replies = 0
         self.failed_at = -AVOID
         self.is_probed = False
@@ -47,7 +49,6 @@ class Nodes:
         """Rises when the cluster is replaced, which voids every lease."""
         self.budget = read_budget()
         self.has_leases = False
-        self._warnings: set[str] = set()
         self._settings = settings
         self._tls: ssl.SSLContext | None = None
         self._cluster_id: str | None = None
@@ -71,11 +72,6 @@ class Nodes:
 
     def most_idle(self) -> Node:
         return max(self.all, key=lambda node: len(node.idle))
-
-    def warn_once(self, message: str) -> None:
-        if message not in self._warnings:
-            self._warnings.add(message)
-            log.warning("%s", message)
 
     def fail(self, node: Node) -> None:
         with self._mutex:
@@ -105,8 +101,11 @@ class Nodes:
             if isinstance(error, MufakatError):
                 raise copy_error(error, outcome="definite") from None
             if is_shortage(error):
-                self.warn_once(shortage_error().message)
+                warn_once(shortage_error().message)
                 raise shortage_error() from error
+            if isinstance(error, ssl.SSLError) and re.search("CERTIFICATE_VERIFY|WRONG_VERSION", str(error)):
+                node.fault = _explain(error, node.url)
+                self._warn_of_faults()
             if is_network_failure(error):
                 raise connection_error(node.url, _explain(error, node.url), "definite") from error
             raise
@@ -199,6 +198,8 @@ class Nodes:
             is_replaced = is_given and (leader if has_same_id else node.cluster_id == self._cluster_id)
             working = [other for other in self.all if other.works and other is not node]
             if working or not is_replaced:
+                # The warning waits for another node's answer, because the whole cluster may have been replaced.
+                node.fault = "it belongs to another cluster; give only the addresses of one cluster"
                 for other in working:
                     self.probe(other)
                 message = f"{node.url} belongs to another cluster."
@@ -210,6 +211,8 @@ class Nodes:
             self._cluster_id = view["cluster_id"]
             self._incarnations = {}
             self.generation += 1
+            for other in self.all:
+                other.fault = None
         if leader:
             self.leader = leader
             self._incarnations.update(incarnations)
@@ -218,8 +221,16 @@ class Nodes:
         node.id = view["node_id"]
         node.cluster_id = self._cluster_id
         node.works = True
+        node.fault = None
+        self._warn_of_faults()
         if self._settings.discover:
             self._discover(view)
+
+    def _warn_of_faults(self) -> None:
+        """While another node works, no call fails, so no error names a wrong address."""
+        for node in self.all:
+            if (fault := node.fault) and node.url in self._settings.urls and any(other.works for other in self.all):
+                warn_once(f"The client skips {node.url}: {fault}.")
 
     def _is_twin(self, shown: dict[str, str], is_given: bool) -> bool:
         """Clusters with the same names have the same id, but a replica keeps its incarnation (rule M1)."""

@@ -11,11 +11,12 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 from . import _limits as limits
-from ._errors import bad_request
+from ._errors import bad_request, warn_once
 from ._serializer import PLAIN, CustomSerializer, Dumps, Loads
-from ._values import Duration, seconds
+from ._values import Duration, flag, seconds
 
 DEFAULT_URL = "http://127.0.0.1:8001"
+_REMOTE_PLAIN_URL = re.compile(r"http://(?!(localhost|127[.\d]+|\[::1])([:/]|$))")
 
 
 class Settings:
@@ -41,9 +42,13 @@ class Settings:
         if ca is not None and any(url.startswith("http:") for url in self.urls):
             raise bad_request("ca needs https:// addresses.")
         self.is_secure = any(url.startswith("https:") for url in self.urls)
+        # A shell may have MUFAKAT_CA for one cluster while it also uses a local one.
+        if (self.ca or self.is_secure) and (plain := next(filter(_REMOTE_PLAIN_URL.match, self.urls), None)):
+            despite = "MUFAKAT_CA is set" if self.ca else "another address has it"
+            warn_once(f"Requests go to {plain} without TLS, although {despite}. Begin the address with https://.")
         self.token = _read_token(token)
         self.timeout = seconds("timeout", timeout, 1, limits.MAX_RETRY_MS)
-        self.discover = discover
+        self.discover = flag("discover", discover)
         most = limits.MAX_CLIENT_NAME_BYTES
         if name is not None and not (isinstance(name, str) and name.isprintable() and 0 < len(name.encode()) <= most):
             raise bad_request(f"name must be text of 1 to {most} bytes, without control characters.")
@@ -84,6 +89,8 @@ def _read_token(given: str | None) -> str | None:
         return None
     if not isinstance(token, str) or not re.fullmatch("[ -~]*", token := token.lstrip("\ufeff").strip()):
         raise bad_request("The token must be text of printable ASCII. To use a file, pass its contents.")
+    if not token and given is None and not os.environ.get("MUFAKAT_TOKEN"):
+        warn_once("The file in MUFAKAT_TOKEN_FILE is empty, so the client sends no token. Write the token into it.")
     return token or None
 
 

@@ -13,7 +13,7 @@ from enum import Enum
 from typing import Any
 from uuid import UUID
 
-from ._errors import bad_request, is_from_signal, log
+from ._errors import bad_request, is_from_signal, log, warn_once
 
 Duration = float | timedelta
 """Seconds, or a timedelta."""
@@ -42,6 +42,12 @@ def integer(name: str, value: object, least: int, most: int) -> int:
     if isinstance(value, int) and not isinstance(value, bool) and least <= value <= most:
         return value
     raise bad_request(f"{name} must be an integer from {least} to {most}, not {reprlib.repr(value)}.")
+
+
+def flag(name: str, value: object) -> bool:
+    if isinstance(value, str) and value and value.strip().lower() not in ("true", "yes", "on", "1"):
+        warn_once(f"{name} is text, so it counts as True. Pass True or False.")
+    return bool(value)
 
 
 def text(name: str, value: object) -> str:

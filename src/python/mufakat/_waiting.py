@@ -178,7 +178,13 @@ class AsyncioWaiter(Waiter):
     def bind(self, callback: Callable[[T], object]) -> Callable[[T], object]:
         loop = asyncio.get_running_loop()
         context = contextvars.copy_context()
-        return lambda value: _call_in(loop, context.run, lambda: self.start(self._call_back(callback, value)))
+
+        def call(value: T) -> None:
+            if loop.is_closed():
+                log.warning("on_lost is not called, because its event loop has closed: %s", value)
+            _call_in(loop, context.run, lambda: self.start(self._call_back(callback, value)))
+
+        return call
 
 
 BLOCKING = Waiter()

@@ -55,11 +55,11 @@ export const { encode: encodeCommand, decode: decodeCommand, fingerprint } = que
 /**
  * Whether the command may use reserved capacity (rule R9). A subscribe may only if it takes no message. Otherwise, on a
  * full disk, each ack would fetch the next message, and the workers would use up the space that keepalives need.
+ *
+ * The machine calls this while it applies entries, so another answer for a released command needs a feature level.
  */
 export function usesReserve(command: QueueCommand): boolean {
   if (command.type === "subscribe") return command.max === 0 && endsDeliveries(command);
   const inner = command.type === "numbered" ? command.command : command;
-  // A purge frees a full disk. Declaring it as reserved would also change the replicated limits on request ids.
-  if (inner.type === "purge") return true;
   return inner.type === "jobs" ? isReservedBatch(inner) : isReserved(queueCommands.traits, inner);
 }

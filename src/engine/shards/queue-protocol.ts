@@ -14,7 +14,7 @@ export function queueProtocol(nodeId: string): OperationProtocol<QueueCommand, Q
   };
 }
 
-/** The ingress options for a command. Commands that settle or return messages use the reserved capacity (rule R9). */
+/** The ingress options for a command. Commands that settle, return or purge messages use the reserved capacity (rule R9). */
 export function queueOperationOptions(command: QueueCommand, idempotencyKey: string | undefined): OperationOptions {
   if (
     command.type === "receive" ||
@@ -24,5 +24,7 @@ export function queueOperationOptions(command: QueueCommand, idempotencyKey: str
   ) {
     return { cancellable: true, waitMs: command.waitMs };
   }
-  return { idempotencyKey, reserved: usesReserve(command) };
+  // A purge frees a full disk. It is reserved only here, because `usesReserve` also decides replicated limits.
+  const isPurge = (command.type === "numbered" ? command.command : command).type === "purge";
+  return { idempotencyKey, reserved: isPurge || usesReserve(command) };
 }

@@ -1,5 +1,6 @@
 /** Request ids in the queue machine (rule Q1). The conformance suite covers what both stores share. */
 import { expect, test } from "bun:test";
+import { queueOperationOptions } from "../../../src/engine/shards/queue-protocol.ts";
 import { DecodeError } from "../../../src/kernel/bytes.ts";
 import { CLIENT_LEVEL } from "../../../src/kernel/feature-level.ts";
 import { limits } from "../../../src/kernel/limits.ts";
@@ -45,6 +46,16 @@ test.each(["maxRequestClients", "maxRequestResults"])("at %s, repeats and acks p
   shard.pass(1);
   expect(shard.ask(numbered(10, 1))?.type).toBe("published");
   expect(shard.ask(numbered(1, 1))).toEqual(first);
+});
+
+// Rule R9.
+test("a purge uses the reserve of its ingress, but not that of the replicated keys, as in release 0.4.0", () => {
+  const shard = new Harness({ ...limits, maxIdempotencyKeys: 10 });
+  for (let key = 1; key <= 9; key++) expect(shard.ask(PURGE, `${key}`)?.type).toBe("counted");
+  expect(shard.ask(PURGE, "10")).toEqual(limitReached("maxIdempotencyKeys"));
+  for (const purge of [PURGE, numbered(1, 1, 1, PURGE)]) {
+    expect(queueOperationOptions(purge, undefined).reserved).toBe(true);
+  }
 });
 
 test("a long result counts as several, until the floor passes it", () => {

@@ -108,7 +108,7 @@ export class KeyvStore extends EventEmitter {
   }
 
   deleteMany(keys: readonly string[]): Promise<boolean[]> {
-    return inChunks(keys, (key) => this.delete(key));
+    return this.closeAfter(inChunks(keys, (key) => this.delete(key)));
   }
 
   /** Leaves the client open, because it belongs to the application and may hold its locks. */
@@ -178,9 +178,12 @@ export class KeyvStore extends EventEmitter {
   }
 
   /** The client does not know of a removal that waits in line here, and would close without it. */
+  private closeAfter<Result>(removal: Promise<Result>): Promise<Result> {
+    return backendAccessOf(this.cluster)?.closeAfter?.(removal) ?? removal;
+  }
+
   private finishRemoval<Result>(removal: Promise<Result>): Promise<Result> {
-    const awaited = backendAccessOf(this.cluster)?.closeAfter?.(removal) ?? removal;
-    return awaited.catch((error: unknown) => this.failToInvalidate(error));
+    return this.closeAfter(removal).catch((error: unknown) => this.failToInvalidate(error));
   }
 
   private failToInvalidate(error: unknown): never {

@@ -1,6 +1,9 @@
 import type { MufakatError } from "../client/errors.ts";
 import { limits } from "../kernel/limits.ts";
 
+/** A success cancels this share of a timeout. So rare timeouts never add up, but those of one hung node in seven do. */
+const SUCCESS_WEIGHT = 1 / 16;
+
 /**
  * Starts a store's calls in order, and only some at once. Thousands that started together would wait for each other
  * until all of them timed out.
@@ -8,7 +11,7 @@ import { limits } from "../kernel/limits.ts";
 export class Turns {
   private running = 0;
   private waiting = 0;
-  /** Counts since a turn was last free. A success does not reset it, because one node can hang while others answer. */
+  /** Counts since a turn was last free. */
   private timeouts = 0;
   /** Resolves when the last call in the line has started. */
   private last: Promise<void> | undefined;
@@ -55,7 +58,7 @@ export class Turns {
   private end(turns: number, hasTimedOut: boolean): void {
     this.running -= turns;
     if (this.running + this.waiting < limits.maxRunningKeyvCalls) this.timeouts = 0;
-    else if (hasTimedOut) this.timeouts++;
+    else this.timeouts = Math.max(0, this.timeouts + (hasTimedOut ? 1 : -SUCCESS_WEIGHT));
     this.wakeFirst();
   }
 }

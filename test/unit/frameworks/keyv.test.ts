@@ -217,7 +217,7 @@ test.each([
       ends.push(() => (Number(key) % period ? resolve(1) : reject({ retryable: true }))),
     );
   const store = keyvStore({ cacheNamespace: () => ({ get }) } as never, { failOpen: false, onError() {} });
-  void Promise.allSettled(Array.from({ length: 5_000 }, (_, at) => store.get(String(at))));
+  void Promise.allSettled(Array.from({ length: 8_000 }, (_, at) => store.get(String(at))));
   let most = 0;
   for (await setImmediate(); ends.length > 0; await setImmediate()) {
     most = Math.max(most, ends.length);
@@ -234,6 +234,16 @@ test.each(["delete", "clear"] as const)("closing the client waits for a %s that 
   const calls = Promise.allSettled([...reads, store[method]("k")]);
   await client.close();
   expect(await keyvStore(cluster).get("k")).toBeUndefined();
+  await calls;
+});
+
+test("closing the client waits for every part of a deleteMany", async () => {
+  const client = cluster.connect();
+  const store = keyvStore(client, { onError() {} });
+  await store.set("299", "old");
+  const calls = Promise.allSettled([store.deleteMany(Array.from({ length: 300 }, (_, at) => String(at)))]);
+  await client.close();
+  expect(await keyvStore(cluster).get("299")).toBeUndefined();
   await calls;
 });
 

@@ -15,6 +15,8 @@ interface Result {
 
 /** A function's key holds its arguments, which can be large. Keys that begin alike count as one, which only stores less. */
 const KEY_LENGTH = 1_000;
+/** A record this old concerns only requests that have run for as long. */
+const KEEP_MS = 300_000;
 /** No mark is this old, so an entry with this age is not stored. */
 const UNKNOWN_AGE: Age = { sinceMs: 0, isStale: false };
 
@@ -37,7 +39,7 @@ export class OldResults {
     this.results.delete(id);
     this.results.set(id, result);
     for (const [first, { untilMs }] of this.results) {
-      if (this.results.size <= this.capacity) break;
+      if (this.results.size <= this.capacity && untilMs > nowMs() - KEEP_MS) break;
       this.forgottenUntilMs = Math.max(this.forgottenUntilMs, untilMs);
       this.results.delete(first);
     }

@@ -1,5 +1,5 @@
 /** Calls both handlers in the order in which Next.js does. integration/next.test.ts covers the real one. */
-import { afterEach, beforeEach, expect, test } from "bun:test";
+import { afterEach, beforeEach, expect, spyOn, test } from "bun:test";
 import { AsyncLocalStorage } from "node:async_hooks";
 import { ClusterStore } from "../../../src/next/cluster-store.ts";
 import { functionCacheHandler, PageCacheHandler } from "../../../src/next/index.ts";
@@ -281,6 +281,16 @@ test("a forgotten result concerns the requests that began before it, and repeate
     return results.ageOfFunctions(fromMs, ["other"]).sinceMs;
   });
   expect([...ages, results.ageOfFunctions(nowMs() + 1, ["t"]).sinceMs]).toEqual([Infinity, Infinity, 0, Infinity]);
+});
+
+test("results that were last served long ago are forgotten, although there is room for them", () => {
+  const results = new OldResults();
+  const fromMs = nowMs();
+  const add = (key: string) => results.add({ kind: "function", key, tags: ["t"], age: { sinceMs: 1, isStale: true } });
+  add("a");
+  using _ = spyOn(performance, "now").mockReturnValue(fromMs - performance.timeOrigin + 600_000);
+  add("b");
+  expect([fromMs, nowMs()].map((atMs) => results.ageOfFunctions(atMs, ["other"]).sinceMs)).toEqual([0, Infinity]);
 });
 
 test("caching resumes while requests overlap and other tags are invalidated", async () => {

@@ -284,14 +284,17 @@ def test_followers_get_past_a_loader_that_hangs(run, other, name, change):
     run(main, **({"urls": f"https://127.0.0.1:{free_port()}"} if change == "outage" else {}))
 
 
-@pytest.mark.parametrize(("code", "are_all_sent"), [(None, True), ("absent", True), ("no_leader", False)])
-def test_a_burst_keeps_waiting_for_turns_while_the_cluster_answers(run, name, monkeypatch, code, are_all_sent):
+@pytest.mark.parametrize(
+    ("code", "period", "are_all_sent"),
+    [(None, 1, True), ("absent", 1, True), ("no_leader", 1, False), ("no_leader", 2, False), ("no_leader", 100, True)],
+)
+def test_a_burst_keeps_waiting_for_turns_while_the_cluster_answers(run, name, monkeypatch, code, period, are_all_sent):
     sent = []
 
     async def send(_caller, _waiter, call):
         await asyncio.sleep(0)
         sent.append(call)
-        if code:
+        if code and len(sent) % period == 0:
             raise mufakat.MufakatError(code, "The node has refused.", retryable=code == "no_leader")
         return {"data": 1, "version": "1"}
 

@@ -180,7 +180,9 @@ class Caller:
             try:
                 result = await self._send(waiter, call)
             except MufakatError as error:
-                if not error.retryable:
+                if error.retryable:
+                    lines.mark_stuck(lane, self.timeout / 2)
+                else:
                     lines.restart_waits(lane)
                 raise
             lines.restart_waits(lane)

@@ -21,14 +21,14 @@ Without this rule, other processes would get all grants.
 
 
 class _Line:
-    __slots__ = ("front", "given_up", "restarted_at", "waiting", "width")
+    __slots__ = ("front", "given_up", "restarted_at", "stuck_until", "waiting", "width")
 
     def __init__(self, width: int) -> None:
         self.width = width
         self.front: set[Signal] = set()
         self.waiting: OrderedDict[Signal, None] = OrderedDict()
         self.given_up = 0
-        self.restarted_at = -math.inf
+        self.restarted_at = self.stuck_until = -math.inf
 
     def advance(self) -> None:
         while self.waiting and len(self.front) < self.width:
@@ -77,9 +77,14 @@ class Lines:
                 self._lines.pop(key, None)
 
     def restart_waits(self, key: Hashable) -> None:
-        """Gives each waiter of the line its full time again."""
+        """Gives each waiter of the line its full time again, unless the line is stuck."""
+        if (line := self._lines.get(key)) and (now := monotonic()) >= line.stuck_until:
+            line.restarted_at = now
+
+    def mark_stuck(self, key: Hashable, seconds: float) -> None:
+        """Call it when a turn has timed out. The few successes that follow do not show that the line moves."""
         if line := self._lines.get(key):
-            line.restarted_at = monotonic()
+            line.stuck_until = monotonic() + seconds
 
     def count_waiting(self, key: Hashable) -> int:
         return len(line.waiting) if (line := self._lines.get(key)) else 0

@@ -80,7 +80,8 @@ function loadOf(operation: OperationName): Load {
 /** The unit that has one leader or home. Receipts are opaque, so a settlement's queue is unknown. */
 function subjectOf({ operation, input }: OperationRecord): unknown {
   const load = loadOf(operation);
-  if (load === "cache") return input["key"];
+  // A client writes its own keys only now and then, so their gaps say nothing about the cluster.
+  if (load === "cache") return String(input["key"]).startsWith("own-") ? UNNAMED : input["key"];
   if (load === "pipelines") return input["place"];
   return load === "locks" ? "locks" : (input["queue"] ?? UNNAMED);
 }

@@ -58,6 +58,16 @@ describe("the longest time without an acknowledged change", () => {
     expect(longestGap(records, "locks").lengthUs).toBe(8_000_000);
   });
 
+  test("leaves out a client's own cache keys, which it rarely writes", () => {
+    const write = (atMs: number, key: string) => ({
+      ...publish(atMs, "a"),
+      operation: "cache.write" as const,
+      input: { key },
+    });
+    const writes = [write(1_000, "own-c1-0"), write(2_000, "k"), write(3_000, "k"), write(57_000, "own-c1-0")];
+    expect(longestGap(historyOf(run, ...writes, end), "cache").lengthUs).toBe(1_000_000);
+  });
+
   test("with a majority excludes the time that a fault denied one, and restarts afterwards", () => {
     expect(gaps(...changesAt(1_000, 9_000), fault(2_000, 6_000, ["node1", "node2"]))).toEqual([8_000, 3_000]);
     expect(gaps(...changesAt(1_000, 9_000), fault(2_000, 6_000, ["node1"]))).toEqual([8_000, 8_000]);

@@ -83,6 +83,8 @@ export class GroupSnapshots implements BudgetedGroup {
   private serves = true;
   /** The segments that the group held at its last point. */
   private pointedSegments = 0;
+  /** {@link buildBytes} when the last build found no room, until its point is replaced or built. */
+  private unfitBytes: number | undefined;
 
   constructor(private readonly options: GroupSnapshotsOptions) {
     const { machine, raft, pace } = options;
@@ -121,6 +123,7 @@ export class GroupSnapshots implements BudgetedGroup {
     if (appliedIndex < this.startIndex) this.asksFromMs = nowMs + AFTER_REPLAY_MS;
     // Work that was done without a budget must not count, or a rise of the feature level would stop the writers.
     this.live.count(this.appliedSoFar.work, nowMs, appliedIndex > this.startIndex && this.isBudgeted);
+    if (this.unfitBytes !== undefined) this.replaceUnfitPoint(this.unfitBytes, nowMs);
     if (serves) this.scheduler.tick(nowMs);
     else this.scheduler.stop();
     this.installer.tidy();
@@ -141,7 +144,7 @@ export class GroupSnapshots implements BudgetedGroup {
     return {
       stateBytes: records * RECORD_BYTES + bodyBytes,
       newPageBytes: sharesPages ? Math.min(usedBytes, Math.max(0, writtenBytes)) : usedBytes,
-      backlogBytes: sharesPages ? newest.totalBytes + usedBytes : 0,
+      backlogBytes: pageFile === undefined ? 0 : (newest?.totalBytes ?? 0) + usedBytes,
     };
   }
 
@@ -231,6 +234,26 @@ export class GroupSnapshots implements BudgetedGroup {
     return reclaiming.isDue(changes, this.holdsLog, nowMs);
   }
 
+  /** Estimates what a snapshot of the present state would write. */
+  private get buildBytes(): number {
+    const { stateBytes, newPageBytes } = this.checkpointSize;
+    return stateBytes + newPageBytes;
+  }
+
+  /**
+   * A retry of the same point would never see the drain or the purge that makes the state fit (rule D12). Only a much
+   * smaller state ends the backoff, because each build that fails takes the disk's last bytes for a moment.
+   */
+  private replaceUnfitPoint(unfitBytes: number, nowMs: number): void {
+    const { scheduler } = this;
+    if (this.reclaiming.wantedBytes === 0 || scheduler.making || !this.canGetPoint) return;
+    if (this.buildBytes < unfitBytes / 2) scheduler.endBackoff();
+    if (!scheduler.isRested(nowMs)) return;
+    this.unfitBytes = undefined;
+    scheduler.forget();
+    this.askForPoint();
+  }
+
   private countFromHere(): void {
     this.live.count(this.appliedSoFar.work, this.options.nowMs(), false);
     this.points.restart(this.options.raft.log.appliedIndex, this.appliedSoFar);
@@ -292,6 +315,7 @@ export class GroupSnapshots implements BudgetedGroup {
   private taken(snapshot: Snapshot, durationMs: number, isCaptured: boolean): void {
     const { statistics, news, wake } = this.options;
     statistics.snapshotsTaken++;
+    this.unfitBytes = undefined;
     this.reclaiming.taken(snapshot.totalBytes, this.options.nowMs());
     this.prune();
     news({ type: "taken", snapshot, durationMs, isCaptured });
@@ -302,8 +326,7 @@ export class GroupSnapshots implements BudgetedGroup {
     const { statistics, news, failed, group, raft } = this.options;
     statistics.snapshotsFailed++;
     news({ type: "failed", index, failure });
-    // A retry of the same point would never see the drain or the purge that makes the state fit.
-    if (failure.reason === "noRoom" && this.reclaiming.wantedBytes > 0) this.askForPoint();
+    this.unfitBytes = failure.reason === "noRoom" ? this.buildBytes : undefined;
     if (failure.reason === "disk") failed(new Error(failure.message));
     // Checkpoints share pages, so one bad page can damage both. Stop for a repair then: no further snapshot can be
     // built, and the log would grow until the disk is full.

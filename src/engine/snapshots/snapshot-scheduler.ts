@@ -94,7 +94,18 @@ export class SnapshotScheduler {
 
   /** Whether every point so far has its snapshot, and the rest after the last build is over. */
   isFree(nowMs: number): boolean {
-    return !this.making && this.pending === undefined && this.confirmed === undefined && nowMs >= this.notBeforeMs;
+    return !this.making && this.pending === undefined && this.confirmed === undefined && this.isRested(nowMs);
+  }
+
+  /** Whether the rest or the backoff after the last build is over. */
+  isRested(nowMs: number): boolean {
+    return nowMs >= this.notBeforeMs;
+  }
+
+  /** Lets the next build start at once, because the cause of the failures may be gone. */
+  endBackoff(): void {
+    this.notBeforeMs = Number.NEGATIVE_INFINITY;
+    this.retryMs = FIRST_RETRY_MS;
   }
 
   /** Whether builds fail or hang, or wait for a backup. */

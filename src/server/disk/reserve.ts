@@ -40,7 +40,11 @@ export function reserveOf(
   return { bytes, missingBytes, wantedBytes, isBacklogLarge: backlogBytes >= LARGE_BACKLOG_SHARE * totalBytes };
 }
 
-/** Whether the new pages fit into the checkpoint and a replay's temporary file. A build that does not would stop the log. */
+/**
+ * Whether the new pages fit into the checkpoint and a replay's temporary file. A build that does not would stop the log.
+ * The state in memory is left out: it reuses the space of the checkpoint that the build deletes first. Counting it could
+ * block the only build that frees the disk.
+ */
 export function fitsCheckpoint({ freeBytes }: DiskSpace, { newPageBytes }: CheckpointSize): boolean {
   return 2 * newPageBytes <= freeBytes;
 }

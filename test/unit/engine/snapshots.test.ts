@@ -477,3 +477,42 @@ describe("a follower that is too far behind", () => {
     expect(late.machine.digest()).toBe(leader.machine.digest());
   });
 });
+
+// Rule D12.
+describe("a node whose disk is nearly full", () => {
+  /** Fails builds until the backoff is 4 s. */
+  function failing(): ReturnType<typeof started> {
+    const { nodes, leader } = started({ ...tiny, snapshotEveryEntries: 1_000_000, maxSnapshotSlotMs: 20 }, LEVEL_0_5);
+    leader.machine.records = 1_000;
+    leader.host.snapshots.reclaiming.want(1, true);
+    for (let round = 0; round < 3; round++) {
+      for (let i = 0; leader.maker.orders.length === 0 && i < 200; i++) nodes.pass(100);
+      leader.maker.fail({ reason: "noRoom", message: "ENOSPC" });
+    }
+    nodes.pass(500);
+    return { nodes, leader };
+  }
+
+  test.each([
+    ["at once if most of it is gone", 10, 0],
+    ["after the backoff otherwise", 900, 3_000],
+  ])("retries a build that found no room with the present state, %s", (_, records, waitMs) => {
+    const { nodes, leader } = failing();
+    run(nodes, leader, 1);
+    const purgeIndex = leader.host.raft.log.appliedIndex;
+    leader.machine.records = records;
+    nodes.pass(waitMs);
+    expect(leader.maker.orders).toHaveLength(0);
+    nodes.pass(1_500);
+    expect(leader.maker.orders[0]?.order.point.index).toBeGreaterThan(purgeIndex);
+  });
+});
+
+// Rule D12.
+test("a snapshot file counts as backlog, but only in a group that has queues", () => {
+  const { nodes, leader } = started();
+  takeOne(nodes, leader);
+  expect(leader.host.snapshots.checkpointSize.backlogBytes).toBe(0);
+  Object.assign(leader.machine, { pageFile: { usedBytes: 5_000 } });
+  expect(leader.host.snapshots.checkpointSize.backlogBytes).toBe(leader.store.newest(0)!.totalBytes + 5_000);
+});

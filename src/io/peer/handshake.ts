@@ -42,6 +42,7 @@ export function encodeGreeting(greeting: Greeting): Uint8Array {
   }
   writer.string(greeting.queueStore ?? EMBEDDED);
   writer.string(greeting.sqsKey ?? "");
+  writer.string(greeting.settingDigests ?? "");
   return writer.copy();
 }
 
@@ -63,8 +64,10 @@ export function decodeGreeting(body: Uint8Array, self: PeerIdentity): Greeting |
     // The field is optional and defaults to the embedded store.
     const queueStore = reader.remaining > 0 ? printable(reader.string(), MAX_SENTENCE_CHARACTERS) : EMBEDDED;
     const sqsKey = (reader.remaining > 0 && printable(reader.string(), MAX_NAME_CHARACTERS)) || undefined;
+    const settingDigests = (reader.remaining > 0 && reader.string()) || undefined;
+    const settings = { queueStore, sqsKey, settingDigests };
     // Ignore trailing bytes, so later versions can add fields.
-    return { clusterId, nodeId, replica, incarnation, targetNodeId, peerAddress, clientAddress, queueStore, sqsKey };
+    return { clusterId, nodeId, replica, incarnation, targetNodeId, peerAddress, clientAddress, ...settings };
   });
 }
 

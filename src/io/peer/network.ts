@@ -261,6 +261,7 @@ export class TcpPeerNetwork implements PeerNetwork {
     member.sqsKey = greeting.sqsKey;
     this.learnAddress(member, greeting.peerAddress);
     this.options.host.onSqsKey?.(greeting.nodeId, greeting.sqsKey);
+    this.options.host.onSettingDigests?.(greeting.nodeId, greeting.settingDigests);
     if (greeting.queueStore !== undefined) this.options.host.onQueueStore?.(greeting.nodeId, greeting.queueStore);
     return member;
   }

@@ -80,6 +80,8 @@ export interface PeerIdentity {
   readonly queueStore?: string;
   /** The fingerprint of the node's SQS key, if it has one. */
   readonly sqsKey?: string | undefined;
+  /** Digests of further settings that must match on all nodes. Releases up to 0.4.0 neither send nor read them. */
+  readonly settingDigests?: string | undefined;
 }
 
 /** Another node of the cluster. Its addresses are read at every dial, and change when the node moves. */
@@ -133,6 +135,8 @@ export interface PeerHost {
   onQueueStore?(nodeId: string, queueStore: string): void;
   /** Reports the fingerprint of an admitted peer's SQS key. */
   onSqsKey?(nodeId: string, fingerprint: string | undefined): void;
+  /** Reports the digests of an admitted peer's settings. */
+  onSettingDigests?(nodeId: string, digests: string | undefined): void;
 }
 
 /** The part of pino's logger that is used here. */

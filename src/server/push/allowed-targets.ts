@@ -33,6 +33,7 @@ const GLOBAL_IPV6 = rangesOf(["2000::/3"]);
 export class AllowedTargets {
   private readonly origins: OriginRule[] = [];
   private readonly addresses = new BlockList();
+  private readonly entries = new Set<string>();
 
   /** What a cluster on loopback without tokens may reach. */
   static loopback(): AllowedTargets {
@@ -46,14 +47,24 @@ export class AllowedTargets {
     return this.origins.length > 0;
   }
 
+  /** The same text for lists that differ only in their order, or in how they spell an origin. */
+  get canonicalText(): string {
+    return [...this.entries].toSorted().join();
+  }
+
   /** @returns false if the entry is not an origin, an address or a range */
   add(entry: string): boolean {
     const [, scheme, wildcard = "", name = "", port] = ORIGIN.exec(entry) ?? [];
-    if (scheme === undefined) return addRange(this.addresses, entry);
+    if (scheme === undefined) {
+      const isRange = addRange(this.addresses, entry);
+      if (isRange) this.entries.add(entry.toLowerCase());
+      return isRange;
+    }
     const url = URL.parse(`${scheme}//${name}${port === undefined || port === "*" ? "" : `:${port}`}`);
     const host = url === null ? "" : hostOf(url);
     if (url === null || (isIP(host) === 0 ? domainToASCII(host) === "" : wildcard !== "")) return false;
     this.origins.push({ protocol: url.protocol, host: wildcard + host, port: port === "*" ? undefined : portOf(url) });
+    this.entries.add(`${url.protocol}//${wildcard}${host}:${port === "*" ? port : portOf(url)}`);
     return true;
   }
 

@@ -16,6 +16,7 @@ import { KeyAgreement } from "../sqs/key.ts";
 import { whileRunning } from "../telemetry/logging.ts";
 import { FirstContact } from "./first-contact.ts";
 import type { NodeFiles } from "./node-files.ts";
+import { SettingAgreement } from "./setting-agreement.ts";
 
 /** Handshake rejections that stop this node. */
 const STOPPING: ReadonlySet<string> = new Set(["wiped_node", "removed_node", "duplicate_node"]);
@@ -37,6 +38,7 @@ export class NodePeers {
   readonly network: TcpPeerNetwork;
   readonly stores: StoreAgreement;
   readonly sqsKeys: KeyAgreement;
+  private readonly settings: SettingAgreement;
   private listensAt: HostPort | undefined;
   private firstContact: FirstContact | undefined;
 
@@ -48,6 +50,7 @@ export class NodePeers {
     const { peerListen, members, redis } = configuration;
     this.stores = new StoreAgreement(redis?.shown ?? EMBEDDED, owner.log, () => this.network.connectedPeers());
     this.sqsKeys = new KeyAgreement(owner.files.sqsKey, owner.log, () => this.network.connectedPeers());
+    this.settings = new SettingAgreement(configuration, owner.log);
     this.network = new TcpPeerNetwork({
       self: () => this.identity(),
       ...(members !== undefined && { addresses: members }),
@@ -66,6 +69,7 @@ export class NodePeers {
         remembersGuesses: () => (owner.control()?.machine.featureLevel ?? 0) >= MOMENT_LEVEL,
         onQueueStore: (peer, store) => this.stores.heard(peer, store),
         onSqsKey: (peer, fingerprint) => this.sqsKeys.heard(peer, fingerprint),
+        onSettingDigests: (peer, digests) => this.settings.heard(peer, digests),
         onRefused: (peer, code, sentence) => this.refused(peer, code, sentence),
       },
       random: systemRandom,
@@ -117,6 +121,7 @@ export class NodePeers {
       clientAddress: advertised.port === 0 ? undefined : advertised,
       queueStore: this.stores.own,
       sqsKey: this.owner.files.sqsKey?.fingerprint,
+      settingDigests: this.settings.own,
     };
   }
 

@@ -41,6 +41,7 @@ describe("a peer's greeting", () => {
       nodeId: "knoten-ü",
       incarnation: "9007199254740991",
       sqsKey: "0123456789abcdef",
+      settingDigests: "push-to=0123",
       clientAddress,
     });
     expect(decodeGreeting(encodeGreeting(greeting), self)).toEqual(greeting);
@@ -61,10 +62,14 @@ describe("a peer's greeting", () => {
 
   test("without a queue store defaults to the embedded store", () => {
     const bytes = encodeGreeting(greetingOf({ queueStore: "" }));
-    expect(decodeGreeting(bytes.slice(0, -2), self)).toEqual(greetingOf({ queueStore: "embedded" }));
+    expect(decodeGreeting(bytes.slice(0, -3), self)).toEqual(greetingOf({ queueStore: "embedded" }));
   });
 
   test("of a release without SQS has no key", () => {
+    expect(decodeGreeting(encodeGreeting(greetingOf()).slice(0, -2), self)).toEqual(greetingOf());
+  });
+
+  test("of release 0.4.0 has no digests of settings", () => {
     expect(decodeGreeting(encodeGreeting(greetingOf()).slice(0, -1), self)).toEqual(greetingOf());
   });
 
@@ -75,7 +80,7 @@ describe("a peer's greeting", () => {
 
   test("is malformed if it is truncated or has the wrong magic", () => {
     const bytes = encodeGreeting(greetingOf());
-    expect(decodeGreeting(bytes.slice(0, -2), self)).toBeUndefined();
+    expect(decodeGreeting(bytes.slice(0, -3), self)).toBeUndefined();
     expect(decodeGreeting(bytes.slice(1), self)).toBeUndefined();
     expect(decodeGreeting(new Uint8Array(0), self)).toBeUndefined();
   });

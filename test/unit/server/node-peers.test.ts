@@ -1,11 +1,13 @@
-/** Tests what node1 persists about its peers. */
+/** Tests what node1 persists and logs about its peers. */
 import { expect, spyOn, test } from "bun:test";
 import type { DataDirectory } from "../../../src/io/disk/data-directory.ts";
 import { frameTypes } from "../../../src/io/peer/frames.ts";
 import type { PeerAddress } from "../../../src/io/peer/options.ts";
-import type { NodeConfiguration } from "../../../src/server/configuration.ts";
+import { type CacheConfiguration, DEFAULT_CACHE, type NodeConfiguration } from "../../../src/server/configuration.ts";
+import { AllowedTargets } from "../../../src/server/push/allowed-targets.ts";
 import { FirstContact } from "../../../src/server/startup/first-contact.ts";
 import { NodePeers, type PeerOwner } from "../../../src/server/startup/node-peers.ts";
+import { SettingAgreement } from "../../../src/server/startup/setting-agreement.ts";
 import { CLUSTER_ID, eventually, nodesOfThisFile, ScriptedPeer, TestNode } from "../../support/peers/peer-nodes.ts";
 
 const { stops, stopLater } = nodesOfThisFile();
@@ -13,6 +15,7 @@ const ignore = (): void => {};
 
 /** Starts node1 with --await-founders. The other two founders listen, but accept nothing until they are started. */
 function founding(featureLevel = 0) {
+  const warnings: string[] = [];
   const incarnations = new Map<number, number>();
   const addresses = new Map<number, PeerAddress | undefined>();
   const membership = { voters: [1, 2, 3], learners: [] };
@@ -27,7 +30,7 @@ function founding(featureLevel = 0) {
     rememberAlone: ignore,
   } as unknown as DataDirectory;
   const owner = {
-    log: { debug: ignore, info: ignore, warn: ignore, error: ignore },
+    log: { debug: ignore, info: ignore, warn: (_: object, text: string) => warnings.push(text), error: ignore },
     files: {},
     control: () => ({ machine: { featureLevel } }),
     advertised: () => own,
@@ -49,7 +52,7 @@ function founding(featureLevel = 0) {
   stopLater(...others);
   const replicas = new Map(others.map(({ replica, identity }) => [replica, { ...identity, incarnation: 0 }]));
   network.follow({ configuration: membership, replicas, onlyVoter: 0, settledBelow: 0 });
-  return { network, port: peers.address.port, others, incarnations, addresses, tick };
+  return { network, port: peers.address.port, others, incarnations, addresses, tick, warnings };
 }
 
 test.each([false, true])("a founder's earlier directory counts only if it sent a frame: %p", async (sendsFrame) => {
@@ -91,4 +94,37 @@ test("a link to a founder's earlier directory ends when the new one is admitted"
   );
   fresh.hello({ incarnation: "99", peerAddress: others[0]!.identity.peerAddress });
   await eventually("the link ends", () => lost.includes(2));
+});
+
+function digestsOf(behind: CacheConfiguration["behind"], ...targets: string[]): string {
+  const pushTo = targets.length === 0 ? undefined : new AllowedTargets();
+  for (const target of targets) pushTo?.add(target);
+  return new SettingAgreement({ cache: { ...DEFAULT_CACHE, behind }, pushTo }, { warn: ignore }).own;
+}
+
+test.each([
+  ["Redis behind its cache", digestsOf({ type: "redis", address: {} as never }), ["--cache-store"]],
+  ["an origin", digestsOf({ type: "url", url: "https://a.example/?key=secret" }), ["--cache-origin"]],
+  [
+    "two differences",
+    digestsOf({ type: "file", path: "secret" }, "https://secret.example"),
+    ["--cache-origin", "--push-to"],
+  ],
+  ["the same settings and an unknown one", `${digestsOf(undefined)}&later=1`, []],
+  ["an earlier release", undefined, []],
+])("a peer with %s is admitted, and each difference is logged once", async (_, settingDigests, flags) => {
+  const { port, others, warnings } = founding();
+  for (let contact = 0; contact < 2; contact++) {
+    const peer = await ScriptedPeer.dial(port);
+    peer.hello({ settingDigests, peerAddress: others[0]!.identity.peerAddress });
+    await eventually("it is admitted", () => peer.received[0]?.type === frameTypes.welcome);
+  }
+  expect(warnings.flatMap((text) => /^node2 has another (\S+)/.exec(text)?.[1] ?? [])).toEqual(flags);
+  expect([settingDigests, ...warnings].join()).not.toContain("secret");
+});
+
+test("the digest of --push-to depends on its entries, but not on their order or spelling", () => {
+  const digests = digestsOf(undefined, "https://a.example", "http://b.example", "10.0.0.0/8");
+  expect(digestsOf(undefined, "10.0.0.0/8", "http://b.example:80/", "https://A.example")).toBe(digests);
+  expect(digestsOf(undefined, "https://a.example", "http://b.example", "10.0.0.0/9")).not.toBe(digests);
 });

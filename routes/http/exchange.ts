@@ -12,7 +12,7 @@ import type { Requester, Run } from "../../src/server/dispatch/handler.ts";
 import type { Dispatcher } from "../../src/server/dispatch/dispatcher.ts";
 import type { Endpoint, Exchange } from "../../src/server/dispatch/exchange.ts";
 import type { RawInput } from "../../src/server/dispatch/validate.ts";
-import { isEndedByStop } from "../../src/server/dispatch/waits.ts";
+import { isEndedByStop, untilStop } from "../../src/server/dispatch/waits.ts";
 import { bearerToken, type Guard, hasTls } from "./guard.ts";
 import {
   badHeader,
@@ -41,6 +41,7 @@ export interface Front {
 const SLACK_SECONDS = 15;
 /** A 503 would claim that the request had no effect, but it may have renewed a hold or acked messages (rule Q2). */
 const STOPPED_WAIT = { message: "The wait was cancelled. This node is stopping: try another node." };
+const STOPPED_WORK = { message: "This node is stopping, and the request may still take effect: ask another node." };
 
 /** The facts about a route that are computed once, instead of for every request. */
 export class HttpEndpoint implements Endpoint {
@@ -232,7 +233,8 @@ export class HttpExchange implements Exchange<Response> {
     const waitMs = route.takesMs ?? waitMsOf(input);
     if (waitMs > 0) this.controls?.timeout?.(this.request, Math.ceil(waitMs / 1000) + SLACK_SECONDS);
     if (waitMs > 0 || this.isWaiting) this.prepareToWait();
-    return route.headers?.run?.(run, operation, input, this) ?? run(operation, input, this);
+    const output = route.headers?.run?.(run, operation, input, this) ?? run(operation, input, this);
+    return route.takesMs === undefined ? output : untilStop(output, this.signal);
   }
 
   succeed(output: unknown): Response {
@@ -243,7 +245,8 @@ export class HttpExchange implements Exchange<Response> {
 
   fail(error: ApiError, traceId: string | undefined): Response {
     const isStopped = error.code === "outcome_unknown" && isEndedByStop(this.interrupt);
-    return this.limitSockets(errorResponse(isStopped ? new ApiError(error.code, STOPPED_WAIT) : error, traceId));
+    const stopped = this.endpoint.route.takesMs === undefined ? STOPPED_WAIT : STOPPED_WORK;
+    return this.limitSockets(errorResponse(isStopped ? new ApiError(error.code, stopped) : error, traceId));
   }
 
   end(): void {

@@ -36,7 +36,7 @@ interface RouteOptions {
   readonly ignoresBodyWithTail?: boolean;
   /** Allow requests without `Host`, as some health checks send them. */
   readonly withoutHost?: boolean;
-  /** How long the handler may take, in ms, if the input does not say so. */
+  /** How long the handler may take, in ms, if the input does not say so. Such a handler cannot be cancelled. */
   readonly takesMs?: number;
   /** Another path for the same route. */
   readonly alias?: string;

@@ -90,6 +90,8 @@ export class ServingNode {
   private readonly waits = new ChurnSet<Interrupt>();
   private readonly counters: NonNullable<NodeContext["counters"]>;
   private readonly leaderChanges: LeaderChangeLogger;
+  /** Set once a planned stop turns requests away. */
+  private isStopping = false;
   private core: NodeCore | undefined;
   private running: Running | undefined;
 
@@ -162,6 +164,7 @@ export class ServingNode {
       // Transfer leadership while still accepting requests, so that clients see only a short delay.
       await handOver();
       if (!isBroken()) await subsystems.finish();
+      this.isStopping = !isBroken();
       await subsystems.refuse();
       const stopTimer = systemClock.after(WAIT_MS, () => endWaits(this.waits));
       await http.stop(DRAIN_MS);
@@ -237,6 +240,7 @@ export class ServingNode {
       statistics: this.counters.http,
       absences: watchAbsences(node, log),
       waits: this.waits,
+      isStopping: () => this.isStopping,
       cache: opened.cache.api,
       sqs: sqs.credentials,
       access: gate,

@@ -26,6 +26,8 @@ export interface DispatcherOptions {
   readonly absences?: Absences | undefined;
   /** Is kept equal to the HTTP requests that may wait. A connection ends its own requests when the node stops. */
   readonly waits?: ChurnSet<Interrupt>;
+  /** Whether the node turns requests away because it was told to stop. */
+  readonly isStopping?: () => boolean;
   /** Enables spans. */
   readonly tracer?: Tracer | undefined;
   /** Receives unexpected errors. The client sees only `internal`. */
@@ -117,7 +119,8 @@ export class Dispatcher {
       share?.end();
       exchange.end();
     }
-    const status = reply.status === 504 && exchange.isAbandoned ? CLIENT_CLOSED_REQUEST : reply.status;
+    const status =
+      reply.status >= 503 && this.isCutShort(exchange, reply.status) ? CLIENT_CLOSED_REQUEST : reply.status;
     counters.observe(status, performance.now() - exchange.startMs, exchange.isWaiting);
     trace?.end(status, error?.code);
     return reply;
@@ -138,6 +141,12 @@ export class Dispatcher {
     if (traceId !== undefined) this.options.onTracedError?.(thrown.code, request.label, traceId);
     this.statistics.countRefusal(thrown);
     return thrown;
+  }
+
+  /** Whether a request failed because its client left or the node stops as planned. Neither is a server error. */
+  private isCutShort(exchange: AnyExchange, status: number): boolean {
+    if (status === 504 && exchange.isAbandoned) return true;
+    return (status === 503 || status === 504) && this.options.isStopping?.() === true;
   }
 
   /** Gives a write that could undo a later one its `sender` (rule Q5). @throws {ApiError} if it is late already */

@@ -1,0 +1,52 @@
+/** What a stopping node answers to waiting HTTP requests, and how it counts those answers. */
+import { expect, test } from "bun:test";
+import { createApp } from "../../../routes/app.ts";
+import { ApiError } from "../../../src/api/errors.ts";
+import { ChurnSet } from "../../../src/kernel/churn.ts";
+import type { Interrupt } from "../../../src/kernel/interrupt.ts";
+import { endWaits } from "../../../src/server/dispatch/waits.ts";
+import { HttpStatistics } from "../../../src/server/telemetry/http-statistics.ts";
+import { ScriptedControlGroup } from "../../support/engine/scripted-control-group.ts";
+import { eventually } from "../../support/eventually.ts";
+import { metricsOver } from "../../support/http/run-over.ts";
+
+function nodeThat(run: () => Promise<never>, isStopping: boolean) {
+  const waits = new ChurnSet<Interrupt>();
+  const statistics = new HttpStatistics();
+  const metrics = metricsOver({ group: new ScriptedControlGroup() }, statistics);
+  const app = createApp({
+    run,
+    metrics,
+    statistics,
+    waits,
+    isStopping: () => isStopping,
+    backups: { open: run },
+    allowedHosts: [],
+  });
+  const counted = async (): Promise<string | undefined> =>
+    /^mufakat_requests_total.*status="(\d+)"\} 1$/m.exec(await (await app.request("/metrics")).text())?.[1];
+  return { app, waits, counted };
+}
+
+test("a ledger request that still waits is told that it may yet take effect", async () => {
+  const { app, waits, counted } = nodeThat(() => new Promise(() => {}), true);
+  const replying = app.request("/pbft/request", { method: "POST", body: "{}" });
+  await eventually(() => waits.size === 1, { what: "the request waits" });
+  endWaits(waits);
+  await eventually(() => waits.size === 0, { what: "the request ends" });
+  const reply = await replying;
+  expect([reply.status, await reply.text()]).toEqual([504, expect.stringContaining("may still take effect")]);
+  expect(await counted()).toBe("499");
+});
+
+test.each([
+  ["outcome_unknown", true, "499"],
+  ["no_leader", true, "499"],
+  ["internal", true, "500"],
+  ["outcome_unknown", false, "504"],
+] as const)("%s from a node that stops (%p) is counted as %s", async (code, isStopping, status) => {
+  const error = new ApiError(code);
+  const { app, counted } = nodeThat(() => Promise.reject(error), isStopping);
+  expect((await app.request("/lock/x?timeout=30", { method: "POST" })).status).toBe(error.status);
+  expect(await counted()).toBe(status);
+});

@@ -1,8 +1,7 @@
 import { limits } from "./api/limits.ts";
-import { type FailOpenOptions, type LoadOptions, loadOptions, readLoader } from "./cache/loads.ts";
+import { type FailOpenOptions, type LoadOptions, loadOptions, readLoader, reportFailOpen } from "./cache/loads.ts";
 import { FAIL_OPEN_MS } from "./cache/outages.ts";
 import type { RequestOptions } from "./caller.ts";
-import { bindContext } from "./context.ts";
 import { inRange, type MufakatError } from "./errors.ts";
 import type { RawJson } from "./json.ts";
 import type { Budget } from "./namespace/cells.ts";
@@ -242,7 +241,7 @@ class Namespace {
       newBudget: () => this.budget(options),
       survive(error: MufakatError): void {
         survive({ failOpen: options.failOpen, onFailOpen }, error);
-        onFailOpen = undefined;
+        onFailOpen = () => {};
       },
     };
     return new TaggedLoad(this.parts, { ...request, key: await key }).run();
@@ -288,9 +287,9 @@ class Namespace {
 }
 
 /** Throws the error, unless the call fails open and the cause can pass. */
-function survive({ failOpen, onFailOpen }: FailOpenOptions, error: unknown): undefined {
-  if (!failOpen || !(error as MufakatError).retryable) throw error;
-  bindContext(onFailOpen)?.(error as MufakatError);
+function survive(options: FailOpenOptions, error: unknown): undefined {
+  if (!options.failOpen || !(error as MufakatError).retryable) throw error;
+  reportFailOpen(options, error as MufakatError);
 }
 
 /** `readOptions` has made a list of them. */

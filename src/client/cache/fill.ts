@@ -6,6 +6,7 @@ import { bindContext } from "../context.ts";
 import { abortError, closedError, MufakatError } from "../errors.ts";
 import type { RawJson } from "../json.ts";
 import type { Output } from "../operations.ts";
+import { warnOfOutage } from "../warnings.ts";
 
 /** @param signal aborts if the call is aborted or the client is closed */
 export type Loader<T> = (signal: AbortSignal) => T | RawJson | PromiseLike<T | RawJson>;
@@ -83,7 +84,9 @@ export async function fill(caller: Caller, load: Load, token: string, restMs: nu
       if (error.code === "stale_token") return;
       // After a temporary failure, the call still returns the loaded value. A permanent refusal means that the value
       // can never be stored, so the caller gets that error.
-      if (!error.retryable) refusal = error;
+      if (error.retryable)
+        warnOfOutage("the cache could not store a loaded value, so its loader will run again", error);
+      else refusal = error;
       await cancel();
     });
   let refusal: MufakatError | undefined;

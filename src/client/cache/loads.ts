@@ -7,6 +7,7 @@ import { abortError, closedError, inRange, MufakatError } from "../errors.ts";
 import type { Output } from "../operations.ts";
 import { type OptionReaders, requestOptions } from "../options.ts";
 import { readFlag, readLimit, readListener, readNumber, refuseGenerator } from "../values.ts";
+import { warnOfOutage } from "../warnings.ts";
 import { fill, type Load, type Loaded, type Loader, type LoadSteps, runLoader } from "./fill.ts";
 import { FAIL_OPEN_MS, type Outages } from "./outages.ts";
 
@@ -17,7 +18,7 @@ export interface FailOpenOptions {
    * own calls.
    */
   readonly failOpen?: boolean | undefined;
-  /** Receives the cause, just before the call goes on without the cache. */
+  /** Receives the cause, just before the call goes on without the cache. Defaults to a warning once a minute. */
   readonly onFailOpen?: ((error: MufakatError) => void) | undefined;
 }
 
@@ -196,9 +197,14 @@ export class Loads {
 
   /** A loader without a token stores nothing, so it cannot undo a write that it has missed. */
   private failOpen(call: Call, outage: MufakatError): Promise<Loaded> {
-    bindContext(call.options.onFailOpen)?.(outage);
+    reportFailOpen(call.options, outage);
     return runLoader(this.caller, call);
   }
+}
+
+export function reportFailOpen({ onFailOpen }: FailOpenOptions, cause: MufakatError): void {
+  if (onFailOpen) bindContext(onFailOpen)(cause);
+  else warnOfOutage("calls with failOpen go on without the cache", cause);
 }
 
 export function readLoader<Given>(loader: Given): Given {

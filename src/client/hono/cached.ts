@@ -8,7 +8,7 @@ import { readTags } from "../namespace/keys.ts";
 import type { TaggedLoader, Tags } from "../namespace/tagged-load.ts";
 import { type OptionReaders, readOptions } from "../options.ts";
 import { readFlag, readHook, readListener, readNumber, readObject, readText } from "../values.ts";
-import { warnOnce } from "../warnings.ts";
+import { warnOfOutage, warnOnce } from "../warnings.ts";
 import { hashedKey } from "./hashed-key.ts";
 import { outlastVisitor } from "./outlast.ts";
 import { type StoredResponse, toStored } from "./stored-response.ts";
@@ -29,7 +29,7 @@ export interface CachedOptions {
   readonly waitMs?: number | undefined;
   /** False makes every request wait for an unavailable cache. By default only those that discover the outage do. */
   readonly failOpen?: boolean | undefined;
-  /** Receives the failures of the cache, which the request survives. Without it, a lasting one is printed once. */
+  /** Receives the failures of the cache, which the request survives. Without it, they cause a warning. */
   readonly onError?: ((error: unknown, c: Context) => void) | undefined;
 }
 
@@ -105,7 +105,7 @@ async function serveCached(cluster: Cluster, options: CachedOptions, c: Context,
   const { method, headers } = c.req.raw;
   const isPrivate = BYPASS_HEADERS.some((name) => headers.has(name));
   if (method !== "GET" || isPrivate || /no-store/i.test(headers.get("cache-control") ?? "")) return next();
-  const { ttlMs, vary = [], waitMs = DEFAULT_WAIT_MS, failOpen = true, onError = warnIfLasting } = options;
+  const { ttlMs, vary = [], waitMs = DEFAULT_WAIT_MS, failOpen = true, onError = warnOfFailure } = options;
   // The client must give up before the request does. Otherwise it would not learn of the outage.
   const timeoutMs = failOpen ? Math.ceil(waitMs / 2) : waitMs;
   const place = await findPlace(options, c, onError);
@@ -209,11 +209,12 @@ function tagsInHeader({ headers }: Response): string[] {
   return headers.get("cache-tag")?.match(/[^\s,]([^,]*[^\s,])?/g) ?? [];
 }
 
-/** A wrong token would otherwise turn the cache off unnoticed. */
-function warnIfLasting(error: unknown): void {
-  if (error instanceof MufakatError && !error.retryable && !/^(aborted|closed|lock_held)$/.test(error.code)) {
-    warnOnce(`cached() runs its route without the cache: ${error.code}. Its option onError receives the details.`);
-  }
+/** A wrong address or token would otherwise turn the cache off unnoticed. */
+function warnOfFailure(error: unknown): void {
+  if (!(error instanceof MufakatError) || /^(aborted|closed|lock_held)$/.test(error.code)) return;
+  const effect = "cached() runs its route without the cache";
+  if (error.retryable) warnOfOutage(effect, error);
+  else warnOnce(`${effect}: ${error.code}. Its option onError receives the details.`);
 }
 
 async function runRoute(c: Context, next: Next, vary: readonly string[]): Promise<StoredResponse | undefined> {

@@ -8,7 +8,7 @@ import { inRange, MufakatError } from "../errors.ts";
 import { type OptionReaders, readOptions } from "../options.ts";
 import { checkRate, type RateDecision, type RateLimitOptions, rateLimitOptions } from "../rate-limit.ts";
 import { integerInRange, readFlag, readFunction, readListener, readNumber, readObject, readText } from "../values.ts";
-import { warnOnce } from "../warnings.ts";
+import { warnOfOutage, warnOnce } from "../warnings.ts";
 import { hashedKey } from "./hashed-key.ts";
 
 export interface RateLimitMiddlewareOptions extends RateLimitOptions {
@@ -22,7 +22,7 @@ export interface RateLimitMiddlewareOptions extends RateLimitOptions {
   readonly failOpen?: boolean | undefined;
   /** How long a request waits for the decision. Defaults to 1,000. */
   readonly timeoutMs?: number | undefined;
-  /** Receives the cluster's failures. Without it, a lasting one is printed once. */
+  /** Receives the cluster's failures. Without it, they cause a warning. */
   readonly onError?: ((error: unknown, c: Context) => unknown) | undefined;
 }
 
@@ -56,7 +56,7 @@ const NO_HEADERS = new Headers();
 export function rateLimit(cluster: Cluster, given: RateLimitMiddlewareOptions): MiddlewareHandler {
   readObject(cluster, "The cluster");
   const options = readOptions("rateLimit", given, known);
-  const { name = "http", key, cost = 1, failOpen = true, onError = warnIfLasting } = options;
+  const { name = "http", key, cost = 1, failOpen = true, onError = warnOfFailure } = options;
   const timeoutMs = inRange("timeoutMs", options.timeoutMs ?? DEFAULT_TIMEOUT_MS, 1, limits.maxRetryMs);
   const rate = checkRate(options);
   readFunction(key, "key");
@@ -132,10 +132,11 @@ function seconds(ms: number): number {
   return Math.ceil(ms / 1000);
 }
 
-/** A wrong token would otherwise leave each process to count by itself, unnoticed. */
-function warnIfLasting(error: unknown): void {
+/** A wrong address or token would otherwise leave each process to count by itself, unnoticed. */
+function warnOfFailure(error: unknown): void {
   const { retryable, code } = error as MufakatError;
-  if (!retryable && code !== "closed")
+  if (retryable) warnOfOutage("rateLimit() gets no decisions from the cluster", error as MufakatError);
+  else if (code !== "closed")
     warnOnce(`rateLimit() gets no decisions: ${code}. Its option onError receives the details.`);
 }
 

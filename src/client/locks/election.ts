@@ -5,6 +5,7 @@ import type { MufakatError } from "../errors.ts";
 import type { Output } from "../operations.ts";
 import { readIteratorOptions, readOptions, requestOptions } from "../options.ts";
 import { readSignal, readText } from "../values.ts";
+import { warnOfOutage } from "../warnings.ts";
 import type { Holds } from "./holds.ts";
 import { holdOptions } from "./options.ts";
 import type { Election, Leader } from "./types.ts";
@@ -68,6 +69,7 @@ async function* leaders(caller: Caller, lock_name: string, signal?: AbortSignal)
       state = await caller.call("locks.inspect", { lock_name, after, wait }, { signal: stop.signal });
     } catch (error) {
       if (!stop.aborted && !(error as MufakatError).retryable) throw error;
+      if (!stop.aborted) warnOfOutage("election.leaders() cannot tell who leads", error as MufakatError);
       await sleep(caller.clock, RETRY_MS, stop.signal).catch(() => {});
       continue;
     } finally {

@@ -5,6 +5,7 @@ import type { Caller, CallOptions } from "../caller.ts";
 import { sleep } from "../clock.ts";
 import { bindContext } from "../context.ts";
 import { inRange, MufakatError } from "../errors.ts";
+import { warnOfOutage } from "../warnings.ts";
 import type { Claim, Grant } from "./claims.ts";
 import { Withdrawal, waitInQueue } from "./waiting.ts";
 
@@ -316,8 +317,14 @@ export class Lease {
       this.unanswered--;
       if (fencing_token === token) return;
     } catch (error) {
-      const { code, outcome } = error as MufakatError;
+      const { code, outcome, retryable } = error as MufakatError;
       if (this.isOrphan) this.loss ??= this.error(REPLACED);
+      else if (retryable && token !== undefined && this.loss === undefined) {
+        warnOfOutage(
+          "a lock or permit could not be released, and blocks others until its ttlMs ends",
+          error as MufakatError,
+        );
+      }
       // An earlier attempt may have released the hold, or it may have expired since the user let go of it.
       if (!/^not_(held|owner)$/.test(code) || outcome === "unknown" || this.remainingMs <= 0) return;
     }

@@ -1,3 +1,4 @@
+import { warnOfAccess } from "./access-warnings.ts";
 import { limits } from "./api/limits.ts";
 import { type ClientSettings, withBackendAccess } from "./backend-access.ts";
 import { Caller, type TraceHook } from "./caller.ts";
@@ -13,11 +14,11 @@ import type { NearCacheOptions } from "./near-cache.ts";
 import { type OptionReaders, readOptions } from "./options.ts";
 import { perRequest } from "./per-request.ts";
 import { processName } from "./process-name.ts";
-import { type Fetch, isWorkerd, networkOf } from "./runtime.ts";
+import { type Fetch, isWorkerd, networkOf, variable } from "./runtime.ts";
 import { type SocketClass, socketTransport } from "./socket-transport.ts";
 import type { Link, Transport } from "./transport.ts";
 import { isPromise, readFlag, readHook, readListener, readNumber, readText, wrongValue } from "./values.ts";
-import { warn } from "./warnings.ts";
+import { warn, warnOnce } from "./warnings.ts";
 
 export interface ConnectOptions {
   /** Shows operators which process holds a lock or works on a queue. Defaults to `HOST:PID`. */
@@ -111,6 +112,9 @@ export function connect(
   if (ca !== undefined && urls.some((url) => url.startsWith("http:")))
     throw badOption("`ca` needs https:// addresses.");
   if (closeTimeoutMs !== undefined) inRange("closeTimeoutMs", closeTimeoutMs, 0, limits.maxVisibilityMs);
+  if (isOptions && second) warnOnce("connect ignores its second argument after options. Pass them in one object.");
+  const settings = portableSettings(urls, options);
+  if (settings) warnOfAccess({ ...settings, token: options.token ?? settings.token });
   const create = (isShared?: boolean, views?: RecentViews): Caller => {
     const caller = new Caller({
       ...options,
@@ -118,6 +122,7 @@ export function connect(
       clock,
       name: nameOf(options),
       namesCalls: true,
+      onSkipped: warnOfSkipped,
       // On workerd, a WebSocket that is not closed stays open after its request.
       transport: transportOf(isShared ? { ...options, transport: options.transport ?? "http" } : options, clock, views),
       // A span needs the context of its call, but what the hook enters must not stay in that context.
@@ -132,7 +137,6 @@ export function connect(
     return perRequest(create, (options.transport ?? "http") === "http" ? () => create(true, views) : undefined);
   }
   const caller = create();
-  const settings = portableSettings(urls, options);
   return withBackendAccess(clusterOver(caller, options.nearCache), {
     defer: (run) => caller.clock.defer(run),
     closeAfter: (work) => caller.closeAfter(work),
@@ -180,6 +184,11 @@ function warnOfReplacement(): void {
     "the cluster was restored or recreated. This client has lost its locks and deliveries. " +
       "Settings and schedules may be lost too.",
   );
+}
+
+function warnOfSkipped({ code, message }: MufakatError): void {
+  const remedy = code === "wrong_cluster" ? " Give only the addresses of one cluster." : "";
+  warnOnce(`the client skips an address: ${message}${remedy}`);
 }
 
 function transportOf(options: Settings, clock: Clock, views: RecentViews | undefined): Transport {
@@ -244,16 +253,6 @@ function parseUrl(text: string): string {
     throw badOption(`${JSON.stringify(text)} is not a node's address, such as ${DEFAULT_URL}.`);
   }
   return new URL(full).href.replace(/\/(connect)?$/, "");
-}
-
-/** An empty variable counts as unset. */
-function variable(name: string): string | undefined {
-  try {
-    return (globalThis as { process?: { env: Record<string, string | undefined> } }).process?.env[name] || undefined;
-  } catch {
-    // Deno throws without --allow-env.
-    return undefined;
-  }
 }
 
 function badOption(message: string): MufakatError {

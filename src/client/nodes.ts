@@ -12,6 +12,8 @@ export interface NodeOptions {
   readonly clock: Clock;
   readonly discover?: boolean | undefined;
   readonly followLeaders?: boolean | undefined;
+  /** Receives the lasting fault of a given address while another node works, because no call fails with it then. */
+  readonly onSkipped?: (fault: MufakatError) => void;
 }
 
 type Incarnations = NonNullable<ClusterView["incarnations"]>;
@@ -34,6 +36,8 @@ export class Nodes {
   private givenIncarnations: Incarnations = {};
   private groups: ClusterView["groups"] = [];
   private readonly homes: KeyHomes | undefined;
+  /** The faults for `onSkipped`. They wait for another node's answer, because the cluster may have been replaced. */
+  private readonly faults = new Map<RemoteNode, MufakatError>();
   private connecting: Promise<void> | undefined;
   private isClosed = false;
   /** No link opens until the next attempt. */
@@ -150,7 +154,27 @@ export class Nodes {
   }
 
   private create(url: string, id: string | undefined): RemoteNode {
-    return new RemoteNode(url, id, this.options.transport, this.options.clock, (node, view) => this.admit(node, view));
+    return new RemoteNode(
+      url,
+      id,
+      this.options.transport,
+      this.options.clock,
+      (node, view) => this.admit(node, view),
+      (node, failure) => this.openFailed(node, failure),
+    );
+  }
+
+  private openFailed(node: RemoteNode, failure: MufakatError): void {
+    const isTlsFault = failure.code === "no_connection" && !failure.retryable;
+    if (!(isTlsFault || failure.code === "wrong_cluster") || !this.options.urls.includes(node.url)) return;
+    this.faults.set(node, failure);
+    // An open HTTP link does not show that its cluster still exists.
+    if (this.nodes.some((other) => (isTlsFault ? other.isOpen : other.isConnection))) this.reportFaults();
+  }
+
+  private reportFaults(): void {
+    for (const fault of this.faults.values()) this.options.onSkipped?.(fault);
+    this.faults.clear();
   }
 
   /** Refuses a node of another cluster. Otherwise two processes could hold the same lock, one in each cluster. */
@@ -175,8 +199,11 @@ export class Nodes {
       this.clusterId = view.cluster_id;
       this.incarnations = {};
       this.groups = [];
+      this.faults.clear();
       this.onReplaced();
     }
+    this.faults.delete(node);
+    this.reportFaults();
     if (leader) Object.assign(this.incarnations, incarnations);
     if (isGiven) this.givenIncarnations = incarnations;
     node.view = view;

@@ -50,6 +50,7 @@ export class RemoteNode {
     private readonly transport: Transport,
     private readonly clock: Clock,
     private readonly admit: (node: RemoteNode, view: ClusterView) => void,
+    private readonly onOpenFailed: (node: RemoteNode, failure: MufakatError) => void,
   ) {}
 
   get isOpen(): boolean {
@@ -201,6 +202,7 @@ export class RemoteNode {
       link?.close(false);
       this.failure = error instanceof MufakatError ? error : connectionError(this.url, messageOf(error), "definite");
       this.avoid();
+      this.onOpenFailed(this, this.failure);
     } finally {
       this.pending.delete(pending.slot, pending);
     }

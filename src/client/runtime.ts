@@ -68,3 +68,13 @@ export function builtin(name: string): undefined {
     return undefined;
   }
 }
+
+/** An empty variable counts as unset. */
+export function variable(name: string): string | undefined {
+  try {
+    return (globalThis as { process?: { env: Record<string, string | undefined> } }).process?.env[name] || undefined;
+  } catch {
+    // Deno throws without --allow-env.
+    return undefined;
+  }
+}

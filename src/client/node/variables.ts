@@ -1,6 +1,7 @@
 import { readFileSync } from "node:fs";
 import type { ClientSettings } from "../backend-access.ts";
 import { messageOf, MufakatError } from "../errors.ts";
+import { warnOnce } from "../warnings.ts";
 
 /** Reads the variables that the `mufakat` command reads too. @returns undefined without MUFAKAT_URL */
 export function readVariables(): ClientSettings | undefined {
@@ -11,9 +12,17 @@ export function readVariables(): ClientSettings | undefined {
     urls: addresses.map((address) =>
       ca !== undefined && /^[^/]+:\d+$/.test(address) ? `https://${address}` : address,
     ),
-    token: process.env["MUFAKAT_TOKEN"] || readNamedFile("MUFAKAT_TOKEN_FILE"),
+    token: process.env["MUFAKAT_TOKEN"] || readTokenFile(),
     ca,
   };
+}
+
+function readTokenFile(): string | undefined {
+  const token = readNamedFile("MUFAKAT_TOKEN_FILE");
+  if (token?.trim() === "") {
+    warnOnce("the file in MUFAKAT_TOKEN_FILE is empty, so the client sends no token. Write the token into it.");
+  }
+  return token;
 }
 
 function readNamedFile(variable: string): string | undefined {

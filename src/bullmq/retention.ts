@@ -1,5 +1,5 @@
 import type { KeepJobs } from "bullmq";
-import { readFlag } from "../client/values.ts";
+import { meansNo } from "../client/values.ts";
 import { warnOnce } from "../client/warnings.ts";
 import type { CommandOf } from "../jobs/commands.ts";
 import { toCount, toNumber, toNonNegativeInteger, warnOfNonNumbers } from "./numbers.ts";
@@ -11,7 +11,7 @@ type Kept = Pick<CommandOf<"finish">, "keepCount" | "keepMs" | "keepLimit">;
 
 /** Whether the value is text such as "false". Numeric text, even "0", removes the job, as on Redis. */
 function saysNo(retention: unknown): boolean {
-  return typeof retention === "string" && toNumber(retention) === undefined && !readFlag(retention, "A retention");
+  return typeof retention === "string" && toNumber(retention) === undefined && meansNo(retention);
 }
 
 /** Warns of unclear values, and of those whose plain meaning would delete jobs that Redis keeps. */

@@ -7,11 +7,12 @@ import { readInput } from "./inputs.ts";
 import { type LedgerMethods, ledgerMethods } from "./ledger.ts";
 import { type LockMethods, lockMethods } from "./locks.ts";
 import type { NearCacheOptions } from "./near-cache.ts";
-import type { Input, OperationName, Output } from "./operations.ts";
+import { type Input, type OperationName, type Output, routes } from "./operations.ts";
 import { type OptionReaders, readOptions, requestOptions } from "./options.ts";
 import { type QueueMethods, queueMethods } from "./queue.ts";
 import { type RateLimitMethods, rateLimitMethods } from "./rate-limit.ts";
 import { readFlag, readHook, readLimit, readListener, readNumber, readText, orWarning, unlessNaN } from "./values.ts";
+import { warnOnce } from "./warnings.ts";
 
 /** A client of one cluster. */
 export interface Cluster
@@ -92,6 +93,9 @@ export function clusterOver(caller: Caller, nearCache?: NearCacheOptions): Clust
       try {
         const name = readText(operation, "The operation") as typeof operation;
         const options = readOptions("call", given, callOptions);
+        if (options.idempotencyKey !== undefined && name.startsWith("cache.") && !routes[name]?.isRead) {
+          warnOnce(`${name} ignores idempotencyKey, so a repeated call takes effect again. Leave the option out.`);
+        }
         const onSend = bindContext(options.onSend);
         const onWaiting = options.onWaiting && deferCallback(options.onWaiting);
         return caller.callUntilClosing(name, readInput(name, input) as typeof input, { ...options, onSend, onWaiting });

@@ -9,6 +9,7 @@ export type Reader<Value = unknown> = (value: unknown, name: string) => Value;
 
 const DECIMAL = /^\s*-?\d+(\.\d+)?\s*$/;
 const NO = /^\s*(false|no|off|0)\s*$/i;
+const YES = /^\s*(true|yes|on|1)\s*$/i;
 
 /** Reads a name, a key or other text. A number, or an object such as a URL or a database id, stands for its text. */
 export function readText(value: unknown, name: string): string {
@@ -44,7 +45,14 @@ export function readLimit(value: unknown, name: string): number {
 export function readFlag(value: unknown, name: string): boolean | undefined {
   if (isPromise(value)) throw wrongValue(name, "true or false", value);
   if (typeof value !== "string") return Boolean(value);
-  return value === "" ? undefined : !NO.test(value);
+  if (value === "") return undefined;
+  if (meansNo(value)) return false;
+  if (!YES.test(value)) warnOnce(`${name} is text with no clear meaning, so it counts as true. Pass true or false.`);
+  return true;
+}
+
+export function meansNo(text: string): boolean {
+  return text === "" || NO.test(text);
 }
 
 export function readFunction(value: unknown, name: string): unknown {

@@ -1,5 +1,6 @@
 import { limits } from "../api/limits.ts";
 import { systemClock } from "../clock.ts";
+import { warnOnce } from "../warnings.ts";
 
 export interface StoredResponse {
   readonly headers: [string, string][];
@@ -39,16 +40,19 @@ function isShareable({ status, headers }: Response, vary: readonly string[]): bo
       .get("vary")
       ?.toLowerCase()
       .match(/[^\s,]+/g) ?? [];
-  return (
+  const isPublic =
     status === 200 &&
     !headers.has("set-cookie") &&
     !/private|no-store|no-cache|max-?age=0\b/i.test(headers.get("cache-control") ?? "") &&
     !/event-stream/i.test(headers.get("content-type") ?? "") &&
-    // A compressed body depends on the request, even without a Vary header.
-    [...varied, ...(headers.has("content-encoding") ? ["accept-encoding"] : [])].every(
-      (name) => name !== "*" && vary.some((known) => known.toLowerCase() === name),
-    )
-  );
+    !varied.includes("*");
+  if (!isPublic) return false;
+  // A compressed body depends on the request, even without a Vary header.
+  if (headers.has("content-encoding")) varied.push("accept-encoding");
+  const missing = varied.find((name) => !vary.some((known) => known.toLowerCase() === name));
+  if (missing)
+    warnOnce(`cached() does not store a response that depends on the header "${missing}". Add it to \`vary\`.`);
+  return !missing;
 }
 
 /** @returns one character per byte, or undefined if the body is too large or too slow */
@@ -61,7 +65,11 @@ async function readBody(body: ReadableStream<Uint8Array> | null): Promise<string
     for (let text = ""; ;) {
       const chunk = await Promise.race([reader.read(), late]);
       if (chunk?.done === true) return text;
-      if (chunk?.value === undefined || text.length + chunk.value.length > MAX_BODY_BYTES) return undefined;
+      if (chunk?.value === undefined) return undefined;
+      if (text.length + chunk.value.length > MAX_BODY_BYTES) {
+        warnOnce(`cached() does not store a response above ${MAX_BODY_BYTES / 1024} KiB. Remove it from that route.`);
+        return undefined;
+      }
       text += binaryText(chunk.value);
     }
   } finally {

@@ -2,6 +2,7 @@ import { limits } from "../api/limits.ts";
 import { brand } from "../brand.ts";
 import { readOptions } from "../options.ts";
 import { keepAsGiven } from "../values.ts";
+import { warnOnce } from "../warnings.ts";
 
 /**
  * A handler throws it to make its message a dead letter at once.
@@ -79,7 +80,14 @@ export function toHandlerFailure(thrown: unknown, signal: AbortSignal | undefine
   failure.reason = failure.reason.slice(0, limits.maxReasonBytes) || "The handler threw a value without text.";
   if (thrown instanceof DeadLetterError) return { reason: failure.reason, isFinal: true };
   // A nack with an invalid delay would be refused, and that would end the worker.
-  const delayMs = thrown instanceof RetryLaterError ? Math.max(0, Number(thrown.delayMs ?? NaN)) : NaN;
+  const given: unknown = thrown instanceof RetryLaterError ? (thrown.delayMs ?? NaN) : NaN;
+  const delayMs = Math.max(0, Number(given));
+  // NaN itself gets no warning, because a missing `Retry-After` header leads to it.
+  if (Number.isNaN(delayMs) && typeof given !== "number") {
+    warnOnce("the delayMs of a RetryLaterError is not a number, so the queue's back-off applies. Pass milliseconds.");
+  } else if (delayMs > limits.maxDelayMs) {
+    warnOnce("the delayMs of a RetryLaterError is cut to 30 days. Pass the milliseconds to wait, not a time.");
+  }
   if (delayMs >= 0) failure.delay = Math.min(delayMs, limits.maxDelayMs) / 1000;
   return failure;
 }

@@ -278,6 +278,7 @@ export class QueueWorker<Data> implements Worker {
         if (!held.all.has(delivery)) return;
         // On Redis, a newer node may have delivered the message while nodes of release 0.2.0 remain.
         if (input.dead_letter && (refusal as MufakatError).code === "bad_request") {
+          warnOnce("a node has refused a DeadLetterError, so it counts as an ordinary failure. Upgrade all nodes.");
           input = { ...input, dead_letter: undefined };
         } else this.requestFailed(refusal as MufakatError);
         await new Promise<void>((resolve) => this.after(backOffMs(caller.clock, failures), resolve));

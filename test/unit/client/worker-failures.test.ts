@@ -99,6 +99,7 @@ test("a worker that stops while its client connects takes no message afterwards"
 });
 
 test("a worker nacks plainly if a node of release 0.2.0 refuses its DeadLetterError", async () => {
+  using warn = spyOn(console, "warn").mockImplementation(() => {});
   const { world, queue, onError, stats } = setUp();
   await world.run(queue.configure({ maxDeliveries: 1 }));
   await world.run(queue.publish(1));
@@ -109,6 +110,7 @@ test("a worker nacks plainly if a node of release 0.2.0 refuses its DeadLetterEr
   const worker = queue.work(() => Promise.reject(new DeadLetterError("no address")), { onError });
   await world.pass(1_000);
   expect([worker.health().state, await stats()]).toMatchObject(["working", { nacked: 1, inFlight: 0 }]);
+  expect(warn.mock.calls).toEqual([[expect.stringContaining("refused a DeadLetterError")]]);
 });
 
 test("a nack that keeps failing leaves no timer after the client has closed", async () => {

@@ -480,7 +480,7 @@ export class JobBackend extends EventEmitter implements IQueueBackend {
   }
 
   retryJob(id: string, lifo: boolean | undefined, token?: string, opts?: RetryJobOpts): Promise<void> {
-    return this.work.retryJob(id, isOn(lifo), token, opts);
+    return this.work.retryJob(id, isOn(lifo, "lifo"), token, opts);
   }
 
   moveJobFromActiveToWait(id: string, token?: string): Promise<number> {

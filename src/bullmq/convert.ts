@@ -93,7 +93,7 @@ export function toNewJob(prefix: string, queue: string, job: JobJson, waitsForCh
     timestamp: toNonNegativeInteger(job.timestamp),
     delayMs: toNonNegativeInteger(toNumber(opts.delay)),
     priority: toPriority(opts.priority),
-    lifo: isOn(opts.lifo),
+    lifo: isOn(opts.lifo, "lifo"),
     waitsForChildren,
     parent: parent && {
       ...toRelatedKey(prefix, parent.queueKey, parent.id),
@@ -105,10 +105,10 @@ export function toNewJob(prefix: string, queue: string, job: JobJson, waitsForCh
       ? {
           id: String(deduplication.id),
           ttlMs: toNonNegativeInteger(deduplication.ttl),
-          extend: isOn(deduplication.extend),
-          replace: isOn(deduplication.replace),
-          reschedule: isOn(deduplication.reschedule),
-          keepLastIfActive: isOn(deduplication.keepLastIfActive),
+          extend: isOn(deduplication.extend, "deduplication.extend"),
+          replace: isOn(deduplication.replace, "deduplication.replace"),
+          reschedule: isOn(deduplication.reschedule, "deduplication.reschedule"),
+          keepLastIfActive: isOn(deduplication.keepLastIfActive, "deduplication.keepLastIfActive"),
         }
       : undefined,
   };

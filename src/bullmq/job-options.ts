@@ -27,6 +27,11 @@ export function checkJobOptions(options: JobsOptions): void {
     "backoff.delay": typeof backoff === "object" && backoff?.delay,
     "deduplication.ttl": deduplication?.ttl,
   });
+  // Options that were copied from a scheduler's job have a count.
+  const { repeat } = options as { readonly repeat?: { readonly count?: number } };
+  if (repeat && repeat.count === undefined) {
+    warnOnce("BullMQ 6 ignores a job's option repeat, so the job runs once. Use upsertJobScheduler.");
+  }
   checkPriority(options.priority);
   checkGroup(options.group);
   checkRetention("job", "removeOnComplete", options.removeOnComplete);
@@ -39,6 +44,8 @@ export function checkGroup(group: GroupOptions | undefined): void {
   warnOfNonNumbers("A group's", { concurrency, "limit.duration": limit?.duration });
   if (Number.isNaN(Number(limit?.max ?? 0)))
     warnOnce(`A group's limit.max is not a number, so it counts as ${limit?.max ? 1 : "not set"}. Pass a number.`);
+  if (limit?.max && (limit.duration ?? undefined) === undefined)
+    warnOnce("A group's limit has no duration, so its max limits nothing. Set limit.duration in milliseconds.");
 }
 
 /** Redis and release 0.3.0 accept a negative priority, so it is not refused. */
@@ -57,8 +64,8 @@ export function checkSchedule({ every, offset, limit, startDate, endDate }: Repe
 }
 
 /** Reads a flag as the client does, so that "false" from an environment variable is false. */
-export function isOn(flag: unknown): boolean {
-  return typeof flag === "string" ? readFlag(flag, "A flag") === true : Boolean(flag);
+export function isOn(flag: unknown, name: string): boolean {
+  return typeof flag === "string" ? readFlag(flag, name) === true : Boolean(flag);
 }
 
 /** JSON would turn `Infinity` into `null`, so that `attempts: Infinity` would allow one attempt. */

@@ -1,4 +1,5 @@
 // Puts a listing together from its answers (rule J8).
+import { warnOnce } from "../client/warnings.ts";
 import { JOB_STATES, type JobState, MAX_MS } from "../jobs/fields.ts";
 import type { ListCursor, ListItem, ListSubject } from "../jobs/listing-fields.ts";
 import type { AnswerOf, JobQuestion, QuestionOf } from "../jobs/questions.ts";
@@ -98,7 +99,13 @@ function toItems(
 
 /** @returns undefined for a list that has no jobs here, such as `paused` */
 export function toJobState(type: string): JobState | undefined {
-  return type === "wait" ? "waiting" : JOB_STATES.find((state) => state === type);
+  const state = type === "wait" ? "waiting" : JOB_STATES.find((known) => known === type);
+  // BullMQ and its dashboards also ask for these two types.
+  if (state === undefined && type !== "paused" && type !== "repeat") {
+    const shown = JSON.stringify(String(type).slice(0, limits.maxShownName));
+    warnOnce(`${shown} is not a job state, so it matches no job. Use one of ${JOB_STATES.join(", ")}.`);
+  }
+  return state;
 }
 
 export function toRanks(start = 0, end = -1, ascending = true): Ranks {

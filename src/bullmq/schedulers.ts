@@ -101,7 +101,7 @@ export class Schedulers {
       nextMs: toNonNegativeInteger(nextMillis),
       options: encodeText(stringifyOptions(opts)),
       priority: toPriority(opts.priority),
-      lifo: isOn(opts.lifo),
+      lifo: isOn(opts.lifo, "lifo"),
       group: toJobGroup(opts),
     };
   }

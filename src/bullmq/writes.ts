@@ -110,7 +110,7 @@ export class Writes {
   async changePriority(id: string, priority?: number, lifo?: boolean): Promise<void> {
     checkPriority(priority);
     await this.queue.count(
-      { type: "setPriority", queue: this.queue.name, id, priority: toPriority(priority), lifo: isOn(lifo) },
+      { type: "setPriority", queue: this.queue.name, id, priority: toPriority(priority), lifo: isOn(lifo, "lifo") },
       { command: "changePriority", jobId: id },
     );
   }
@@ -124,9 +124,9 @@ export class Writes {
 
   async retryFinishedJob(job: MinimalJob, state: FinishedState, opts: RetryOptions = {}): Promise<void> {
     const id = String(job.id);
-    const lifo = isOn(job.opts.lifo);
-    const resetsMade = isOn(opts.resetAttemptsMade);
-    const resetsStarted = isOn(opts.resetAttemptsStarted);
+    const lifo = isOn(job.opts.lifo, "lifo");
+    const resetsMade = isOn(opts.resetAttemptsMade, "resetAttemptsMade");
+    const resetsStarted = isOn(opts.resetAttemptsStarted, "resetAttemptsStarted");
     await this.queue.count(
       { type: "retry", queue: this.queue.name, id, state, lifo, resetsMade, resetsStarted },
       { command: "reprocessJob", jobId: id, state },
@@ -134,7 +134,7 @@ export class Writes {
   }
 
   async remove(jobId: string, removeChildren: boolean): Promise<number> {
-    return Number(await this.removeAll(String(jobId), isOn(removeChildren) ? "tree" : "job"));
+    return Number(await this.removeAll(String(jobId), isOn(removeChildren, "removeChildren") ? "tree" : "job"));
   }
 
   async removeUnprocessedChildren(jobId: string): Promise<void> {
@@ -159,6 +159,8 @@ export class Writes {
 
   /** Does all steps, so BullMQ need not call again. */
   async retryFinishedJobs(state: FinishedState = "failed", _count?: number, timestamp = Date.now()): Promise<number> {
+    if (Number.isNaN(Number(timestamp)))
+      warnOnce("The timestamp of retryJobs is not a number, so it retries nothing. Pass milliseconds since 1970.");
     await this.sweep("retry", state, toNonNegativeInteger(timestamp));
     return 0;
   }
@@ -169,7 +171,7 @@ export class Writes {
   }
 
   async drain(delayed: boolean): Promise<void> {
-    const states = ["waiting", "prioritized", ...(isOn(delayed) ? ["delayed"] : [])];
+    const states = ["waiting", "prioritized", ...(isOn(delayed, "delayed") ? ["delayed"] : [])];
     await Promise.all(states.map((state) => this.sweep("drain", state)));
   }
 
@@ -180,7 +182,7 @@ export class Writes {
 
   async obliterate({ force }: { force: boolean }): Promise<number> {
     return Number(
-      (await this.queue.run("ids", { type: "obliterate", queue: this.queue.name, force: isOn(force) })).more,
+      (await this.queue.run("ids", { type: "obliterate", queue: this.queue.name, force: isOn(force, "force") })).more,
     );
   }
 

@@ -3,8 +3,10 @@
  * cannot compare.
  */
 import { expect, spyOn, test } from "bun:test";
+import type { Queue } from "bullmq";
 import { toGroupLimits } from "../../../src/bullmq/convert.ts";
 import { parseOptions } from "../../../src/bullmq/job-options.ts";
+import { forgetWarnings } from "../../../src/client/warnings.ts";
 import { memoryCluster } from "../../../src/testing/index.ts";
 import { BullmqApp, failure, jobs } from "../../support/jobs/bullmq-app.ts";
 
@@ -101,4 +103,25 @@ test("a global rate limit keeps its duration if the new one is no number", async
 
 test("a group's concurrency between 0 and 1 counts as 1", () => {
   expect(toGroupLimits({ concurrency: 0.5 })?.concurrency).toBe(1);
+});
+
+test.each<[string, (queue: Queue) => Promise<unknown>]>([
+  ['"complete" is not a job state', (queue) => queue.clean(0, 0, "complete" as never)],
+  ['"faild" is not a job state', (queue) => queue.getJobCounts("faild" as never)],
+  ["timestamp of retryJobs", (queue) => queue.retryJobs({ timestamp: NaN })],
+  ["limit has no duration", (queue) => queue.addBulk(jobs(2, { group: { id: 1, limit: { max: 1 } } }))],
+  ["option repeat", (queue) => queue.addBulk(jobs(2, { repeat: { every: 1_000 } }))],
+  ["force is text", (queue) => queue.obliterate({ force: "n" as never })],
+])("only the mistaken call gets the warning %p", async (warning, call) => {
+  forgetWarnings();
+  using warn = spyOn(console, "warn").mockImplementation(() => {});
+  await using app = new BullmqApp(memoryCluster());
+  const queue = app.queue();
+  const scheduled = await queue.upsertJobScheduler("s", { every: 60_000 }, { opts: { group: { id: 0 } } });
+  await queue.add("copy", {}, { ...scheduled.opts, jobId: "copy" });
+  await queue.getJobCounts("wait", "repeat", "paused" as never);
+  await queue.getJobs();
+  expect(warn.mock.calls).toEqual([]);
+  await call(queue);
+  expect(warn.mock.calls).toEqual([[expect.stringContaining(warning)]]);
 });

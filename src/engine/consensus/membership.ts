@@ -242,6 +242,9 @@ export class Membership {
     if (next.type === "end") return next.end;
     // Give up on a late request. Otherwise a removal that the operator abandoned could take effect much later.
     if (isLate) return unfinished(work.question, work.proposed);
+    // A voter that has just reconnected has not said yet whether it is under repair.
+    const isInSync = (replica: ReplicaId): boolean => replica === self || (isSound(replica) && raft.isInSync(replica));
+    if (nextStep(change, raft.configuration, isInSync).type === "end") return undefined;
     if (change.type === "remove" && this.isNeeded(change.replica)) return undefined;
     if (change.type === "remove" && services.announcesLeaving()) {
       const { leaving } = raft.configuration.facts ?? {};

@@ -86,6 +86,20 @@ describe("the next step of a membership change", () => {
     expect(leader.host.raft.configuration.voters).not.toContain(damaged);
   });
 
+  test("waits for a needed voter that has reconnected, because it may be under repair (rule D7)", () => {
+    const nodes = greeted(3);
+    const leader = nodes.node(leaderOf(nodes));
+    const [gone = 0, restarted = 0] = [1, 2, 3].filter((replica) => replica !== leader.self);
+    intercept(nodes, restarted, "raft");
+    leader.host.raft.disconnected(restarted);
+    const ends = change(nodes, leader.self, remove(gone));
+    nodes.pass(100);
+    expect(leader.host.raft.configuration.voters).toContain(gone);
+    Reflect.deleteProperty(nodes.node(restarted), "receive");
+    nodes.pass(2_000);
+    expect(ends).toMatchObject([{ type: "done" }]);
+  });
+
   test("is refused when the cluster has its maximum size", () => {
     expect(endOf(add(nodeFactsOf(8)), of([1, 2, 3, 4, 5, 6, 7]))).toBe("tooMany");
   });

@@ -144,7 +144,8 @@ export class GroupSnapshots implements BudgetedGroup {
     return {
       stateBytes: records * RECORD_BYTES + bodyBytes,
       newPageBytes: sharesPages ? Math.min(usedBytes, Math.max(0, writtenBytes)) : usedBytes,
-      backlogBytes: pageFile === undefined ? 0 : (newest?.totalBytes ?? 0) + usedBytes,
+      // With a file, the node reaches its reserve at half its peers' backlog. It must not make them refuse new data.
+      backlogBytes: sharesPages ? newest.totalBytes + usedBytes : 0,
     };
   }
 

@@ -4,7 +4,7 @@ export interface CheckpointSize {
   readonly stateBytes: number;
   /** The pages that no checkpoint has yet. */
   readonly newPageBytes: number;
-  /** A shard's newest snapshot and the working copy of its pages, which a drain would free. */
+  /** The newest checkpoint and the working copy of its pages, which a drain would free. */
   readonly backlogBytes: number;
 }
 

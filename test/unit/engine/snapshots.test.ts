@@ -509,10 +509,9 @@ describe("a node whose disk is nearly full", () => {
 });
 
 // Rule D12.
-test("a snapshot file counts as backlog, but only in a group that has queues", () => {
+test("a snapshot file raises the reserve, but is no backlog for which other nodes refuse", () => {
   const { nodes, leader } = started();
   takeOne(nodes, leader);
-  expect(leader.host.snapshots.checkpointSize.backlogBytes).toBe(0);
   Object.assign(leader.machine, { pageFile: { usedBytes: 5_000 } });
-  expect(leader.host.snapshots.checkpointSize.backlogBytes).toBe(leader.store.newest(0)!.totalBytes + 5_000);
+  expect(leader.host.snapshots.checkpointSize).toMatchObject({ newPageBytes: 5_000, backlogBytes: 0 });
 });

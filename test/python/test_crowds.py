@@ -286,21 +286,30 @@ def test_followers_get_past_a_loader_that_hangs(run, other, name, change):
 
 @pytest.mark.parametrize(
     ("code", "period", "are_all_sent"),
-    [(None, 1, True), ("absent", 1, True), ("no_leader", 1, False), ("no_leader", 2, False), ("no_leader", 100, True)],
+    [
+        (None, 1, True),
+        ("absent", 1, True),
+        ("no_leader", 1, False),
+        ("no_leader", 2, False),
+        ("no_leader", 100, True),
+        ("disk_full", 2, True),
+    ],
 )
 def test_a_burst_keeps_waiting_for_turns_while_the_cluster_answers(run, name, monkeypatch, code, period, are_all_sent):
-    sent = []
+    sent, timeouts = [], []
 
     async def send(_caller, _waiter, call):
         await asyncio.sleep(0)
         sent.append(call)
         if code and len(sent) % period == 0:
-            raise mufakat.MufakatError(code, "The node has refused.", retryable=code == "no_leader")
+            timeouts.append(15 if code == "no_leader" else 0)
+            raise mufakat.MufakatError(code, "The node has refused.", retryable=code != "absent")
         return {"data": 1, "version": "1"}
 
     monkeypatch.setattr(Caller, "_send", send)
     # Each request takes a second, and the waiters look at that clock constantly.
     monkeypatch.setattr("mufakat._lines.monotonic", lambda: len(sent))
+    monkeypatch.setattr("mufakat._caller.monotonic", lambda: sum(timeouts))
     monkeypatch.setattr("mufakat._lines.RECHECK", 0)
     run(lambda cluster: asyncio.gather(*(cluster.cache().get(name) for _ in range(500)), return_exceptions=True))
     assert (len(sent) == 500) == are_all_sent

@@ -176,12 +176,13 @@ class Caller:
             # The time for a turn does not shorten the timeout, because it says nothing about the nodes.
             if not await lines.enter(waiter, lane, budget.calls, place, self.timeout):
                 raise MufakatError("no_connection", "Too many earlier calls are still under way.", retryable=True)
+            began = monotonic()
             # A line of any length is healthy while the cluster answers. A miss or a held lock is an answer too.
             try:
                 result = await self._send(waiter, call)
             except MufakatError as error:
                 if error.retryable:
-                    lines.mark_stuck(lane, self.timeout / 2)
+                    lines.mark_stuck(lane, (monotonic() - began) / 2)
                 else:
                     lines.restart_waits(lane)
                 raise

@@ -82,9 +82,9 @@ class Lines:
             line.restarted_at = now
 
     def mark_stuck(self, key: Hashable, seconds: float) -> None:
-        """Call it when a turn has timed out. The few successes that follow do not show that the line moves."""
+        """Call it after a slow failure. The few successes that follow it do not show that the line moves."""
         if line := self._lines.get(key):
-            line.stuck_until = monotonic() + seconds
+            line.stuck_until = max(line.stuck_until, monotonic() + seconds)
 
     def count_waiting(self, key: Hashable) -> int:
         return len(line.waiting) if (line := self._lines.get(key)) else 0

@@ -2,7 +2,6 @@ import { createHash } from "node:crypto";
 import type { NodeConfiguration } from "../configuration.ts";
 import type { Logger } from "../running-node.ts";
 
-/** An origin can contain a password. Two bytes reveal a difference, but are too few to identify that password. */
 const DIGEST_BYTES = 2;
 
 /** Warns about peers that differ in a setting which must match. They are admitted, so that a rollout can change it. */
@@ -16,7 +15,7 @@ export class SettingAgreement {
     private readonly log: Pick<Logger, "warn">,
   ) {
     const behind = cache?.behind;
-    const origin = behind?.type === "url" ? behind.url : behind?.type === "file" ? `file:${behind.path}` : "";
+    const origin = behind?.type === "url" ? withoutSecrets(behind.url) : behind?.type === "file" ? "file" : "";
     this.own = new URLSearchParams({
       "cache-store": digestOf(behind?.type === "redis" ? "redis" : "memory"),
       "cache-origin": digestOf(origin),
@@ -37,6 +36,11 @@ export class SettingAgreement {
       );
     }
   }
+}
+
+/** Credentials and the query may differ between nodes, and their digest would help to guess a password. */
+function withoutSecrets(url: string): string {
+  return url.replace(/[?#].*/, "").replace(/\/\/[^/]*@/, "//");
 }
 
 function digestOf(value: string): string {

@@ -128,3 +128,9 @@ test("the digest of --push-to depends on its entries, but not on their order or 
   expect(digestsOf(undefined, "10.0.0.0/8", "http://b.example:80/", "https://A.example")).toBe(digests);
   expect(digestsOf(undefined, "https://a.example", "http://b.example", "10.0.0.0/9")).not.toBe(digests);
 });
+
+test("an origin's digest leaves out its credentials", () => {
+  expect(digestsOf({ type: "url", url: "https://ani:secret@a.example/{key}?token=secret" })).toBe(
+    digestsOf({ type: "url", url: "https://a.example/{key}" }),
+  );
+});

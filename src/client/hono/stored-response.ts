@@ -51,7 +51,9 @@ function isShareable({ status, headers }: Response, vary: readonly string[]): bo
   if (headers.has("content-encoding")) varied.push("accept-encoding");
   const missing = varied.find((name) => !vary.some((known) => known.toLowerCase() === name));
   if (missing)
-    warnOnce(`cached() does not store a response that depends on the header "${missing}". Add it to \`vary\`.`);
+    warnOnce(
+      `cached() does not store a response that depends on the header ${JSON.stringify(missing.slice(0, 80))}. Add it to \`vary\`.`,
+    );
   return !missing;
 }
 
@@ -67,7 +69,7 @@ async function readBody(body: ReadableStream<Uint8Array> | null): Promise<string
       if (chunk?.done === true) return text;
       if (chunk?.value === undefined) return undefined;
       if (text.length + chunk.value.length > MAX_BODY_BYTES) {
-        warnOnce(`cached() does not store a response above ${MAX_BODY_BYTES / 1024} KiB. Remove it from that route.`);
+        warnOnce(`cached() does not store a response above ${MAX_BODY_BYTES / 1024} KiB.`);
         return undefined;
       }
       text += binaryText(chunk.value);

@@ -12,6 +12,8 @@ import { temporaryDirectory } from "../support/temporary-directory.ts";
 
 /** The ledger guide's last section needs a cluster of its own. */
 const CHAOS_SECTION = /^## Watch it catch a liar[^]*/m;
+/** Its command needs the guide's project, in which test/python/test_guide.py runs it. */
+const DJANGO_PAGE = "docs/guides/python-django.md";
 
 async function replay(cluster: ProcessCluster, markdown: string): Promise<void> {
   const blocks = codeBlocks(markdown, "sh");
@@ -31,7 +33,8 @@ describe("the commands print what the page shows, and release their locks", () =
   });
   afterAll(() => cluster[Symbol.asyncDispose]());
 
-  test.each(developerPages().filter((path) => readPage(path).includes("```sh")))("in %s", async (path) => {
+  const pages = developerPages().filter((path) => path !== DJANGO_PAGE && readPage(path).includes("```sh"));
+  test.each(pages)("in %s", async (path) => {
     await replay(cluster, readPage(path).replace(CHAOS_SECTION, ""));
     expect(success(await cluster.client("node1").locks()).locks).toEqual({});
   });

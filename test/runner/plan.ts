@@ -34,10 +34,10 @@ const AS_IN_PRODUCTION = /^integration\/(torture|executable|up|demo)$/;
 /**
  * These jobs run alone, after the others, because a share of the machine starves their nodes. `upgrade` restarts them under a
  * steady load. `bench-compare` runs twelve at once, which must renew their leases each second. `compose` starts nine containers,
- * and all containers together get only one job's share.
+ * and all containers together get only one job's share. `torture-soak` needs most of a core to keep its pace.
  */
 export function runsAlone({ name }: Job): boolean {
-  return /^integration\/(upgrade|bench-compare|compose)$/.test(name);
+  return /^integration\/(upgrade|bench-compare|compose|torture-soak)$/.test(name);
 }
 
 export interface Conditions {

@@ -2,18 +2,20 @@
  * `npm run torture`: runs real or simulated processes under load and faults, then checks their history. Exits with 0
  * only if there is no violation. See test/torture/README.md.
  */
-import { existsSync } from "node:fs";
+import { existsSync, rmSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import type { Patch } from "../planted/patch.ts";
-import { defaultProgram, sourceProgram } from "../support/cluster/process-cluster.ts";
+import { defaultProgram, type Program, sourceProgram } from "../support/cluster/process-cluster.ts";
 import { namespacesMissing } from "../support/cluster/namespace-network.ts";
 import { SmallDisk } from "../support/cluster/small-disk.ts";
 import { pythonTools } from "../support/python/environments.ts";
 import { clientFaults, everyFault, faultKinds, simulatedFaults } from "./faults.ts";
 import { readHistory } from "./history.ts";
-import { sweepLeftovers } from "./run-folders.ts";
+import { keptFolder, sweepLeftovers } from "./run-folders.ts";
 import { IN_WORLD, loadsOf, runSeeds } from "./seeds.ts";
+import { tablesOf } from "./soak/growth.ts";
+import { FULL_MINUTES, soak } from "./soak/soak.ts";
 import { summaryOf } from "./summary.ts";
 import { conflictIn, torture, type TortureOptions, type TortureReport } from "./torture.ts";
 import { verdictOn } from "./verdict.ts";
@@ -24,8 +26,11 @@ const USAGE = `npm run torture -- [--minutes 2] [--nodes 3] [--clients 16] [--se
                    [--network proxy|namespaces] [--program source|PATH] [--keep DIR]
                    [--small-snapshots] [--plant FILE]
 npm run torture -- --simulated [--seed N] [--seeds COUNT] ...      in one process, in virtual time
+npm run torture -- --soak [--minutes ${FULL_MINUTES}] [--program source|PATH] [--plant FILE] [--keep DIR]      look for leaks
 npm run torture -- --judge DIR/history.jsonl      check a saved history`;
 
+const SOAK_FLAGS = new Set(["soak", "minutes", "program", "plant", "keep"]);
+const MIN_SOAK_MINUTES = 3;
 const MAX_SEEDS = 1_000_000;
 const smallSnapshots = join(import.meta.dir, "../support/preloads/small-snapshots.ts");
 
@@ -45,6 +50,7 @@ if (flags.help) {
   process.exit(0);
 }
 if (flags.judge !== undefined) rejudge(flags.judge);
+if (flags.soak) await runSoak(flags);
 const options = readOptions(flags);
 if (options.seeds === undefined) await report(() => runReal(options));
 else if (process.env[IN_WORLD] !== undefined) await report(() => runSimulated(options));
@@ -59,19 +65,20 @@ function readFlags() {
     return parseArgs({
       options: {
         minutes: { type: "string" },
-        nodes: { type: "string", default: "3" },
+        nodes: { type: "string" },
         clients: { type: "string" },
         load: { type: "string" },
-        seed: { type: "string", default: String(Math.floor(Math.random() * 1_000_000)) },
-        simulated: { type: "boolean", default: false },
+        seed: { type: "string" },
+        simulated: { type: "boolean" },
         seeds: { type: "string" },
         faults: { type: "string" },
         network: { type: "string" },
         program: { type: "string" },
         keep: { type: "string" },
         judge: { type: "string" },
-        help: { type: "boolean", short: "h", default: false },
-        "small-snapshots": { type: "boolean", default: false },
+        help: { type: "boolean", short: "h" },
+        "small-snapshots": { type: "boolean" },
+        soak: { type: "boolean" },
         plant: { type: "string" },
       },
     }).values;
@@ -81,7 +88,7 @@ function readFlags() {
 }
 
 function readOptions(values: Flags): Chosen {
-  const { simulated, program, network = "proxy" } = values;
+  const { simulated, network = "proxy" } = values;
   const wanted = values.faults?.split(",").filter((kind) => kind !== "") ?? (simulated ? simulatedFaults : faultKinds);
   const possible = simulated ? simulatedFaults : everyFault.filter((kind) => !clientFaults.some((own) => own === kind));
   const known = possible.filter((kind) => wanted.includes(kind));
@@ -90,7 +97,8 @@ function readOptions(values: Flags): Chosen {
       `--faults: a ${simulated ? "simulated run" : "run on real processes"} has ${possible.join(", ")}`,
     );
   }
-  const seed = positive("seed", values.seed, Number.MAX_SAFE_INTEGER - MAX_SEEDS, 0);
+  const drawn = String(Math.floor(Math.random() * 1_000_000));
+  const seed = positive("seed", values.seed ?? drawn, Number.MAX_SAFE_INTEGER - MAX_SEEDS, 0);
   const usual = loads.filter((kind) => kind !== "python");
   const asked = values.load?.split(",") ?? (simulated ? loadsOf(seed, usual) : usual);
   const load = loads.filter((kind) => asked.includes(kind));
@@ -102,22 +110,15 @@ function readOptions(values: Flags): Chosen {
   const faults = known.filter((kind) => kind !== "disk-full" || SmallDisk.available);
   if (faults.length < known.length) console.warn("SKIPPED disk-full: needs root and permission to mount a tmpfs.");
   if (network !== "proxy" && network !== "namespaces") return refuseUsage("--network: must be proxy or namespaces");
-  if (values.plant !== undefined && !existsSync(values.plant))
-    return refuseUsage(`--plant: ${values.plant} does not exist`);
-  const isInClients = values.plant !== undefined && basename(dirname(resolve(values.plant))) === "clients";
-  if (isInClients) (require(resolve(values.plant ?? "")) as { plant: Patch }).plant.apply();
+  const { nodePlants, clientPlant } = readPlant(values);
+  if (clientPlant !== undefined) (require(clientPlant) as { plant: Patch }).plant.apply();
   const preloads = [
     ...(values["small-snapshots"] || (simulated && seed % 2 === 1) ? [smallSnapshots] : []),
-    ...(values.plant === undefined || isInClients ? [] : [resolve(values.plant)]),
+    ...nodePlants,
   ];
-  // Preloads patch the program's modules, which a compiled executable does not expose.
-  if (preloads.length > 0 && program !== undefined && program !== "source") {
-    return refuseUsage("--small-snapshots and --plant need the sources: --program source");
-  }
-  const programs = { source: sourceProgram, default: preloads.length > 0 ? sourceProgram : defaultProgram() };
   return {
     minutes: positive("minutes", values.minutes ?? (simulated ? "0.5" : "2")),
-    nodes: positive("nodes", values.nodes, 7),
+    nodes: positive("nodes", values.nodes ?? "3", 7),
     clients: positive("clients", values.clients ?? (simulated ? "8" : "16"), 1_000),
     seed,
     seeds: readSeeds(values),
@@ -126,8 +127,22 @@ function readOptions(values: Flags): Chosen {
     network,
     preloads,
     keep: values.keep,
-    program: program === undefined ? programs.default : program === "source" ? programs.source : [program],
+    program: readProgram(values, preloads.length > 0 && "--small-snapshots and --plant"),
   };
+}
+
+function readPlant({ plant }: Flags): { nodePlants: string[]; clientPlant?: string } {
+  if (plant === undefined) return { nodePlants: [] };
+  if (!existsSync(plant)) return refuseUsage(`--plant: ${plant} does not exist`);
+  const path = resolve(plant);
+  return basename(dirname(path)) === "clients" ? { nodePlants: [], clientPlant: path } : { nodePlants: [path] };
+}
+
+/** @param patchers names the options that patch the program's modules, which a compiled executable does not expose */
+function readProgram({ program }: Flags, patchers: string | false): Program {
+  if (program === "source") return sourceProgram;
+  if (program === undefined) return patchers === false ? defaultProgram() : sourceProgram;
+  return patchers === false ? [program] : refuseUsage(`${patchers} need the sources: --program source`);
 }
 
 function readSeeds({ simulated, seeds, keep, network, program }: Flags): number | undefined {
@@ -155,6 +170,42 @@ function rejudge(path: string): never {
   const violations = verdictOn(records);
   console.log(summaryOf({ records, violations, keptAt: undefined }));
   process.exit(violations.length === 0 ? 0 : 1);
+}
+
+async function runSoak(values: Flags): Promise<never> {
+  const other = Object.keys(values).find((name) => !SOAK_FLAGS.has(name));
+  if (other !== undefined) refuseUsage(`--soak has a fixed load and no faults, so it does not take --${other}`);
+  if (process.platform !== "linux") refuseUsage("--soak needs Linux, because it measures through /proc");
+  const minutes = positive("minutes", values.minutes ?? String(FULL_MINUTES));
+  if (minutes < MIN_SOAK_MINUTES) refuseUsage(`--minutes: a soak takes at least ${MIN_SOAK_MINUTES}`);
+  const { nodePlants: preloads, clientPlant } = readPlant(values);
+  const isShort = minutes < FULL_MINUTES;
+  const program = readProgram(
+    values,
+    (isShort || preloads.length > 0) && `--plant and --minutes below ${FULL_MINUTES}`,
+  );
+  const keep = values.keep ?? keptFolder("soak");
+  console.log(`${program.join(" ")}: a soak of ${minutes} minutes${isShort ? ", with lowered bounds" : ""}`);
+  const { signal } = interrupted;
+  const { trends, violations } = await soak({
+    minutes,
+    program,
+    preloads,
+    clientPlant,
+    keep,
+    signal,
+    log: console.log,
+  }).catch((error: unknown) => ({ trends: [], violations: [String(error)] }));
+  if (values.keep === undefined && (signal.aborted || violations.length === 0)) rmSync(keep, { recursive: true });
+  if (signal.aborted) process.exit(130);
+  if (trends.length > 0) console.log(`\nMedians of the middle third → of the last third:\n\n${tablesOf(trends)}\n`);
+  for (const violation of violations) console.log(`VIOLATION ${violation}`);
+  console.log(
+    violations.length === 0
+      ? "No gauge grew beyond its noise, and no round failed."
+      : `The samples and logs are in ${keep}.`,
+  );
+  process.exit(Math.min(violations.length, 1));
 }
 
 function runReal(chosen: Chosen): Promise<TortureReport> {

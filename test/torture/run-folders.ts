@@ -12,8 +12,8 @@ export function runFolder(): string {
 }
 
 /** A folder for the files that are kept after a run. */
-export function keptFolder(seed: number): string {
-  return mkdtempSync(join(tmpdir(), `mufakat-torture-seed-${seed}-`));
+export function keptFolder(name: string): string {
+  return mkdtempSync(join(tmpdir(), `mufakat-torture-${name}-`));
 }
 
 /** Stops the nodes of killed runs and removes their folders and namespaces. @returns the removed names */

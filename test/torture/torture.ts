@@ -122,7 +122,7 @@ export async function torture(options: TortureOptions): Promise<TortureReport> {
     }
     const { records } = history;
     const violations = verdictOn(records);
-    const keptAt = options.keep ?? (violations.length > 0 ? keptFolder(options.seed) : undefined);
+    const keptAt = options.keep ?? (violations.length > 0 ? keptFolder(`seed-${options.seed}`) : undefined);
     if (keptAt !== undefined) writeFileSync(join(keptAt, "summary.json"), summaryJson(records, violations));
     if (keptAt !== undefined && violations.length > 0) {
       await keep(cluster, history, keptAt).catch((error: unknown) => options.log(`not all was kept: ${String(error)}`));

@@ -1,0 +1,18 @@
+/** Lowers the bounds that a node reaches only slowly, so that a short soak gets past its warm-up. */
+import { limits } from "../../../src/kernel/limits.ts";
+
+const small = {
+  idempotencyKeyKeepMs: 20_000,
+  requestClientKeepMs: 20_000,
+  maxBorrowerRestMs: 20_000,
+  historyMs: 20_000,
+  maxNodeTimestamps: 8,
+  maxLogCacheBytes: 128 * 1024,
+  maxRecentEntryReads: 64,
+  snapshotEveryEntries: 2_000,
+  snapshotEveryBytes: 4 * 1024 * 1024,
+  maxTrailingEntries: 50,
+  maxHeldSegments: 2,
+} satisfies Partial<Record<keyof typeof limits, number>>;
+
+Object.assign(limits, small);

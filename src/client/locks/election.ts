@@ -69,7 +69,7 @@ async function* leaders(caller: Caller, lock_name: string, signal?: AbortSignal)
       state = await caller.call("locks.inspect", { lock_name, after, wait }, { signal: stop.signal });
     } catch (error) {
       if (!stop.aborted && !(error as MufakatError).retryable) throw error;
-      if (!stop.aborted) warnOfOutage("election.leaders() cannot tell who leads", error as MufakatError);
+      if (!stop.aborted) warnOfOutage("election.leaders() cannot read the leader", error as MufakatError);
       await sleep(caller.clock, RETRY_MS, stop.signal).catch(() => {});
       continue;
     } finally {

@@ -136,7 +136,7 @@ export class EngineControlGroup implements ControlGroup {
     return this.client.request((resolve) => this.host.changeMembers(change, this.engine.nowMs(), resolve));
   }
 
-  private refusalOfNewData(): ApiError | undefined {
+  refusalOfNewData(): ApiError | undefined {
     return memoryRefusal(this.engine.memory, this) ?? diskRefusal(this.engine.disk, this);
   }
 

@@ -30,7 +30,8 @@ export function* openQueues(context: NodeContext): Steps<QueueSubsystem> {
   const admit = (): void => context.group.admit();
   const queues = redis ?? shards.queues(engine, groups, wallMs, admit);
   const firer = shards.firer(engine, context.log);
-  const mover = queues && shards.mover(engine, { backend: queues, wallMs, admit }, context.log);
+  const hasRoom = (): boolean => context.group.refusalOfNewData() === undefined;
+  const mover = queues && shards.mover(engine, { backend: queues, wallMs, hasRoom }, context.log);
   const source = redis === undefined ? shards.metricsSource(engine, wallMs) : redisSource(redis);
   const workerLevel = redis && clusterLevel(context, WORKER_LEVEL);
   const boundsLevel = redis && clusterLevel(context, LEVEL_0_5);

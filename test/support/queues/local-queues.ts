@@ -17,7 +17,7 @@ export function localQueues(count = 2): EmbeddedQueues {
   const firer = new ScheduleFirer(shards, log);
   const wallMs = (): number => Date.now();
   const backend = new EmbeddedQueues({ shards, shardOf: (queue) => queue.length % count, nonce: localNonce, wallMs });
-  const mover = new DeadLetterMover(shards, { backend, wallMs, admit: ignore }, log);
+  const mover = new DeadLetterMover(shards, { backend, wallMs, hasRoom: () => true }, log);
   const firing = setInterval(() => {
     firer.tick(wallMs());
     mover.tick();

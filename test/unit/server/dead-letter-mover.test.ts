@@ -44,7 +44,7 @@ class TwoShards implements AsyncDisposable {
   async move(ticks = 1): Promise<void> {
     const mover = new DeadLetterMover(
       this.shards,
-      { backend: this.queues, wallMs: () => 5_000, admit() {} },
+      { backend: this.queues, wallMs: () => 5_000, hasRoom: () => true },
       {
         warn: (fields: unknown) => this.warnings.push(fields),
       },

@@ -27,6 +27,7 @@ class World {
   /** `held` commands fail for the mover, and can be applied later. An `unanswered` one is applied, and fails too. */
   fateOf: (command: QueueCommand) => "applied" | "held" | "unanswered" = () => "applied";
   readonly held: (() => void)[] = [];
+  hasRoom = true;
 
   constructor(level = FEATURE_LEVEL) {
     this.shards = [new Harness(BOUNDS, 1, level), new Harness(BOUNDS, 1, level)];
@@ -79,7 +80,7 @@ class World {
     const backend = new EmbeddedQueues({ shards, shardOf, nonce: () => 7, wallMs: () => 0 });
     const errors: unknown[] = [];
     const warn = (fields: unknown) => errors.push((fields as { error: string }).error);
-    new DeadLetterMover(shards, { backend, wallMs: () => 0, admit() {} }, { warn }).tick();
+    new DeadLetterMover(shards, { backend, wallMs: () => 0, hasRoom: () => this.hasRoom }, { warn }).tick();
     await new Promise(setImmediate);
     expect(errors.filter((error) => error !== "QueueError: outcome_unknown")).toEqual([]);
   }
@@ -110,6 +111,24 @@ async function withLetters(...letters: (NewMessage | string)[]): Promise<World> 
   await world.move();
   return world;
 }
+
+// Rule D12.
+test.each(["dead", "far"])("without room for new data, messages move as fast as %p is consumed", async (target) => {
+  const world = new World();
+  world.fail("far", ...numbers(250));
+  if (target === "far") {
+    await world.move();
+    world.start();
+  }
+  world.hasRoom = false;
+  const shard = world.of(target);
+  for (const first of [0, 100, 200]) {
+    await world.move();
+    await world.move();
+    expect(world.bodies(target)).toEqual(numbers(250).slice(first, first + 100));
+    while (shard.machine.view(target).ready > 0) shard.ack(target, shard.take(target));
+  }
+});
 
 describe("a move task", () => {
   test("keeps its rate across leaders, and makes up for no pause", async () => {

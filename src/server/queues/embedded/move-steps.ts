@@ -24,8 +24,8 @@ export interface MovedShard extends QueueShard {
 export interface MoveParts {
   readonly backend: Pick<QueueBackend, "publish" | "capabilities">;
   readonly wallMs: () => number;
-  /** Throws if the nodes have no memory or disk space for further messages. */
-  readonly admit: () => void;
+  /** Whether the nodes have memory and disk space for further messages. */
+  readonly hasRoom: () => boolean;
 }
 
 /** How far a task has skipped messages that it cannot move. This is not replicated, so a new leader starts over. */
@@ -77,12 +77,16 @@ export class MoveSteps {
     task: number,
     letters: readonly StoredMessageView[],
   ): Promise<boolean> {
-    this.parts.admit();
     this.underWay.delete(queue);
     // A move that ends during the next call may be missing from its reply.
     const earlier = [...this.underWay.values()];
     // An open move hides its messages until the target's shard answers, so none begins while that shard is down.
     const { statistics } = await this.records.describe(target);
+    // A move frees its source's space only later, so it must not run ahead of the target's consumers (rule D12).
+    if (statistics.ready > 0 && !this.parts.hasRoom()) {
+      this.full.add(target);
+      return false;
+    }
     const candidates = fitting(letters, MOVE_BYTES);
     if (statistics.bounds === undefined) return this.open(shard, queue, target, task, candidates);
     const arrivals = candidates.map((letter) => arrivalOf(shard, queue, task, letter).message);

@@ -184,7 +184,8 @@ export const errorCodes = {
   disk_full: {
     status: 507,
     outcome: "definite",
-    message: "Too many nodes have a full disk: free some space on them. The request had no effect.",
+    message:
+      "The disk is full on this node or on others: `mufakat status` says where, and how much to free. The request had no effect.",
   },
   store_full: {
     status: 507,

@@ -21,7 +21,7 @@ const notes: Partial<Readonly<Record<ErrorCode, string>>> = {
   limit: "`details.limit` has its name in [limits](limits.md).",
   no_quorum: "`details` has the numbers `reachable` and `needed`.",
   cannot_sign: "The message says whether the ledger is closed.",
-  disk_full: "`details.nodes` names them.",
+  disk_full: "`details.nodes` may name the nodes. See [a full disk](../operating/troubleshoot.md#a-full-disk).",
   outcome_unknown: "Retry with the same `Idempotency-Key`, request id, or ledger client and timestamp.",
 };
 

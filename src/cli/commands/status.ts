@@ -243,10 +243,16 @@ function diskText({ disk, disk_missing_bytes: missingBytes }: NodeRow): string |
   return disk === "ok" && missingBytes !== undefined ? "full" : disk;
 }
 
+const DISK_REMEDIES = {
+  ok: "or consume or purge messages, or remove finished jobs",
+  full: "or purge messages, or remove finished jobs",
+  exhausted: "and more for the writes that it has missed",
+};
+
 function missingSpaceText({ node_id: id, disk, disk_missing_bytes: missingBytes }: NodeRow): string {
   if (missingBytes === undefined) return "";
-  const drain = disk === "ok" ? ", or consume or purge messages" : "";
-  return plain`${id} has no disk space for new data: free ${Math.ceil(missingBytes / 2 ** 20)} MiB there${drain}\n`;
+  const more = DISK_REMEDIES[disk ?? "ok"];
+  return plain`${id} has no disk space for new data: free ${Math.ceil(missingBytes / 2 ** 20)} MiB there, ${more}\n`;
 }
 
 function noAnswerText({ node_id: id, up, seen_through: witnesses, error }: NodeRow): string {

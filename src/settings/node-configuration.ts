@@ -20,7 +20,7 @@ import { type LogFormat, type LogLevel, nodeSettings } from "./definitions.ts";
 import { genesisMembers, keyNotices, readLedger } from "./ledger.ts";
 import { loadSettings } from "./load-settings.ts";
 import { readPushTo } from "./push-to.ts";
-import { readSecurity } from "./security.ts";
+import { passedOverFiles, readSecurity } from "./security.ts";
 import { type Environment, findVariable, type NodeSettings, type SettingFlags } from "./settings.ts";
 import { readCache, readQueueRedis } from "./stores.ts";
 import { readTraceExport } from "./trace-export.ts";
@@ -113,6 +113,7 @@ export function nodeConfiguration(flags: NodeFlags, environment: Environment): C
     notices: [
       ...notices(configuration, settings, environment),
       ...keyNotices(genesis, nodeId, settings),
+      ...passedOverFiles(settings, security),
       ...traces.notices,
     ],
   };

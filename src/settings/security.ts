@@ -1,5 +1,5 @@
 /** Reads the settings for TLS and tokens. */
-import { existsSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { formatHostPort, type HostPort, isLoopback } from "../text/addresses.ts";
 import { StartError } from "../kernel/start-error.ts";
@@ -10,6 +10,7 @@ import { shellWord } from "../text/shell-word.ts";
 import { listenAddress } from "./addresses.ts";
 import type { nodeSettings } from "./definitions.ts";
 import { findSecrets } from "./ledger.ts";
+import { kebabCase } from "./setting.ts";
 import { type Environment, findVariable, type NodeSettings } from "./settings.ts";
 
 /** How a node reaches beyond loopback. */
@@ -146,6 +147,28 @@ function orInside(path: string | undefined, tls: string | undefined): string | u
   if (path === undefined || tls === undefined || existsSync(path)) return path;
   const inside = join(tls, basename(path));
   return existsSync(inside) ? inside : path;
+}
+
+/** Warns if {@link orInside} has passed over a file with other contents, which may belong to another cluster. */
+export function passedOverFiles(settings: NodeSettings, security: SecurityConfiguration): string[] {
+  const tls = pathOf(settings, "tls");
+  if (tls === undefined || security.tokens === "off") return [];
+  return (["access", "sqsKey"] as const).flatMap((name) => {
+    const used = security[`${name}File`];
+    if (used === undefined || pathOf(settings, name) !== undefined) return [];
+    const inside = join(tls, basename(used));
+    if (!differ(used, inside)) return [];
+    return [`${inside} is ignored, because ${used} comes first and differs: choose one with --${kebabCase(name)}.`];
+  });
+}
+
+function differ(path: string, other: string): boolean {
+  try {
+    return !readFileSync(other).equals(readFileSync(path));
+  } catch {
+    // Usually there is only one file. The start reports a fault of the one that it uses.
+    return false;
+  }
 }
 
 function beside(path: string | undefined, name: string): string | undefined {

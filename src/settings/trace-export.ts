@@ -29,10 +29,15 @@ export function readTraceExport(setting: Setting | undefined, environment: Envir
   if (endpoint === undefined || find("SDK_DISABLED")?.text === "true" || exporters === "none") return { notices: [] };
   if (!exporters.includes("otlp")) return off("OTEL_TRACES_EXPORTER must be otlp.");
   const protocol = find("EXPORTER_OTLP_TRACES_PROTOCOL") ?? find("EXPORTER_OTLP_PROTOCOL");
-  if (own === undefined && protocol !== undefined && protocol.text !== "http/protobuf")
-    return off(`${protocol.source} must be http/protobuf.`);
+  const notices = [...warnings];
+  if (protocol !== undefined && protocol.text !== "http/protobuf") {
+    if (own === undefined) return off(`${protocol.source} must be http/protobuf.`);
+    notices.push(`${protocol.source} is ignored: the collector at ${own.source} must accept http/protobuf.`);
+  }
   if (!isHttp(endpoint)) return off(notHttp(endpoint));
-  return { url: exact?.text ?? withTracesPath(endpoint), notices: warnings };
+  if (find("TRACES_SAMPLER_ARG") && !find("TRACES_SAMPLER")?.text.endsWith("traceidratio"))
+    notices.push("OTEL_TRACES_SAMPLER_ARG is ignored: set OTEL_TRACES_SAMPLER=parentbased_traceidratio.");
+  return { url: exact?.text ?? withTracesPath(endpoint), notices };
 }
 
 function isHttp({ text }: Setting): boolean {

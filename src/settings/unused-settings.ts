@@ -1,5 +1,6 @@
 /** Finds the settings that have no effect without another one. */
 import { NO_SECURITY, type NodeConfiguration } from "../server/configuration.ts";
+import { isPresent } from "../text/read-file.ts";
 import { type forwardedSettings, nodeSettings } from "./definitions.ts";
 import type { NodeSettings, Setting } from "./settings.ts";
 import type { StoreSettings } from "./stores.ts";
@@ -35,11 +36,15 @@ function unusedForSecurity({ security = NO_SECURITY, insecure, join }: NodeConfi
   if (join === undefined) {
     unused.push({ names: ["tokenFile"], remedy: "only --join reads it, and --tokens require turns on tokens" });
   }
-  // The Compose files and the systemd unit always name the key files, even with --insecure.
-  if (insecure) return unused;
   const dialsTls = security.clientTls !== "off" || join?.startsWith("https:") === true;
-  if (!dialsTls && security.peerTls === "off" && security.tokens === "off") {
-    const remedy = "on loopback, add --peer-tls require --client-tls require --tokens require";
+  const isAllOff = !dialsTls && security.peerTls === "off" && security.tokens === "off";
+  // With --insecure, the Compose files and the systemd unit name key files that need not exist. A move to TLS begins
+  // to use the files one by one.
+  if (insecure && !(isAllOff && isPresent(security.tlsFile ?? ""))) return unused;
+  if (isAllOff) {
+    const remedy = insecure
+      ? "--insecure turns off TLS and tokens, and docs/operating/secure.md has the steps to turn them on"
+      : "on loopback, add --peer-tls require --client-tls require --tokens require";
     return [...unused, { names: ["tls", "ca", "access", "sqsKey"], remedy }];
   }
   if (security.tokens === "off") unused.push({ names: ["access", "sqsKey"], remedy: "add --tokens require" });

@@ -1,6 +1,6 @@
 /** Tests that `serve` and `up` name the settings that they ignore, and stay quiet in the documented setups. */
 import { expect, test } from "bun:test";
-import { writeFileSync } from "node:fs";
+import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { createLogger } from "../../../src/cli/commands/serve/log.ts";
 import { Reloader } from "../../../src/cli/commands/serve/reload.ts";
@@ -14,6 +14,7 @@ import { cli } from "../../support/cli/cli-context.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
 
 const wildcard = { listen: "0.0.0.0:8001", insecure: true };
+const tracing = { otlpEndpoint: "http://127.0.0.1:4318" };
 const forCommands = { MUFAKAT_URL: "a:1", MUFAKAT_CA: "ca.pem", MUFAKAT_TOKEN_FILE: "admin.token" };
 
 test.each<[string, NodeFlags, Environment]>([
@@ -23,6 +24,9 @@ test.each<[string, NodeFlags, Environment]>([
   ["--cache-absent-ttl is set but unused", { cacheAbsentTtl: "5", cacheOrigin: "file:x" }, {}],
   ["--tls, --access are set but unused", { tls: "t", access: "a" }, {}],
   ["--access is set but unused", { tls: "t", access: "a", peerTls: "require" }, {}],
+  ["--tls is set but unused: --insecure turns off", { ...wildcard, tls: import.meta.path }, {}],
+  ["OTEL_EXPORTER_OTLP_PROTOCOL is ignored", tracing, { OTEL_EXPORTER_OTLP_PROTOCOL: "grpc" }],
+  ["OTEL_TRACES_SAMPLER_ARG is ignored", tracing, { OTEL_TRACES_SAMPLER_ARG: "0.1" }],
   ["--ca is set but unused", { ca: "c" }, {}],
   ["--token-file is set but unused", { tokenFile: "t" }, {}],
   ["typo.key, which does not exist", { tokens: "require", sqsKey: "typo.key" }, {}],
@@ -42,6 +46,8 @@ test.each<[string, NodeFlags, Environment]>([
   ["the variables of the commands", {}, forCommands],
   ["a container before its move to TLS", wildcard, { MUFAKAT_TLS: "t", MUFAKAT_ACCESS: "a" }],
   ["a key that only signs the audit log", { tls: "t", tokens: "require" }, {}],
+  ["a container amid its move to TLS", { ...wildcard, tls: import.meta.path, access: "a", peerTls: "accept" }, {}],
+  ["a ratio of traces", tracing, { OTEL_TRACES_SAMPLER: "traceidratio", OTEL_TRACES_SAMPLER_ARG: "0.1" }],
   ["empty and default values", { redisCert: "", redisWait: "0", cacheAbsentTtl: "0" }, {}],
   ["a joining container", { ...wildcard, join: "node2:8001", peers: "node1=node1:9001", tokenFile: "t" }, {}],
   ["Sentinel", { queueStore: "redis", redis: "redis+sentinel://a/main", redisSentinelUser: "u" }, {}],
@@ -49,6 +55,23 @@ test.each<[string, NodeFlags, Environment]>([
   ["Service links", {}, { MUFAKAT_TLS_PORT: "tcp://a:1", MUFAKAT_A_PORT: "tcp://a:1", MUFAKAT_PORT_1_TCP_PORT: "1" }],
 ])("serve does not warn of %s", (_what, flags, environment) => {
   expect(nodeConfiguration(flags, environment).notices).toEqual([]);
+});
+
+test.each([
+  ["access.json", "access"],
+  ["sqs.key", "sqsKey"],
+])("serve warns if it passes over another %s inside the directory of --tls", (name, flag) => {
+  using directory = temporaryDirectory();
+  const tls = join(directory.path, "tls");
+  const noticesOf = (flags = {}) => nodeConfiguration({ tls, tokens: "require", ...flags }, {}).notices;
+  mkdirSync(tls);
+  for (const folder of [tls, directory.path]) {
+    writeFileSync(join(folder, name), "one");
+    expect(noticesOf()).toEqual([]);
+  }
+  writeFileSync(join(tls, name), "another");
+  expect(noticesOf()).toEqual([expect.stringContaining(`${join(tls, name)} is ignored`)]);
+  expect(noticesOf({ [flag]: join(directory.path, name) })).toEqual([]);
 });
 
 test("up names what it does not pass on to its nodes", async () => {

@@ -71,7 +71,11 @@ test("the client sends no tracestate to a node whose welcome does not list it", 
 });
 
 const withCollector = (variables: Record<string, string>) =>
-  readTraceExport(undefined, { OTEL_EXPORTER_OTLP_ENDPOINT: "http://collector", ...variables });
+  readTraceExport(undefined, {
+    OTEL_EXPORTER_OTLP_ENDPOINT: "http://collector",
+    OTEL_TRACES_SAMPLER: "traceidratio",
+    ...variables,
+  });
 
 test.each([
   ["OTEL_EXPORTER_OTLP_PROTOCOL", "HTTP/PROTOBUF", "http"],

@@ -11,7 +11,7 @@ import { type CacheNamespace, cacheNamespace } from "./namespace.ts";
 import { Cells } from "./namespace/cells.ts";
 import { NearHits } from "./namespace/near-hits.ts";
 import { nearCache, type NearCacheOptions, type NearCacheStats } from "./near-cache.ts";
-import { type OptionReaders, readOptions, requestOptions } from "./options.ts";
+import { type OptionReaders, readOptions, requestOptions, warnOfOptions } from "./options.ts";
 import { readFlag, readNumber, readText } from "./values.ts";
 
 export interface CacheEntry<T> {
@@ -152,8 +152,12 @@ export function cacheMethods(caller: Caller, options?: NearCacheOptions): CacheM
   const cells = new Cells(caller, outages, near);
   const nearHits = near && new NearHits(caller, near);
   return {
-    cacheNamespace: (name) => cacheNamespace({ caller, loads, cells, nearHits }, name),
-    cache<T>(given: string) {
+    cacheNamespace(name, extra?: unknown) {
+      warnOfOptions("cacheNamespace", extra);
+      return cacheNamespace({ caller, loads, cells, nearHits }, name);
+    },
+    cache<T>(given: string, extra?: unknown) {
+      warnOfOptions("cache", extra);
       try {
         const key = readText(given, "The key");
         return (near ? near.handle(key) : plain(key)) as CacheKey<T>;

@@ -14,7 +14,7 @@ import type { NearCacheOptions } from "./near-cache.ts";
 import { type OptionReaders, readOptions } from "./options.ts";
 import { perRequest } from "./per-request.ts";
 import { processName } from "./process-name.ts";
-import { type Fetch, isWorkerd, networkOf, variable } from "./runtime.ts";
+import { type Fetch, isServerRuntime, isWorkerd, networkOf, variable } from "./runtime.ts";
 import { type SocketClass, socketTransport } from "./socket-transport.ts";
 import type { Link, Transport } from "./transport.ts";
 import { isPromise, readFlag, readHook, readListener, readNumber, readText, wrongValue } from "./values.ts";
@@ -41,7 +41,7 @@ export interface ConnectOptions {
   readonly discover?: boolean | undefined;
   /** False sends everything to the first node that works. */
   readonly followLeaders?: boolean | undefined;
-  /** Keeps cached values in this process's memory, until a write recalls them. Browsers and the edge ignore it. */
+  /** Keeps cached values in this process's memory, until a write recalls them. It needs Node, Bun or Deno. */
   readonly nearCache?: NearCacheOptions | undefined;
   /** Replaces `JSON.parse` for messages, cached values and ledger entries. */
   readonly parse?: ((text: string) => unknown) | undefined;
@@ -113,6 +113,7 @@ export function connect(
     throw badOption("`ca` needs https:// addresses.");
   if (closeTimeoutMs !== undefined) inRange("closeTimeoutMs", closeTimeoutMs, 0, limits.maxVisibilityMs);
   if (isOptions && second) warnOnce("connect ignores its second argument after options. Pass them in one object.");
+  if (options.nearCache && !isServerRuntime) warnOnce("the near cache is off, because it needs Node, Bun or Deno.");
   const settings = portableSettings(urls, options);
   if (settings) warnOfAccess({ ...settings, token: options.token ?? settings.token });
   const create = (isShared?: boolean, views?: RecentViews): Caller => {

@@ -23,7 +23,7 @@ import type {
   PermitOptions,
   Semaphore,
 } from "./locks/types.ts";
-import { readOptions, requestOptions } from "./options.ts";
+import { readOptions, requestOptions, warnOfOptions } from "./options.ts";
 import { keepAsGiven, readFlag, readForHandle, readList, readNumber, readText } from "./values.ts";
 
 export interface LockMethods {
@@ -138,7 +138,8 @@ export function lockMethods(caller: Caller): LockMethods {
       holds.run("withLock", (read) => lock(name, read), handler, options, withLockOptions),
     lockAll: async (locks, options) =>
       holds.lock(readList(locks, "The locks").map(readLockRequest), readOptions("lockAll", options, holdOptions)),
-    semaphore(givenName, givenLimit) {
+    semaphore(givenName, givenLimit, extra?: unknown) {
+      warnOfOptions("semaphore", extra);
       const name = readForHandle(readText, givenName, "The semaphore's name");
       const limit = readForHandle(readNumber, givenLimit, "The semaphore's limit");
       const acquire = (options: PermitOptions): Promise<Hold> =>
@@ -148,7 +149,10 @@ export function lockMethods(caller: Caller): LockMethods {
         with: (handler, options) => holds.run("semaphore.with", acquire, handler, options, withPermitOptions),
       };
     },
-    election: (name) => election(caller, holds, readForHandle(readText, name, "The election's name")),
+    election(name, extra?: unknown) {
+      warnOfOptions("election", extra);
+      return election(caller, holds, readForHandle(readText, name, "The election's name"));
+    },
     async checkFence(resource, token, given) {
       const options = readOptions("checkFence", given, requestOptions);
       const input = { resource: readText(resource, "The resource"), token: readNumber(token, "The token") };

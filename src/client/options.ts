@@ -41,6 +41,12 @@ export function readOptions<Options extends object>(
   return options;
 }
 
+/** For the methods that make a handle. `names.map(cluster.queue)` passes an index and a list, which are no options. */
+export function warnOfOptions(method: string, given: unknown): void {
+  if (typeof given !== "object" || given === null || Symbol.iterator in given) return;
+  warnOnce(`${method} takes no options, and ignores them. Pass them to a method of the handle that it returns.`);
+}
+
 /**
  * Reads an iterator's options when it is created. An invalid option fails the first `next()`, like every other error.
  */

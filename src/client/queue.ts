@@ -2,7 +2,14 @@ import { countSettings, limits } from "./api/limits.ts";
 import type { Caller, RequestOptions } from "./caller.ts";
 import { MufakatError } from "./errors.ts";
 import type { Input, Output } from "./operations.ts";
-import { type OptionReaders, readIteratorOptions, readOptions, requestOptions, withOwnMembers } from "./options.ts";
+import {
+  type OptionReaders,
+  readIteratorOptions,
+  readOptions,
+  requestOptions,
+  warnOfOptions,
+  withOwnMembers,
+} from "./options.ts";
 import type { Job } from "./queue/delivery.ts";
 import { drain, type Drained, type DrainOptions } from "./queue/drain.ts";
 import {
@@ -224,7 +231,12 @@ export interface QueueMethods {
 
 export function queueMethods(caller: Caller): QueueMethods {
   const publisher = new Publisher(caller);
-  return { queue: (name) => queueOf(caller, publisher, name) };
+  return {
+    queue(name, extra?: unknown) {
+      warnOfOptions("queue", extra);
+      return queueOf(caller, publisher, name);
+    },
+  };
 }
 
 /** Their whole input is the queue's name. */

@@ -102,7 +102,7 @@ describe("the client package", () => {
     expectSize(`the client for ${platform}, minified and gzipped`, Bun.gzipSync(code).length, MAX_GZIPPED_BYTES);
   });
 
-  test("ignores `nearCache` and has no host name where only the web's globals exist", async () => {
+  test("warns of `nearCache` and has no host name where only the web's globals exist", async () => {
     const program = `
       import { connect } from "@mufakat/client";
       const cluster = connect("127.0.0.1:1", { nearCache: { maxBytes: 1e6 } });
@@ -112,8 +112,9 @@ describe("the client package", () => {
     const web = { ...encoding, AbortController, AbortSignal, performance, setTimeout, clearTimeout, queueMicrotask };
     const reports: unknown[] = [];
     const code = await bundled(program, { target: "browser", format: "iife" });
-    runInNewContext(code, { ...web, report: (value: object) => reports.push({ ...value }) });
-    expect(reports).toEqual([{ name: "client", stats: undefined }]);
+    const console = { warn: (text: string) => reports.push(text) };
+    runInNewContext(code, { ...web, console, report: (value: object) => reports.push({ ...value }) });
+    expect(reports).toEqual([expect.stringContaining("the near cache is off"), { name: "client", stats: undefined }]);
   });
 
   test("lets a bundler drop the client from a program that only verifies receipts", async () => {

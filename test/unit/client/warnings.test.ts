@@ -205,3 +205,14 @@ test("the last warning says that no more follow", () => {
   for (let count = 0; count < 2 * limits.maxClientWarnings; count++) warnOnce(String(count));
   expect(printed.slice(limits.maxClientWarnings)).toEqual([expect.stringContaining("further warnings")]);
 });
+
+test.each([["queue"], ["cache"], ["cacheNamespace"], ["election"], ["semaphore", 2]] as const)(
+  "%s warns of options, which only its handle's methods take",
+  (method, ...more) => {
+    const make = unreachable().cluster[method] as (...args: unknown[]) => unknown;
+    ["a", "b"].map(make);
+    expectWarnings();
+    make("a", ...more, { ttlMs: 5 });
+    expectWarnings(`${method} takes no options`);
+  },
+);

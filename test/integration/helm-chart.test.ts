@@ -142,6 +142,27 @@ describe.if(has("helm"))("the chart", () => {
     expect(stdout.match(/(?<=serviceName: ).*/g)?.toSorted()).toEqual(["shop-jobs-nodes", "shop-mufakat-nodes"]);
   });
 
+  test.each([
+    ["extraEnv[0].name=MUFAKAT_STOP_WAIT", "Set stopWaitSeconds"],
+    ["redis.wait=1", "redis.wait has no effect"],
+    ["insecure=true,tls.issuerRef.name=ca", "tls have no effect"],
+    [EVERYTHING, undefined],
+  ])("warns in its notes only of values without their effect, case %#", async (values, text) => {
+    // `helm template` leaves out the notes, and Helm 3's dry run needs a cluster.
+    using copy = temporaryDirectory();
+    cpSync(join(projectRoot, CHART), copy.path, { recursive: true });
+    const notes = 'notes: | {{- include (print .Template.BasePath "/NOTES.txt") . | nindent 2 }}';
+    writeFileSync(join(copy.path, "templates/notes.yaml"), notes);
+    const { code, stdout } = await runCommand([
+      "helm",
+      "template",
+      copy.path,
+      "--kube-version=1.30.0",
+      `--set=${values}`,
+    ]);
+    expect([code, stdout.match(/WARNING.*/g)]).toEqual([0, text ? [expect.stringContaining(text)] : null]);
+  });
+
   test("pins the image by its digest", async () => {
     const digest = `sha256:${"a".repeat(64)}`;
     const spec = JSON.stringify(await specOf("StatefulSet", `image.tag=v1,image.digest=${digest}`));

@@ -18,7 +18,12 @@ export function addRequests(page: Exposition, http: HttpStatistics): void {
   page.histogram("mufakat_request_latency_seconds", latency, latencies(used));
   const overHttp = used.filter(({ method }) => method !== "WS");
   const routes = summed(overHttp, ({ method, pattern }) => ({ method, route: pattern }));
-  page.add("mufakat_http_requests_total", "counter", "HTTP requests answered, by route and status.", routes.counts);
+  page.add(
+    "mufakat_http_requests_total",
+    "counter",
+    "HTTP requests answered, by route and status. 499 means that the client left or the node was stopping.",
+    routes.counts,
+  );
   page.histogram("mufakat_http_request_seconds", duration, routes.durations);
   const hits = "Requests refused and connections closed at a limit, by its name.";
   page.add("mufakat_limit_hits_total", "counter", hits, seriesBy("limit", http.limitHits));

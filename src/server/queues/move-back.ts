@@ -43,6 +43,6 @@ export async function moveBack(
   }
   throw new QueueError(
     "outcome_unknown",
-    `The redrive has moved ${moved} messages of ${queue} so far, and goes on. It may be waiting for a FIFO group that a receiver holds, for room in a full queue, or for a shard that is down or full.`,
+    `The redrive has moved ${moved} messages of ${queue} so far, and goes on. It may be waiting for a FIFO group that a receiver holds, for room in a full queue, for memory or disk space, or for a shard that is down or full.`,
   );
 }

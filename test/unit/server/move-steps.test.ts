@@ -130,6 +130,17 @@ test.each(["dead", "far"])("without room for new data, messages move as fast as 
   }
 });
 
+test("without room for new data, a receiver that deletes nothing gets one batch of one source", async () => {
+  const world = new World();
+  for (const source of ["far", "near"]) world.fail(source, ...numbers(150));
+  world.hasRoom = false;
+  await world.move();
+  expect(world.bodies("dead")).toHaveLength(100);
+  while (world.bodies("dead").length > 0) world.of("dead").nack("dead", world.of("dead").take("dead"), 60_000);
+  await world.move();
+  expect(world.bodies("dead")).toEqual([]);
+});
+
 describe("a move task", () => {
   test("keeps its rate across leaders, and makes up for no pause", async () => {
     const world = await withLetters(...numbers(20));

@@ -19,7 +19,7 @@ export class DeadLetterMover {
 
   constructor(
     private readonly shards: readonly MovedShard[],
-    parts: MoveParts,
+    private readonly parts: MoveParts,
     private readonly log: Pick<Logger, "warn">,
   ) {
     this.steps = new MoveSteps(parts);
@@ -32,6 +32,11 @@ export class DeadLetterMover {
     this.startSteps();
   }
 
+  /** Without room, each step must see what the last one has moved (rule D12). */
+  private get isBusy(): boolean {
+    return this.moving.size >= MAX_MOVES || (this.moving.size > 0 && !this.parts.hasRoom());
+  }
+
   private *dueMoves(): Generator<{ shard: MovedShard; due: DueMove }> {
     for (const shard of this.shards)
       if (shard.leads()) for (const due of shard.machine.dueMoves()) yield { shard, due };
@@ -39,14 +44,14 @@ export class DeadLetterMover {
 
   private startSteps(): void {
     this.continueRound();
-    if (this.moving.size >= MAX_MOVES || this.served.size === 0) return;
+    if (this.isBusy || this.served.size === 0) return;
     this.served.clear();
     this.continueRound();
   }
 
   private continueRound(): void {
     for (const { shard, due } of this.dueMoves()) {
-      if (this.moving.size >= MAX_MOVES) return;
+      if (this.isBusy) return;
       if (this.moving.has(due.queue) || this.paused.has(due.queue)) continue;
       // An open move does not wait for its turn, because it hides messages and takes up a slot.
       if ("move" in due || !this.served.has(due.queue)) void this.step(shard, due);

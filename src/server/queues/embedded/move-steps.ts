@@ -45,6 +45,7 @@ export class MoveSteps {
   private readonly underWay = new Map<string, QueueContents & { readonly target: string }>();
   /** The dead-letter queues that were full in this tick. Their other sources need not ask. */
   private readonly full = new Set<string>();
+  private hasOpenedInTick = false;
 
   constructor(private readonly parts: MoveParts) {}
 
@@ -61,6 +62,7 @@ export class MoveSteps {
   /** Call it in each tick. It forgets what it knows of every queue that is not in `queues`. */
   keepOnly(queues: ReadonlySet<string>): void {
     this.full.clear();
+    this.hasOpenedInTick = false;
     for (const known of [this.passed, this.underWay]) {
       for (const queue of known.keys()) if (!queues.has(queue)) known.delete(queue);
     }
@@ -78,12 +80,15 @@ export class MoveSteps {
     letters: readonly StoredMessageView[],
   ): Promise<boolean> {
     this.underWay.delete(queue);
+    // Otherwise the first batches of many queues could use up the reserve together.
+    if (this.hasOpenedInTick && !this.parts.hasRoom()) return false;
     // A move that ends during the next call may be missing from its reply.
     const earlier = [...this.underWay.values()];
     // An open move hides its messages until the target's shard answers, so none begins while that shard is down.
     const { statistics } = await this.records.describe(target);
     // A move frees its source's space only later, so it must not run ahead of the target's consumers (rule D12).
-    if (statistics.ready > 0 && !this.parts.hasRoom()) {
+    const hasWork = statistics.ready > 0 || statistics.inFlight + statistics.delayed >= limits.maxMoveMessages;
+    if (hasWork && !this.parts.hasRoom()) {
       this.full.add(target);
       return false;
     }
@@ -118,7 +123,9 @@ export class MoveSteps {
     const messages = letters.map(({ message }) => message);
     const after = this.passed.get(queue)?.last ?? 0;
     const fields = { queue, wallMs: this.parts.wallMs(), target, task, after, messages };
-    return (await submit(shard, beginMove, fields)).count > 0;
+    const isOpen = (await submit(shard, beginMove, fields)).count > 0;
+    this.hasOpenedInTick ||= isOpen;
+    return isOpen;
   }
 
   private async finish(

@@ -1,6 +1,7 @@
 import type { ClientSettings } from "../client/backend-access.ts";
 import { connect } from "../client/connect.ts";
 import { inRange, messageOf } from "../client/errors.ts";
+import { isServerRuntime } from "../client/runtime.ts";
 import { readNumber } from "../client/values.ts";
 import { failureWarning, warn } from "../client/warnings.ts";
 import { limits } from "../kernel/limits.ts";
@@ -64,7 +65,8 @@ function openStore(): Store {
   const megabytes = inRange(name, readNumber(variable(name) ?? 0, name), 0, limits.maxNearCacheBytes / MIB);
   const cluster = connect(urls, {
     ...settings,
-    nearCache: megabytes > 0 ? { maxBytes: megabytes * MIB } : undefined,
+    // A server's Edge routes share its variables.
+    nearCache: megabytes > 0 && isServerRuntime ? { maxBytes: megabytes * MIB } : undefined,
     transport: host.readVariables === undefined ? "http" : undefined,
   });
   const store = new ClusterStore(cluster.cacheNamespace(variable("MUFAKAT_NEXT_NAMESPACE") ?? "next"));

@@ -36,7 +36,7 @@ export function readTraceExport(setting: Setting | undefined, environment: Envir
   }
   if (!isHttp(endpoint)) return off(notHttp(endpoint));
   if (find("TRACES_SAMPLER_ARG") && !find("TRACES_SAMPLER")?.text.endsWith("traceidratio"))
-    notices.push("OTEL_TRACES_SAMPLER_ARG is ignored: set OTEL_TRACES_SAMPLER=parentbased_traceidratio.");
+    notices.push("OTEL_TRACES_SAMPLER_ARG is ignored: remove it, or set OTEL_TRACES_SAMPLER=parentbased_traceidratio.");
   return { url: exact?.text ?? withTracesPath(endpoint), notices };
 }
 

@@ -1,6 +1,5 @@
 /** Finds the settings that have no effect without another one. */
 import { NO_SECURITY, type NodeConfiguration } from "../server/configuration.ts";
-import { isPresent } from "../text/read-file.ts";
 import { type forwardedSettings, nodeSettings } from "./definitions.ts";
 import type { NodeSettings, Setting } from "./settings.ts";
 import type { StoreSettings } from "./stores.ts";
@@ -38,15 +37,14 @@ function unusedForSecurity({ security = NO_SECURITY, insecure, join }: NodeConfi
   }
   const dialsTls = security.clientTls !== "off" || join?.startsWith("https:") === true;
   const isAllOff = !dialsTls && security.peerTls === "off" && security.tokens === "off";
-  // With --insecure, the Compose files and the systemd unit name key files that need not exist. A move to TLS begins
-  // to use the files one by one.
-  if (insecure && !(isAllOff && isPresent(security.tlsFile ?? ""))) return unused;
   if (isAllOff) {
     const remedy = insecure
       ? "--insecure turns off TLS and tokens, and docs/operating/secure.md has the steps to turn them on"
       : "on loopback, add --peer-tls require --client-tls require --tokens require";
     return [...unused, { names: ["tls", "ca", "access", "sqsKey"], remedy }];
   }
+  // A move to TLS begins to use the files one by one.
+  if (insecure) return unused;
   if (security.tokens === "off") unused.push({ names: ["access", "sqsKey"], remedy: "add --tokens require" });
   if (!dialsTls) unused.push({ names: ["ca"], remedy: "add --client-tls require" });
   return unused;

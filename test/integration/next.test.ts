@@ -106,6 +106,7 @@ describe.if(has("registry")).each(["next", "next-oldest"])("%s", (packages) => {
         if (how === "awaited") expect((await other.load(path)).version).toBe(version);
         expect((await shared(path)).version).toBe(version);
       }
+      expect(other.server.output).not.toContain("the near cache is off");
     });
 
     test.each(routes)("revalidatePath reaches the data of /%s", async (route) => {

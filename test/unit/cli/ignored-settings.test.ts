@@ -24,7 +24,7 @@ test.each<[string, NodeFlags, Environment]>([
   ["--cache-absent-ttl is set but unused", { cacheAbsentTtl: "5", cacheOrigin: "file:x" }, {}],
   ["--tls, --access are set but unused", { tls: "t", access: "a" }, {}],
   ["--access is set but unused", { tls: "t", access: "a", peerTls: "require" }, {}],
-  ["--tls is set but unused: --insecure turns off", { ...wildcard, tls: import.meta.path }, {}],
+  ["--tls is set but unused: --insecure turns off", { ...wildcard, tls: "t" }, {}],
   ["OTEL_EXPORTER_OTLP_PROTOCOL is ignored", tracing, { OTEL_EXPORTER_OTLP_PROTOCOL: "grpc" }],
   ["OTEL_TRACES_SAMPLER_ARG is ignored", tracing, { OTEL_TRACES_SAMPLER_ARG: "0.1" }],
   ["--ca is set but unused", { ca: "c" }, {}],
@@ -44,9 +44,8 @@ test.each<[string, NodeFlags, Environment]>([
 
 test.each<[string, NodeFlags, Environment]>([
   ["the variables of the commands", {}, forCommands],
-  ["a container before its move to TLS", wildcard, { MUFAKAT_TLS: "t", MUFAKAT_ACCESS: "a" }],
   ["a key that only signs the audit log", { tls: "t", tokens: "require" }, {}],
-  ["a container amid its move to TLS", { ...wildcard, tls: import.meta.path, access: "a", peerTls: "accept" }, {}],
+  ["a container amid its move to TLS", { ...wildcard, tls: "t", access: "a", peerTls: "accept" }, {}],
   ["a ratio of traces", tracing, { OTEL_TRACES_SAMPLER: "traceidratio", OTEL_TRACES_SAMPLER_ARG: "0.1" }],
   ["empty and default values", { redisCert: "", redisWait: "0", cacheAbsentTtl: "0" }, {}],
   ["a joining container", { ...wildcard, join: "node2:8001", peers: "node1=node1:9001", tokenFile: "t" }, {}],

@@ -14,7 +14,7 @@
 {{- $name := include "mufakat.name" . -}}
 {{- $key := print "mufakat/" $name -}}
 {{- with get .Release $key -}}
-{{- fail (printf "The subcharts %s and %s would both name their objects %s. Give nameOverride to the one that is not installed yet, or to both if both are new. If the release's name contains it, give fullnameOverride." $.Chart.Name . $name) -}}
+{{- fail (printf "The subcharts %s and %s would both name their objects %s. Give nameOverride to the one that is not installed yet, or to both if both are new. If the release's name contains that nameOverride, give fullnameOverride." $.Chart.Name . $name) -}}
 {{- end -}}
 {{- $_ := set .Release $key .Chart.Name -}}
 {{- end -}}

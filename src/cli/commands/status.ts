@@ -36,7 +36,7 @@ interface NodeRow extends NodeModes {
   readonly term: number | null;
   readonly commit_index: number | null;
   readonly applied_index: number | null;
-  /** `ok` or `full`. A node with a full disk writes no new locks. */
+  /** `ok`, `full` or `exhausted`. A node with a full disk writes no new locks. */
   readonly disk: string | null;
   /** Present while its disk has no space for new data. */
   readonly disk_missing_bytes: number | undefined;
@@ -243,15 +243,14 @@ function diskText({ disk, disk_missing_bytes: missingBytes }: NodeRow): string |
   return disk === "ok" && missingBytes !== undefined ? "full" : disk;
 }
 
-const DISK_REMEDIES = {
-  ok: "or consume or purge messages, or remove finished jobs",
-  full: "or purge messages, or remove finished jobs",
-  exhausted: "and more for the writes that it has missed",
-};
+function furtherRemedy(disk: NodeRow["disk"]): string {
+  if (disk === "exhausted") return "and more for the writes that it has missed";
+  return `or ${disk === "ok" ? "consume or purge" : "purge"} messages, or remove finished jobs`;
+}
 
 function missingSpaceText({ node_id: id, disk, disk_missing_bytes: missingBytes }: NodeRow): string {
   if (missingBytes === undefined) return "";
-  const more = DISK_REMEDIES[disk ?? "ok"];
+  const more = furtherRemedy(disk);
   return plain`${id} has no disk space for new data: free ${Math.ceil(missingBytes / 2 ** 20)} MiB there, ${more}\n`;
 }
 

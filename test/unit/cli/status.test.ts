@@ -170,14 +170,19 @@ describe("status", () => {
     expect([code, stdout]).toEqual([0, expect.stringContaining("1 of 2 nodes answer")]);
   });
 
-  test("shows which node has a full disk", async () => {
+  test.each([
+    ["ok", "full", "or consume or purge messages, or remove finished jobs"],
+    ["full", "full", "or purge messages, or remove finished jobs"],
+    ["exhausted", "exhausted", "and more for the writes that it has missed"],
+  ])("shows which node lacks disk space while its log is %s, and what helps", async (disk, shown, remedy) => {
     const ports = { node1: freePort() };
     const status = cluster("node1", "node1", ports);
-    const members = status.members.map((member) => ({ ...member, disk: "exhausted" }));
-    const url = serve(ports.node1, () => Response.json({ ...status, members }));
+    const members = status.members.map((member) => ({ ...member, disk }));
+    const url = serve(ports.node1, () => Response.json({ ...status, members, disk_missing_bytes: 1 }));
     const { stdout } = await cli(["status", "--url", url]);
     expect(stdout).toMatch(/node .* disk .* version/);
-    expect(stdout).toMatch(/node1 .* leader .* exhausted /);
+    expect(stdout).toMatch(new RegExp(`node1 .* leader .* ${shown} `));
+    expect(stdout).toContain(`free 1 MiB there, ${remedy}\n`);
   });
 
   test("prints JSON", async () => {

@@ -42,7 +42,12 @@ export function queueMetrics(counts: () => QueueCounts, survey: QueueSurvey | un
     figures() {
       const { queues, messages, bytes, inFlight, receivers } = counts();
       return [
-        ["mufakat_queues", "gauge", "Known queues.", queues],
+        [
+          "mufakat_queues",
+          "gauge",
+          "Known queues. A deleted queue counts until its shard has forgotten its workers and dedupe ids.",
+          queues,
+        ],
         [
           "mufakat_queue_messages",
           "gauge",

@@ -15,11 +15,15 @@ const GAUGES = {
   names: { unit: "", share: 0.1, slack: 20 },
   processor: { unit: " %", share: 0.15, slack: 1 },
   latency: { unit: " ms", share: 0.25, slack: 2 },
+  "ledger entries": { unit: "", share: 0, slack: Infinity },
 };
 
 /** A load that has slowed down more than this could hide a leak. */
 const MIN_ROUNDS_SHARE = 0.8;
 const ROUNDS_SLACK = 3;
+
+/** A node keeps these to recognise a repeated entry (rule P8). That table is bounded, but two hours do not fill it. */
+const OBJECTS_PER_LEDGER_ENTRY = 4;
 
 export type Gauge = keyof typeof GAUGES | "rounds";
 
@@ -40,7 +44,7 @@ export interface Trend extends Omit<Reading, "value"> {
 /** @param samples all readings at each of the evenly spaced times of a run */
 export function trendsOf(samples: readonly (readonly Reading[])[]): Trend[] {
   const third = Math.floor(samples.length / 3);
-  const series = (part: typeof samples) => Map.groupBy(part.flat(), nameOf);
+  const series = (part: typeof samples) => Map.groupBy(part.flatMap(withoutLedgerObjects), nameOf);
   const lastThird = series(samples.slice(-third));
   return [...series(samples.slice(-2 * third, -third))].map(([name, readings]) => {
     const { value: _, ...which } = readings[0]!;
@@ -54,6 +58,14 @@ export function trendsOf(samples: readonly (readonly Reading[])[]): Trend[] {
         ? Math.min(middle, last) > 0 && last + ROUNDS_SLACK >= MIN_ROUNDS_SHARE * middle
         : last <= (1 + GAUGES[gauge].share) * middle + GAUGES[gauge].slack;
     return { ...which, middle, last, isLevel };
+  });
+}
+
+function withoutLedgerObjects(sample: readonly Reading[]): Reading[] {
+  return sample.map((reading) => {
+    if (reading.gauge !== "objects") return reading;
+    const entries = sample.find(({ process, gauge }) => process === reading.process && gauge === "ledger entries");
+    return { ...reading, value: reading.value - OBJECTS_PER_LEDGER_ENTRY * (entries?.value ?? 0) };
   });
 }
 

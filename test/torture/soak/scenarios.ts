@@ -65,7 +65,6 @@ export async function openScenarios(target: Target): Promise<Scenarios> {
     ...caches(cluster),
     ...(target.transport === "connection" && { misses: every(2_000, (name) => miss(cluster, name)) }),
     sqs: every(5_000, (name) => useSqs(target, name)),
-    // A node keeps a few objects for each of its latest 131,072 entries, which no warm-up reaches.
     ledger: every(10_000, (name) => cluster.ledger.submit({ name })),
     clients: every(4_000, (name) => visit(open(name, ++visits % 4 === 0 ? "http" : "connection"), name, target.name)),
   };

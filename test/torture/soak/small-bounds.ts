@@ -6,7 +6,6 @@ const small = {
   requestClientKeepMs: 20_000,
   maxBorrowerRestMs: 20_000,
   historyMs: 20_000,
-  maxNodeTimestamps: 8,
   maxLogCacheBytes: 128 * 1024,
   maxRecentEntryReads: 64,
   snapshotEveryEntries: 2_000,

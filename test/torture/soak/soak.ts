@@ -134,7 +134,7 @@ async function watch(cluster: ProcessCluster, gauges: readonly Gauges[], options
       readings.push(...read.readings);
       failed.push(...read.errors);
     }
-    for (const id of cluster.ids) readings.push({ process: id, gauge: "names", value: await countNames(cluster, id) });
+    for (const id of cluster.ids) readings.push(...(await scrape(cluster, id)));
     samples.push(readings);
     errors.push(...failed);
     appendFileSync(file, `${JSON.stringify({ minute, readings, errors: failed })}\n`);
@@ -150,8 +150,8 @@ async function watch(cluster: ProcessCluster, gauges: readonly Gauges[], options
   return { trends, violations };
 }
 
-/** Counts the node's queues, job queues, locks and sessions. Packed records would hardly show in its memory. */
-async function countNames(cluster: ProcessCluster, id: string): Promise<number> {
+/** The names are the node's queues, job queues, locks and sessions. Packed records would hardly show in its memory. */
+async function scrape(cluster: ProcessCluster, id: string): Promise<Reading[]> {
   const options = { headers: bearerHeaders(cluster.adminToken), tls: { ca: cluster.ca } };
   const reply = await fetch(`${cluster.url(id)}/metrics`, { ...options, signal: AbortSignal.timeout(30_000) });
   if (!reply.ok) throw new Error(`${id} has refused a scrape: ${await reply.text()}`);
@@ -159,5 +159,9 @@ async function countNames(cluster: ProcessCluster, id: string): Promise<number> 
   const counts = ["queues", "job_queues_omitted", "locks_held", "sessions"].flatMap((name) =>
     valuesOf(samples, `mufakat_${name}`),
   );
-  return counts.reduce((sum, count) => sum + count, valuesOf(samples, "mufakat_job_queue_paused").length);
+  const names = counts.reduce((sum, count) => sum + count, valuesOf(samples, "mufakat_job_queue_paused").length);
+  return [
+    { process: id, gauge: "names", value: names },
+    { process: id, gauge: "ledger entries", value: valuesOf(samples, "mufakat_ledger_entries_total")[0]! },
+  ];
 }

@@ -20,3 +20,14 @@ test.each<[string, Gauge, (minute: number) => number, boolean]>([
 test("the table has the medians of the middle and the last third", () => {
   expect(tablesOf(run("disk", (minute) => minute))).toContain("| node1 | 59.5 → 99.5 MiB |");
 });
+
+test.each([
+  [4, true],
+  [5, false],
+])("a node that keeps %d objects for each ledger entry is level: %p", (objects, isLevel) => {
+  const samples = [1_000, 2_000, 3_000].map((entries) => [
+    { process: "node1", gauge: "objects" as const, value: 10_000 + objects * entries },
+    { process: "node1", gauge: "ledger entries" as const, value: entries },
+  ]);
+  expect(trendsOf(samples)).toMatchObject([{ isLevel }, { isLevel: true }]);
+});

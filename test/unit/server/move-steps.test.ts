@@ -28,6 +28,8 @@ class World {
   fateOf: (command: QueueCommand) => "applied" | "held" | "unanswered" = () => "applied";
   readonly held: (() => void)[] = [];
   hasRoom = true;
+  /** A shard that answers no read. */
+  silent: Harness | undefined;
 
   constructor(level = FEATURE_LEVEL) {
     this.shards = [new Harness(BOUNDS, 1, level), new Harness(BOUNDS, 1, level)];
@@ -42,9 +44,9 @@ class World {
     return this.of(command.queue).ask(command);
   }
 
-  setRecord(queue: string, hasPolicy = queue !== "dead"): void {
+  setRecord(queue: string, hasPolicy = queue !== "dead", target = "dead"): void {
     const version = this.of(queue).machine.describe(queue).record?.version ?? 0;
-    const record = { content: "", retentionMs: 0, deadLetterQueue: hasPolicy ? "dead" : undefined };
+    const record = { content: "", retentionMs: 0, deadLetterQueue: hasPolicy ? target : undefined };
     this.ask({ type: "setRecord", queue, version, record, changes: { maxDeliveries: hasPolicy ? 1 : 0 } });
   }
 
@@ -74,14 +76,17 @@ class World {
       .map(({ body }) => decodeEnvelope(body).body);
   }
 
-  /** Runs one tick of a new leader, which has started from a snapshot. */
-  async move(): Promise<void> {
+  /** Runs ticks of a new leader, which has started from a snapshot. */
+  async move(ticks = 1): Promise<void> {
     const shards = this.shards.map((harness, place) => this.restart(harness, place + 1));
     const backend = new EmbeddedQueues({ shards, shardOf, nonce: () => 7, wallMs: () => 0 });
     const errors: unknown[] = [];
     const warn = (fields: unknown) => errors.push((fields as { error: string }).error);
-    new DeadLetterMover(shards, { backend, wallMs: () => 0, hasRoom: () => this.hasRoom }, { warn }).tick();
-    await new Promise(setImmediate);
+    const mover = new DeadLetterMover(shards, { backend, wallMs: () => 0, hasRoom: () => this.hasRoom }, { warn });
+    for (let tick = 0; tick < ticks; tick++) {
+      mover.tick();
+      await new Promise(setImmediate);
+    }
     expect(errors.filter((error) => error !== "QueueError: outcome_unknown")).toEqual([]);
   }
 
@@ -98,7 +103,8 @@ class World {
       group,
       machine,
       client: { submit, close() {} },
-      read: async (question) => decodeAnswer(machine.answer(encodeQuestion(question), 0)),
+      read: async (question) =>
+        harness === this.silent ? new Promise(() => {}) : decodeAnswer(machine.answer(encodeQuestion(question), 0)),
       hasLevel: async (level) => machine.featureLevel >= level,
       leads: () => true,
     };
@@ -139,6 +145,40 @@ test("without room for new data, a receiver that deletes nothing gets one batch 
   while (world.bodies("dead").length > 0) world.of("dead").nack("dead", world.of("dead").take("dead"), 60_000);
   await world.move();
   expect(world.bodies("dead")).toEqual([]);
+});
+
+test("without room for new data, a target gets no second batch while the first is on its way", async () => {
+  const world = new World();
+  for (const source of ["far", "near"]) world.fail(source, source);
+  world.hasRoom = false;
+  world.fateOf = ({ type }) => (type === "offerMove" ? "held" : "applied");
+  await world.move(3);
+  expect(world.held).toHaveLength(1);
+});
+
+describe("without room for new data, of two dead-letter queues", () => {
+  function withTwoTargets() {
+    const world = new World();
+    world.setRecord("far", false);
+    world.setRecord("near", true, "far");
+    world.setRecord("other");
+    for (const source of ["near", "other"]) world.fail(source, source);
+    world.hasRoom = false;
+    return world;
+  }
+
+  test.each([1, 2])("one gets a batch in each of %i ticks", async (ticks) => {
+    const world = withTwoTargets();
+    await world.move(ticks);
+    expect([...world.bodies("far"), ...world.bodies("dead")]).toHaveLength(ticks);
+  });
+
+  test("one is served while the other's shard is down", async () => {
+    const world = withTwoTargets();
+    world.silent = world.of("far");
+    await world.move(2);
+    expect(world.bodies("dead")).toEqual(["other"]);
+  });
 });
 
 describe("a move task", () => {

@@ -10,7 +10,8 @@ const PAUSE_TICKS = 20;
 /** Moves messages into dead-letter queues and out of them, for the shards that this node leads. The queues take turns. */
 export class DeadLetterMover {
   private readonly steps: MoveSteps;
-  private readonly moving = new Set<string>();
+  /** The tick in which each running step began. */
+  private readonly moving = new Map<string, number>();
   /** The queues that have had a step in this round. */
   private readonly served = new Set<string>();
   /** The tick at which each paused queue is tried again. */
@@ -32,9 +33,10 @@ export class DeadLetterMover {
     this.startSteps();
   }
 
-  /** Without room, each step must see what the last one has moved (rule D12). */
+  /** Without room, steps run one by one (rule D12). One that waits for a shard holds up the others for one tick only. */
   private get isBusy(): boolean {
-    return this.moving.size >= MAX_MOVES || (this.moving.size > 0 && !this.parts.hasRoom());
+    if (this.moving.size >= MAX_MOVES) return true;
+    return [...this.moving.values()].includes(this.ticks) && !this.parts.hasRoom();
   }
 
   private *dueMoves(): Generator<{ shard: MovedShard; due: DueMove }> {
@@ -60,7 +62,7 @@ export class DeadLetterMover {
 
   private async step(shard: MovedShard, due: DueMove): Promise<void> {
     const { queue } = due;
-    this.moving.add(queue);
+    this.moving.set(queue, this.ticks);
     this.served.add(queue);
     try {
       if (!(await this.steps.take(shard, due))) this.paused.set(queue, this.ticks + 1);

@@ -41,7 +41,7 @@ const MOVE_BYTES = limits.maxBodyBytes / 2;
 /** The steps by which a shard's leader moves messages to other queues (rule U6). */
 export class MoveSteps {
   private readonly passed = new Map<string, SkippedMessages>();
-  /** What the moves that this node has begun will add to bounded queues, by source. */
+  /** What the moves that this node has begun will add to their targets, by source. */
   private readonly underWay = new Map<string, QueueContents & { readonly target: string }>();
   /** The dead-letter queues that were full in this tick. Their other sources need not ask. */
   private readonly full = new Set<string>();
@@ -86,16 +86,16 @@ export class MoveSteps {
     const earlier = [...this.underWay.values()];
     // An open move hides its messages until the target's shard answers, so none begins while that shard is down.
     const { statistics } = await this.records.describe(target);
+    const others = [...new Set([...earlier, ...this.underWay.values()])].filter((move) => move.target === target);
     // A move frees its source's space only later, so it must not run ahead of the target's consumers (rule D12).
     const hasWork = statistics.ready > 0 || statistics.inFlight + statistics.delayed >= limits.maxMoveMessages;
-    if (hasWork && !this.parts.hasRoom()) {
+    if ((hasWork || others.length > 0) && !this.parts.hasRoom()) {
       this.full.add(target);
       return false;
     }
     const candidates = fitting(letters, MOVE_BYTES);
-    if (statistics.bounds === undefined) return this.open(shard, queue, target, task, candidates);
+    if (statistics.bounds === undefined) return this.open(shard, queue, target, task, candidates, bytesOf(candidates));
     const arrivals = candidates.map((letter) => arrivalOf(shard, queue, task, letter).message);
-    const others = [...new Set([...earlier, ...this.underWay.values()])].filter((move) => move.target === target);
     const stored = contentsOf(statistics);
     const fits = countFitting(statistics.bounds, [stored, ...others].reduce(added), arrivals);
     // An empty queue takes one message of any size. For a task, dead letters do not count: they may be waiting for room
@@ -106,11 +106,7 @@ export class MoveSteps {
       if (exceededBound(statistics.bounds, added(stored, { messages: 1, bytes: 1 }))) this.full.add(target);
       return false;
     }
-    const bytes = arrivals.slice(0, count).reduce((sum, { body }) => sum + body.length, 0);
-    this.underWay.set(queue, { target, messages: count, bytes });
-    const isOpen = await this.open(shard, queue, target, task, candidates.slice(0, count));
-    if (!isOpen) this.underWay.delete(queue);
-    return isOpen;
+    return this.open(shard, queue, target, task, candidates.slice(0, count), bytesOf(arrivals.slice(0, count)));
   }
 
   private async open(
@@ -119,12 +115,15 @@ export class MoveSteps {
     target: string,
     task: number,
     letters: readonly StoredMessageView[],
+    bytes: number,
   ): Promise<boolean> {
+    this.underWay.set(queue, { target, messages: letters.length, bytes });
     const messages = letters.map(({ message }) => message);
     const after = this.passed.get(queue)?.last ?? 0;
     const fields = { queue, wallMs: this.parts.wallMs(), target, task, after, messages };
     const isOpen = (await submit(shard, beginMove, fields)).count > 0;
     this.hasOpenedInTick ||= isOpen;
+    if (!isOpen) this.underWay.delete(queue);
     return isOpen;
   }
 
@@ -187,6 +186,10 @@ export class MoveSteps {
     await this.parts.backend.publish(target, moved);
     return (await submit(shard, dropMoved, { queue, messages: letters.slice(0, moved.length) })).count > 0;
   }
+}
+
+function bytesOf(messages: readonly { readonly body: Uint8Array }[]): number {
+  return messages.reduce((sum, { body }) => sum + body.length, 0);
 }
 
 function arrivalOf(

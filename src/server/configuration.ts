@@ -59,6 +59,8 @@ export function isProtected({ peerTls, clientTls, tokens }: SecurityConfiguratio
 
 export const ACCESS_FILE = "access.json";
 export const SQS_KEY_FILE = "sqs.key";
+/** The largest size of either file. */
+export const MAX_KEY_FILE_BYTES = 4096;
 
 export function tlsFileName(nodeId: string): string {
   return `${nodeId}.tls.pem`;

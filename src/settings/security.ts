@@ -1,11 +1,18 @@
 /** Reads the settings for TLS and tokens. */
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { formatHostPort, type HostPort, isLoopback } from "../text/addresses.ts";
 import { StartError } from "../kernel/start-error.ts";
-import { ACCESS_FILE, type SecurityConfiguration, SQS_KEY_FILE, tlsFileName } from "../server/configuration.ts";
+import {
+  ACCESS_FILE,
+  MAX_KEY_FILE_BYTES,
+  type SecurityConfiguration,
+  SQS_KEY_FILE,
+  tlsFileName,
+} from "../server/configuration.ts";
 import { checkToken, readTokenFile } from "../server/outgoing/credentials.ts";
 import { tlsPaths } from "../server/tls/tls-paths.ts";
+import { readFileWithin } from "../text/read-file.ts";
 import { shellWord } from "../text/shell-word.ts";
 import { listenAddress } from "./addresses.ts";
 import type { nodeSettings } from "./definitions.ts";
@@ -164,7 +171,7 @@ export function passedOverFiles(settings: NodeSettings, security: SecurityConfig
 
 function differ(path: string, other: string): boolean {
   try {
-    return !readFileSync(other).equals(readFileSync(path));
+    return Buffer.compare(readFileWithin(other, MAX_KEY_FILE_BYTES), readFileWithin(path, MAX_KEY_FILE_BYTES)) !== 0;
   } catch {
     // Usually there is only one file. The start reports a fault of the one that it uses.
     return false;

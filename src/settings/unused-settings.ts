@@ -36,8 +36,7 @@ function unusedForSecurity({ security = NO_SECURITY, insecure, join }: NodeConfi
     unused.push({ names: ["tokenFile"], remedy: "only --join reads it, and --tokens require turns on tokens" });
   }
   const dialsTls = security.clientTls !== "off" || join?.startsWith("https:") === true;
-  const isAllOff = !dialsTls && security.peerTls === "off" && security.tokens === "off";
-  if (isAllOff) {
+  if (!dialsTls && security.peerTls === "off" && security.tokens === "off") {
     const remedy = insecure
       ? "--insecure turns off TLS and tokens, and docs/operating/secure.md has the steps to turn them on"
       : "on loopback, add --peer-tls require --client-tls require --tokens require";

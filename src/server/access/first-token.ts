@@ -7,12 +7,11 @@ import { MAX_TIME_MS } from "../../control/access/codec.ts";
 import type { AccessToken } from "../../control/access/table.ts";
 import { TextError } from "../../text/decode.ts";
 import { isPresent, readFileWithin } from "../../text/read-file.ts";
-import { ACCESS_FILE, type SecurityConfiguration } from "../configuration.ts";
+import { ACCESS_FILE, MAX_KEY_FILE_BYTES, type SecurityConfiguration } from "../configuration.ts";
 import type { Logger } from "../running-node.ts";
 import { adminToken, generateToken } from "./secret.ts";
 
 export const TOKEN_FILE = "admin.token";
-const MAX_FILE_BYTES = 4096;
 const AccessFile = z.strictObject({
   format: z.literal(1),
   admin: z.strictObject({
@@ -44,7 +43,7 @@ export function readFirstToken(path: string, remedy = ACCESS_REMEDY): AccessToke
   const refusal = (fault: string): StartError => new StartError(`The access file ${path} ${fault}: ${remedy}.`);
   let bytes: Uint8Array;
   try {
-    bytes = readFileWithin(path, MAX_FILE_BYTES);
+    bytes = readFileWithin(path, MAX_KEY_FILE_BYTES);
   } catch (error) {
     throw error instanceof TextError ? refusal(error.message) : error;
   }

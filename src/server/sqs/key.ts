@@ -4,12 +4,11 @@ import { writeFileSync } from "node:fs";
 import { StartError } from "../../kernel/start-error.ts";
 import { TextError } from "../../text/decode.ts";
 import { isPresent, readFileWithin } from "../../text/read-file.ts";
-import type { SecurityConfiguration } from "../configuration.ts";
+import { MAX_KEY_FILE_BYTES, type SecurityConfiguration } from "../configuration.ts";
 import type { Logger } from "../running-node.ts";
 import { checkKeyFileMode } from "../tls/pem-file.ts";
 
 const KEY = /^[0-9a-f]{64}$/;
-const MAX_FILE_BYTES = 4096;
 
 export class SqsKey {
   /** Identifies the key without revealing it, so that nodes can compare their keys. */
@@ -24,7 +23,7 @@ export class SqsKey {
   /** @returns undefined for an empty file @throws {StartError} without quoting the file */
   static read(path: string): SqsKey | undefined {
     try {
-      const text = new TextDecoder().decode(readFileWithin(path, MAX_FILE_BYTES)).trim();
+      const text = new TextDecoder().decode(readFileWithin(path, MAX_KEY_FILE_BYTES)).trim();
       if (text === "") return undefined;
       if (!KEY.test(text)) throw new TextError("is not the sqs.key of `mufakat init` or `mufakat token sqs-key`");
       checkKeyFileMode(path);

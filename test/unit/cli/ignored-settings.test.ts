@@ -71,6 +71,9 @@ test.each([
   writeFileSync(join(tls, name), "another");
   expect(noticesOf()).toEqual([expect.stringContaining(`${join(tls, name)} is ignored`)]);
   expect(noticesOf({ [flag]: join(directory.path, name) })).toEqual([]);
+  // No node could use a file of this size, so it is not read to its end.
+  writeFileSync(join(tls, name), "x".repeat(100_000));
+  expect(noticesOf()).toEqual([]);
 });
 
 test("up names what it does not pass on to its nodes", async () => {

@@ -1,4 +1,3 @@
-import { assert } from "../kernel/assert.ts";
 import type { JobTable } from "./table.ts";
 
 // While the shard adds a large flow, workers can neither renew their locks nor finish their jobs. So no lock ends
@@ -17,7 +16,8 @@ export function beginGrace(table: JobTable): void {
 export function scheduleGraceEnd(table: JobTable): void {
   const { nowMs, limits } = table.host;
   const grace = table.chore("grace", GRACE_ID);
-  assert(grace !== undefined, "no chore ends while a flow is being added");
+  // No entry deletes the grace early, but restoring a snapshot checks each row only by itself.
+  if (grace === undefined) return;
   const tookMs = Math.min(nowMs - grace.committedMs, limits.maxJobStepGapMs);
   table.putChore(GRACE_ID, grace, Math.max(tookMs, remainingMs(table)));
 }

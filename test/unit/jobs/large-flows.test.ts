@@ -153,3 +153,12 @@ test("a quick flow does not shorten the time that workers have after a slow one"
   while (jobs.tick());
   expect(stalled(jobs)).toEqual([]);
 });
+
+test("a flow is added whole from a snapshot that lacks its grace", () => {
+  const writer = new TestTable();
+  send(writer, partsOf(FAMILY));
+  expect(writer.table.tables.chores.delete(0, "grace")).toBe(true);
+  const jobs = writer.restored();
+  while (jobs.tick());
+  expect(jobs.claim(9)).toHaveLength(7);
+});

@@ -28,8 +28,8 @@ class World {
   fateOf: (command: QueueCommand) => "applied" | "held" | "unanswered" = () => "applied";
   readonly held: (() => void)[] = [];
   hasRoom = true;
-  /** A shard that answers no read. */
-  silent: Harness | undefined;
+  /** A shard answers no read until its promise resolves. */
+  readonly outages = new Map<Harness, Promise<void>>();
 
   constructor(level = FEATURE_LEVEL) {
     this.shards = [new Harness(BOUNDS, 1, level), new Harness(BOUNDS, 1, level)];
@@ -77,7 +77,7 @@ class World {
   }
 
   /** Runs ticks of a new leader, which has started from a snapshot. */
-  async move(ticks = 1): Promise<void> {
+  async move(ticks = 1, afterTick = () => {}): Promise<void> {
     const shards = this.shards.map((harness, place) => this.restart(harness, place + 1));
     const backend = new EmbeddedQueues({ shards, shardOf, nonce: () => 7, wallMs: () => 0 });
     const errors: unknown[] = [];
@@ -86,6 +86,7 @@ class World {
     for (let tick = 0; tick < ticks; tick++) {
       mover.tick();
       await new Promise(setImmediate);
+      afterTick();
     }
     expect(errors.filter((error) => error !== "QueueError: outcome_unknown")).toEqual([]);
   }
@@ -103,8 +104,10 @@ class World {
       group,
       machine,
       client: { submit, close() {} },
-      read: async (question) =>
-        harness === this.silent ? new Promise(() => {}) : decodeAnswer(machine.answer(encodeQuestion(question), 0)),
+      read: async (question) => {
+        if (this.outages.has(harness)) await this.outages.get(harness);
+        return decodeAnswer(machine.answer(encodeQuestion(question), 0));
+      },
       hasLevel: async (level) => machine.featureLevel >= level,
       leads: () => true,
     };
@@ -156,6 +159,14 @@ test("without room for new data, a target gets no second batch while the first i
   expect(world.held).toHaveLength(1);
 });
 
+test("without room for new data, moves that failed to begin do not block their target", async () => {
+  const world = new World();
+  for (const source of ["far", "near"]) world.fail(source, source);
+  world.fateOf = () => (world.hasRoom ? "held" : "applied");
+  await world.move(30, () => (world.hasRoom = false));
+  expect(world.bodies("dead")).toHaveLength(1);
+});
+
 describe("without room for new data, of two dead-letter queues", () => {
   function withTwoTargets() {
     const world = new World();
@@ -173,9 +184,26 @@ describe("without room for new data, of two dead-letter queues", () => {
     expect([...world.bodies("far"), ...world.bodies("dead")]).toHaveLength(ticks);
   });
 
+  test("only one gets a batch when their shards return together", async () => {
+    const world = withTwoTargets();
+    const { promise, resolve } = Promise.withResolvers<void>();
+    for (const shard of world.shards) world.outages.set(shard, promise);
+    await world.move(2);
+    resolve();
+    await new Promise(setImmediate);
+    expect([...world.bodies("far"), ...world.bodies("dead")]).toHaveLength(1);
+  });
+
+  test("the second is served although the first always has work", async () => {
+    const world = withTwoTargets();
+    world.fail("near", ...numbers(150));
+    await world.move(2, () => world.ask({ type: "purgeAll", queue: "far" }));
+    expect(world.bodies("dead")).toEqual(["other"]);
+  });
+
   test("one is served while the other's shard is down", async () => {
     const world = withTwoTargets();
-    world.silent = world.of("far");
+    world.outages.set(world.of("far"), new Promise(() => {}));
     await world.move(2);
     expect(world.bodies("dead")).toEqual(["other"]);
   });

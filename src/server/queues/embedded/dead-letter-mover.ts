@@ -46,7 +46,7 @@ export class DeadLetterMover {
 
   private startSteps(): void {
     this.continueRound();
-    if (this.isBusy || this.served.size === 0) return;
+    if (this.isBusy || this.steps.isTickUsed || this.served.size === 0) return;
     this.served.clear();
     this.continueRound();
   }
@@ -56,7 +56,7 @@ export class DeadLetterMover {
       if (this.isBusy) return;
       if (this.moving.has(due.queue) || this.paused.has(due.queue)) continue;
       // An open move does not wait for its turn, because it hides messages and takes up a slot.
-      if ("move" in due || !this.served.has(due.queue)) void this.step(shard, due);
+      if ("move" in due || (!this.served.has(due.queue) && !this.steps.isTickUsed)) void this.step(shard, due);
     }
   }
 

@@ -45,13 +45,20 @@ export class MoveSteps {
   private readonly underWay = new Map<string, QueueContents & { readonly target: string }>();
   /** The dead-letter queues that were full in this tick. Their other sources need not ask. */
   private readonly full = new Set<string>();
-  private hasOpenedInTick = false;
+  /** The sources that have opened a move in this tick, or are opening one. */
+  private readonly opened = new Set<string>();
 
   constructor(private readonly parts: MoveParts) {}
+
+  /** Without room, one move opens in a tick. Otherwise the first batches of many queues could use up the reserve. */
+  get isTickUsed(): boolean {
+    return this.opened.size > 0 && !this.parts.hasRoom();
+  }
 
   /** Takes the queue's next step. @returns false if the queue must wait before another */
   async take(shard: MovedShard, due: DueMove): Promise<boolean> {
     if ("move" in due) return this.finish(shard, due.queue, due.move);
+    this.underWay.delete(due.queue);
     if ("task" in due) return this.advance(shard, due.queue, due.task);
     if (shard.machine.featureLevel < MOMENT_LEVEL) return this.publishAndDrop(shard, due.queue, due.target);
     if (this.full.has(due.target)) return false;
@@ -62,7 +69,7 @@ export class MoveSteps {
   /** Call it in each tick. It forgets what it knows of every queue that is not in `queues`. */
   keepOnly(queues: ReadonlySet<string>): void {
     this.full.clear();
-    this.hasOpenedInTick = false;
+    this.opened.clear();
     for (const known of [this.passed, this.underWay]) {
       for (const queue of known.keys()) if (!queues.has(queue)) known.delete(queue);
     }
@@ -79,13 +86,11 @@ export class MoveSteps {
     task: number,
     letters: readonly StoredMessageView[],
   ): Promise<boolean> {
-    this.underWay.delete(queue);
-    // Otherwise the first batches of many queues could use up the reserve together.
-    if (this.hasOpenedInTick && !this.parts.hasRoom()) return false;
     // A move that ends during the next call may be missing from its reply.
     const earlier = [...this.underWay.values()];
     // An open move hides its messages until the target's shard answers, so none begins while that shard is down.
     const { statistics } = await this.records.describe(target);
+    if (this.isTickUsed) return false;
     const others = [...new Set([...earlier, ...this.underWay.values()])].filter((move) => move.target === target);
     // A move frees its source's space only later, so it must not run ahead of the target's consumers (rule D12).
     const hasWork = statistics.ready > 0 || statistics.inFlight + statistics.delayed >= limits.maxMoveMessages;
@@ -117,14 +122,15 @@ export class MoveSteps {
     letters: readonly StoredMessageView[],
     bytes: number,
   ): Promise<boolean> {
+    this.opened.add(queue);
     this.underWay.set(queue, { target, messages: letters.length, bytes });
     const messages = letters.map(({ message }) => message);
     const after = this.passed.get(queue)?.last ?? 0;
     const fields = { queue, wallMs: this.parts.wallMs(), target, task, after, messages };
-    const isOpen = (await submit(shard, beginMove, fields)).count > 0;
-    this.hasOpenedInTick ||= isOpen;
-    if (!isOpen) this.underWay.delete(queue);
-    return isOpen;
+    if ((await submit(shard, beginMove, fields)).count > 0) return true;
+    this.opened.delete(queue);
+    this.underWay.delete(queue);
+    return false;
   }
 
   private async finish(

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { bench, run } from "mitata";
-import { ApplyJournalFile } from "../../src/io/disk/apply-journal-file.ts";
+import { ApplyJournalFile } from "../../src/node/io/disk/apply-journal-file.ts";
 
 /** Measures the apply journal, which writes to the page cache twice in each turn that applies entries. */
 const directory = mkdtempSync(join(tmpdir(), "mufakat-bench-"));

@@ -1,10 +1,10 @@
 import { bench, do_not_optimize, run, summary } from "mitata";
-import type { Copy } from "../../src/cache/line.ts";
-import { Lines } from "../../src/cache/lines.ts";
-import { CacheHost, homeRing } from "../../src/engine/cache/cache-host.ts";
-import { EngineCache } from "../../src/engine/cache/engine-cache.ts";
-import { systemClock } from "../../src/io/clocks.ts";
-import { changedRoster, emptyRoster } from "../../src/control/roster.ts";
+import type { Copy } from "../../src/core/cache/line.ts";
+import { Lines } from "../../src/core/cache/lines.ts";
+import { CacheHost, homeRing } from "../../src/node/engine/cache/cache-host.ts";
+import { EngineCache } from "../../src/node/engine/cache/engine-cache.ts";
+import { systemClock } from "../../src/node/io/clocks.ts";
+import { changedRoster, emptyRoster } from "../../src/core/control/roster.ts";
 import { CacheCluster } from "../../test/support/cache/cache-cluster.ts";
 
 const value = { body: new Uint8Array(100), contentType: "application/json" };

@@ -1,7 +1,7 @@
 import { bench, do_not_optimize, group, run } from "mitata";
-import { HashRing } from "../../src/ring/hash-ring.ts";
-import { hash64 } from "../../src/ring/hash64.ts";
-import { placeShards } from "../../src/ring/placement.ts";
+import { HashRing } from "../../src/core/ring/hash-ring.ts";
+import { hash64 } from "../../src/core/ring/hash64.ts";
+import { placeShards } from "../../src/core/ring/placement.ts";
 
 /** Measures key lookups and the work of a membership change: building a ring and placing every shard. */
 

@@ -1,13 +1,13 @@
 import { createHash, generateKeyPairSync, hash, sign, verify } from "node:crypto";
 import { bench, group, run } from "mitata";
-import { utf8Length, writeUtf8 } from "../../src/kernel/utf8.ts";
-import { Ledger } from "../../src/ledger/ledger.ts";
-import { RequiredSignatures } from "../../src/pbft/required-signatures.ts";
-import { decodeMessage, writeMessage } from "../../src/pbft/codec.ts";
-import { makeBatch, makeBundle } from "../../src/pbft/content.ts";
-import type { Message, PbftRequest } from "../../src/pbft/types.ts";
-import { Validators } from "../../src/pbft/validators.ts";
-import { ByteWriter } from "../../src/kernel/bytes.ts";
+import { utf8Length, writeUtf8 } from "../../src/core/kernel/utf8.ts";
+import { Ledger } from "../../src/core/ledger/ledger.ts";
+import { RequiredSignatures } from "../../src/core/pbft/required-signatures.ts";
+import { decodeMessage, writeMessage } from "../../src/core/pbft/codec.ts";
+import { makeBatch, makeBundle } from "../../src/core/pbft/content.ts";
+import type { Message, PbftRequest } from "../../src/core/pbft/types.ts";
+import { Validators } from "../../src/core/pbft/validators.ts";
+import { ByteWriter } from "../../src/core/kernel/bytes.ts";
 import { PbftCluster } from "../../test/support/ledger/pbft-cluster.ts";
 
 /**

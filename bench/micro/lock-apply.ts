@@ -1,7 +1,7 @@
 import { bench, do_not_optimize, group, run } from "mitata";
-import { decodeCommand, encodeCommand } from "../../src/control/commands.ts";
-import { ControlMachine } from "../../src/control/control-machine.ts";
-import type { ControlCommand } from "../../src/control/types.ts";
+import { decodeCommand, encodeCommand } from "../../src/core/control/commands.ts";
+import { ControlMachine } from "../../src/core/control/control-machine.ts";
+import type { ControlCommand } from "../../src/core/control/types.ts";
 
 /**
  * Measures the lock state machine per operation, including the codec. A long waiter queue should slow neither its own

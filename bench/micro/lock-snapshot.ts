@@ -1,9 +1,9 @@
 import { bench, do_not_optimize, run } from "mitata";
-import { limits } from "../../src/kernel/limits.ts";
-import { encodeCommand } from "../../src/control/commands.ts";
-import { ControlMachine } from "../../src/control/control-machine.ts";
-import type { ControlCommand } from "../../src/control/types.ts";
-import type { Principal } from "../../src/locks/types.ts";
+import { limits } from "../../src/core/kernel/limits.ts";
+import { encodeCommand } from "../../src/core/control/commands.ts";
+import { ControlMachine } from "../../src/core/control/control-machine.ts";
+import type { ControlCommand } from "../../src/core/control/types.ts";
+import type { Principal } from "../../src/core/locks/types.ts";
 
 /** Measures writing and restoring a snapshot of many locks: the total time and the longest step (rule D10). */
 

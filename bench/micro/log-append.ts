@@ -2,12 +2,12 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { bench, run, summary } from "mitata";
-import { FileVolume } from "../../src/io/disk/file-volume.ts";
-import type { Entry } from "../../src/raft/types.ts";
+import { FileVolume } from "../../src/node/io/disk/file-volume.ts";
+import type { Entry } from "../../src/core/raft/types.ts";
 import { MemoryVolume } from "../../src/sim/fakes/memory-volume.ts";
-import { openLog } from "../../src/wal/open-log.ts";
-import type { SegmentedLog } from "../../src/wal/log.ts";
-import type { Volume } from "../../src/wal/volume.ts";
+import { openLog } from "../../src/core/wal/open-log.ts";
+import type { SegmentedLog } from "../../src/core/wal/log.ts";
+import type { Volume } from "../../src/core/wal/volume.ts";
 
 /** The approximate size of a lock command. */
 const PAYLOAD_BYTES = 128;

@@ -1,7 +1,7 @@
 import { bench, group, run } from "mitata";
-import { encodeCommand, type QueueCommand } from "../../src/queue/commands.ts";
-import type { QueueResult } from "../../src/queue/results.ts";
-import { QueueMachine } from "../../src/queue/queue-machine.ts";
+import { encodeCommand, type QueueCommand } from "../../src/core/queue/commands.ts";
+import type { QueueResult } from "../../src/core/queue/results.ts";
+import { QueueMachine } from "../../src/core/queue/queue-machine.ts";
 
 /**
  * Measures publish, receive and ack of 100 B messages in the queue state machine, including the codec, singly and in

@@ -1,11 +1,11 @@
 import { bench, run, summary } from "mitata";
-import { readPeerMessages, writePeerMessage } from "../../src/engine/peer-messages.ts";
-import { ByteReader, ByteWriter } from "../../src/kernel/bytes.ts";
-import { readMessage, writeMessage } from "../../src/raft/codec.ts";
-import { RaftLog } from "../../src/raft/log.ts";
-import { Raft } from "../../src/raft/raft.ts";
-import type { EntryReader } from "../../src/raft/storage.ts";
-import type { AppendRequest, Entry, Message, ReplicaId } from "../../src/raft/types.ts";
+import { readPeerMessages, writePeerMessage } from "../../src/node/engine/peer-messages.ts";
+import { ByteReader, ByteWriter } from "../../src/core/kernel/bytes.ts";
+import { readMessage, writeMessage } from "../../src/core/raft/codec.ts";
+import { RaftLog } from "../../src/core/raft/log.ts";
+import { Raft } from "../../src/core/raft/raft.ts";
+import type { EntryReader } from "../../src/core/raft/storage.ts";
+import type { AppendRequest, Entry, Message, ReplicaId } from "../../src/core/raft/types.ts";
 
 /** The approximate size of a lock command. */
 const PAYLOAD_BYTES = 128;

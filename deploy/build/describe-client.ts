@@ -1,5 +1,5 @@
 /**
- * Writes src/client/api/ from the definitions in src/api/ and their routes. The client gets plain types and a route
+ * Writes src/library/client/api/ from the definitions in src/api/ and their routes. The client gets plain types and a route
  * table, so that neither its code nor its declarations depend on Zod. `npm run openapi` runs this script.
  */
 import { readFileSync, writeFileSync } from "node:fs";
@@ -8,12 +8,12 @@ import { bodyFieldOf, pathOf, schemaOf } from "../../routes/http/openapi.ts";
 import type { Route as HttpRoute } from "../../routes/http/route.ts";
 import type { Schema } from "../../routes/http/shared-schemas.ts";
 import { registry } from "../../routes/registry.ts";
-import type { Shape } from "../../src/client/inputs.ts";
-import type { JsonPlaces } from "../../src/client/json.ts";
-import type { Route } from "../../src/client/transport.ts";
-import { limits } from "../../src/kernel/limits.ts";
+import type { Shape } from "../../src/library/client/inputs.ts";
+import type { JsonPlaces } from "../../src/library/client/json.ts";
+import type { Route } from "../../src/library/client/transport.ts";
+import { limits } from "../../src/core/kernel/limits.ts";
 import { root } from "./command.ts";
-import { QUEUE_SETTINGS } from "../../src/queue/queue-settings.ts";
+import { QUEUE_SETTINGS } from "../../src/core/queue/queue-settings.ts";
 
 /** The operations of each generated file, by the prefix of their names. */
 const FILES = {
@@ -28,8 +28,8 @@ const FILES = {
 export function clientFiles(): Map<string, string> {
   return new Map([
     ...operationFiles(),
-    [join(root, "src/client/api/limits.ts"), limitsFile()],
-    [join(root, "src/client/api/input-shapes.ts"), shapesFile()],
+    [join(root, "src/library/client/api/limits.ts"), limitsFile()],
+    [join(root, "src/library/client/api/input-shapes.ts"), shapesFile()],
     [join(root, "src/python/mufakat/_limits.py"), pythonLimitsFile()],
   ]);
 }
@@ -67,10 +67,10 @@ function shapeOf(schema: Schema): Shape {
 
 /** A bundler cannot drop unused members of an object, so the client gets only the limits that it names. */
 function limitsFile(): string {
-  const paths = new Bun.Glob("**/*.ts").scanSync({ cwd: join(root, "src/client"), absolute: true });
+  const paths = new Bun.Glob("**/*.ts").scanSync({ cwd: join(root, "src/library/client"), absolute: true });
   const used = new Set([...paths].flatMap((path) => readFileSync(path, "utf8").match(/(?<=\blimits\.)\w+/g) ?? []));
   const lines = Object.entries(limits).flatMap(([name, value]) => (used.has(name) ? [`  ${name}: ${value},\n`] : []));
-  const head = "// Generated from src/kernel/limits.ts by `npm run openapi`. Do not edit.";
+  const head = "// Generated from src/core/kernel/limits.ts by `npm run openapi`. Do not edit.";
   const counts = QUEUE_SETTINGS.flatMap(({ name, unit }) => (unit === "count" ? [`  "${name}",\n`] : []));
   const settings = `/** The queue settings that are not durations. */\n// oxfmt-ignore\nexport const countSettings: readonly string[] = [\n${counts.join("")}];\n`;
   return `${head}\nexport const limits = {\n${lines.join("")}};\n\n${settings}`;
@@ -83,13 +83,13 @@ function pythonLimitsFile(): string {
     const constant = name.replaceAll(/[A-Z]/g, "_$&").toUpperCase();
     return used.has(constant) ? [`${constant} = ${value}\n`] : [];
   });
-  return `"""Generated from src/kernel/limits.ts by \`npm run openapi\`. Do not edit."""\n\n${lines.join("")}`;
+  return `"""Generated from src/core/kernel/limits.ts by \`npm run openapi\`. Do not edit."""\n\n${lines.join("")}`;
 }
 
 function operationFiles(): Map<string, string> {
   return new Map(
     Object.entries(FILES).map(([area, names]) => {
-      const path = join(root, "src/client/api", `${area}.ts`);
+      const path = join(root, "src/library/client/api", `${area}.ts`);
       const own = registry.filter(({ operation }) => names.test(operation.name));
       const formatter = [join(root, "node_modules/.bin/oxfmt"), "--stdin-filepath", path];
       const formatted = Bun.spawnSync(formatter, { stdin: Buffer.from(fileText(area, own)), cwd: root });

@@ -4,7 +4,7 @@
  */
 import { join } from "node:path";
 import type { Page } from "playwright-core";
-import { connect } from "../../src/client/connect.ts";
+import { connect } from "../../src/library/client/connect.ts";
 import { DESKTOP, launchBrowser, PHONE, visit } from "../../test/support/telemetry/browser.ts";
 import { cleanEnvironment, ProcessCluster } from "../../test/support/cluster/process-cluster.ts";
 import { addSampleData } from "../../test/support/telemetry/sample-data.ts";

@@ -2,9 +2,9 @@ import { ApiError, type ErrorBody, errorCodes } from "../../src/api/errors.ts";
 import { jsonText } from "../../src/api/json-text.ts";
 import { simulateByzantine } from "../../src/api/ledger/operations.ts";
 import { type Operation, waitMsOf } from "../../src/api/operation.ts";
-import type { OperationName } from "../../src/client/operations.ts";
-import { limits } from "../../src/kernel/limits.ts";
-import type { Run } from "../../src/server/dispatch/handler.ts";
+import type { OperationName } from "../../src/library/client/operations.ts";
+import { limits } from "../../src/core/kernel/limits.ts";
+import type { Run } from "../../src/node/server/dispatch/handler.ts";
 import { forward, type Upstream } from "./forward.ts";
 
 const TRACE_HEADERS = ["traceparent", "tracestate"];

@@ -1,13 +1,13 @@
 import { bodyBytes } from "../../routes/http/input.ts";
 import { ApiError } from "../../src/api/errors.ts";
-import { Caller } from "../../src/client/caller.ts";
-import { systemClock } from "../../src/client/clock.ts";
-import { MufakatError } from "../../src/client/errors.ts";
-import { type Effect, fetchOnce, type HttpRequest } from "../../src/client/fetch-once.ts";
-import { replyFailure } from "../../src/client/http-transport.ts";
-import type { OperationName } from "../../src/client/operations.ts";
-import type { Link } from "../../src/client/transport.ts";
-import { limits } from "../../src/kernel/limits.ts";
+import { Caller } from "../../src/library/client/caller.ts";
+import { systemClock } from "../../src/library/client/clock.ts";
+import { MufakatError } from "../../src/library/client/errors.ts";
+import { type Effect, fetchOnce, type HttpRequest } from "../../src/library/client/fetch-once.ts";
+import { replyFailure } from "../../src/library/client/http-transport.ts";
+import type { OperationName } from "../../src/library/client/operations.ts";
+import type { Link } from "../../src/library/client/transport.ts";
+import { limits } from "../../src/core/kernel/limits.ts";
 
 export interface Upstream {
   /** Client addresses of nodes, such as `https://10.0.0.1:8001`, tried in order. */

@@ -4,9 +4,9 @@
  */
 import { ApiError } from "../../src/api/errors.ts";
 import { printJsonText } from "../../src/api/json-text.ts";
-import type { CacheApi } from "../../src/server/cache/cache-api.ts";
-import { entryOutput, shownValue } from "../../src/server/cache/operations.ts";
-import type { Run, RunContext } from "../../src/server/dispatch/handler.ts";
+import type { CacheApi } from "../../src/node/server/cache/cache-api.ts";
+import { entryOutput, shownValue } from "../../src/node/server/cache/operations.ts";
+import type { Run, RunContext } from "../../src/node/server/dispatch/handler.ts";
 import { type CacheHit, ReadyReply, readyReply, rememberReply } from "../http/cache/entry-reply.ts";
 import type { CallEndpoint } from "./call.ts";
 

@@ -1,4 +1,4 @@
-import { ChurnMap } from "../../src/kernel/churn.ts";
+import { ChurnMap } from "../../src/core/kernel/churn.ts";
 import type { Call } from "./call.ts";
 
 /** The client reuses its ids, so they stay below this unless that many requests are under way. */

@@ -3,12 +3,12 @@ import { closeCodes, Hello } from "../../src/api/connection.ts";
 import { ApiError, badField } from "../../src/api/errors.ts";
 import { elementsOf, type JsonBytes, memberOf, ParsedString } from "../../src/api/json-text.ts";
 import type { Payload } from "../../src/api/operation.ts";
-import { limits } from "../../src/kernel/limits.ts";
-import { utf8Length } from "../../src/kernel/utf8.ts";
-import { isObject, type RawInput } from "../../src/server/dispatch/validate.ts";
-import type { ClientLimit } from "../../src/server/telemetry/http-statistics.ts";
-import { TextError } from "../../src/text/decode.ts";
-import { checkBounds } from "../../src/text/json.ts";
+import { limits } from "../../src/core/kernel/limits.ts";
+import { utf8Length } from "../../src/core/kernel/utf8.ts";
+import { isObject, type RawInput } from "../../src/node/server/dispatch/validate.ts";
+import type { ClientLimit } from "../../src/node/server/telemetry/http-statistics.ts";
+import { TextError } from "../../src/api/text/decode.ts";
+import { checkBounds } from "../../src/api/text/json.ts";
 import { checkedContent, keep, tooLarge } from "../http/input.ts";
 
 /** The client broke the protocol in a way that no reply can report. The connection closes. */

@@ -1,7 +1,7 @@
-import { limits } from "../../src/kernel/limits.ts";
-import { type Absences, WAITED_MS } from "../../src/server/dispatch/absences.ts";
-import { type Resolvers, withResolvers } from "../../src/server/promises.ts";
-import type { ClientSocket } from "../../src/server/request-controls.ts";
+import { limits } from "../../src/core/kernel/limits.ts";
+import { type Absences, WAITED_MS } from "../../src/node/server/dispatch/absences.ts";
+import { type Resolvers, withResolvers } from "../../src/node/server/promises.ts";
+import type { ClientSocket } from "../../src/node/server/request-controls.ts";
 
 /** A probe ends after this many pings, because on a slow link no pong ever returns quickly. */
 const MAX_PROBE_PINGS = 3;

@@ -1,6 +1,6 @@
 import { WAITING } from "../../src/api/connection.ts";
-import { limits } from "../../src/kernel/limits.ts";
-import type { ClientSocket } from "../../src/server/request-controls.ts";
+import { limits } from "../../src/core/kernel/limits.ts";
+import type { ClientSocket } from "../../src/node/server/request-controls.ts";
 import type { Call } from "./call.ts";
 
 interface OutboxEvents {

@@ -1,6 +1,6 @@
-import { limits } from "../../src/kernel/limits.ts";
-import { type Intake, MAX_INSPECTED_BYTES } from "../../src/server/memory/intake.ts";
-import type { ClientSocket } from "../../src/server/request-controls.ts";
+import { limits } from "../../src/core/kernel/limits.ts";
+import { type Intake, MAX_INSPECTED_BYTES } from "../../src/node/server/memory/intake.ts";
+import type { ClientSocket } from "../../src/node/server/request-controls.ts";
 
 /** The total length of the waiting frames that start in one turn. It is about one read of the socket. */
 const TURN_LENGTH = 512 * 1024;

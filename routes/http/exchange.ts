@@ -3,16 +3,16 @@ import { ApiError } from "../../src/api/errors.ts";
 import { asInFirstRelease, isOfFirstRelease } from "../../src/api/first-release.ts";
 import { printJson } from "../../src/api/json-text.ts";
 import { type Operation, waitMsOf } from "../../src/api/operation.ts";
-import { assert } from "../../src/kernel/assert.ts";
-import { type CancelSignal, Interrupt, type Sender } from "../../src/kernel/interrupt.ts";
-import { limits } from "../../src/kernel/limits.ts";
-import { utf8Length } from "../../src/kernel/utf8.ts";
-import type { Absences } from "../../src/server/dispatch/absences.ts";
-import type { Requester, Run } from "../../src/server/dispatch/handler.ts";
-import type { Dispatcher } from "../../src/server/dispatch/dispatcher.ts";
-import type { Endpoint, Exchange } from "../../src/server/dispatch/exchange.ts";
-import type { RawInput } from "../../src/server/dispatch/validate.ts";
-import { isEndedByStop, untilStop } from "../../src/server/dispatch/waits.ts";
+import { assert } from "../../src/core/kernel/assert.ts";
+import { type CancelSignal, Interrupt, type Sender } from "../../src/core/kernel/interrupt.ts";
+import { limits } from "../../src/core/kernel/limits.ts";
+import { utf8Length } from "../../src/core/kernel/utf8.ts";
+import type { Absences } from "../../src/node/server/dispatch/absences.ts";
+import type { Requester, Run } from "../../src/node/server/dispatch/handler.ts";
+import type { Dispatcher } from "../../src/node/server/dispatch/dispatcher.ts";
+import type { Endpoint, Exchange } from "../../src/node/server/dispatch/exchange.ts";
+import type { RawInput } from "../../src/node/server/dispatch/validate.ts";
+import { isEndedByStop, untilStop } from "../../src/node/server/dispatch/waits.ts";
 import { bearerToken, type Guard, hasTls } from "./guard.ts";
 import {
   badHeader,

@@ -2,9 +2,9 @@ import { Content, isJsonType } from "../../src/api/cache/content.ts";
 import { ApiError, badField } from "../../src/api/errors.ts";
 import { elementsOf, type JsonBytes, JsonText, memberOf, type ParsedJson, parseJson } from "../../src/api/json-text.ts";
 import type { Payload } from "../../src/api/operation.ts";
-import { isObject, type RawInput } from "../../src/server/dispatch/validate.ts";
-import { limits } from "../../src/kernel/limits.ts";
-import { TextError, withoutMark } from "../../src/text/decode.ts";
+import { isObject, type RawInput } from "../../src/node/server/dispatch/validate.ts";
+import { limits } from "../../src/core/kernel/limits.ts";
+import { TextError, withoutMark } from "../../src/api/text/decode.ts";
 
 /**
  * The undecoded path. Hono decodes the path, decodes its parameters again and keeps invalid escapes, which would make

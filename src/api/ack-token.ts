@@ -1,8 +1,8 @@
 import { z } from "zod";
-import { ByteReader, ByteWriter, DecodeError } from "../kernel/bytes.ts";
-import { crc32c } from "../kernel/crc32c.ts";
-import { limits } from "../kernel/limits.ts";
-import { base64UrlOf } from "../text/base64.ts";
+import { ByteReader, ByteWriter, DecodeError } from "../core/kernel/bytes.ts";
+import { crc32c } from "../core/kernel/crc32c.ts";
+import { limits } from "../core/kernel/limits.ts";
+import { base64UrlOf } from "./text/base64.ts";
 
 /** Identifies one delivery of one message (rule U1). The queue's `Receipt` has this shape. */
 export interface ReceiptFields {

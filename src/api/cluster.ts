@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { CONTINUITY_LEVEL } from "../kernel/feature-level.ts";
+import { CONTINUITY_LEVEL } from "../core/kernel/feature-level.ts";
 import { Consistency, integer, Name } from "./names.ts";
 import { operation } from "./operation.ts";
 import { Durability } from "./queues/fields.ts";

@@ -1,4 +1,4 @@
-import { limits } from "../kernel/limits.ts";
+import { limits } from "../core/kernel/limits.ts";
 
 /**
  * Every error code, with its HTTP status and default message. A `definite` outcome means that the request did not take

@@ -1,19 +1,19 @@
 import { z } from "zod";
-import { jobCommands } from "../jobs/batch.ts";
-import { mayOverwrite, OPERATOR_COMMANDS, queuesOf } from "../jobs/commands.ts";
-import { splitQueueKey } from "../jobs/fields.ts";
-import { jobQuestion } from "../jobs/questions.ts";
-import { DecodeError } from "../kernel/bytes.ts";
-import { JOBS_LEVEL } from "../kernel/feature-level.ts";
-import { limits } from "../kernel/limits.ts";
-import { utf8Length } from "../kernel/utf8.ts";
-import type { Field } from "../machine/fields.ts";
-import { decode } from "../machine/variants.ts";
+import { jobCommands } from "../core/jobs/batch.ts";
+import { mayOverwrite, OPERATOR_COMMANDS, queuesOf } from "../core/jobs/commands.ts";
+import { splitQueueKey } from "../core/jobs/fields.ts";
+import { jobQuestion } from "../core/jobs/questions.ts";
+import { DecodeError } from "../core/kernel/bytes.ts";
+import { JOBS_LEVEL } from "../core/kernel/feature-level.ts";
+import { limits } from "../core/kernel/limits.ts";
+import { utf8Length } from "../core/kernel/utf8.ts";
+import type { Field } from "../core/machine/fields.ts";
+import { decode } from "../core/machine/variants.ts";
 import { duration, Name, NamePart, PageLimit, text } from "./names.ts";
 import { operation } from "./operation.ts";
 import { numbered, numberedErrors, readErrors } from "./queues/fields.ts";
 
-// `mufakat/bullmq` sends commands and questions in the formats of src/jobs, as base64, so
+// `mufakat/bullmq` sends commands and questions in the formats of src/core/jobs, as base64, so
 // the log's declarations serve the API too.
 
 const DEFAULT_PAGE = 100;

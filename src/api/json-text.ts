@@ -1,7 +1,7 @@
 import { z } from "zod";
-import { parseExactly } from "../text/exact-json.ts";
-import { elementSlices, memberSlice } from "../text/json-slices.ts";
-import { readJson } from "../text/json.ts";
+import { parseExactly } from "./text/exact-json.ts";
+import { elementSlices, memberSlice } from "./text/json-slices.ts";
+import { readJson } from "./text/json.ts";
 import { Content } from "./cache/content.ts";
 
 declare const isJson: unique symbol;

@@ -1,7 +1,7 @@
 import { z } from "zod";
-import { CORRECTIONS_LEVEL, MEMBERSHIP_LEVEL } from "../kernel/feature-level.ts";
-import { isWildcard, readHostPort } from "../text/addresses.ts";
-import { limits } from "../kernel/limits.ts";
+import { CORRECTIONS_LEVEL, MEMBERSHIP_LEVEL } from "../core/kernel/feature-level.ts";
+import { isWildcard, readHostPort } from "./text/addresses.ts";
+import { limits } from "../core/kernel/limits.ts";
 import { integer, Switch } from "./names.ts";
 import { operation } from "./operation.ts";
 

@@ -1,6 +1,6 @@
 import { z } from "zod";
-import { limits } from "../kernel/limits.ts";
-import { utf8Length } from "../kernel/utf8.ts";
+import { limits } from "../core/kernel/limits.ts";
+import { utf8Length } from "../core/kernel/utf8.ts";
 
 /** Turns a "must be …" error message into a field description. */
 function described(error: string): string {

@@ -1,5 +1,5 @@
 import type { z } from "zod";
-import type { RankedRole } from "../control/roles.ts";
+import type { RankedRole } from "../core/control/roles.ts";
 import type { ErrorCode } from "./errors.ts";
 
 /**

@@ -1,6 +1,6 @@
 import { z } from "zod";
-import { MOMENT_LEVEL } from "../kernel/feature-level.ts";
-import { limits } from "../kernel/limits.ts";
+import { MOMENT_LEVEL } from "../core/kernel/feature-level.ts";
+import { limits } from "../core/kernel/limits.ts";
 import { duration, integer, Name } from "./names.ts";
 import { operation } from "./operation.ts";
 

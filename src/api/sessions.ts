@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { limits } from "../kernel/limits.ts";
+import { limits } from "../core/kernel/limits.ts";
 import { Consistency, defaultTtlMs, PageLimit, SessionId, SessionName, Ttl } from "./names.ts";
 import { EVERY_NAME, operation } from "./operation.ts";
 

@@ -1,6 +1,6 @@
 import { z } from "zod";
-import { limits } from "../kernel/limits.ts";
-import { ROLES } from "../control/roles.ts";
+import { limits } from "../core/kernel/limits.ts";
+import { ROLES } from "../core/control/roles.ts";
 import { duration, integer, text } from "./names.ts";
 import { operation } from "./operation.ts";
 

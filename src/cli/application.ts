@@ -13,8 +13,8 @@ import {
   UnsatisfiedFlagError,
   UnsatisfiedPositionalError,
 } from "@stricli/core";
-import { StartError } from "../kernel/start-error.ts";
-import { version } from "../server/version.ts";
+import { StartError } from "../core/kernel/start-error.ts";
+import { version } from "../node/server/version.ts";
 import { auditRoutes } from "./commands/audit.ts";
 import { backupCommand } from "./commands/backup.ts";
 import { backupsRoutes } from "./commands/backups.ts";
@@ -23,7 +23,7 @@ import { cacheRoutes } from "./commands/cache.ts";
 import { certsRoutes } from "./commands/certs.ts";
 import { asCliError, CliError, errorText } from "./support/cli-error.ts";
 import { clusterRoutes } from "./commands/cluster.ts";
-import { kebabCase } from "../settings/setting.ts";
+import { kebabCase } from "../node/settings/setting.ts";
 import type { CliContext, CliProcess } from "./context.ts";
 import { demoCommand } from "./commands/demo.ts";
 import { exitCode } from "./support/exit-code.ts";

@@ -1,6 +1,6 @@
 import type { CommandContext, StricliProcess } from "@stricli/core";
-import type { StartNode } from "../server/running-node.ts";
-import type { Environment } from "../settings/settings.ts";
+import type { StartNode } from "../node/server/running-node.ts";
+import type { Environment } from "../node/settings/settings.ts";
 
 /** A command's access to the process. `main.ts` supplies the real implementation, and tests supply fakes. */
 export interface CliContext extends CommandContext {

@@ -1,7 +1,7 @@
-import type { SnapshotPace } from "../engine/snapshots/snapshot-points.ts";
-import { limits } from "../kernel/limits.ts";
-import type { SnapshotLimits } from "../raft/options.ts";
-import type { Prng } from "../kernel/prng.ts";
+import type { SnapshotPace } from "../node/engine/snapshots/snapshot-points.ts";
+import { limits } from "../core/kernel/limits.ts";
+import type { SnapshotLimits } from "../core/raft/options.ts";
+import type { Prng } from "../core/kernel/prng.ts";
 
 /** The group id of the only queue shard. */
 export const SIM_SHARD = 1;

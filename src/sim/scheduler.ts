@@ -1,4 +1,4 @@
-import { Heap, type HeapElement } from "../kernel/heap.ts";
+import { Heap, type HeapElement } from "../core/kernel/heap.ts";
 
 /** An event in virtual time. */
 export interface SimEvent extends HeapElement {

@@ -1,10 +1,10 @@
-import type { CacheBounds } from "../cache/lines.ts";
-import type { Prng } from "../kernel/prng.ts";
-import type { ControlMachine } from "../control/control-machine.ts";
-import type { ControlResult } from "../control/types.ts";
-import type { QueueResult } from "../queue/results.ts";
-import type { QueueMachine } from "../queue/queue-machine.ts";
-import type { GroupId } from "../raft/types.ts";
+import type { CacheBounds } from "../core/cache/lines.ts";
+import type { Prng } from "../core/kernel/prng.ts";
+import type { ControlMachine } from "../core/control/control-machine.ts";
+import type { ControlResult } from "../core/control/types.ts";
+import type { QueueResult } from "../core/queue/results.ts";
+import type { QueueMachine } from "../core/queue/queue-machine.ts";
+import type { GroupId } from "../core/raft/types.ts";
 import type { ClientChecks } from "./checks/client-checks.ts";
 import type { AnyGroupChecks, GroupChecks } from "./checks/group-checks.ts";
 import type { SimHooks } from "./faults/hooks.ts";

@@ -1,13 +1,13 @@
 // The public interface of `mufakat/testing`.
-import "../client/node.ts";
-import type { Cluster } from "../client/cluster.ts";
-import { connect, type ConnectOptions, connectOptions } from "../client/connect.ts";
-import { asyncDispose } from "../client/dispose.ts";
-import { inRange, MufakatError } from "../client/errors.ts";
-import { readOptions, withOwnMembers } from "../client/options.ts";
-import { isPromise, readHook, readNumber, wrongValue } from "../client/values.ts";
-import { formatHostPort } from "../text/addresses.ts";
-import { limits } from "../kernel/limits.ts";
+import "../library/client/node.ts";
+import type { Cluster } from "../library/client/cluster.ts";
+import { connect, type ConnectOptions, connectOptions } from "../library/client/connect.ts";
+import { asyncDispose } from "../library/client/dispose.ts";
+import { inRange, MufakatError } from "../library/client/errors.ts";
+import { readOptions, withOwnMembers } from "../library/client/options.ts";
+import { isPromise, readHook, readNumber, wrongValue } from "../library/client/values.ts";
+import { formatHostPort } from "../api/text/addresses.ts";
+import { limits } from "../core/kernel/limits.ts";
 import { MemoryClock } from "./memory-clock.ts";
 import { memoryEndpoints, type PushFetch } from "./memory-endpoints.ts";
 import { ADDRESS, type MemoryNode, startMemoryNode } from "./memory-node.ts";

@@ -1,6 +1,6 @@
 import { MessageChannel } from "node:worker_threads";
-import { type Clock, systemClock } from "../client/clock.ts";
-import { Heap, type HeapElement } from "../kernel/heap.ts";
+import { type Clock, systemClock } from "../library/client/clock.ts";
+import { Heap, type HeapElement } from "../core/kernel/heap.ts";
 
 interface Timer extends HeapElement {
   readonly atMs: number;

@@ -1,7 +1,7 @@
-import { onAbort } from "../client/abort.ts";
-import { messageOf } from "../client/errors.ts";
-import { withResolvers } from "../server/promises.ts";
-import type { Endpoints, PushReply, PushRequest } from "../server/push/endpoints.ts";
+import { onAbort } from "../library/client/abort.ts";
+import { messageOf } from "../library/client/errors.ts";
+import { withResolvers } from "../node/server/promises.ts";
+import type { Endpoints, PushReply, PushRequest } from "../node/server/push/endpoints.ts";
 import type { MemoryClock } from "./memory-clock.ts";
 import type { RunningHandlers } from "./running-handlers.ts";
 

@@ -1,18 +1,18 @@
 import { createHash } from "node:crypto";
-import type { Engine } from "../engine/engine.ts";
-import { LedgerHost, type LedgerPorts } from "../engine/ledger/ledger-host.ts";
-import { ledgerTiming } from "../engine/ledger/ledger-settings.ts";
-import type { KeptBatch, LedgerStore } from "../engine/ledger/ledger-store.ts";
-import type { Clock } from "../engine/ports.ts";
-import { Ed25519Checks, ed25519Signer, publicKeyOf } from "../io/crypto/ed25519.ts";
-import { toHex } from "../kernel/portable.ts";
-import { formatHostPort } from "../text/addresses.ts";
-import type { Sha256 } from "../kernel/digest.ts";
-import { limits } from "../kernel/limits.ts";
-import { appendProgram } from "../ledger/appending.ts";
-import type { ExecutedCertificate } from "../pbft/types.ts";
-import type { NodeFacts } from "../raft/types.ts";
-import { LedgerService } from "../server/ledger/ledger-service.ts";
+import type { Engine } from "../node/engine/engine.ts";
+import { LedgerHost, type LedgerPorts } from "../node/engine/ledger/ledger-host.ts";
+import { ledgerTiming } from "../node/engine/ledger/ledger-settings.ts";
+import type { KeptBatch, LedgerStore } from "../node/engine/ledger/ledger-store.ts";
+import type { Clock } from "../node/engine/ports.ts";
+import { Ed25519Checks, ed25519Signer, publicKeyOf } from "../node/io/crypto/ed25519.ts";
+import { toHex } from "../core/kernel/portable.ts";
+import { formatHostPort } from "../api/text/addresses.ts";
+import type { Sha256 } from "../core/kernel/digest.ts";
+import { limits } from "../core/kernel/limits.ts";
+import { appendProgram } from "../core/ledger/appending.ts";
+import type { ExecutedCertificate } from "../core/pbft/types.ts";
+import type { NodeFacts } from "../core/raft/types.ts";
+import { LedgerService } from "../node/server/ledger/ledger-service.ts";
 
 /** `crypto.hash` is faster, but needs Node 20.12. */
 const sha256: Sha256 = (bytes) => createHash("sha256").update(bytes).digest();

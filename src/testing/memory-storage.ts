@@ -1,12 +1,12 @@
 /** The storage ports of a node that has no peers and never restarts, so it needs neither recovery nor snapshots. */
-import type { ApplyJournal } from "../engine/consensus/apply-journal.ts";
-import type { SnapshotPorts } from "../engine/snapshots/group-snapshots.ts";
-import { assert } from "../kernel/assert.ts";
-import { limits } from "../kernel/limits.ts";
-import type { GroupLog } from "../raft/storage.ts";
-import type { Entry, GroupId } from "../raft/types.ts";
-import type { LogRecord, LogRoom, WriteAheadLog } from "../wal/records.ts";
-import { SnapshotStore } from "../wal/snapshot-store.ts";
+import type { ApplyJournal } from "../node/engine/consensus/apply-journal.ts";
+import type { SnapshotPorts } from "../node/engine/snapshots/group-snapshots.ts";
+import { assert } from "../core/kernel/assert.ts";
+import { limits } from "../core/kernel/limits.ts";
+import type { GroupLog } from "../core/raft/storage.ts";
+import type { Entry, GroupId } from "../core/raft/types.ts";
+import type { LogRecord, LogRoom, WriteAheadLog } from "../core/wal/records.ts";
+import { SnapshotStore } from "../core/wal/snapshot-store.ts";
 
 /** Keeps every entry. A sole voter never truncates its log, and only a restart would read the other records. */
 export class MemoryLog implements WriteAheadLog {

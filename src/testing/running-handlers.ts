@@ -1,8 +1,8 @@
-import type { Cluster } from "../client/cluster.ts";
-import type { Queue } from "../client/queue.ts";
-import type { Job } from "../client/queue/delivery.ts";
-import { refuseGenerator } from "../client/values.ts";
-import { withResolvers } from "../server/promises.ts";
+import type { Cluster } from "../library/client/cluster.ts";
+import type { Queue } from "../library/client/queue.ts";
+import type { Job } from "../library/client/queue/delivery.ts";
+import { refuseGenerator } from "../library/client/values.ts";
+import { withResolvers } from "../node/server/promises.ts";
 
 interface Running {
   readonly queue: string;

@@ -1,6 +1,6 @@
 /* Generates valid and invalid HTTP requests from an operation of the OpenAPI document. */
 import fc from "fast-check";
-import { Prng } from "../../src/kernel/prng.ts";
+import { Prng } from "../../src/core/kernel/prng.ts";
 import { mutateValue } from "./mutate.ts";
 
 type Fields = Readonly<Record<string, unknown>>;

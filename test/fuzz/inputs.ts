@@ -1,8 +1,8 @@
 /* Building blocks for samples, and for turning a mutated sample into a decoder's input. */
 import { closeSync, constants, ftruncateSync, openSync, writeSync } from "node:fs";
 import fc from "fast-check";
-import { crc32c } from "../../src/kernel/crc32c.ts";
-import { writeU32 } from "../../src/wal/integers.ts";
+import { crc32c } from "../../src/core/kernel/crc32c.ts";
+import { writeU32 } from "../../src/core/wal/integers.ts";
 import { joined } from "../support/cluster/backup-file.ts";
 
 const encoder = new TextEncoder();

@@ -7,13 +7,13 @@ import {
   MOMENT_LEVEL,
   SQS_LEVEL,
   WORKER_LEVEL,
-} from "../../src/kernel/feature-level.ts";
-import { Prng } from "../../src/kernel/prng.ts";
-import type { AccessChange, AccessToken } from "../../src/control/access/table.ts";
-import type { ControlCommand } from "../../src/control/types.ts";
-import type { MachineEntry } from "../../src/machine/types.ts";
-import type { QueueCommand } from "../../src/queue/commands.ts";
-import { adminToken } from "../../src/server/access/secret.ts";
+} from "../../src/core/kernel/feature-level.ts";
+import { Prng } from "../../src/core/kernel/prng.ts";
+import type { AccessChange, AccessToken } from "../../src/core/control/access/table.ts";
+import type { ControlCommand } from "../../src/core/control/types.ts";
+import type { MachineEntry } from "../../src/core/machine/types.ts";
+import type { QueueCommand } from "../../src/core/queue/commands.ts";
+import { adminToken } from "../../src/node/server/access/secret.ts";
 import {
   BOUNDS_COMMANDS,
   COMMANDS,

@@ -1,5 +1,5 @@
 /* Derives a case from valid samples by a few small changes. */
-import type { Prng } from "../../src/kernel/prng.ts";
+import type { Prng } from "../../src/core/kernel/prng.ts";
 import { bytesOf, jsonOf, textOf } from "./inputs.ts";
 import { encoderOf, type Subject } from "./target.ts";
 

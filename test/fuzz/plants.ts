@@ -1,5 +1,5 @@
 /* Deliberate bugs in the real byte reader, one for each rule of the oracle. Valid input triggers none of them. */
-import { ByteReader } from "../../src/kernel/bytes.ts";
+import { ByteReader } from "../../src/core/kernel/bytes.ts";
 
 function replace<Name extends "string" | "blob" | "finish">(
   name: Name,

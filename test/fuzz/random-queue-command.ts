@@ -1,8 +1,8 @@
-import { WORKER_LEVEL } from "../../src/kernel/feature-level.ts";
-import type { Prng } from "../../src/kernel/prng.ts";
-import type { QueueCommand } from "../../src/queue/commands.ts";
-import type { DeliveryId } from "../../src/queue/fields.ts";
-import type { NewMessage, Settlement } from "../../src/queue/types.ts";
+import { WORKER_LEVEL } from "../../src/core/kernel/feature-level.ts";
+import type { Prng } from "../../src/core/kernel/prng.ts";
+import type { QueueCommand } from "../../src/core/queue/commands.ts";
+import type { DeliveryId } from "../../src/core/queue/fields.ts";
+import type { NewMessage, Settlement } from "../../src/core/queue/types.ts";
 
 export interface QueueDelivery extends DeliveryId {
   readonly queue: string;

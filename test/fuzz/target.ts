@@ -1,6 +1,6 @@
 /* What the fuzzer needs to know about a decoder, and the oracle that most decoders share. */
 import { deepStrictEqual } from "node:assert";
-import { ByteWriter, DecodeError } from "../../src/kernel/bytes.ts";
+import { ByteWriter, DecodeError } from "../../src/core/kernel/bytes.ts";
 
 export interface Target {
   readonly name: string;

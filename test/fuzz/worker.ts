@@ -2,7 +2,7 @@
 import { mkdtempSync } from "node:fs";
 import { join } from "node:path";
 import { parentPort, workerData } from "node:worker_threads";
-import { Prng } from "../../src/kernel/prng.ts";
+import { Prng } from "../../src/core/kernel/prng.ts";
 import { type Assignment, type Finding, processorMs, type Report } from "./fuzz.ts";
 import { mutate } from "./mutate.ts";
 import { plants } from "./plants.ts";

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import type { Figures } from "../../src/cli/commands/bench/report.ts";
-import { type Cluster, connect } from "../../src/client/index.ts";
+import { type Cluster, connect } from "../../src/library/client/index.ts";
 import { cli } from "../support/cli/cli-context.ts";
 import { cleanEnvironment, defaultProgram, ProcessCluster } from "../support/cluster/process-cluster.ts";
 

@@ -1,6 +1,6 @@
 /** Cache namespaces on real nodes: with near caches, with a Redis behind the cache, and with narrow tokens. */
 import { expect, test } from "bun:test";
-import { type CacheNamespace, connect } from "../../src/client/index.ts";
+import { type CacheNamespace, connect } from "../../src/library/client/index.ts";
 import { ProcessCluster, SLOW_HEARTBEATS } from "../support/cluster/process-cluster.ts";
 import { eventually } from "../support/eventually.ts";
 import { has } from "../support/needs.ts";

@@ -1,11 +1,11 @@
 /** The client's cache and ledger under faults. The tests share a cluster, and the last ones stop its nodes. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
-import { type Clock, systemClock } from "../../src/client/clock.ts";
-import type { Fetch } from "../../src/client/runtime.ts";
-import { connect, type MufakatError } from "../../src/client/index.ts";
-import type { Identity } from "../../src/client/ledger/identities.ts";
-import { homeRing } from "../../src/engine/cache/cache-host.ts";
+import { type Clock, systemClock } from "../../src/library/client/clock.ts";
+import type { Fetch } from "../../src/library/client/runtime.ts";
+import { connect, type MufakatError } from "../../src/library/client/index.ts";
+import type { Identity } from "../../src/library/client/ledger/identities.ts";
+import { homeRing } from "../../src/node/engine/cache/cache-host.ts";
 import { eventually } from "../support/eventually.ts";
 import { slowClock } from "../support/patience.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe } from "bun:test";
 import { readFileSync } from "node:fs";
-import { connect } from "../../src/client/index.ts";
+import { connect } from "../../src/library/client/index.ts";
 import { clientSuites } from "../conformance/client/subject.ts";
 import { ProcessCluster, SLOW_HEARTBEATS } from "../support/cluster/process-cluster.ts";
 

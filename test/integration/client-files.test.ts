@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { connect, type FileContents, RawJson, verifyReceipt } from "../../src/client/index.ts";
+import { connect, type FileContents, RawJson, verifyReceipt } from "../../src/library/client/index.ts";
 import { cli } from "../support/cli/cli-context.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
-import { connect, MufakatError } from "../../src/client/index.ts";
+import { connect, MufakatError } from "../../src/library/client/index.ts";
 import { eventually } from "../support/eventually.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 

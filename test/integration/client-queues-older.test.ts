@@ -1,5 +1,5 @@
 import { expect, spyOn, test } from "bun:test";
-import { connect, DeadLetterError, type MufakatError, RetryLaterError } from "../../src/client/index.ts";
+import { connect, DeadLetterError, type MufakatError, RetryLaterError } from "../../src/library/client/index.ts";
 import { type ClusterOptions, ProcessCluster } from "../support/cluster/process-cluster.ts";
 import { eventually } from "../support/eventually.ts";
 import { has } from "../support/needs.ts";

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { join } from "node:path";
-import { type Cluster, connect, type ConnectOptions, type WorkOptions } from "../../src/client/index.ts";
-import { shardOf } from "../../src/ring/shard-of.ts";
+import { type Cluster, connect, type ConnectOptions, type WorkOptions } from "../../src/library/client/index.ts";
+import { shardOf } from "../../src/core/ring/shard-of.ts";
 import { describeArea } from "../conformance/client/queues.ts";
 import { uniqueName } from "../conformance/client/subject.ts";
 import { eventually } from "../support/eventually.ts";

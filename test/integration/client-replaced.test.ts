@@ -1,6 +1,6 @@
 import { expect, mock, test } from "bun:test";
 import { rmSync } from "node:fs";
-import { connect, type Job } from "../../src/client/index.ts";
+import { connect, type Job } from "../../src/library/client/index.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 import { eventually } from "../support/eventually.ts";
 

@@ -2,9 +2,9 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { connect } from "../../src/client/index.ts";
-import { FEATURE_LEVEL } from "../../src/kernel/feature-level.ts";
-import { renewCertificates, writeCertificates } from "../../src/server/tls/key-directory.ts";
+import { connect } from "../../src/library/client/index.ts";
+import { FEATURE_LEVEL } from "../../src/core/kernel/feature-level.ts";
+import { renewCertificates, writeCertificates } from "../../src/node/server/tls/key-directory.ts";
 import { describeArea } from "../conformance/client/calls.ts";
 import { cli } from "../support/cli/cli-context.ts";
 import { eventually } from "../support/eventually.ts";

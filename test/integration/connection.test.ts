@@ -1,7 +1,7 @@
 /** Speaks the protocol of docs/reference/connection.md to real nodes, as a client in another language would. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
-import { connect } from "../../src/client/index.ts";
-import { limits } from "../../src/kernel/limits.ts";
+import { connect } from "../../src/library/client/index.ts";
+import { limits } from "../../src/core/kernel/limits.ts";
 import { answered } from "../support/answered.ts";
 import { success } from "../support/cluster/node-client.ts";
 import { readPage } from "../support/docs/manual.ts";

@@ -2,9 +2,9 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from "bun:test
 import { join } from "node:path";
 import axe from "axe-core";
 import type { Browser, Locator, Page } from "playwright-core";
-import type { Cluster } from "../../src/client/cluster.ts";
-import { connect } from "../../src/client/connect.ts";
-import { writeGenesis } from "../../src/server/ledger/genesis.ts";
+import type { Cluster } from "../../src/library/client/cluster.ts";
+import { connect } from "../../src/library/client/connect.ts";
+import { writeGenesis } from "../../src/node/server/ledger/genesis.ts";
 import { clockTime, visible } from "../../src/ui/format.ts";
 import { card, DESKTOP, launchBrowser, PHONE, visit } from "../support/telemetry/browser.ts";
 import { eventually } from "../support/eventually.ts";

@@ -1,6 +1,6 @@
 /** Fills the small disks of real nodes with a backlog, and drains it (rule D12). */
 import { describe, expect, test } from "bun:test";
-import { connect, type MufakatError } from "../../src/client/index.ts";
+import { connect, type MufakatError } from "../../src/library/client/index.ts";
 import { success } from "../support/cluster/node-client.ts";
 import { defaultProgram, ProcessCluster } from "../support/cluster/process-cluster.ts";
 import { SmallDisks } from "../support/cluster/small-disk.ts";

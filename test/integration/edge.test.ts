@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { createGateway } from "../../deploy/edge/gateway.ts";
 import { ApiError, type ErrorBody } from "../../src/api/errors.ts";
-import { connect } from "../../src/client/index.ts";
+import { connect } from "../../src/library/client/index.ts";
 import { eventually } from "../support/eventually.ts";
 import { freePorts } from "../support/free-ports.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";

@@ -1,8 +1,8 @@
 /** The listings and figures of a real node say what its applications did. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
-import { type Cluster, connect, type ConnectOptions } from "../../src/client/index.ts";
-import { ClusterStore } from "../../src/next/cluster-store.ts";
-import { PART_LENGTH } from "../../src/next/parts.ts";
+import { type Cluster, connect, type ConnectOptions } from "../../src/library/client/index.ts";
+import { ClusterStore } from "../../src/library/next/cluster-store.ts";
+import { PART_LENGTH } from "../../src/library/next/parts.ts";
 import { cli } from "../support/cli/cli-context.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 import { eventually } from "../support/eventually.ts";

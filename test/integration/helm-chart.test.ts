@@ -3,7 +3,7 @@ import { describe, expect, test } from "bun:test";
 import { cpSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { generatedManifests } from "../../deploy/build/manifests.ts";
-import { nodeVariables } from "../../src/settings/node-configuration.ts";
+import { nodeVariables } from "../../src/node/settings/node-configuration.ts";
 import { runCommand } from "../support/cli/run-command.ts";
 import { faultsOf, type Manifest } from "../support/containers/kubernetes-types.ts";
 import { readPage } from "../support/docs/manual.ts";

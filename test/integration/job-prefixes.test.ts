@@ -1,7 +1,7 @@
 /** BullMQ's `prefix: ""` on a real node. */
 import { expect, test } from "bun:test";
-import { connect } from "../../src/client/index.ts";
-import { MOMENT_LEVEL } from "../../src/kernel/feature-level.ts";
+import { connect } from "../../src/library/client/index.ts";
+import { MOMENT_LEVEL } from "../../src/core/kernel/feature-level.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 import { eventually } from "../support/eventually.ts";
 import { BullmqApp, failure, jobs } from "../support/jobs/bullmq-app.ts";

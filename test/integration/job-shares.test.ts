@@ -1,7 +1,7 @@
 /** Rule J7 on real nodes, where each worker has a client of its own. */
 import { expect, test } from "bun:test";
 import { once } from "node:events";
-import { connect } from "../../src/client/index.ts";
+import { connect } from "../../src/library/client/index.ts";
 import { ProcessCluster, SLOW_HEARTBEATS } from "../support/cluster/process-cluster.ts";
 import { eventually } from "../support/eventually.ts";
 import { BullmqApp, HeldJobs, jobs } from "../support/jobs/bullmq-app.ts";

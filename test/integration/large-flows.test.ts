@@ -1,9 +1,9 @@
 /** Large flows, long listings and large results on real nodes (rules J8 and J9). */
 import { expect, test } from "bun:test";
 import type { FlowJob } from "bullmq";
-import { connect } from "../../src/client/index.ts";
-import { MOMENT_LEVEL } from "../../src/kernel/feature-level.ts";
-import { shardOf } from "../../src/ring/shard-of.ts";
+import { connect } from "../../src/library/client/index.ts";
+import { MOMENT_LEVEL } from "../../src/core/kernel/feature-level.ts";
+import { shardOf } from "../../src/core/ring/shard-of.ts";
 import { ProcessCluster, SLOW_HEARTBEATS } from "../support/cluster/process-cluster.ts";
 import { eventually } from "../support/eventually.ts";
 import { BullmqApp, failure, jobs } from "../support/jobs/bullmq-app.ts";

@@ -1,7 +1,7 @@
 /** Rule Q5 on real nodes: a write that waited undoes nothing that was confirmed meanwhile. */
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import { connect as connectSocket } from "node:net";
-import { connect } from "../../src/client/index.ts";
+import { connect } from "../../src/library/client/index.ts";
 import { NamespaceNetwork, namespacesMissing } from "../support/cluster/namespace-network.ts";
 import { call } from "../support/cluster/node-client.ts";
 import { type ClusterOptions, ProcessCluster } from "../support/cluster/process-cluster.ts";

@@ -1,11 +1,11 @@
 /** The manual's steps for a closed ledger, with real processes, TLS, tokens and an SQS key. */
 import { expect, test } from "bun:test";
 import { readFileSync, writeFileSync } from "node:fs";
-import { ed25519Signer, newEd25519KeyPair } from "../../src/io/crypto/ed25519.ts";
-import { CONTINUITY_LEVEL } from "../../src/kernel/feature-level.ts";
-import { limits } from "../../src/kernel/limits.ts";
-import { requestBytes } from "../../src/pbft/statement.ts";
-import { readGenesis } from "../../src/server/ledger/genesis.ts";
+import { ed25519Signer, newEd25519KeyPair } from "../../src/node/io/crypto/ed25519.ts";
+import { CONTINUITY_LEVEL } from "../../src/core/kernel/feature-level.ts";
+import { limits } from "../../src/core/kernel/limits.ts";
+import { requestBytes } from "../../src/core/pbft/statement.ts";
+import { readGenesis } from "../../src/node/server/ledger/genesis.ts";
 import { success } from "../support/cluster/node-client.ts";
 import { LedgerSite } from "../support/ledger/ledger-site.ts";
 import { has } from "../support/needs.ts";

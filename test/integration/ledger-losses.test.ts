@@ -3,9 +3,9 @@
  * pass on.
  */
 import { expect, test } from "bun:test";
-import { connect } from "../../src/client/index.ts";
-import { MOMENT_LEVEL } from "../../src/kernel/feature-level.ts";
-import { limits } from "../../src/kernel/limits.ts";
+import { connect } from "../../src/library/client/index.ts";
+import { MOMENT_LEVEL } from "../../src/core/kernel/feature-level.ts";
+import { limits } from "../../src/core/kernel/limits.ts";
 import { success } from "../support/cluster/node-client.ts";
 import { LedgerSite } from "../support/ledger/ledger-site.ts";
 

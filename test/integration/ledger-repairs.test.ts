@@ -4,8 +4,8 @@ import { cpSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs"
 import { join } from "node:path";
 import type { ledgerStatus } from "../../src/api/ledger/operations.ts";
 import type { OperationOutput } from "../../src/api/operation.ts";
-import { RESTORE_LEVEL } from "../../src/kernel/feature-level.ts";
-import { writeGenesis } from "../../src/server/ledger/genesis.ts";
+import { RESTORE_LEVEL } from "../../src/core/kernel/feature-level.ts";
+import { writeGenesis } from "../../src/node/server/ledger/genesis.ts";
 import { eventually } from "../support/eventually.ts";
 import { success } from "../support/cluster/node-client.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";

@@ -3,13 +3,13 @@ import { afterAll, beforeAll, expect, test } from "bun:test";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { createConnection } from "node:net";
-import { limits } from "../../src/kernel/limits.ts";
-import { bearerHeaders } from "../../src/server/access/secret.ts";
+import { limits } from "../../src/core/kernel/limits.ts";
+import { bearerHeaders } from "../../src/node/server/access/secret.ts";
 import { eventually } from "../support/eventually.ts";
 import { call } from "../support/cluster/node-client.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 import { WireClient } from "../support/http/wire-client.ts";
-import { peerTimings } from "../../src/io/peer/options.ts";
+import { peerTimings } from "../../src/node/io/peer/options.ts";
 import { limitAdvice } from "../../src/api/errors.ts";
 import { sourceFiles } from "../support/source-files.ts";
 

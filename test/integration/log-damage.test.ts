@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { openSync, readdirSync, readFileSync, closeSync, rmSync, truncateSync, writeSync } from "node:fs";
 import { join } from "node:path";
-import { SEGMENT_HEAD_BYTES } from "../../src/wal/segment.ts";
+import { SEGMENT_HEAD_BYTES } from "../../src/core/wal/segment.ts";
 import { startThatEnds } from "../support/cluster/failed-start.ts";
 import { success } from "../support/cluster/node-client.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";

@@ -1,6 +1,6 @@
 /** Runs real nodes near their memory budget. */
 import { expect, test } from "bun:test";
-import type { JobCommand } from "../../src/jobs/commands.ts";
+import type { JobCommand } from "../../src/core/jobs/commands.ts";
 import { add, commands, setScheduler } from "../support/jobs/sample-jobs.ts";
 import { success } from "../support/cluster/node-client.ts";
 import {

@@ -2,7 +2,7 @@
 import { describe, expect, test } from "bun:test";
 import { buildImage } from "../../deploy/build/build-image.ts";
 import { output } from "../../deploy/build/command.ts";
-import { limits } from "../../src/kernel/limits.ts";
+import { limits } from "../../src/core/kernel/limits.ts";
 import { NodeClient, success } from "../support/cluster/node-client.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 import { baseImage, removeImage } from "../support/containers/docker.ts";

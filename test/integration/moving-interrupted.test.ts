@@ -1,7 +1,7 @@
 /** A move that is ended after any of its writes, and run again, gives the target exactly what the source had. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
-import { moveJobs } from "../../src/bullmq/move/move-jobs.ts";
-import { Prng } from "../../src/kernel/prng.ts";
+import { moveJobs } from "../../src/library/bullmq/move/move-jobs.ts";
+import { Prng } from "../../src/core/kernel/prng.ts";
 import { addBacklog, pictureOf } from "../support/jobs/moving/backlog.ts";
 import { moveUntil } from "../support/jobs/moving/interrupt.ts";
 import { DIRECTIONS, type Kind, Sites, VERSIONS } from "../support/jobs/moving/sites.ts";

@@ -3,7 +3,7 @@ import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { cpSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { packClient } from "../../deploy/build/npm/packages.ts";
-import { connect } from "../../src/client/index.ts";
+import { connect } from "../../src/library/client/index.ts";
 import { ProcessCluster, SLOW_HEARTBEATS } from "../support/cluster/process-cluster.ts";
 import { codeBlocks, NEXT_PAGE, readPage } from "../support/docs/manual.ts";
 import { eventually } from "../support/eventually.ts";

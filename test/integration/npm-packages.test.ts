@@ -7,8 +7,8 @@ import { packClient, packExecutable, packLauncher } from "../../deploy/build/npm
 import { tryInstallation } from "../../deploy/build/release/try-release.ts";
 import { ownTarget } from "../../deploy/build/targets.ts";
 import packageJson from "../../package.json" with { type: "json" };
-import { connect } from "../../src/client/index.ts";
-import { shardOf } from "../../src/ring/shard-of.ts";
+import { connect } from "../../src/library/client/index.ts";
+import { shardOf } from "../../src/core/ring/shard-of.ts";
 import { installShop, Shop } from "../support/bullmq/nest-shop.ts";
 import { NodeClient } from "../support/cluster/node-client.ts";
 import {

@@ -4,7 +4,7 @@ import { createRequire } from "node:module";
 import { join } from "node:path";
 import type { Keyv } from "keyv";
 import packageJson from "../../package.json" with { type: "json" };
-import { keyvStore } from "../../src/keyv/index.ts";
+import { keyvStore } from "../../src/library/keyv/index.ts";
 import { memoryCluster } from "../../src/testing/index.ts";
 import { installLocked, runIn } from "../support/consumer-projects.ts";
 import { has } from "../support/needs.ts";

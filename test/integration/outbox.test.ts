@@ -1,7 +1,7 @@
 /** Runs docs/examples/outbox against a real PostgreSQL, and kills its relays. */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "bun:test";
 import { join } from "node:path";
-import { type Cluster, connect } from "../../src/client/index.ts";
+import { type Cluster, connect } from "../../src/library/client/index.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 import { readPage } from "../support/docs/manual.ts";
 import { eventually } from "../support/eventually.ts";

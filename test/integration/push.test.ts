@@ -4,7 +4,7 @@ import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { createServer } from "node:net";
 import { join } from "node:path";
 import { Webhook } from "standardwebhooks";
-import { type Cluster, connect, type PushOptions } from "../../src/client/index.ts";
+import { type Cluster, connect, type PushOptions } from "../../src/library/client/index.ts";
 import { runCommand } from "../support/cli/run-command.ts";
 import { defaultProgram, ProcessCluster } from "../support/cluster/process-cluster.ts";
 import { eventually } from "../support/eventually.ts";

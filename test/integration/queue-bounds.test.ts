@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { SQS } from "@aws-sdk/client-sqs";
-import { connect, type MufakatError } from "../../src/client/index.ts";
-import { MOMENT_LEVEL } from "../../src/kernel/feature-level.ts";
+import { connect, type MufakatError } from "../../src/library/client/index.ts";
+import { MOMENT_LEVEL } from "../../src/core/kernel/feature-level.ts";
 import { runCommand } from "../support/cli/run-command.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 import { eventually } from "../support/eventually.ts";

@@ -2,9 +2,9 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { type Cluster, connect } from "../../src/client/index.ts";
-import { limits } from "../../src/kernel/limits.ts";
-import { httpDownload } from "../../src/server/outgoing/http-request.ts";
+import { type Cluster, connect } from "../../src/library/client/index.ts";
+import { limits } from "../../src/core/kernel/limits.ts";
+import { httpDownload } from "../../src/node/server/outgoing/http-request.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 import { eventually } from "../support/eventually.ts";
 import { keepAliveInMs } from "../support/http/keep-alive.ts";

@@ -1,6 +1,6 @@
 /** The unusual values that release 0.3.0 handled well. The same assertions run with its library and with today's. */
 import { afterAll, beforeAll, describe, expect, spyOn, test } from "bun:test";
-import type { Cluster } from "../../src/client/index.ts";
+import type { Cluster } from "../../src/library/client/index.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 import { eventually } from "../support/eventually.ts";
 import { jobs } from "../support/jobs/bullmq-app.ts";

@@ -2,7 +2,7 @@
 import { expect, spyOn, test } from "bun:test";
 import { once } from "node:events";
 import type { Processor } from "bullmq";
-import { connect } from "../../src/client/index.ts";
+import { connect } from "../../src/library/client/index.ts";
 import { defaultProgram, ProcessCluster } from "../support/cluster/process-cluster.ts";
 import { eventually } from "../support/eventually.ts";
 import { BullmqApp, HeldJobs, jobs } from "../support/jobs/bullmq-app.ts";

@@ -3,9 +3,9 @@ import { expect, test } from "bun:test";
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { Queue } from "bullmq";
-import { backend } from "../../src/bullmq/index.ts";
-import { connect } from "../../src/client/index.ts";
-import { shardOf } from "../../src/ring/shard-of.ts";
+import { backend } from "../../src/library/bullmq/index.ts";
+import { connect } from "../../src/library/client/index.ts";
+import { shardOf } from "../../src/core/ring/shard-of.ts";
 import { ProcessCluster, sourceProgram } from "../support/cluster/process-cluster.ts";
 import { eventually } from "../support/eventually.ts";
 

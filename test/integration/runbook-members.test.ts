@@ -1,7 +1,7 @@
 /** Follows the sections of the runbook that change the members. */
 import { expect, test } from "bun:test";
 import { readFileSync, rmSync } from "node:fs";
-import { verifyReceipt } from "../../src/client/index.ts";
+import { verifyReceipt } from "../../src/library/client/index.ts";
 import { Deployment } from "../support/docs/runbook/deployment.ts";
 import { HealthCheck, queueOn, served, soon } from "../support/docs/runbook/health-check.ts";
 import type { NodeMachine } from "../support/docs/runbook/machine.ts";

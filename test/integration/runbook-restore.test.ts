@@ -1,7 +1,7 @@
 /** Follows the sections of the runbook that create a new cluster from old state. */
 import { expect, test } from "bun:test";
 import { copyFileSync, existsSync, renameSync } from "node:fs";
-import { connect } from "../../src/client/index.ts";
+import { connect } from "../../src/library/client/index.ts";
 import { eventually } from "../support/eventually.ts";
 import { freePorts } from "../support/free-ports.ts";
 import { NodeClient } from "../support/cluster/node-client.ts";

@@ -1,6 +1,6 @@
 /** Follows the sections of the runbook about versions, from the last release. */
 import { expect, test } from "bun:test";
-import { FEATURE_LEVEL } from "../../src/kernel/feature-level.ts";
+import { FEATURE_LEVEL } from "../../src/core/kernel/feature-level.ts";
 import { defaultProgram, type Program } from "../support/cluster/process-cluster.ts";
 import { executableOf, releases } from "../support/releases/releases.ts";
 import { Deployment } from "../support/docs/runbook/deployment.ts";

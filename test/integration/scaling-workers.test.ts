@@ -1,10 +1,10 @@
 /** Sends the requests of the KEDA scalers in docs/guides/scaling-workers.md to real nodes. KEDA itself does not run. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { runInNewContext } from "node:vm";
-import type { Cluster } from "../../src/client/cluster.ts";
-import { connect } from "../../src/client/connect.ts";
-import type { JobCommand } from "../../src/jobs/commands.ts";
-import { bearerHeaders } from "../../src/server/access/secret.ts";
+import type { Cluster } from "../../src/library/client/cluster.ts";
+import { connect } from "../../src/library/client/connect.ts";
+import type { JobCommand } from "../../src/core/jobs/commands.ts";
+import { bearerHeaders } from "../../src/node/server/access/secret.ts";
 import { ProcessCluster, SLOW_HEARTBEATS } from "../support/cluster/process-cluster.ts";
 import { readPage } from "../support/docs/manual.ts";
 import { eventually } from "../support/eventually.ts";

@@ -62,7 +62,7 @@ describe.if(has("namespaces"))("three nodes in network namespaces", () => {
       writeFileSync(at("keys", `${role}.token`), created.stdout, { mode: 0o600 });
     }
     await Bun.build({
-      entrypoints: [join(projectRoot, "src/client/node.ts")],
+      entrypoints: [join(projectRoot, "src/library/client/node.ts")],
       outdir: at(),
       naming: "client.mjs",
       target: "node",

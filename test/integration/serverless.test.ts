@@ -2,8 +2,8 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { cpSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { type Cluster, connect } from "../../src/client/index.ts";
-import { shardOf } from "../../src/ring/shard-of.ts";
+import { type Cluster, connect } from "../../src/library/client/index.ts";
+import { shardOf } from "../../src/core/ring/shard-of.ts";
 import { runCommand } from "../support/cli/run-command.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 import { readPage } from "../support/docs/manual.ts";

@@ -3,7 +3,7 @@ import { readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { getPriority } from "node:os";
 import { join } from "node:path";
 import { HttpConnection } from "../../bench/load/clients/http-connection.ts";
-import { limits } from "../../src/kernel/limits.ts";
+import { limits } from "../../src/core/kernel/limits.ts";
 import { unlessLate } from "../support/late-refusals.ts";
 import { eventually } from "../support/eventually.ts";
 import { has } from "../support/needs.ts";

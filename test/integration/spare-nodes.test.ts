@@ -1,6 +1,6 @@
 /** Five real nodes survive the failures that `status` and the manual promise, and no more. */
 import { expect, test } from "bun:test";
-import { connect } from "../../src/client/connect.ts";
+import { connect } from "../../src/library/client/connect.ts";
 import { runCommand } from "../support/cli/run-command.ts";
 import { ProcessCluster, SLOW_HEARTBEATS } from "../support/cluster/process-cluster.ts";
 import { queueOn } from "../support/docs/runbook/health-check.ts";

@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { closeSync, openSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { shardOf } from "../../src/ring/shard-of.ts";
+import { shardOf } from "../../src/core/ring/shard-of.ts";
 import { success } from "../support/cluster/node-client.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 import { codeBlocks, readPage, SQS_DEAD_LETTERS_PAGE, SQS_PAGE, withPorts } from "../support/docs/manual.ts";

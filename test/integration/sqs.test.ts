@@ -5,7 +5,7 @@ import { Agent } from "node:https";
 import { join } from "node:path";
 import * as aws from "@aws-sdk/client-sqs";
 import { Consumer } from "sqs-consumer";
-import { connect } from "../../src/client/connect.ts";
+import { connect } from "../../src/library/client/connect.ts";
 import { cli } from "../support/cli/cli-context.ts";
 import { ProcessCluster, SLOW_HEARTBEATS } from "../support/cluster/process-cluster.ts";
 import { eventually } from "../support/eventually.ts";

@@ -3,7 +3,7 @@ import { expect, test } from "bun:test";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { runCli } from "../../src/cli/application.ts";
-import { BackupWriter } from "../../src/wal/backup-format.ts";
+import { BackupWriter } from "../../src/core/wal/backup-format.ts";
 import { cli, cliContext } from "../support/cli/cli-context.ts";
 import { type CommandRun, runCommand } from "../support/cli/run-command.ts";
 import { backupHead } from "../support/cluster/backup-file.ts";

@@ -1,9 +1,9 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { connect } from "../../src/client/index.ts";
-import { bearerHeaders, generateToken } from "../../src/server/access/secret.ts";
-import { readSurvivor } from "../../src/server/backup/survivor.ts";
+import { connect } from "../../src/library/client/index.ts";
+import { bearerHeaders, generateToken } from "../../src/node/server/access/secret.ts";
+import { readSurvivor } from "../../src/node/server/backup/survivor.ts";
 import { cli } from "../support/cli/cli-context.ts";
 import { eventually } from "../support/eventually.ts";
 import { idOf } from "../support/http/guarded-app.ts";

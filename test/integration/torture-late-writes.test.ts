@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { join } from "node:path";
-import { Prng } from "../../src/kernel/prng.ts";
+import { Prng } from "../../src/core/kernel/prng.ts";
 import { NodeChoice } from "../support/cluster/node-choice.ts";
 import { ProcessCluster, sourceProgram } from "../support/cluster/process-cluster.ts";
 import { eventually } from "../support/eventually.ts";

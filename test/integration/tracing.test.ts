@@ -3,8 +3,8 @@ import { randomBytes } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { createGateway } from "../../deploy/edge/gateway.ts";
-import { connect } from "../../src/client/connect.ts";
-import { bearerHeaders } from "../../src/server/access/secret.ts";
+import { connect } from "../../src/library/client/connect.ts";
+import { bearerHeaders } from "../../src/node/server/access/secret.ts";
 import { eventually } from "../support/eventually.ts";
 import { samplesOf, valuesOf } from "../support/telemetry/metrics-text.ts";
 import { MockCollector } from "../support/telemetry/mock-collector.ts";
@@ -125,7 +125,7 @@ test("the manual's hook makes the client's span the parent of the node's", async
     const provider = new BasicTracerProvider({ spanProcessors: [new BatchSpanProcessor(exporter)] });
     trace.setGlobalTracerProvider(provider);
     propagation.setGlobalPropagator(new W3CTraceContextPropagator());
-    ${example.replace('from "mufakat"', 'from "./src/client/index.ts"').replace("connect({", "$& discover: false,")}
+    ${example.replace('from "mufakat"', 'from "./src/library/client/index.ts"').replace("connect({", "$& discover: false,")}
     await cluster.call("queues.list", {});
     await cluster.close();
     await provider.shutdown();`;

@@ -1,6 +1,6 @@
 /** Applications that use the cluster, with the client's default options, while a scenario changes it. */
 import { expect } from "bun:test";
-import type { Cluster } from "../../src/client/node.ts";
+import type { Cluster } from "../../src/library/client/node.ts";
 import { MajorityWatch } from "./majority-watch.ts";
 import { client, readKey, until } from "./operator.ts";
 

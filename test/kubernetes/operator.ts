@@ -2,7 +2,7 @@
 import { mkdtempSync, readFileSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { type Cluster, connect } from "../../src/client/node.ts";
+import { type Cluster, connect } from "../../src/library/client/node.ts";
 import { cleanEnvironment } from "../support/cluster/process-cluster.ts";
 import { codeBlocks, readPage } from "../support/docs/manual.ts";
 import { Terminal } from "../support/docs/terminal.ts";

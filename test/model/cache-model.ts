@@ -1,11 +1,17 @@
-import { CacheNode } from "../../src/cache/cache-node.ts";
-import type { Loaded } from "../../src/cache/directory-entry.ts";
-import { homesOf } from "../../src/cache/homes.ts";
-import type { Change, Outcome } from "../../src/cache/line.ts";
-import type { PollReply } from "../../src/cache/loan-messages.ts";
-import type { CacheMessage, Condition } from "../../src/cache/messages.ts";
-import type { CacheEffect } from "../../src/cache/cache-context.ts";
-import { changedRoster, emptyRoster, type Member, type Roster, type RosterChange } from "../../src/control/roster.ts";
+import { CacheNode } from "../../src/core/cache/cache-node.ts";
+import type { Loaded } from "../../src/core/cache/directory-entry.ts";
+import { homesOf } from "../../src/core/cache/homes.ts";
+import type { Change, Outcome } from "../../src/core/cache/line.ts";
+import type { PollReply } from "../../src/core/cache/loan-messages.ts";
+import type { CacheMessage, Condition } from "../../src/core/cache/messages.ts";
+import type { CacheEffect } from "../../src/core/cache/cache-context.ts";
+import {
+  changedRoster,
+  emptyRoster,
+  type Member,
+  type Roster,
+  type RosterChange,
+} from "../../src/core/control/roster.ts";
 import { clone } from "./clone.ts";
 import type { Model, Step } from "./explore.ts";
 import { knownKey } from "./state-key.ts";

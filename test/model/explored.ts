@@ -2,7 +2,7 @@
 import { hash } from "node:crypto";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { limits } from "../../src/kernel/limits.ts";
+import { limits } from "../../src/core/kernel/limits.ts";
 
 const RECORD = join(import.meta.dir, "explored.txt");
 const ENTRIES = ["configurations.ts", "explore.ts"].map((name) => join(import.meta.dir, name));

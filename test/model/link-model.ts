@@ -1,4 +1,4 @@
-import { Link, type Packet, type Parcel } from "../../src/cache/link.ts";
+import { Link, type Packet, type Parcel } from "../../src/core/cache/link.ts";
 import { clone } from "./clone.ts";
 import type { Model, Step } from "./explore.ts";
 import { keyOf } from "./state-key.ts";

@@ -5,7 +5,7 @@ import { buildCommand, buildRouteMap } from "@stricli/core";
 import { runCli } from "../../src/cli/application.ts";
 import type { CliContext } from "../../src/cli/context.ts";
 import { exitCode } from "../../src/cli/support/exit-code.ts";
-import { StartError } from "../../src/kernel/start-error.ts";
+import { StartError } from "../../src/core/kernel/start-error.ts";
 import { cliContext } from "../support/cli/cli-context.ts";
 import { withPatches } from "../planted/patch.ts";
 import { configurations, modelOf } from "./configurations.ts";

@@ -1,7 +1,7 @@
-import type { CacheNode } from "../../src/cache/cache-node.ts";
-import { LEASE_MS } from "../../src/cache/lease.ts";
-import type { Poll, PollReply } from "../../src/cache/loan-messages.ts";
-import { Lender, type Moment, NearCopies } from "../../src/cache/near-copies.ts";
+import type { CacheNode } from "../../src/core/cache/cache-node.ts";
+import { LEASE_MS } from "../../src/core/cache/lease.ts";
+import type { Poll, PollReply } from "../../src/core/cache/loan-messages.ts";
+import { Lender, type Moment, NearCopies } from "../../src/core/cache/near-copies.ts";
 import {
   cacheModel,
   type CacheModelOptions,

@@ -1,12 +1,12 @@
-import { CacheNode } from "../../src/cache/cache-node.ts";
-import { Directory } from "../../src/cache/directory.ts";
-import { Homes } from "../../src/cache/homes.ts";
-import { LEASE_MS } from "../../src/cache/lease.ts";
-import { LineController } from "../../src/cache/line-controller.ts";
-import { type LineEvent, type LineState, lineTable, type LineTransition } from "../../src/cache/line-table.ts";
-import { Loans } from "../../src/cache/loans.ts";
-import { NearCopies } from "../../src/cache/near-copies.ts";
-import { CacheContext } from "../../src/cache/cache-context.ts";
+import { CacheNode } from "../../src/core/cache/cache-node.ts";
+import { Directory } from "../../src/core/cache/directory.ts";
+import { Homes } from "../../src/core/cache/homes.ts";
+import { LEASE_MS } from "../../src/core/cache/lease.ts";
+import { LineController } from "../../src/core/cache/line-controller.ts";
+import { type LineEvent, type LineState, lineTable, type LineTransition } from "../../src/core/cache/line-table.ts";
+import { Loans } from "../../src/core/cache/loans.ts";
+import { NearCopies } from "../../src/core/cache/near-copies.ts";
+import { CacheContext } from "../../src/core/cache/cache-context.ts";
 import { type Patch, patch, patchGetter } from "../planted/patch.ts";
 import type { NearModelOptions } from "./near-model.ts";
 

@@ -1,5 +1,10 @@
-import { directoryActions, directoryEvents, directoryStates, directoryTable } from "../../src/cache/directory-table.ts";
-import { lineActions, lineStates, lineTable, localEvents, messageEvents } from "../../src/cache/line-table.ts";
+import {
+  directoryActions,
+  directoryEvents,
+  directoryStates,
+  directoryTable,
+} from "../../src/core/cache/directory-table.ts";
+import { lineActions, lineStates, lineTable, localEvents, messageEvents } from "../../src/core/cache/line-table.ts";
 
 /** A state machine from which a section of docs/internals/cache-protocol.md is generated. */
 interface Machine {

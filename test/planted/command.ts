@@ -5,7 +5,7 @@ import { exitCode } from "../../src/cli/support/exit-code.ts";
 import { jsonText } from "../../src/cli/support/streams/output.ts";
 import { type SimFlags, simFlags } from "../../src/cli/commands/sim/flags.ts";
 import { runLedgerSeeds, runSeeds } from "../../src/cli/commands/sim/run-seeds.ts";
-import { StartError } from "../../src/kernel/start-error.ts";
+import { StartError } from "../../src/core/kernel/start-error.ts";
 import { runLedgerSeed } from "../../src/sim/ledger/run-ledger-seed.ts";
 import { runSeed } from "../../src/sim/run-seed.ts";
 import { findPlanted, PLANT_SEEDS } from "./find-planted.ts";

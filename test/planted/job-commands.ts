@@ -1,5 +1,5 @@
-import type { JobCommand } from "../../src/jobs/commands.ts";
-import { hashText } from "../../src/kernel/hash-table.ts";
+import type { JobCommand } from "../../src/core/jobs/commands.ts";
+import { hashText } from "../../src/core/kernel/hash-table.ts";
 import type { RewriteQueueCommand } from "./queue-commands.ts";
 
 export function eachJobCommand(rewrite: (command: JobCommand) => JobCommand): RewriteQueueCommand {

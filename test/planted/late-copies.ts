@@ -1,5 +1,5 @@
-import type { Proposal } from "../../src/engine/consensus/ingress.ts";
-import { GroupReplica } from "../../src/engine/consensus/replica.ts";
+import type { Proposal } from "../../src/node/engine/consensus/ingress.ts";
+import { GroupReplica } from "../../src/node/engine/consensus/replica.ts";
 import { type Patch, patch } from "./patch.ts";
 
 /** Proposals between an original and its copy: enough for the client to be answered or its node to restart. */

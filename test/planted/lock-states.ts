@@ -1,13 +1,13 @@
-import type { StateMachine } from "../../src/engine/consensus/state-machine.ts";
-import { decodeCommand } from "../../src/control/commands.ts";
-import { addHold, grantOf } from "../../src/locks/holds.ts";
-import type { ControlMachine } from "../../src/control/control-machine.ts";
-import { detachAll, leaveQueues } from "../../src/locks/operations.ts";
-import type { Lock } from "../../src/locks/records.ts";
-import type { PermitHold } from "../../src/locks/semaphores.ts";
-import type { LockState } from "../../src/locks/state.ts";
-import type { ControlCommand, ControlResult } from "../../src/control/types.ts";
-import { discard } from "../../src/machine/state.ts";
+import type { StateMachine } from "../../src/node/engine/consensus/state-machine.ts";
+import { decodeCommand } from "../../src/core/control/commands.ts";
+import { addHold, grantOf } from "../../src/core/locks/holds.ts";
+import type { ControlMachine } from "../../src/core/control/control-machine.ts";
+import { detachAll, leaveQueues } from "../../src/core/locks/operations.ts";
+import type { Lock } from "../../src/core/locks/records.ts";
+import type { PermitHold } from "../../src/core/locks/semaphores.ts";
+import type { LockState } from "../../src/core/locks/state.ts";
+import type { ControlCommand, ControlResult } from "../../src/core/control/types.ts";
+import { discard } from "../../src/core/machine/state.ts";
 import { withApply } from "./machines.ts";
 
 /**

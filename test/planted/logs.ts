@@ -1,7 +1,7 @@
-import type { GroupLog } from "../../src/raft/storage.ts";
-import type { Entry, GroupId } from "../../src/raft/types.ts";
-import type { PinnedExcerpt } from "../../src/wal/excerpt.ts";
-import type { LogRecord, LogRoom, WriteAheadLog } from "../../src/wal/records.ts";
+import type { GroupLog } from "../../src/core/raft/storage.ts";
+import type { Entry, GroupId } from "../../src/core/raft/types.ts";
+import type { PinnedExcerpt } from "../../src/core/wal/excerpt.ts";
+import type { LogRecord, LogRoom, WriteAheadLog } from "../../src/core/wal/records.ts";
 
 /** Reports a flush durable immediately and writes it later. */
 export class EarlyLog implements WriteAheadLog {

@@ -1,11 +1,11 @@
-import type { ApplyJournal } from "../../src/engine/consensus/apply-journal.ts";
-import type { StateMachine } from "../../src/engine/consensus/state-machine.ts";
-import { decodeCommand, encodeCommand } from "../../src/control/commands.ts";
-import type { ControlMachine } from "../../src/control/control-machine.ts";
-import type { LockDeadlines } from "../../src/locks/state.ts";
-import { changes } from "../../src/locks/transitions.ts";
-import type { ControlResult } from "../../src/control/types.ts";
-import type { LockRequest } from "../../src/locks/types.ts";
+import type { ApplyJournal } from "../../src/node/engine/consensus/apply-journal.ts";
+import type { StateMachine } from "../../src/node/engine/consensus/state-machine.ts";
+import { decodeCommand, encodeCommand } from "../../src/core/control/commands.ts";
+import type { ControlMachine } from "../../src/core/control/control-machine.ts";
+import type { LockDeadlines } from "../../src/core/locks/state.ts";
+import { changes } from "../../src/core/locks/transitions.ts";
+import type { ControlResult } from "../../src/core/control/types.ts";
+import type { LockRequest } from "../../src/core/locks/types.ts";
 
 /** Offset added to a duplicate's sequence number. */
 const COPY = 20_000;

@@ -1,5 +1,5 @@
-import type { PeerMessage } from "../../src/engine/peer-messages.ts";
-import type { Message, PreVoteRequest, VoteRequest } from "../../src/raft/types.ts";
+import type { PeerMessage } from "../../src/node/engine/peer-messages.ts";
+import type { Message, PreVoteRequest, VoteRequest } from "../../src/core/raft/types.ts";
 
 /** Applies `change` to Raft messages only. */
 export function raftOnly(change: (message: Message) => Message): (message: PeerMessage) => PeerMessage {

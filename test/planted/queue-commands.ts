@@ -1,6 +1,6 @@
-import type { MachineEntry } from "../../src/machine/types.ts";
-import { decodeCommand, encodeCommand, type QueueCommand } from "../../src/queue/commands.ts";
-import type { QueueState } from "../../src/queue/state.ts";
+import type { MachineEntry } from "../../src/core/machine/types.ts";
+import { decodeCommand, encodeCommand, type QueueCommand } from "../../src/core/queue/commands.ts";
+import type { QueueState } from "../../src/core/queue/state.ts";
 
 /** Returns the command that a faulty queue machine executes instead. */
 export type RewriteQueueCommand = (command: QueueCommand, state: QueueState) => QueueCommand;

@@ -1,7 +1,7 @@
-import { encodeMark, MARK_BYTES, UNIT_HEAD_BYTES } from "../../src/wal/frame.ts";
-import { readU32, readU64 } from "../../src/wal/integers.ts";
+import { encodeMark, MARK_BYTES, UNIT_HEAD_BYTES } from "../../src/core/wal/frame.ts";
+import { readU32, readU64 } from "../../src/core/wal/integers.ts";
 import type { MemoryVolume } from "../../src/sim/fakes/memory-volume.ts";
-import type { Volume } from "../../src/wal/volume.ts";
+import type { Volume } from "../../src/core/wal/volume.ts";
 
 type Done = (error?: Error) => void;
 

@@ -1,7 +1,7 @@
 /** Runs three nodes with TLS, tokens and a ledger for pytest. Each line of its input is a command, which gets one line back. */
 import { rmSync } from "node:fs";
 import { createInterface } from "node:readline";
-import { connect, RawJson } from "../../src/client/index.ts";
+import { connect, RawJson } from "../../src/library/client/index.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 import { createDatabase, postgresFolder } from "../support/postgres/postgres-server.ts";
 

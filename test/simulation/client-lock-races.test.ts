@@ -1,8 +1,8 @@
 import { expect, spyOn, test } from "bun:test";
-import { sleep } from "../../src/client/clock.ts";
-import type { Cluster, MufakatError } from "../../src/client/index.ts";
-import type { Hold } from "../../src/client/locks/hold.ts";
-import { Prng } from "../../src/kernel/prng.ts";
+import { sleep } from "../../src/library/client/clock.ts";
+import type { Cluster, MufakatError } from "../../src/library/client/index.ts";
+import type { Hold } from "../../src/library/client/locks/hold.ts";
+import { Prng } from "../../src/core/kernel/prng.ts";
 import { Timeline } from "./client-locks/timeline.ts";
 import { World } from "./client-locks/world.ts";
 

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { Lease } from "../../src/client/locks/lease.ts";
+import { Lease } from "../../src/library/client/locks/lease.ts";
 import { type Patch, patch, patchGetter } from "../planted/patch.ts";
 import { fixedAndVariedSeeds, variedSeeds } from "../support/seed.ts";
 import { Run } from "./client-locks/run.ts";

@@ -6,7 +6,7 @@ import {
   JOBS_LEVEL,
   NEAR_CACHE_LEVEL,
   SQS_LEVEL,
-} from "../../src/kernel/feature-level.ts";
+} from "../../src/core/kernel/feature-level.ts";
 import { releaseLevels } from "../../src/sim/release-levels.ts";
 import { defaultEvents } from "../../src/sim/run-seed.ts";
 import { Simulation } from "../../src/sim/simulation.ts";

@@ -1,4 +1,4 @@
-import { type Clock, systemClock } from "../../src/client/clock.ts";
+import { type Clock, systemClock } from "../../src/library/client/clock.ts";
 
 /** True in `npm test` and in the gate, which a stalled machine must not fail. The full run keeps production's timeouts. */
 export const IS_PATIENT = process.env["MUFAKAT_TEST_PATIENT"] === "1";

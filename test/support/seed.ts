@@ -2,7 +2,7 @@
  * The seeds of all random tests. Each test names fixed seeds, and MUFAKAT_TEST_SEED is added to them. Without the
  * variable every run draws the same inputs, and with it every run of the same value does.
  */
-import { Prng } from "../../src/kernel/prng.ts";
+import { Prng } from "../../src/core/kernel/prng.ts";
 
 const MAX_SEED = 2 ** 31 - 1;
 

@@ -1,5 +1,5 @@
-import type { Prng } from "../../src/kernel/prng.ts";
-import { crc32c } from "../../src/kernel/crc32c.ts";
+import type { Prng } from "../../src/core/kernel/prng.ts";
+import { crc32c } from "../../src/core/kernel/crc32c.ts";
 
 /** A message body with a checksum that detects corruption and delivery from the wrong queue. */
 export interface Body {

@@ -1,5 +1,5 @@
 import { errorCodes, type ErrorMeaning } from "../../src/api/errors.ts";
-import { Prng } from "../../src/kernel/prng.ts";
+import { Prng } from "../../src/core/kernel/prng.ts";
 import type { NodeChoice } from "../support/cluster/node-choice.ts";
 import { callOnce, query, segment } from "../support/cluster/node-client.ts";
 import type { Fields, History, NativeOperationName, OperationName, OperationRecord } from "./history.ts";

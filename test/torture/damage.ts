@@ -10,7 +10,7 @@ import {
   writeSync,
 } from "node:fs";
 import { basename, join, relative } from "node:path";
-import type { Prng } from "../../src/kernel/prng.ts";
+import type { Prng } from "../../src/core/kernel/prng.ts";
 
 /** The folders of a data directory that hold the log and the snapshots. */
 const PLACES = ["wal", "snapshots"] as const;

@@ -1,4 +1,4 @@
-import type { Prng } from "../../src/kernel/prng.ts";
+import type { Prng } from "../../src/core/kernel/prng.ts";
 
 export const processFaults = ["kill", "pause", "restart-all", "rolling", "transfer"] as const;
 export const networkFaults = ["partition", "one-way"] as const;

@@ -1,5 +1,5 @@
 import { rm } from "node:fs/promises";
-import type { Prng } from "../../src/kernel/prng.ts";
+import type { Prng } from "../../src/core/kernel/prng.ts";
 import { eventually } from "../support/eventually.ts";
 import { call } from "../support/cluster/node-client.ts";
 import type { ProcessCluster } from "../support/cluster/process-cluster.ts";

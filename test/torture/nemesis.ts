@@ -1,4 +1,4 @@
-import { Prng } from "../../src/kernel/prng.ts";
+import { Prng } from "../../src/core/kernel/prng.ts";
 import type { ProcessCluster } from "../support/cluster/process-cluster.ts";
 import { losses, type PlannedFault } from "./faults.ts";
 import type { FaultRecord } from "./history.ts";

@@ -1,7 +1,7 @@
 /** Runs simulated seeds, each in a process of its own, because modules keep state that would change the next run. */
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
-import { Prng } from "../../src/kernel/prng.ts";
+import { Prng } from "../../src/core/kernel/prng.ts";
 import { SHORT_LIVED } from "../runner/plan.ts";
 import { shuffled } from "./faults.ts";
 

@@ -66,7 +66,7 @@ test("detects a link to a missing file or heading", () => {
 });
 
 test("detects a missing path in a document", () => {
-  const markdown = "`src/none.ts`, `src/raft/`, `test/none/`, `bench/micro/*.ts`, /usr/src/app and src/main.ts.";
+  const markdown = "`src/none.ts`, `src/core/raft/`, `test/none/`, `bench/micro/*.ts`, /usr/src/app and src/main.ts.";
   expect(missingPaths(markdown)).toEqual(["src/none.ts", "test/none/"]);
 });
 

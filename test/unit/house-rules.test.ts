@@ -78,33 +78,18 @@ const allowed: Readonly<Record<string, readonly string[]>> = {
 };
 /** Declarations that these folders may import, although the rest of the declaring folder is closed to them. */
 const shared: Record<string, readonly string[]> = {
-  "src/control/roles.ts": ["api", "cli"],
-  "src/control/roster.ts": ["cache"],
-  "src/queue/message-attributes.ts": ["api", "cli"],
-  "src/queue/queue-settings.ts": ["api", "cli"],
-  "src/raft/group-generation.ts": ["cli"],
-  "src/wal/backup-error.ts": ["cli"],
+  "src/core/control/roles.ts": ["api", "cli"],
+  "src/core/control/roster.ts": ["cache"],
+  "src/core/queue/message-attributes.ts": ["api", "cli"],
+  "src/core/queue/queue-settings.ts": ["api", "cli"],
+  "src/core/raft/group-generation.ts": ["cli"],
+  "src/core/wal/backup-error.ts": ["cli"],
 };
-const pureFolders = [
-  "kernel",
-  "raft",
-  "wal",
-  "machine",
-  "locks",
-  "control",
-  "jobs",
-  "queue",
-  "cache",
-  "ring",
-  "pbft",
-  "ledger",
-];
 
-/** `src/raft/log.ts` → `raft`; `src/main.ts` → `main`; `routes/app.ts` → `routes`. */
+/** `src/core/raft/log.ts` → `raft`; `src/main.ts` → `main`; `routes/app.ts` → `routes`. */
 function partOf(path: string): string {
-  const [top = "", second = ""] = path.split("/");
-  if (top !== "src") return top;
-  return second === "main.ts" ? "main" : second;
+  if (path.startsWith("src/api/text/")) return "text";
+  return /^(?:src\/(?:core\/|node\/|library\/)?)?(\w+)/.exec(path)?.[1] ?? "";
 }
 
 function importsOf(file: SourceFile): string[] {
@@ -152,13 +137,13 @@ describe("the direction of imports", () => {
   });
 
   test("check detects a wrong import", () => {
-    const wrong = { path: "src/raft/log.ts", text: 'import type { A } from "../engine/ports.ts";\n' };
-    const right = { path: "src/engine/engine.ts", text: 'import {\n  a,\n} from "../raft/log.ts";\n' };
-    expect(wrongDirections([wrong, right])).toEqual(["src/raft/log.ts → src/engine/ports.ts"]);
+    const wrong = { path: "src/core/raft/log.ts", text: 'import type { A } from "../../node/engine/ports.ts";\n' };
+    const right = { path: "src/node/engine/engine.ts", text: 'import {\n  a,\n} from "../../core/raft/log.ts";\n' };
+    expect(wrongDirections([wrong, right])).toEqual(["src/core/raft/log.ts → src/node/engine/ports.ts"]);
   });
 
   test("leads through no loop in access control, the dispatcher or the operations", () => {
-    const checked = /^src\/server\/(access\/|dispatch\/|.*operations(\.ts$|\/))/;
+    const checked = /^src\/node\/server\/(access\/|dispatch\/|.*operations(\.ts$|\/))/;
     expect(sources.filter(({ path }) => checked.test(path)).length).toBeGreaterThan(30);
     expect(filesInLoops(sources, (path) => checked.test(path))).toEqual([]);
   });
@@ -171,8 +156,8 @@ describe("the direction of imports", () => {
 
   test("allows no package in pure folders or the client", () => {
     const packages = sources
-      .filter((file) => [...pureFolders, "client"].includes(partOf(file.path)))
-      .filter((file) => !/^src\/client\/(hono|node)\b/.test(file.path))
+      .filter((file) => /^src\/(core|library\/client)\//.test(file.path))
+      .filter((file) => !/^src\/library\/client\/(hono|node)\b/.test(file.path))
       .flatMap((file) => importsOf(file).map((target) => `${file.path} → ${target}`))
       .filter((line) => !line.includes("→ ."));
     expect(packages).toEqual([]);
@@ -190,7 +175,7 @@ describe("the direction of imports", () => {
   });
 });
 
-test.each(["src/server", "src/io", "src/cli", "src/sim", "test/support"])(
+test.each(["src/node/server", "src/node/io", "src/cli", "src/sim", "test/support"])(
   "%s has at most a dozen loose files",
   (folder) => {
     const loose = everything.filter(({ path }) => dirname(path) === folder).map(({ path }) => path);
@@ -242,9 +227,7 @@ describe("pure folders", () => {
     /\b(?:Date\.now|new Date\b|performance\.|Math\.random|setTimeout|setInterval|setImmediate|queueMicrotask|Promise\b|async\s|await\s|process\.|Bun\.|Buffer\b|TextEncoder|TextDecoder|require\s*\()/;
 
   test("see no clock, timer, promise, random source or runtime", () => {
-    const impure = sources.filter(
-      (file) => pureFolders.includes(partOf(file.path)) && banned.test(codeOnly(file.text)),
-    );
+    const impure = sources.filter((file) => file.path.startsWith("src/core/") && banned.test(codeOnly(file.text)));
     expect(impure.map((file) => file.path)).toEqual([]);
   });
 

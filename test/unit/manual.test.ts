@@ -1,8 +1,8 @@
 import { Database } from "bun:sqlite";
 import { expect, test } from "bun:test";
-import { byzantineQuorum } from "../../src/pbft/quorum.ts";
-import { placeShards } from "../../src/ring/placement.ts";
-import { quorum } from "../../src/settings/node-configuration.ts";
+import { byzantineQuorum } from "../../src/core/pbft/quorum.ts";
+import { placeShards } from "../../src/core/ring/placement.ts";
+import { quorum } from "../../src/node/settings/node-configuration.ts";
 import { codeBlocks, missing, readPage } from "../support/docs/manual.ts";
 import { textFiles } from "../support/text-files.ts";
 

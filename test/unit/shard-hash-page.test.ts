@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { shardOf } from "../../src/ring/shard-of.ts";
+import { shardOf } from "../../src/core/ring/shard-of.ts";
 import { codeBlocks, readPage } from "../support/docs/manual.ts";
 
 test("docs/reference/own-client.md has the shard hash and its test vectors", async () => {

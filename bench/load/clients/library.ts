@@ -1,5 +1,5 @@
 /** The loads on the client library. They also run under Node 20. */
-import type { Cluster as Client } from "../../../src/client/index.ts";
+import type { Cluster as Client } from "../../../src/library/client/index.ts";
 import { DATA, OUTSTANDING, QUEUE, repeatPasses } from "../workloads/messages/pass.ts";
 import { type Rate, repeat } from "./closed-loop.ts";
 import { Credits } from "./credits.ts";

@@ -1,4 +1,4 @@
-import { connect } from "../../../src/client/index.ts";
+import { connect } from "../../../src/library/client/index.ts";
 import { defaultProgram } from "../../../test/support/cluster/process-cluster.ts";
 import { growthLoads } from "../growth/loads.ts";
 import { recordCircumstances, versionOfBuild } from "../report/circumstances.ts";

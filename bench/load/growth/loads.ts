@@ -1,7 +1,7 @@
 /** The loads of `growth`. Each keeps enough work in flight that the processor bounds it, and not the latency. */
 import { type ConnectionOptions, Queue, Worker } from "bullmq";
-import { backend } from "../../../src/bullmq/index.ts";
-import type { Cluster as Client } from "../../../src/client/index.ts";
+import { backend } from "../../../src/library/bullmq/index.ts";
+import type { Cluster as Client } from "../../../src/library/client/index.ts";
 import { repeat } from "../clients/closed-loop.ts";
 import { Credits } from "../clients/credits.ts";
 import { libraryPairs } from "../clients/library.ts";

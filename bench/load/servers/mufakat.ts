@@ -1,4 +1,4 @@
-import { type Cluster as Client, connect } from "../../../src/client/index.ts";
+import { type Cluster as Client, connect } from "../../../src/library/client/index.ts";
 import { eventually } from "../../../test/support/eventually.ts";
 import type { Stage } from "../rounds/stage.ts";
 import { Cluster, fetchStatus, HOST, type Member, type System, loopbackUrl } from "./cluster.ts";

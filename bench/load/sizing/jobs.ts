@@ -1,8 +1,8 @@
 import { Queue, Worker } from "bullmq";
 import { Redis } from "ioredis";
-import { backend } from "../../../src/bullmq/index.ts";
-import { JobLink } from "../../../src/bullmq/link.ts";
-import { type Cluster as Client, connect } from "../../../src/client/index.ts";
+import { backend } from "../../../src/library/bullmq/index.ts";
+import { JobLink } from "../../../src/library/bullmq/link.ts";
+import { type Cluster as Client, connect } from "../../../src/library/client/index.ts";
 import { jsonBodyOfSize } from "../clients/body.ts";
 import { Credits } from "../clients/credits.ts";
 import { startRedis } from "../peers/redis.ts";

@@ -1,4 +1,4 @@
-import { connect } from "../../../src/client/index.ts";
+import { connect } from "../../../src/library/client/index.ts";
 import { eventually } from "../../../test/support/eventually.ts";
 import { jsonBodyOfSize } from "../clients/body.ts";
 import { HttpClients } from "../clients/http-clients.ts";

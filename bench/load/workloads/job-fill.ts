@@ -1,7 +1,7 @@
 /** Fills an empty store with jobs, kills it, and times its return. One fill gives the figures of both workloads. */
 import { type ConnectionOptions, Queue } from "bullmq";
-import { backend } from "../../../src/bullmq/index.ts";
-import { connect } from "../../../src/client/index.ts";
+import { backend } from "../../../src/library/bullmq/index.ts";
+import { connect } from "../../../src/library/client/index.ts";
 import { eventually } from "../../../test/support/eventually.ts";
 import { jsonBodyOfSize } from "../clients/body.ts";
 import { RedisServer } from "../peers/redis.ts";

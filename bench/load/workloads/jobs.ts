@@ -1,6 +1,6 @@
 /** BullMQ's own Queue and Worker. The contenders differ only in the backend. */
 import { type BackendFactory, type ConnectionOptions, createPostgresBackend, type Job, Queue, Worker } from "bullmq";
-import { backend } from "../../../src/bullmq/index.ts";
+import { backend } from "../../../src/library/bullmq/index.ts";
 import { summarizeLatencies } from "../clients/closed-loop.ts";
 import { Credits } from "../clients/credits.ts";
 import { arrive } from "../clients/open-loop.ts";

@@ -1,7 +1,7 @@
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { Readable } from "node:stream";
-import { connect } from "../../../src/client/index.ts";
+import { connect } from "../../../src/library/client/index.ts";
 import { cleanEnvironment } from "../../../test/support/cluster/process-cluster.ts";
 import { PYTHON_VARIABLES, pythonTools } from "../../../test/support/python/environments.ts";
 import { summarizeLatencies } from "../clients/closed-loop.ts";

@@ -1,13 +1,13 @@
 import type { Command, RouteMap } from "@stricli/core";
 import { commands } from "../../../src/cli/application.ts";
-import { kebabCase } from "../../../src/settings/setting.ts";
+import { kebabCase } from "../../../src/node/settings/setting.ts";
 import type { CliContext } from "../../../src/cli/context.ts";
 import { exitCode, exitCodeMeanings } from "../../../src/cli/support/exit-code.ts";
 import { caFlag, jsonFlag, tokenFileFlag, urlFlag, urlsFlag } from "../../../src/cli/support/definition/flags.ts";
 import { CLIENT_EXIT_CODES, USAGE_EXIT_CODE } from "../../../src/cli/support/definition/help.ts";
 import { code, generatedFrom, markdown, table } from "./markdown.ts";
 import { SETTINGS_HELP } from "../../../src/cli/support/definition/setting-flags.ts";
-import { clusterSettings, nodeSettings } from "../../../src/settings/definitions.ts";
+import { clusterSettings, nodeSettings } from "../../../src/node/settings/definitions.ts";
 
 type CliCommand = Command<CliContext>;
 

@@ -1,6 +1,6 @@
 import { type ErrorCode, errorCodes } from "../../../src/api/errors.ts";
 import { ownCodes } from "../../../src/cli/support/cli-error.ts";
-import { limits } from "../../../src/kernel/limits.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
 import { code, generatedFrom, table } from "./markdown.ts";
 
 /** The reference adds these explanations to the errors' default messages. */

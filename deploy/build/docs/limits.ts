@@ -1,6 +1,6 @@
-import { peerTimings } from "../../../src/io/peer/options.ts";
-import { limits } from "../../../src/kernel/limits.ts";
-import { CLIENT_LIMITS } from "../../../src/server/telemetry/http-statistics.ts";
+import { peerTimings } from "../../../src/node/io/peer/options.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
+import { CLIENT_LIMITS } from "../../../src/node/server/telemetry/http-statistics.ts";
 import { code, generatedFrom, table } from "./markdown.ts";
 
 const values = { ...limits, handshakeTimeoutMs: peerTimings.handshakeTimeoutMs };
@@ -335,7 +335,7 @@ function section([title, rows]: readonly [string, Rows]): string {
 export function limitsPage(): string {
   return `# Limits
 
-${generatedFrom("src/kernel/limits.ts and deploy/build/docs/limits.ts")}
+${generatedFrom("src/core/kernel/limits.ts and deploy/build/docs/limits.ts")}
 
 These numbers are fixed. Only the cache's size and the memory budget are [settings](settings.md). A full cache evicts, and a value that
 is larger than the whole cache gets ${REFUSED}. So do publishes, ledger entries and new locks while a node is

@@ -1,8 +1,8 @@
 import { join } from "node:path";
-import { connect } from "../../../src/client/connect.ts";
-import { bearerHeaders } from "../../../src/server/access/secret.ts";
-import { tlsFileName } from "../../../src/server/configuration.ts";
-import { nodeSettings } from "../../../src/settings/definitions.ts";
+import { connect } from "../../../src/library/client/connect.ts";
+import { bearerHeaders } from "../../../src/node/server/access/secret.ts";
+import { tlsFileName } from "../../../src/node/server/configuration.ts";
+import { nodeSettings } from "../../../src/node/settings/definitions.ts";
 import { ProcessCluster, sourceProgram } from "../../../test/support/cluster/process-cluster.ts";
 import { eventually } from "../../../test/support/eventually.ts";
 import { freePorts } from "../../../test/support/free-ports.ts";

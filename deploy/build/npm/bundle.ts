@@ -7,9 +7,8 @@ import { join } from "node:path";
 import { output, root } from "../command.ts";
 import { currentCommit } from "../executable.ts";
 import { buildDeclarations, preferApplicationsHono } from "./declarations.ts";
+import { BUNDLE } from "./entries.ts";
 import { buildLibrary } from "./library.ts";
-
-const BUNDLE = "dist/npm";
 
 /** @param folder the package's root */
 export async function buildBundle(folder: string): Promise<void> {
@@ -28,7 +27,7 @@ function buildProgram(folder: string): void {
   };
   const define = Object.entries(defines).flatMap(([name, value]) => ["--define", `${name}=${JSON.stringify(value)}`]);
   const form = ["--target=bun", "--minify-syntax", "--minify-whitespace", "--entry-naming=[name].[ext]"];
-  const entries = ["src/main.ts", "src/server/snapshots/snapshot-worker.ts"];
+  const entries = ["src/main.ts", "src/node/server/snapshots/snapshot-worker.ts"];
   output(process.execPath, "build", ...form, ...define, ...entries, "--outdir", join(folder, BUNDLE));
 }
 

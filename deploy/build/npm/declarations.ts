@@ -6,7 +6,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "nod
 import { tmpdir } from "node:os";
 import { basename, dirname, join, relative } from "node:path";
 import { output, root } from "../command.ts";
-import { allEntries, type Entry, LIBRARY } from "./entries.ts";
+import { allEntries, BUNDLE, type Entry } from "./entries.ts";
 
 const RELATIVE_IMPORT = /(?<=from "|import\(")(\.[^"]+)\.ts(?=")/g;
 const IMPORT_FOR_EFFECT = /^import ".*\n/gm;
@@ -15,7 +15,7 @@ const HONO_IMPORT = /^(import .* from )"hono";/gm;
 const ENTRY_HEADER = '/// <reference lib="esnext.disposable" />\n';
 const ESM_ONLY = "// @ts-ignore Hono 5 is an ES module, and `module: node16` refuses even its types to CommonJS.\n";
 /** The declarations import Hono's types through this folder. */
-const HONO_TYPES = "hono-types";
+const HONO_TYPES = "library/hono-types";
 
 /** Writes the declarations that the entries refer to, directly or not, into the package at `folder`. */
 export function buildDeclarations(folder: string, entries: readonly Entry[] = allEntries): void {
@@ -46,14 +46,14 @@ export function buildDeclarations(folder: string, entries: readonly Entry[] = al
  * Hono is outside the package's range, npm nests a second copy in the package, and the types of two copies do not mix.
  */
 export function preferApplicationsHono(folder: string): void {
-  const beside = relative(join("mufakat", LIBRARY, HONO_TYPES), "hono");
+  const beside = relative(join("mufakat", BUNDLE, HONO_TYPES), "hono");
   // The compiler takes the first file that exists: that of Hono 4, that of Hono 5, or this folder's own.
   const index = [`${beside}/dist/types/index.d.ts`, `${beside}/dist/index.d.ts`, "index.d.ts"];
   write(folder, `${HONO_TYPES}/package.json`, JSON.stringify({ type: "module", typesVersions: { "*": { index } } }));
 }
 
 function write(folder: string, name: string, text: string): void {
-  const path = join(folder, LIBRARY, name);
+  const path = join(folder, BUNDLE, name);
   mkdirSync(dirname(path), { recursive: true });
   writeFileSync(path, text);
 }

@@ -5,7 +5,7 @@ import { libraries } from "../../../src/cli/commands/licenses/libraries.ts";
 import { noticesOf } from "../../../src/cli/commands/licenses/notices.ts";
 import { root } from "../command.ts";
 import { bundledWs } from "./bundled-ws.ts";
-import { allEntries, type Entry, LIBRARY } from "./entries.ts";
+import { allEntries, BUNDLE, type Entry, LIBRARY } from "./entries.ts";
 
 const NUMBERED_CLASS = /\b(MufakatError|DeadLetterError|RetryLaterError|RawJson)2\b/g;
 const PACKAGE_NAME = /(?<=node_modules\/)(?:@[^/]+\/)?[^/]+/;
@@ -26,9 +26,9 @@ export function sourcesOf(entries: readonly Entry[]): string[] {
 export async function buildLibrary(folder: string, entries: readonly Entry[] = allEntries): Promise<void> {
   const { outputs, metafile } = await Bun.build({
     root: join(root, "src"),
-    outdir: join(folder, LIBRARY),
+    outdir: join(folder, BUNDLE),
     entrypoints: sourcesOf(entries),
-    naming: { chunk: "shared-[hash].js" },
+    naming: { chunk: "library/shared-[hash].js" },
     splitting: true,
     metafile: true,
     // The `node` target would add an import of `node:module` to the client.

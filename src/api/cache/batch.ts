@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { limits } from "../../kernel/limits.ts";
+import { limits } from "../../core/kernel/limits.ts";
 import { operation } from "../operation.ts";
 import { CacheData, CacheKey, CacheTtl, confirmedFields, entryFields, IfVersion, writtenFields } from "./fields.ts";
 

@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { limits } from "../../kernel/limits.ts";
+import { limits } from "../../core/kernel/limits.ts";
 import { AnyJson } from "../json-text.ts";
 import { duration, Name } from "../names.ts";
 import { Durability, replicated } from "../queues/fields.ts";

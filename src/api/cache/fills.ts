@@ -1,6 +1,6 @@
 import { z } from "zod";
-import { CLIENT_LEVEL } from "../../kernel/feature-level.ts";
-import { limits } from "../../kernel/limits.ts";
+import { CLIENT_LEVEL } from "../../core/kernel/feature-level.ts";
+import { limits } from "../../core/kernel/limits.ts";
 import { duration, Wait } from "../names.ts";
 import { operation } from "../operation.ts";
 import { CacheData, CacheKey, CacheTtl, entryFields, writtenFields } from "./fields.ts";

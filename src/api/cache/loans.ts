@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { limits } from "../../kernel/limits.ts";
+import { limits } from "../../core/kernel/limits.ts";
 import { integer, text } from "../names.ts";
 import { operation } from "../operation.ts";
 import { absences, CacheKey, entryFields } from "./fields.ts";

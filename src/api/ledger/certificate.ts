@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { limits } from "../../kernel/limits.ts";
+import { limits } from "../../core/kernel/limits.ts";
 
 /** Lower-case hexadecimal only: with a single valid encoding, any change to the text is detected. */
 function hex(bytes: number) {

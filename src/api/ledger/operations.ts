@@ -1,6 +1,6 @@
 import { z } from "zod";
-import { CONTINUITY_LEVEL } from "../../kernel/feature-level.ts";
-import { limits } from "../../kernel/limits.ts";
+import { CONTINUITY_LEVEL } from "../../core/kernel/feature-level.ts";
+import { limits } from "../../core/kernel/limits.ts";
 import { AnyJson } from "../json-text.ts";
 import { integer, text } from "../names.ts";
 import { operation } from "../operation.ts";

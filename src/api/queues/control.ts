@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { LEVEL_0_5, SQS_LEVEL } from "../../kernel/feature-level.ts";
+import { LEVEL_0_5, SQS_LEVEL } from "../../core/kernel/feature-level.ts";
 import { integer } from "../names.ts";
 import { EVERY_NAME, operation } from "../operation.ts";
 import { confirmed, numbered, numberedErrors, QueueName, readErrors, sqsOutputs } from "./fields.ts";

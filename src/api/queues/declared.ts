@@ -1,14 +1,18 @@
-/** The API's fields for the queue settings and message attributes that `src/queue` declares. */
+/** The API's fields for the queue settings and message attributes that `src/core/queue` declares. */
 import { z } from "zod";
-import { FIRST_FEATURE_LEVEL } from "../../kernel/feature-level.ts";
-import { type DeclaredAttribute, MESSAGE_ATTRIBUTES, type MessageAttributes } from "../../queue/message-attributes.ts";
+import { FIRST_FEATURE_LEVEL } from "../../core/kernel/feature-level.ts";
+import {
+  type DeclaredAttribute,
+  MESSAGE_ATTRIBUTES,
+  type MessageAttributes,
+} from "../../core/queue/message-attributes.ts";
 import {
   type DeclaredSetting,
   QUEUE_SETTINGS,
   type QueueSettings,
   type SettingKey,
   settingKey,
-} from "../../queue/queue-settings.ts";
+} from "../../core/queue/queue-settings.ts";
 import { duration, integer, text } from "../names.ts";
 
 type SnakeCase<Name extends string> = Name extends `${infer First}${infer Rest}`

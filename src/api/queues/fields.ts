@@ -1,6 +1,6 @@
 import { z } from "zod";
-import { limits } from "../../kernel/limits.ts";
-import { utf8Prefix } from "../../kernel/utf8.ts";
+import { limits } from "../../core/kernel/limits.ts";
+import { utf8Prefix } from "../../core/kernel/utf8.ts";
 import { AnyJson } from "../json-text.ts";
 import { duration, integer, Name, PageLimit, text } from "../names.ts";
 import { attributeInputs, attributeOutputs } from "./declared.ts";

@@ -1,7 +1,7 @@
 import { z } from "zod";
-import { MOMENT_LEVEL } from "../../kernel/feature-level.ts";
-import { limits } from "../../kernel/limits.ts";
-import { decodeSecret, SECRET_FORM } from "../../text/webhook-secret.ts";
+import { MOMENT_LEVEL } from "../../core/kernel/feature-level.ts";
+import { limits } from "../../core/kernel/limits.ts";
+import { decodeSecret, SECRET_FORM } from "../text/webhook-secret.ts";
 import { duration, integer } from "../names.ts";
 import { operation } from "../operation.ts";
 import { confirmed, numbered, numberedErrors, QueueName, readErrors } from "./fields.ts";

@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { limits } from "../../kernel/limits.ts";
+import { limits } from "../../core/kernel/limits.ts";
 import { AckToken } from "../ack-token.ts";
 import { duration, Switch } from "../names.ts";
 import { operation } from "../operation.ts";

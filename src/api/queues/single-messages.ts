@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { CORRECTIONS_LEVEL } from "../../kernel/feature-level.ts";
+import { CORRECTIONS_LEVEL } from "../../core/kernel/feature-level.ts";
 import { operation } from "../operation.ts";
 import {
   confirmed,

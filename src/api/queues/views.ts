@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { WORKER_LEVEL } from "../../kernel/feature-level.ts";
+import { WORKER_LEVEL } from "../../core/kernel/feature-level.ts";
 import { NamePart } from "../names.ts";
 import { operation } from "../operation.ts";
 import {

@@ -1,8 +1,8 @@
 /** The actions of the SQS protocol. Their inputs ignore unknown fields, as those of SQS do. */
 import { z } from "zod";
-import { MOMENT_LEVEL, SQS_LEVEL } from "../../kernel/feature-level.ts";
-import { limits } from "../../kernel/limits.ts";
-import type { RankedRole } from "../../control/roles.ts";
+import { MOMENT_LEVEL, SQS_LEVEL } from "../../core/kernel/feature-level.ts";
+import { limits } from "../../core/kernel/limits.ts";
+import type { RankedRole } from "../../core/control/roles.ts";
 import { NamePart } from "../names.ts";
 import { type Operation, operation } from "../operation.ts";
 import { invalidValue, REQUIRED } from "./errors.ts";

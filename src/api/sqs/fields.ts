@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { limits } from "../../kernel/limits.ts";
+import { limits } from "../../core/kernel/limits.ts";
 import { shownName } from "../names.ts";
 import { invalidValue, REQUIRED, sqsError } from "./errors.ts";
 

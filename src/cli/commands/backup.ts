@@ -1,9 +1,9 @@
 import type { ErrorBody } from "../../api/errors.ts";
-import { BackupError } from "../../wal/backup-error.ts";
-import { CONTINUITY_LEVEL } from "../../kernel/feature-level.ts";
-import type { NodeTarget } from "../../server/outgoing/node-client.ts";
-import type { Progress } from "../../server/backup/found-cluster.ts";
-import { deleteOlderBackups, nameBackup } from "../../server/backup/retention.ts";
+import { BackupError } from "../../core/wal/backup-error.ts";
+import { CONTINUITY_LEVEL } from "../../core/kernel/feature-level.ts";
+import type { NodeTarget } from "../../node/server/outgoing/node-client.ts";
+import type { Progress } from "../../node/server/backup/found-cluster.ts";
+import { deleteOlderBackups, nameBackup } from "../../node/server/backup/retention.ts";
 import {
   NoBackupError,
   refuseFile,
@@ -11,8 +11,8 @@ import {
   type SavedBackup,
   streamBackup,
   verifyStored,
-} from "../../server/backup/save-backup.ts";
-import { STANDARD_STREAM } from "../../text/read-file.ts";
+} from "../../node/server/backup/save-backup.ts";
+import { STANDARD_STREAM } from "../../api/text/read-file.ts";
 import { chooseNode } from "../support/cluster/choose-node.ts";
 import { CliError } from "../support/cli-error.ts";
 import { isApiCode, withLeaderAdvice } from "../support/cluster/cluster-client.ts";

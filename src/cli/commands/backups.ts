@@ -1,8 +1,8 @@
 /** Stands in for `ls`, `cat` and `sleep` in the image, which has no other program. */
 import { readdirSync } from "node:fs";
 import { buildRouteMap } from "@stricli/core";
-import { describeBackup, type ListedBackup } from "../../server/backup/describe-backup.ts";
-import { readFault } from "../../text/read-file.ts";
+import { describeBackup, type ListedBackup } from "../../node/server/backup/describe-backup.ts";
+import { readFault } from "../../api/text/read-file.ts";
 import { CliError } from "../support/cli-error.ts";
 import { command } from "../support/definition/command.ts";
 import { openInput } from "../support/streams/input.ts";

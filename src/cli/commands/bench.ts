@@ -1,7 +1,7 @@
 /** The `bench` commands. */
 import { buildRouteMap } from "@stricli/core";
-import { limits } from "../../kernel/limits.ts";
-import { StartError } from "../../kernel/start-error.ts";
+import { limits } from "../../core/kernel/limits.ts";
+import { StartError } from "../../core/kernel/start-error.ts";
 import { type BenchFlags, runBench } from "./bench/run-bench.ts";
 import { cacheWorkload, ledgerWorkload, lockWorkload, MIN_PAYLOAD_BYTES, queueWorkload } from "./bench/workloads.ts";
 import { defaultedFlag, integerBetween, secondsBetween } from "../support/definition/flags.ts";

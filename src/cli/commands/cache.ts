@@ -2,8 +2,8 @@
 import { buildRouteMap } from "@stricli/core";
 import { isJsonType } from "../../api/cache/content.ts";
 import { deleteEntry, writeContent } from "../../api/cache/entries.ts";
-import type { Output } from "../../client/operations.ts";
-import { callNode, type NodeTarget } from "../../server/outgoing/node-client.ts";
+import type { Output } from "../../library/client/operations.ts";
+import { callNode, type NodeTarget } from "../../node/server/outgoing/node-client.ts";
 import { CliError, type CliErrorCode, errorText } from "../support/cli-error.ts";
 import { surveyCluster } from "../support/cluster/survey.ts";
 import { exitCode } from "../support/exit-code.ts";
@@ -15,7 +15,7 @@ import { pause } from "../support/pause.ts";
 import type { CliContext } from "../context.ts";
 import { clientCommand, type ClientContext } from "../support/definition/client-command.ts";
 import type { CommandContext } from "../support/definition/command.ts";
-import { messageOf } from "../../client/errors.ts";
+import { messageOf } from "../../library/client/errors.ts";
 
 const keyParameter = { brief: "Cache key", placeholder: "KEY" } as const;
 

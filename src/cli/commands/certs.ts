@@ -1,15 +1,19 @@
 import { isIP } from "node:net";
 import { buildRouteMap } from "@stricli/core";
 import { shownName } from "../../api/names.ts";
-import { isWildcard } from "../../text/addresses.ts";
-import { shellWord } from "../../text/shell-word.ts";
-import { StartError } from "../../kernel/start-error.ts";
-import { APPLE_MAX_DAYS } from "../../server/tls/client-objections.ts";
-import { type CertificateDescription, describeCertificates, tlsSourceOf } from "../../server/tls/describe-files.ts";
-import { expiryOfPeriod, expiryWarning } from "../../server/tls/expiry.ts";
-import { CA_DAYS, issueCertificate, renewCertificates } from "../../server/tls/key-directory.ts";
-import { renewalAdvice } from "../../server/tls/node-certificate.ts";
-import { checkName, splitList } from "../../settings/addresses.ts";
+import { isWildcard } from "../../api/text/addresses.ts";
+import { shellWord } from "../../api/text/shell-word.ts";
+import { StartError } from "../../core/kernel/start-error.ts";
+import { APPLE_MAX_DAYS } from "../../node/server/tls/client-objections.ts";
+import {
+  type CertificateDescription,
+  describeCertificates,
+  tlsSourceOf,
+} from "../../node/server/tls/describe-files.ts";
+import { expiryOfPeriod, expiryWarning } from "../../node/server/tls/expiry.ts";
+import { CA_DAYS, issueCertificate, renewCertificates } from "../../node/server/tls/key-directory.ts";
+import { renewalAdvice } from "../../node/server/tls/node-certificate.ts";
+import { checkName, splitList } from "../../node/settings/addresses.ts";
 import type { CliContext } from "../context.ts";
 import { exitCode } from "../support/exit-code.ts";
 import { optionalFlag, switchFlag } from "../support/definition/flags.ts";

@@ -1,7 +1,7 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
-import { StartError } from "../../kernel/start-error.ts";
+import { StartError } from "../../core/kernel/start-error.ts";
 import { contendedLock, crashingConsumer, deadlock, failover, lyingPrimary, pausedReader } from "./demo/scenarios.ts";
 import { DemoCluster, type Stage } from "./demo/stage.ts";
 import { exitCode } from "../support/exit-code.ts";

@@ -1,7 +1,7 @@
-import { messageOf } from "../../client/errors.ts";
-import { httpRequest, tlsFault } from "../../server/outgoing/http-request.ts";
-import type { NodeTarget } from "../../server/outgoing/node-client.ts";
-import type { Environment } from "../../settings/settings.ts";
+import { messageOf } from "../../library/client/errors.ts";
+import { httpRequest, tlsFault } from "../../node/server/outgoing/http-request.ts";
+import type { NodeTarget } from "../../node/server/outgoing/node-client.ts";
+import type { Environment } from "../../node/settings/settings.ts";
 import { exitCode } from "../support/exit-code.ts";
 import { caFlag, type TargetFlags, urlFlag } from "../support/definition/flags.ts";
 import { nodeUrls } from "../support/cluster/node-url.ts";

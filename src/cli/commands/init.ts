@@ -1,9 +1,9 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { limits } from "../../kernel/limits.ts";
-import { StartError } from "../../kernel/start-error.ts";
-import { TOKEN_FILE, writeFirstToken } from "../../server/access/first-token.ts";
-import { ACCESS_FILE, DEFAULT_CLUSTER_NAME, SQS_KEY_FILE, tlsFileName } from "../../server/configuration.ts";
+import { limits } from "../../core/kernel/limits.ts";
+import { StartError } from "../../core/kernel/start-error.ts";
+import { TOKEN_FILE, writeFirstToken } from "../../node/server/access/first-token.ts";
+import { ACCESS_FILE, DEFAULT_CLUSTER_NAME, SQS_KEY_FILE, tlsFileName } from "../../node/server/configuration.ts";
 import {
   GENESIS_FILE,
   hasGenesis,
@@ -11,11 +11,17 @@ import {
   readGenesis,
   secretsFile,
   writeGenesis,
-} from "../../server/ledger/genesis.ts";
-import { CREATED } from "../../server/ledger/key-use.ts";
-import { writeSqsKey } from "../../server/sqs/key.ts";
-import { CA_FILE, CA_KEY_FILE, type NodeHosts, writeCertificates, writing } from "../../server/tls/key-directory.ts";
-import { readNodeCertificate } from "../../server/tls/node-certificate.ts";
+} from "../../node/server/ledger/genesis.ts";
+import { CREATED } from "../../node/server/ledger/key-use.ts";
+import { writeSqsKey } from "../../node/server/sqs/key.ts";
+import {
+  CA_FILE,
+  CA_KEY_FILE,
+  type NodeHosts,
+  writeCertificates,
+  writing,
+} from "../../node/server/tls/key-directory.ts";
+import { readNodeCertificate } from "../../node/server/tls/node-certificate.ts";
 import { certificateFlags, warnOfDays } from "./certs.ts";
 import {
   chosenStatefulSet,
@@ -26,15 +32,15 @@ import {
   podNames,
   type StatefulSet,
 } from "./certs/stateful-set.ts";
-import { parsePeers, splitList } from "../../settings/addresses.ts";
-import { checkWorkingDirectory } from "../../settings/working-directory.ts";
+import { parsePeers, splitList } from "../../node/settings/addresses.ts";
+import { checkWorkingDirectory } from "../../node/settings/working-directory.ts";
 import { CliError } from "../support/cli-error.ts";
 import { integerBetween, nameFlag, optionalFlag, switchFlag } from "../support/definition/flags.ts";
-import type { HostPort } from "../../text/addresses.ts";
-import { shellWord } from "../../text/shell-word.ts";
+import type { HostPort } from "../../api/text/addresses.ts";
+import { shellWord } from "../../api/text/shell-word.ts";
 import { printable, programName } from "../support/streams/output.ts";
 import { command } from "../support/definition/command.ts";
-import { keptKeyWarnings } from "../../server/tls/kept-keys.ts";
+import { keptKeyWarnings } from "../../node/server/tls/kept-keys.ts";
 
 const DEFAULT_REPLICAS = 3;
 

@@ -1,6 +1,6 @@
 import { buildRouteMap } from "@stricli/core";
 import { listJobFailures, listJobQueues } from "../../api/jobs.ts";
-import type { Output } from "../../client/operations.ts";
+import type { Output } from "../../library/client/operations.ts";
 import type { CliContext } from "../context.ts";
 import { allPages } from "../support/cluster/cluster-client.ts";
 import { clientCommand } from "../support/definition/client-command.ts";

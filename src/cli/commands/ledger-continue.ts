@@ -1,12 +1,12 @@
 /** `ledger continue`: writes the successor of a ledger that can never reach a quorum again. */
 import { join } from "node:path";
-import type { Output } from "../../client/operations.ts";
-import type { HostPort } from "../../text/addresses.ts";
-import { CONTINUITY_LEVEL } from "../../kernel/feature-level.ts";
-import { limits } from "../../kernel/limits.ts";
-import { ACCESS_FILE, SQS_KEY_FILE, tlsFileName } from "../../server/configuration.ts";
-import { carryFiles } from "../../server/ledger/carry-files.ts";
-import { type EntryRange, rangesText } from "../../server/ledger/entry-range.ts";
+import type { Output } from "../../library/client/operations.ts";
+import type { HostPort } from "../../api/text/addresses.ts";
+import { CONTINUITY_LEVEL } from "../../core/kernel/feature-level.ts";
+import { limits } from "../../core/kernel/limits.ts";
+import { ACCESS_FILE, SQS_KEY_FILE, tlsFileName } from "../../node/server/configuration.ts";
+import { carryFiles } from "../../node/server/ledger/carry-files.ts";
+import { type EntryRange, rangesText } from "../../node/server/ledger/entry-range.ts";
 import {
   type Cut,
   GENESIS_FILE,
@@ -17,13 +17,13 @@ import {
   readSecrets,
   secretsFile,
   writeGenesis,
-} from "../../server/ledger/genesis.ts";
-import { LedgerCopy } from "../../server/ledger/ledger-copy.ts";
-import { NotProvenError } from "../../server/ledger/verify-text.ts";
-import { nodeCaller } from "../../server/outgoing/node-client.ts";
-import { parseHostPort, parsePeers } from "../../settings/addresses.ts";
-import { checkWorkingDirectory } from "../../settings/working-directory.ts";
-import { shellWord } from "../../text/shell-word.ts";
+} from "../../node/server/ledger/genesis.ts";
+import { LedgerCopy } from "../../node/server/ledger/ledger-copy.ts";
+import { NotProvenError } from "../../node/server/ledger/verify-text.ts";
+import { nodeCaller } from "../../node/server/outgoing/node-client.ts";
+import { parseHostPort, parsePeers } from "../../node/settings/addresses.ts";
+import { checkWorkingDirectory } from "../../node/settings/working-directory.ts";
+import { shellWord } from "../../api/text/shell-word.ts";
 import { CliError } from "../support/cli-error.ts";
 import { callCluster, type ClusterStatus } from "../support/cluster/cluster-client.ts";
 import { surveyCluster } from "../support/cluster/survey.ts";

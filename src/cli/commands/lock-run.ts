@@ -1,6 +1,6 @@
-import { MufakatError } from "../../client/errors.ts";
-import { limits } from "../../kernel/limits.ts";
-import { StartError } from "../../kernel/start-error.ts";
+import { MufakatError } from "../../library/client/errors.ts";
+import { limits } from "../../core/kernel/limits.ts";
+import { StartError } from "../../core/kernel/start-error.ts";
 import { CliError } from "../support/cli-error.ts";
 import { failureText } from "../support/cluster/cluster-client.ts";
 import type { CliContext, StopSignal } from "../context.ts";

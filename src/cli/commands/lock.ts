@@ -2,7 +2,7 @@
 import { buildRouteMap } from "@stricli/core";
 import { listLocks, releaseLock } from "../../api/locks.ts";
 import { listSemaphores } from "../../api/semaphores.ts";
-import type { Input, Output } from "../../client/operations.ts";
+import type { Input, Output } from "../../library/client/operations.ts";
 import { CliError } from "../support/cli-error.ts";
 import { allPages, once } from "../support/cluster/cluster-client.ts";
 import type { CliContext } from "../context.ts";

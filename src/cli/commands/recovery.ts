@@ -1,28 +1,33 @@
 /** The two commands that create a new cluster from old state: `restore` and `recover`. */
 import { resolve } from "node:path";
-import { formatHostPort, type HostPort, isWildcard } from "../../text/addresses.ts";
-import { BackupError } from "../../wal/backup-error.ts";
-import { StartError } from "../../kernel/start-error.ts";
-import { type Founded, MAX_EARLIER_TOKEN } from "../../server/backup/found-cluster.ts";
-import type { LedgerExtent } from "../../server/backup/kept-ledger.ts";
-import { recoverSurvivor, type Survey, surveySurvivor } from "../../server/backup/recover-survivor.ts";
-import { type BackupInput, checkBackup, type ReadBackup, restoreBackup } from "../../server/backup/restore-backup.ts";
-import { readGenesis } from "../../server/ledger/genesis.ts";
-import { NotProvenError } from "../../server/ledger/verify-text.ts";
-import { readFault, STANDARD_STREAM } from "../../text/read-file.ts";
+import { formatHostPort, type HostPort, isWildcard } from "../../api/text/addresses.ts";
+import { BackupError } from "../../core/wal/backup-error.ts";
+import { StartError } from "../../core/kernel/start-error.ts";
+import { type Founded, MAX_EARLIER_TOKEN } from "../../node/server/backup/found-cluster.ts";
+import type { LedgerExtent } from "../../node/server/backup/kept-ledger.ts";
+import { recoverSurvivor, type Survey, surveySurvivor } from "../../node/server/backup/recover-survivor.ts";
+import {
+  type BackupInput,
+  checkBackup,
+  type ReadBackup,
+  restoreBackup,
+} from "../../node/server/backup/restore-backup.ts";
+import { readGenesis } from "../../node/server/ledger/genesis.ts";
+import { NotProvenError } from "../../node/server/ledger/verify-text.ts";
+import { readFault, STANDARD_STREAM } from "../../api/text/read-file.ts";
 import type { CliContext } from "../context.ts";
 import { DrainableInput } from "../support/streams/drainable-input.ts";
 import { openInput } from "../support/streams/input.ts";
 import { CliError } from "../support/cli-error.ts";
-import { listenAddress } from "../../settings/addresses.ts";
-import { loadSettings } from "../../settings/load-settings.ts";
-import { checkWorkingDirectory } from "../../settings/working-directory.ts";
-import type { Environment } from "../../settings/settings.ts";
+import { listenAddress } from "../../node/settings/addresses.ts";
+import { loadSettings } from "../../node/settings/load-settings.ts";
+import { checkWorkingDirectory } from "../../node/settings/working-directory.ts";
+import type { Environment } from "../../node/settings/settings.ts";
 import { exitCode } from "../support/exit-code.ts";
 import { nameFlag, optionalFlag, switchFlag, textFlag } from "../support/definition/flags.ts";
-import { shellWord } from "../../text/shell-word.ts";
+import { shellWord } from "../../api/text/shell-word.ts";
 import { plain, printable, programName, progressBar } from "../support/streams/output.ts";
-import { dataDirectoryOf, readNodeId } from "../../settings/node-configuration.ts";
+import { dataDirectoryOf, readNodeId } from "../../node/settings/node-configuration.ts";
 import { command, type FlagValues, warnOfUnused } from "../support/definition/command.ts";
 
 /** Flags of the commands that create a data directory. They mean the same as for `serve`. */

@@ -1,5 +1,5 @@
-import type { Output } from "../../client/operations.ts";
-import { shardOf } from "../../ring/shard-of.ts";
+import type { Output } from "../../library/client/operations.ts";
+import { shardOf } from "../../core/ring/shard-of.ts";
 import { CliError } from "../support/cli-error.ts";
 import { plain, tableText } from "../support/streams/output.ts";
 import { validName } from "../support/definition/names.ts";

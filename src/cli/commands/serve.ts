@@ -1,20 +1,20 @@
-import { formatHostPort } from "../../text/addresses.ts";
-import { StartError } from "../../kernel/start-error.ts";
-import { checkStart } from "../../server/startup/check-start.ts";
-import type { StartPlan } from "../../server/startup/cluster-bootstrap.ts";
-import { DEFAULT_CACHE, NO_SECURITY, type NodeConfiguration } from "../../server/configuration.ts";
-import type { RedisProbe, RedisProbes } from "../../server/queues/redis/probe.ts";
-import type { RunningNode } from "../../server/running-node.ts";
+import { formatHostPort } from "../../api/text/addresses.ts";
+import { StartError } from "../../core/kernel/start-error.ts";
+import { checkStart } from "../../node/server/startup/check-start.ts";
+import type { StartPlan } from "../../node/server/startup/cluster-bootstrap.ts";
+import { DEFAULT_CACHE, NO_SECURITY, type NodeConfiguration } from "../../node/server/configuration.ts";
+import type { RedisProbe, RedisProbes } from "../../node/server/queues/redis/probe.ts";
+import type { RunningNode } from "../../node/server/running-node.ts";
 import { CliError, supervised } from "../support/cli-error.ts";
-import { nodeSettings } from "../../settings/definitions.ts";
+import { nodeSettings } from "../../node/settings/definitions.ts";
 import { configFlag, flagsOf, SETTINGS_HELP } from "../support/definition/setting-flags.ts";
-import { loadSettings } from "../../settings/load-settings.ts";
+import { loadSettings } from "../../node/settings/load-settings.ts";
 import {
   type CheckedConfiguration,
   nodeConfiguration,
   type NodeFlags,
   quorum,
-} from "../../settings/node-configuration.ts";
+} from "../../node/settings/node-configuration.ts";
 import type { CliContext } from "../context.ts";
 import { exitCode } from "../support/exit-code.ts";
 import { switchFlag } from "../support/definition/flags.ts";

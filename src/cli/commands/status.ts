@@ -1,6 +1,6 @@
 import Table from "cli-table3";
-import { firstTermOf, generationOf } from "../../raft/group-generation.ts";
-import { limits } from "../../kernel/limits.ts";
+import { firstTermOf, generationOf } from "../../core/raft/group-generation.ts";
+import { limits } from "../../core/kernel/limits.ts";
 import { CliError } from "../support/cli-error.ts";
 import { type ClusterStatus, START_ADVICE } from "../support/cluster/cluster-client.ts";
 import { queryLedgers } from "../support/cluster/find-ledger.ts";

@@ -3,15 +3,15 @@ import { join } from "node:path";
 import { buildRouteMap } from "@stricli/core";
 import { shownName } from "../../api/names.ts";
 import { createToken, TokenId } from "../../api/tokens.ts";
-import type { Output } from "../../client/operations.ts";
-import { limits } from "../../kernel/limits.ts";
-import type { AccessRole } from "../../control/roles.ts";
-import { StartError } from "../../kernel/start-error.ts";
-import { TOKEN_FILE, writeFirstToken } from "../../server/access/first-token.ts";
-import { ACCESS_FILE } from "../../server/configuration.ts";
-import { writing } from "../../server/tls/key-directory.ts";
+import type { Output } from "../../library/client/operations.ts";
+import { limits } from "../../core/kernel/limits.ts";
+import type { AccessRole } from "../../core/control/roles.ts";
+import { StartError } from "../../core/kernel/start-error.ts";
+import { TOKEN_FILE, writeFirstToken } from "../../node/server/access/first-token.ts";
+import { ACCESS_FILE } from "../../node/server/configuration.ts";
+import { writing } from "../../node/server/tls/key-directory.ts";
 import { CliError } from "../support/cli-error.ts";
-import { checkWorkingDirectory } from "../../settings/working-directory.ts";
+import { checkWorkingDirectory } from "../../node/settings/working-directory.ts";
 import type { CliContext } from "../context.ts";
 import {
   fieldFlag,
@@ -22,7 +22,7 @@ import {
   switchFlag,
   textFlag,
 } from "../support/definition/flags.ts";
-import { shellWord } from "../../text/shell-word.ts";
+import { shellWord } from "../../api/text/shell-word.ts";
 import { plain, tableText } from "../support/streams/output.ts";
 import { command } from "../support/definition/command.ts";
 import { clientCommand, type ClientContext } from "../support/definition/client-command.ts";

@@ -1,11 +1,11 @@
-import { memoryLimitBytes } from "../../server/memory/limit.ts";
-import { surveyData } from "../../server/startup/data-survey.ts";
+import { memoryLimitBytes } from "../../node/server/memory/limit.ts";
+import { surveyData } from "../../node/server/startup/data-survey.ts";
 import { supervised } from "../support/cli-error.ts";
-import { clusterSettings } from "../../settings/definitions.ts";
+import { clusterSettings } from "../../node/settings/definitions.ts";
 import { configFlag, flagsOf, SETTINGS_HELP } from "../support/definition/setting-flags.ts";
-import { loadSettings } from "../../settings/load-settings.ts";
-import type { Environment } from "../../settings/settings.ts";
-import { readCache, readQueueRedis } from "../../settings/stores.ts";
+import { loadSettings } from "../../node/settings/load-settings.ts";
+import type { Environment } from "../../node/settings/settings.ts";
+import { readCache, readQueueRedis } from "../../node/settings/stores.ts";
 import type { CliContext } from "../context.ts";
 import { exitCode } from "../support/exit-code.ts";
 import { programName } from "../support/streams/output.ts";

@@ -1,5 +1,5 @@
 import type { ErrorCode } from "../../api/errors.ts";
-import { PassingStartError, StartError } from "../../kernel/start-error.ts";
+import { PassingStartError, StartError } from "../../core/kernel/start-error.ts";
 import { exitCode } from "./exit-code.ts";
 import { printable } from "./streams/output.ts";
 

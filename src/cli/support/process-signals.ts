@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
 import { constants } from "node:os";
 import { isatty } from "node:tty";
-import type { Environment } from "../../settings/settings.ts";
+import type { Environment } from "../../node/settings/settings.ts";
 import type { StopSignal, StopSignals } from "../context.ts";
 
 /** The part of Node's `process` that signals come from. */

@@ -1,4 +1,4 @@
-"""Generated from src/kernel/limits.ts by `npm run openapi`. Do not edit."""
+"""Generated from src/core/kernel/limits.ts by `npm run openapi`. Do not edit."""
 
 MAX_NAME_BYTES = 512
 MAX_BODY_BYTES = 1048576

@@ -1,5 +1,5 @@
-import type { Raft } from "../../raft/raft.ts";
-import type { Entry } from "../../raft/types.ts";
+import type { Raft } from "../../core/raft/raft.ts";
+import type { Entry } from "../../core/raft/types.ts";
 import { check } from "./violation.ts";
 import { TERMS } from "./map-keys.ts";
 

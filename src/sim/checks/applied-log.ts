@@ -1,6 +1,6 @@
-import type { Outcome } from "../../engine/consensus/state-machine.ts";
-import { Hash } from "../../kernel/hash.ts";
-import type { Entry, ReplicaId } from "../../raft/types.ts";
+import type { Outcome } from "../../node/engine/consensus/state-machine.ts";
+import { Hash } from "../../core/kernel/hash.ts";
+import type { Entry, ReplicaId } from "../../core/raft/types.ts";
 import { hashBytes } from "../hash-bytes.ts";
 import { check } from "./violation.ts";
 import { operationKey } from "./map-keys.ts";

@@ -1,5 +1,5 @@
-import { majority } from "../../raft/quorum.ts";
-import type { Message, ReplicaId } from "../../raft/types.ts";
+import { majority } from "../../core/raft/quorum.ts";
+import type { Message, ReplicaId } from "../../core/raft/types.ts";
 import { check } from "./violation.ts";
 import { TERMS } from "./map-keys.ts";
 

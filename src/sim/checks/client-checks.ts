@@ -1,6 +1,6 @@
-import { Hash } from "../../kernel/hash.ts";
-import type { ControlCommand, ControlResult } from "../../control/types.ts";
-import type { LockMode } from "../../locks/types.ts";
+import { Hash } from "../../core/kernel/hash.ts";
+import type { ControlCommand, ControlResult } from "../../core/control/types.ts";
+import type { LockMode } from "../../core/locks/types.ts";
 import { check } from "./violation.ts";
 import type { AppliedLog } from "./applied-log.ts";
 

@@ -1,9 +1,9 @@
-import { decodeFeatureLevel } from "../../kernel/feature-level.ts";
-import { generationOf } from "../../raft/group-generation.ts";
-import { decodeConfiguration, isSame, roleIn } from "../../raft/configuration.ts";
-import { majority } from "../../raft/quorum.ts";
-import type { Raft } from "../../raft/raft.ts";
-import type { Configuration, Entry, ReplicaId } from "../../raft/types.ts";
+import { decodeFeatureLevel } from "../../core/kernel/feature-level.ts";
+import { generationOf } from "../../core/raft/group-generation.ts";
+import { decodeConfiguration, isSame, roleIn } from "../../core/raft/configuration.ts";
+import { majority } from "../../core/raft/quorum.ts";
+import type { Raft } from "../../core/raft/raft.ts";
+import type { Configuration, Entry, ReplicaId } from "../../core/raft/types.ts";
 import { check } from "./violation.ts";
 import { TERMS } from "./map-keys.ts";
 

@@ -1,5 +1,5 @@
-import { majorityReached } from "../../raft/quorum.ts";
-import type { ReplicaId } from "../../raft/types.ts";
+import { majorityReached } from "../../core/raft/quorum.ts";
+import type { ReplicaId } from "../../core/raft/types.ts";
 
 interface Rounds {
   /** When the first heartbeat of each round was sent. */

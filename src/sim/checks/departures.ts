@@ -1,5 +1,5 @@
-import { roleIn } from "../../raft/configuration.ts";
-import type { Configuration, ReplicaId } from "../../raft/types.ts";
+import { roleIn } from "../../core/raft/configuration.ts";
+import type { Configuration, ReplicaId } from "../../core/raft/types.ts";
 import { check } from "./violation.ts";
 
 /**

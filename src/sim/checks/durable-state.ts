@@ -1,6 +1,6 @@
-import type { GroupLog } from "../../raft/storage.ts";
-import type { HardState, ReplicaId } from "../../raft/types.ts";
-import type { LogRecord } from "../../wal/records.ts";
+import type { GroupLog } from "../../core/raft/storage.ts";
+import type { HardState, ReplicaId } from "../../core/raft/types.ts";
+import type { LogRecord } from "../../core/wal/records.ts";
 import { check } from "./violation.ts";
 
 /** The state that a node's log has reported durable. */

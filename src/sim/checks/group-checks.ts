@@ -1,4 +1,4 @@
-import type { Configuration, ReplicaId } from "../../raft/types.ts";
+import type { Configuration, ReplicaId } from "../../core/raft/types.ts";
 import type { Profile } from "../profile.ts";
 import { AppendedEntries } from "./appended-entries.ts";
 import { AppliedLog, type ComparedMachine, type EntryJudge } from "./applied-log.ts";

@@ -1,8 +1,8 @@
-import type { CommandOf, JobCommand } from "../../jobs/commands.ts";
-import type { FinishedState, JobView, NewJob } from "../../jobs/fields.ts";
-import { type JobResult, jobResult } from "../../jobs/results.ts";
-import { ByteReader } from "../../kernel/bytes.ts";
-import type { QueueMachine } from "../../queue/queue-machine.ts";
+import type { CommandOf, JobCommand } from "../../core/jobs/commands.ts";
+import type { FinishedState, JobView, NewJob } from "../../core/jobs/fields.ts";
+import { type JobResult, jobResult } from "../../core/jobs/results.ts";
+import { ByteReader } from "../../core/kernel/bytes.ts";
+import type { QueueMachine } from "../../core/queue/queue-machine.ts";
 import { hashBytes } from "../hash-bytes.ts";
 import { check } from "./violation.ts";
 

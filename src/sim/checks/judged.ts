@@ -1,4 +1,4 @@
-import type { LockMode } from "../../locks/types.ts";
+import type { LockMode } from "../../core/locks/types.ts";
 
 /** The judge's record of a hold on a lock or on permits. */
 export interface JudgedLease {

@@ -1,5 +1,5 @@
-import type { Raft } from "../../raft/raft.ts";
-import type { Message, ReplicaId } from "../../raft/types.ts";
+import type { Raft } from "../../core/raft/raft.ts";
+import type { Message, ReplicaId } from "../../core/raft/types.ts";
 import type { SimClock } from "../fakes/sim-clock.ts";
 import { check } from "./violation.ts";
 import { ConfirmedRounds } from "./confirmed-rounds.ts";

@@ -1,6 +1,6 @@
-import { majority } from "../../raft/quorum.ts";
-import type { Raft } from "../../raft/raft.ts";
-import type { ReplicaId } from "../../raft/types.ts";
+import { majority } from "../../core/raft/quorum.ts";
+import type { Raft } from "../../core/raft/raft.ts";
+import type { ReplicaId } from "../../core/raft/types.ts";
 import { check } from "./violation.ts";
 
 interface LeaderState {

@@ -1,7 +1,7 @@
-import { decodeConfiguration, roleIn } from "../../raft/configuration.ts";
-import { majority } from "../../raft/quorum.ts";
-import type { Raft } from "../../raft/raft.ts";
-import type { Configuration, Entry, ReplicaId } from "../../raft/types.ts";
+import { decodeConfiguration, roleIn } from "../../core/raft/configuration.ts";
+import { majority } from "../../core/raft/quorum.ts";
+import type { Raft } from "../../core/raft/raft.ts";
+import type { Configuration, Entry, ReplicaId } from "../../core/raft/types.ts";
 import { check } from "./violation.ts";
 import { TERMS } from "./map-keys.ts";
 

@@ -1,6 +1,6 @@
-import type { ControlMachine } from "../../control/control-machine.ts";
-import type { PermitGrant } from "../../locks/results.ts";
-import type { SemaphoreView } from "../../locks/types.ts";
+import type { ControlMachine } from "../../core/control/control-machine.ts";
+import type { PermitGrant } from "../../core/locks/results.ts";
+import type { SemaphoreView } from "../../core/locks/types.ts";
 import { check } from "./violation.ts";
 import { answeredToo, type JudgedLease, type JudgedSession, takeOrphans } from "./judged.ts";
 import type { JudgedResource } from "./wait-queue-judge.ts";

@@ -1,10 +1,10 @@
-import { unreachable } from "../../kernel/assert.ts";
-import { encodeConfiguration } from "../../raft/configuration.ts";
-import type { RaftLog } from "../../raft/log.ts";
-import type { Raft } from "../../raft/raft.ts";
-import type { GroupLog } from "../../raft/storage.ts";
-import type { AppendReply, AppendRequest, Configuration, Entry, Message, ReplicaId } from "../../raft/types.ts";
-import type { LogRecord } from "../../wal/records.ts";
+import { unreachable } from "../../core/kernel/assert.ts";
+import { encodeConfiguration } from "../../core/raft/configuration.ts";
+import type { RaftLog } from "../../core/raft/log.ts";
+import type { Raft } from "../../core/raft/raft.ts";
+import type { GroupLog } from "../../core/raft/storage.ts";
+import type { AppendReply, AppendRequest, Configuration, Entry, Message, ReplicaId } from "../../core/raft/types.ts";
+import type { LogRecord } from "../../core/wal/records.ts";
 import { hashBytes } from "../hash-bytes.ts";
 import { check } from "./violation.ts";
 import type { AppendedEntries } from "./appended-entries.ts";

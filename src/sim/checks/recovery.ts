@@ -1,10 +1,10 @@
-import type { ControlResult } from "../../control/types.ts";
-import { decodeAnswer, type QueueAnswer } from "../../queue/answers.ts";
-import { encodeQuestion } from "../../queue/questions.ts";
-import { FEATURE_LEVEL } from "../../kernel/feature-level.ts";
-import { roleIn } from "../../raft/configuration.ts";
-import type { GroupId, ReplicaId } from "../../raft/types.ts";
-import { placeShards } from "../../ring/placement.ts";
+import type { ControlResult } from "../../core/control/types.ts";
+import { decodeAnswer, type QueueAnswer } from "../../core/queue/answers.ts";
+import { encodeQuestion } from "../../core/queue/questions.ts";
+import { FEATURE_LEVEL } from "../../core/kernel/feature-level.ts";
+import { roleIn } from "../../core/raft/configuration.ts";
+import type { GroupId, ReplicaId } from "../../core/raft/types.ts";
+import { placeShards } from "../../core/ring/placement.ts";
 import { simKeys } from "../workloads/cache-workload.ts";
 import { SIM_REPLICAS, SIM_SHARD } from "../profile.ts";
 import { simQueues } from "../workloads/queue-client.ts";

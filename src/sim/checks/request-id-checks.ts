@@ -1,6 +1,6 @@
-import { Hash } from "../../kernel/hash.ts";
-import type { QueueResult } from "../../queue/results.ts";
-import type { RequestId } from "../../queue/types.ts";
+import { Hash } from "../../core/kernel/hash.ts";
+import type { QueueResult } from "../../core/queue/results.ts";
+import type { RequestId } from "../../core/queue/types.ts";
 import { check } from "./violation.ts";
 
 /** Checks that a request id executes at most once (rule Q1). Assumes that a run ends within `requestClientKeepMs`. */

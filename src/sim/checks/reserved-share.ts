@@ -1,6 +1,6 @@
-import type { PeerMessage } from "../../engine/peer-messages.ts";
-import type { Raft } from "../../raft/raft.ts";
-import type { ReplicaId } from "../../raft/types.ts";
+import type { PeerMessage } from "../../node/engine/peer-messages.ts";
+import type { Raft } from "../../core/raft/raft.ts";
+import type { ReplicaId } from "../../core/raft/types.ts";
 import { check } from "./violation.ts";
 
 type Refusals = Extract<PeerMessage, { type: "refused" }>;

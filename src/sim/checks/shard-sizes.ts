@@ -1,5 +1,5 @@
-import { roleIn } from "../../raft/configuration.ts";
-import type { Configuration, ReplicaId } from "../../raft/types.ts";
+import { roleIn } from "../../core/raft/configuration.ts";
+import type { Configuration, ReplicaId } from "../../core/raft/types.ts";
 import { SIM_REPLICAS } from "../profile.ts";
 import type { SimProcess } from "../nodes/sim-process.ts";
 import { check } from "./violation.ts";

@@ -1,9 +1,9 @@
-import { crc32c } from "../../kernel/crc32c.ts";
-import type { Raft } from "../../raft/raft.ts";
-import type { GroupId, ReplicaId, Snapshot } from "../../raft/types.ts";
-import { decodeOutline } from "../../wal/checkpoint-outline.ts";
-import type { LogRecord } from "../../wal/records.ts";
-import { SNAPSHOT_HEAD_BYTES, decodeSnapshotHead } from "../../wal/snapshot-header.ts";
+import { crc32c } from "../../core/kernel/crc32c.ts";
+import type { Raft } from "../../core/raft/raft.ts";
+import type { GroupId, ReplicaId, Snapshot } from "../../core/raft/types.ts";
+import { decodeOutline } from "../../core/wal/checkpoint-outline.ts";
+import type { LogRecord } from "../../core/wal/records.ts";
+import { SNAPSHOT_HEAD_BYTES, decodeSnapshotHead } from "../../core/wal/snapshot-header.ts";
 import type { Tables } from "../fakes/memory-checkpoints.ts";
 import type { SimDisk } from "../fakes/sim-disk.ts";
 import { check } from "./violation.ts";

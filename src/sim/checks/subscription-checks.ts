@@ -1,7 +1,7 @@
-import { MOMENT_LEVEL, WORKER_LEVEL } from "../../kernel/feature-level.ts";
-import type { DeliveryId } from "../../queue/fields.ts";
-import type { Subscribe } from "../../queue/subscribe.ts";
-import type { QueueMachine } from "../../queue/queue-machine.ts";
+import { MOMENT_LEVEL, WORKER_LEVEL } from "../../core/kernel/feature-level.ts";
+import type { DeliveryId } from "../../core/queue/fields.ts";
+import type { Subscribe } from "../../core/queue/subscribe.ts";
+import type { QueueMachine } from "../../core/queue/queue-machine.ts";
 import { check } from "./violation.ts";
 
 /**

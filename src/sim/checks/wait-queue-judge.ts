@@ -1,5 +1,5 @@
-import type { ControlCommand } from "../../control/types.ts";
-import type { Principal, ShownMode } from "../../locks/types.ts";
+import type { ControlCommand } from "../../core/control/types.ts";
+import type { Principal, ShownMode } from "../../core/locks/types.ts";
 import { type AnyAcquire, isAcquire } from "../workloads/lock-client.ts";
 import { check } from "./violation.ts";
 

@@ -1,5 +1,5 @@
-import type { Members } from "../../engine/consensus/members.ts";
-import type { ReplicaId } from "../../raft/types.ts";
+import type { Members } from "../../node/engine/consensus/members.ts";
+import type { ReplicaId } from "../../core/raft/types.ts";
 
 /** A node's answer to a handshake. */
 type Greeting = "accepted" | "unknown" | "removed";

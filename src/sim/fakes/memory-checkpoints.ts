@@ -1,6 +1,6 @@
-import { assert } from "../../kernel/assert.ts";
-import type { Prng } from "../../kernel/prng.ts";
-import type { CheckpointDatabases, CheckpointRows, RowTable } from "../../wal/checkpoint-rows.ts";
+import { assert } from "../../core/kernel/assert.ts";
+import type { Prng } from "../../core/kernel/prng.ts";
+import type { CheckpointDatabases, CheckpointRows, RowTable } from "../../core/wal/checkpoint-rows.ts";
 import { NO_ROOM } from "./memory-volume.ts";
 
 interface Change {

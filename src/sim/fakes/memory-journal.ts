@@ -1,5 +1,5 @@
-import { afterDeath, type ApplyJournal, type Suspect } from "../../engine/consensus/apply-journal.ts";
-import type { GroupId } from "../../raft/types.ts";
+import { afterDeath, type ApplyJournal, type Suspect } from "../../node/engine/consensus/apply-journal.ts";
+import type { GroupId } from "../../core/raft/types.ts";
 
 /** An in-memory {@link ApplyJournal} that survives process crashes. */
 export class MemoryJournal implements ApplyJournal {

@@ -1,5 +1,5 @@
-import { assert } from "../../kernel/assert.ts";
-import type { SnapshotFiles } from "../../wal/snapshot-files.ts";
+import { assert } from "../../core/kernel/assert.ts";
+import type { SnapshotFiles } from "../../core/wal/snapshot-files.ts";
 import { NO_ROOM, SECTOR_BYTES } from "./memory-volume.ts";
 import { StrayReads } from "../faults/stray-reads.ts";
 

@@ -1,5 +1,5 @@
-import { assert } from "../../kernel/assert.ts";
-import type { Volume } from "../../wal/volume.ts";
+import { assert } from "../../core/kernel/assert.ts";
+import type { Volume } from "../../core/wal/volume.ts";
 import { StrayReads } from "../faults/stray-reads.ts";
 
 /** The error of a full disk. */

@@ -1,6 +1,6 @@
-import type { PeerEvents, PeerNetwork } from "../../engine/ports.ts";
-import type { Prng } from "../../kernel/prng.ts";
-import type { NodeFacts, ReplicaId } from "../../raft/types.ts";
+import type { PeerEvents, PeerNetwork } from "../../node/engine/ports.ts";
+import type { Prng } from "../../core/kernel/prng.ts";
+import type { NodeFacts, ReplicaId } from "../../core/raft/types.ts";
 import { KnownPeers } from "./known-peers.ts";
 import type { Profile } from "../profile.ts";
 import type { Scheduler } from "../scheduler.ts";

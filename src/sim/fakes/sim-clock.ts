@@ -1,4 +1,4 @@
-import type { Clock } from "../../engine/ports.ts";
+import type { Clock } from "../../node/engine/ports.ts";
 import type { Scheduler } from "../scheduler.ts";
 
 /** One node's clock: it runs at its own rate, and jumps ahead as after a suspended virtual machine. */

@@ -1,5 +1,5 @@
-import type { Prng } from "../../kernel/prng.ts";
-import { Checkpoints } from "../../wal/checkpoints.ts";
+import type { Prng } from "../../core/kernel/prng.ts";
+import { Checkpoints } from "../../core/wal/checkpoints.ts";
 import { MemoryCheckpoints } from "./memory-checkpoints.ts";
 import { MemorySnapshotFiles } from "./memory-snapshot-files.ts";
 import { MemoryVolume } from "./memory-volume.ts";

@@ -1,14 +1,14 @@
-import type { SnapshotMade, SnapshotMaker, SnapshotOrder } from "../../engine/snapshots/snapshot-maker.ts";
-import { takePart } from "../../engine/snapshots/restore-newest.ts";
-import { SnapshotBuild } from "../../engine/snapshots/snapshot-build.ts";
-import type { StateMachine } from "../../engine/consensus/state-machine.ts";
-import type { Prng } from "../../kernel/prng.ts";
-import type { GroupId } from "../../raft/types.ts";
-import type { Checkpoints } from "../../wal/checkpoints.ts";
-import { ExcerptReader } from "../../wal/entry-source.ts";
-import { contentOf } from "../../wal/snapshot-content.ts";
-import type { SnapshotFiles } from "../../wal/snapshot-files.ts";
-import type { Volume } from "../../wal/volume.ts";
+import type { SnapshotMade, SnapshotMaker, SnapshotOrder } from "../../node/engine/snapshots/snapshot-maker.ts";
+import { takePart } from "../../node/engine/snapshots/restore-newest.ts";
+import { SnapshotBuild } from "../../node/engine/snapshots/snapshot-build.ts";
+import type { StateMachine } from "../../node/engine/consensus/state-machine.ts";
+import type { Prng } from "../../core/kernel/prng.ts";
+import type { GroupId } from "../../core/raft/types.ts";
+import type { Checkpoints } from "../../core/wal/checkpoints.ts";
+import { ExcerptReader } from "../../core/wal/entry-source.ts";
+import { contentOf } from "../../core/wal/snapshot-content.ts";
+import type { SnapshotFiles } from "../../core/wal/snapshot-files.ts";
+import type { Volume } from "../../core/wal/volume.ts";
 
 export interface SimMakerOptions {
   readonly files: SnapshotFiles;

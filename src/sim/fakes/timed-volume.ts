@@ -1,5 +1,5 @@
-import type { SyncTimes } from "../../engine/sync-times.ts";
-import type { Volume } from "../../wal/volume.ts";
+import type { SyncTimes } from "../../node/engine/sync-times.ts";
+import type { Volume } from "../../core/wal/volume.ts";
 
 /** Measures a volume's sync latency, as a real node's I/O layer does. */
 export function timedVolume(volume: Volume, syncTimes: SyncTimes, nowMs: () => number): Volume {

@@ -1,9 +1,9 @@
-import type { Prng } from "../../kernel/prng.ts";
-import { runAtOnce } from "../../kernel/steps.ts";
-import { LogDamageError } from "../../wal/errors.ts";
-import { MARK_BYTES, readMark } from "../../wal/frame.ts";
-import { HARD_STATE_FILE, HardStateCopy } from "../../wal/hard-state-copy.ts";
-import { type Scan, scanLog } from "../../wal/scan.ts";
+import type { Prng } from "../../core/kernel/prng.ts";
+import { runAtOnce } from "../../core/kernel/steps.ts";
+import { LogDamageError } from "../../core/wal/errors.ts";
+import { MARK_BYTES, readMark } from "../../core/wal/frame.ts";
+import { HARD_STATE_FILE, HardStateCopy } from "../../core/wal/hard-state-copy.ts";
+import { type Scan, scanLog } from "../../core/wal/scan.ts";
 import type { MemorySnapshotFiles } from "../fakes/memory-snapshot-files.ts";
 import { type MemoryVolume, SECTOR_BYTES } from "../fakes/memory-volume.ts";
 

@@ -1,4 +1,4 @@
-import type { Prng } from "../../kernel/prng.ts";
+import type { Prng } from "../../core/kernel/prng.ts";
 import type { SimNode } from "../nodes/sim-node.ts";
 import type { World } from "../world.ts";
 

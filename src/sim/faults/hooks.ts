@@ -1,13 +1,13 @@
-import type { ApplyJournal } from "../../engine/consensus/apply-journal.ts";
-import type { PeerMessage } from "../../engine/peer-messages.ts";
-import type { StateMachine } from "../../engine/consensus/state-machine.ts";
-import type { ControlMachine } from "../../control/control-machine.ts";
-import type { ControlResult } from "../../control/types.ts";
-import type { QueueResult } from "../../queue/results.ts";
-import type { QueueMachine } from "../../queue/queue-machine.ts";
-import type { ReplicaId } from "../../raft/types.ts";
-import type { WriteAheadLog } from "../../wal/records.ts";
-import type { Volume } from "../../wal/volume.ts";
+import type { ApplyJournal } from "../../node/engine/consensus/apply-journal.ts";
+import type { PeerMessage } from "../../node/engine/peer-messages.ts";
+import type { StateMachine } from "../../node/engine/consensus/state-machine.ts";
+import type { ControlMachine } from "../../core/control/control-machine.ts";
+import type { ControlResult } from "../../core/control/types.ts";
+import type { QueueResult } from "../../core/queue/results.ts";
+import type { QueueMachine } from "../../core/queue/queue-machine.ts";
+import type { ReplicaId } from "../../core/raft/types.ts";
+import type { WriteAheadLog } from "../../core/wal/records.ts";
+import type { Volume } from "../../core/wal/volume.ts";
 import type { MemoryVolume } from "../fakes/memory-volume.ts";
 
 /** Injection points for planted faults. They sit at the simulator's edges, so production code needs none. */

@@ -1,6 +1,6 @@
-import { MEMBERSHIP_LEVEL } from "../../kernel/feature-level.ts";
-import type { Prng } from "../../kernel/prng.ts";
-import type { ReplicaId } from "../../raft/types.ts";
+import { MEMBERSHIP_LEVEL } from "../../core/kernel/feature-level.ts";
+import type { Prng } from "../../core/kernel/prng.ts";
+import type { ReplicaId } from "../../core/raft/types.ts";
 import type { Administrator } from "../workloads/administrator.ts";
 import { Duel } from "./duel.ts";
 import { DISK_CORRUPTION, type FaultKind, faultKinds, membershipFaults } from "../profile.ts";

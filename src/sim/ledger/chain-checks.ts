@@ -1,12 +1,12 @@
 /** Checks that a verifier with only the genesis file accepts exactly the operator's changes of validators (rule P6). */
-import { type BatchExecution, Ledger } from "../../ledger/ledger.ts";
-import { LogVerifier } from "../../ledger/log-verifier.ts";
-import { type EntryProof, proveEntry } from "../../ledger/proof.ts";
-import { Verifier } from "../../ledger/verify.ts";
-import { makeBatch, makeBundle, outcomeDigest } from "../../pbft/content.ts";
-import type { SettledBatch } from "../../pbft/outbox.ts";
-import { type Statement, statementBytes } from "../../pbft/statement.ts";
-import type { PbftRequest } from "../../pbft/types.ts";
+import { type BatchExecution, Ledger } from "../../core/ledger/ledger.ts";
+import { LogVerifier } from "../../core/ledger/log-verifier.ts";
+import { type EntryProof, proveEntry } from "../../core/ledger/proof.ts";
+import { Verifier } from "../../core/ledger/verify.ts";
+import { makeBatch, makeBundle, outcomeDigest } from "../../core/pbft/content.ts";
+import type { SettledBatch } from "../../core/pbft/outbox.ts";
+import { type Statement, statementBytes } from "../../core/pbft/statement.ts";
+import type { PbftRequest } from "../../core/pbft/types.ts";
 import { check } from "../checks/violation.ts";
 import { signedChange } from "./ledger-operator.ts";
 import type { LedgerWorld } from "./ledger-world.ts";

@@ -1,10 +1,10 @@
-import type { Digest } from "../../kernel/digest.ts";
-import type { BatchExecution } from "../../ledger/ledger.ts";
-import type { Term } from "../../ledger/term.ts";
-import { changeIn, changeResult, type Founders, type Members } from "../../ledger/validator-sets.ts";
-import type { Effects } from "../../pbft/outbox.ts";
-import type { LedgerRecord } from "../../pbft/records.ts";
-import type { Message, PreparedCertificate, ReplicaId, PbftRequest, Signature } from "../../pbft/types.ts";
+import type { Digest } from "../../core/kernel/digest.ts";
+import type { BatchExecution } from "../../core/ledger/ledger.ts";
+import type { Term } from "../../core/ledger/term.ts";
+import { changeIn, changeResult, type Founders, type Members } from "../../core/ledger/validator-sets.ts";
+import type { Effects } from "../../core/pbft/outbox.ts";
+import type { LedgerRecord } from "../../core/pbft/records.ts";
+import type { Message, PreparedCertificate, ReplicaId, PbftRequest, Signature } from "../../core/pbft/types.ts";
 import { check } from "../checks/violation.ts";
 import type { LedgerProfile } from "./ledger-profile.ts";
 import { nodeIndex } from "./ledger-world.ts";

@@ -1,7 +1,7 @@
-import type { Prng } from "../../kernel/prng.ts";
-import { bytesOf } from "../../ledger/validator-sets.ts";
-import { requestBytes } from "../../pbft/statement.ts";
-import type { Client, PbftRequest } from "../../pbft/types.ts";
+import type { Prng } from "../../core/kernel/prng.ts";
+import { bytesOf } from "../../core/ledger/validator-sets.ts";
+import { requestBytes } from "../../core/pbft/statement.ts";
+import type { Client, PbftRequest } from "../../core/pbft/types.ts";
 import { check } from "../checks/violation.ts";
 import type { LedgerNode } from "./ledger-node.ts";
 import type { LedgerWorld } from "./ledger-world.ts";

@@ -1,9 +1,9 @@
-import { RecordLog } from "../../engine/ledger/record-log.ts";
-import { assert } from "../../kernel/assert.ts";
-import type { LedgerRecord } from "../../pbft/records.ts";
-import type { SettledBatch } from "../../pbft/outbox.ts";
-import { openLog } from "../../wal/open-log.ts";
-import type { WriteAheadLog } from "../../wal/records.ts";
+import { RecordLog } from "../../node/engine/ledger/record-log.ts";
+import { assert } from "../../core/kernel/assert.ts";
+import type { LedgerRecord } from "../../core/pbft/records.ts";
+import type { SettledBatch } from "../../core/pbft/outbox.ts";
+import { openLog } from "../../core/wal/open-log.ts";
+import type { WriteAheadLog } from "../../core/wal/records.ts";
 import { MemoryVolume } from "../fakes/memory-volume.ts";
 import { simSha256 } from "./sim-keys.ts";
 

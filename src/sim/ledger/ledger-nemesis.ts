@@ -1,4 +1,4 @@
-import type { Prng } from "../../kernel/prng.ts";
+import type { Prng } from "../../core/kernel/prng.ts";
 import type { FaultKind } from "../profile.ts";
 import type { LedgerNode } from "./ledger-node.ts";
 import type { LedgerWorld } from "./ledger-world.ts";

@@ -1,9 +1,9 @@
-import { limits } from "../../kernel/limits.ts";
-import type { Prng } from "../../kernel/prng.ts";
-import { type Change, changeBytes, type Members } from "../../ledger/validator-sets.ts";
-import { byzantineFaults } from "../../pbft/quorum.ts";
-import { requestBytes } from "../../pbft/statement.ts";
-import type { PbftRequest } from "../../pbft/types.ts";
+import { limits } from "../../core/kernel/limits.ts";
+import type { Prng } from "../../core/kernel/prng.ts";
+import { type Change, changeBytes, type Members } from "../../core/ledger/validator-sets.ts";
+import { byzantineFaults } from "../../core/pbft/quorum.ts";
+import { requestBytes } from "../../core/pbft/statement.ts";
+import type { PbftRequest } from "../../core/pbft/types.ts";
 import type { LedgerNode } from "./ledger-node.ts";
 import type { LedgerWorld } from "./ledger-world.ts";
 

@@ -1,8 +1,8 @@
-import type { Prng } from "../../kernel/prng.ts";
-import type { ClientBounds } from "../../ledger/clients.ts";
-import type { Bounds, Timing } from "../../pbft/options.ts";
-import { byzantineFaults } from "../../pbft/quorum.ts";
-import type { MakeAdversary } from "../../pbft/adversary.ts";
+import type { Prng } from "../../core/kernel/prng.ts";
+import type { ClientBounds } from "../../core/ledger/clients.ts";
+import type { Bounds, Timing } from "../../core/pbft/options.ts";
+import { byzantineFaults } from "../../core/pbft/quorum.ts";
+import type { MakeAdversary } from "../../core/pbft/adversary.ts";
 import { adversaries } from "./adversary/library.ts";
 import { drawProfile, type Profile } from "../profile.ts";
 

@@ -1,6 +1,6 @@
-import { Hash } from "../../kernel/hash.ts";
-import { Prng } from "../../kernel/prng.ts";
-import { messagesIn } from "../../pbft/frames.ts";
+import { Hash } from "../../core/kernel/hash.ts";
+import { Prng } from "../../core/kernel/prng.ts";
+import { messagesIn } from "../../core/pbft/frames.ts";
 import { hashBytes } from "../hash-bytes.ts";
 import { SimNetwork } from "../fakes/network.ts";
 import { Scheduler } from "../scheduler.ts";

@@ -1,7 +1,7 @@
-import type { Prng } from "../../kernel/prng.ts";
-import type { Founders } from "../../ledger/validator-sets.ts";
-import type { Genesis } from "../../ledger/verify.ts";
-import type { Message, ReplicaId } from "../../pbft/types.ts";
+import type { Prng } from "../../core/kernel/prng.ts";
+import type { Founders } from "../../core/ledger/validator-sets.ts";
+import type { Genesis } from "../../core/ledger/verify.ts";
+import type { Message, ReplicaId } from "../../core/pbft/types.ts";
 import type { SimNetwork } from "../fakes/network.ts";
 import type { Scheduler } from "../scheduler.ts";
 import type { Trace } from "../report/trace.ts";

@@ -1,9 +1,9 @@
 import { hash } from "node:crypto";
-import { Hash } from "../../kernel/hash.ts";
-import type { Sha256 } from "../../kernel/digest.ts";
-import type { Prng } from "../../kernel/prng.ts";
-import { SIGNATURE_BYTES } from "../../pbft/batch-codec.ts";
-import type { SignatureCheck } from "../../pbft/required-signatures.ts";
+import { Hash } from "../../core/kernel/hash.ts";
+import type { Sha256 } from "../../core/kernel/digest.ts";
+import type { Prng } from "../../core/kernel/prng.ts";
+import { SIGNATURE_BYTES } from "../../core/pbft/batch-codec.ts";
+import type { SignatureCheck } from "../../core/pbft/required-signatures.ts";
 
 export const simSha256: Sha256 = (bytes) => hash("sha256", bytes, "buffer");
 

@@ -1,5 +1,5 @@
-import { Hash } from "../../kernel/hash.ts";
-import type { LedgerProgram } from "../../ledger/ledger.ts";
+import { Hash } from "../../core/kernel/hash.ts";
+import type { LedgerProgram } from "../../core/ledger/ledger.ts";
 
 /** Each result depends on all earlier operations, so a diverged replica is detected at the next entry. */
 export function simProgram(): LedgerProgram {

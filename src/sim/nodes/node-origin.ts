@@ -1,5 +1,5 @@
-import type { Members } from "../../engine/consensus/members.ts";
-import type { Configuration, NodeFacts, ReplicaId } from "../../raft/types.ts";
+import type { Members } from "../../node/engine/consensus/members.ts";
+import type { Configuration, NodeFacts, ReplicaId } from "../../core/raft/types.ts";
 
 /** The identity and configuration that a node first starts with. */
 export interface NodeOrigin {

@@ -1,9 +1,9 @@
-import { CacheHost, type LoanMark } from "../../engine/cache/cache-host.ts";
-import type { Engine } from "../../engine/engine.ts";
-import type { GroupHost } from "../../engine/consensus/group-host.ts";
-import type { ControlMachine } from "../../control/control-machine.ts";
-import type { ControlCommand, ControlResult } from "../../control/types.ts";
-import type { Prng } from "../../kernel/prng.ts";
+import { CacheHost, type LoanMark } from "../../node/engine/cache/cache-host.ts";
+import type { Engine } from "../../node/engine/engine.ts";
+import type { GroupHost } from "../../node/engine/consensus/group-host.ts";
+import type { ControlMachine } from "../../core/control/control-machine.ts";
+import type { ControlCommand, ControlResult } from "../../core/control/types.ts";
+import type { Prng } from "../../core/kernel/prng.ts";
 import { DISK_CORRUPTION, type Profile } from "../profile.ts";
 import type { SimClock } from "../fakes/sim-clock.ts";
 import type { World } from "../world.ts";

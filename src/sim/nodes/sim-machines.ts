@@ -1,11 +1,11 @@
-import { limits } from "../../kernel/limits.ts";
-import type { StateMachine } from "../../engine/consensus/state-machine.ts";
-import { ControlMachine } from "../../control/control-machine.ts";
-import type { ControlResult } from "../../control/types.ts";
-import type { QueueResult } from "../../queue/results.ts";
-import { QueueMachine } from "../../queue/queue-machine.ts";
-import type { QueueLimits } from "../../queue/state.ts";
-import type { GroupId, ReplicaId } from "../../raft/types.ts";
+import { limits } from "../../core/kernel/limits.ts";
+import type { StateMachine } from "../../node/engine/consensus/state-machine.ts";
+import { ControlMachine } from "../../core/control/control-machine.ts";
+import type { ControlResult } from "../../core/control/types.ts";
+import type { QueueResult } from "../../core/queue/results.ts";
+import { QueueMachine } from "../../core/queue/queue-machine.ts";
+import type { QueueLimits } from "../../core/queue/state.ts";
+import type { GroupId, ReplicaId } from "../../core/raft/types.ts";
 import type { SnapshotMachine } from "../fakes/sim-snapshots.ts";
 import type { World } from "../world.ts";
 

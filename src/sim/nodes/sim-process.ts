@@ -1,12 +1,12 @@
-import type { CacheHost } from "../../engine/cache/cache-host.ts";
-import type { Engine } from "../../engine/engine.ts";
-import type { GroupHost } from "../../engine/consensus/group-host.ts";
-import type { ControlMachine } from "../../control/control-machine.ts";
-import type { ControlCommand, ControlResult } from "../../control/types.ts";
-import type { QueueCommand } from "../../queue/commands.ts";
-import type { QueueResult } from "../../queue/results.ts";
-import type { QueueMachine } from "../../queue/queue-machine.ts";
-import type { GroupId } from "../../raft/types.ts";
+import type { CacheHost } from "../../node/engine/cache/cache-host.ts";
+import type { Engine } from "../../node/engine/engine.ts";
+import type { GroupHost } from "../../node/engine/consensus/group-host.ts";
+import type { ControlMachine } from "../../core/control/control-machine.ts";
+import type { ControlCommand, ControlResult } from "../../core/control/types.ts";
+import type { QueueCommand } from "../../core/queue/commands.ts";
+import type { QueueResult } from "../../core/queue/results.ts";
+import type { QueueMachine } from "../../core/queue/queue-machine.ts";
+import type { GroupId } from "../../core/raft/types.ts";
 import type { AnyGroupChecks } from "../checks/group-checks.ts";
 
 /** A group as a process hosts it. */

@@ -1,6 +1,6 @@
-import type { MembershipChange, MembershipResult } from "../../engine/consensus/membership-change.ts";
-import type { Prng } from "../../kernel/prng.ts";
-import type { GroupId, ReplicaId } from "../../raft/types.ts";
+import type { MembershipChange, MembershipResult } from "../../node/engine/consensus/membership-change.ts";
+import type { Prng } from "../../core/kernel/prng.ts";
+import type { GroupId, ReplicaId } from "../../core/raft/types.ts";
 import { factsOf, type NodeOrigin, toldToJoiner } from "../nodes/node-origin.ts";
 import type { SimNode } from "../nodes/sim-node.ts";
 import type { SimProcess } from "../nodes/sim-process.ts";

@@ -1,6 +1,6 @@
-import type { Change, Copy } from "../../cache/line.ts";
-import type { CacheResult, CacheHost } from "../../engine/cache/cache-host.ts";
-import type { Prng } from "../../kernel/prng.ts";
+import type { Change, Copy } from "../../core/cache/line.ts";
+import type { CacheResult, CacheHost } from "../../node/engine/cache/cache-host.ts";
+import type { Prng } from "../../core/kernel/prng.ts";
 import { type CacheFloor, CacheJudge } from "../checks/cache-judge.ts";
 import type { SimNode } from "../nodes/sim-node.ts";
 import { check } from "../checks/violation.ts";

@@ -1,6 +1,6 @@
-import { unreachable } from "../../kernel/assert.ts";
-import type { ControlCommand, ControlResult } from "../../control/types.ts";
-import type { LockView, Principal, SemaphoreView } from "../../locks/types.ts";
+import { unreachable } from "../../core/kernel/assert.ts";
+import type { ControlCommand, ControlResult } from "../../core/control/types.ts";
+import type { LockView, Principal, SemaphoreView } from "../../core/locks/types.ts";
 import { isAcquire } from "./lock-client.ts";
 import {
   type ClientAnswer,

@@ -1,6 +1,6 @@
-import type { OperationFailure } from "../../engine/consensus/ingress.ts";
-import type { ControlCommand, ControlResult } from "../../control/types.ts";
-import type { LockView, SemaphoreView } from "../../locks/types.ts";
+import type { OperationFailure } from "../../node/engine/consensus/ingress.ts";
+import type { ControlCommand, ControlResult } from "../../core/control/types.ts";
+import type { LockView, SemaphoreView } from "../../core/locks/types.ts";
 
 /** One request of a client to one node, or one read. Times in virtual ms. */
 export type ClientRecord = AttemptRecord | ReadRecord;

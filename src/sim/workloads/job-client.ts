@@ -1,9 +1,9 @@
-import type { JobCommand } from "../../jobs/commands.ts";
-import type { Claim, JobKey, NewJob } from "../../jobs/fields.ts";
-import { FEATURE_LEVEL, MOMENT_LEVEL } from "../../kernel/feature-level.ts";
-import type { Prng } from "../../kernel/prng.ts";
-import type { QueueCommand } from "../../queue/commands.ts";
-import type { QueueResult } from "../../queue/results.ts";
+import type { JobCommand } from "../../core/jobs/commands.ts";
+import type { Claim, JobKey, NewJob } from "../../core/jobs/fields.ts";
+import { FEATURE_LEVEL, MOMENT_LEVEL } from "../../core/kernel/feature-level.ts";
+import type { Prng } from "../../core/kernel/prng.ts";
+import type { QueueCommand } from "../../core/queue/commands.ts";
+import type { QueueResult } from "../../core/queue/results.ts";
 import { executedJobCommands, SIM_PREFIX } from "../checks/job-judge.ts";
 import type { CommandSource } from "./queue-client.ts";
 import { RequestNumbers } from "./request-numbers.ts";

@@ -1,7 +1,7 @@
-import type { Prng } from "../../kernel/prng.ts";
-import type { ControlCommand, ControlResult } from "../../control/types.ts";
-import type { LockGrant, PermitGrant } from "../../locks/results.ts";
-import type { LockMode, LockRequest, Principal } from "../../locks/types.ts";
+import type { Prng } from "../../core/kernel/prng.ts";
+import type { ControlCommand, ControlResult } from "../../core/control/types.ts";
+import type { LockGrant, PermitGrant } from "../../core/locks/results.ts";
+import type { LockMode, LockRequest, Principal } from "../../core/locks/types.ts";
 
 interface KnownHold {
   readonly kind: "lock" | "semaphore";

@@ -1,9 +1,9 @@
-import type { OperationFailure } from "../../engine/consensus/ingress.ts";
-import { operationOptions } from "../../engine/consensus/control-protocol.ts";
-import type { Prng } from "../../kernel/prng.ts";
-import type { ControlMachine } from "../../control/control-machine.ts";
-import type { ControlCommand, ControlResult } from "../../control/types.ts";
-import type { LockView, SemaphoreView } from "../../locks/types.ts";
+import type { OperationFailure } from "../../node/engine/consensus/ingress.ts";
+import { operationOptions } from "../../node/engine/consensus/control-protocol.ts";
+import type { Prng } from "../../core/kernel/prng.ts";
+import type { ControlMachine } from "../../core/control/control-machine.ts";
+import type { ControlCommand, ControlResult } from "../../core/control/types.ts";
+import type { LockView, SemaphoreView } from "../../core/locks/types.ts";
 import { operationKey } from "../checks/map-keys.ts";
 import type { Question } from "../checks/client-checks.ts";
 import { Client, isAcquire, semaphores } from "./lock-client.ts";

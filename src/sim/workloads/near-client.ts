@@ -1,8 +1,8 @@
-import type { Copy } from "../../cache/line.ts";
-import type { Poll, PollReply } from "../../cache/loan-messages.ts";
-import { Lender, type Moment, NearCopies } from "../../cache/near-copies.ts";
-import type { CacheHost } from "../../engine/cache/cache-host.ts";
-import type { Prng } from "../../kernel/prng.ts";
+import type { Copy } from "../../core/cache/line.ts";
+import type { Poll, PollReply } from "../../core/cache/loan-messages.ts";
+import { Lender, type Moment, NearCopies } from "../../core/cache/near-copies.ts";
+import type { CacheHost } from "../../node/engine/cache/cache-host.ts";
+import type { Prng } from "../../core/kernel/prng.ts";
 import type { CacheJudge } from "../checks/cache-judge.ts";
 import { check } from "../checks/violation.ts";
 import { SimClock } from "../fakes/sim-clock.ts";

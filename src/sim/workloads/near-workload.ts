@@ -1,4 +1,4 @@
-import type { Prng } from "../../kernel/prng.ts";
+import type { Prng } from "../../core/kernel/prng.ts";
 import type { CacheJudge } from "../checks/cache-judge.ts";
 import { SIM_LEASE_MS } from "../nodes/sim-cache.ts";
 import type { SimNode } from "../nodes/sim-node.ts";

@@ -1,8 +1,8 @@
-import type { Prng } from "../../kernel/prng.ts";
-import type { BasicCommand, QueueCommand } from "../../queue/commands.ts";
-import type { DeliveryId } from "../../queue/fields.ts";
-import type { QueueResult } from "../../queue/results.ts";
-import type { NewMessage, Settlement } from "../../queue/types.ts";
+import type { Prng } from "../../core/kernel/prng.ts";
+import type { BasicCommand, QueueCommand } from "../../core/queue/commands.ts";
+import type { DeliveryId } from "../../core/queue/fields.ts";
+import type { QueueResult } from "../../core/queue/results.ts";
+import type { NewMessage, Settlement } from "../../core/queue/types.ts";
 
 /** A delivery as its client remembers it. */
 interface Held extends DeliveryId {

@@ -1,5 +1,5 @@
-import type { Prng } from "../../kernel/prng.ts";
-import type { NumberedCommand } from "../../queue/request-ids.ts";
+import type { Prng } from "../../core/kernel/prng.ts";
+import type { NumberedCommand } from "../../core/queue/request-ids.ts";
 
 /**
  * The share of unanswered requests that the client repeats. It abandons the others, so its floor rises above them while

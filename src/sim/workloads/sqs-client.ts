@@ -1,8 +1,8 @@
-import { LEVEL_0_5, MOMENT_LEVEL } from "../../kernel/feature-level.ts";
-import type { Prng } from "../../kernel/prng.ts";
-import type { QueueCommand } from "../../queue/commands.ts";
-import type { DeliveryId } from "../../queue/fields.ts";
-import type { QueueResult } from "../../queue/results.ts";
+import { LEVEL_0_5, MOMENT_LEVEL } from "../../core/kernel/feature-level.ts";
+import type { Prng } from "../../core/kernel/prng.ts";
+import type { QueueCommand } from "../../core/queue/commands.ts";
+import type { DeliveryId } from "../../core/queue/fields.ts";
+import type { QueueResult } from "../../core/queue/results.ts";
 import { type CommandSource, QueueClient } from "./queue-client.ts";
 
 const queue = "tasks.fifo";

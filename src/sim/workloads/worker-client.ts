@@ -1,10 +1,10 @@
-import { WORKER_LEVEL } from "../../kernel/feature-level.ts";
-import type { Prng } from "../../kernel/prng.ts";
-import type { QueueCommand } from "../../queue/commands.ts";
-import type { DeliveryId } from "../../queue/fields.ts";
-import type { QueueResult } from "../../queue/results.ts";
-import type { Subscribe } from "../../queue/subscribe.ts";
-import type { Settlement } from "../../queue/types.ts";
+import { WORKER_LEVEL } from "../../core/kernel/feature-level.ts";
+import type { Prng } from "../../core/kernel/prng.ts";
+import type { QueueCommand } from "../../core/queue/commands.ts";
+import type { DeliveryId } from "../../core/queue/fields.ts";
+import type { QueueResult } from "../../core/queue/results.ts";
+import type { Subscribe } from "../../core/queue/subscribe.ts";
+import type { Settlement } from "../../core/queue/types.ts";
 import { type CommandSource, QueueClient, simQueues } from "./queue-client.ts";
 import { RequestNumbers } from "./request-numbers.ts";
 

@@ -1,5 +1,5 @@
-import { MufakatError } from "../../client/errors.ts";
-import { limits } from "../../kernel/limits.ts";
+import { MufakatError } from "../../library/client/errors.ts";
+import { limits } from "../../core/kernel/limits.ts";
 
 /** Tracks the attempts at an action that the user has confirmed. Only one runs at a time, and none after a success. */
 export class Attempts {

@@ -1,4 +1,4 @@
-import type { Output } from "../../client/operations.ts";
+import type { Output } from "../../library/client/operations.ts";
 
 export type Semaphore = Output<"semaphores.list">["semaphores"][number];
 

@@ -1,10 +1,10 @@
-import { Caller } from "../../client/caller.ts";
-import { systemClock as clock } from "../../client/clock.ts";
-import type { MufakatError } from "../../client/errors.ts";
-import type { Output } from "../../client/operations.ts";
-import { socketTransport } from "../../client/socket-transport.ts";
-import type { Transport } from "../../client/transport.ts";
-import { type Rates, ratesBetween } from "../../kernel/rates.ts";
+import { Caller } from "../../library/client/caller.ts";
+import { systemClock as clock } from "../../library/client/clock.ts";
+import type { MufakatError } from "../../library/client/errors.ts";
+import type { Output } from "../../library/client/operations.ts";
+import { socketTransport } from "../../library/client/socket-transport.ts";
+import type { Transport } from "../../library/client/transport.ts";
+import { type Rates, ratesBetween } from "../../core/kernel/rates.ts";
 import type { Figures } from "./rates.ts";
 import { Track } from "./track.ts";
 

@@ -1,6 +1,6 @@
-import type { Caller } from "../../client/caller.ts";
-import type { MufakatError } from "../../client/errors.ts";
-import type { Output } from "../../client/operations.ts";
+import type { Caller } from "../../library/client/caller.ts";
+import type { MufakatError } from "../../library/client/errors.ts";
+import type { Output } from "../../library/client/operations.ts";
 import { Feed } from "./feed.ts";
 import type { Figures } from "./rates.ts";
 import { type Moment, momentsOf } from "./track.ts";

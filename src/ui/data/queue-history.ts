@@ -1,7 +1,7 @@
 import { useMemo } from "preact/hooks";
-import type { Input, Output } from "../../client/operations.ts";
-import { limits } from "../../kernel/limits.ts";
-import { type QueueRates, queueRatesBetween } from "../../kernel/rates.ts";
+import type { Input, Output } from "../../library/client/operations.ts";
+import { limits } from "../../core/kernel/limits.ts";
+import { type QueueRates, queueRatesBetween } from "../../core/kernel/rates.ts";
 import { HISTORY_READ } from "./feed.ts";
 import { type Reading, useReading, useView } from "./hooks.ts";
 import { type Member, TICK_MS } from "./live.ts";

@@ -1,5 +1,5 @@
-import type { Output } from "../../client/operations.ts";
-import type { Durations, Rates, RouteCounts } from "../../kernel/rates.ts";
+import type { Output } from "../../library/client/operations.ts";
+import type { Durations, Rates, RouteCounts } from "../../core/kernel/rates.ts";
 
 export type Figures = Output<"node.figures">;
 

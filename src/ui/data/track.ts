@@ -1,7 +1,7 @@
-import type { MufakatError } from "../../client/errors.ts";
-import type { Output } from "../../client/operations.ts";
-import { limits } from "../../kernel/limits.ts";
-import { type Counters, type Rates, ratesBetween } from "../../kernel/rates.ts";
+import type { MufakatError } from "../../library/client/errors.ts";
+import type { Output } from "../../library/client/operations.ts";
+import { limits } from "../../core/kernel/limits.ts";
+import { type Counters, type Rates, ratesBetween } from "../../core/kernel/rates.ts";
 
 const { historyMs, historyStepMs, maxHistorySpanMs, sampleMs } = limits;
 

@@ -1,7 +1,7 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import type { Output } from "../../client/operations.ts";
-import { limits } from "../../kernel/limits.ts";
+import type { Output } from "../../library/client/operations.ts";
+import { limits } from "../../core/kernel/limits.ts";
 import { POLL } from "../data/feed.ts";
 import { useReading, useView } from "../data/hooks.ts";
 import { clockTime, count, duration, linkTo, visible } from "../format.ts";

@@ -1,7 +1,7 @@
 import type { VNode } from "preact";
-import type { Caller } from "../../client/caller.ts";
-import type { MufakatError } from "../../client/errors.ts";
-import type { Output } from "../../client/operations.ts";
+import type { Caller } from "../../library/client/caller.ts";
+import type { MufakatError } from "../../library/client/errors.ts";
+import type { Output } from "../../library/client/operations.ts";
 import { POLL } from "../data/feed.ts";
 import { useReading, useView } from "../data/hooks.ts";
 import type { Member } from "../data/live.ts";

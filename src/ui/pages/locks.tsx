@@ -1,8 +1,8 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import type { Caller } from "../../client/caller.ts";
-import type { Output } from "../../client/operations.ts";
-import { limits } from "../../kernel/limits.ts";
+import type { Caller } from "../../library/client/caller.ts";
+import type { Output } from "../../library/client/operations.ts";
+import { limits } from "../../core/kernel/limits.ts";
 import { type Claims, longestWait } from "../data/claims.ts";
 import { POLL } from "../data/feed.ts";
 import { useReading, useView } from "../data/hooks.ts";

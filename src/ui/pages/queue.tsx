@@ -1,7 +1,7 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { isFull } from "../../kernel/full-queue.ts";
-import type { Output } from "../../client/operations.ts";
+import { isFull } from "../../core/kernel/full-queue.ts";
+import type { Output } from "../../library/client/operations.ts";
 import { POLL } from "../data/feed.ts";
 import { useReading, useView } from "../data/hooks.ts";
 import { type Queue, useQueueHistory } from "../data/queue-history.ts";

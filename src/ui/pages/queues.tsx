@@ -1,7 +1,7 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { isFull } from "../../kernel/full-queue.ts";
-import { limits } from "../../kernel/limits.ts";
+import { isFull } from "../../core/kernel/full-queue.ts";
+import { limits } from "../../core/kernel/limits.ts";
 import { POLL } from "../data/feed.ts";
 import { useReading, useView } from "../data/hooks.ts";
 import { type RatedQueue, useQueueHistory } from "../data/queue-history.ts";

@@ -1,7 +1,7 @@
 import { createContext, type VNode } from "preact";
 import { useContext, useLayoutEffect, useRef, useState } from "preact/hooks";
-import type { Caller } from "../../client/caller.ts";
-import { messageOf } from "../../client/errors.ts";
+import type { Caller } from "../../library/client/caller.ts";
+import { messageOf } from "../../library/client/errors.ts";
 import { Attempts } from "../data/attempts.ts";
 import { useEvent, useView } from "../data/hooks.ts";
 import type { View } from "../data/live.ts";

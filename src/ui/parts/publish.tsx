@@ -1,10 +1,10 @@
 import type { VNode } from "preact";
-import type { Caller } from "../../client/caller.ts";
-import { MufakatError } from "../../client/errors.ts";
-import { RawJson } from "../../client/json.ts";
-import { limits } from "../../kernel/limits.ts";
-import { TextError } from "../../text/decode.ts";
-import { readJson } from "../../text/json.ts";
+import type { Caller } from "../../library/client/caller.ts";
+import { MufakatError } from "../../library/client/errors.ts";
+import { RawJson } from "../../library/client/json.ts";
+import { limits } from "../../core/kernel/limits.ts";
+import { TextError } from "../../api/text/decode.ts";
+import { readJson } from "../../api/text/json.ts";
 import { bytes } from "../format.ts";
 import { Action, type Submission } from "./actions.tsx";
 

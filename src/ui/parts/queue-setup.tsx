@@ -1,8 +1,8 @@
 /** The cards of a queue's page that show how it is served: its workers, settings and schedules. */
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import type { Output } from "../../client/operations.ts";
-import { limits } from "../../kernel/limits.ts";
+import type { Output } from "../../library/client/operations.ts";
+import { limits } from "../../core/kernel/limits.ts";
 import { POLL } from "../data/feed.ts";
 import { useReading, useView } from "../data/hooks.ts";
 import { isUnsupported } from "../data/track.ts";

@@ -1,5 +1,5 @@
 import type { VNode } from "preact";
-import type { Caller } from "../../client/caller.ts";
+import type { Caller } from "../../library/client/caller.ts";
 import type { Semaphore } from "../data/claims.ts";
 import { clientOf, count, duration, plural, visible } from "../format.ts";
 import { Action } from "./actions.tsx";

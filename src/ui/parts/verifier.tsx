@@ -1,9 +1,9 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import type { Caller } from "../../client/caller.ts";
-import { messageOf } from "../../client/errors.ts";
-import { ledgerMethods } from "../../client/ledger.ts";
-import { jsonOf } from "../../client/ledger/receipt.ts";
+import type { Caller } from "../../library/client/caller.ts";
+import { messageOf } from "../../library/client/errors.ts";
+import { ledgerMethods } from "../../library/client/ledger.ts";
+import { jsonOf } from "../../library/client/ledger/receipt.ts";
 import { visible } from "../format.ts";
 import { Card, Notice, Payload } from "./layout.tsx";
 

@@ -1,7 +1,7 @@
 import type { VNode } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import uPlot from "uplot";
-import { limits } from "../../kernel/limits.ts";
+import { limits } from "../../core/kernel/limits.ts";
 import { useEvent } from "../data/hooks.ts";
 import { clockTime, dayTimes, type Format } from "../format.ts";
 import { Card } from "../parts/layout.tsx";

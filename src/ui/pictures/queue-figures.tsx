@@ -1,5 +1,5 @@
 import type { VNode } from "preact";
-import { limits } from "../../kernel/limits.ts";
+import { limits } from "../../core/kernel/limits.ts";
 import type { QueueHistory, QueuePoint } from "../data/queue-history.ts";
 import { amount, count, duration, rate } from "../format.ts";
 import { Stats } from "../parts/layout.tsx";

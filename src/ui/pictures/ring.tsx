@@ -1,7 +1,7 @@
 import type { VNode } from "preact";
 import { useMemo } from "preact/hooks";
-import { HashRing } from "../../ring/hash-ring.ts";
-import { hash64 } from "../../ring/hash64.ts";
+import { HashRing } from "../../core/ring/hash-ring.ts";
+import { hash64 } from "../../core/ring/hash64.ts";
 import { useView } from "../data/hooks.ts";
 import { count, percent, visible } from "../format.ts";
 import { Empty, hueOf } from "../parts/layout.tsx";

@@ -1,5 +1,5 @@
 import type { VNode } from "preact";
-import type { Output } from "../../client/operations.ts";
+import type { Output } from "../../library/client/operations.ts";
 import { POLL } from "../data/feed.ts";
 import { useReading, useView } from "../data/hooks.ts";
 import { clockTime } from "../format.ts";

@@ -1,5 +1,5 @@
 import type { VNode } from "preact";
-import type { Rates, RouteCounts } from "../../kernel/rates.ts";
+import type { Rates, RouteCounts } from "../../core/kernel/rates.ts";
 import { useView } from "../data/hooks.ts";
 import { quantile, sum, total, withoutWaits } from "../data/rates.ts";
 import type { Moment } from "../data/track.ts";

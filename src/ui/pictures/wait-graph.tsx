@@ -1,5 +1,5 @@
 import type { VNode } from "preact";
-import type { Output } from "../../client/operations.ts";
+import type { Output } from "../../library/client/operations.ts";
 import type { Claims } from "../data/claims.ts";
 import { clientOf, plural, visible } from "../format.ts";
 import { Empty } from "../parts/layout.tsx";

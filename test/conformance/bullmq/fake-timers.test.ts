@@ -1,6 +1,6 @@
 /** An application's tests fake their timers and let the clock jump. That is no outage, so BullMQ's objects go on. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
-import { type Cluster, connect } from "../../../src/client/index.ts";
+import { type Cluster, connect } from "../../../src/library/client/index.ts";
 import { memoryCluster } from "../../../src/testing/index.ts";
 import { ProcessCluster } from "../../support/cluster/process-cluster.ts";
 import { eventually } from "../../support/eventually.ts";

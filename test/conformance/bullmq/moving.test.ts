@@ -1,13 +1,13 @@
 /** `moveJobs` between a Redis process and the in-memory cluster. */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, setSystemTime, spyOn, test } from "bun:test";
 import type { Job, RedisQueueBackend } from "bullmq";
-import type { JobBackend } from "../../../src/bullmq/backend.ts";
-import { moveJobs } from "../../../src/bullmq/move/move-jobs.ts";
-import { WRITE_COUNT } from "../../../src/bullmq/move/redis-scripts.ts";
-import { RedisStore } from "../../../src/bullmq/move/redis-store.ts";
-import type { MoveOptions, MoveReport } from "../../../src/bullmq/move/types.ts";
-import { limits } from "../../../src/kernel/limits.ts";
-import { Prng } from "../../../src/kernel/prng.ts";
+import type { JobBackend } from "../../../src/library/bullmq/backend.ts";
+import { moveJobs } from "../../../src/library/bullmq/move/move-jobs.ts";
+import { WRITE_COUNT } from "../../../src/library/bullmq/move/redis-scripts.ts";
+import { RedisStore } from "../../../src/library/bullmq/move/redis-store.ts";
+import type { MoveOptions, MoveReport } from "../../../src/library/bullmq/move/types.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
+import { Prng } from "../../../src/core/kernel/prng.ts";
 import { eventually } from "../../support/eventually.ts";
 import { addBacklog, addStartedFlow, namesIn, pictureOf } from "../../support/jobs/moving/backlog.ts";
 import { moveUntil } from "../../support/jobs/moving/interrupt.ts";

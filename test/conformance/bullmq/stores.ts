@@ -1,5 +1,5 @@
 import { Redis } from "ioredis";
-import { backend } from "../../../src/bullmq/index.ts";
+import { backend } from "../../../src/library/bullmq/index.ts";
 import { memoryCluster } from "../../../src/testing/index.ts";
 import { RedisServer } from "../../support/redis/redis-server.ts";
 import type { Store } from "./application.ts";

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import type { CacheHit } from "../../../src/engine/cache/cache-backend.ts";
+import type { CacheHit } from "../../../src/node/engine/cache/cache-backend.ts";
 import { MemoryCache } from "../../support/cache/memory-cache.ts";
 import type { TestedCache } from "./subject.ts";
 import { TestKey } from "./test-key.ts";

@@ -1,4 +1,4 @@
-import type { CacheBackend } from "../../../src/engine/cache/cache-backend.ts";
+import type { CacheBackend } from "../../../src/node/engine/cache/cache-backend.ts";
 
 /** The cache methods available over every transport, including HTTP. */
 export type TestedCache = Pick<CacheBackend, "read" | "write" | "remove" | "invalidate"> &

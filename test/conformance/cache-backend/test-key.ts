@@ -6,7 +6,7 @@ import {
   type Precondition,
   type WriteOptions,
   type Written,
-} from "../../../src/engine/cache/cache-backend.ts";
+} from "../../../src/node/engine/cache/cache-backend.ts";
 import { eventually } from "../../support/eventually.ts";
 import type { TestedCache } from "./subject.ts";
 

@@ -1,9 +1,9 @@
 import { expect, test } from "bun:test";
 import { AsyncLocalStorage } from "node:async_hooks";
-import type { CacheKey } from "../../../src/client/cache.ts";
-import type { LoadOptions } from "../../../src/client/cache/loads.ts";
-import { RawJson, type TraceHook } from "../../../src/client/index.ts";
-import { limits } from "../../../src/kernel/limits.ts";
+import type { CacheKey } from "../../../src/library/client/cache.ts";
+import type { LoadOptions } from "../../../src/library/client/cache/loads.ts";
+import { RawJson, type TraceHook } from "../../../src/library/client/index.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
 import { eventually } from "../../support/eventually.ts";
 import { type ClientSubject, uniqueName } from "./subject.ts";
 

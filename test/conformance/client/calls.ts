@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
-import { MufakatError, RawJson } from "../../../src/client/index.ts";
-import { limits } from "../../../src/kernel/limits.ts";
+import { MufakatError, RawJson } from "../../../src/library/client/index.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
 import { eventually } from "../../support/eventually.ts";
 import { type ClientSubject, uniqueName } from "./subject.ts";
 

@@ -1,8 +1,8 @@
 import { expect, spyOn, test } from "bun:test";
 import { type Context, Hono } from "hono";
-import { connectionError, MufakatError } from "../../../src/client/errors.ts";
-import { cached, type CachedOptions, requireFence, withLock } from "../../../src/client/hono.ts";
-import { type Cluster, connect } from "../../../src/client/index.ts";
+import { connectionError, MufakatError } from "../../../src/library/client/errors.ts";
+import { cached, type CachedOptions, requireFence, withLock } from "../../../src/library/client/hono.ts";
+import { type Cluster, connect } from "../../../src/library/client/index.ts";
 import { eventually } from "../../support/eventually.ts";
 import { type ClientSubject, uniqueName } from "./subject.ts";
 

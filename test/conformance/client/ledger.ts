@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
-import { RawJson } from "../../../src/client/index.ts";
-import { verifyReceipt } from "../../../src/client/ledger/receipt.ts";
-import { limits } from "../../../src/kernel/limits.ts";
+import { RawJson } from "../../../src/library/client/index.ts";
+import { verifyReceipt } from "../../../src/library/client/ledger/receipt.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
 import { type ClientSubject, uniqueName } from "./subject.ts";
 
 const settled = (call: Promise<unknown>) => call.catch((error: unknown) => error);

@@ -3,7 +3,7 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import { getEventListeners } from "node:events";
 import { hostname } from "node:os";
 import { inspect } from "node:util";
-import type { Cluster, Held, MufakatError } from "../../../src/client/index.ts";
+import type { Cluster, Held, MufakatError } from "../../../src/library/client/index.ts";
 import { eventually } from "../../support/eventually.ts";
 import { IS_PATIENT, slowClock } from "../../support/patience.ts";
 import { type ClientSubject, uniqueName } from "./subject.ts";

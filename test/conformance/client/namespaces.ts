@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { createHash } from "node:crypto";
-import { type CacheNamespace, type NamespaceLoadOptions, RawJson } from "../../../src/client/index.ts";
-import { limits } from "../../../src/kernel/limits.ts";
+import { type CacheNamespace, type NamespaceLoadOptions, RawJson } from "../../../src/library/client/index.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
 import { eventually } from "../../support/eventually.ts";
 import { IS_PATIENT } from "../../support/patience.ts";
 import { type ClientSubject, uniqueName } from "./subject.ts";

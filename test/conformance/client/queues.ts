@@ -1,9 +1,9 @@
 import { expect, test } from "bun:test";
 import { AsyncLocalStorage } from "node:async_hooks";
 import { setTimeout as sleep } from "node:timers/promises";
-import { DeadLetterError, type MufakatError, RetryLaterError } from "../../../src/client/index.ts";
-import type { Queue, QueueStats } from "../../../src/client/queue.ts";
-import type { Job } from "../../../src/client/queue/delivery.ts";
+import { DeadLetterError, type MufakatError, RetryLaterError } from "../../../src/library/client/index.ts";
+import type { Queue, QueueStats } from "../../../src/library/client/queue.ts";
+import type { Job } from "../../../src/library/client/queue/delivery.ts";
 import { eventually } from "../../support/eventually.ts";
 import { type ClientSubject, uniqueName } from "./subject.ts";
 

@@ -1,5 +1,5 @@
 import { readdirSync } from "node:fs";
-import type { Cluster, ConnectOptions } from "../../../src/client/index.ts";
+import type { Cluster, ConnectOptions } from "../../../src/library/client/index.ts";
 
 /** A cluster under the client conformance suite. Tests share it, so each uses names of its own. */
 export interface ClientSubject {

@@ -1,4 +1,4 @@
-import type { Delivery, NewMessage, Receipt } from "../../../src/queue/types.ts";
+import type { Delivery, NewMessage, Receipt } from "../../../src/core/queue/types.ts";
 
 /** Longer than any test, so it never elapses. */
 export const HOUR_MS = 3_600_000;

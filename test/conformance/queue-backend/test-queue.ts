@@ -1,5 +1,5 @@
 import { expect } from "bun:test";
-import { limits } from "../../../src/kernel/limits.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
 import type {
   QueryOptions,
   QueueBackend,
@@ -7,8 +7,8 @@ import type {
   Subscribed,
   SubscribeOptions,
   SubscribeRequest,
-} from "../../../src/server/queues/backend.ts";
-import type { QueueSettings } from "../../../src/queue/queue-settings.ts";
+} from "../../../src/node/server/queues/backend.ts";
+import type { QueueSettings } from "../../../src/core/queue/queue-settings.ts";
 import type {
   Delivery,
   MessageState,
@@ -19,7 +19,7 @@ import type {
   Receipt,
   Settlement,
   SettlementResult,
-} from "../../../src/queue/types.ts";
+} from "../../../src/core/queue/types.ts";
 import { eventually } from "../../support/eventually.ts";
 import { HOUR_MS, message, SOON_MS, textsOf } from "./messages.ts";
 

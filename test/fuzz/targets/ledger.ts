@@ -1,26 +1,26 @@
 /* The ledger's messages, records, saved state and proofs. */
 import { join } from "node:path";
-import { MufakatError } from "../../../src/client/errors.ts";
-import { verifyReceipt } from "../../../src/client/ledger/receipt.ts";
+import { MufakatError } from "../../../src/library/client/errors.ts";
+import { verifyReceipt } from "../../../src/library/client/ledger/receipt.ts";
 import {
   decodeCertificate,
   decodeContent,
   encodeCertificate,
   encodeContent,
-} from "../../../src/engine/ledger/batch-record.ts";
-import { ed25519Signer, publicKeyOf } from "../../../src/io/crypto/ed25519.ts";
-import { StartError } from "../../../src/kernel/start-error.ts";
-import { appendProgram } from "../../../src/ledger/appending.ts";
-import { Ledger } from "../../../src/ledger/ledger.ts";
-import { proveEntry } from "../../../src/ledger/proof.ts";
-import { frameOf, messagesIn } from "../../../src/pbft/frames.ts";
-import type { Message } from "../../../src/pbft/types.ts";
-import { readLedgerRecord, writeLedgerRecord } from "../../../src/pbft/record-codec.ts";
-import { RequiredSignatures } from "../../../src/pbft/required-signatures.ts";
-import { Validators } from "../../../src/pbft/validators.ts";
-import { clusterIdOf, readGenesis } from "../../../src/server/ledger/genesis.ts";
-import { LedgerTexts } from "../../../src/server/ledger/texts.ts";
-import { NotProvenError, TextVerifier } from "../../../src/server/ledger/verify-text.ts";
+} from "../../../src/node/engine/ledger/batch-record.ts";
+import { ed25519Signer, publicKeyOf } from "../../../src/node/io/crypto/ed25519.ts";
+import { StartError } from "../../../src/core/kernel/start-error.ts";
+import { appendProgram } from "../../../src/core/ledger/appending.ts";
+import { Ledger } from "../../../src/core/ledger/ledger.ts";
+import { proveEntry } from "../../../src/core/ledger/proof.ts";
+import { frameOf, messagesIn } from "../../../src/core/pbft/frames.ts";
+import type { Message } from "../../../src/core/pbft/types.ts";
+import { readLedgerRecord, writeLedgerRecord } from "../../../src/core/pbft/record-codec.ts";
+import { RequiredSignatures } from "../../../src/core/pbft/required-signatures.ts";
+import { Validators } from "../../../src/core/pbft/validators.ts";
+import { clusterIdOf, readGenesis } from "../../../src/node/server/ledger/genesis.ts";
+import { LedgerTexts } from "../../../src/node/server/ledger/texts.ts";
+import { NotProvenError, TextVerifier } from "../../../src/node/server/ledger/verify-text.ts";
 import { simSha256 as sha256 } from "../../../src/sim/ledger/sim-keys.ts";
 import { PbftCluster, testRealm } from "../../support/ledger/pbft-cluster.ts";
 import { anyLedgerRecord, anyMessage } from "../../support/ledger/pbft-messages.ts";

@@ -1,19 +1,19 @@
 /* The commands, results, questions and snapshots of the lock and queue machines. */
-import { ByteReader, DecodeError } from "../../../src/kernel/bytes.ts";
-import { FEATURE_LEVEL } from "../../../src/kernel/feature-level.ts";
-import { BLOCK_LENGTH_BYTES, BlockReader, BlockWriter } from "../../../src/kernel/snapshot-blocks.ts";
-import { snapshotBytes } from "../../../src/kernel/snapshot-pages.ts";
-import { runAtOnce } from "../../../src/kernel/steps.ts";
-import * as lockCodec from "../../../src/control/commands.ts";
-import { ControlMachine } from "../../../src/control/control-machine.ts";
-import type { ControlResult } from "../../../src/control/types.ts";
-import type { MachineEntry } from "../../../src/machine/types.ts";
-import * as queueCodec from "../../../src/queue/commands.ts";
-import { decodePage, encodePage, type PagedMessage } from "../../../src/queue/pages.ts";
-import { decodeAnswer, encodeAnswer } from "../../../src/queue/answers.ts";
-import { answerTo, decodeQuestion, encodeQuestion, type QueueQuestion } from "../../../src/queue/questions.ts";
-import { QueueMachine } from "../../../src/queue/queue-machine.ts";
-import { decodeResult, encodeResult } from "../../../src/queue/results.ts";
+import { ByteReader, DecodeError } from "../../../src/core/kernel/bytes.ts";
+import { FEATURE_LEVEL } from "../../../src/core/kernel/feature-level.ts";
+import { BLOCK_LENGTH_BYTES, BlockReader, BlockWriter } from "../../../src/core/kernel/snapshot-blocks.ts";
+import { snapshotBytes } from "../../../src/core/kernel/snapshot-pages.ts";
+import { runAtOnce } from "../../../src/core/kernel/steps.ts";
+import * as lockCodec from "../../../src/core/control/commands.ts";
+import { ControlMachine } from "../../../src/core/control/control-machine.ts";
+import type { ControlResult } from "../../../src/core/control/types.ts";
+import type { MachineEntry } from "../../../src/core/machine/types.ts";
+import * as queueCodec from "../../../src/core/queue/commands.ts";
+import { decodePage, encodePage, type PagedMessage } from "../../../src/core/queue/pages.ts";
+import { decodeAnswer, encodeAnswer } from "../../../src/core/queue/answers.ts";
+import { answerTo, decodeQuestion, encodeQuestion, type QueueQuestion } from "../../../src/core/queue/questions.ts";
+import { QueueMachine } from "../../../src/core/queue/queue-machine.ts";
+import { decodeResult, encodeResult } from "../../../src/core/queue/results.ts";
 import { joined } from "../../support/cluster/backup-file.ts";
 import {
   BOUNDS_COMMANDS,

@@ -1,12 +1,12 @@
 /* The decoders of the peer port. */
-import { type PeerMessage, readPeerMessages, writePeerMessage } from "../../../src/engine/peer-messages.ts";
+import { type PeerMessage, readPeerMessages, writePeerMessage } from "../../../src/node/engine/peer-messages.ts";
 import {
   FRAME_OVERHEAD_BYTES,
   FrameDecoder,
   type FrameType,
   frameTypes,
   writeFrame,
-} from "../../../src/io/peer/frames.ts";
+} from "../../../src/node/io/peer/frames.ts";
 import {
   checkGreeting,
   decodeGreeting,
@@ -15,11 +15,11 @@ import {
   encodeRefusal,
   type Greeting,
   isRefusal,
-} from "../../../src/io/peer/handshake.ts";
-import { crc32c } from "../../../src/kernel/crc32c.ts";
-import { decodeConfiguration, encodeConfiguration } from "../../../src/raft/configuration.ts";
-import type { Configuration } from "../../../src/raft/types.ts";
-import { readU32, writeU32 } from "../../../src/wal/integers.ts";
+} from "../../../src/node/io/peer/handshake.ts";
+import { crc32c } from "../../../src/core/kernel/crc32c.ts";
+import { decodeConfiguration, encodeConfiguration } from "../../../src/core/raft/configuration.ts";
+import type { Configuration } from "../../../src/core/raft/types.ts";
+import { readU32, writeU32 } from "../../../src/core/wal/integers.ts";
 import { joined } from "../../support/cluster/backup-file.ts";
 import { parcel } from "../../support/cache/cache-messages.ts";
 import { nodeFactsOf } from "../../support/engine/engine-fakes.ts";

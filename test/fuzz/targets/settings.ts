@@ -1,11 +1,11 @@
 /* A node's settings from each source. The cases only parse: none starts a node or dials an address. */
 import { join } from "node:path";
 import { CliError } from "../../../src/cli/support/cli-error.ts";
-import { parseHostPort } from "../../../src/settings/addresses.ts";
-import { kebabCase, variableName } from "../../../src/settings/setting.ts";
-import { nodeConfiguration, type NodeFlags } from "../../../src/settings/node-configuration.ts";
-import { formatHostPort, type HostPort, readHostPort } from "../../../src/text/addresses.ts";
-import { StartError } from "../../../src/kernel/start-error.ts";
+import { parseHostPort } from "../../../src/node/settings/addresses.ts";
+import { kebabCase, variableName } from "../../../src/node/settings/setting.ts";
+import { nodeConfiguration, type NodeFlags } from "../../../src/node/settings/node-configuration.ts";
+import { formatHostPort, type HostPort, readHostPort } from "../../../src/api/text/addresses.ts";
+import { StartError } from "../../../src/core/kernel/start-error.ts";
 import { bytesOf, stored, textOf } from "../inputs.ts";
 import { assertSame, roundTrip, type Subject, type Target, unlessRefused } from "../target.ts";
 

@@ -1,40 +1,40 @@
 /* The decoders of the data directory and of backups. Samples omit checksums and padding, which each case gets back. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { decodeIdentity, IDENTITY_FILE, rewriteIdentity } from "../../../src/io/disk/directory-identity.ts";
-import { decodeRecord, encodeRecord } from "../../../src/server/queues/redis/records.ts";
-import { BackupError } from "../../../src/wal/backup-error.ts";
-import { ByteReader, ByteWriter, DecodeError } from "../../../src/kernel/bytes.ts";
-import { crc32c } from "../../../src/kernel/crc32c.ts";
-import { encodeConfiguration } from "../../../src/raft/configuration.ts";
-import { BackupWriter } from "../../../src/wal/backup-format.ts";
-import { BackupReader } from "../../../src/wal/backup-reader.ts";
-import { decodeOutline, encodeOutline, type Outline } from "../../../src/wal/checkpoint-outline.ts";
-import { LogDamageError, LogFormatError } from "../../../src/wal/errors.ts";
-import { alignUnit, sealUnit, UNIT_HEAD_BYTES } from "../../../src/wal/frame.ts";
+import { decodeIdentity, IDENTITY_FILE, rewriteIdentity } from "../../../src/node/io/disk/directory-identity.ts";
+import { decodeRecord, encodeRecord } from "../../../src/node/server/queues/redis/records.ts";
+import { BackupError } from "../../../src/core/wal/backup-error.ts";
+import { ByteReader, ByteWriter, DecodeError } from "../../../src/core/kernel/bytes.ts";
+import { crc32c } from "../../../src/core/kernel/crc32c.ts";
+import { encodeConfiguration } from "../../../src/core/raft/configuration.ts";
+import { BackupWriter } from "../../../src/core/wal/backup-format.ts";
+import { BackupReader } from "../../../src/core/wal/backup-reader.ts";
+import { decodeOutline, encodeOutline, type Outline } from "../../../src/core/wal/checkpoint-outline.ts";
+import { LogDamageError, LogFormatError } from "../../../src/core/wal/errors.ts";
+import { alignUnit, sealUnit, UNIT_HEAD_BYTES } from "../../../src/core/wal/frame.ts";
 import {
   HARD_STATE_FILE,
   HARD_STATE_SLOT_BYTES,
   HardStateCopy,
   type HardStateSlot,
-} from "../../../src/wal/hard-state-copy.ts";
+} from "../../../src/core/wal/hard-state-copy.ts";
 import {
   decodeEntries,
   readRecords,
   writeExtent,
   writeOldestSegment,
   writeRecord,
-} from "../../../src/wal/record-codec.ts";
-import type { LogRecord } from "../../../src/wal/records.ts";
-import { ScratchVolume } from "../../../src/wal/scratch-volume.ts";
-import { encodeSegmentHead, type Segment, SEGMENT_HEAD_BYTES, segmentName } from "../../../src/wal/segment.ts";
-import { contentOf } from "../../../src/wal/snapshot-content.ts";
+} from "../../../src/core/wal/record-codec.ts";
+import type { LogRecord } from "../../../src/core/wal/records.ts";
+import { ScratchVolume } from "../../../src/core/wal/scratch-volume.ts";
+import { encodeSegmentHead, type Segment, SEGMENT_HEAD_BYTES, segmentName } from "../../../src/core/wal/segment.ts";
+import { contentOf } from "../../../src/core/wal/snapshot-content.ts";
 import {
   decodeSnapshotHead,
   encodeSnapshotHead,
   SNAPSHOT_HEAD_BYTES,
   type SnapshotHead,
-} from "../../../src/wal/snapshot-header.ts";
+} from "../../../src/core/wal/snapshot-header.ts";
 import { backupHead, joined, snapshotOf } from "../../support/cluster/backup-file.ts";
 import {
   entries,

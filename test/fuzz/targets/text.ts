@@ -5,14 +5,14 @@ import { decodeAckToken, encodeAckToken, type ReceiptFields } from "../../../src
 import { ApiError } from "../../../src/api/errors.ts";
 import { examples } from "../../../src/api/examples.ts";
 import { numbered } from "../../../src/api/queues/fields.ts";
-import { freshnessOf } from "../../../src/io/origins/freshness.ts";
-import { elementSlices, memberSlice, memberSlices } from "../../../src/text/json-slices.ts";
-import { readUtf8 } from "../../../src/kernel/utf8.ts";
-import { TextError } from "../../../src/text/decode.ts";
-import { isSameJson, parseExactly } from "../../../src/text/exact-json.ts";
-import { findJsonFault } from "../../../src/text/json-fault.ts";
-import { jsonDocuments } from "../../../src/text/json-stream.ts";
-import { readJson } from "../../../src/text/json.ts";
+import { freshnessOf } from "../../../src/node/io/origins/freshness.ts";
+import { elementSlices, memberSlice, memberSlices } from "../../../src/api/text/json-slices.ts";
+import { readUtf8 } from "../../../src/core/kernel/utf8.ts";
+import { TextError } from "../../../src/api/text/decode.ts";
+import { isSameJson, parseExactly } from "../../../src/api/text/exact-json.ts";
+import { findJsonFault } from "../../../src/api/text/json-fault.ts";
+import { jsonDocuments } from "../../../src/api/text/json-stream.ts";
+import { readJson } from "../../../src/api/text/json.ts";
 import { bytesOf, jsonOf, streamOf, textOf, withChecksum } from "../inputs.ts";
 import { assertSame, roundTrip, type Subject, type Target, unlessRefused } from "../target.ts";
 

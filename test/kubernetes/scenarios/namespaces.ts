@@ -1,6 +1,6 @@
 /** Two releases with one name and without keys, whose clusters have the same id. The clients run in `staging`. */
 import { expect, mock, test } from "bun:test";
-import { connect } from "../../../src/client/node.ts";
+import { connect } from "../../../src/library/client/node.ts";
 import { kubectl, NODES, run, timed, until } from "../operator.ts";
 
 const NAMESPACES = ["staging", "production"];

@@ -1,6 +1,6 @@
 /** Installations with other values than the default ones. */
 import { expect, test } from "bun:test";
-import { connect } from "../../../src/client/node.ts";
+import { connect } from "../../../src/library/client/node.ts";
 import { Load } from "../load.ts";
 import { block, containersOf, forward, run, untilServed } from "../operator.ts";
 

@@ -1,8 +1,8 @@
-import type { StateMachine } from "../../../src/engine/consensus/state-machine.ts";
-import type { ControlMachine } from "../../../src/control/control-machine.ts";
-import { Semaphore } from "../../../src/locks/semaphores.ts";
-import type { ControlResult } from "../../../src/control/types.ts";
-import type { LockGrant } from "../../../src/locks/results.ts";
+import type { StateMachine } from "../../../src/node/engine/consensus/state-machine.ts";
+import type { ControlMachine } from "../../../src/core/control/control-machine.ts";
+import { Semaphore } from "../../../src/core/locks/semaphores.ts";
+import type { ControlResult } from "../../../src/core/control/types.ts";
+import type { LockGrant } from "../../../src/core/locks/results.ts";
 import { withApply } from "../machines.ts";
 import { patch } from "../patch.ts";
 import type { Plants } from "../plant.ts";

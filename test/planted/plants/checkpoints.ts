@@ -1,8 +1,8 @@
-import { snapshotBytes, type SnapshotPiece } from "../../../src/kernel/snapshot-pages.ts";
-import type { QueueResult } from "../../../src/queue/results.ts";
-import { PagedList } from "../../../src/queue/paged-list.ts";
-import { QueueMachine } from "../../../src/queue/queue-machine.ts";
-import { CheckpointWriter } from "../../../src/wal/checkpoint-writer.ts";
+import { snapshotBytes, type SnapshotPiece } from "../../../src/core/kernel/snapshot-pages.ts";
+import type { QueueResult } from "../../../src/core/queue/results.ts";
+import { PagedList } from "../../../src/core/queue/paged-list.ts";
+import { QueueMachine } from "../../../src/core/queue/queue-machine.ts";
+import { CheckpointWriter } from "../../../src/core/wal/checkpoint-writer.ts";
 import { withApply } from "../machines.ts";
 import { patch, withPatches } from "../patch.ts";
 import type { Plants } from "../plant.ts";

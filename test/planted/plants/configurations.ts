@@ -1,10 +1,10 @@
-import { FeatureLevels } from "../../../src/engine/consensus/feature-levels.ts";
-import { type Members, MembersInForce } from "../../../src/engine/consensus/members.ts";
-import { Membership } from "../../../src/engine/consensus/membership.ts";
-import { Configurations, encodeConfiguration, withoutNode } from "../../../src/raft/configuration.ts";
-import { Leadership } from "../../../src/raft/leadership.ts";
-import { Raft } from "../../../src/raft/raft.ts";
-import type { Configuration } from "../../../src/raft/types.ts";
+import { FeatureLevels } from "../../../src/node/engine/consensus/feature-levels.ts";
+import { type Members, MembersInForce } from "../../../src/node/engine/consensus/members.ts";
+import { Membership } from "../../../src/node/engine/consensus/membership.ts";
+import { Configurations, encodeConfiguration, withoutNode } from "../../../src/core/raft/configuration.ts";
+import { Leadership } from "../../../src/core/raft/leadership.ts";
+import { Raft } from "../../../src/core/raft/raft.ts";
+import type { Configuration } from "../../../src/core/raft/types.ts";
 import { patch, patchGetter } from "../patch.ts";
 import type { Plants } from "../plant.ts";
 

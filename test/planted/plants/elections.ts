@@ -1,6 +1,6 @@
-import { Election } from "../../../src/raft/election.ts";
-import { Leadership } from "../../../src/raft/leadership.ts";
-import { Raft } from "../../../src/raft/raft.ts";
+import { Election } from "../../../src/core/raft/election.ts";
+import { Leadership } from "../../../src/core/raft/leadership.ts";
+import { Raft } from "../../../src/core/raft/raft.ts";
 import { hastyTransfer, raftOnly, withLongLog } from "../messages.ts";
 import { patch } from "../patch.ts";
 import type { Plants } from "../plant.ts";

@@ -1,8 +1,8 @@
-import type { StateMachine } from "../../../src/engine/consensus/state-machine.ts";
-import { execute } from "../../../src/jobs/execute.ts";
-import { NEAR_CACHE_LEVEL } from "../../../src/kernel/feature-level.ts";
-import type { QueueMachine } from "../../../src/queue/queue-machine.ts";
-import type { QueueResult } from "../../../src/queue/results.ts";
+import type { StateMachine } from "../../../src/node/engine/consensus/state-machine.ts";
+import { execute } from "../../../src/core/jobs/execute.ts";
+import { NEAR_CACHE_LEVEL } from "../../../src/core/kernel/feature-level.ts";
+import type { QueueMachine } from "../../../src/core/queue/queue-machine.ts";
+import type { QueueResult } from "../../../src/core/queue/results.ts";
 import { SIM_PREFIX } from "../../../src/sim/checks/job-judge.ts";
 import { withApply } from "../machines.ts";
 import { COMPLETE_AND_DELETE, dropPostponedJobs, forgetCompletions, releaseParents } from "../job-commands.ts";

@@ -1,5 +1,5 @@
-import { GroupHost } from "../../../src/engine/consensus/group-host.ts";
-import { LeaseTime } from "../../../src/raft/lease-time.ts";
+import { GroupHost } from "../../../src/node/engine/consensus/group-host.ts";
+import { LeaseTime } from "../../../src/core/raft/lease-time.ts";
 import { raftOnly } from "../messages.ts";
 import { withApply } from "../machines.ts";
 import { patch } from "../patch.ts";

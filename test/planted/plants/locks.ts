@@ -1,11 +1,11 @@
-import { Ingress } from "../../../src/engine/consensus/ingress.ts";
-import { decodeCommand } from "../../../src/control/commands.ts";
-import { CycleSearch } from "../../../src/locks/deadlock.ts";
-import { Fences } from "../../../src/locks/fences.ts";
-import { Claimant, Claimants, Lock } from "../../../src/locks/records.ts";
-import { Sessions } from "../../../src/locks/sessions.ts";
-import { LockState } from "../../../src/locks/state.ts";
-import type { ControlCommand } from "../../../src/control/types.ts";
+import { Ingress } from "../../../src/node/engine/consensus/ingress.ts";
+import { decodeCommand } from "../../../src/core/control/commands.ts";
+import { CycleSearch } from "../../../src/core/locks/deadlock.ts";
+import { Fences } from "../../../src/core/locks/fences.ts";
+import { Claimant, Claimants, Lock } from "../../../src/core/locks/records.ts";
+import { Sessions } from "../../../src/core/locks/sessions.ts";
+import { LockState } from "../../../src/core/locks/state.ts";
+import type { ControlCommand } from "../../../src/core/control/types.ts";
 import {
   forgetsPlaces,
   grantsNameByName,

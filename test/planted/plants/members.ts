@@ -1,7 +1,7 @@
-import { Membership } from "../../../src/engine/consensus/membership.ts";
-import { Configurations, encodeConfiguration, isOneStep } from "../../../src/raft/configuration.ts";
-import { Followers } from "../../../src/raft/followers.ts";
-import { Leadership } from "../../../src/raft/leadership.ts";
+import { Membership } from "../../../src/node/engine/consensus/membership.ts";
+import { Configurations, encodeConfiguration, isOneStep } from "../../../src/core/raft/configuration.ts";
+import { Followers } from "../../../src/core/raft/followers.ts";
+import { Leadership } from "../../../src/core/raft/leadership.ts";
 import { type Patch, patch, patchGetter } from "../patch.ts";
 import type { Plants } from "../plant.ts";
 

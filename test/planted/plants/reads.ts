@@ -1,6 +1,6 @@
-import { GroupHost } from "../../../src/engine/consensus/group-host.ts";
-import { Leadership } from "../../../src/raft/leadership.ts";
-import { Rounds } from "../../../src/raft/rounds.ts";
+import { GroupHost } from "../../../src/node/engine/consensus/group-host.ts";
+import { Leadership } from "../../../src/core/raft/leadership.ts";
+import { Rounds } from "../../../src/core/raft/rounds.ts";
 import { viewOf, Workload } from "../../../src/sim/workloads/lock-workload.ts";
 import { patch } from "../patch.ts";
 import type { Plants } from "../plant.ts";

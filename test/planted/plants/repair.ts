@@ -1,6 +1,6 @@
-import { Ballot } from "../../../src/raft/election.ts";
-import { Raft } from "../../../src/raft/raft.ts";
-import { HardStateCopy } from "../../../src/wal/hard-state-copy.ts";
+import { Ballot } from "../../../src/core/raft/election.ts";
+import { Raft } from "../../../src/core/raft/raft.ts";
+import { HardStateCopy } from "../../../src/core/wal/hard-state-copy.ts";
 import { raftOnly } from "../messages.ts";
 import { patch, patchGetter } from "../patch.ts";
 import type { Plants } from "../plant.ts";

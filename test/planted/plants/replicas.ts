@@ -1,5 +1,5 @@
-import { FeatureLevels } from "../../../src/engine/consensus/feature-levels.ts";
-import { Leadership } from "../../../src/raft/leadership.ts";
+import { FeatureLevels } from "../../../src/node/engine/consensus/feature-levels.ts";
+import { Leadership } from "../../../src/core/raft/leadership.ts";
 import { diesUnseen, meansDeath, poisoned, skipping, unordered } from "../machines.ts";
 import { patch } from "../patch.ts";
 import type { Plants } from "../plant.ts";

@@ -1,9 +1,9 @@
-import { Followers } from "../../../src/raft/followers.ts";
-import { Leadership } from "../../../src/raft/leadership.ts";
-import { RaftLog } from "../../../src/raft/log.ts";
-import { Progress } from "../../../src/raft/progress.ts";
-import { Raft } from "../../../src/raft/raft.ts";
-import type { AppendRequest } from "../../../src/raft/types.ts";
+import { Followers } from "../../../src/core/raft/followers.ts";
+import { Leadership } from "../../../src/core/raft/leadership.ts";
+import { RaftLog } from "../../../src/core/raft/log.ts";
+import { Progress } from "../../../src/core/raft/progress.ts";
+import { Raft } from "../../../src/core/raft/raft.ts";
+import type { AppendRequest } from "../../../src/core/raft/types.ts";
 import { raftOnly } from "../messages.ts";
 import { patch } from "../patch.ts";
 import type { Plants } from "../plant.ts";

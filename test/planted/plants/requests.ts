@@ -1,8 +1,8 @@
-import { Router } from "../../../src/engine/consensus/router.ts";
-import { Ingress } from "../../../src/engine/consensus/ingress.ts";
-import { decodeCommand, encodeCommand } from "../../../src/control/commands.ts";
-import type { LockGrant } from "../../../src/locks/results.ts";
-import { IngressTable, KeyTable, OperationWindow } from "../../../src/machine/deduplication.ts";
+import { Router } from "../../../src/node/engine/consensus/router.ts";
+import { Ingress } from "../../../src/node/engine/consensus/ingress.ts";
+import { decodeCommand, encodeCommand } from "../../../src/core/control/commands.ts";
+import type { LockGrant } from "../../../src/core/locks/results.ts";
+import { IngressTable, KeyTable, OperationWindow } from "../../../src/core/machine/deduplication.ts";
 import { Workload } from "../../../src/sim/workloads/lock-workload.ts";
 import { lateCopies } from "../late-copies.ts";
 import { executingTwice, withApply } from "../machines.ts";

@@ -1,6 +1,6 @@
-import { RaftLog } from "../../../src/raft/log.ts";
-import { Snapshots } from "../../../src/raft/snapshots.ts";
-import type { Snapshot } from "../../../src/raft/types.ts";
+import { RaftLog } from "../../../src/core/raft/log.ts";
+import { Snapshots } from "../../../src/core/raft/snapshots.ts";
+import type { Snapshot } from "../../../src/core/raft/types.ts";
 import { forgettingFences } from "../machines.ts";
 import { patch } from "../patch.ts";
 import type { Plants } from "../plant.ts";

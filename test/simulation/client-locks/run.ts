@@ -1,7 +1,7 @@
-import { sleep } from "../../../src/client/clock.ts";
-import { type Cluster, MufakatError } from "../../../src/client/index.ts";
-import type { Held, Lock } from "../../../src/client/locks/types.ts";
-import { Prng } from "../../../src/kernel/prng.ts";
+import { sleep } from "../../../src/library/client/clock.ts";
+import { type Cluster, MufakatError } from "../../../src/library/client/index.ts";
+import type { Held, Lock } from "../../../src/library/client/locks/types.ts";
+import { Prng } from "../../../src/core/kernel/prng.ts";
 import { Timeline } from "./timeline.ts";
 import { NODES, World } from "./world.ts";
 

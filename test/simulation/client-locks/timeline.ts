@@ -1,5 +1,5 @@
-import type { Clock } from "../../../src/client/clock.ts";
-import type { Prng } from "../../../src/kernel/prng.ts";
+import type { Clock } from "../../../src/library/client/clock.ts";
+import type { Prng } from "../../../src/core/kernel/prng.ts";
 
 interface Event {
   /** In true time. A function, because pauses and jumps move the client's events. */

@@ -1,13 +1,13 @@
 import { ApiError } from "../../../src/api/errors.ts";
-import { refusalError } from "../../../src/client/errors.ts";
-import { type Cluster, connect } from "../../../src/client/index.ts";
-import type { Attempt, Link, LinkEvents } from "../../../src/client/transport.ts";
-import { encodeFeatureLevel, FEATURE_LEVEL } from "../../../src/kernel/feature-level.ts";
-import { encodeCommand } from "../../../src/control/commands.ts";
-import { ControlMachine } from "../../../src/control/control-machine.ts";
-import type { ControlCommand, ControlResult } from "../../../src/control/types.ts";
-import type { ControlGroup } from "../../../src/server/cluster/control-group.ts";
-import { lockOperations } from "../../../src/server/locks/operations.ts";
+import { refusalError } from "../../../src/library/client/errors.ts";
+import { type Cluster, connect } from "../../../src/library/client/index.ts";
+import type { Attempt, Link, LinkEvents } from "../../../src/library/client/transport.ts";
+import { encodeFeatureLevel, FEATURE_LEVEL } from "../../../src/core/kernel/feature-level.ts";
+import { encodeCommand } from "../../../src/core/control/commands.ts";
+import { ControlMachine } from "../../../src/core/control/control-machine.ts";
+import type { ControlCommand, ControlResult } from "../../../src/core/control/types.ts";
+import type { ControlGroup } from "../../../src/node/server/cluster/control-group.ts";
+import { lockOperations } from "../../../src/node/server/locks/operations.ts";
 import type { Timeline } from "./timeline.ts";
 
 export const NODES = ["http://node1", "http://node2", "http://node3"];

@@ -1,9 +1,9 @@
-import { CacheNode } from "../../../src/cache/cache-node.ts";
-import type { Change as ValueChange, Outcome } from "../../../src/cache/line.ts";
-import type { CacheBounds } from "../../../src/cache/lines.ts";
-import type { CacheMessage, Condition } from "../../../src/cache/messages.ts";
-import type { CacheEffect, CacheOptions } from "../../../src/cache/cache-context.ts";
-import { changedRoster, emptyRoster, type Roster } from "../../../src/control/roster.ts";
+import { CacheNode } from "../../../src/core/cache/cache-node.ts";
+import type { Change as ValueChange, Outcome } from "../../../src/core/cache/line.ts";
+import type { CacheBounds } from "../../../src/core/cache/lines.ts";
+import type { CacheMessage, Condition } from "../../../src/core/cache/messages.ts";
+import type { CacheEffect, CacheOptions } from "../../../src/core/cache/cache-context.ts";
+import { changedRoster, emptyRoster, type Roster } from "../../../src/core/control/roster.ts";
 
 const utf8 = new TextEncoder();
 /** Lines are packed at once, because most lines of a real cache are packed. */

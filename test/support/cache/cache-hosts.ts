@@ -1,13 +1,13 @@
-import { CacheHost, type CacheHostOptions } from "../../../src/engine/cache/cache-host.ts";
-import type { CacheBackend } from "../../../src/engine/cache/cache-backend.ts";
-import type { CacheStore } from "../../../src/engine/cache/cache-store.ts";
-import { EngineCache } from "../../../src/engine/cache/engine-cache.ts";
-import { OriginCache } from "../../../src/engine/cache/origin-cache.ts";
-import { type PeerMessage, readPeerMessages, writePeerMessage } from "../../../src/engine/peer-messages.ts";
-import { ByteWriter } from "../../../src/kernel/bytes.ts";
-import { FEATURE_LEVEL } from "../../../src/kernel/feature-level.ts";
-import { decodeRosterEntry, emptyRoster, rosterAfter } from "../../../src/control/roster.ts";
-import { cacheBacking } from "../../../src/server/cache/backing.ts";
+import { CacheHost, type CacheHostOptions } from "../../../src/node/engine/cache/cache-host.ts";
+import type { CacheBackend } from "../../../src/node/engine/cache/cache-backend.ts";
+import type { CacheStore } from "../../../src/node/engine/cache/cache-store.ts";
+import { EngineCache } from "../../../src/node/engine/cache/engine-cache.ts";
+import { OriginCache } from "../../../src/node/engine/cache/origin-cache.ts";
+import { type PeerMessage, readPeerMessages, writePeerMessage } from "../../../src/node/engine/peer-messages.ts";
+import { ByteWriter } from "../../../src/core/kernel/bytes.ts";
+import { FEATURE_LEVEL } from "../../../src/core/kernel/feature-level.ts";
+import { decodeRosterEntry, emptyRoster, rosterAfter } from "../../../src/core/control/roster.ts";
+import { cacheBacking } from "../../../src/node/server/cache/backing.ts";
 
 const TICK_MS = 10;
 

@@ -1,5 +1,5 @@
 /* A parcel with samples of the cache messages. */
-import type { CacheMessage } from "../../../src/cache/messages.ts";
+import type { CacheMessage } from "../../../src/core/cache/messages.ts";
 
 export const key = "item:é";
 const value = { body: new Uint8Array([0, 1, 255]), contentType: "application/json" };

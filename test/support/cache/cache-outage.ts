@@ -1,4 +1,4 @@
-import { homeRing } from "../../../src/engine/cache/cache-host.ts";
+import { homeRing } from "../../../src/node/engine/cache/cache-host.ts";
 import { call } from "../cluster/node-client.ts";
 import type { ProcessCluster } from "../cluster/process-cluster.ts";
 

@@ -10,7 +10,7 @@ import {
   type ServedBy,
   type WriteOptions,
   type Written,
-} from "../../../src/engine/cache/cache-backend.ts";
+} from "../../../src/node/engine/cache/cache-backend.ts";
 
 /** Sends a request to one node; `path` begins with a slash. */
 export type SendRequest = (path: string, init: RequestInit) => Promise<Response>;

@@ -9,8 +9,8 @@ import {
   type Precondition,
   type WriteOptions,
   type Written,
-} from "../../../src/engine/cache/cache-backend.ts";
-import { DurationHistogram } from "../../../src/engine/duration-histogram.ts";
+} from "../../../src/node/engine/cache/cache-backend.ts";
+import { DurationHistogram } from "../../../src/node/engine/duration-histogram.ts";
 
 interface Line {
   made?: object;

@@ -1,5 +1,5 @@
-import type { Poll, PollReply } from "../../../src/cache/loan-messages.ts";
-import { Lender, NearCopies } from "../../../src/cache/near-copies.ts";
+import type { Poll, PollReply } from "../../../src/core/cache/loan-messages.ts";
+import { Lender, NearCopies } from "../../../src/core/cache/near-copies.ts";
 import type { CacheHosts } from "./cache-hosts.ts";
 
 /** A near cache on one of the hosts. Unless it is paused, it answers each reply with the next poll. */

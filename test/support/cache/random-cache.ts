@@ -1,11 +1,11 @@
-import { CacheNode } from "../../../src/cache/cache-node.ts";
-import type { Outcome } from "../../../src/cache/line.ts";
-import { type CacheBounds, sizeOf } from "../../../src/cache/lines.ts";
-import type { LineState } from "../../../src/cache/line-table.ts";
-import type { CacheMessage, Value } from "../../../src/cache/messages.ts";
-import type { CacheEffect } from "../../../src/cache/cache-context.ts";
-import { Prng } from "../../../src/kernel/prng.ts";
-import { changedRoster, emptyRoster, type Roster } from "../../../src/control/roster.ts";
+import { CacheNode } from "../../../src/core/cache/cache-node.ts";
+import type { Outcome } from "../../../src/core/cache/line.ts";
+import { type CacheBounds, sizeOf } from "../../../src/core/cache/lines.ts";
+import type { LineState } from "../../../src/core/cache/line-table.ts";
+import type { CacheMessage, Value } from "../../../src/core/cache/messages.ts";
+import type { CacheEffect } from "../../../src/core/cache/cache-context.ts";
+import { Prng } from "../../../src/core/kernel/prng.ts";
+import { changedRoster, emptyRoster, type Roster } from "../../../src/core/control/roster.ts";
 import { ClientJudge, type ClientRequest } from "../locks/client-judge.ts";
 
 const NODES = 4;

@@ -1,6 +1,6 @@
 /** An application on a cache namespace, for the seeded test and for torture. Its events show whether rule C10 holds. */
-import { type CacheNamespace, MufakatError } from "../../../src/client/index.ts";
-import type { Prng } from "../../../src/kernel/prng.ts";
+import { type CacheNamespace, MufakatError } from "../../../src/library/client/index.ts";
+import type { Prng } from "../../../src/core/kernel/prng.ts";
 
 /** The version of each tag's data that a value was built from. `ALL` stands for the data that `clear` invalidates. */
 export type Versions = Readonly<Record<string, number>>;

@@ -1,5 +1,5 @@
 import type { commands } from "../../../src/cli/application.ts";
-import { kebabCase } from "../../../src/settings/setting.ts";
+import { kebabCase } from "../../../src/node/settings/setting.ts";
 
 interface CommandInTree {
   /** The command's full name, such as `lock ls`. */

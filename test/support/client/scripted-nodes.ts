@@ -1,8 +1,8 @@
 import { errorCodes, type ErrorCode } from "../../../src/api/errors.ts";
-import { connectionError, refusalError } from "../../../src/client/errors.ts";
-import { connect, type ConnectOptions, type Transport } from "../../../src/client/index.ts";
-import type { ClusterView } from "../../../src/client/transport.ts";
-import { Prng } from "../../../src/kernel/prng.ts";
+import { connectionError, refusalError } from "../../../src/library/client/errors.ts";
+import { connect, type ConnectOptions, type Transport } from "../../../src/library/client/index.ts";
+import type { ClusterView } from "../../../src/library/client/transport.ts";
+import { Prng } from "../../../src/core/kernel/prng.ts";
 import { Timeline } from "../../simulation/client-locks/timeline.ts";
 
 /**

@@ -1,6 +1,6 @@
-import { crc32c } from "../../../src/kernel/crc32c.ts";
-import type { Snapshot } from "../../../src/raft/types.ts";
-import { type BackupHead, BackupWriter } from "../../../src/wal/backup-format.ts";
+import { crc32c } from "../../../src/core/kernel/crc32c.ts";
+import type { Snapshot } from "../../../src/core/raft/types.ts";
+import { type BackupHead, BackupWriter } from "../../../src/core/wal/backup-format.ts";
 
 export const backupHead: Omit<BackupHead, "groups"> = {
   clusterName: "orders",

@@ -1,4 +1,4 @@
-import type { Prng } from "../../../src/kernel/prng.ts";
+import type { Prng } from "../../../src/core/kernel/prng.ts";
 
 const AVOID_MS = 300;
 

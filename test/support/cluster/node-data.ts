@@ -1,14 +1,14 @@
-import { encodeCommand } from "../../../src/control/commands.ts";
-import { openDataDirectory } from "../../../src/io/disk/data-directory.ts";
-import { FileVolume } from "../../../src/io/disk/file-volume.ts";
-import { SnapshotDirectory } from "../../../src/io/disk/snapshot-directory.ts";
-import type { ControlMachine } from "../../../src/control/control-machine.ts";
-import type { ControlCommand } from "../../../src/control/types.ts";
-import type { Configuration, Entry, LogPoint, Snapshot } from "../../../src/raft/types.ts";
-import type { LogRecord } from "../../../src/wal/records.ts";
-import type { SegmentedLog } from "../../../src/wal/log.ts";
-import { openLog } from "../../../src/wal/open-log.ts";
-import { SnapshotWriter } from "../../../src/wal/snapshot-writer.ts";
+import { encodeCommand } from "../../../src/core/control/commands.ts";
+import { openDataDirectory } from "../../../src/node/io/disk/data-directory.ts";
+import { FileVolume } from "../../../src/node/io/disk/file-volume.ts";
+import { SnapshotDirectory } from "../../../src/node/io/disk/snapshot-directory.ts";
+import type { ControlMachine } from "../../../src/core/control/control-machine.ts";
+import type { ControlCommand } from "../../../src/core/control/types.ts";
+import type { Configuration, Entry, LogPoint, Snapshot } from "../../../src/core/raft/types.ts";
+import type { LogRecord } from "../../../src/core/wal/records.ts";
+import type { SegmentedLog } from "../../../src/core/wal/log.ts";
+import { openLog } from "../../../src/core/wal/open-log.ts";
+import { SnapshotWriter } from "../../../src/core/wal/snapshot-writer.ts";
 import { countingIdentity } from "../storage/wal.ts";
 
 const INGRESS = 77;

@@ -8,7 +8,7 @@ export interface DocstringExample {
 
 /** @throws if an `@example` has no TypeScript fence */
 export function docstringExamples(): DocstringExample[] {
-  return sourceFiles("src/client", "src/bullmq", "src/keyv", "src/next", "src/testing").flatMap(({ path, text }) =>
+  return sourceFiles("src/library", "src/testing").flatMap(({ path, text }) =>
     [...text.matchAll(/@example.*?\*\//gs)].flatMap(({ 0: comment, index }) => {
       const place = `${path}:${text.slice(0, index).split("\n").length}`;
       const fences = [...comment.replace(/^ *\* ?/gm, "").matchAll(/```ts\n(.*?)```/gs)];

@@ -1,37 +1,37 @@
-import { createGroup } from "../../../src/engine/consensus/create-group.ts";
-import type { GroupHost } from "../../../src/engine/consensus/group-host.ts";
-import type { GroupStop } from "../../../src/engine/consensus/group-stop.ts";
-import type { Members } from "../../../src/engine/consensus/members.ts";
-import type { Outcome, StateMachine, StateRestoration } from "../../../src/engine/consensus/state-machine.ts";
-import type { TransferResult } from "../../../src/engine/consensus/transfers.ts";
-import type { DiskState } from "../../../src/engine/disk-report.ts";
-import type { EngineEvents } from "../../../src/engine/engine-host.ts";
-import { Engine } from "../../../src/engine/engine.ts";
-import { type PeerMessage, readPeerMessages, writePeerMessage } from "../../../src/engine/peer-messages.ts";
-import type { PeerNetwork } from "../../../src/engine/ports.ts";
-import type { SnapshotEvent } from "../../../src/engine/snapshots/group-snapshots.ts";
-import { SnapshotBuild } from "../../../src/engine/snapshots/snapshot-build.ts";
+import { createGroup } from "../../../src/node/engine/consensus/create-group.ts";
+import type { GroupHost } from "../../../src/node/engine/consensus/group-host.ts";
+import type { GroupStop } from "../../../src/node/engine/consensus/group-stop.ts";
+import type { Members } from "../../../src/node/engine/consensus/members.ts";
+import type { Outcome, StateMachine, StateRestoration } from "../../../src/node/engine/consensus/state-machine.ts";
+import type { TransferResult } from "../../../src/node/engine/consensus/transfers.ts";
+import type { DiskState } from "../../../src/node/engine/disk-report.ts";
+import type { EngineEvents } from "../../../src/node/engine/engine-host.ts";
+import { Engine } from "../../../src/node/engine/engine.ts";
+import { type PeerMessage, readPeerMessages, writePeerMessage } from "../../../src/node/engine/peer-messages.ts";
+import type { PeerNetwork } from "../../../src/node/engine/ports.ts";
+import type { SnapshotEvent } from "../../../src/node/engine/snapshots/group-snapshots.ts";
+import { SnapshotBuild } from "../../../src/node/engine/snapshots/snapshot-build.ts";
 import type {
   SnapshotFailure,
   SnapshotMade,
   SnapshotMaker,
   SnapshotOrder,
-} from "../../../src/engine/snapshots/snapshot-maker.ts";
-import type { SnapshotPace } from "../../../src/engine/snapshots/snapshot-points.ts";
-import { SyncTimes } from "../../../src/engine/sync-times.ts";
-import type { LongTurn } from "../../../src/engine/turn-watch.ts";
-import { ByteWriter, DecodeError } from "../../../src/kernel/bytes.ts";
-import { decodeFeatureLevel } from "../../../src/kernel/feature-level.ts";
-import { hashText } from "../../../src/kernel/hash-table.ts";
-import type { SnapshotLimits } from "../../../src/raft/options.ts";
-import type { GroupLog } from "../../../src/raft/storage.ts";
-import type { Configuration, Entry, NodeAddress, NodeFacts, ReplicaId } from "../../../src/raft/types.ts";
+} from "../../../src/node/engine/snapshots/snapshot-maker.ts";
+import type { SnapshotPace } from "../../../src/node/engine/snapshots/snapshot-points.ts";
+import { SyncTimes } from "../../../src/node/engine/sync-times.ts";
+import type { LongTurn } from "../../../src/node/engine/turn-watch.ts";
+import { ByteWriter, DecodeError } from "../../../src/core/kernel/bytes.ts";
+import { decodeFeatureLevel } from "../../../src/core/kernel/feature-level.ts";
+import { hashText } from "../../../src/core/kernel/hash-table.ts";
+import type { SnapshotLimits } from "../../../src/core/raft/options.ts";
+import type { GroupLog } from "../../../src/core/raft/storage.ts";
+import type { Configuration, Entry, NodeAddress, NodeFacts, ReplicaId } from "../../../src/core/raft/types.ts";
 import { MemoryJournal } from "../../../src/sim/fakes/memory-journal.ts";
 import { MemorySnapshotFiles } from "../../../src/sim/fakes/memory-snapshot-files.ts";
-import type { PinnedExcerpt } from "../../../src/wal/excerpt.ts";
-import type { LogRecord, WriteAheadLog } from "../../../src/wal/records.ts";
-import type { SnapshotFiles } from "../../../src/wal/snapshot-files.ts";
-import { SnapshotStore } from "../../../src/wal/snapshot-store.ts";
+import type { PinnedExcerpt } from "../../../src/core/wal/excerpt.ts";
+import type { LogRecord, WriteAheadLog } from "../../../src/core/wal/records.ts";
+import type { SnapshotFiles } from "../../../src/core/wal/snapshot-files.ts";
+import { SnapshotStore } from "../../../src/core/wal/snapshot-store.ts";
 
 /** Engine ports that a test drives by hand, and a trivial state machine. */
 

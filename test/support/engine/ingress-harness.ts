@@ -4,7 +4,7 @@ import {
   type OperationOptions,
   type Proposal,
   type ProposalRefusal,
-} from "../../../src/engine/consensus/ingress.ts";
+} from "../../../src/node/engine/consensus/ingress.ts";
 
 interface Envelope {
   readonly sequence: number;

@@ -1,7 +1,7 @@
-import { encodeFeatureLevel, FEATURE_LEVEL } from "../../../src/kernel/feature-level.ts";
-import { encodeCommand } from "../../../src/control/commands.ts";
-import { ControlMachine } from "../../../src/control/control-machine.ts";
-import type { ControlCommand, ControlResult } from "../../../src/control/types.ts";
+import { encodeFeatureLevel, FEATURE_LEVEL } from "../../../src/core/kernel/feature-level.ts";
+import { encodeCommand } from "../../../src/core/control/commands.ts";
+import { ControlMachine } from "../../../src/core/control/control-machine.ts";
+import type { ControlCommand, ControlResult } from "../../../src/core/control/types.ts";
 import {
   type ControlGroup,
   GroupError,
@@ -9,8 +9,8 @@ import {
   type NodeStatus,
   type ObserveOptions,
   type SubmitOptions,
-} from "../../../src/server/cluster/control-group.ts";
-import { Observers } from "../../../src/server/cluster/observers.ts";
+} from "../../../src/node/server/cluster/control-group.ts";
+import { Observers } from "../../../src/node/server/cluster/observers.ts";
 import { ScriptedControlGroup } from "./scripted-control-group.ts";
 
 const INGRESS = 1;

@@ -1,9 +1,9 @@
-import { FEATURE_LEVEL } from "../../../src/kernel/feature-level.ts";
-import type { MembershipChange, MembershipResult } from "../../../src/engine/consensus/membership-change.ts";
-import type { ShardTarget } from "../../../src/engine/shards/desired-placement.ts";
-import type { TransferResult } from "../../../src/engine/consensus/transfers.ts";
-import type { ControlCommand, ControlResult } from "../../../src/control/types.ts";
-import type { LockView, Principal, SemaphoreView, SessionView, WaitEdge } from "../../../src/locks/types.ts";
+import { FEATURE_LEVEL } from "../../../src/core/kernel/feature-level.ts";
+import type { MembershipChange, MembershipResult } from "../../../src/node/engine/consensus/membership-change.ts";
+import type { ShardTarget } from "../../../src/node/engine/shards/desired-placement.ts";
+import type { TransferResult } from "../../../src/node/engine/consensus/transfers.ts";
+import type { ControlCommand, ControlResult } from "../../../src/core/control/types.ts";
+import type { LockView, Principal, SemaphoreView, SessionView, WaitEdge } from "../../../src/core/locks/types.ts";
 import {
   type ControlGroup,
   GroupError,
@@ -14,7 +14,7 @@ import {
   type NodeStatus,
   type ObserveOptions,
   type SubmitOptions,
-} from "../../../src/server/cluster/control-group.ts";
+} from "../../../src/node/server/cluster/control-group.ts";
 
 const wish: ShardTarget = {
   leader: "node3",

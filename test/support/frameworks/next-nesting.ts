@@ -1,5 +1,5 @@
 /** Runs nested cached functions and invalidations on servers of the application `components`. */
-import { Prng } from "../../../src/kernel/prng.ts";
+import { Prng } from "../../../src/core/kernel/prng.ts";
 import { eventually } from "../eventually.ts";
 import type { Database, Site } from "./next-site.ts";
 

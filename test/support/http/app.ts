@@ -1,13 +1,13 @@
 import { createApp } from "../../../routes/app.ts";
 import type { ErrorBody } from "../../../src/api/errors.ts";
 import { ApiError } from "../../../src/api/errors.ts";
-import type { CacheBackend } from "../../../src/engine/cache/cache-backend.ts";
-import type { QueueBackend } from "../../../src/server/queues/backend.ts";
-import type { ApplicationOptions } from "../../../src/server/application.ts";
-import { CacheApi } from "../../../src/server/cache/cache-api.ts";
-import type { ControlGroup } from "../../../src/server/cluster/control-group.ts";
-import { HttpStatistics } from "../../../src/server/telemetry/http-statistics.ts";
-import type { LedgerService } from "../../../src/server/ledger/ledger-service.ts";
+import type { CacheBackend } from "../../../src/node/engine/cache/cache-backend.ts";
+import type { QueueBackend } from "../../../src/node/server/queues/backend.ts";
+import type { ApplicationOptions } from "../../../src/node/server/application.ts";
+import { CacheApi } from "../../../src/node/server/cache/cache-api.ts";
+import type { ControlGroup } from "../../../src/node/server/cluster/control-group.ts";
+import { HttpStatistics } from "../../../src/node/server/telemetry/http-statistics.ts";
+import type { LedgerService } from "../../../src/node/server/ledger/ledger-service.ts";
 import { metricsOver, runOver } from "./run-over.ts";
 
 const NO_BACKUPS = { open: () => Promise.reject(new ApiError("backup_failed")) };

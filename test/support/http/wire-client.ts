@@ -1,10 +1,10 @@
 import { once } from "node:events";
 import { createConnection, type Socket } from "node:net";
-import type { ClusterView } from "../../../src/client/transport.ts";
+import type { ClusterView } from "../../../src/library/client/transport.ts";
 import { eventually } from "../eventually.ts";
 import { unlessLate } from "../late-refusals.ts";
 
-/** A bare client of `GET /connect` that shares no code with src/client. */
+/** A bare client of `GET /connect` that shares no code with src/library/client. */
 export class WireClient implements Disposable {
   readonly announcements: ClusterView[] = [];
   /** Resolves with the close code. */

@@ -8,14 +8,14 @@ import {
   type Worker,
   type WorkerOptions,
 } from "bullmq";
-import { backend } from "../../../src/bullmq/index.ts";
-import type { Cluster } from "../../../src/client/cluster.ts";
-import type { MufakatError } from "../../../src/client/errors.ts";
-import { jobCommands } from "../../../src/jobs/batch.ts";
-import type { CommandOf, JobCommand } from "../../../src/jobs/commands.ts";
-import { type JobQuestion, jobQuestion } from "../../../src/jobs/questions.ts";
-import { limits } from "../../../src/kernel/limits.ts";
-import { decode } from "../../../src/machine/variants.ts";
+import { backend } from "../../../src/library/bullmq/index.ts";
+import type { Cluster } from "../../../src/library/client/cluster.ts";
+import type { MufakatError } from "../../../src/library/client/errors.ts";
+import { jobCommands } from "../../../src/core/jobs/batch.ts";
+import type { CommandOf, JobCommand } from "../../../src/core/jobs/commands.ts";
+import { type JobQuestion, jobQuestion } from "../../../src/core/jobs/questions.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
+import { decode } from "../../../src/core/machine/variants.ts";
 
 /** BullMQ's objects on one client, as a process of an application has them. Disposing closes them and the client. */
 export class BullmqApp implements AsyncDisposable {

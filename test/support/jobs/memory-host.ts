@@ -1,7 +1,7 @@
-import { assert } from "../../../src/kernel/assert.ts";
-import { FEATURE_LEVEL } from "../../../src/kernel/feature-level.ts";
-import { limits } from "../../../src/kernel/limits.ts";
-import type { StoreHost } from "../../../src/jobs/store/host.ts";
+import { assert } from "../../../src/core/kernel/assert.ts";
+import { FEATURE_LEVEL } from "../../../src/core/kernel/feature-level.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
+import type { StoreHost } from "../../../src/core/jobs/store/host.ts";
 
 /** A host for a store outside of a shard. */
 export function memoryHost(bounds: StoreHost["limits"] = limits): StoreHost {

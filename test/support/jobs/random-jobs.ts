@@ -1,4 +1,4 @@
-import { type JobCommand, jobCommand } from "../../../src/jobs/commands.ts";
+import { type JobCommand, jobCommand } from "../../../src/core/jobs/commands.ts";
 import {
   CHILD_KINDS,
   type Claim,
@@ -7,14 +7,14 @@ import {
   type JobState,
   MAX_MS,
   type NewJob,
-} from "../../../src/jobs/fields.ts";
-import type { ListSubject } from "../../../src/jobs/listing-fields.ts";
-import type { JobQuestion } from "../../../src/jobs/questions.ts";
-import type { TransferStep } from "../../../src/jobs/transfer-fields.ts";
-import { DecodeError } from "../../../src/kernel/bytes.ts";
-import { limits } from "../../../src/kernel/limits.ts";
-import type { Prng } from "../../../src/kernel/prng.ts";
-import { decode, encode } from "../../../src/machine/variants.ts";
+} from "../../../src/core/jobs/fields.ts";
+import type { ListSubject } from "../../../src/core/jobs/listing-fields.ts";
+import type { JobQuestion } from "../../../src/core/jobs/questions.ts";
+import type { TransferStep } from "../../../src/core/jobs/transfer-fields.ts";
+import { DecodeError } from "../../../src/core/kernel/bytes.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
+import type { Prng } from "../../../src/core/kernel/prng.ts";
+import { decode, encode } from "../../../src/core/machine/variants.ts";
 import { bytes, newJob, type TestTable } from "./test-table.ts";
 
 const HUGE = Number.MAX_SAFE_INTEGER;

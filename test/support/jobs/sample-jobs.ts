@@ -1,11 +1,11 @@
 /** Requests to the job queues of the prefix `bull`, without BullMQ. */
-import type { Cluster } from "../../../src/client/cluster.ts";
-import { jobCommands } from "../../../src/jobs/batch.ts";
-import type { JobCommand } from "../../../src/jobs/commands.ts";
-import type { NewJob } from "../../../src/jobs/fields.ts";
-import { type JobQuestion, jobQuestion } from "../../../src/jobs/questions.ts";
-import { encode } from "../../../src/machine/variants.ts";
-import { base64Of } from "../../../src/text/base64.ts";
+import type { Cluster } from "../../../src/library/client/cluster.ts";
+import { jobCommands } from "../../../src/core/jobs/batch.ts";
+import type { JobCommand } from "../../../src/core/jobs/commands.ts";
+import type { NewJob } from "../../../src/core/jobs/fields.ts";
+import { type JobQuestion, jobQuestion } from "../../../src/core/jobs/questions.ts";
+import { encode } from "../../../src/core/machine/variants.ts";
+import { base64Of } from "../../../src/api/text/base64.ts";
 
 export function add(queue: string, job: Partial<NewJob> = {}): JobCommand {
   const wallMs = Date.now();

@@ -1,4 +1,4 @@
-import type { Founders } from "../../../src/ledger/validator-sets.ts";
+import type { Founders } from "../../../src/core/ledger/validator-sets.ts";
 
 /** Validators for a ledger whose test checks no signatures with their keys. */
 export function founders(count: number): Founders {

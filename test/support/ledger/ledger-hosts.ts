@@ -1,26 +1,26 @@
-import { LedgerHost, type LedgerPorts } from "../../../src/engine/ledger/ledger-host.ts";
-import { type LedgerSettings, ledgerTiming } from "../../../src/engine/ledger/ledger-settings.ts";
-import type { JoinedFlush } from "../../../src/engine/loop-component.ts";
-import type { PeerMessage } from "../../../src/engine/peer-messages.ts";
+import { LedgerHost, type LedgerPorts } from "../../../src/node/engine/ledger/ledger-host.ts";
+import { type LedgerSettings, ledgerTiming } from "../../../src/node/engine/ledger/ledger-settings.ts";
+import type { JoinedFlush } from "../../../src/node/engine/loop-component.ts";
+import type { PeerMessage } from "../../../src/node/engine/peer-messages.ts";
 import {
   Ed25519Checks,
   type Ed25519KeyPair,
   ed25519Signer,
   newEd25519KeyPair,
-} from "../../../src/io/crypto/ed25519.ts";
-import { SqliteLedger } from "../../../src/io/sqlite/ledger.ts";
-import { FEATURE_LEVEL } from "../../../src/kernel/feature-level.ts";
-import { limits } from "../../../src/kernel/limits.ts";
-import { appendProgram } from "../../../src/ledger/appending.ts";
-import type { Bounds, Timing } from "../../../src/pbft/options.ts";
-import type { NodeFacts } from "../../../src/raft/types.ts";
-import { clusterIdOf } from "../../../src/server/ledger/genesis.ts";
-import { sha256 } from "../../../src/server/ledger/sha256.ts";
+} from "../../../src/node/io/crypto/ed25519.ts";
+import { SqliteLedger } from "../../../src/node/io/sqlite/ledger.ts";
+import { FEATURE_LEVEL } from "../../../src/core/kernel/feature-level.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
+import { appendProgram } from "../../../src/core/ledger/appending.ts";
+import type { Bounds, Timing } from "../../../src/core/pbft/options.ts";
+import type { NodeFacts } from "../../../src/core/raft/types.ts";
+import { clusterIdOf } from "../../../src/node/server/ledger/genesis.ts";
+import { sha256 } from "../../../src/node/server/ledger/sha256.ts";
 import { adversaries } from "../../../src/sim/ledger/adversary/library.ts";
 import { MemoryVolume } from "../../../src/sim/fakes/memory-volume.ts";
-import { LedgerService } from "../../../src/server/ledger/ledger-service.ts";
-import { openLog } from "../../../src/wal/open-log.ts";
-import type { WriteAheadLog } from "../../../src/wal/records.ts";
+import { LedgerService } from "../../../src/node/server/ledger/ledger-service.ts";
+import { openLog } from "../../../src/core/wal/open-log.ts";
+import type { WriteAheadLog } from "../../../src/core/wal/records.ts";
 
 interface HostedLedger {
   readonly volume: MemoryVolume;

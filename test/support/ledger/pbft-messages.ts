@@ -1,6 +1,6 @@
 import * as fc from "fast-check";
-import { makeBatch, makeBundle } from "../../../src/pbft/content.ts";
-import type { LedgerRecord } from "../../../src/pbft/records.ts";
+import { makeBatch, makeBundle } from "../../../src/core/pbft/content.ts";
+import type { LedgerRecord } from "../../../src/core/pbft/records.ts";
 import type {
   Batch,
   Bundle,
@@ -13,7 +13,7 @@ import type {
   Signature,
   SignedVote,
   ViewChange,
-} from "../../../src/pbft/types.ts";
+} from "../../../src/core/pbft/types.ts";
 import { simSha256 } from "../../../src/sim/ledger/sim-keys.ts";
 
 /* Generators for every kind of PBFT message and ledger record. */

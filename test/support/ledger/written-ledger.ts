@@ -1,16 +1,16 @@
 /** Writes a ledger without the protocol, so that a test can sign what honest validators would refuse. */
 import { join } from "node:path";
-import { type Ed25519KeyPair, ed25519Signer, newEd25519KeyPair } from "../../../src/io/crypto/ed25519.ts";
-import { merkleLevels, merkleRoot, pathIn } from "../../../src/pbft/merkle.ts";
-import { batchLeaf, resultLeaf } from "../../../src/ledger/entries.ts";
-import type { EntryProof } from "../../../src/ledger/proof.ts";
-import { bytesOf, changeBytes, changeResult } from "../../../src/ledger/validator-sets.ts";
-import { makeBatch, makeBundle, outcomeDigest } from "../../../src/pbft/content.ts";
-import { requestBytes, type Statement, statementBytes } from "../../../src/pbft/statement.ts";
-import type { Batch, CommitCertificate, ExecutedCertificate, PbftRequest } from "../../../src/pbft/types.ts";
-import { type Continued, readSecrets, secretsFile, writeGenesis } from "../../../src/server/ledger/genesis.ts";
-import { sha256 } from "../../../src/server/ledger/sha256.ts";
-import { LedgerTexts } from "../../../src/server/ledger/texts.ts";
+import { type Ed25519KeyPair, ed25519Signer, newEd25519KeyPair } from "../../../src/node/io/crypto/ed25519.ts";
+import { merkleLevels, merkleRoot, pathIn } from "../../../src/core/pbft/merkle.ts";
+import { batchLeaf, resultLeaf } from "../../../src/core/ledger/entries.ts";
+import type { EntryProof } from "../../../src/core/ledger/proof.ts";
+import { bytesOf, changeBytes, changeResult } from "../../../src/core/ledger/validator-sets.ts";
+import { makeBatch, makeBundle, outcomeDigest } from "../../../src/core/pbft/content.ts";
+import { requestBytes, type Statement, statementBytes } from "../../../src/core/pbft/statement.ts";
+import type { Batch, CommitCertificate, ExecutedCertificate, PbftRequest } from "../../../src/core/pbft/types.ts";
+import { type Continued, readSecrets, secretsFile, writeGenesis } from "../../../src/node/server/ledger/genesis.ts";
+import { sha256 } from "../../../src/node/server/ledger/sha256.ts";
+import { LedgerTexts } from "../../../src/node/server/ledger/texts.ts";
 
 export interface SigningSet {
   readonly number: number;

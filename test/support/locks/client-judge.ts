@@ -1,4 +1,4 @@
-import type { Outcome } from "../../../src/cache/line.ts";
+import type { Outcome } from "../../../src/core/cache/line.ts";
 
 export interface ClientRequest {
   readonly key: string;

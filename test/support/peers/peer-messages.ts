@@ -1,10 +1,10 @@
 /* A generator for the messages that engines exchange. */
 import fc from "fast-check";
-import { type PeerMessage } from "../../../src/engine/peer-messages.ts";
-import { diskStates, reserveStates } from "../../../src/engine/disk-report.ts";
-import { membershipEnds } from "../../../src/engine/consensus/membership-change.ts";
-import { transferRefusals } from "../../../src/engine/consensus/transfers.ts";
-import { stopPhases } from "../../../src/engine/stopping/stop-messages.ts";
+import { type PeerMessage } from "../../../src/node/engine/peer-messages.ts";
+import { diskStates, reserveStates } from "../../../src/node/engine/disk-report.ts";
+import { membershipEnds } from "../../../src/node/engine/consensus/membership-change.ts";
+import { transferRefusals } from "../../../src/node/engine/consensus/transfers.ts";
+import { stopPhases } from "../../../src/node/engine/stopping/stop-messages.ts";
 import { nodeFactsOf } from "../engine/engine-fakes.ts";
 
 const whole = fc.maxSafeNat();

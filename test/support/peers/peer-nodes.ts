@@ -1,8 +1,8 @@
 import { afterEach } from "bun:test";
-import type { PeerEvents } from "../../../src/engine/ports.ts";
-import { FrameDecoder, type FrameType, frameTypes, writeFrame } from "../../../src/io/peer/frames.ts";
-import { encodeGreeting, type Greeting } from "../../../src/io/peer/handshake.ts";
-import { TcpPeerNetwork } from "../../../src/io/peer/network.ts";
+import type { PeerEvents } from "../../../src/node/engine/ports.ts";
+import { FrameDecoder, type FrameType, frameTypes, writeFrame } from "../../../src/node/io/peer/frames.ts";
+import { encodeGreeting, type Greeting } from "../../../src/node/io/peer/handshake.ts";
+import { TcpPeerNetwork } from "../../../src/node/io/peer/network.ts";
 import type {
   PeerAddress,
   PeerBounds,
@@ -12,8 +12,8 @@ import type {
   PeerTls,
   RefusalCode,
   ResolveName,
-} from "../../../src/io/peer/options.ts";
-import type { NodeFacts, ReplicaId } from "../../../src/raft/types.ts";
+} from "../../../src/node/io/peer/options.ts";
+import type { NodeFacts, ReplicaId } from "../../../src/core/raft/types.ts";
 import { NO_ROOM } from "../../../src/sim/fakes/memory-volume.ts";
 import { IS_PATIENT } from "../patience.ts";
 

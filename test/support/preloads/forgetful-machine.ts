@@ -1,6 +1,6 @@
 /** A `bun --preload` module that makes the state machine ignore acquires of the lock `lost`. */
-import { decodeCommand } from "../../../src/control/commands.ts";
-import { ControlMachine } from "../../../src/control/control-machine.ts";
+import { decodeCommand } from "../../../src/core/control/commands.ts";
+import { ControlMachine } from "../../../src/core/control/control-machine.ts";
 
 type Apply = (this: ControlMachine, ...parameters: Parameters<ControlMachine["apply"]>) => void;
 const apply = Reflect.get(ControlMachine.prototype, "apply") as Apply;

@@ -2,8 +2,8 @@
  * A `bun --preload` module that crashes the state machine on an acquire of the lock `poison`, so the product needs no
  * test switch. POISON_ENDS_BY is `throw` to simulate a broken invariant, or `kill` to simulate a kill by the kernel.
  */
-import { decodeCommand } from "../../../src/control/commands.ts";
-import { ControlMachine } from "../../../src/control/control-machine.ts";
+import { decodeCommand } from "../../../src/core/control/commands.ts";
+import { ControlMachine } from "../../../src/core/control/control-machine.ts";
 
 type Apply = (this: ControlMachine, ...parameters: Parameters<ControlMachine["apply"]>) => void;
 const apply = Reflect.get(ControlMachine.prototype, "apply") as Apply;

@@ -1,5 +1,5 @@
 /** A `bun --preload` module that lowers limits, so nodes snapshot, compact and install snapshots within seconds. */
-import { limits } from "../../../src/kernel/limits.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
 
 const small = {
   snapshotEveryEntries: 400,

@@ -1,6 +1,6 @@
 /** Exhausts the file descriptors, then uses a volume in the given directory. Run it with a low descriptor limit. */
 import { openSync } from "node:fs";
-import { FileVolume } from "../../../src/io/disk/file-volume.ts";
+import { FileVolume } from "../../../src/node/io/disk/file-volume.ts";
 
 const volume = new FileVolume(process.argv[2] ?? "");
 const create = (name: string): Promise<void> =>

@@ -3,8 +3,8 @@
  * `--peers` claims to lead. FAKE_REFUSE names a node that refuses to start, and FAKE_CRASH one that crashes at start.
  */
 import { runCli } from "../../../src/cli/application.ts";
-import { StartError } from "../../../src/kernel/start-error.ts";
-import type { StartNode } from "../../../src/server/running-node.ts";
+import { StartError } from "../../../src/core/kernel/start-error.ts";
+import type { StartNode } from "../../../src/node/server/running-node.ts";
 
 const startNode: StartNode = async (configuration) => {
   const { nodeId, peerAddress, members = new Map([[nodeId, peerAddress]]) } = configuration;

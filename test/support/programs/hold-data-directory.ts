@@ -1,4 +1,4 @@
-import { openDataDirectory } from "../../../src/io/disk/data-directory.ts";
+import { openDataDirectory } from "../../../src/node/io/disk/data-directory.ts";
 
 // This process opens the data directory, prints "open" and holds the directory until it is killed.
 const [path = "", clusterName = "", nodeId = ""] = process.argv.slice(2);

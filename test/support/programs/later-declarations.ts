@@ -2,9 +2,9 @@
  * Runs the queue code as the next release would: with `declared` as its argument, it first declares one more setting
  * and one more message attribute at today's feature level. It prints what a shard below and a shard at that level do.
  */
-import { FEATURE_LEVEL } from "../../../src/kernel/feature-level.ts";
-import { MESSAGE_ATTRIBUTES } from "../../../src/queue/message-attributes.ts";
-import { QUEUE_SETTINGS } from "../../../src/queue/queue-settings.ts";
+import { FEATURE_LEVEL } from "../../../src/core/kernel/feature-level.ts";
+import { MESSAGE_ATTRIBUTES } from "../../../src/core/queue/message-attributes.ts";
+import { QUEUE_SETTINGS } from "../../../src/core/queue/queue-settings.ts";
 
 const isDeclared = process.argv[2] === "declared";
 if (isDeclared) {
@@ -21,10 +21,10 @@ if (isDeclared) {
 
 // These modules read the declarations when they load.
 const { ApiError } = await import("../../../src/api/errors.ts");
-const { snapshotBytes } = await import("../../../src/kernel/snapshot-pages.ts");
-const { QueueMachine } = await import("../../../src/queue/queue-machine.ts");
-const { EmbeddedQueues } = await import("../../../src/server/queues/embedded/embedded-queues.ts");
-const { checkAttributes, checkSettings } = await import("../../../src/server/queues/capabilities.ts");
+const { snapshotBytes } = await import("../../../src/core/kernel/snapshot-pages.ts");
+const { QueueMachine } = await import("../../../src/core/queue/queue-machine.ts");
+const { EmbeddedQueues } = await import("../../../src/node/server/queues/embedded/embedded-queues.ts");
+const { checkAttributes, checkSettings } = await import("../../../src/node/server/queues/capabilities.ts");
 const { ScriptedControlGroup } = await import("../engine/scripted-control-group.ts");
 const { appOver } = await import("../http/app.ts");
 const { LocalShard } = await import("../queues/local-shard.ts");

@@ -1,6 +1,6 @@
 /** A program for Node and Deno. It reaches the server code that needs replacements for built-ins, or in-memory ports. */
 import assert from "node:assert/strict";
-import { limits } from "../../../src/kernel/limits.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
 
 const builtIns = (): unknown =>
   [Promise, Map, Uint8Array, Uint8Array.prototype, ArrayBuffer.prototype].map((object) => Reflect.ownKeys(object));

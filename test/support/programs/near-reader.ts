@@ -4,7 +4,7 @@
  * read of an older version, and `hits N`.
  */
 import { openSync, readSync } from "node:fs";
-import { connect } from "../../../src/client/node.ts";
+import { connect } from "../../../src/library/client/node.ts";
 
 const [urls, key, file] = process.argv.slice(2) as [string, string, string];
 const cluster = connect(urls, { nearCache: { maxBytes: 1 << 20 }, timeoutMs: 1_000 });

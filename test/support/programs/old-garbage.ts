@@ -5,7 +5,7 @@
  */
 import { edenGC } from "bun:jsc";
 import { totalmem } from "node:os";
-import { BackgroundCollector, GarbageLimit } from "../../../src/io/garbage-limit.ts";
+import { BackgroundCollector, GarbageLimit } from "../../../src/node/io/garbage-limit.ts";
 import { eventually } from "../eventually.ts";
 
 const MIB = 2 ** 20;

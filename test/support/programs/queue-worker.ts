@@ -1,6 +1,6 @@
 /** A worker process for the queue and the options in its arguments. A message is a time to work in ms, or "poison". */
 import { setTimeout as sleep } from "node:timers/promises";
-import { connect, type WorkOptions } from "../../../src/client/index.ts";
+import { connect, type WorkOptions } from "../../../src/library/client/index.ts";
 
 const [queue = "", options = "{}"] = process.argv.slice(2);
 const cluster = connect(process.env["MUFAKAT_URL"]);

@@ -2,8 +2,8 @@
  * This process writes to a checkpoint database until it is killed or the disk is full. Step n writes n to three rows
  * and prints n once they are durable.
  */
-import { SqliteCheckpoints } from "../../../src/io/sqlite/checkpoints.ts";
-import { isNoRoom } from "../../../src/wal/errors.ts";
+import { SqliteCheckpoints } from "../../../src/node/io/sqlite/checkpoints.ts";
+import { isNoRoom } from "../../../src/core/wal/errors.ts";
 
 const [directory = "", name = ""] = process.argv.slice(2);
 try {

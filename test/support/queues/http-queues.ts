@@ -40,9 +40,9 @@ import {
   type ReceiveRequest,
   type Subscribed,
   type SubscribeRequest,
-} from "../../../src/server/queues/backend.ts";
-import { elementSlices, memberSlice } from "../../../src/text/json-slices.ts";
-import type { QueueSettings } from "../../../src/queue/queue-settings.ts";
+} from "../../../src/node/server/queues/backend.ts";
+import { elementSlices, memberSlice } from "../../../src/api/text/json-slices.ts";
+import type { QueueSettings } from "../../../src/core/queue/queue-settings.ts";
 import type {
   Delivery,
   DropResult,
@@ -57,8 +57,8 @@ import type {
   Settlement,
   SettlementResult,
   WorkerView,
-} from "../../../src/queue/types.ts";
-import { intervalMsOf } from "../../../src/queue/intervals.ts";
+} from "../../../src/core/queue/types.ts";
+import { intervalMsOf } from "../../../src/core/queue/intervals.ts";
 import { query, segment } from "../cluster/node-client.ts";
 import { unlessLate } from "../late-refusals.ts";
 

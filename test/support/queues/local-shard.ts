@@ -1,11 +1,11 @@
-import { encodeFeatureLevel, FEATURE_LEVEL } from "../../../src/kernel/feature-level.ts";
-import { encodeCommand, type QueueCommand } from "../../../src/queue/commands.ts";
-import type { QueueResult } from "../../../src/queue/results.ts";
-import type { QueueAnswer } from "../../../src/queue/answers.ts";
-import { answerTo, type QueueQuestion } from "../../../src/queue/questions.ts";
-import { QueueMachine } from "../../../src/queue/queue-machine.ts";
-import { GroupError, type SubmitOptions } from "../../../src/server/cluster/control-group.ts";
-import type { QueueShard } from "../../../src/server/queues/embedded/shard-client.ts";
+import { encodeFeatureLevel, FEATURE_LEVEL } from "../../../src/core/kernel/feature-level.ts";
+import { encodeCommand, type QueueCommand } from "../../../src/core/queue/commands.ts";
+import type { QueueResult } from "../../../src/core/queue/results.ts";
+import type { QueueAnswer } from "../../../src/core/queue/answers.ts";
+import { answerTo, type QueueQuestion } from "../../../src/core/queue/questions.ts";
+import { QueueMachine } from "../../../src/core/queue/queue-machine.ts";
+import { GroupError, type SubmitOptions } from "../../../src/node/server/cluster/control-group.ts";
+import type { QueueShard } from "../../../src/node/server/queues/embedded/shard-client.ts";
 
 const INGRESS = 1;
 

@@ -1,15 +1,15 @@
 import type { ApiError } from "../../../src/api/errors.ts";
 import { printJson } from "../../../src/api/json-text.ts";
-import { connectionError, refusalError } from "../../../src/client/errors.ts";
-import { type Clock, type Cluster, connect, type ConnectOptions } from "../../../src/client/index.ts";
-import { keepJson } from "../../../src/client/json.ts";
-import type { Attempt, LinkEvents } from "../../../src/client/transport.ts";
-import { Prng } from "../../../src/kernel/prng.ts";
-import { EmbeddedQueues } from "../../../src/server/queues/embedded/embedded-queues.ts";
-import { queueOperations } from "../../../src/server/queues/operations.ts";
+import { connectionError, refusalError } from "../../../src/library/client/errors.ts";
+import { type Clock, type Cluster, connect, type ConnectOptions } from "../../../src/library/client/index.ts";
+import { keepJson } from "../../../src/library/client/json.ts";
+import type { Attempt, LinkEvents } from "../../../src/library/client/transport.ts";
+import { Prng } from "../../../src/core/kernel/prng.ts";
+import { EmbeddedQueues } from "../../../src/node/server/queues/embedded/embedded-queues.ts";
+import { queueOperations } from "../../../src/node/server/queues/operations.ts";
 import { Scheduler } from "../../../src/sim/scheduler.ts";
 import { LocalShard } from "./local-shard.ts";
-import type { RunContext } from "../../../src/server/dispatch/handler.ts";
+import type { RunContext } from "../../../src/node/server/dispatch/handler.ts";
 
 /** A `late` request fails at the client and reaches the node afterwards. A `silent` one vanishes without an error. */
 export type Fate = "served" | "refused" | "lostRequest" | "lostReply" | "late" | "silent" | "slowReply";

@@ -1,6 +1,6 @@
 /* Samples of the queue commands. */
-import { limits } from "../../../src/kernel/limits.ts";
-import type { QueueCommand } from "../../../src/queue/commands.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
+import type { QueueCommand } from "../../../src/core/queue/commands.ts";
 import { message } from "../../unit/queue/harness.ts";
 
 const { dedupeId: _, ...scheduled } = message("tick", { priority: 3 });

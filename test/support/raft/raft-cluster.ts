@@ -2,10 +2,10 @@
  * Raft cores on an in-memory network and in-memory disks. A test drives them step by step: it decides which messages
  * arrive, which writes are durable and which clocks advance.
  */
-import { RaftLog } from "../../../src/raft/log.ts";
-import type { RaftOptions, SnapshotLimits } from "../../../src/raft/options.ts";
-import type { Effects } from "../../../src/raft/outbox.ts";
-import { type FlushMark, Raft } from "../../../src/raft/raft.ts";
+import { RaftLog } from "../../../src/core/raft/log.ts";
+import type { RaftOptions, SnapshotLimits } from "../../../src/core/raft/options.ts";
+import type { Effects } from "../../../src/core/raft/outbox.ts";
+import { type FlushMark, Raft } from "../../../src/core/raft/raft.ts";
 import {
   type EntryKind,
   type HardState,
@@ -13,7 +13,7 @@ import {
   type ReplicaId,
   type Snapshot,
   UNKNOWN_INDEX,
-} from "../../../src/raft/types.ts";
+} from "../../../src/core/raft/types.ts";
 import { LogDisk, SnapshotDisk } from "./raft-disk.ts";
 
 export const HEARTBEAT_MS = 50;

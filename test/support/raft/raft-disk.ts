@@ -1,9 +1,9 @@
 /** The durable state of one replica of test/support/raft/raft-cluster.ts: its log and its snapshots. */
-import { crc32c } from "../../../src/kernel/crc32c.ts";
-import type { Effects, StoredChunk } from "../../../src/raft/outbox.ts";
-import type { EntryReader, GroupLog, TermRun } from "../../../src/raft/storage.ts";
-import { decodeConfiguration } from "../../../src/raft/configuration.ts";
-import type { Configuration, Entry, HardState, LogPoint, Snapshot } from "../../../src/raft/types.ts";
+import { crc32c } from "../../../src/core/kernel/crc32c.ts";
+import type { Effects, StoredChunk } from "../../../src/core/raft/outbox.ts";
+import type { EntryReader, GroupLog, TermRun } from "../../../src/core/raft/storage.ts";
+import { decodeConfiguration } from "../../../src/core/raft/configuration.ts";
+import type { Configuration, Entry, HardState, LogPoint, Snapshot } from "../../../src/core/raft/types.ts";
 
 const THREE: Configuration = { voters: [1, 2, 3], learners: [] };
 

@@ -1,6 +1,6 @@
 /* Generators for Raft entries and messages. */
 import fc from "fast-check";
-import type { Entry, Message } from "../../../src/raft/types.ts";
+import type { Entry, Message } from "../../../src/core/raft/types.ts";
 
 const whole = fc.maxSafeNat();
 const payload = fc.uint8Array({ maxLength: 64 });

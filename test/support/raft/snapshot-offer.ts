@@ -1,5 +1,5 @@
 /** Builds a leader's messages to replica 2 of test/support/raft/raft-cluster.ts. */
-import type { Entry, Snapshot } from "../../../src/raft/types.ts";
+import type { Entry, Snapshot } from "../../../src/core/raft/types.ts";
 import { bytes, type RaftCluster } from "./raft-cluster.ts";
 import { SnapshotDisk } from "./raft-disk.ts";
 

@@ -1,11 +1,11 @@
-import type { RedisAddress } from "../../../src/io/redis/address.ts";
-import type { RedisTimings } from "../../../src/io/redis/connection.ts";
-import type { DeploymentMemory } from "../../../src/io/redis/deployment.ts";
-import { randomNonce } from "../../../src/server/random-id.ts";
-import { parseRedisUrl } from "../../../src/server/queues/redis/redis-url.ts";
-import { RedisParts } from "../../../src/server/queues/redis/redis-parts.ts";
-import { RedisQueues } from "../../../src/server/queues/redis/redis-queues.ts";
-import type { Logger } from "../../../src/server/running-node.ts";
+import type { RedisAddress } from "../../../src/node/io/redis/address.ts";
+import type { RedisTimings } from "../../../src/node/io/redis/connection.ts";
+import type { DeploymentMemory } from "../../../src/node/io/redis/deployment.ts";
+import { randomNonce } from "../../../src/node/server/random-id.ts";
+import { parseRedisUrl } from "../../../src/node/server/queues/redis/redis-url.ts";
+import { RedisParts } from "../../../src/node/server/queues/redis/redis-parts.ts";
+import { RedisQueues } from "../../../src/node/server/queues/redis/redis-queues.ts";
+import type { Logger } from "../../../src/node/server/running-node.ts";
 
 const silent: Logger = { debug() {}, info() {}, warn() {}, error() {} };
 

@@ -1,7 +1,7 @@
 /** The clients with which the tests of releases reach a cluster: those of a release, or those of this version. */
 import { withBackend } from "bullmq";
-import { backend, moveJobs } from "../../../src/bullmq/index.ts";
-import { type Cluster, connect } from "../../../src/client/index.ts";
+import { backend, moveJobs } from "../../../src/library/bullmq/index.ts";
+import { type Cluster, connect } from "../../../src/library/client/index.ts";
 import { type KeyPair, signed, sqsHeaders } from "../sqs/signer.ts";
 import type { SqsReply } from "../sqs/sqs-requests.ts";
 import { importFrom, type Release } from "./releases.ts";
@@ -20,8 +20,11 @@ export const currentLibrary: Library = { connect, bullmq: (cluster) => withBacke
 
 /** The library of a release that has jobs. */
 export async function libraryOf(release: Release): Promise<Library> {
-  const client = await importFrom<{ connect: typeof connect }>(release, "src/client/index.ts");
-  const jobs = await importFrom<{ backend: typeof backend; moveJobs: typeof moveJobs }>(release, "src/bullmq/index.ts");
+  const client = await importFrom<{ connect: typeof connect }>(release, "src/library/client/index.ts");
+  const jobs = await importFrom<{ backend: typeof backend; moveJobs: typeof moveJobs }>(
+    release,
+    "src/library/bullmq/index.ts",
+  );
   return { connect: client.connect, bullmq: (cluster) => withBackend(jobs.backend(cluster)), moveJobs: jobs.moveJobs };
 }
 

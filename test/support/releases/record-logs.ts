@@ -1,8 +1,8 @@
 /** Generates the logs of a recording, and applies them. The release's own code does both. */
-import { CORRECTIONS_LEVEL } from "../../../src/kernel/feature-level.ts";
-import { Prng } from "../../../src/kernel/prng.ts";
-import type { MachineEntry } from "../../../src/machine/types.ts";
-import type { QueueCommand } from "../../../src/queue/commands.ts";
+import { CORRECTIONS_LEVEL } from "../../../src/core/kernel/feature-level.ts";
+import { Prng } from "../../../src/core/kernel/prng.ts";
+import type { MachineEntry } from "../../../src/core/machine/types.ts";
+import type { QueueCommand } from "../../../src/core/queue/commands.ts";
 import type * as JobWorkload from "../../../src/sim/workloads/job-client.ts";
 import type * as MachineLogs from "../../fuzz/machine-logs.ts";
 import type * as QueueCommands from "../../fuzz/random-queue-command.ts";
@@ -22,7 +22,7 @@ const { Harness } = await importFrom<typeof QueueHarness>(release, "test/unit/qu
 
 async function machineCode(): Promise<MachineCode> {
   const paths = ["kernel/limits", "kernel/snapshot-pages", "control/control-machine", "queue/queue-machine"];
-  const modules = await Promise.all(paths.map((path) => importFrom<object>(release, `src/${path}.ts`)));
+  const modules = await Promise.all(paths.map((path) => importFrom<object>(release, `src/core/${path}.ts`)));
   return Object.assign({}, ...modules) as MachineCode;
 }
 

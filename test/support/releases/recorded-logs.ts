@@ -5,11 +5,11 @@
 import { hash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { limits } from "../../../src/kernel/limits.ts";
-import { snapshotBytes } from "../../../src/kernel/snapshot-pages.ts";
-import { ControlMachine } from "../../../src/control/control-machine.ts";
-import type { MachineEntry } from "../../../src/machine/types.ts";
-import { QueueMachine } from "../../../src/queue/queue-machine.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
+import { snapshotBytes } from "../../../src/core/kernel/snapshot-pages.ts";
+import { ControlMachine } from "../../../src/core/control/control-machine.ts";
+import type { MachineEntry } from "../../../src/core/machine/types.ts";
+import { QueueMachine } from "../../../src/core/queue/queue-machine.ts";
 import { projectRoot } from "../source-files.ts";
 
 export interface RecordedLog {

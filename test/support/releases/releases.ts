@@ -50,10 +50,16 @@ export function sourceOf({ commit }: Release): string {
   return folder;
 }
 
-/** Loads a module of a release. Before 0.3.0, test/support had no folders. */
+/** Loads a module of a release, by the path that it has today. */
 export function importFrom<Module>(release: Release, path: string): Promise<Module> {
-  const isFlat = path.startsWith("test/support/") && !isAtLeast(release, "0.3.0");
-  return import(join(sourceOf(release), isFlat ? `test/support/${basename(path)}` : path)) as Promise<Module>;
+  return import(join(sourceOf(release), pathIn(release, path))) as Promise<Module>;
+}
+
+/** Before 0.5.0, src and test/unit had no wings. Before 0.3.0, test/support had no folders. */
+function pathIn(release: Release, path: string): string {
+  if (isAtLeast(release, "0.5.0")) return path;
+  if (path.startsWith("test/support/") && !isAtLeast(release, "0.3.0")) return `test/support/${basename(path)}`;
+  return path.replace(/^(src|test\/unit)\/(?:core|node|library)\//, "$1/");
 }
 
 /** Builds a release's executable, once. */

@@ -1,6 +1,6 @@
 /** A large flow under an empty prefix, and jobs that `moveJobs` has moved. One version stores them for another. */
 import { expect } from "bun:test";
-import type { Cluster } from "../../../src/client/index.ts";
+import type { Cluster } from "../../../src/library/client/index.ts";
 import type { Library } from "./clients.ts";
 
 /** Describes the stored jobs. It is plain JSON, so that a recording can hold it. */

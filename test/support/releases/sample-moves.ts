@@ -1,6 +1,6 @@
 /** SQS's move tasks, policies and larger envelopes, which one version stores and another must serve. */
 import { expect } from "bun:test";
-import type { Cluster } from "../../../src/client/index.ts";
+import type { Cluster } from "../../../src/library/client/index.ts";
 import { eventually } from "../eventually.ts";
 import type { Sqs } from "./clients.ts";
 import { queueUrl, receive } from "./sample-sqs.ts";

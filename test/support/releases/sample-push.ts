@@ -1,7 +1,7 @@
 /** A queue with a push and pushed messages in every state, which one version stores and another must serve. */
 import { expect } from "bun:test";
 import { Webhook } from "standardwebhooks";
-import type { Cluster } from "../../../src/client/index.ts";
+import type { Cluster } from "../../../src/library/client/index.ts";
 import { eventually } from "../eventually.ts";
 
 /** The value of `--push-to` that allows every {@link Endpoint}. */

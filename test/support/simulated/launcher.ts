@@ -1,6 +1,6 @@
 import { constants } from "node:os";
 import { runCli } from "../../../src/cli/application.ts";
-import type { ReplicaId } from "../../../src/raft/types.ts";
+import type { ReplicaId } from "../../../src/core/raft/types.ts";
 import { SimNetwork } from "../../../src/sim/fakes/network.ts";
 import { cliContext, TestSignals } from "../cli/cli-context.ts";
 import { type ClusterNetwork, LoopbackNetwork } from "../cluster/cluster-network.ts";

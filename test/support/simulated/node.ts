@@ -1,40 +1,40 @@
 import { createApp } from "../../../routes/app.ts";
-import { systemClock as timers } from "../../../src/client/clock.ts";
-import { SnapshotQueue } from "../../../src/engine/snapshots/snapshot-queue.ts";
-import { SyncTimes } from "../../../src/engine/sync-times.ts";
-import { systemRandom } from "../../../src/io/crypto/random.ts";
-import { EMBEDDED } from "../../../src/io/peer/handshake.ts";
-import { newPeerStatistics } from "../../../src/io/peer/options.ts";
-import { assert } from "../../../src/kernel/assert.ts";
-import { finished } from "../../../src/kernel/steps.ts";
-import { replicaOf } from "../../../src/engine/consensus/members.ts";
-import type { NodeFacts, ReplicaId } from "../../../src/raft/types.ts";
-import { groupsOf, kindOf, machineOf, openCheckpoints } from "../../../src/server/cluster/group-kinds.ts";
-import { clusterId, firstConfiguration } from "../../../src/server/cluster/membership.ts";
+import { systemClock as timers } from "../../../src/library/client/clock.ts";
+import { SnapshotQueue } from "../../../src/node/engine/snapshots/snapshot-queue.ts";
+import { SyncTimes } from "../../../src/node/engine/sync-times.ts";
+import { systemRandom } from "../../../src/node/io/crypto/random.ts";
+import { EMBEDDED } from "../../../src/node/io/peer/handshake.ts";
+import { newPeerStatistics } from "../../../src/node/io/peer/options.ts";
+import { assert } from "../../../src/core/kernel/assert.ts";
+import { finished } from "../../../src/core/kernel/steps.ts";
+import { replicaOf } from "../../../src/node/engine/consensus/members.ts";
+import type { NodeFacts, ReplicaId } from "../../../src/core/raft/types.ts";
+import { groupsOf, kindOf, machineOf, openCheckpoints } from "../../../src/node/server/cluster/group-kinds.ts";
+import { clusterId, firstConfiguration } from "../../../src/node/server/cluster/membership.ts";
 import {
   DEFAULT_CLUSTER_NAME,
   DEFAULT_IDLE_SECONDS,
   NO_SECURITY,
   type NodeConfiguration,
-} from "../../../src/server/configuration.ts";
-import { startHttpServer } from "../../../src/server/http-server.ts";
-import { AllowedTargets } from "../../../src/server/push/allowed-targets.ts";
-import type { Logger, OnClose, RunningNode } from "../../../src/server/running-node.ts";
-import { ServingNode, type ServingPorts } from "../../../src/server/assembly/serving-node.ts";
-import { NEW_CLUSTER_SHARDS } from "../../../src/server/startup/cluster-bootstrap.ts";
-import { StartProgress } from "../../../src/server/startup/start-progress.ts";
-import { answerStarting } from "../../../src/server/startup/starting.ts";
-import { logInternalError } from "../../../src/server/telemetry/logging.ts";
+} from "../../../src/node/server/configuration.ts";
+import { startHttpServer } from "../../../src/node/server/http-server.ts";
+import { AllowedTargets } from "../../../src/node/server/push/allowed-targets.ts";
+import type { Logger, OnClose, RunningNode } from "../../../src/node/server/running-node.ts";
+import { ServingNode, type ServingPorts } from "../../../src/node/server/assembly/serving-node.ts";
+import { NEW_CLUSTER_SHARDS } from "../../../src/node/server/startup/cluster-bootstrap.ts";
+import { StartProgress } from "../../../src/node/server/startup/start-progress.ts";
+import { answerStarting } from "../../../src/node/server/startup/starting.ts";
+import { logInternalError } from "../../../src/node/server/telemetry/logging.ts";
 import { MemoryJournal } from "../../../src/sim/fakes/memory-journal.ts";
 import type { SimNetwork } from "../../../src/sim/fakes/network.ts";
 import { SimDisk } from "../../../src/sim/fakes/sim-disk.ts";
 import { SimSnapshotMaker } from "../../../src/sim/fakes/sim-snapshots.ts";
 import { timedVolume } from "../../../src/sim/fakes/timed-volume.ts";
 import { SimLoanMark } from "../../../src/sim/nodes/sim-cache.ts";
-import { HardStateCopy } from "../../../src/wal/hard-state-copy.ts";
-import type { SegmentedLog } from "../../../src/wal/log.ts";
-import { openLog } from "../../../src/wal/open-log.ts";
-import { SnapshotStore } from "../../../src/wal/snapshot-store.ts";
+import { HardStateCopy } from "../../../src/core/wal/hard-state-copy.ts";
+import type { SegmentedLog } from "../../../src/core/wal/log.ts";
+import { openLog } from "../../../src/core/wal/open-log.ts";
+import { SnapshotStore } from "../../../src/core/wal/snapshot-store.ts";
 import { simulatedEndpoints } from "./endpoints.ts";
 import type { SimProcess } from "./world.ts";
 
@@ -70,7 +70,7 @@ export interface Machine {
   runs(replica: ReplicaId): void;
 }
 
-/** Starts a real node on a simulated disk and network. This takes the place of `src/server/node.ts`. */
+/** Starts a real node on a simulated disk and network. This takes the place of `src/node/server/node.ts`. */
 export async function startSimulatedNode(
   machine: Machine,
   configuration: NodeConfiguration,

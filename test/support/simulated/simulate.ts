@@ -1,5 +1,5 @@
 import "./globals.ts";
-import { systemClock } from "../../../src/client/clock.ts";
+import { systemClock } from "../../../src/library/client/clock.ts";
 import { SimulatedLauncher } from "./launcher.ts";
 import { currentProcess, World } from "./world.ts";
 

@@ -1,5 +1,5 @@
 import { AsyncLocalStorage } from "node:async_hooks";
-import { Prng } from "../../../src/kernel/prng.ts";
+import { Prng } from "../../../src/core/kernel/prng.ts";
 import { Scheduler, type SimEvent } from "../../../src/sim/scheduler.ts";
 
 /** The date at which every run begins. */

@@ -1,10 +1,10 @@
-import { crc32c } from "../../../src/kernel/crc32c.ts";
-import { snapshotBytes, type SnapshotPiece } from "../../../src/kernel/snapshot-pages.ts";
-import type { GroupId, Snapshot } from "../../../src/raft/types.ts";
-import { CheckpointWriter } from "../../../src/wal/checkpoint-writer.ts";
-import { Checkpoints } from "../../../src/wal/checkpoints.ts";
-import type { CheckpointDatabases } from "../../../src/wal/checkpoint-rows.ts";
-import type { SnapshotStore } from "../../../src/wal/snapshot-store.ts";
+import { crc32c } from "../../../src/core/kernel/crc32c.ts";
+import { snapshotBytes, type SnapshotPiece } from "../../../src/core/kernel/snapshot-pages.ts";
+import type { GroupId, Snapshot } from "../../../src/core/raft/types.ts";
+import { CheckpointWriter } from "../../../src/core/wal/checkpoint-writer.ts";
+import { Checkpoints } from "../../../src/core/wal/checkpoints.ts";
+import type { CheckpointDatabases } from "../../../src/core/wal/checkpoint-rows.ts";
+import type { SnapshotStore } from "../../../src/core/wal/snapshot-store.ts";
 import { filler } from "./wal.ts";
 
 export const configuration = { voters: [1], learners: [] };

@@ -1,9 +1,9 @@
-import { utf8Length, writeUtf8 } from "../../../src/kernel/utf8.ts";
-import type { SegmentedLog } from "../../../src/wal/log.ts";
-import { type LogOptions, openLog } from "../../../src/wal/open-log.ts";
-import type { LogRecord } from "../../../src/wal/records.ts";
-import type { Volume } from "../../../src/wal/volume.ts";
-import type { Entry } from "../../../src/raft/types.ts";
+import { utf8Length, writeUtf8 } from "../../../src/core/kernel/utf8.ts";
+import type { SegmentedLog } from "../../../src/core/wal/log.ts";
+import { type LogOptions, openLog } from "../../../src/core/wal/open-log.ts";
+import type { LogRecord } from "../../../src/core/wal/records.ts";
+import type { Volume } from "../../../src/core/wal/volume.ts";
+import type { Entry } from "../../../src/core/raft/types.ts";
 
 /** Generates the salts 1, 2, 3, … */
 export function countingIdentity(): () => number {

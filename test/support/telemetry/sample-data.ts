@@ -1,4 +1,4 @@
-import type { Cluster } from "../../../src/client/cluster.ts";
+import type { Cluster } from "../../../src/library/client/cluster.ts";
 import { failJob } from "../jobs/sample-jobs.ts";
 
 /** Gives each page of the dashboard something to show. The waiters stay until the client closes. */

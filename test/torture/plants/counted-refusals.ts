@@ -1,5 +1,5 @@
 /** Planted: a rate limit counts one for each call that it refuses, and tells the caller nothing of it. */
-import { RateCounts } from "../../../src/cache/rate-counts.ts";
+import { RateCounts } from "../../../src/core/cache/rate-counts.ts";
 import { patch } from "../../planted/patch.ts";
 
 patch(

@@ -1,5 +1,5 @@
 /** Planted: a refusal names half of the time until its cost would be allowed. */
-import { RateCounts } from "../../../src/cache/rate-counts.ts";
+import { RateCounts } from "../../../src/core/cache/rate-counts.ts";
 import { patch } from "../../planted/patch.ts";
 
 patch(

@@ -1,5 +1,5 @@
 /** Planted: a cache node serves local reads after its lease has expired (rules C2, C3). */
-import { Lease } from "../../../src/cache/lease.ts";
+import { Lease } from "../../../src/core/cache/lease.ts";
 import { patch } from "../../planted/patch.ts";
 
 patch(Lease.prototype, Lease.prototype.isAlive, () => () => true).apply();

@@ -1,5 +1,5 @@
 /** Planted: node2 keeps a copy of every entry that it applies. The other nodes show what a soak sees without it. */
-import { ReplicatedMachine } from "../../../src/machine/replicated-machine.ts";
+import { ReplicatedMachine } from "../../../src/core/machine/replicated-machine.ts";
 import { patch } from "../../planted/patch.ts";
 
 const kept: Uint8Array[] = [];

@@ -1,5 +1,5 @@
 /** Planted: each node counts the takes that it receives, instead of passing them to the key's home (rule C9). */
-import { RateHost } from "../../../src/engine/cache/rate-host.ts";
+import { RateHost } from "../../../src/node/engine/cache/rate-host.ts";
 import { patch } from "../../planted/patch.ts";
 
 patch(

@@ -1,5 +1,5 @@
 /** Planted: reads use the local state without a read barrier (rule R4). */
-import { ReadBarriers } from "../../../src/engine/consensus/read-barriers.ts";
+import { ReadBarriers } from "../../../src/node/engine/consensus/read-barriers.ts";
 import { patch } from "../../planted/patch.ts";
 
 const ALREADY_APPLIED_INDEX = 1;

@@ -1,5 +1,5 @@
 /** Planted: a leader commits entries without replicating them. */
-import { Followers } from "../../../src/raft/followers.ts";
+import { Followers } from "../../../src/core/raft/followers.ts";
 import { patch } from "../../planted/patch.ts";
 
 patch(Followers.prototype, Followers.prototype.reached, () => (own) => own).apply();

@@ -1,5 +1,5 @@
 /** Planted: a push sends nothing while one of its requests is open. */
-import { QueueMachine } from "../../../src/queue/queue-machine.ts";
+import { QueueMachine } from "../../../src/core/queue/queue-machine.ts";
 import { patch } from "../../planted/patch.ts";
 
 patch(

@@ -1,4 +1,4 @@
-import { QueueMachine } from "../../../src/queue/queue-machine.ts";
+import { QueueMachine } from "../../../src/core/queue/queue-machine.ts";
 import { type RewriteQueueCommand, rewritten } from "../../planted/queue-commands.ts";
 
 /** Rewrites commands identically on all nodes, so the replicas agree and only the history checks can notice. */

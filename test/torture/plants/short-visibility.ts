@@ -1,5 +1,5 @@
 /** Planted: deliveries time out half a second early (rule T2). */
-import { QueueDeadlines } from "../../../src/queue/state.ts";
+import { QueueDeadlines } from "../../../src/core/queue/state.ts";
 import { patch } from "../../planted/patch.ts";
 
 const EARLY_MS = 500;

@@ -1,5 +1,5 @@
 /** Lowers the bounds that a node reaches only slowly, so that a short soak gets past its warm-up. */
-import { limits } from "../../../src/kernel/limits.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
 
 const small = {
   idempotencyKeyKeepMs: 20_000,

@@ -1,4 +1,4 @@
-import type { Prng } from "../../../src/kernel/prng.ts";
+import type { Prng } from "../../../src/core/kernel/prng.ts";
 import { eventually } from "../../support/eventually.ts";
 import { flipBits, fileFor, loseEverything, loseFile, truncateFile } from "../damage.ts";
 import { demand, replaced } from "./membership.ts";

@@ -1,4 +1,4 @@
-import type { Prng } from "../../../src/kernel/prng.ts";
+import type { Prng } from "../../../src/core/kernel/prng.ts";
 import { eventually } from "../../support/eventually.ts";
 import type { RecoveryRecord } from "../history.ts";
 import type { Strike, Striker } from "./strike.ts";

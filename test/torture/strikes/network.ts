@@ -1,4 +1,4 @@
-import type { Prng } from "../../../src/kernel/prng.ts";
+import type { Prng } from "../../../src/core/kernel/prng.ts";
 import { shuffled } from "../faults.ts";
 import { secondsOf, type Strike, type Striker } from "./strike.ts";
 

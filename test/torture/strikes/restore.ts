@@ -1,6 +1,6 @@
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import type { Prng } from "../../../src/kernel/prng.ts";
+import type { Prng } from "../../../src/core/kernel/prng.ts";
 import { runCommand } from "../../support/cli/run-command.ts";
 import { eventually } from "../../support/eventually.ts";
 import type { CensusRecord, HistoryRecord } from "../history.ts";

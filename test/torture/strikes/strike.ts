@@ -1,4 +1,4 @@
-import type { Prng } from "../../../src/kernel/prng.ts";
+import type { Prng } from "../../../src/core/kernel/prng.ts";
 import type { NamespaceNetwork } from "../../support/cluster/namespace-network.ts";
 import type { ProcessCluster } from "../../support/cluster/process-cluster.ts";
 import type { Clocks } from "../clocks.ts";

@@ -1,4 +1,4 @@
-import { type Cluster, connect, type Job, MufakatError } from "../../../src/client/index.ts";
+import { type Cluster, connect, type Job, MufakatError } from "../../../src/library/client/index.ts";
 import { eventually } from "../../support/eventually.ts";
 import type { DrainedRecord, DrainRecord, History } from "../history.ts";
 import type { Recovery } from "../recovery.ts";

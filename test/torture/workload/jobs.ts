@@ -8,9 +8,9 @@ import {
   type RedisQueueBackend,
   Worker,
 } from "bullmq";
-import { backend } from "../../../src/bullmq/index.ts";
-import { type Cluster, connect } from "../../../src/client/index.ts";
-import type { Prng } from "../../../src/kernel/prng.ts";
+import { backend } from "../../../src/library/bullmq/index.ts";
+import { type Cluster, connect } from "../../../src/library/client/index.ts";
+import type { Prng } from "../../../src/core/kernel/prng.ts";
 import { eventually } from "../../support/eventually.ts";
 import type { History, JobRecord } from "../history.ts";
 import type { Hosts } from "../hosts.ts";

@@ -1,4 +1,4 @@
-import type { Prng } from "../../../src/kernel/prng.ts";
+import type { Prng } from "../../../src/core/kernel/prng.ts";
 import { cachedValues } from "./cached-values.ts";
 import { campaigns } from "./campaigns.ts";
 import { deadlocks } from "./deadlocks.ts";

@@ -1,5 +1,5 @@
-import { type Cluster, connect, MufakatError } from "../../../src/client/index.ts";
-import type { Prng } from "../../../src/kernel/prng.ts";
+import { type Cluster, connect, MufakatError } from "../../../src/library/client/index.ts";
+import type { Prng } from "../../../src/core/kernel/prng.ts";
 import type { History, LibraryRecord } from "../history.ts";
 import type { Hosts } from "../hosts.ts";
 import { LIBRARY_PREFIX } from "./names.ts";

@@ -1,5 +1,5 @@
-import { type Cluster, connect, MufakatError } from "../../../src/client/index.ts";
-import { Prng } from "../../../src/kernel/prng.ts";
+import { type Cluster, connect, MufakatError } from "../../../src/library/client/index.ts";
+import { Prng } from "../../../src/core/kernel/prng.ts";
 import { type History, NEAR, type OperationRecord } from "../history.ts";
 import type { Hosts } from "../hosts.ts";
 import { cached } from "./names.ts";

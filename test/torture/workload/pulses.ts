@@ -1,6 +1,6 @@
 import { type BackendFactory, Queue, type RedisQueueBackend, Worker } from "bullmq";
-import { backend } from "../../../src/bullmq/index.ts";
-import { type Cluster, connect } from "../../../src/client/index.ts";
+import { backend } from "../../../src/library/bullmq/index.ts";
+import { type Cluster, connect } from "../../../src/library/client/index.ts";
 import { callOnce } from "../../support/cluster/node-client.ts";
 import { eventually } from "../../support/eventually.ts";
 import { RESUME_US } from "../checks/progress.ts";

@@ -1,7 +1,7 @@
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { Readable } from "node:stream";
-import { MufakatError } from "../../../src/client/index.ts";
+import { MufakatError } from "../../../src/library/client/index.ts";
 import type { ShopNamespace, Versions } from "../../support/cache/tagged-shop.ts";
 import { cleanEnvironment } from "../../support/cluster/process-cluster.ts";
 import { PYTHON_VARIABLES, pythonTools } from "../../support/python/environments.ts";

@@ -1,4 +1,4 @@
-import { type Cluster, MufakatError } from "../../../src/client/index.ts";
+import { type Cluster, MufakatError } from "../../../src/library/client/index.ts";
 import type { EpochRecord, RateRecord } from "../history.ts";
 import { clientError, Programs, type Service, type ServiceContext } from "./service.ts";
 

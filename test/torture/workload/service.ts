@@ -1,5 +1,5 @@
-import { type Cluster, connect, MufakatError, type Queue } from "../../../src/client/index.ts";
-import type { Prng } from "../../../src/kernel/prng.ts";
+import { type Cluster, connect, MufakatError, type Queue } from "../../../src/library/client/index.ts";
+import type { Prng } from "../../../src/core/kernel/prng.ts";
 import { callOnce } from "../../support/cluster/node-client.ts";
 import type { History } from "../history.ts";
 import type { Hosts } from "../hosts.ts";

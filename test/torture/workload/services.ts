@@ -1,4 +1,4 @@
-import { Prng } from "../../../src/kernel/prng.ts";
+import { Prng } from "../../../src/core/kernel/prng.ts";
 import { BurstApplication } from "./bursts/bursts.ts";
 import { DrainApplication } from "./drains.ts";
 import type { Load } from "./kinds.ts";

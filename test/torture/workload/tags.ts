@@ -1,5 +1,5 @@
-import { connect } from "../../../src/client/index.ts";
-import { Prng } from "../../../src/kernel/prng.ts";
+import { connect } from "../../../src/library/client/index.ts";
+import { Prng } from "../../../src/core/kernel/prng.ts";
 import { type ShopEvent, type ShopNamespace, TaggedShop, type Versions } from "../../support/cache/tagged-shop.ts";
 import type { History, TagRecord } from "../history.ts";
 import type { Hosts } from "../hosts.ts";

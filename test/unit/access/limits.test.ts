@@ -1,8 +1,8 @@
 import { describe, expect, spyOn, test } from "bun:test";
-import { limits } from "../../../src/kernel/limits.ts";
-import { AddressRate, FairPool, TokenlessSockets } from "../../../src/server/access/addresses.ts";
-import { generateToken } from "../../../src/server/access/secret.ts";
-import type { AcceptSocket } from "../../../src/server/request-controls.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
+import { AddressRate, FairPool, TokenlessSockets } from "../../../src/node/server/access/addresses.ts";
+import { generateToken } from "../../../src/node/server/access/secret.ts";
+import type { AcceptSocket } from "../../../src/node/server/request-controls.ts";
 import { eventually } from "../../support/eventually.ts";
 import { GuardedApp } from "../../support/http/guarded-app.ts";
 

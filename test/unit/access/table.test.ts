@@ -1,11 +1,11 @@
 import { expect, test } from "bun:test";
-import { encodeFeatureLevel } from "../../../src/kernel/feature-level.ts";
-import { limits } from "../../../src/kernel/limits.ts";
-import type { AccessChange, AccessToken } from "../../../src/control/access/table.ts";
-import { encodeCommand } from "../../../src/control/commands.ts";
-import { ControlMachine } from "../../../src/control/control-machine.ts";
-import type { ControlCommand, ControlResult } from "../../../src/control/types.ts";
-import { adminToken } from "../../../src/server/access/secret.ts";
+import { encodeFeatureLevel } from "../../../src/core/kernel/feature-level.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
+import type { AccessChange, AccessToken } from "../../../src/core/control/access/table.ts";
+import { encodeCommand } from "../../../src/core/control/commands.ts";
+import { ControlMachine } from "../../../src/core/control/control-machine.ts";
+import type { ControlCommand, ControlResult } from "../../../src/core/control/types.ts";
+import { adminToken } from "../../../src/node/server/access/secret.ts";
 
 function apply(machine: ControlMachine, kind: "command" | "feature", payload: Uint8Array): ControlResult | undefined {
   let result: ControlResult | undefined;

@@ -1,7 +1,7 @@
 /** A closing Worker of BullMQ 6.2 repeats a call without a pause for as long as it fails with a connection error. */
 import { describe, expect, test } from "bun:test";
 import type { Worker } from "bullmq";
-import { backend } from "../../../src/bullmq/index.ts";
+import { backend } from "../../../src/library/bullmq/index.ts";
 import { memoryCluster } from "../../../src/testing/index.ts";
 import { onStore, VERSIONS } from "../../conformance/bullmq/versions.ts";
 import { eventually } from "../../support/eventually.ts";

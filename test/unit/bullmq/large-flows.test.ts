@@ -1,7 +1,7 @@
 /** Flows that take several commands (rule J9), with parts of four jobs. */
 import { afterEach, beforeEach, expect, test } from "bun:test";
 import type { FlowJob, JobsOptions } from "bullmq";
-import { MufakatError } from "../../../src/client/errors.ts";
+import { MufakatError } from "../../../src/library/client/errors.ts";
 import { memoryCluster } from "../../../src/testing/index.ts";
 import { eventually } from "../../support/eventually.ts";
 import { BullmqApp, failure, withLimits } from "../../support/jobs/bullmq-app.ts";

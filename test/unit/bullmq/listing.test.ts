@@ -1,7 +1,7 @@
 /** Listings that take several answers, while another process changes the queue between them (rule J8). */
 import { afterEach, beforeEach, expect, test } from "bun:test";
 import type { Job, Queue, Worker } from "bullmq";
-import { MufakatError } from "../../../src/client/errors.ts";
+import { MufakatError } from "../../../src/library/client/errors.ts";
 import { memoryCluster } from "../../../src/testing/index.ts";
 import { BullmqApp, failure, jobs, withLimits } from "../../support/jobs/bullmq-app.ts";
 

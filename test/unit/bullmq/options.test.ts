@@ -4,9 +4,9 @@
  */
 import { expect, spyOn, test } from "bun:test";
 import type { Queue } from "bullmq";
-import { toGroupLimits } from "../../../src/bullmq/convert.ts";
-import { parseOptions } from "../../../src/bullmq/job-options.ts";
-import { forgetWarnings } from "../../../src/client/warnings.ts";
+import { toGroupLimits } from "../../../src/library/bullmq/convert.ts";
+import { parseOptions } from "../../../src/library/bullmq/job-options.ts";
+import { forgetWarnings } from "../../../src/library/client/warnings.ts";
 import { memoryCluster } from "../../../src/testing/index.ts";
 import { BullmqApp, failure, jobs } from "../../support/jobs/bullmq-app.ts";
 

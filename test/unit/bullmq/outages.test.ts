@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
-import { OutageWatch } from "../../../src/bullmq/outages.ts";
-import { connectionError, MufakatError } from "../../../src/client/errors.ts";
-import { tlsFailure } from "../../../src/client/tls.ts";
+import { OutageWatch } from "../../../src/library/bullmq/outages.ts";
+import { connectionError, MufakatError } from "../../../src/library/client/errors.ts";
+import { tlsFailure } from "../../../src/library/client/tls.ts";
 
 const refused = connectionError("http://node1:8001", "ECONNREFUSED", "definite");
 const noLeader = new MufakatError("no_leader", "There is no leader.", { retryable: true });

@@ -1,12 +1,12 @@
 import { describe, expect, spyOn, test } from "bun:test";
 import { ConnectionClosedError, type FlowJob, isNotConnectionError, Job, Queue } from "bullmq";
-import { backend } from "../../../src/bullmq/index.ts";
-import { MufakatError } from "../../../src/client/errors.ts";
-import { limits } from "../../../src/kernel/limits.ts";
+import { backend } from "../../../src/library/bullmq/index.ts";
+import { MufakatError } from "../../../src/library/client/errors.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
 import { memoryCluster } from "../../../src/testing/index.ts";
 import { eventually } from "../../support/eventually.ts";
 import { BullmqApp, failure, jobs, withLimits } from "../../support/jobs/bullmq-app.ts";
-import { Session } from "../../../src/bullmq/session.ts";
+import { Session } from "../../../src/library/bullmq/session.ts";
 
 const oversized = "x".repeat(limits.maxJobBytes);
 

@@ -3,8 +3,8 @@ import { afterEach, expect, test } from "bun:test";
 import { once } from "node:events";
 import { join } from "node:path";
 import { Queue, setDefaultBackendFactory, Worker } from "bullmq";
-import { backend } from "../../../src/bullmq/index.ts";
-import { connect } from "../../../src/client/index.ts";
+import { backend } from "../../../src/library/bullmq/index.ts";
+import { connect } from "../../../src/library/client/index.ts";
 import { memoryCluster } from "../../../src/testing/index.ts";
 import { freePorts } from "../../support/free-ports.ts";
 import { projectRoot } from "../../support/source-files.ts";
@@ -31,7 +31,7 @@ test("only the default backend is handed over, with the application's own option
   expect(worker.opts.workerForkOptions).toBe(workerForkOptions);
 
   setDefaultBackendFactory(factory);
-  const execArgv = ["--no-warnings", "--require", join(projectRoot, "src/bullmq/register.ts")];
+  const execArgv = ["--no-warnings", "--require", join(projectRoot, "src/library/bullmq/register.ts")];
   expect(worker.opts.workerForkOptions).toMatchObject({ ...workerForkOptions, execArgv });
   expect(JSON.stringify(worker.opts)).not.toContain("secret");
 });

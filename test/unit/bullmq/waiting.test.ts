@@ -1,7 +1,7 @@
 /** BullMQ does not handle a failure of the read in `waitUntilFinished`, so one would end the process. */
 import { expect, test } from "bun:test";
-import type { Cluster } from "../../../src/client/cluster.ts";
-import { MufakatError } from "../../../src/client/errors.ts";
+import type { Cluster } from "../../../src/library/client/cluster.ts";
+import { MufakatError } from "../../../src/library/client/errors.ts";
 import { memoryCluster } from "../../../src/testing/index.ts";
 import { BullmqApp, failure } from "../../support/jobs/bullmq-app.ts";
 

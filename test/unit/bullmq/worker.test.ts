@@ -2,7 +2,7 @@
 import { describe, expect, setSystemTime, test } from "bun:test";
 import { once } from "node:events";
 import { DelayedError, type Job, UnrecoverableError } from "bullmq";
-import { acceptCancellations, cancelJob } from "../../../src/bullmq/index.ts";
+import { acceptCancellations, cancelJob } from "../../../src/library/bullmq/index.ts";
 import { memoryCluster } from "../../../src/testing/index.ts";
 import { eventually } from "../../support/eventually.ts";
 import { BullmqApp, failure, HeldJobs, idleWorkers, isClaim, jobs } from "../../support/jobs/bullmq-app.ts";

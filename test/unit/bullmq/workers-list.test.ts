@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { hostname } from "node:os";
-import { JobLink } from "../../../src/bullmq/link.ts";
-import { MufakatError } from "../../../src/client/errors.ts";
+import { JobLink } from "../../../src/library/bullmq/link.ts";
+import { MufakatError } from "../../../src/library/client/errors.ts";
 import { memoryCluster } from "../../../src/testing/index.ts";
 import { eventually } from "../../support/eventually.ts";
 import { BullmqApp } from "../../support/jobs/bullmq-app.ts";

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
-import { CacheNode } from "../../../src/cache/cache-node.ts";
-import { changedRoster, emptyRoster } from "../../../src/control/roster.ts";
+import { CacheNode } from "../../../src/core/cache/cache-node.ts";
+import { changedRoster, emptyRoster } from "../../../src/core/control/roster.ts";
 import { CacheCluster } from "../../support/cache/cache-cluster.ts";
 
 function versionOf(outcome: ReturnType<CacheCluster["write"]>): string {

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
-import { readParcel, writeParcel } from "../../../src/cache/codec.ts";
-import { ByteReader, ByteWriter, DecodeError } from "../../../src/kernel/bytes.ts";
+import { readParcel, writeParcel } from "../../../src/core/cache/codec.ts";
+import { ByteReader, ByteWriter, DecodeError } from "../../../src/core/kernel/bytes.ts";
 import { key, copy, parcel } from "../../support/cache/cache-messages.ts";
 
 describe("the cache codec", () => {

@@ -15,7 +15,7 @@ async function digest(helper: string, values: object = LIMITS): Promise<string> 
   writeFileSync(join(folder.path, "helper.ts"), helper);
   writeFileSync(
     entry,
-    `import { limits } from ${JSON.stringify(join(projectRoot, "src/kernel/limits.ts"))};
+    `import { limits } from ${JSON.stringify(join(projectRoot, "src/core/kernel/limits.ts"))};
     import { step } from "./helper.ts";
     export const next = () => step(limits.maxLoans);`,
   );

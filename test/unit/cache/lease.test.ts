@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { Lease, LEASE_MS, overAfterMs } from "../../../src/cache/lease.ts";
+import { Lease, LEASE_MS, overAfterMs } from "../../../src/core/cache/lease.ts";
 
 const WALL = 1_700_000_000_000;
 

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
-import { Link, type Packet } from "../../../src/cache/link.ts";
-import { limits } from "../../../src/kernel/limits.ts";
-import { Prng } from "../../../src/kernel/prng.ts";
+import { Link, type Packet } from "../../../src/core/cache/link.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
+import { Prng } from "../../../src/core/kernel/prng.ts";
 import { explore } from "../../model/explore.ts";
 import { linkModel } from "../../model/link-model.ts";
 import { patch, withPatches } from "../../planted/patch.ts";

@@ -1,7 +1,7 @@
 /** Rule C8, with the pure cores of both sides and a manual clock. */
 import { describe, expect, test } from "bun:test";
-import { NEAR_CACHE_LEVEL } from "../../../src/kernel/feature-level.ts";
-import { limits } from "../../../src/kernel/limits.ts";
+import { NEAR_CACHE_LEVEL } from "../../../src/core/kernel/feature-level.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
 import { CacheHosts } from "../../support/cache/cache-hosts.ts";
 import { NearClient } from "../../support/cache/near-client.ts";
 

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { lineTable } from "../../../src/cache/line-table.ts";
+import { lineTable } from "../../../src/core/cache/line-table.ts";
 import { withProtocol } from "../../model/protocol-page.ts";
 
 describe("docs/internals/cache-protocol.md", () => {

@@ -1,10 +1,10 @@
 /** Neither side of a near cache can make the other reach an assertion or miscount, whatever it sends (rule C8). */
 import { afterEach, expect, test } from "bun:test";
-import type { CacheNode } from "../../../src/cache/cache-node.ts";
-import { LEASE_MS } from "../../../src/cache/lease.ts";
-import { Lender, NearCopies } from "../../../src/cache/near-copies.ts";
-import { limits } from "../../../src/kernel/limits.ts";
-import { Prng } from "../../../src/kernel/prng.ts";
+import type { CacheNode } from "../../../src/core/cache/cache-node.ts";
+import { LEASE_MS } from "../../../src/core/cache/lease.ts";
+import { Lender, NearCopies } from "../../../src/core/cache/near-copies.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
+import { Prng } from "../../../src/core/kernel/prng.ts";
 import { CacheCluster } from "../../support/cache/cache-cluster.ts";
 import { fixedAndVariedSeeds, fixedSeeds } from "../../support/seed.ts";
 

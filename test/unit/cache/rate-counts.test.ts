@@ -1,8 +1,8 @@
 import { expect, test } from "bun:test";
-import { RateCounts } from "../../../src/cache/rate-counts.ts";
-import { RateHost } from "../../../src/engine/cache/rate-host.ts";
-import type { RateMessage } from "../../../src/engine/cache/rate-messages.ts";
-import { Prng } from "../../../src/kernel/prng.ts";
+import { RateCounts } from "../../../src/core/cache/rate-counts.ts";
+import { RateHost } from "../../../src/node/engine/cache/rate-host.ts";
+import type { RateMessage } from "../../../src/node/engine/cache/rate-messages.ts";
+import { Prng } from "../../../src/core/kernel/prng.ts";
 import { variedSeeds } from "../../support/seed.ts";
 
 const rate = (key: string, limit: number, windowMs: number) => ({ name: "n", key, limit, windowMs });

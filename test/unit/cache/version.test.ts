@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import { isVersion, versionOf } from "../../../src/cache/version.ts";
+import { isVersion, versionOf } from "../../../src/core/cache/version.ts";
 
 const numbers = fc.tuple(fc.maxSafeNat(), fc.maxSafeNat(), fc.maxSafeNat());
 

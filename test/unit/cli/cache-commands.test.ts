@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import type { CliContext } from "../../../src/cli/context.ts";
-import { CacheError } from "../../../src/engine/cache/cache-backend.ts";
+import { CacheError } from "../../../src/node/engine/cache/cache-backend.ts";
 import { CacheNode } from "../../support/cache/cache-node.ts";
 import { cli, TestSignals } from "../../support/cli/cli-context.ts";
 import { eventually } from "../../support/eventually.ts";

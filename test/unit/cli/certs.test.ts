@@ -10,16 +10,16 @@ import {
   writeFileSync,
 } from "node:fs";
 import { join } from "node:path";
-import { readSecurity } from "../../../src/settings/security.ts";
-import { loadSettings } from "../../../src/settings/load-settings.ts";
-import { nodeConfiguration } from "../../../src/settings/node-configuration.ts";
+import { readSecurity } from "../../../src/node/settings/security.ts";
+import { loadSettings } from "../../../src/node/settings/load-settings.ts";
+import { nodeConfiguration } from "../../../src/node/settings/node-configuration.ts";
 import { tlsText } from "../../../src/cli/commands/status/tls.ts";
-import { NO_SECURITY } from "../../../src/server/configuration.ts";
-import { NodeFiles } from "../../../src/server/startup/node-files.ts";
-import { DAY_MS } from "../../../src/server/tls/expiry.ts";
-import { readNodeCertificate } from "../../../src/server/tls/node-certificate.ts";
-import { keyPem } from "../../../src/server/tls/pem-file.ts";
-import { certifyNode, createAuthority } from "../../../src/server/tls/signing.ts";
+import { NO_SECURITY } from "../../../src/node/server/configuration.ts";
+import { NodeFiles } from "../../../src/node/server/startup/node-files.ts";
+import { DAY_MS } from "../../../src/node/server/tls/expiry.ts";
+import { readNodeCertificate } from "../../../src/node/server/tls/node-certificate.ts";
+import { keyPem } from "../../../src/node/server/tls/pem-file.ts";
+import { certifyNode, createAuthority } from "../../../src/node/server/tls/signing.ts";
 import { cli } from "../../support/cli/cli-context.ts";
 import { certify, days, fileOf } from "../../support/cluster/node-certificates.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";

@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, test } from "bun:test";
 import { ApiError, badField, type ErrorCode } from "../../../src/api/errors.ts";
 import { callCluster, clusterClient } from "../../../src/cli/support/cluster/cluster-client.ts";
-import type { Caller } from "../../../src/client/caller.ts";
+import type { Caller } from "../../../src/library/client/caller.ts";
 import { cli } from "../../support/cli/cli-context.ts";
 import { fakeNode, type FakeView, requestLine } from "../../support/cli/fake-node.ts";
 import { freePorts } from "../../support/free-ports.ts";

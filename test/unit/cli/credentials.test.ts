@@ -2,9 +2,9 @@ import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { chmodSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { clusterTarget } from "../../../src/cli/support/cluster/target.ts";
-import { fetchFailure } from "../../../src/client/fetch-once.ts";
-import { connect } from "../../../src/client/index.ts";
-import { readOutsideCertificate } from "../../../src/server/tls/outside-certificate.ts";
+import { fetchFailure } from "../../../src/library/client/fetch-once.ts";
+import { connect } from "../../../src/library/client/index.ts";
+import { readOutsideCertificate } from "../../../src/node/server/tls/outside-certificate.ts";
 import { cli } from "../../support/cli/cli-context.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
 

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { nodeConfiguration } from "../../../src/settings/node-configuration.ts";
+import { nodeConfiguration } from "../../../src/node/settings/node-configuration.ts";
 
 const holdOf = (environment: Record<string, string>) => nodeConfiguration({}, environment).configuration.holdLevel;
 

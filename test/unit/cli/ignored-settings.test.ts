@@ -5,11 +5,11 @@ import { join } from "node:path";
 import { createLogger } from "../../../src/cli/commands/serve/log.ts";
 import { Reloader } from "../../../src/cli/commands/serve/reload.ts";
 import { forwardedFlags } from "../../../src/cli/commands/up/forward.ts";
-import { memoryLimitBytes } from "../../../src/server/memory/limit.ts";
-import { memoryWarnings } from "../../../src/server/memory/open.ts";
-import { loadSettings } from "../../../src/settings/load-settings.ts";
-import { nodeConfiguration, type NodeFlags } from "../../../src/settings/node-configuration.ts";
-import type { Environment } from "../../../src/settings/settings.ts";
+import { memoryLimitBytes } from "../../../src/node/server/memory/limit.ts";
+import { memoryWarnings } from "../../../src/node/server/memory/open.ts";
+import { loadSettings } from "../../../src/node/settings/load-settings.ts";
+import { nodeConfiguration, type NodeFlags } from "../../../src/node/settings/node-configuration.ts";
+import type { Environment } from "../../../src/node/settings/settings.ts";
 import { cli } from "../../support/cli/cli-context.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
 

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import type { LogFormat } from "../../../src/settings/definitions.ts";
+import type { LogFormat } from "../../../src/node/settings/definitions.ts";
 import { createLogger } from "../../../src/cli/commands/serve/log.ts";
 
 function lineOf(format: LogFormat, fields: object): string {

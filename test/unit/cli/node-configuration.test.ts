@@ -1,11 +1,11 @@
 import { describe, expect, test } from "bun:test";
 import { rmSync } from "node:fs";
-import { nodeConfiguration, type NodeFlags, quorum } from "../../../src/settings/node-configuration.ts";
+import { nodeConfiguration, type NodeFlags, quorum } from "../../../src/node/settings/node-configuration.ts";
 import { nodeUrls } from "../../../src/cli/support/cluster/node-url.ts";
-import { StartError } from "../../../src/kernel/start-error.ts";
-import { AllowedTargets } from "../../../src/server/push/allowed-targets.ts";
-import { writeGenesis } from "../../../src/server/ledger/genesis.ts";
-import { parsePeers } from "../../../src/settings/addresses.ts";
+import { StartError } from "../../../src/core/kernel/start-error.ts";
+import { AllowedTargets } from "../../../src/node/server/push/allowed-targets.ts";
+import { writeGenesis } from "../../../src/node/server/ledger/genesis.ts";
+import { parsePeers } from "../../../src/node/settings/addresses.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
 
 const three = "node1=127.0.0.1:9001,node2=127.0.0.1:9002,node3=127.0.0.1:9003";

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { parseUrl } from "../../../src/settings/addresses.ts";
+import { parseUrl } from "../../../src/node/settings/addresses.ts";
 import { nodeUrls } from "../../../src/cli/support/cluster/node-url.ts";
 import { cli } from "../../support/cli/cli-context.ts";
 import { LockNode } from "../../support/locks/lock-node.ts";

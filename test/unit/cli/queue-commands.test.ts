@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { errorCodes } from "../../../src/api/errors.ts";
 import type { CliContext } from "../../../src/cli/context.ts";
-import { limits } from "../../../src/kernel/limits.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
 import { cli, TestSignals } from "../../support/cli/cli-context.ts";
 import { eventually } from "../../support/eventually.ts";
 import { QueueNode } from "../../support/queues/queue-node.ts";

@@ -3,8 +3,8 @@ import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSy
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { progressBar } from "../../../src/cli/support/streams/output.ts";
-import { ControlMachine } from "../../../src/control/control-machine.ts";
-import { encodeFeatureLevel, MOMENT_LEVEL } from "../../../src/kernel/feature-level.ts";
+import { ControlMachine } from "../../../src/core/control/control-machine.ts";
+import { encodeFeatureLevel, MOMENT_LEVEL } from "../../../src/core/kernel/feature-level.ts";
 import { backupFile } from "../../support/cluster/backup-file.ts";
 import { cli } from "../../support/cli/cli-context.ts";
 import { commandEntries, exclusive, registration, threeNodes, writeNodeData } from "../../support/cluster/node-data.ts";

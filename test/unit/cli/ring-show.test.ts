@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
-import { shardOf } from "../../../src/ring/shard-of.ts";
+import { shardOf } from "../../../src/core/ring/shard-of.ts";
 import { cli } from "../../support/cli/cli-context.ts";
 
 const common = { term: 3, commit_index: 4, applied_index: 4, snapshot_index: 0, compacted_index: 0 };

@@ -1,7 +1,7 @@
 import { afterEach, expect, jest, test } from "bun:test";
 import { SessionKeeper } from "../../../src/cli/commands/lock-run/session-keeper.ts";
-import type { Caller } from "../../../src/client/caller.ts";
-import { MufakatError } from "../../../src/client/errors.ts";
+import type { Caller } from "../../../src/library/client/caller.ts";
+import { MufakatError } from "../../../src/library/client/errors.ts";
 
 afterEach(() => jest.useRealTimers());
 

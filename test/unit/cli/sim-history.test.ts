@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { historyLines } from "../../../src/cli/commands/sim/history-lines.ts";
 import { runSeeds, type SimHost } from "../../../src/cli/commands/sim/run-seeds.ts";
-import { StartError } from "../../../src/kernel/start-error.ts";
+import { StartError } from "../../../src/core/kernel/start-error.ts";
 import { runSeed } from "../../../src/sim/run-seed.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
 import { checkAnswers } from "../../torture/checks/answers.ts";

@@ -3,7 +3,7 @@ import { expect, test } from "bun:test";
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { rootCertificates } from "node:tls";
-import type { Environment } from "../../../src/settings/settings.ts";
+import type { Environment } from "../../../src/node/settings/settings.ts";
 import { cli } from "../../support/cli/cli-context.ts";
 import { ScriptedControlGroup } from "../../support/engine/scripted-control-group.ts";
 import { appOver } from "../../support/http/app.ts";

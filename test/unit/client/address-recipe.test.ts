@@ -1,7 +1,7 @@
 /** Runs the key of "By address" in the guide to rate limits, with the forms in which proxies write an address. */
 import { expect, test } from "bun:test";
 import { type Context, Hono } from "hono";
-import { rateLimit } from "../../../src/client/hono.ts";
+import { rateLimit } from "../../../src/library/client/hono.ts";
 import { memoryCluster } from "../../../src/testing/index.ts";
 import { readPage } from "../../support/docs/manual.ts";
 

@@ -2,13 +2,13 @@
 import { describe, expect, spyOn, test } from "bun:test";
 import { Hono } from "hono";
 import { errorCodes, type ErrorCode } from "../../../src/api/errors.ts";
-import { Caller } from "../../../src/client/caller.ts";
-import { sleep } from "../../../src/client/clock.ts";
-import { clusterOver } from "../../../src/client/cluster.ts";
-import { connectionError, refusalError } from "../../../src/client/errors.ts";
-import { cached, requireFence, withLock } from "../../../src/client/hono.ts";
-import { type MufakatError, RawJson, type Transport, verifyReceipt } from "../../../src/client/index.ts";
-import { Prng } from "../../../src/kernel/prng.ts";
+import { Caller } from "../../../src/library/client/caller.ts";
+import { sleep } from "../../../src/library/client/clock.ts";
+import { clusterOver } from "../../../src/library/client/cluster.ts";
+import { connectionError, refusalError } from "../../../src/library/client/errors.ts";
+import { cached, requireFence, withLock } from "../../../src/library/client/hono.ts";
+import { type MufakatError, RawJson, type Transport, verifyReceipt } from "../../../src/library/client/index.ts";
+import { Prng } from "../../../src/core/kernel/prng.ts";
 import { Timeline } from "../../simulation/client-locks/timeline.ts";
 
 type State = "ok" | "killed" | "paused" | ErrorCode;

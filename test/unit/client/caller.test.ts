@@ -1,8 +1,8 @@
 /** The retry rules and the choice of nodes, over scripted nodes and a simulated clock. */
 import { describe, expect, test } from "bun:test";
-import { sleep } from "../../../src/client/clock.ts";
-import { connect } from "../../../src/client/index.ts";
-import { homeRing } from "../../../src/engine/cache/cache-host.ts";
+import { sleep } from "../../../src/library/client/clock.ts";
+import { connect } from "../../../src/library/client/index.ts";
+import { homeRing } from "../../../src/node/engine/cache/cache-host.ts";
 import { scripted } from "../../support/client/scripted-nodes.ts";
 
 const write = { key: "k", data: 1 };

@@ -1,5 +1,5 @@
 import { afterEach, expect, jest, mock, spyOn, test } from "bun:test";
-import { networkClockOf, systemClock } from "../../../src/client/clock.ts";
+import { networkClockOf, systemClock } from "../../../src/library/client/clock.ts";
 
 afterEach(() => jest.restoreAllMocks());
 

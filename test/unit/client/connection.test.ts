@@ -3,9 +3,9 @@ import { afterEach, describe, expect, mock, spyOn, test } from "bun:test";
 import { AsyncLocalStorage } from "node:async_hooks";
 import { getEventListeners } from "node:events";
 import { hostname } from "node:os";
-import { sleep } from "../../../src/client/clock.ts";
-import { connect, type ConnectOptions, type Lock, type MufakatError } from "../../../src/client/index.ts";
-import { Prng } from "../../../src/kernel/prng.ts";
+import { sleep } from "../../../src/library/client/clock.ts";
+import { connect, type ConnectOptions, type Lock, type MufakatError } from "../../../src/library/client/index.ts";
+import { Prng } from "../../../src/core/kernel/prng.ts";
 import { Timeline } from "../../simulation/client-locks/timeline.ts";
 import { scripted } from "../../support/client/scripted-nodes.ts";
 

@@ -1,7 +1,7 @@
 /** Tests the guarantees that every public method gives. A new method does not compile until it has a row here. */
 import { afterEach, describe, expect, mock, spyOn, test } from "bun:test";
 import { Hono } from "hono";
-import { cached, pushed, rateLimit, requireFence, withLock } from "../../../src/client/hono.ts";
+import { cached, pushed, rateLimit, requireFence, withLock } from "../../../src/library/client/hono.ts";
 import type {
   CacheKey,
   CacheNamespace,
@@ -11,10 +11,10 @@ import type {
   Queue,
   RateLimit,
   Semaphore,
-} from "../../../src/client/index.ts";
-import { connect, RawJson, verifyReceipt } from "../../../src/client/index.ts";
-import { keyvStore } from "../../../src/keyv/index.ts";
-import { limits } from "../../../src/kernel/limits.ts";
+} from "../../../src/library/client/index.ts";
+import { connect, RawJson, verifyReceipt } from "../../../src/library/client/index.ts";
+import { keyvStore } from "../../../src/library/keyv/index.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
 import { scripted } from "../../support/client/scripted-nodes.ts";
 
 /** `handler` is the application's function, for a method that takes one. */

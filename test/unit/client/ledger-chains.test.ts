@@ -1,14 +1,14 @@
 /** The client and the command follow changes of validators (rule P6) and a successor genesis in the same way. */
 import { afterAll, describe, expect, test } from "bun:test";
 import { join } from "node:path";
-import type { MufakatError } from "../../../src/client/errors.ts";
-import { verifyReceipt } from "../../../src/client/ledger/receipt.ts";
-import { type Ed25519KeyPair, ed25519Signer, newEd25519KeyPair } from "../../../src/io/crypto/ed25519.ts";
-import { bytesOf } from "../../../src/ledger/validator-sets.ts";
-import { requestBytes } from "../../../src/pbft/statement.ts";
-import { readAnchors } from "../../../src/server/audit/anchors.ts";
-import type { Continued } from "../../../src/server/ledger/genesis.ts";
-import { NotProvenError, TextVerifier } from "../../../src/server/ledger/verify-text.ts";
+import type { MufakatError } from "../../../src/library/client/errors.ts";
+import { verifyReceipt } from "../../../src/library/client/ledger/receipt.ts";
+import { type Ed25519KeyPair, ed25519Signer, newEd25519KeyPair } from "../../../src/node/io/crypto/ed25519.ts";
+import { bytesOf } from "../../../src/core/ledger/validator-sets.ts";
+import { requestBytes } from "../../../src/core/pbft/statement.ts";
+import { readAnchors } from "../../../src/node/server/audit/anchors.ts";
+import type { Continued } from "../../../src/node/server/ledger/genesis.ts";
+import { NotProvenError, TextVerifier } from "../../../src/node/server/ledger/verify-text.ts";
 import { WrittenLedger } from "../../support/ledger/written-ledger.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
 

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
-import { systemClock } from "../../../src/client/clock.ts";
-import { Identities } from "../../../src/client/ledger/identities.ts";
-import { limits } from "../../../src/kernel/limits.ts";
+import { systemClock } from "../../../src/library/client/clock.ts";
+import { Identities } from "../../../src/library/client/ledger/identities.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
 
 test("short-lived processes use a fraction of a node's client names", () => {
   const names = Array.from({ length: limits.maxNodeClients }, () => new Identities(systemClock).next().client);

@@ -1,12 +1,12 @@
 import { expect, test } from "bun:test";
-import type { MufakatError } from "../../../src/client/errors.ts";
-import type { Certificate } from "../../../src/client/ledger/certificate.ts";
-import { receiptOf, verifyReceipt } from "../../../src/client/ledger/receipt.ts";
-import { ed25519Signer, newEd25519KeyPair } from "../../../src/io/crypto/ed25519.ts";
-import { Prng } from "../../../src/kernel/prng.ts";
-import { requestBytes } from "../../../src/pbft/statement.ts";
-import type { Client } from "../../../src/pbft/types.ts";
-import { NotProvenError, TextVerifier } from "../../../src/server/ledger/verify-text.ts";
+import type { MufakatError } from "../../../src/library/client/errors.ts";
+import type { Certificate } from "../../../src/library/client/ledger/certificate.ts";
+import { receiptOf, verifyReceipt } from "../../../src/library/client/ledger/receipt.ts";
+import { ed25519Signer, newEd25519KeyPair } from "../../../src/node/io/crypto/ed25519.ts";
+import { Prng } from "../../../src/core/kernel/prng.ts";
+import { requestBytes } from "../../../src/core/pbft/statement.ts";
+import type { Client } from "../../../src/core/pbft/types.ts";
+import { NotProvenError, TextVerifier } from "../../../src/node/server/ledger/verify-text.ts";
 import { LedgerHosts } from "../../support/ledger/ledger-hosts.ts";
 import { fixedAndVariedSeeds, fixedSeeds } from "../../support/seed.ts";
 

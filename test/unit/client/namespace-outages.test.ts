@@ -1,6 +1,6 @@
 import { describe, expect, mock, test } from "bun:test";
-import { sleep } from "../../../src/client/clock.ts";
-import { type MufakatError, RawJson } from "../../../src/client/index.ts";
+import { sleep } from "../../../src/library/client/clock.ts";
+import { type MufakatError, RawJson } from "../../../src/library/client/index.ts";
 import { memoryCluster } from "../../../src/testing/index.ts";
 import { scripted } from "../../support/client/scripted-nodes.ts";
 

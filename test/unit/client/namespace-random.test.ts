@@ -1,13 +1,13 @@
 /** Rule C10 on seeded runs. The real client talks to a model of the cache, which delays, loses and repeats. */
 import { describe, expect, test } from "bun:test";
 import { errorCodes, type ErrorCode } from "../../../src/api/errors.ts";
-import { versionOf } from "../../../src/cache/version.ts";
-import { sleep } from "../../../src/client/clock.ts";
-import { connectionError, refusalError } from "../../../src/client/errors.ts";
-import { connect, type RawJson, type Transport } from "../../../src/client/index.ts";
-import { Cells } from "../../../src/client/namespace/cells.ts";
-import { Stamps } from "../../../src/client/namespace/stamps.ts";
-import { Prng } from "../../../src/kernel/prng.ts";
+import { versionOf } from "../../../src/core/cache/version.ts";
+import { sleep } from "../../../src/library/client/clock.ts";
+import { connectionError, refusalError } from "../../../src/library/client/errors.ts";
+import { connect, type RawJson, type Transport } from "../../../src/library/client/index.ts";
+import { Cells } from "../../../src/library/client/namespace/cells.ts";
+import { Stamps } from "../../../src/library/client/namespace/stamps.ts";
+import { Prng } from "../../../src/core/kernel/prng.ts";
 import { type Patch, patch } from "../../planted/patch.ts";
 import { Timeline } from "../../simulation/client-locks/timeline.ts";
 import { type ShopEvent, TaggedShop, type Versions } from "../../support/cache/tagged-shop.ts";

@@ -1,6 +1,6 @@
 /** The client's near cache while its nodes fail. test/unit/cache/near-cache.test.ts has the protocol. */
 import { expect, test } from "bun:test";
-import { sleep } from "../../../src/client/clock.ts";
+import { sleep } from "../../../src/library/client/clock.ts";
 import { scripted } from "../../support/client/scripted-nodes.ts";
 
 const nearCache = { maxBytes: 1 << 20 };

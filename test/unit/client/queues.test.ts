@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
-import type { MufakatError } from "../../../src/client/index.ts";
-import type { Job } from "../../../src/client/queue/delivery.ts";
-import { limits } from "../../../src/kernel/limits.ts";
+import type { MufakatError } from "../../../src/library/client/index.ts";
+import type { Job } from "../../../src/library/client/queue/delivery.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
 import { type Fate, LossyQueues } from "../../support/queues/lossy-queues.ts";
 import { fixedAndVariedSeeds } from "../../support/seed.ts";
 

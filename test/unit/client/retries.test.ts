@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
-import { MufakatError } from "../../../src/client/errors.ts";
-import { Retries } from "../../../src/client/retries.ts";
+import { MufakatError } from "../../../src/library/client/errors.ts";
+import { Retries } from "../../../src/library/client/retries.ts";
 
 test.each(["no_leader", "feature_level"] as const)(
   "a node that has refused with %s is not asked again if its answer would miss the deadline",

@@ -1,7 +1,7 @@
 import { describe, expect, spyOn, test } from "bun:test";
 import { type Context, Hono } from "hono";
-import { cached, rateLimit, withLock } from "../../../src/client/hono.ts";
-import { type Cluster, type Job, MufakatError } from "../../../src/client/index.ts";
+import { cached, rateLimit, withLock } from "../../../src/library/client/hono.ts";
+import { type Cluster, type Job, MufakatError } from "../../../src/library/client/index.ts";
 import { memoryCluster } from "../../../src/testing/index.ts";
 import { scripted } from "../../support/client/scripted-nodes.ts";
 

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
-import { fetchFailure, openingFailure } from "../../../src/client/fetch-once.ts";
-import { connect } from "../../../src/client/index.ts";
+import { fetchFailure, openingFailure } from "../../../src/library/client/fetch-once.ts";
+import { connect } from "../../../src/library/client/index.ts";
 import { eventually } from "../../support/eventually.ts";
 
 const URL = "https://node:1";

@@ -1,15 +1,15 @@
 /** The client prints a warning where it ignores an input, or goes on after a failure. */
 import { afterEach, beforeEach, describe, expect, mock, spyOn, test } from "bun:test";
 import { Hono } from "hono";
-import { limits } from "../../../src/client/api/limits.ts";
-import { sleep } from "../../../src/client/clock.ts";
-import { cached, rateLimit } from "../../../src/client/hono.ts";
-import { connect, MufakatError, RetryLaterError, type Transport } from "../../../src/client/index.ts";
-import { readVariables } from "../../../src/client/node/variables.ts";
-import { toHandlerFailure } from "../../../src/client/queue/failures.ts";
-import { tlsFailure } from "../../../src/client/tls.ts";
-import { readFlag } from "../../../src/client/values.ts";
-import { forgetWarnings, warnOnce } from "../../../src/client/warnings.ts";
+import { limits } from "../../../src/library/client/api/limits.ts";
+import { sleep } from "../../../src/library/client/clock.ts";
+import { cached, rateLimit } from "../../../src/library/client/hono.ts";
+import { connect, MufakatError, RetryLaterError, type Transport } from "../../../src/library/client/index.ts";
+import { readVariables } from "../../../src/library/client/node/variables.ts";
+import { toHandlerFailure } from "../../../src/library/client/queue/failures.ts";
+import { tlsFailure } from "../../../src/library/client/tls.ts";
+import { readFlag } from "../../../src/library/client/values.ts";
+import { forgetWarnings, warnOnce } from "../../../src/library/client/warnings.ts";
 import { memoryCluster } from "../../../src/testing/index.ts";
 import { scripted } from "../../support/client/scripted-nodes.ts";
 

@@ -1,8 +1,13 @@
 import { describe, expect, spyOn, test } from "bun:test";
 import { getEventListeners } from "node:events";
 import { runInNewContext } from "node:vm";
-import { connectionError, refusalError } from "../../../src/client/errors.ts";
-import { type ConnectOptions, DeadLetterError, type Job, type MufakatError } from "../../../src/client/index.ts";
+import { connectionError, refusalError } from "../../../src/library/client/errors.ts";
+import {
+  type ConnectOptions,
+  DeadLetterError,
+  type Job,
+  type MufakatError,
+} from "../../../src/library/client/index.ts";
 import { LossyQueues } from "../../support/queues/lossy-queues.ts";
 
 const failure = (call: Promise<unknown>) =>

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { ByteReader, ByteWriter, DecodeError } from "../../../src/kernel/bytes.ts";
+import { ByteReader, ByteWriter, DecodeError } from "../../../src/core/kernel/bytes.ts";
 import {
   changedRoster,
   decodeRosterEntry,
@@ -10,7 +10,7 @@ import {
   type RosterChange,
   writeRoster,
   writeRosterEntry,
-} from "../../../src/control/roster.ts";
+} from "../../../src/core/control/roster.ts";
 
 function after(...epochs: (readonly RosterChange[])[]): Roster {
   return epochs.reduce(changedRoster, emptyRoster);

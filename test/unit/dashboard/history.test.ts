@@ -1,9 +1,9 @@
 import { describe, expect, test } from "bun:test";
-import { MufakatError } from "../../../src/client/errors.ts";
-import { limits } from "../../../src/kernel/limits.ts";
-import type { Counters } from "../../../src/kernel/rates.ts";
-import { NodeHistory } from "../../../src/server/telemetry/monitor/node-history.ts";
-import { QueueHistory } from "../../../src/server/telemetry/monitor/queue-history.ts";
+import { MufakatError } from "../../../src/library/client/errors.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
+import type { Counters } from "../../../src/core/kernel/rates.ts";
+import { NodeHistory } from "../../../src/node/server/telemetry/monitor/node-history.ts";
+import { QueueHistory } from "../../../src/node/server/telemetry/monitor/queue-history.ts";
 import { type Queue, SeenQueues } from "../../../src/ui/data/queue-history.ts";
 import { momentsOf, Track } from "../../../src/ui/data/track.ts";
 

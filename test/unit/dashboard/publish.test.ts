@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
-import { MufakatError } from "../../../src/client/errors.ts";
-import { limits } from "../../../src/kernel/limits.ts";
+import { MufakatError } from "../../../src/library/client/errors.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
 import { Attempts } from "../../../src/ui/data/attempts.ts";
 import { messageData } from "../../../src/ui/parts/publish.tsx";
 

@@ -1,11 +1,11 @@
 import { expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { clientFiles } from "../../../deploy/build/describe-client.ts";
-import { fromHex, groupBy, toHex } from "../../../src/kernel/portable.ts";
-import { nextInstantOf } from "../../../src/server/queues/schedules/next-instant.ts";
-import { base64UrlOf } from "../../../src/text/base64.ts";
+import { fromHex, groupBy, toHex } from "../../../src/core/kernel/portable.ts";
+import { nextInstantOf } from "../../../src/node/server/queues/schedules/next-instant.ts";
+import { base64UrlOf } from "../../../src/api/text/base64.ts";
 
-test("src/client/api is what `npm run openapi` generates", () => {
+test("src/library/client/api is what `npm run openapi` generates", () => {
   for (const [path, text] of clientFiles()) expect(readFileSync(path, "utf8"), path).toBe(text);
 });
 

@@ -5,7 +5,7 @@ import { chmodSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import packageJson from "../../../package.json" with { type: "json" };
 import { createGuard } from "../../../routes/http/guard.ts";
-import { nodeVariables } from "../../../src/settings/node-configuration.ts";
+import { nodeVariables } from "../../../src/node/settings/node-configuration.ts";
 import { cli } from "../../support/cli/cli-context.ts";
 import { backupPod } from "../../support/containers/backup-jobs.ts";
 import { faultsOf, type Manifest } from "../../support/containers/kubernetes-types.ts";

@@ -1,8 +1,8 @@
 import { describe, expect, test } from "bun:test";
-import { Applier } from "../../../src/engine/consensus/applier.ts";
-import { ApplyError, type GroupStop } from "../../../src/engine/consensus/group-stop.ts";
-import { RaftLog } from "../../../src/raft/log.ts";
-import type { Entry } from "../../../src/raft/types.ts";
+import { Applier } from "../../../src/node/engine/consensus/applier.ts";
+import { ApplyError, type GroupStop } from "../../../src/node/engine/consensus/group-stop.ts";
+import { RaftLog } from "../../../src/core/raft/log.ts";
+import type { Entry } from "../../../src/core/raft/types.ts";
 import { MemoryJournal } from "../../../src/sim/fakes/memory-journal.ts";
 
 /** Simulates a kill that the process cannot catch. */

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
-import { CacheError, type CacheHit } from "../../../src/engine/cache/cache-backend.ts";
-import type { Backing } from "../../../src/engine/cache/cache-host.ts";
+import { CacheError, type CacheHit } from "../../../src/node/engine/cache/cache-backend.ts";
+import type { Backing } from "../../../src/node/engine/cache/cache-host.ts";
 import { CacheHosts } from "../../support/cache/cache-hosts.ts";
 
 const valueOf = (text: string) => ({ body: new TextEncoder().encode(text), contentType: "text/plain" });

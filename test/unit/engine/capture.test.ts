@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
-import { Capture } from "../../../src/engine/snapshots/capture.ts";
-import { crc32c } from "../../../src/kernel/crc32c.ts";
+import { Capture } from "../../../src/node/engine/snapshots/capture.ts";
+import { crc32c } from "../../../src/core/kernel/crc32c.ts";
 
 // Rule D10.
 test("a capture checksums a large live part over several turns, and then the frozen part", () => {

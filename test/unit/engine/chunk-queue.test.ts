@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
-import { ChunkQueue, type QueuedChunk } from "../../../src/engine/snapshots/chunk-queue.ts";
-import { limits } from "../../../src/kernel/limits.ts";
+import { ChunkQueue, type QueuedChunk } from "../../../src/node/engine/snapshots/chunk-queue.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
 
 const configuration = { voters: [1, 2, 3], learners: [] };
 const snapshot = { index: 9, term: 1, leaseTimeMs: 0, configuration, totalBytes: 1e9, digest: 7 };

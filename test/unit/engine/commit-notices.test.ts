@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { CommitNotices } from "../../../src/engine/commit-notices.ts";
+import { CommitNotices } from "../../../src/node/engine/commit-notices.ts";
 
 const heartbeat = (round: number) =>
   ({

@@ -1,9 +1,9 @@
 import { describe, expect, test } from "bun:test";
-import type { GroupHost } from "../../../src/engine/consensus/group-host.ts";
-import type { OpenCut } from "../../../src/engine/cuts/cuts.ts";
-import { MOMENT_LEVEL } from "../../../src/kernel/feature-level.ts";
-import { limits } from "../../../src/kernel/limits.ts";
-import { Prng } from "../../../src/kernel/prng.ts";
+import type { GroupHost } from "../../../src/node/engine/consensus/group-host.ts";
+import type { OpenCut } from "../../../src/node/engine/cuts/cuts.ts";
+import { MOMENT_LEVEL } from "../../../src/core/kernel/feature-level.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
+import { Prng } from "../../../src/core/kernel/prng.ts";
 import { type EchoMachine, type FakeNode, FakeNodes } from "../../support/engine/engine-fakes.ts";
 import { fixedAndVariedSeeds } from "../../support/seed.ts";
 

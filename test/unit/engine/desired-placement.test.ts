@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
-import { DesiredPlacement } from "../../../src/engine/shards/desired-placement.ts";
-import type { Configuration, ReplicaId } from "../../../src/raft/types.ts";
+import { DesiredPlacement } from "../../../src/node/engine/shards/desired-placement.ts";
+import type { Configuration, ReplicaId } from "../../../src/core/raft/types.ts";
 import { nodeFactsOf } from "../../support/engine/engine-fakes.ts";
 
 const SHARDS = 8;

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
-import { isSlowDisk } from "../../../src/engine/disk-report.ts";
-import { SyncTimes, lowerMedian } from "../../../src/engine/sync-times.ts";
+import { isSlowDisk } from "../../../src/node/engine/disk-report.ts";
+import { SyncTimes, lowerMedian } from "../../../src/node/engine/sync-times.ts";
 
 // Rule D9.
 describe("a disk is slow", () => {

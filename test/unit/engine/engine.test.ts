@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
-import type { PeerMessage } from "../../../src/engine/peer-messages.ts";
-import type { Entry, Message } from "../../../src/raft/types.ts";
+import type { PeerMessage } from "../../../src/node/engine/peer-messages.ts";
+import type { Entry, Message } from "../../../src/core/raft/types.ts";
 import { bytes } from "../../support/raft/raft-cluster.ts";
 import { FakeNode, FakeNodes } from "../../support/engine/engine-fakes.ts";
 

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
-import { FeatureLevels } from "../../../src/engine/consensus/feature-levels.ts";
-import { encodeFeatureLevel } from "../../../src/kernel/feature-level.ts";
-import { ControlMachine } from "../../../src/control/control-machine.ts";
+import { FeatureLevels } from "../../../src/node/engine/consensus/feature-levels.ts";
+import { encodeFeatureLevel } from "../../../src/core/kernel/feature-level.ts";
+import { ControlMachine } from "../../../src/core/control/control-machine.ts";
 import { FakeNodes, nodeFactsOf } from "../../support/engine/engine-fakes.ts";
 
 const levelsOf = (nodes: FakeNodes): number[] => nodes.nodes.map(({ machine }) => machine.featureLevel);

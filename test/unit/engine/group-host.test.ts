@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
-import type { Proposal } from "../../../src/engine/consensus/ingress.ts";
-import type { PeerMessage } from "../../../src/engine/peer-messages.ts";
+import type { Proposal } from "../../../src/node/engine/consensus/ingress.ts";
+import type { PeerMessage } from "../../../src/node/engine/peer-messages.ts";
 import { FakeNodes, nodeFactsOf } from "../../support/engine/engine-fakes.ts";
 import { bytes } from "../../support/raft/raft-cluster.ts";
 

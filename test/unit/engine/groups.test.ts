@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
-import type { GroupHost } from "../../../src/engine/consensus/group-host.ts";
-import { readPeerMessages } from "../../../src/engine/peer-messages.ts";
+import type { GroupHost } from "../../../src/node/engine/consensus/group-host.ts";
+import { readPeerMessages } from "../../../src/node/engine/peer-messages.ts";
 import { EchoMachine, FakeNode, FakeNodes } from "../../support/engine/engine-fakes.ts";
 
 type Host = GroupHost<string, string>;

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
-import { LEADER_WAIT_MS } from "../../../src/engine/consensus/ingress.ts";
-import { limits } from "../../../src/kernel/limits.ts";
+import { LEADER_WAIT_MS } from "../../../src/node/engine/consensus/ingress.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
 import { IngressHarness, registeredHarness } from "../../support/engine/ingress-harness.ts";
 
 describe("an ingress", () => {

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
-import { LeaderEntries } from "../../../src/engine/consensus/leader-entries.ts";
-import { FIRST_FEATURE_LEVEL, MOMENT_LEVEL } from "../../../src/kernel/feature-level.ts";
+import { LeaderEntries } from "../../../src/node/engine/consensus/leader-entries.ts";
+import { FIRST_FEATURE_LEVEL, MOMENT_LEVEL } from "../../../src/core/kernel/feature-level.ts";
 
 /** A leader, and the kinds of the entries that it proposes. Its no-op is entry 9, the first of term 2. */
 function leaderAt(appliedIndex: number, nowMs = () => 0, established = true) {

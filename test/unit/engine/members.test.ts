@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
-import { MembersInForce } from "../../../src/engine/consensus/members.ts";
-import { Configurations } from "../../../src/raft/configuration.ts";
-import type { ReplicaId } from "../../../src/raft/types.ts";
+import { MembersInForce } from "../../../src/node/engine/consensus/members.ts";
+import { Configurations } from "../../../src/core/raft/configuration.ts";
+import type { ReplicaId } from "../../../src/core/raft/types.ts";
 
 /** Uses a log whose entry 10 · i configures `voters[i]`. `voters[0]` is the initial configuration. */
 function onlyVoter(voters: readonly ReplicaId[][], commitIndex: number, repairing = false): ReplicaId | undefined {

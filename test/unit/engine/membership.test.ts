@@ -3,9 +3,9 @@ import {
   type MembershipChange,
   type MembershipResult,
   nextStep,
-} from "../../../src/engine/consensus/membership-change.ts";
-import type { PeerMessage } from "../../../src/engine/peer-messages.ts";
-import type { Configuration, NodeFacts } from "../../../src/raft/types.ts";
+} from "../../../src/node/engine/consensus/membership-change.ts";
+import type { PeerMessage } from "../../../src/node/engine/peer-messages.ts";
+import type { Configuration, NodeFacts } from "../../../src/core/raft/types.ts";
 import { FakeNodes, nodeFactsOf } from "../../support/engine/engine-fakes.ts";
 
 const allConnected = (_replica: number): boolean => true;

@@ -1,11 +1,11 @@
 import { describe, expect, test } from "bun:test";
-import { type Absence, CacheError, type CacheHit } from "../../../src/engine/cache/cache-backend.ts";
+import { type Absence, CacheError, type CacheHit } from "../../../src/node/engine/cache/cache-backend.ts";
 import {
   type CacheStore,
   type NoValue,
   RefusedError,
   type StoredValue,
-} from "../../../src/engine/cache/cache-store.ts";
+} from "../../../src/node/engine/cache/cache-store.ts";
 import { CacheHosts } from "../../support/cache/cache-hosts.ts";
 
 type Reply = StoredValue | NoValue | undefined | Error;

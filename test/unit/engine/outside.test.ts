@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import type { GroupHost } from "../../../src/engine/consensus/group-host.ts";
+import type { GroupHost } from "../../../src/node/engine/consensus/group-host.ts";
 import { type FakeNode, FakeNodes, nodeFactsOf } from "../../support/engine/engine-fakes.ts";
 
 /** Four nodes, and one shard on three of them. */

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import { type PeerMessage, readPeerMessages, writePeerMessage } from "../../../src/engine/peer-messages.ts";
-import { ByteWriter } from "../../../src/kernel/bytes.ts";
+import { type PeerMessage, readPeerMessages, writePeerMessage } from "../../../src/node/engine/peer-messages.ts";
+import { ByteWriter } from "../../../src/core/kernel/bytes.ts";
 import { peerMessage } from "../../support/peers/peer-messages.ts";
 
 function encode(messages: readonly PeerMessage[]): Uint8Array {

@@ -1,10 +1,10 @@
 /** Tests that lease time advances in a shard that no client uses. */
 import { expect, test } from "bun:test";
-import { LeaderEntries } from "../../../src/engine/consensus/leader-entries.ts";
-import type { JobCommand } from "../../../src/jobs/commands.ts";
-import { NEAR_CACHE_LEVEL } from "../../../src/kernel/feature-level.ts";
-import { limits } from "../../../src/kernel/limits.ts";
-import { jobMetrics } from "../../../src/server/jobs/metrics.ts";
+import { LeaderEntries } from "../../../src/node/engine/consensus/leader-entries.ts";
+import type { JobCommand } from "../../../src/core/jobs/commands.ts";
+import { NEAR_CACHE_LEVEL } from "../../../src/core/kernel/feature-level.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
+import { jobMetrics } from "../../../src/node/server/jobs/metrics.ts";
 import { add } from "../../support/jobs/sample-jobs.ts";
 import { Harness } from "../queue/harness.ts";
 

@@ -1,9 +1,9 @@
 /** Rule C9, while the members change. */
 import { expect, test } from "bun:test";
-import type { CacheHostOptions } from "../../../src/engine/cache/cache-host.ts";
-import { greeting } from "../../../src/engine/cache/member-links.ts";
-import { PastHomes } from "../../../src/engine/cache/past-homes.ts";
-import { RateHost, type RateResult } from "../../../src/engine/cache/rate-host.ts";
+import type { CacheHostOptions } from "../../../src/node/engine/cache/cache-host.ts";
+import { greeting } from "../../../src/node/engine/cache/member-links.ts";
+import { PastHomes } from "../../../src/node/engine/cache/past-homes.ts";
+import { RateHost, type RateResult } from "../../../src/node/engine/cache/rate-host.ts";
 import { CacheHosts } from "../../support/cache/cache-hosts.ts";
 
 const KEYS = Array.from({ length: 30 }, (_, at) => `user${at}`);

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
-import { LEADER_WAIT_MS } from "../../../src/engine/consensus/ingress.ts";
-import { ReadBarriers } from "../../../src/engine/consensus/read-barriers.ts";
+import { LEADER_WAIT_MS } from "../../../src/node/engine/consensus/ingress.ts";
+import { ReadBarriers } from "../../../src/node/engine/consensus/read-barriers.ts";
 
 /** Read barriers, with a record of their requests and results. */
 function harness(seed = 100) {

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
-import { LEVEL_0_5 } from "../../../src/kernel/feature-level.ts";
-import { limits } from "../../../src/kernel/limits.ts";
+import { LEVEL_0_5 } from "../../../src/core/kernel/feature-level.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
 import { type FakeNode, FakeNodes } from "../../support/engine/engine-fakes.ts";
 
 const BUDGET = 10_000;

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { Ingress } from "../../../src/engine/consensus/ingress.ts";
+import { Ingress } from "../../../src/node/engine/consensus/ingress.ts";
 
 /** An ingress with numbered operations, a leader that only records proposals, and a manual clock. */
 class IngressHarness {

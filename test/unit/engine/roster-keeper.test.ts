@@ -1,9 +1,9 @@
 import { describe, expect, test } from "bun:test";
-import type { LeaseGrant, LeaseRequest } from "../../../src/engine/cache/cache-leases.ts";
-import { type ControlGroup, RosterKeeper } from "../../../src/engine/cache/roster-keeper.ts";
-import { overAfterMs } from "../../../src/cache/lease.ts";
-import { CACHE_LEVEL } from "../../../src/kernel/feature-level.ts";
-import { decodeRosterEntry, emptyRoster, rosterAfter } from "../../../src/control/roster.ts";
+import type { LeaseGrant, LeaseRequest } from "../../../src/node/engine/cache/cache-leases.ts";
+import { type ControlGroup, RosterKeeper } from "../../../src/node/engine/cache/roster-keeper.ts";
+import { overAfterMs } from "../../../src/core/cache/lease.ts";
+import { CACHE_LEVEL } from "../../../src/core/kernel/feature-level.ts";
+import { decodeRosterEntry, emptyRoster, rosterAfter } from "../../../src/core/control/roster.ts";
 
 const LEASE_MS = 1_000;
 const ALL = [1, 2, 3];

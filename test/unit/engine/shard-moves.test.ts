@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import type { MembershipResult } from "../../../src/engine/consensus/membership-change.ts";
+import type { MembershipResult } from "../../../src/node/engine/consensus/membership-change.ts";
 import { FakeNodes, nodeFactsOf } from "../../support/engine/engine-fakes.ts";
 
 const LEVEL = 5;

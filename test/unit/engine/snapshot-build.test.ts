@@ -1,13 +1,13 @@
 import { describe, expect, test } from "bun:test";
-import type { SnapshotFailure, SnapshotOrder } from "../../../src/engine/snapshots/snapshot-maker.ts";
-import { SnapshotBuild } from "../../../src/engine/snapshots/snapshot-build.ts";
-import type { StateMachine } from "../../../src/engine/consensus/state-machine.ts";
-import { ControlMachine } from "../../../src/control/control-machine.ts";
-import type { Entry, Snapshot } from "../../../src/raft/types.ts";
+import type { SnapshotFailure, SnapshotOrder } from "../../../src/node/engine/snapshots/snapshot-maker.ts";
+import { SnapshotBuild } from "../../../src/node/engine/snapshots/snapshot-build.ts";
+import type { StateMachine } from "../../../src/node/engine/consensus/state-machine.ts";
+import { ControlMachine } from "../../../src/core/control/control-machine.ts";
+import type { Entry, Snapshot } from "../../../src/core/raft/types.ts";
 import { MemorySnapshotFiles } from "../../../src/sim/fakes/memory-snapshot-files.ts";
-import { LogCorruptError } from "../../../src/wal/errors.ts";
-import { readSnapshot } from "../../../src/wal/snapshot-content.ts";
-import { SnapshotStore } from "../../../src/wal/snapshot-store.ts";
+import { LogCorruptError } from "../../../src/core/wal/errors.ts";
+import { readSnapshot } from "../../../src/core/wal/snapshot-content.ts";
+import { SnapshotStore } from "../../../src/core/wal/snapshot-store.ts";
 import { encodeEntry, randomLog } from "../locks/random-log.ts";
 import { contentOf } from "../locks/snapshots.ts";
 

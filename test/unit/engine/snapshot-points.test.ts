@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { SnapshotPoints } from "../../../src/engine/snapshots/snapshot-points.ts";
+import { SnapshotPoints } from "../../../src/node/engine/snapshots/snapshot-points.ts";
 
 const pace = { snapshotEveryEntries: 100, snapshotEveryBytes: 1_000, largeStateRecords: 50 };
 

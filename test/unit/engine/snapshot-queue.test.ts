@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
-import type { SnapshotMade, SnapshotOrder } from "../../../src/engine/snapshots/snapshot-maker.ts";
-import { SnapshotQueue } from "../../../src/engine/snapshots/snapshot-queue.ts";
+import type { SnapshotMade, SnapshotOrder } from "../../../src/node/engine/snapshots/snapshot-maker.ts";
+import { SnapshotQueue } from "../../../src/node/engine/snapshots/snapshot-queue.ts";
 import { snapshotOf } from "../../support/cluster/backup-file.ts";
 
 const snapshot = snapshotOf(new Uint8Array(1));

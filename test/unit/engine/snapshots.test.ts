@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
-import { LEVEL_0_5, MOMENT_LEVEL } from "../../../src/kernel/feature-level.ts";
-import { limits as defaults } from "../../../src/kernel/limits.ts";
+import { LEVEL_0_5, MOMENT_LEVEL } from "../../../src/core/kernel/feature-level.ts";
+import { limits as defaults } from "../../../src/core/kernel/limits.ts";
 import { FakeNode, FakeNodes, nodeFactsOf } from "../../support/engine/engine-fakes.ts";
 
 /** Tiny limits, with a state comparison and a snapshot every ten entries. */

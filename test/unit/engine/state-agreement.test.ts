@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { decide, StateAgreement } from "../../../src/engine/consensus/state-agreement.ts";
+import { decide, StateAgreement } from "../../../src/node/engine/consensus/state-agreement.ts";
 
 const A = 0xa;
 const B = 0xb;

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
-import { decideStop, type StopPeer, type StopQuorum } from "../../../src/engine/stopping/stop-decision.ts";
-import { limits } from "../../../src/kernel/limits.ts";
-import { majority } from "../../../src/raft/quorum.ts";
+import { decideStop, type StopPeer, type StopQuorum } from "../../../src/node/engine/stopping/stop-decision.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
+import { majority } from "../../../src/core/raft/quorum.ts";
 
 const up: StopPeer = { phase: "running", isConnected: true, silentMs: 0 };
 const waiting: StopPeer = { ...up, phase: "waiting" };

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { type TurnPhase, TurnWatch } from "../../../src/engine/turn-watch.ts";
+import { type TurnPhase, TurnWatch } from "../../../src/node/engine/turn-watch.ts";
 
 /** A watch, and a function that runs a turn with the given phase durations. */
 function watched() {

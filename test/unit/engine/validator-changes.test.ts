@@ -1,21 +1,21 @@
 /** Validators change while the ledger serves (rule P6). */
 import { describe, expect, test } from "bun:test";
-import type { LedgerTicket } from "../../../src/engine/ledger/ledger-host.ts";
+import type { LedgerTicket } from "../../../src/node/engine/ledger/ledger-host.ts";
 import {
   Ed25519Checker,
   type Ed25519KeyPair,
   ed25519Signer,
   newEd25519KeyPair,
-} from "../../../src/io/crypto/ed25519.ts";
-import { WORKER_LEVEL } from "../../../src/kernel/feature-level.ts";
-import { appendProgram } from "../../../src/ledger/appending.ts";
-import { Ledger } from "../../../src/ledger/ledger.ts";
-import { changeBytes, keyOf } from "../../../src/ledger/validator-sets.ts";
-import { Verifier } from "../../../src/ledger/verify.ts";
-import { requestBytes } from "../../../src/pbft/statement.ts";
-import type { PbftRequest } from "../../../src/pbft/types.ts";
-import { sha256 } from "../../../src/server/ledger/sha256.ts";
-import { statusOf } from "../../../src/server/ledger/status.ts";
+} from "../../../src/node/io/crypto/ed25519.ts";
+import { WORKER_LEVEL } from "../../../src/core/kernel/feature-level.ts";
+import { appendProgram } from "../../../src/core/ledger/appending.ts";
+import { Ledger } from "../../../src/core/ledger/ledger.ts";
+import { changeBytes, keyOf } from "../../../src/core/ledger/validator-sets.ts";
+import { Verifier } from "../../../src/core/ledger/verify.ts";
+import { requestBytes } from "../../../src/core/pbft/statement.ts";
+import type { PbftRequest } from "../../../src/core/pbft/types.ts";
+import { sha256 } from "../../../src/node/server/ledger/sha256.ts";
+import { statusOf } from "../../../src/node/server/ledger/status.ts";
 import { twoFacedVoter } from "../../../src/sim/ledger/adversary/behaviours.ts";
 import { LedgerHosts } from "../../support/ledger/ledger-hosts.ts";
 import { requestOf } from "../../support/ledger/pbft-cluster.ts";

@@ -2,8 +2,8 @@ import { afterEach, beforeEach, describe, expect, mock, spyOn, test } from "bun:
 import { setImmediate } from "node:timers/promises";
 import { createCache } from "cache-manager";
 import { Keyv } from "keyv";
-import { connect, type TraceHook } from "../../../src/client/index.ts";
-import { keyvStore } from "../../../src/keyv/index.ts";
+import { connect, type TraceHook } from "../../../src/library/client/index.ts";
+import { keyvStore } from "../../../src/library/keyv/index.ts";
 import { type MemoryCluster, memoryCluster } from "../../../src/testing/index.ts";
 
 /** cache-manager brings its own Keyv, of version 5. */

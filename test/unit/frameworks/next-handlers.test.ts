@@ -1,11 +1,11 @@
 /** Calls both handlers in the order in which Next.js does. integration/next.test.ts covers the real one. */
 import { afterEach, beforeEach, expect, spyOn, test } from "bun:test";
 import { AsyncLocalStorage } from "node:async_hooks";
-import { ClusterStore } from "../../../src/next/cluster-store.ts";
-import { functionCacheHandler, PageCacheHandler } from "../../../src/next/index.ts";
-import { TESTED_VERSIONS } from "../../../src/next/internals.ts";
-import { OldResults } from "../../../src/next/old-results.ts";
-import { nowMs } from "../../../src/next/store.ts";
+import { ClusterStore } from "../../../src/library/next/cluster-store.ts";
+import { functionCacheHandler, PageCacheHandler } from "../../../src/library/next/index.ts";
+import { TESTED_VERSIONS } from "../../../src/library/next/internals.ts";
+import { OldResults } from "../../../src/library/next/old-results.ts";
+import { nowMs } from "../../../src/library/next/store.ts";
 import { type MemoryCluster, memoryCluster } from "../../../src/testing/index.ts";
 
 const RENDERS = Symbol.for(`@next/work-async-storage@${TESTED_VERSIONS.newest}.99`);

@@ -1,9 +1,9 @@
 /** What `mufakat/next` does when Next.js is not as it expects. integration/next.test.ts covers the real one. */
 import { afterEach, beforeEach, expect, type Mock, spyOn, test } from "bun:test";
 import { join } from "node:path";
-import { invalidate } from "../../../src/next/index.ts";
-import type * as Internals from "../../../src/next/internals.ts";
-import { TESTED_VERSIONS } from "../../../src/next/internals.ts";
+import { invalidate } from "../../../src/library/next/index.ts";
+import type * as Internals from "../../../src/library/next/internals.ts";
+import { TESTED_VERSIONS } from "../../../src/library/next/internals.ts";
 import { LOCKED_PROJECTS, readJson } from "../../support/consumer-projects.ts";
 
 const RENDERS = Symbol.for("@next/work-async-storage@16.5.3");
@@ -38,7 +38,7 @@ let next: typeof Internals;
 let warn: Mock<typeof console.warn>;
 beforeEach(async () => {
   // Each test gets its own copy of the module's state.
-  next = (await import(`../../../src/next/internals.ts?${++copies}`)) as typeof Internals;
+  next = (await import(`../../../src/library/next/internals.ts?${++copies}`)) as typeof Internals;
   warn = spyOn(console, "warn").mockImplementation(() => {});
   Reflect.set(globalThis, RENDERS, { getStore: () => undefined });
 });

@@ -1,10 +1,10 @@
 /** The parts of `mufakat/next` that a real application reaches only by chance. See also integration/next.test.ts. */
 import { afterEach, beforeEach, expect, mock, test } from "bun:test";
-import { ageTag, RenderAges, splitTags } from "../../../src/next/ages.ts";
-import { ClusterStore } from "../../../src/next/cluster-store.ts";
-import { Marks } from "../../../src/next/marks.ts";
-import { pack, unpack } from "../../../src/next/packing.ts";
-import { nowMs } from "../../../src/next/store.ts";
+import { ageTag, RenderAges, splitTags } from "../../../src/library/next/ages.ts";
+import { ClusterStore } from "../../../src/library/next/cluster-store.ts";
+import { Marks } from "../../../src/library/next/marks.ts";
+import { pack, unpack } from "../../../src/library/next/packing.ts";
+import { nowMs } from "../../../src/library/next/store.ts";
 import { type MemoryCluster, memoryCluster } from "../../../src/testing/index.ts";
 import { eventually } from "../../support/eventually.ts";
 

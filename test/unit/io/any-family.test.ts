@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { listenOnAnyFamily } from "../../../src/io/any-family.ts";
+import { listenOnAnyFamily } from "../../../src/node/io/any-family.ts";
 
 function failingWith(code: string, hosts: readonly string[]) {
   const asked: string[] = [];

@@ -1,8 +1,8 @@
 import { describe, expect, test } from "bun:test";
 import { existsSync, readFileSync, statSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { ApplyJournalFile, MARK_FILE, SUSPECTS_FILE } from "../../../src/io/disk/apply-journal-file.ts";
-import { openDataDirectory } from "../../../src/io/disk/data-directory.ts";
+import { ApplyJournalFile, MARK_FILE, SUSPECTS_FILE } from "../../../src/node/io/disk/apply-journal-file.ts";
+import { openDataDirectory } from "../../../src/node/io/disk/data-directory.ts";
 import { SmallDisk } from "../../support/cluster/small-disk.ts";
 import { projectRoot } from "../../support/source-files.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
@@ -37,7 +37,7 @@ describe("the apply journal", () => {
   // Rule R7.
   test("survives kill -9", async () => {
     using temporary = temporaryDirectory();
-    const module = join(projectRoot, "src/io/disk/apply-journal-file.ts");
+    const module = join(projectRoot, "src/node/io/disk/apply-journal-file.ts");
     const script = `
       import { ApplyJournalFile } from ${JSON.stringify(module)};
       const journal = new ApplyJournalFile(${JSON.stringify(temporary.path)}, { program: "1.0.0", onError() {} });

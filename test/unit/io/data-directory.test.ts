@@ -1,10 +1,14 @@
 import { describe, expect, test } from "bun:test";
 import { chmodSync, mkdirSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { type DataDirectoryOptions, openDataDirectory, refuseDirectory } from "../../../src/io/disk/data-directory.ts";
-import { NewDataDirectory } from "../../../src/io/disk/new-data-directory.ts";
-import type { Configuration } from "../../../src/raft/types.ts";
-import { PassingStartError, StartError } from "../../../src/kernel/start-error.ts";
+import {
+  type DataDirectoryOptions,
+  openDataDirectory,
+  refuseDirectory,
+} from "../../../src/node/io/disk/data-directory.ts";
+import { NewDataDirectory } from "../../../src/node/io/disk/new-data-directory.ts";
+import type { Configuration } from "../../../src/core/raft/types.ts";
+import { PassingStartError, StartError } from "../../../src/core/kernel/start-error.ts";
 import { SmallDisk } from "../../support/cluster/small-disk.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
 import { has } from "../../support/needs.ts";

@@ -1,8 +1,8 @@
 import { describe, expect, test } from "bun:test";
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { settleSwap, stagingOf, swapIn } from "../../../src/io/disk/directory-swap.ts";
-import { runAtOnce, type Steps } from "../../../src/kernel/steps.ts";
+import { settleSwap, stagingOf, swapIn } from "../../../src/node/io/disk/directory-swap.ts";
+import { runAtOnce, type Steps } from "../../../src/core/kernel/steps.ts";
 import { SmallDisk } from "../../support/cluster/small-disk.ts";
 import { has } from "../../support/needs.ts";
 import { folderDigest } from "../../support/storage/folder-digest.ts";

@@ -1,8 +1,8 @@
 import { createPublicKey, verify } from "node:crypto";
 import { describe, expect, test } from "bun:test";
-import { Ed25519Checker, ed25519Signer, newEd25519KeyPair } from "../../../src/io/crypto/ed25519.ts";
-import { proveEntry } from "../../../src/ledger/proof.ts";
-import { Verifier } from "../../../src/ledger/verify.ts";
+import { Ed25519Checker, ed25519Signer, newEd25519KeyPair } from "../../../src/node/io/crypto/ed25519.ts";
+import { proveEntry } from "../../../src/core/ledger/proof.ts";
+import { Verifier } from "../../../src/core/ledger/verify.ts";
 import { simSha256 as sha256 } from "../../../src/sim/ledger/sim-keys.ts";
 import { PbftCluster, testRealm } from "../../support/ledger/pbft-cluster.ts";
 

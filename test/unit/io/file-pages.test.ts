@@ -1,10 +1,10 @@
 import { describe, expect, test } from "bun:test";
 import { existsSync, fstatSync } from "node:fs";
 import { join } from "node:path";
-import { FilePages } from "../../../src/io/disk/file-pages.ts";
-import { Prng } from "../../../src/kernel/prng.ts";
-import type { PageExtent } from "../../../src/kernel/snapshot-pages.ts";
-import { PinnedPages } from "../../../src/queue/pinned-pages.ts";
+import { FilePages } from "../../../src/node/io/disk/file-pages.ts";
+import { Prng } from "../../../src/core/kernel/prng.ts";
+import type { PageExtent } from "../../../src/core/kernel/snapshot-pages.ts";
+import { PinnedPages } from "../../../src/core/queue/pinned-pages.ts";
 import { variedSeed } from "../../support/seed.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
 

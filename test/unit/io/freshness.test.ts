@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
-import { freshnessOf, type ReplyHeaders } from "../../../src/io/origins/freshness.ts";
-import { limits } from "../../../src/kernel/limits.ts";
+import { freshnessOf, type ReplyHeaders } from "../../../src/node/io/origins/freshness.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
 
 const nowMs = Date.UTC(2026, 5, 1, 12, 0, 0);
 const date = "Mon, 01 Jun 2026 12:00:00 GMT";

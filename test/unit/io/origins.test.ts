@@ -2,11 +2,11 @@ import { describe, expect, test } from "bun:test";
 import { utimesSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { brotliCompressSync, deflateRawSync, deflateSync, gzipSync, zstdCompressSync } from "node:zlib";
-import { CacheError } from "../../../src/engine/cache/cache-backend.ts";
-import { type CacheStore, RefusedError, type StoredValue } from "../../../src/engine/cache/cache-store.ts";
-import { limits } from "../../../src/kernel/limits.ts";
-import { FileOrigin } from "../../../src/io/origins/file-origin.ts";
-import { UrlOrigin } from "../../../src/io/origins/url-origin.ts";
+import { CacheError } from "../../../src/node/engine/cache/cache-backend.ts";
+import { type CacheStore, RefusedError, type StoredValue } from "../../../src/node/engine/cache/cache-store.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
+import { FileOrigin } from "../../../src/node/io/origins/file-origin.ts";
+import { UrlOrigin } from "../../../src/node/io/origins/url-origin.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
 
 function valueOf(found: Awaited<ReturnType<CacheStore["load"]>>): StoredValue | undefined {

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import type { PeerAddress } from "../../../src/io/peer/options.ts";
+import type { PeerAddress } from "../../../src/node/io/peer/options.ts";
 import { connected, eventually, nodesOfThisFile, TestNode } from "../../support/peers/peer-nodes.ts";
 
 const { stopLater } = nodesOfThisFile();

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import { FrameDecoder, frameTypes } from "../../../src/io/peer/frames.ts";
+import { FrameDecoder, frameTypes } from "../../../src/node/io/peer/frames.ts";
 import { frameOf } from "../../support/peers/peer-nodes.ts";
 
 const BOUND = 100_000;

@@ -8,7 +8,7 @@ import {
   encodeRefusal,
   type Expectation,
   type Greeting,
-} from "../../../src/io/peer/handshake.ts";
+} from "../../../src/node/io/peer/handshake.ts";
 import { greetingOf } from "../../support/peers/peer-nodes.ts";
 
 const self = greetingOf({ nodeId: "node1", replica: 1, incarnation: "incarnation-1" });

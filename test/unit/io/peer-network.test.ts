@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
-import { frameTypes } from "../../../src/io/peer/frames.ts";
-import { decodeRefusal, PEER_PROTOCOL_VERSION } from "../../../src/io/peer/handshake.ts";
-import { PassingStartError } from "../../../src/kernel/start-error.ts";
+import { frameTypes } from "../../../src/node/io/peer/frames.ts";
+import { decodeRefusal, PEER_PROTOCOL_VERSION } from "../../../src/node/io/peer/handshake.ts";
+import { PassingStartError } from "../../../src/core/kernel/start-error.ts";
 import {
   connected,
   eventually,

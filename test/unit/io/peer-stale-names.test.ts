@@ -1,8 +1,8 @@
 import { afterEach, beforeEach, describe, expect, spyOn, test } from "bun:test";
 import { connect } from "node:net";
-import { frameTypes } from "../../../src/io/peer/frames.ts";
-import { encodeGreeting } from "../../../src/io/peer/handshake.ts";
-import type { PeerAddress, ResolveName } from "../../../src/io/peer/options.ts";
+import { frameTypes } from "../../../src/node/io/peer/frames.ts";
+import { encodeGreeting } from "../../../src/node/io/peer/handshake.ts";
+import type { PeerAddress, ResolveName } from "../../../src/node/io/peer/options.ts";
 import {
   connected,
   eventually,

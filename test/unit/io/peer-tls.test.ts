@@ -1,13 +1,18 @@
 import { describe, expect, test } from "bun:test";
-import { frameTypes } from "../../../src/io/peer/frames.ts";
-import { encodeRefusal } from "../../../src/io/peer/handshake.ts";
-import { newPeerStatistics, type PeerTls, type RefusalReason } from "../../../src/io/peer/options.ts";
-import { RefusalLog } from "../../../src/io/peer/refusals.ts";
-import { PeerSources } from "../../../src/io/peer/sources.ts";
-import { dialOptions, startsTls } from "../../../src/io/peer/tls.ts";
-import { limits } from "../../../src/kernel/limits.ts";
-import { Prng } from "../../../src/kernel/prng.ts";
-import { type CertifiedKey, certifyNode, createAuthority, extendAuthority } from "../../../src/server/tls/signing.ts";
+import { frameTypes } from "../../../src/node/io/peer/frames.ts";
+import { encodeRefusal } from "../../../src/node/io/peer/handshake.ts";
+import { newPeerStatistics, type PeerTls, type RefusalReason } from "../../../src/node/io/peer/options.ts";
+import { RefusalLog } from "../../../src/node/io/peer/refusals.ts";
+import { PeerSources } from "../../../src/node/io/peer/sources.ts";
+import { dialOptions, startsTls } from "../../../src/node/io/peer/tls.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
+import { Prng } from "../../../src/core/kernel/prng.ts";
+import {
+  type CertifiedKey,
+  certifyNode,
+  createAuthority,
+  extendAuthority,
+} from "../../../src/node/server/tls/signing.ts";
 import { certify, credentialsOf, days } from "../../support/cluster/node-certificates.ts";
 import {
   connected,

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import { FrameDecoder, frameTypes } from "../../../src/io/peer/frames.ts";
-import { type ByteSink, FrameWriter } from "../../../src/io/peer/writer.ts";
+import { FrameDecoder, frameTypes } from "../../../src/node/io/peer/frames.ts";
+import { type ByteSink, FrameWriter } from "../../../src/node/io/peer/writer.ts";
 
 /** A kernel that takes as many bytes as the test allows. */
 class Kernel implements ByteSink {

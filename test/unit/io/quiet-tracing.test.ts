@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { tracingChannel } from "node:diagnostics_channel";
-import { answerHasSubscribers } from "../../../src/io/redis/quiet-tracing.ts";
+import { answerHasSubscribers } from "../../../src/node/io/redis/quiet-tracing.ts";
 
 test("a tracing channel reports hasSubscribers, as in Node", () => {
   answerHasSubscribers();

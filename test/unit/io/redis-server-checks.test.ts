@@ -1,9 +1,9 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, test } from "bun:test";
-import { toRedisError, withRemedy } from "../../../src/io/redis/failures.ts";
-import { barredBy, durabilityOf, fitnessOf, refusalOf } from "../../../src/io/redis/server-checks.ts";
-import { queueCommands } from "../../../src/io/redis/permissions.ts";
+import { toRedisError, withRemedy } from "../../../src/node/io/redis/failures.ts";
+import { barredBy, durabilityOf, fitnessOf, refusalOf } from "../../../src/node/io/redis/server-checks.ts";
+import { queueCommands } from "../../../src/node/io/redis/permissions.ts";
 import { projectRoot } from "../../support/source-files.ts";
 
 const HERE = "redis://here:6379";
@@ -86,7 +86,7 @@ describe("a Redis", () => {
   });
 
   test("is checked for every command that the queue scripts use", () => {
-    const folder = join(projectRoot, "src/server/queues/redis/lua");
+    const folder = join(projectRoot, "src/node/server/queues/redis/lua");
     const all = readdirSync(folder).flatMap((file) => [
       ...readFileSync(join(folder, file), "utf8").matchAll(/\bp?call\('([A-Z]+)'/g),
     ]);

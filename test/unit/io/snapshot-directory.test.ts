@@ -1,11 +1,11 @@
 import { describe, expect, test } from "bun:test";
 import { existsSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { SnapshotDirectory } from "../../../src/io/disk/snapshot-directory.ts";
-import type { Snapshot } from "../../../src/raft/types.ts";
-import { readSnapshot } from "../../../src/wal/snapshot-content.ts";
-import { SnapshotStore } from "../../../src/wal/snapshot-store.ts";
-import { SnapshotWriter } from "../../../src/wal/snapshot-writer.ts";
+import { SnapshotDirectory } from "../../../src/node/io/disk/snapshot-directory.ts";
+import type { Snapshot } from "../../../src/core/raft/types.ts";
+import { readSnapshot } from "../../../src/core/wal/snapshot-content.ts";
+import { SnapshotStore } from "../../../src/core/wal/snapshot-store.ts";
+import { SnapshotWriter } from "../../../src/core/wal/snapshot-writer.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
 import { filler } from "../../support/storage/wal.ts";
 

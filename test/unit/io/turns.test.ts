@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, spyOn, test } from "bun:test";
-import { EventLoopTurns } from "../../../src/io/turns.ts";
+import { EventLoopTurns } from "../../../src/node/io/turns.ts";
 
 let nowMs = 0;
 let clock: { mockRestore(): void };

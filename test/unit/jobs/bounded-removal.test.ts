@@ -1,8 +1,8 @@
 /** No removal reads or deletes much more than one step's rows in an entry (rule J5). */
 import { expect, test } from "bun:test";
-import type { JobCommand } from "../../../src/jobs/commands.ts";
-import { counted, type JobResult, refuse } from "../../../src/jobs/results.ts";
-import { limits } from "../../../src/kernel/limits.ts";
+import type { JobCommand } from "../../../src/core/jobs/commands.ts";
+import { counted, type JobResult, refuse } from "../../../src/core/jobs/results.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
 import { bytes, finishOf, many, newJob, TestTable, under } from "../../support/jobs/test-table.ts";
 
 const STEP = 10;

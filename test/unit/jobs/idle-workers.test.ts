@@ -1,8 +1,8 @@
 /** How many of a node's 50 idle workers a change of their queue wakes (rule J7). */
 import { expect, test } from "bun:test";
 import { setImmediate as nextTurn } from "node:timers/promises";
-import type { NodeClock } from "../../../src/io/clocks.ts";
-import { IdleWorkers, type WorkSource } from "../../../src/server/jobs/idle-workers.ts";
+import type { NodeClock } from "../../../src/node/io/clocks.ts";
+import { IdleWorkers, type WorkSource } from "../../../src/node/server/jobs/idle-workers.ts";
 
 const STOPPED_CLOCK = { monotonicMs: () => 0, after: () => () => {} } as unknown as NodeClock;
 const NO_WORK = { type: "work", isReady: false, nextDueMs: 0, isSooner: false } as const;

@@ -1,13 +1,13 @@
 /** A flow in parts is added whole or not at all (rule J9). */
 import { expect, test } from "bun:test";
-import { jobCommands } from "../../../src/jobs/batch.ts";
-import { type CommandOf, queuesOf } from "../../../src/jobs/commands.ts";
-import { JOB_STATES, type NewJob } from "../../../src/jobs/fields.ts";
-import { beyond, type JobResult, refuse, type ResultOf } from "../../../src/jobs/results.ts";
-import { ByteReader, DecodeError } from "../../../src/kernel/bytes.ts";
-import { MOMENT_LEVEL } from "../../../src/kernel/feature-level.ts";
-import { limits } from "../../../src/kernel/limits.ts";
-import { encode } from "../../../src/machine/variants.ts";
+import { jobCommands } from "../../../src/core/jobs/batch.ts";
+import { type CommandOf, queuesOf } from "../../../src/core/jobs/commands.ts";
+import { JOB_STATES, type NewJob } from "../../../src/core/jobs/fields.ts";
+import { beyond, type JobResult, refuse, type ResultOf } from "../../../src/core/jobs/results.ts";
+import { ByteReader, DecodeError } from "../../../src/core/kernel/bytes.ts";
+import { MOMENT_LEVEL } from "../../../src/core/kernel/feature-level.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
+import { encode } from "../../../src/core/machine/variants.ts";
 import { claimOf, finishOf, many, newJob, TestTable, under, WALL_MS } from "../../support/jobs/test-table.ts";
 
 const KEY = { queue: "q", flow: "f" };

@@ -1,12 +1,12 @@
 /** Tests `JobLink` and the node's handlers for it, on the in-memory cluster. */
 import { afterEach, beforeEach, expect, test } from "bun:test";
-import { JobLink } from "../../../src/bullmq/link.ts";
-import type { Cluster } from "../../../src/client/cluster.ts";
-import { MufakatError } from "../../../src/client/errors.ts";
-import { jobCommands } from "../../../src/jobs/batch.ts";
-import type { JobCommand } from "../../../src/jobs/commands.ts";
-import { limits } from "../../../src/kernel/limits.ts";
-import { decode } from "../../../src/machine/variants.ts";
+import { JobLink } from "../../../src/library/bullmq/link.ts";
+import type { Cluster } from "../../../src/library/client/cluster.ts";
+import { MufakatError } from "../../../src/library/client/errors.ts";
+import { jobCommands } from "../../../src/core/jobs/batch.ts";
+import type { JobCommand } from "../../../src/core/jobs/commands.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
+import { decode } from "../../../src/core/machine/variants.ts";
 import { type MemoryCluster, memoryCluster } from "../../../src/testing/index.ts";
 import { add, claim, commands, finish, question } from "../../support/jobs/sample-jobs.ts";
 

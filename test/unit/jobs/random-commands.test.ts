@@ -1,13 +1,13 @@
 /** No sequence of commands reaches an assertion or damages the rows (rules J1, J3, J4, J6). */
 import { expect, test } from "bun:test";
-import type { JobCommand } from "../../../src/jobs/commands.ts";
-import { MAX_MS } from "../../../src/jobs/fields.ts";
-import { UNGROUPED } from "../../../src/jobs/groups.ts";
-import { GROUPED } from "../../../src/jobs/moves.ts";
-import type { Job } from "../../../src/jobs/records.ts";
-import type { JobHost } from "../../../src/jobs/table.ts";
-import { FEATURE_LEVEL, MOMENT_LEVEL } from "../../../src/kernel/feature-level.ts";
-import { Prng } from "../../../src/kernel/prng.ts";
+import type { JobCommand } from "../../../src/core/jobs/commands.ts";
+import { MAX_MS } from "../../../src/core/jobs/fields.ts";
+import { UNGROUPED } from "../../../src/core/jobs/groups.ts";
+import { GROUPED } from "../../../src/core/jobs/moves.ts";
+import type { Job } from "../../../src/core/jobs/records.ts";
+import type { JobHost } from "../../../src/core/jobs/table.ts";
+import { FEATURE_LEVEL, MOMENT_LEVEL } from "../../../src/core/kernel/feature-level.ts";
+import { Prng } from "../../../src/core/kernel/prng.ts";
 import { RandomJobs } from "../../support/jobs/random-jobs.ts";
 import { TestTable } from "../../support/jobs/test-table.ts";
 import { variedSeeds } from "../../support/seed.ts";

@@ -1,9 +1,9 @@
 /** How many jobs a share has, and that returned jobs get their places back (rule J7). */
 import { expect, test } from "bun:test";
-import type { ClaimTerms, NewJob } from "../../../src/jobs/fields.ts";
-import type { ResultOf } from "../../../src/jobs/results.ts";
-import { LEVEL_0_5, MOMENT_LEVEL } from "../../../src/kernel/feature-level.ts";
-import { Prng } from "../../../src/kernel/prng.ts";
+import type { ClaimTerms, NewJob } from "../../../src/core/jobs/fields.ts";
+import type { ResultOf } from "../../../src/core/jobs/results.ts";
+import { LEVEL_0_5, MOMENT_LEVEL } from "../../../src/core/kernel/feature-level.ts";
+import { Prng } from "../../../src/core/kernel/prng.ts";
 import { claimOf, many, newJob, TestTable, WALL_MS } from "../../support/jobs/test-table.ts";
 import { variedSeeds } from "../../support/seed.ts";
 

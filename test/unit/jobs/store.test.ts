@@ -1,13 +1,13 @@
 import { describe, expect, test } from "bun:test";
-import type { Range, Row } from "../../../src/jobs/store/rows.ts";
-import { JobStore } from "../../../src/jobs/store/store.ts";
-import { BlockRestoration, encodeHead } from "../../../src/kernel/block-restoration.ts";
-import { DecodeError } from "../../../src/kernel/bytes.ts";
-import { hashText } from "../../../src/kernel/hash-table.ts";
-import { Prng } from "../../../src/kernel/prng.ts";
-import { BlockWriter } from "../../../src/kernel/snapshot-blocks.ts";
-import { snapshotBytes } from "../../../src/kernel/snapshot-pages.ts";
-import { string } from "../../../src/machine/fields.ts";
+import type { Range, Row } from "../../../src/core/jobs/store/rows.ts";
+import { JobStore } from "../../../src/core/jobs/store/store.ts";
+import { BlockRestoration, encodeHead } from "../../../src/core/kernel/block-restoration.ts";
+import { DecodeError } from "../../../src/core/kernel/bytes.ts";
+import { hashText } from "../../../src/core/kernel/hash-table.ts";
+import { Prng } from "../../../src/core/kernel/prng.ts";
+import { BlockWriter } from "../../../src/core/kernel/snapshot-blocks.ts";
+import { snapshotBytes } from "../../../src/core/kernel/snapshot-pages.ts";
+import { string } from "../../../src/core/machine/fields.ts";
 import { memoryHost } from "../../support/jobs/memory-host.ts";
 import { variedSeed } from "../../support/seed.ts";
 

@@ -1,9 +1,9 @@
 /** The steps with which jobs move into and out of the table. */
 import { expect, test } from "bun:test";
-import { queuesOf } from "../../../src/jobs/commands.ts";
-import { type JobView, MAX_MS } from "../../../src/jobs/fields.ts";
-import { beyond, counted, type JobLimit, type JobResult, refuse } from "../../../src/jobs/results.ts";
-import type { TransferStep } from "../../../src/jobs/transfer-fields.ts";
+import { queuesOf } from "../../../src/core/jobs/commands.ts";
+import { type JobView, MAX_MS } from "../../../src/core/jobs/fields.ts";
+import { beyond, counted, type JobLimit, type JobResult, refuse } from "../../../src/core/jobs/results.ts";
+import type { TransferStep } from "../../../src/core/jobs/transfer-fields.ts";
 import { bytes, newJob, TestTable, WALL_MS } from "../../support/jobs/test-table.ts";
 
 const ONE = bytes("1");

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import { ByteReader, ByteWriter, DecodeError } from "../../../src/kernel/bytes.ts";
+import { ByteReader, ByteWriter, DecodeError } from "../../../src/core/kernel/bytes.ts";
 
 describe("ByteWriter and ByteReader", () => {
   test("round-trip numbers and text", () => {

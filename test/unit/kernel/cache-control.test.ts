@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { cacheDirectives, deltaSeconds } from "../../../src/text/cache-control.ts";
+import { cacheDirectives, deltaSeconds } from "../../../src/api/text/cache-control.ts";
 
 test.each<[string, Record<string, string | undefined>]>([
   ["", {}],

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { ChurnMap, ChurnSet } from "../../../src/kernel/churn.ts";
+import { ChurnMap, ChurnSet } from "../../../src/core/kernel/churn.ts";
 
 test("a ChurnMap keeps the contents and order of a Map over many renewals", () => {
   const [ours, model] = [new ChurnMap<number, number>(), new Map<number, number>()];

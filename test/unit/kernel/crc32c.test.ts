@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { combineCrc32c, crc32c } from "../../../src/kernel/crc32c.ts";
+import { combineCrc32c, crc32c } from "../../../src/core/kernel/crc32c.ts";
 import { utf8 } from "../../support/storage/wal.ts";
 
 function bitwise(bytes: Uint8Array): number {

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import { HashTable, hashText } from "../../../src/kernel/hash-table.ts";
+import { HashTable, hashText } from "../../../src/core/kernel/hash-table.ts";
 
 class Item {
   chained: Item | undefined = undefined;

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import { Hash } from "../../../src/kernel/hash.ts";
+import { Hash } from "../../../src/core/kernel/hash.ts";
 
 const of = (value: unknown) => new Hash().value(value).finish();
 

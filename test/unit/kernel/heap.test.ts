@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import { Heap } from "../../../src/kernel/heap.ts";
+import { Heap } from "../../../src/core/kernel/heap.ts";
 
 interface Item {
   key: number;

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import { elementSlices, memberSlice } from "../../../src/text/json-slices.ts";
+import { elementSlices, memberSlice } from "../../../src/api/text/json-slices.ts";
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const text = (slice: Uint8Array | undefined): string | undefined =>

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import { LinkedList } from "../../../src/kernel/linked-list.ts";
+import { LinkedList } from "../../../src/core/kernel/linked-list.ts";
 
 class Node {
   previous: Node | undefined = undefined;

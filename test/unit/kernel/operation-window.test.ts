@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { OperationWindow } from "../../../src/machine/deduplication.ts";
+import { OperationWindow } from "../../../src/core/machine/deduplication.ts";
 
 describe("OperationWindow", () => {
   test("an operation is new until its result is recorded, then seen, and stale below the floor", () => {

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import { PackedMap } from "../../../src/cache/packed-map.ts";
-import { Prng } from "../../../src/kernel/prng.ts";
+import { PackedMap } from "../../../src/core/cache/packed-map.ts";
+import { Prng } from "../../../src/core/kernel/prng.ts";
 import { variedSeed } from "../../support/seed.ts";
 
 const utf8 = new TextEncoder();

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { Prng } from "../../../src/kernel/prng.ts";
+import { Prng } from "../../../src/core/kernel/prng.ts";
 
 describe("Prng", () => {
   test("keeps its sequence for a seed, which recorded seeds depend on", () => {

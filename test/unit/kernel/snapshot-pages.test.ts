@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
-import { limits } from "../../../src/kernel/limits.ts";
-import { pageBlocks, pageContent, snapshotBytes } from "../../../src/kernel/snapshot-pages.ts";
-import { readBlock } from "../../../src/kernel/snapshot-blocks.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
+import { pageBlocks, pageContent, snapshotBytes } from "../../../src/core/kernel/snapshot-pages.ts";
+import { readBlock } from "../../../src/core/kernel/snapshot-blocks.ts";
 import { filler } from "../../support/storage/wal.ts";
 
 const chunk = limits.maxSnapshotChunkBytes;

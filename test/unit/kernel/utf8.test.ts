@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import { readUtf8, utf8Length, writeUtf8 } from "../../../src/kernel/utf8.ts";
+import { readUtf8, utf8Length, writeUtf8 } from "../../../src/core/kernel/utf8.ts";
 
 /** Decodes with the platform's decoder. Undefined for invalid UTF-8. */
 function decoded(bytes: Uint8Array): string | undefined {

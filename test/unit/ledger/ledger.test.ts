@@ -1,9 +1,9 @@
 import { describe, expect, test } from "bun:test";
-import { DecodeError } from "../../../src/kernel/bytes.ts";
-import { Clients } from "../../../src/ledger/clients.ts";
-import { type BatchExecution, Ledger, type RequestResult } from "../../../src/ledger/ledger.ts";
-import { makeBatch, makeBundle } from "../../../src/pbft/content.ts";
-import type { Client, PbftRequest } from "../../../src/pbft/types.ts";
+import { DecodeError } from "../../../src/core/kernel/bytes.ts";
+import { Clients } from "../../../src/core/ledger/clients.ts";
+import { type BatchExecution, Ledger, type RequestResult } from "../../../src/core/ledger/ledger.ts";
+import { makeBatch, makeBundle } from "../../../src/core/pbft/content.ts";
+import type { Client, PbftRequest } from "../../../src/core/pbft/types.ts";
 import { simSha256 as sha256 } from "../../../src/sim/ledger/sim-keys.ts";
 import { simProgram } from "../../../src/sim/ledger/sim-program.ts";
 import { requestOf } from "../../support/ledger/pbft-cluster.ts";

@@ -1,14 +1,14 @@
 import { describe, expect, test } from "bun:test";
 import * as fc from "fast-check";
-import { batchLeaf } from "../../../src/ledger/entries.ts";
-import { completedSubtrees, placeInTree } from "../../../src/ledger/history-path.ts";
-import { LogVerifier, type LoggedBatch } from "../../../src/ledger/log-verifier.ts";
-import { type EntryProof, proveEntry } from "../../../src/ledger/proof.ts";
-import { type Genesis, type Verification, Verifier } from "../../../src/ledger/verify.ts";
-import type { ExecutedCertificate } from "../../../src/pbft/types.ts";
+import { batchLeaf } from "../../../src/core/ledger/entries.ts";
+import { completedSubtrees, placeInTree } from "../../../src/core/ledger/history-path.ts";
+import { LogVerifier, type LoggedBatch } from "../../../src/core/ledger/log-verifier.ts";
+import { type EntryProof, proveEntry } from "../../../src/core/ledger/proof.ts";
+import { type Genesis, type Verification, Verifier } from "../../../src/core/ledger/verify.ts";
+import type { ExecutedCertificate } from "../../../src/core/pbft/types.ts";
 import { simSha256 as sha256 } from "../../../src/sim/ledger/sim-keys.ts";
 import { PbftCluster, testRealm } from "../../support/ledger/pbft-cluster.ts";
-import { merkleLevels, pathIn } from "../../../src/pbft/merkle.ts";
+import { merkleLevels, pathIn } from "../../../src/core/pbft/merkle.ts";
 
 /** Builds the whole tree, which the product avoids. */
 function placeInHistory(summaries: readonly Parameters<typeof batchLeaf>[1][], batch: number) {

@@ -1,5 +1,11 @@
 import { describe, expect, test } from "bun:test";
-import { bytesOf, changeBytes, firstSet, readChange, refusalOfChange } from "../../../src/ledger/validator-sets.ts";
+import {
+  bytesOf,
+  changeBytes,
+  firstSet,
+  readChange,
+  refusalOfChange,
+} from "../../../src/core/ledger/validator-sets.ts";
 
 const key = (byte: number): Uint8Array => new Uint8Array(32).fill(byte);
 const members = (keys: Record<string, number>) => ({ nodes: Object.keys(keys), keys: Object.values(keys).map(key) });

@@ -1,10 +1,10 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import { DecodeError } from "../../../src/kernel/bytes.ts";
-import { limits } from "../../../src/kernel/limits.ts";
-import { decodeCommand, encodeCommand } from "../../../src/control/commands.ts";
-import type { CommandEnvelope, ControlCommand } from "../../../src/control/types.ts";
-import type { LockRequest, Principal } from "../../../src/locks/types.ts";
+import { DecodeError } from "../../../src/core/kernel/bytes.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
+import { decodeCommand, encodeCommand } from "../../../src/core/control/commands.ts";
+import type { CommandEnvelope, ControlCommand } from "../../../src/core/control/types.ts";
+import type { LockRequest, Principal } from "../../../src/core/locks/types.ts";
 
 const id = fc.string({ maxLength: 40, unit: "grapheme" });
 const name = fc.string({ minLength: 1, maxLength: 40, unit: "grapheme" });

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import type { ControlCommand } from "../../../src/control/types.ts";
+import type { ControlCommand } from "../../../src/core/control/types.ts";
 import { acquire, acquireAll, errorOf, Harness, once, owner, permitsOf, session, tokenOf } from "./harness.ts";
 import { contentOf, restoreInto } from "./snapshots.ts";
 

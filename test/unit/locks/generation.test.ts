@@ -1,8 +1,8 @@
 import { describe, expect, test } from "bun:test";
-import { limits } from "../../../src/kernel/limits.ts";
-import { Prng } from "../../../src/kernel/prng.ts";
-import { firstEpochAt, raiseGeneration } from "../../../src/control/generation.ts";
-import { ControlState } from "../../../src/control/state.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
+import { Prng } from "../../../src/core/kernel/prng.ts";
+import { firstEpochAt, raiseGeneration } from "../../../src/core/control/generation.ts";
+import { ControlState } from "../../../src/core/control/state.ts";
 import { variedSeeds } from "../../support/seed.ts";
 
 const AT = Date.UTC(2026, 5, 1, 23, 59, 0);

@@ -1,12 +1,12 @@
-import { CORRECTIONS_LEVEL, encodeFeatureLevel } from "../../../src/kernel/feature-level.ts";
-import { limits } from "../../../src/kernel/limits.ts";
-import { encodeCommand } from "../../../src/control/commands.ts";
-import { ControlMachine } from "../../../src/control/control-machine.ts";
-import type { LockLimits, LockOutcome } from "../../../src/locks/state.ts";
-import type { CommandEnvelope, ControlCommand, ControlResult } from "../../../src/control/types.ts";
-import type { PermitGrant } from "../../../src/locks/results.ts";
-import type { LockMode, LockRequest, Principal } from "../../../src/locks/types.ts";
-import type { MachineEntry } from "../../../src/machine/types.ts";
+import { CORRECTIONS_LEVEL, encodeFeatureLevel } from "../../../src/core/kernel/feature-level.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
+import { encodeCommand } from "../../../src/core/control/commands.ts";
+import { ControlMachine } from "../../../src/core/control/control-machine.ts";
+import type { LockLimits, LockOutcome } from "../../../src/core/locks/state.ts";
+import type { CommandEnvelope, ControlCommand, ControlResult } from "../../../src/core/control/types.ts";
+import type { PermitGrant } from "../../../src/core/locks/results.ts";
+import type { LockMode, LockRequest, Principal } from "../../../src/core/locks/types.ts";
+import type { MachineEntry } from "../../../src/core/machine/types.ts";
 
 export const NODE1 = 1001;
 

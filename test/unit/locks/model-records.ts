@@ -1,4 +1,4 @@
-import type { LockMode } from "../../../src/locks/types.ts";
+import type { LockMode } from "../../../src/core/locks/types.ts";
 
 /** `owner:a`, `session:s`, `once:7` */
 export type ClaimantId = string;

@@ -1,11 +1,11 @@
 import fc from "fast-check";
-import { CORRECTIONS_LEVEL, encodeFeatureLevel } from "../../../src/kernel/feature-level.ts";
-import { limits } from "../../../src/kernel/limits.ts";
-import { encodeCommand } from "../../../src/control/commands.ts";
-import { ControlMachine } from "../../../src/control/control-machine.ts";
-import type { LockOutcome } from "../../../src/locks/state.ts";
-import type { ControlCommand, ControlResult } from "../../../src/control/types.ts";
-import type { LockMode, Principal } from "../../../src/locks/types.ts";
+import { CORRECTIONS_LEVEL, encodeFeatureLevel } from "../../../src/core/kernel/feature-level.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
+import { encodeCommand } from "../../../src/core/control/commands.ts";
+import { ControlMachine } from "../../../src/core/control/control-machine.ts";
+import type { LockOutcome } from "../../../src/core/locks/state.ts";
+import type { ControlCommand, ControlResult } from "../../../src/core/control/types.ts";
+import type { LockMode, Principal } from "../../../src/core/locks/types.ts";
 import { LockModel } from "./model.ts";
 import type { Ask, ModelRequest, ClaimantId } from "./model-records.ts";
 

@@ -1,8 +1,8 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import fc from "fast-check";
-import type { ControlMachine } from "../../../src/control/control-machine.ts";
-import type { ControlResult } from "../../../src/control/types.ts";
-import type { LockGrant } from "../../../src/locks/results.ts";
+import type { ControlMachine } from "../../../src/core/control/control-machine.ts";
+import type { ControlResult } from "../../../src/core/control/types.ts";
+import type { LockGrant } from "../../../src/core/locks/results.ts";
 import { fixedAndVariedSeeds } from "../../support/seed.ts";
 import type { LockModel } from "./model.ts";
 import type { ModelEnd } from "./model-records.ts";

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { encodeCommand } from "../../../src/control/commands.ts";
+import { encodeCommand } from "../../../src/core/control/commands.ts";
 import { acquire, errorOf, Harness, NODE1, once, owner, session, tokenOf } from "./harness.ts";
 
 const NODE2 = 2001;

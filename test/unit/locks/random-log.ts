@@ -1,11 +1,11 @@
-import { ByteWriter } from "../../../src/kernel/bytes.ts";
-import { CORRECTIONS_LEVEL, encodeFeatureLevel } from "../../../src/kernel/feature-level.ts";
-import { Prng } from "../../../src/kernel/prng.ts";
-import { type RosterChange, writeRosterEntry } from "../../../src/control/roster.ts";
-import { encodeCommand } from "../../../src/control/commands.ts";
-import type { CommandEnvelope, ControlCommand } from "../../../src/control/types.ts";
-import type { LockMode, Principal } from "../../../src/locks/types.ts";
-import type { MachineEntry } from "../../../src/machine/types.ts";
+import { ByteWriter } from "../../../src/core/kernel/bytes.ts";
+import { CORRECTIONS_LEVEL, encodeFeatureLevel } from "../../../src/core/kernel/feature-level.ts";
+import { Prng } from "../../../src/core/kernel/prng.ts";
+import { type RosterChange, writeRosterEntry } from "../../../src/core/control/roster.ts";
+import { encodeCommand } from "../../../src/core/control/commands.ts";
+import type { CommandEnvelope, ControlCommand } from "../../../src/core/control/types.ts";
+import type { LockMode, Principal } from "../../../src/core/locks/types.ts";
+import type { MachineEntry } from "../../../src/core/machine/types.ts";
 
 export type RandomEntry =
   | { readonly kind: "command"; readonly leaseTimeMs: number; readonly envelope: CommandEnvelope }

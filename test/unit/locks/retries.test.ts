@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
-import { limits } from "../../../src/kernel/limits.ts";
-import { ControlMachine } from "../../../src/control/control-machine.ts";
-import type { ControlCommand, ControlResult } from "../../../src/control/types.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
+import { ControlMachine } from "../../../src/core/control/control-machine.ts";
+import type { ControlCommand, ControlResult } from "../../../src/core/control/types.ts";
 import { acquire, acquireAll, acquirePermits, errorOf, Harness, once, owner, session } from "./harness.ts";
 import { contentOf, restoreInto } from "./snapshots.ts";
 

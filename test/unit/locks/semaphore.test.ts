@@ -1,5 +1,5 @@
 import { describe, expect, spyOn, test } from "bun:test";
-import { LinkedList } from "../../../src/kernel/linked-list.ts";
+import { LinkedList } from "../../../src/core/kernel/linked-list.ts";
 import { errorOf, Harness, once, owner, permitsOf, session } from "./harness.ts";
 
 const waiting = { waitMs: 10_000 };

@@ -1,10 +1,10 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import { ByteWriter, DecodeError } from "../../../src/kernel/bytes.ts";
-import { limits } from "../../../src/kernel/limits.ts";
-import { ControlMachine } from "../../../src/control/control-machine.ts";
-import { encodeHead, SnapshotVersionError } from "../../../src/kernel/block-restoration.ts";
-import { CONTROL_SNAPSHOT } from "../../../src/control/snapshot.ts";
+import { ByteWriter, DecodeError } from "../../../src/core/kernel/bytes.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
+import { ControlMachine } from "../../../src/core/control/control-machine.ts";
+import { encodeHead, SnapshotVersionError } from "../../../src/core/kernel/block-restoration.ts";
+import { CONTROL_SNAPSHOT } from "../../../src/core/control/snapshot.ts";
 import { encodeEntry, logOfLevel } from "./random-log.ts";
 import { contentOf, restoreInto } from "./snapshots.ts";
 

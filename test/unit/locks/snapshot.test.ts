@@ -1,8 +1,8 @@
 import { describe, expect, test } from "bun:test";
-import { limits } from "../../../src/kernel/limits.ts";
-import { Prng } from "../../../src/kernel/prng.ts";
-import { ControlMachine } from "../../../src/control/control-machine.ts";
-import type { LockOutcome } from "../../../src/locks/state.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
+import { Prng } from "../../../src/core/kernel/prng.ts";
+import { ControlMachine } from "../../../src/core/control/control-machine.ts";
+import type { LockOutcome } from "../../../src/core/locks/state.ts";
 import { variedSeeds } from "../../support/seed.ts";
 import { Harness, NODE1, once, owner, session } from "./harness.ts";
 import { encodeEntry, type RandomEntry, logOfLevel } from "./random-log.ts";

@@ -1,4 +1,4 @@
-import type { ControlMachine } from "../../../src/control/control-machine.ts";
+import type { ControlMachine } from "../../../src/core/control/control-machine.ts";
 
 /** The whole snapshot as one buffer. */
 export function contentOf(machine: ControlMachine): Uint8Array<ArrayBuffer> {

@@ -1,15 +1,20 @@
 import { afterEach, describe, expect, test } from "bun:test";
-import { InvariantError } from "../../../src/kernel/assert.ts";
-import { CLIENT_LEVEL, CONTINUITY_LEVEL, encodeFeatureLevel, MOMENT_LEVEL } from "../../../src/kernel/feature-level.ts";
-import { limits } from "../../../src/kernel/limits.ts";
-import { ControlMachine } from "../../../src/control/control-machine.ts";
-import { SESSION_EXPIRED } from "../../../src/locks/operations.ts";
-import type { LockOutcome } from "../../../src/locks/state.ts";
-import { type Change, changes } from "../../../src/locks/transitions.ts";
-import type { ControlCommand } from "../../../src/control/types.ts";
-import { TransitionHash } from "../../../src/machine/transition-hash.ts";
-import { CANCELLED, STALE_OPERATION } from "../../../src/machine/types.ts";
-import { adminToken } from "../../../src/server/access/secret.ts";
+import { InvariantError } from "../../../src/core/kernel/assert.ts";
+import {
+  CLIENT_LEVEL,
+  CONTINUITY_LEVEL,
+  encodeFeatureLevel,
+  MOMENT_LEVEL,
+} from "../../../src/core/kernel/feature-level.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
+import { ControlMachine } from "../../../src/core/control/control-machine.ts";
+import { SESSION_EXPIRED } from "../../../src/core/locks/operations.ts";
+import type { LockOutcome } from "../../../src/core/locks/state.ts";
+import { type Change, changes } from "../../../src/core/locks/transitions.ts";
+import type { ControlCommand } from "../../../src/core/control/types.ts";
+import { TransitionHash } from "../../../src/core/machine/transition-hash.ts";
+import { CANCELLED, STALE_OPERATION } from "../../../src/core/machine/types.ts";
+import { adminToken } from "../../../src/node/server/access/secret.ts";
 import { fixedAndVariedSeeds, fixedSeeds } from "../../support/seed.ts";
 import { acquire, acquireAll, acquirePermits, Harness, once, owner, session } from "./harness.ts";
 import { encodeEntry, type RandomEntry, logOfLevel } from "./random-log.ts";

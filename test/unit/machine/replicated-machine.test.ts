@@ -1,10 +1,10 @@
 import { describe, expect, test } from "bun:test";
-import { encodeFeatureLevel, FEATURE_LEVEL } from "../../../src/kernel/feature-level.ts";
-import { limits } from "../../../src/kernel/limits.ts";
-import { snapshotBytes } from "../../../src/kernel/snapshot-pages.ts";
-import { encodeCommand as encodeLockCommand } from "../../../src/control/commands.ts";
-import { ControlMachine } from "../../../src/control/control-machine.ts";
-import type { LockCommand } from "../../../src/locks/commands.ts";
+import { encodeFeatureLevel, FEATURE_LEVEL } from "../../../src/core/kernel/feature-level.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
+import { snapshotBytes } from "../../../src/core/kernel/snapshot-pages.ts";
+import { encodeCommand as encodeLockCommand } from "../../../src/core/control/commands.ts";
+import { ControlMachine } from "../../../src/core/control/control-machine.ts";
+import type { LockCommand } from "../../../src/core/locks/commands.ts";
 import {
   CANCELLED,
   type CommonCommand,
@@ -12,9 +12,9 @@ import {
   limitReached,
   type MachineEntry,
   STALE_OPERATION,
-} from "../../../src/machine/types.ts";
-import { encodeCommand as encodeQueueCommand, type OwnQueueCommand } from "../../../src/queue/commands.ts";
-import { QueueMachine } from "../../../src/queue/queue-machine.ts";
+} from "../../../src/core/machine/types.ts";
+import { encodeCommand as encodeQueueCommand, type OwnQueueCommand } from "../../../src/core/queue/commands.ts";
+import { QueueMachine } from "../../../src/core/queue/queue-machine.ts";
 import { message } from "../queue/harness.ts";
 
 const bounds = {

@@ -1,8 +1,8 @@
 /** A frequent format gets code of its own, which must do what the loop over its fields did. */
 import { expect, spyOn, test } from "bun:test";
-import { ByteReader, DecodeError } from "../../../src/kernel/bytes.ts";
-import { optional, string, struct, upTo } from "../../../src/machine/fields.ts";
-import { decode, encode, union, variant } from "../../../src/machine/variants.ts";
+import { ByteReader, DecodeError } from "../../../src/core/kernel/bytes.ts";
+import { optional, string, struct, upTo } from "../../../src/core/machine/fields.ts";
+import { decode, encode, union, variant } from "../../../src/core/machine/variants.ts";
 
 const VALUE = { 'odd "key"': 7, text: undefined, inner: { type: "late", name: "ü" } } as const;
 

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
-import { statementBytes } from "../../../src/pbft/statement.ts";
-import type { Message, Vote } from "../../../src/pbft/types.ts";
+import { statementBytes } from "../../../src/core/pbft/statement.ts";
+import type { Message, Vote } from "../../../src/core/pbft/types.ts";
 import { simSha256 } from "../../../src/sim/ledger/sim-keys.ts";
 import { PbftCluster, type PbftMessage, testRealm } from "../../support/ledger/pbft-cluster.ts";
 

@@ -1,8 +1,8 @@
 import { describe, expect, test } from "bun:test";
-import { makeBatch } from "../../../src/pbft/content.ts";
-import { isEvidence } from "../../../src/pbft/conflicts.ts";
-import { statementBytes } from "../../../src/pbft/statement.ts";
-import type { Message, SignedVote } from "../../../src/pbft/types.ts";
+import { makeBatch } from "../../../src/core/pbft/content.ts";
+import { isEvidence } from "../../../src/core/pbft/conflicts.ts";
+import { statementBytes } from "../../../src/core/pbft/statement.ts";
+import type { Message, SignedVote } from "../../../src/core/pbft/types.ts";
 import { simSha256 } from "../../../src/sim/ledger/sim-keys.ts";
 import { PbftCluster, testRealm } from "../../support/ledger/pbft-cluster.ts";
 

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
-import { merkleLeaf, merkleLevels, merkleRoot, pathIn, rootOfPath } from "../../../src/pbft/merkle.ts";
-import { HistoryTree } from "../../../src/ledger/history-tree.ts";
+import { merkleLeaf, merkleLevels, merkleRoot, pathIn, rootOfPath } from "../../../src/core/pbft/merkle.ts";
+import { HistoryTree } from "../../../src/core/ledger/history-tree.ts";
 import { simSha256 as sha256 } from "../../../src/sim/ledger/sim-keys.ts";
 
 /** Test vectors from the Certificate Transparency reference implementation. */

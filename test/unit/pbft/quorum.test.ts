@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
-import { byzantineFaults, byzantineQuorum } from "../../../src/pbft/quorum.ts";
-import { Validators } from "../../../src/pbft/validators.ts";
+import { byzantineFaults, byzantineQuorum } from "../../../src/core/pbft/quorum.ts";
+import { Validators } from "../../../src/core/pbft/validators.ts";
 
 describe("byzantineQuorum", () => {
   test.each([

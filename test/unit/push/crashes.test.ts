@@ -1,6 +1,6 @@
 /** Rule U8: the good messages finish beside one that crashes or freezes the endpoint. */
 import { expect, test } from "bun:test";
-import { Prng } from "../../../src/kernel/prng.ts";
+import { Prng } from "../../../src/core/kernel/prng.ts";
 import { variedSeeds } from "../../support/seed.ts";
 import { type Ending, named, World } from "./world.ts";
 

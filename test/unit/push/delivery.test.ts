@@ -2,9 +2,9 @@
 import { afterEach, describe, expect, test } from "bun:test";
 import { Hono } from "hono";
 import { Webhook } from "standardwebhooks";
-import { pushed } from "../../../src/client/hono.ts";
-import { DeadLetterError, handlePush, type PushOptions, RetryLaterError } from "../../../src/client/index.ts";
-import { outcomeOf } from "../../../src/server/push/outcome.ts";
+import { pushed } from "../../../src/library/client/hono.ts";
+import { DeadLetterError, handlePush, type PushOptions, RetryLaterError } from "../../../src/library/client/index.ts";
+import { outcomeOf } from "../../../src/node/server/push/outcome.ts";
 import { memoryCluster } from "../../../src/testing/index.ts";
 
 const secret = `whsec_${btoa("the first secret of this test!!!")}`;

@@ -1,11 +1,11 @@
 /** The resolver and the dialler are fakes, so no test opens a connection. */
 import { expect, test } from "bun:test";
-import { limits } from "../../../src/kernel/limits.ts";
-import { AddressGuard } from "../../../src/server/push/address-guard.ts";
-import { AllowedTargets } from "../../../src/server/push/allowed-targets.ts";
-import { NetworkEndpoints } from "../../../src/server/push/network-endpoints.ts";
-import { roomFor } from "../../../src/server/push/shares.ts";
-import { nodeConfiguration } from "../../../src/settings/node-configuration.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
+import { AddressGuard } from "../../../src/node/server/push/address-guard.ts";
+import { AllowedTargets } from "../../../src/node/server/push/allowed-targets.ts";
+import { NetworkEndpoints } from "../../../src/node/server/push/network-endpoints.ts";
+import { roomFor } from "../../../src/node/server/push/shares.ts";
+import { nodeConfiguration } from "../../../src/node/settings/node-configuration.ts";
 
 function endpointsOf(entries: string | undefined, names: Record<string, string[]>) {
   const allowed = entries === undefined ? undefined : new AllowedTargets();

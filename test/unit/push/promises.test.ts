@@ -1,7 +1,7 @@
 /** Rule U8: the promises of the guide and the reference, against drawn endpoints. */
 import { expect, test } from "bun:test";
-import { limits } from "../../../src/kernel/limits.ts";
-import { Prng } from "../../../src/kernel/prng.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
+import { Prng } from "../../../src/core/kernel/prng.ts";
 import { variedSeeds } from "../../support/seed.ts";
 import { type Ending, named, type Script, type Seen, World } from "./world.ts";
 

@@ -3,7 +3,7 @@ import { afterAll, expect, spyOn, test } from "bun:test";
 import { type Context, Hono, type MiddlewareHandler } from "hono";
 import { validator } from "hono/validator";
 import { Webhook } from "standardwebhooks";
-import { pushed } from "../../../src/client/hono.ts";
+import { pushed } from "../../../src/library/client/hono.ts";
 import { memoryCluster } from "../../../src/testing/index.ts";
 
 const secret = `whsec_${btoa("the only secret of this test")}`;

@@ -1,7 +1,7 @@
 /** Rule U8: scripted endpoints in virtual time. */
 import { expect, test } from "bun:test";
-import { LEVEL_0_5, MOMENT_LEVEL } from "../../../src/kernel/feature-level.ts";
-import { Prng } from "../../../src/kernel/prng.ts";
+import { LEVEL_0_5, MOMENT_LEVEL } from "../../../src/core/kernel/feature-level.ts";
+import { Prng } from "../../../src/core/kernel/prng.ts";
 import { type Ending, named, World } from "./world.ts";
 
 const MINUTE_MS = 60_000;

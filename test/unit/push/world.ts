@@ -1,15 +1,15 @@
 /** A node's pushers and a shard's state machine in virtual time, with an endpoint that a test scripts. */
-import { Heap } from "../../../src/kernel/heap.ts";
-import { FEATURE_LEVEL } from "../../../src/kernel/feature-level.ts";
-import { limits } from "../../../src/kernel/limits.ts";
-import { Prng } from "../../../src/kernel/prng.ts";
-import type { QueueCommand } from "../../../src/queue/commands.ts";
-import type { PushHealth } from "../../../src/queue/push-fields.ts";
-import type { QueueResult } from "../../../src/queue/results.ts";
-import type { QueueView } from "../../../src/queue/views.ts";
-import type { PushReply, PushRequest } from "../../../src/server/push/endpoints.ts";
-import type { PushedShard, PusherHost } from "../../../src/server/push/pusher.ts";
-import { Pushers } from "../../../src/server/push/pushers.ts";
+import { Heap } from "../../../src/core/kernel/heap.ts";
+import { FEATURE_LEVEL } from "../../../src/core/kernel/feature-level.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
+import { Prng } from "../../../src/core/kernel/prng.ts";
+import type { QueueCommand } from "../../../src/core/queue/commands.ts";
+import type { PushHealth } from "../../../src/core/queue/push-fields.ts";
+import type { QueueResult } from "../../../src/core/queue/results.ts";
+import type { QueueView } from "../../../src/core/queue/views.ts";
+import type { PushReply, PushRequest } from "../../../src/node/server/push/endpoints.ts";
+import type { PushedShard, PusherHost } from "../../../src/node/server/push/pusher.ts";
+import { Pushers } from "../../../src/node/server/push/pushers.ts";
 import { bodyOf, Harness, message } from "../queue/harness.ts";
 
 /** A status, a status with the seconds of `Retry-After`, a refused connection, a broken one, or no answer at all. */

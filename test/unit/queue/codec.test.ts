@@ -1,10 +1,10 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import { InvariantError } from "../../../src/kernel/assert.ts";
-import { DecodeError } from "../../../src/kernel/bytes.ts";
-import { limits } from "../../../src/kernel/limits.ts";
-import { decodeCommand, encodeCommand, type QueueCommand } from "../../../src/queue/commands.ts";
-import { QueueMachine } from "../../../src/queue/queue-machine.ts";
+import { InvariantError } from "../../../src/core/kernel/assert.ts";
+import { DecodeError } from "../../../src/core/kernel/bytes.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
+import { decodeCommand, encodeCommand, type QueueCommand } from "../../../src/core/queue/commands.ts";
+import { QueueMachine } from "../../../src/core/queue/queue-machine.ts";
 import { bytesOf, Harness, message, small } from "./harness.ts";
 import {
   BOUNDS_COMMANDS,

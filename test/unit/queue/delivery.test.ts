@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
-import { backOffMs } from "../../../src/queue/back-off.ts";
-import { DEFAULT_SETTINGS } from "../../../src/queue/settings.ts";
+import { backOffMs } from "../../../src/core/queue/back-off.ts";
+import { DEFAULT_SETTINGS } from "../../../src/core/queue/settings.ts";
 import { bodyOf, Harness, message } from "./harness.ts";
 
 describe("messages are delivered", () => {

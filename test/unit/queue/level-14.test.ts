@@ -1,9 +1,9 @@
 /** A shard at level 14 shares its log, snapshots and answers with nodes of release 0.4.0 (rule R7). */
 import { describe, expect, test } from "bun:test";
-import { crc32c } from "../../../src/kernel/crc32c.ts";
-import { LEVEL_0_5, MOMENT_LEVEL } from "../../../src/kernel/feature-level.ts";
-import { decodeAnswer, encodeAnswer } from "../../../src/queue/answers.ts";
-import { answerTo, levelOfQuestion, type QueueQuestion } from "../../../src/queue/questions.ts";
+import { crc32c } from "../../../src/core/kernel/crc32c.ts";
+import { LEVEL_0_5, MOMENT_LEVEL } from "../../../src/core/kernel/feature-level.ts";
+import { decodeAnswer, encodeAnswer } from "../../../src/core/queue/answers.ts";
+import { answerTo, levelOfQuestion, type QueueQuestion } from "../../../src/core/queue/questions.ts";
 import { BOUNDS_COMMANDS } from "../../support/queues/queue-commands.ts";
 import { bytesOf, Harness, message, small } from "./harness.ts";
 

@@ -7,14 +7,14 @@ import {
   MOMENT_LEVEL,
   SQS_LEVEL,
   WORKER_LEVEL,
-} from "../../../src/kernel/feature-level.ts";
-import { limits } from "../../../src/kernel/limits.ts";
-import { Prng } from "../../../src/kernel/prng.ts";
-import type { QueueCommand } from "../../../src/queue/commands.ts";
-import type { DeliveryId } from "../../../src/queue/fields.ts";
-import type { QueueResult } from "../../../src/queue/results.ts";
-import { QueueMachine } from "../../../src/queue/queue-machine.ts";
-import type { MessageState, NewMessage } from "../../../src/queue/types.ts";
+} from "../../../src/core/kernel/feature-level.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
+import { Prng } from "../../../src/core/kernel/prng.ts";
+import type { QueueCommand } from "../../../src/core/queue/commands.ts";
+import type { DeliveryId } from "../../../src/core/queue/fields.ts";
+import type { QueueResult } from "../../../src/core/queue/results.ts";
+import { QueueMachine } from "../../../src/core/queue/queue-machine.ts";
+import type { MessageState, NewMessage } from "../../../src/core/queue/types.ts";
 import { variedSeeds } from "../../support/seed.ts";
 import { bodyOf, Harness, message, small, snapshotOf, subscribing } from "./harness.ts";
 import { Model, STALE_VERSION } from "./model.ts";

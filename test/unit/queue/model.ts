@@ -1,12 +1,12 @@
-import { CORRECTIONS_LEVEL, MOMENT_LEVEL, WORKER_LEVEL } from "../../../src/kernel/feature-level.ts";
-import { backOffMs, deliveryNonce } from "../../../src/queue/back-off.ts";
-import type { QueueCommand } from "../../../src/queue/commands.ts";
-import type { DeliveryId } from "../../../src/queue/fields.ts";
-import type { QueueResult, TakenMessage } from "../../../src/queue/results.ts";
-import { DEFAULT_SETTINGS } from "../../../src/queue/settings.ts";
-import type { QueueLimits } from "../../../src/queue/state.ts";
-import type { QueueSettings } from "../../../src/queue/queue-settings.ts";
-import type { MessageState, NewMessage, SettlementResult } from "../../../src/queue/types.ts";
+import { CORRECTIONS_LEVEL, MOMENT_LEVEL, WORKER_LEVEL } from "../../../src/core/kernel/feature-level.ts";
+import { backOffMs, deliveryNonce } from "../../../src/core/queue/back-off.ts";
+import type { QueueCommand } from "../../../src/core/queue/commands.ts";
+import type { DeliveryId } from "../../../src/core/queue/fields.ts";
+import type { QueueResult, TakenMessage } from "../../../src/core/queue/results.ts";
+import { DEFAULT_SETTINGS } from "../../../src/core/queue/settings.ts";
+import type { QueueLimits } from "../../../src/core/queue/state.ts";
+import type { QueueSettings } from "../../../src/core/queue/queue-settings.ts";
+import type { MessageState, NewMessage, SettlementResult } from "../../../src/core/queue/types.ts";
 
 // A reference model of the queue: one array of messages and linear scans. It is slow, but easy to verify.
 

@@ -1,9 +1,9 @@
 import { describe, expect, test } from "bun:test";
-import { DecodeError } from "../../../src/kernel/bytes.ts";
-import { CONTINUITY_LEVEL } from "../../../src/kernel/feature-level.ts";
-import { pageSum, type KeptPages, type SnapshotPage } from "../../../src/kernel/snapshot-pages.ts";
-import type { MemoryPages } from "../../../src/queue/pages.ts";
-import { QueueMachine } from "../../../src/queue/queue-machine.ts";
+import { DecodeError } from "../../../src/core/kernel/bytes.ts";
+import { CONTINUITY_LEVEL } from "../../../src/core/kernel/feature-level.ts";
+import { pageSum, type KeptPages, type SnapshotPage } from "../../../src/core/kernel/snapshot-pages.ts";
+import type { MemoryPages } from "../../../src/core/queue/pages.ts";
+import { QueueMachine } from "../../../src/core/queue/queue-machine.ts";
 import formerContent from "./format-1.json";
 import { bodyOf, bytesOf, Harness, message, small } from "./harness.ts";
 

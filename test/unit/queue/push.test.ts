@@ -1,10 +1,10 @@
 /** Rule U8 in the state machine. */
 import { expect, test } from "bun:test";
-import { LEVEL_0_5, MOMENT_LEVEL } from "../../../src/kernel/feature-level.ts";
-import { limits } from "../../../src/kernel/limits.ts";
-import { decodeAnswer, encodeAnswer } from "../../../src/queue/answers.ts";
-import { pushVisibilityMs } from "../../../src/queue/push-fields.ts";
-import { QueueMachine } from "../../../src/queue/queue-machine.ts";
+import { LEVEL_0_5, MOMENT_LEVEL } from "../../../src/core/kernel/feature-level.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
+import { decodeAnswer, encodeAnswer } from "../../../src/core/queue/answers.ts";
+import { pushVisibilityMs } from "../../../src/core/queue/push-fields.ts";
+import { QueueMachine } from "../../../src/core/queue/queue-machine.ts";
 import { contentOf, restoreInto } from "../locks/snapshots.ts";
 import { Harness } from "./harness.ts";
 

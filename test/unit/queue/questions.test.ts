@@ -1,10 +1,10 @@
 import { describe, expect, test } from "bun:test";
-import { encodeCommand, type QueueCommand } from "../../../src/queue/commands.ts";
-import { decodeResult, encodeResult, type QueueResult } from "../../../src/queue/results.ts";
-import { decodeAnswer, encodeAnswer } from "../../../src/queue/answers.ts";
-import { answerTo, decodeQuestion, encodeQuestion, type QueueQuestion } from "../../../src/queue/questions.ts";
-import { QueueMachine } from "../../../src/queue/queue-machine.ts";
-import { DEFAULT_SETTINGS } from "../../../src/queue/settings.ts";
+import { encodeCommand, type QueueCommand } from "../../../src/core/queue/commands.ts";
+import { decodeResult, encodeResult, type QueueResult } from "../../../src/core/queue/results.ts";
+import { decodeAnswer, encodeAnswer } from "../../../src/core/queue/answers.ts";
+import { answerTo, decodeQuestion, encodeQuestion, type QueueQuestion } from "../../../src/core/queue/questions.ts";
+import { QueueMachine } from "../../../src/core/queue/queue-machine.ts";
+import { DEFAULT_SETTINGS } from "../../../src/core/queue/settings.ts";
 
 const body = (text: string): Uint8Array => new TextEncoder().encode(text);
 const plain = { delayMs: 0, priority: 0, dedupeId: undefined, groupKey: undefined, expiresMs: 0 };

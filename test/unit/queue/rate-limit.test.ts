@@ -1,8 +1,8 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import { CORRECTIONS_LEVEL, encodeFeatureLevel } from "../../../src/kernel/feature-level.ts";
-import { limits } from "../../../src/kernel/limits.ts";
-import { RateLog } from "../../../src/queue/rate-log.ts";
+import { CORRECTIONS_LEVEL, encodeFeatureLevel } from "../../../src/core/kernel/feature-level.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
+import { RateLog } from "../../../src/core/queue/rate-log.ts";
 import { Harness } from "./harness.ts";
 
 /** Delivers as much as the limit allows at each of these times. @returns the time of each delivery */

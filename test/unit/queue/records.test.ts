@@ -1,9 +1,9 @@
 import { describe, expect, test } from "bun:test";
-import { SQS_LEVEL } from "../../../src/kernel/feature-level.ts";
-import { limits } from "../../../src/kernel/limits.ts";
-import type { TakenMessage } from "../../../src/queue/results.ts";
-import { DEFAULT_SETTINGS } from "../../../src/queue/settings.ts";
-import type { QueueRecord } from "../../../src/queue/types.ts";
+import { SQS_LEVEL } from "../../../src/core/kernel/feature-level.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
+import type { TakenMessage } from "../../../src/core/queue/results.ts";
+import { DEFAULT_SETTINGS } from "../../../src/core/queue/settings.ts";
+import type { QueueRecord } from "../../../src/core/queue/types.ts";
 import { plain, SQS_COMMANDS } from "../../support/queues/queue-commands.ts";
 import { bodyOf, bytesOf, Harness, message, small } from "./harness.ts";
 

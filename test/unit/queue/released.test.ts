@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
-import { MOMENT_LEVEL } from "../../../src/kernel/feature-level.ts";
-import { limits } from "../../../src/kernel/limits.ts";
-import type { TakenMessage } from "../../../src/queue/results.ts";
+import { MOMENT_LEVEL } from "../../../src/core/kernel/feature-level.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
+import type { TakenMessage } from "../../../src/core/queue/results.ts";
 import { RECEIVE_SQS } from "../../support/queues/queue-commands.ts";
 import { bodyOf, Harness } from "./harness.ts";
 

@@ -1,13 +1,18 @@
 /** Request ids in the queue machine (rule Q1). The conformance suite covers what both stores share. */
 import { expect, test } from "bun:test";
-import { queueOperationOptions } from "../../../src/engine/shards/queue-protocol.ts";
-import { DecodeError } from "../../../src/kernel/bytes.ts";
-import { CLIENT_LEVEL } from "../../../src/kernel/feature-level.ts";
-import { limits } from "../../../src/kernel/limits.ts";
-import { Prng } from "../../../src/kernel/prng.ts";
-import { limitReached } from "../../../src/machine/types.ts";
-import { type BasicCommand, decodeCommand, encodeCommand, type QueueCommand } from "../../../src/queue/commands.ts";
-import { decodeResult, encodeResult, type QueueResult } from "../../../src/queue/results.ts";
+import { queueOperationOptions } from "../../../src/node/engine/shards/queue-protocol.ts";
+import { DecodeError } from "../../../src/core/kernel/bytes.ts";
+import { CLIENT_LEVEL } from "../../../src/core/kernel/feature-level.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
+import { Prng } from "../../../src/core/kernel/prng.ts";
+import { limitReached } from "../../../src/core/machine/types.ts";
+import {
+  type BasicCommand,
+  decodeCommand,
+  encodeCommand,
+  type QueueCommand,
+} from "../../../src/core/queue/commands.ts";
+import { decodeResult, encodeResult, type QueueResult } from "../../../src/core/queue/results.ts";
 import { variedSeeds } from "../../support/seed.ts";
 import { bytesOf, Harness, message, snapshotOf, subscribing } from "./harness.ts";
 

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
-import { CORRECTIONS_LEVEL } from "../../../src/kernel/feature-level.ts";
-import { limits } from "../../../src/kernel/limits.ts";
-import type { QueueCommand } from "../../../src/queue/commands.ts";
+import { CORRECTIONS_LEVEL } from "../../../src/core/kernel/feature-level.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
+import type { QueueCommand } from "../../../src/core/queue/commands.ts";
 import { bodyOf, Harness, message, small } from "./harness.ts";
 
 function publishOf(body: string): QueueCommand {

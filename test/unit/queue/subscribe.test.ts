@@ -1,11 +1,11 @@
 /** Subscriptions in the queue machine (rule U4). The conformance suite covers what both stores share. */
 import { expect, test } from "bun:test";
-import { limits } from "../../../src/kernel/limits.ts";
-import { Prng } from "../../../src/kernel/prng.ts";
-import { limitReached } from "../../../src/machine/types.ts";
-import type { QueueCommand } from "../../../src/queue/commands.ts";
-import { decodeResult, encodeResult, type TakenMessage } from "../../../src/queue/results.ts";
-import type { Subscribe } from "../../../src/queue/subscribe.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
+import { Prng } from "../../../src/core/kernel/prng.ts";
+import { limitReached } from "../../../src/core/machine/types.ts";
+import type { QueueCommand } from "../../../src/core/queue/commands.ts";
+import { decodeResult, encodeResult, type TakenMessage } from "../../../src/core/queue/results.ts";
+import type { Subscribe } from "../../../src/core/queue/subscribe.ts";
 import { fixedAndVariedSeeds, fixedSeeds } from "../../support/seed.ts";
 import { Harness, message, small, snapshotOf, subscribing } from "./harness.ts";
 

@@ -1,9 +1,9 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import { ByteReader, ByteWriter, DecodeError } from "../../../src/kernel/bytes.ts";
-import { limits } from "../../../src/kernel/limits.ts";
-import { readEntry, readMessage, writeEntry, writeMessage } from "../../../src/raft/codec.ts";
-import type { Entry, Message } from "../../../src/raft/types.ts";
+import { ByteReader, ByteWriter, DecodeError } from "../../../src/core/kernel/bytes.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
+import { readEntry, readMessage, writeEntry, writeMessage } from "../../../src/core/raft/codec.ts";
+import type { Entry, Message } from "../../../src/core/raft/types.ts";
 import { entryArbitrary, messageArbitrary } from "../../support/raft/raft-messages.ts";
 
 function encode(message: Message): Uint8Array {

@@ -1,9 +1,9 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import { RaftLog } from "../../../src/raft/log.ts";
-import { Outbox } from "../../../src/raft/outbox.ts";
-import type { EntryReader } from "../../../src/raft/storage.ts";
-import type { Entry, Snapshot } from "../../../src/raft/types.ts";
+import { RaftLog } from "../../../src/core/raft/log.ts";
+import { Outbox } from "../../../src/core/raft/outbox.ts";
+import type { EntryReader } from "../../../src/core/raft/storage.ts";
+import type { Entry, Snapshot } from "../../../src/core/raft/types.ts";
 import { bytes, ELECTION_MS, HEARTBEAT_MS, RaftCluster } from "../../support/raft/raft-cluster.ts";
 
 const NOTHING: EntryReader = { read: () => [] };

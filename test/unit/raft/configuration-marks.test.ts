@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { decodeConfiguration, encodeConfiguration, isOneStep } from "../../../src/raft/configuration.ts";
+import { decodeConfiguration, encodeConfiguration, isOneStep } from "../../../src/core/raft/configuration.ts";
 
 describe("a configuration", () => {
   test("encodes leaving replicas and asOf, and keeps the plain encoding without them", () => {

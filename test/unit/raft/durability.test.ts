@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import type { Entry, Message } from "../../../src/raft/types.ts";
+import type { Entry, Message } from "../../../src/core/raft/types.ts";
 import { bytes, RaftCluster } from "../../support/raft/raft-cluster.ts";
 
 const at = (from: number, to: number, term: number) => ({ group: 0, from, to, term });

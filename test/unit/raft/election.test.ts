@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import type { Message } from "../../../src/raft/types.ts";
+import type { Message } from "../../../src/core/raft/types.ts";
 import { ELECTION_MS, HEARTBEAT_MS, RaftCluster } from "../../support/raft/raft-cluster.ts";
 
 const at = (from: number, to: number, term: number) => ({ group: 0, from, to, term });

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
-import { Configurations } from "../../../src/raft/configuration.ts";
-import { Followers } from "../../../src/raft/followers.ts";
-import type { Progress } from "../../../src/raft/progress.ts";
+import { Configurations } from "../../../src/core/raft/configuration.ts";
+import { Followers } from "../../../src/core/raft/followers.ts";
+import type { Progress } from "../../../src/core/raft/progress.ts";
 
 const matchIndexOf = (progress: Progress): number => progress.matchIndex;
 

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { LeaseTime } from "../../../src/raft/lease-time.ts";
+import { LeaseTime } from "../../../src/core/raft/lease-time.ts";
 
 const MAX_STEP_MS = 100;
 

@@ -1,9 +1,9 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import { RaftLog } from "../../../src/raft/log.ts";
-import { majority, majorityReached } from "../../../src/raft/quorum.ts";
-import type { EntryReader, TermRun } from "../../../src/raft/storage.ts";
-import type { Entry } from "../../../src/raft/types.ts";
+import { RaftLog } from "../../../src/core/raft/log.ts";
+import { majority, majorityReached } from "../../../src/core/raft/quorum.ts";
+import type { EntryReader, TermRun } from "../../../src/core/raft/storage.ts";
+import type { Entry } from "../../../src/core/raft/types.ts";
 
 const NOTHING: EntryReader = { read: () => [] };
 const entry = (index: number, term: number, size = 0, leaseTimeMs = 0): Entry => {

@@ -7,11 +7,11 @@ import {
   isSame,
   withNode,
   withoutNode,
-} from "../../../src/raft/configuration.ts";
-import { generationOf } from "../../../src/raft/group-generation.ts";
-import { majority } from "../../../src/raft/quorum.ts";
-import type { Configuration, ConfigurationFacts, Entry, NodeFacts } from "../../../src/raft/types.ts";
-import { decodeSnapshotHead, encodeSnapshotHead } from "../../../src/wal/snapshot-header.ts";
+} from "../../../src/core/raft/configuration.ts";
+import { generationOf } from "../../../src/core/raft/group-generation.ts";
+import { majority } from "../../../src/core/raft/quorum.ts";
+import type { Configuration, ConfigurationFacts, Entry, NodeFacts } from "../../../src/core/raft/types.ts";
+import { decodeSnapshotHead, encodeSnapshotHead } from "../../../src/core/wal/snapshot-header.ts";
 import { ELECTION_MS, HEARTBEAT_MS, RaftCluster } from "../../support/raft/raft-cluster.ts";
 
 const at = (from: number, to: number, term: number) => ({ group: 0, from, to, term });

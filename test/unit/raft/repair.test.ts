@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { Progress } from "../../../src/raft/progress.ts";
+import { Progress } from "../../../src/core/raft/progress.ts";
 import { ELECTION_MS, RaftCluster } from "../../support/raft/raft-cluster.ts";
 
 const vote = { type: "voteRequest", group: 0 } as const;

@@ -4,8 +4,8 @@
  * every step, and all replicas must converge once the faults stop.
  */
 import { expect, test } from "bun:test";
-import { Prng } from "../../../src/kernel/prng.ts";
-import type { Message } from "../../../src/raft/types.ts";
+import { Prng } from "../../../src/core/kernel/prng.ts";
+import type { Message } from "../../../src/core/raft/types.ts";
 import { ELECTION_MS, RaftCluster, type Replica } from "../../support/raft/raft-cluster.ts";
 import { fixedAndVariedSeeds } from "../../support/seed.ts";
 

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import { SnapshotSender } from "../../../src/raft/snapshot-sender.ts";
+import { SnapshotSender } from "../../../src/core/raft/snapshot-sender.ts";
 
 const snapshot = {
   index: 10,

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import type { Snapshot } from "../../../src/raft/types.ts";
+import type { Snapshot } from "../../../src/core/raft/types.ts";
 import { type ClusterOptions, ELECTION_MS, HEARTBEAT_MS, RaftCluster } from "../../support/raft/raft-cluster.ts";
 
 const COMMANDS = Array.from({ length: 20 }, (_, i) => `command-${i}`);

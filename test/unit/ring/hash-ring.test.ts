@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import { limits } from "../../../src/kernel/limits.ts";
-import { HashRing, VIRTUAL_NODES } from "../../../src/ring/hash-ring.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
+import { HashRing, VIRTUAL_NODES } from "../../../src/core/ring/hash-ring.ts";
 
 const KEYS = Array.from({ length: 2_000 }, (_, i) => `key-${i}`);
 

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import { hash64, murmur3 } from "../../../src/ring/hash64.ts";
+import { hash64, murmur3 } from "../../../src/core/ring/hash64.ts";
 
 /** Pads the key with zeros, as `murmur3` requires, and hashes it. */
 function digest(key: Uint8Array, seed: number): Uint8Array {

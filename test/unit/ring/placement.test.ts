@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import { limits } from "../../../src/kernel/limits.ts";
-import { placeShards, type Placement } from "../../../src/ring/placement.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
+import { placeShards, type Placement } from "../../../src/core/ring/placement.ts";
 
 const nodes = fc.uniqueArray(fc.string({ minLength: 1, maxLength: 12 }), { minLength: 1, maxLength: limits.maxNodes });
 const requests = fc.record({

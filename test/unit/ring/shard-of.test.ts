@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { shardOf } from "../../../src/ring/shard-of.ts";
+import { shardOf } from "../../../src/core/ring/shard-of.ts";
 
 describe("the shard of a queue", () => {
   // If an upgrade changed the hash, queues would look empty, because their messages are in a different shard.

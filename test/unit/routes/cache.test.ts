@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { deleteEntry, invalidateEntry, readEntry, writeContent, writeEntry } from "../../../src/api/cache/entries.ts";
-import { type CacheBackend, CacheError } from "../../../src/engine/cache/cache-backend.ts";
+import { type CacheBackend, CacheError } from "../../../src/node/engine/cache/cache-backend.ts";
 import { CacheSurface } from "../../support/cache/cache-surface.ts";
 
 const VERSION = expect.stringMatching(/^[\w.~-]+$/);

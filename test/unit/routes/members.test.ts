@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import type { MembershipResult } from "../../../src/engine/consensus/membership-change.ts";
+import type { MembershipResult } from "../../../src/node/engine/consensus/membership-change.ts";
 import { appOver } from "../../support/http/app.ts";
 import { groupStatus, ScriptedControlGroup } from "../../support/engine/scripted-control-group.ts";
 

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { Validator } from "@seriousme/openapi-schema-validator";
 import { examples } from "../../../src/api/examples.ts";
 import { errorCodes } from "../../../src/api/errors.ts";
-import type { CacheBackend } from "../../../src/engine/cache/cache-backend.ts";
+import type { CacheBackend } from "../../../src/node/engine/cache/cache-backend.ts";
 import { appOver } from "../../support/http/app.ts";
 import { ScriptedControlGroup } from "../../support/engine/scripted-control-group.ts";
 import { projectRoot } from "../../support/source-files.ts";

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import type { Call } from "../../../routes/connection/call.ts";
 import { Outbox } from "../../../routes/connection/outbox.ts";
-import { limits } from "../../../src/kernel/limits.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
 
 /** Sends replies with bodies of these lengths in one turn. @returns the frames */
 function framesOf(lengths: readonly number[], character = "x"): string[] {

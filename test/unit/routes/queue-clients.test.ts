@@ -1,9 +1,9 @@
 /** `request_id` and `queues.subscribe` over HTTP. */
 import { expect, spyOn, test } from "bun:test";
-import { UNRESERVED_REQUESTS } from "../../../src/server/dispatch/dispatcher.ts";
-import { queueOperationOptions } from "../../../src/engine/shards/queue-protocol.ts";
-import { limits } from "../../../src/kernel/limits.ts";
-import { GroupError } from "../../../src/server/cluster/control-group.ts";
+import { UNRESERVED_REQUESTS } from "../../../src/node/server/dispatch/dispatcher.ts";
+import { queueOperationOptions } from "../../../src/node/engine/shards/queue-protocol.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
+import { GroupError } from "../../../src/node/server/cluster/control-group.ts";
 import { QueueSurface } from "../../support/queues/queue-surface.ts";
 
 /** A queue with one message in flight and one ready. */

@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import { changeSettings, purgeQueue, readSettings, redriveQueue } from "../../../src/api/queues/control.ts";
 import { listSchedules, removeSchedule, setSchedule } from "../../../src/api/queues/schedules.ts";
 import { browseMessages, deadMessages, listQueues, queueStatistics } from "../../../src/api/queues/views.ts";
-import { limits } from "../../../src/kernel/limits.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
 import { QueueSurface } from "../../support/queues/queue-surface.ts";
 
 function surface() {

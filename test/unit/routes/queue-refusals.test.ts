@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { type ErrorCode, errorCodes } from "../../../src/api/errors.ts";
-import { QueueError, type QueueFailure } from "../../../src/server/queues/backend.ts";
-import { limits } from "../../../src/kernel/limits.ts";
+import { QueueError, type QueueFailure } from "../../../src/node/server/queues/backend.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
 import { QueueSurface } from "../../support/queues/queue-surface.ts";
 
 async function refusal(method: string, path: string, sent?: unknown, init?: RequestInit) {

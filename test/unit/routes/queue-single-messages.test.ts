@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { deadMessages } from "../../../src/api/queues/views.ts";
 import { showMessage } from "../../../src/api/queues/single-messages.ts";
-import { limits } from "../../../src/kernel/limits.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
 import { QueueSurface } from "../../support/queues/queue-surface.ts";
 
 function surface() {

@@ -3,8 +3,8 @@ import { clusterStatus, nodeStatus } from "../../../src/api/cluster.ts";
 import { errorCodes } from "../../../src/api/errors.ts";
 import { acquireLock, checkFence, inspectLock, listLocks, releaseLock } from "../../../src/api/locks.ts";
 import { closeSession, listSessions, openSession, renewSession } from "../../../src/api/sessions.ts";
-import type { LockError } from "../../../src/locks/results.ts";
-import { GroupError } from "../../../src/server/cluster/control-group.ts";
+import type { LockError } from "../../../src/core/locks/results.ts";
+import { GroupError } from "../../../src/node/server/cluster/control-group.ts";
 import { appOver, ask } from "../../support/http/app.ts";
 import { ScriptedControlGroup } from "../../support/engine/scripted-control-group.ts";
 

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { limits } from "../../../src/kernel/limits.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
 import { appOver } from "../../support/http/app.ts";
 import { ScriptedControlGroup } from "../../support/engine/scripted-control-group.ts";
 

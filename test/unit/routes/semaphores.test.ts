@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { acquirePermits, inspectSemaphore, releasePermits } from "../../../src/api/semaphores.ts";
-import type { LockError } from "../../../src/locks/results.ts";
+import type { LockError } from "../../../src/core/locks/results.ts";
 import { ask } from "../../support/http/app.ts";
 import { ScriptedControlGroup } from "../../support/engine/scripted-control-group.ts";
 

@@ -2,10 +2,10 @@
 import { expect, test } from "bun:test";
 import { createApp } from "../../../routes/app.ts";
 import { ApiError } from "../../../src/api/errors.ts";
-import { ChurnSet } from "../../../src/kernel/churn.ts";
-import type { Interrupt } from "../../../src/kernel/interrupt.ts";
-import { endWaits } from "../../../src/server/dispatch/waits.ts";
-import { HttpStatistics } from "../../../src/server/telemetry/http-statistics.ts";
+import { ChurnSet } from "../../../src/core/kernel/churn.ts";
+import type { Interrupt } from "../../../src/core/kernel/interrupt.ts";
+import { endWaits } from "../../../src/node/server/dispatch/waits.ts";
+import { HttpStatistics } from "../../../src/node/server/telemetry/http-statistics.ts";
 import { ScriptedControlGroup } from "../../support/engine/scripted-control-group.ts";
 import { eventually } from "../../support/eventually.ts";
 import { metricsOver } from "../../support/http/run-over.ts";

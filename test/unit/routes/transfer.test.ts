@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import type { TransferResult } from "../../../src/engine/consensus/transfers.ts";
+import type { TransferResult } from "../../../src/node/engine/consensus/transfers.ts";
 import { appOver } from "../../support/http/app.ts";
 import { ScriptedControlGroup } from "../../support/engine/scripted-control-group.ts";
 

@@ -1,8 +1,8 @@
 /** Tests how a node treats writes that a pause or a wait for memory has delayed (rule Q5), with a manual clock. */
 import { describe, expect, test } from "bun:test";
 import { OldFrameDetector } from "../../../routes/connection/old-frame-detector.ts";
-import { limits } from "../../../src/kernel/limits.ts";
-import { Absences, TICK_MS } from "../../../src/server/dispatch/absences.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
+import { Absences, TICK_MS } from "../../../src/node/server/dispatch/absences.ts";
 
 function node() {
   const time = { nowMs: 0, sleptMs: 0, hasLeader: true };

@@ -1,10 +1,10 @@
 import { describe, expect, test } from "bun:test";
-import { type CachedValue, CacheError } from "../../../src/engine/cache/cache-backend.ts";
-import type { CacheStore, StoredValue } from "../../../src/engine/cache/cache-store.ts";
-import { Prng } from "../../../src/kernel/prng.ts";
-import { cacheBacking } from "../../../src/server/cache/backing.ts";
-import { CacheApi, type CacheApiOptions } from "../../../src/server/cache/cache-api.ts";
-import { randomId } from "../../../src/server/random-id.ts";
+import { type CachedValue, CacheError } from "../../../src/node/engine/cache/cache-backend.ts";
+import type { CacheStore, StoredValue } from "../../../src/node/engine/cache/cache-store.ts";
+import { Prng } from "../../../src/core/kernel/prng.ts";
+import { cacheBacking } from "../../../src/node/server/cache/backing.ts";
+import { CacheApi, type CacheApiOptions } from "../../../src/node/server/cache/cache-api.ts";
+import { randomId } from "../../../src/node/server/random-id.ts";
 import { CacheHosts } from "../../support/cache/cache-hosts.ts";
 
 const LEASE_MS = 60_000;

@@ -1,15 +1,15 @@
 /** Tests bootstrap settings against an existing data directory. */
 import { afterAll, describe, expect, test } from "bun:test";
 import { join } from "node:path";
-import { ControlMachine } from "../../../src/control/control-machine.ts";
-import { NewDataDirectory } from "../../../src/io/disk/new-data-directory.ts";
-import { foundCluster } from "../../../src/server/backup/found-cluster.ts";
-import { nodeConfiguration, type NodeFlags } from "../../../src/settings/node-configuration.ts";
-import { StartError } from "../../../src/kernel/start-error.ts";
-import type { Configuration } from "../../../src/raft/types.ts";
-import { ClusterBootstrap, planStart } from "../../../src/server/startup/cluster-bootstrap.ts";
-import { surveyData } from "../../../src/server/startup/data-survey.ts";
-import { firstConfiguration } from "../../../src/server/cluster/membership.ts";
+import { ControlMachine } from "../../../src/core/control/control-machine.ts";
+import { NewDataDirectory } from "../../../src/node/io/disk/new-data-directory.ts";
+import { foundCluster } from "../../../src/node/server/backup/found-cluster.ts";
+import { nodeConfiguration, type NodeFlags } from "../../../src/node/settings/node-configuration.ts";
+import { StartError } from "../../../src/core/kernel/start-error.ts";
+import type { Configuration } from "../../../src/core/raft/types.ts";
+import { ClusterBootstrap, planStart } from "../../../src/node/server/startup/cluster-bootstrap.ts";
+import { surveyData } from "../../../src/node/server/startup/data-survey.ts";
+import { firstConfiguration } from "../../../src/node/server/cluster/membership.ts";
 import { appOver } from "../../support/http/app.ts";
 import { ScriptedControlGroup } from "../../support/engine/scripted-control-group.ts";
 import { freePorts } from "../../support/free-ports.ts";

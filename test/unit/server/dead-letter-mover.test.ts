@@ -1,13 +1,13 @@
 import { describe, expect, test } from "bun:test";
-import { MOMENT_LEVEL } from "../../../src/kernel/feature-level.ts";
-import { limits } from "../../../src/kernel/limits.ts";
-import type { QueueCommand } from "../../../src/queue/commands.ts";
-import type { NewMessage } from "../../../src/queue/types.ts";
-import { GroupError } from "../../../src/server/cluster/control-group.ts";
-import { recordsFor } from "../../../src/server/queues/capabilities.ts";
-import { DeadLetterMover } from "../../../src/server/queues/embedded/dead-letter-mover.ts";
-import { EmbeddedQueues } from "../../../src/server/queues/embedded/embedded-queues.ts";
-import { decodeEnvelope } from "../../../src/server/queues/envelope.ts";
+import { MOMENT_LEVEL } from "../../../src/core/kernel/feature-level.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
+import type { QueueCommand } from "../../../src/core/queue/commands.ts";
+import type { NewMessage } from "../../../src/core/queue/types.ts";
+import { GroupError } from "../../../src/node/server/cluster/control-group.ts";
+import { recordsFor } from "../../../src/node/server/queues/capabilities.ts";
+import { DeadLetterMover } from "../../../src/node/server/queues/embedded/dead-letter-mover.ts";
+import { EmbeddedQueues } from "../../../src/node/server/queues/embedded/embedded-queues.ts";
+import { decodeEnvelope } from "../../../src/node/server/queues/envelope.ts";
 import { LocalShard } from "../../support/queues/local-shard.ts";
 import { message } from "../queue/harness.ts";
 

@@ -1,11 +1,11 @@
 import { describe, expect, test } from "bun:test";
-import type { Engine } from "../../../src/engine/engine.ts";
-import { EngineStatistics } from "../../../src/engine/statistics.ts";
-import type { GroupHost } from "../../../src/engine/consensus/group-host.ts";
-import type { OperationOptions, Settle } from "../../../src/engine/consensus/ingress.ts";
-import type { ControlCommand, ControlResult } from "../../../src/control/types.ts";
-import { MemoryReports } from "../../../src/engine/memory-reports.ts";
-import { EngineControlGroup } from "../../../src/server/cluster/engine-control-group.ts";
+import type { Engine } from "../../../src/node/engine/engine.ts";
+import { EngineStatistics } from "../../../src/node/engine/statistics.ts";
+import type { GroupHost } from "../../../src/node/engine/consensus/group-host.ts";
+import type { OperationOptions, Settle } from "../../../src/node/engine/consensus/ingress.ts";
+import type { ControlCommand, ControlResult } from "../../../src/core/control/types.ts";
+import { MemoryReports } from "../../../src/node/engine/memory-reports.ts";
+import { EngineControlGroup } from "../../../src/node/server/cluster/engine-control-group.ts";
 import { groupStatus, ScriptedControlGroup } from "../../support/engine/scripted-control-group.ts";
 import { acquire, acquireAll, acquirePermits, Harness, once, owner } from "../locks/harness.ts";
 

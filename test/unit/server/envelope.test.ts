@@ -1,8 +1,8 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
 import { parseJson } from "../../../src/api/json-text.ts";
-import { limits } from "../../../src/kernel/limits.ts";
-import { decodeEnvelope, encodeEnvelope, type Envelope } from "../../../src/server/queues/envelope.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
+import { decodeEnvelope, encodeEnvelope, type Envelope } from "../../../src/node/server/queues/envelope.ts";
 
 const TOO_DEEP = "[".repeat(limits.maxJsonDepth + 1) + "]".repeat(limits.maxJsonDepth + 1);
 const stored = (envelope: Envelope): string => Buffer.from(encodeEnvelope(envelope)).toString();

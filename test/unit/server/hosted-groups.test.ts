@@ -1,9 +1,9 @@
 import { describe, expect, test } from "bun:test";
-import { controlProtocol } from "../../../src/engine/consensus/control-protocol.ts";
-import { ControlMachine } from "../../../src/control/control-machine.ts";
-import type { Configuration } from "../../../src/raft/types.ts";
-import { HostedGroups, shardDefinitions } from "../../../src/server/cluster/hosted-groups.ts";
-import { clusterId, firstConfiguration } from "../../../src/server/cluster/membership.ts";
+import { controlProtocol } from "../../../src/node/engine/consensus/control-protocol.ts";
+import { ControlMachine } from "../../../src/core/control/control-machine.ts";
+import type { Configuration } from "../../../src/core/raft/types.ts";
+import { HostedGroups, shardDefinitions } from "../../../src/node/server/cluster/hosted-groups.ts";
+import { clusterId, firstConfiguration } from "../../../src/node/server/cluster/membership.ts";
 import { type FakeNode, FakeNodes } from "../../support/engine/engine-fakes.ts";
 
 /** A lock machine substitutes for a shard's machine. */

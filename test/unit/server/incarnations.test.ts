@@ -1,10 +1,10 @@
 import { expect, test } from "bun:test";
-import { systemClock } from "../../../src/client/clock.ts";
-import { closedError } from "../../../src/client/errors.ts";
-import { Nodes } from "../../../src/client/nodes.ts";
-import type { Link } from "../../../src/client/transport.ts";
-import type { NodeStatus } from "../../../src/server/cluster/control-group.ts";
-import { incarnationsOf } from "../../../src/server/cluster/incarnations.ts";
+import { systemClock } from "../../../src/library/client/clock.ts";
+import { closedError } from "../../../src/library/client/errors.ts";
+import { Nodes } from "../../../src/library/client/nodes.ts";
+import type { Link } from "../../../src/library/client/transport.ts";
+import type { NodeStatus } from "../../../src/node/server/cluster/control-group.ts";
+import { incarnationsOf } from "../../../src/node/server/cluster/incarnations.ts";
 
 type Member = Pick<NodeStatus["members"][number], "replica" | "incarnation" | "role">;
 

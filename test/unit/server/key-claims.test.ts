@@ -1,11 +1,11 @@
 import { expect, test } from "bun:test";
-import { encodeCommand } from "../../../src/control/commands.ts";
-import { ControlMachine } from "../../../src/control/control-machine.ts";
-import type { ControlCommand, ControlResult } from "../../../src/control/types.ts";
-import { encodeFeatureLevel, MOMENT_LEVEL } from "../../../src/kernel/feature-level.ts";
-import { limits } from "../../../src/kernel/limits.ts";
-import { GroupError } from "../../../src/server/cluster/control-group.ts";
-import { OwnKeyClaim } from "../../../src/server/ledger/key-claim.ts";
+import { encodeCommand } from "../../../src/core/control/commands.ts";
+import { ControlMachine } from "../../../src/core/control/control-machine.ts";
+import type { ControlCommand, ControlResult } from "../../../src/core/control/types.ts";
+import { encodeFeatureLevel, MOMENT_LEVEL } from "../../../src/core/kernel/feature-level.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
+import { GroupError } from "../../../src/node/server/cluster/control-group.ts";
+import { OwnKeyClaim } from "../../../src/node/server/ledger/key-claim.ts";
 import { eventually } from "../../support/eventually.ts";
 
 const keyOf = (number: number): string => String(number).padStart(64, "0");

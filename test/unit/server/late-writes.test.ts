@@ -10,12 +10,12 @@ import { resetRate, takeRate } from "../../../src/api/rate-limits.ts";
 import { releasePermits } from "../../../src/api/semaphores.ts";
 import { actions } from "../../../src/api/sqs/actions.ts";
 import { encodeAckToken } from "../../../src/api/ack-token.ts";
-import { JobShards } from "../../../src/server/jobs/job-shards.ts";
-import { settleActions } from "../../../src/server/sqs/settle.ts";
-import { systemClock } from "../../../src/io/clocks.ts";
-import { Absences } from "../../../src/server/dispatch/absences.ts";
-import { Dispatcher } from "../../../src/server/dispatch/dispatcher.ts";
-import { Intake } from "../../../src/server/memory/intake.ts";
+import { JobShards } from "../../../src/node/server/jobs/job-shards.ts";
+import { settleActions } from "../../../src/node/server/sqs/settle.ts";
+import { systemClock } from "../../../src/node/io/clocks.ts";
+import { Absences } from "../../../src/node/server/dispatch/absences.ts";
+import { Dispatcher } from "../../../src/node/server/dispatch/dispatcher.ts";
+import { Intake } from "../../../src/node/server/memory/intake.ts";
 import { eventually } from "../../support/eventually.ts";
 
 const MIB = 2 ** 20;

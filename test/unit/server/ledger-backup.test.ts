@@ -2,27 +2,32 @@
 import { afterAll, describe, expect, test } from "bun:test";
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { ControlMachine } from "../../../src/control/control-machine.ts";
-import { LedgerHost, type LedgerPorts } from "../../../src/engine/ledger/ledger-host.ts";
-import { RecordLog } from "../../../src/engine/ledger/record-log.ts";
-import type { JoinedFlush } from "../../../src/engine/loop-component.ts";
-import type { PeerMessage } from "../../../src/engine/peer-messages.ts";
-import { Ed25519Checker, Ed25519Checks, ed25519Signer, newEd25519KeyPair } from "../../../src/io/crypto/ed25519.ts";
-import { FileVolume } from "../../../src/io/disk/file-volume.ts";
-import { SqliteLedger } from "../../../src/io/sqlite/ledger.ts";
-import { changeBytes } from "../../../src/ledger/validator-sets.ts";
-import { Verifier } from "../../../src/ledger/verify.ts";
-import { requestBytes } from "../../../src/pbft/statement.ts";
-import type { PbftRequest } from "../../../src/pbft/types.ts";
-import { auditParts, holdLedger } from "../../../src/server/backup/backup-parts.ts";
-import { genesisOf, writeGenesis } from "../../../src/server/ledger/genesis.ts";
-import { decodeLoggedBatch, encodeLoggedBatch } from "../../../src/server/ledger/ledger-copy.ts";
-import { PastLedgers } from "../../../src/server/ledger/past-ledgers.ts";
-import { sha256 } from "../../../src/server/ledger/sha256.ts";
-import { LedgerTexts } from "../../../src/server/ledger/texts.ts";
-import { BACKUP_FORMAT, type BackupPart, BackupWriter } from "../../../src/wal/backup-format.ts";
-import type { SegmentedLog } from "../../../src/wal/log.ts";
-import { openLog } from "../../../src/wal/open-log.ts";
+import { ControlMachine } from "../../../src/core/control/control-machine.ts";
+import { LedgerHost, type LedgerPorts } from "../../../src/node/engine/ledger/ledger-host.ts";
+import { RecordLog } from "../../../src/node/engine/ledger/record-log.ts";
+import type { JoinedFlush } from "../../../src/node/engine/loop-component.ts";
+import type { PeerMessage } from "../../../src/node/engine/peer-messages.ts";
+import {
+  Ed25519Checker,
+  Ed25519Checks,
+  ed25519Signer,
+  newEd25519KeyPair,
+} from "../../../src/node/io/crypto/ed25519.ts";
+import { FileVolume } from "../../../src/node/io/disk/file-volume.ts";
+import { SqliteLedger } from "../../../src/node/io/sqlite/ledger.ts";
+import { changeBytes } from "../../../src/core/ledger/validator-sets.ts";
+import { Verifier } from "../../../src/core/ledger/verify.ts";
+import { requestBytes } from "../../../src/core/pbft/statement.ts";
+import type { PbftRequest } from "../../../src/core/pbft/types.ts";
+import { auditParts, holdLedger } from "../../../src/node/server/backup/backup-parts.ts";
+import { genesisOf, writeGenesis } from "../../../src/node/server/ledger/genesis.ts";
+import { decodeLoggedBatch, encodeLoggedBatch } from "../../../src/node/server/ledger/ledger-copy.ts";
+import { PastLedgers } from "../../../src/node/server/ledger/past-ledgers.ts";
+import { sha256 } from "../../../src/node/server/ledger/sha256.ts";
+import { LedgerTexts } from "../../../src/node/server/ledger/texts.ts";
+import { BACKUP_FORMAT, type BackupPart, BackupWriter } from "../../../src/core/wal/backup-format.ts";
+import type { SegmentedLog } from "../../../src/core/wal/log.ts";
+import { openLog } from "../../../src/core/wal/open-log.ts";
 import { patch } from "../../planted/patch.ts";
 import { cli } from "../../support/cli/cli-context.ts";
 import { backupHead, joined, snapshotOf } from "../../support/cluster/backup-file.ts";

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import type { ApiError } from "../../../src/api/errors.ts";
-import { limits } from "../../../src/kernel/limits.ts";
-import { Observers } from "../../../src/server/cluster/observers.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
+import { Observers } from "../../../src/node/server/cluster/observers.ts";
 
 const LONG_MS = 60_000;
 

@@ -5,8 +5,8 @@ import { runCacheBatch } from "../../../src/api/cache/batch.ts";
 import { writeEntry } from "../../../src/api/cache/entries.ts";
 import type { Operation } from "../../../src/api/operation.ts";
 import { releaseLock } from "../../../src/api/locks.ts";
-import { limits } from "../../../src/kernel/limits.ts";
-import { Intake } from "../../../src/server/memory/intake.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
+import { Intake } from "../../../src/node/server/memory/intake.ts";
 import { eventually } from "../../support/eventually.ts";
 
 const MIB = 2 ** 20;

@@ -1,13 +1,17 @@
 /** Tests what node1 persists and logs about its peers. */
 import { expect, spyOn, test } from "bun:test";
-import type { DataDirectory } from "../../../src/io/disk/data-directory.ts";
-import { frameTypes } from "../../../src/io/peer/frames.ts";
-import type { PeerAddress } from "../../../src/io/peer/options.ts";
-import { type CacheConfiguration, DEFAULT_CACHE, type NodeConfiguration } from "../../../src/server/configuration.ts";
-import { AllowedTargets } from "../../../src/server/push/allowed-targets.ts";
-import { FirstContact } from "../../../src/server/startup/first-contact.ts";
-import { NodePeers, type PeerOwner } from "../../../src/server/startup/node-peers.ts";
-import { SettingAgreement } from "../../../src/server/startup/setting-agreement.ts";
+import type { DataDirectory } from "../../../src/node/io/disk/data-directory.ts";
+import { frameTypes } from "../../../src/node/io/peer/frames.ts";
+import type { PeerAddress } from "../../../src/node/io/peer/options.ts";
+import {
+  type CacheConfiguration,
+  DEFAULT_CACHE,
+  type NodeConfiguration,
+} from "../../../src/node/server/configuration.ts";
+import { AllowedTargets } from "../../../src/node/server/push/allowed-targets.ts";
+import { FirstContact } from "../../../src/node/server/startup/first-contact.ts";
+import { NodePeers, type PeerOwner } from "../../../src/node/server/startup/node-peers.ts";
+import { SettingAgreement } from "../../../src/node/server/startup/setting-agreement.ts";
 import { CLUSTER_ID, eventually, nodesOfThisFile, ScriptedPeer, TestNode } from "../../support/peers/peer-nodes.ts";
 
 const { stops, stopLater } = nodesOfThisFile();

@@ -1,9 +1,9 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
-import { StartError } from "../../../src/kernel/start-error.ts";
-import { probeRedis } from "../../../src/server/queues/redis/probe.ts";
-import { parseRedisUrl } from "../../../src/server/queues/redis/redis-url.ts";
+import { StartError } from "../../../src/core/kernel/start-error.ts";
+import { probeRedis } from "../../../src/node/server/queues/redis/probe.ts";
+import { parseRedisUrl } from "../../../src/node/server/queues/redis/redis-url.ts";
 import { openRedisQueues } from "../../support/redis/redis-queues.ts";
 import { RedisServer } from "../../support/redis/redis-server.ts";
 import { eventually } from "../../support/eventually.ts";

@@ -1,8 +1,8 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
-import { markKey } from "../../../src/io/redis/mark.ts";
-import type { QueueError } from "../../../src/server/queues/backend.ts";
-import { limits } from "../../../src/kernel/limits.ts";
-import type { Delivery } from "../../../src/queue/types.ts";
+import { markKey } from "../../../src/node/io/redis/mark.ts";
+import type { QueueError } from "../../../src/node/server/queues/backend.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
+import type { Delivery } from "../../../src/core/queue/types.ts";
 import { eventually } from "../../support/eventually.ts";
 import { type OpenOptions, openRedisQueues } from "../../support/redis/redis-queues.ts";
 import { RedisServer } from "../../support/redis/redis-server.ts";

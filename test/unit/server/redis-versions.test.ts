@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
-import type { QueueBackend } from "../../../src/server/queues/backend.ts";
-import { Prng } from "../../../src/kernel/prng.ts";
-import type { Delivery, NewMessage } from "../../../src/queue/types.ts";
+import type { QueueBackend } from "../../../src/node/server/queues/backend.ts";
+import { Prng } from "../../../src/core/kernel/prng.ts";
+import type { Delivery, NewMessage } from "../../../src/core/queue/types.ts";
 import { importFrom, releases } from "../../support/releases/releases.ts";
 import { eventually } from "../../support/eventually.ts";
 import { openRedisQueues } from "../../support/redis/redis-queues.ts";

@@ -1,13 +1,13 @@
 import { describe, expect, test } from "bun:test";
-import { CORRECTIONS_LEVEL } from "../../../src/kernel/feature-level.ts";
-import { limitReached } from "../../../src/machine/types.ts";
-import type { QueueCommand } from "../../../src/queue/commands.ts";
-import { intervalText } from "../../../src/queue/intervals.ts";
-import type { QueueResult } from "../../../src/queue/results.ts";
-import type { ScheduleState } from "../../../src/queue/views.ts";
-import { dueInstant } from "../../../src/server/queues/schedules/due-instant.ts";
-import { nextInstantOf } from "../../../src/server/queues/schedules/next-instant.ts";
-import { ScheduleFirer } from "../../../src/server/queues/embedded/schedule-firer.ts";
+import { CORRECTIONS_LEVEL } from "../../../src/core/kernel/feature-level.ts";
+import { limitReached } from "../../../src/core/machine/types.ts";
+import type { QueueCommand } from "../../../src/core/queue/commands.ts";
+import { intervalText } from "../../../src/core/queue/intervals.ts";
+import type { QueueResult } from "../../../src/core/queue/results.ts";
+import type { ScheduleState } from "../../../src/core/queue/views.ts";
+import { dueInstant } from "../../../src/node/server/queues/schedules/due-instant.ts";
+import { nextInstantOf } from "../../../src/node/server/queues/schedules/next-instant.ts";
+import { ScheduleFirer } from "../../../src/node/server/queues/embedded/schedule-firer.ts";
 import { message } from "../queue/harness.ts";
 
 const at = (text: string): number => Date.parse(text);

@@ -1,9 +1,9 @@
 import { expect, test } from "bun:test";
 import { join } from "node:path";
 import { createApp } from "../../../routes/app.ts";
-import type { Steps } from "../../../src/kernel/steps.ts";
-import { startNode } from "../../../src/server/node.ts";
-import { answerStarting, runWithPauses } from "../../../src/server/startup/starting.ts";
+import type { Steps } from "../../../src/core/kernel/steps.ts";
+import { startNode } from "../../../src/node/server/node.ts";
+import { answerStarting, runWithPauses } from "../../../src/node/server/startup/starting.ts";
 import { eventually } from "../../support/eventually.ts";
 import { freePorts } from "../../support/free-ports.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";

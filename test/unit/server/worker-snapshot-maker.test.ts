@@ -1,22 +1,25 @@
 import { describe, expect, test } from "bun:test";
 import { mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import type { SnapshotFailure, SnapshotOrder } from "../../../src/engine/snapshots/snapshot-maker.ts";
-import { FileVolume } from "../../../src/io/disk/file-volume.ts";
-import { SnapshotDirectory } from "../../../src/io/disk/snapshot-directory.ts";
-import { SqliteCheckpoints } from "../../../src/io/sqlite/checkpoints.ts";
-import { crc32c } from "../../../src/kernel/crc32c.ts";
-import { snapshotBytes } from "../../../src/kernel/snapshot-pages.ts";
-import { ControlMachine } from "../../../src/control/control-machine.ts";
-import { encodeCommand } from "../../../src/queue/commands.ts";
-import { QueueMachine } from "../../../src/queue/queue-machine.ts";
-import type { Entry, Snapshot } from "../../../src/raft/types.ts";
-import { openCheckpoints } from "../../../src/server/cluster/group-kinds.ts";
-import { type WorkerMakerOptions, WorkerSnapshotMaker } from "../../../src/server/snapshots/worker-snapshot-maker.ts";
-import type { SegmentedLog } from "../../../src/wal/log.ts";
-import { openLog } from "../../../src/wal/open-log.ts";
-import { readSnapshot } from "../../../src/wal/snapshot-content.ts";
-import { SnapshotStore } from "../../../src/wal/snapshot-store.ts";
+import type { SnapshotFailure, SnapshotOrder } from "../../../src/node/engine/snapshots/snapshot-maker.ts";
+import { FileVolume } from "../../../src/node/io/disk/file-volume.ts";
+import { SnapshotDirectory } from "../../../src/node/io/disk/snapshot-directory.ts";
+import { SqliteCheckpoints } from "../../../src/node/io/sqlite/checkpoints.ts";
+import { crc32c } from "../../../src/core/kernel/crc32c.ts";
+import { snapshotBytes } from "../../../src/core/kernel/snapshot-pages.ts";
+import { ControlMachine } from "../../../src/core/control/control-machine.ts";
+import { encodeCommand } from "../../../src/core/queue/commands.ts";
+import { QueueMachine } from "../../../src/core/queue/queue-machine.ts";
+import type { Entry, Snapshot } from "../../../src/core/raft/types.ts";
+import { openCheckpoints } from "../../../src/node/server/cluster/group-kinds.ts";
+import {
+  type WorkerMakerOptions,
+  WorkerSnapshotMaker,
+} from "../../../src/node/server/snapshots/worker-snapshot-maker.ts";
+import type { SegmentedLog } from "../../../src/core/wal/log.ts";
+import { openLog } from "../../../src/core/wal/open-log.ts";
+import { readSnapshot } from "../../../src/core/wal/snapshot-content.ts";
+import { SnapshotStore } from "../../../src/core/wal/snapshot-store.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
 import { countingIdentity } from "../../support/storage/wal.ts";
 import { encodeEntry, randomLog } from "../locks/random-log.ts";

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import type { NodeFacts, ReplicaId } from "../../../src/raft/types.ts";
+import type { NodeFacts, ReplicaId } from "../../../src/core/raft/types.ts";
 import { KnownPeers } from "../../../src/sim/fakes/known-peers.ts";
 import { factsOf } from "../../../src/sim/nodes/node-origin.ts";
 

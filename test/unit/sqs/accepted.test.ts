@@ -1,15 +1,15 @@
 /** What SQS accepts is accepted, and reads back as it was given. */
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { createApp } from "../../../routes/app.ts";
-import { FEATURE_LEVEL, NEAR_CACHE_LEVEL } from "../../../src/kernel/feature-level.ts";
-import { limits } from "../../../src/kernel/limits.ts";
-import { snapshotBytes } from "../../../src/kernel/snapshot-pages.ts";
-import { QueueMachine } from "../../../src/queue/queue-machine.ts";
-import { createRun } from "../../../src/server/dispatch/run.ts";
-import { EmbeddedQueues } from "../../../src/server/queues/embedded/embedded-queues.ts";
-import { queueOperations } from "../../../src/server/queues/operations.ts";
-import { queueStore } from "../../../src/server/queues/operations/store.ts";
-import { openSqs } from "../../../src/server/sqs/open.ts";
+import { FEATURE_LEVEL, NEAR_CACHE_LEVEL } from "../../../src/core/kernel/feature-level.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
+import { snapshotBytes } from "../../../src/core/kernel/snapshot-pages.ts";
+import { QueueMachine } from "../../../src/core/queue/queue-machine.ts";
+import { createRun } from "../../../src/node/server/dispatch/run.ts";
+import { EmbeddedQueues } from "../../../src/node/server/queues/embedded/embedded-queues.ts";
+import { queueOperations } from "../../../src/node/server/queues/operations.ts";
+import { queueStore } from "../../../src/node/server/queues/operations/store.ts";
+import { openSqs } from "../../../src/node/server/sqs/open.ts";
 import { localNonce } from "../../support/queues/local-queues.ts";
 import { LocalShard } from "../../support/queues/local-shard.ts";
 import { postSqs } from "../../support/sqs/sqs-requests.ts";

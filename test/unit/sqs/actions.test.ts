@@ -1,11 +1,11 @@
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { createApp } from "../../../routes/app.ts";
 import { decodeAckToken, encodeAckToken } from "../../../src/api/ack-token.ts";
-import { limits } from "../../../src/kernel/limits.ts";
-import { type QueueBackend, QueueError } from "../../../src/server/queues/backend.ts";
-import { createRun } from "../../../src/server/dispatch/run.ts";
-import { queueApiError, queueStore } from "../../../src/server/queues/operations/store.ts";
-import { openSqs } from "../../../src/server/sqs/open.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
+import { type QueueBackend, QueueError } from "../../../src/node/server/queues/backend.ts";
+import { createRun } from "../../../src/node/server/dispatch/run.ts";
+import { queueApiError, queueStore } from "../../../src/node/server/queues/operations/store.ts";
+import { openSqs } from "../../../src/node/server/sqs/open.ts";
 import { eventually } from "../../support/eventually.ts";
 import { GuardedApp } from "../../support/http/guarded-app.ts";
 import { localQueues } from "../../support/queues/local-queues.ts";

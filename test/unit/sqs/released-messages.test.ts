@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { MOMENT_LEVEL } from "../../../src/kernel/feature-level.ts";
+import { MOMENT_LEVEL } from "../../../src/core/kernel/feature-level.ts";
 import { has } from "../../support/needs.ts";
 import { releases } from "../../support/releases/releases.ts";
 import { localSqs } from "../../support/sqs/local-sqs.ts";

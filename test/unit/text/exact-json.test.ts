@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import { isSameJson, parseExactly } from "../../../src/text/exact-json.ts";
+import { isSameJson, parseExactly } from "../../../src/api/text/exact-json.ts";
 
 describe("parseExactly", () => {
   test.each([

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { jsonDocuments } from "../../../src/text/json-stream.ts";
+import { jsonDocuments } from "../../../src/api/text/json-stream.ts";
 
 const encode = (text: string) => new TextEncoder().encode(text);
 

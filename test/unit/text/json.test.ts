@@ -1,8 +1,8 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import { limits } from "../../../src/kernel/limits.ts";
-import { findJsonFault } from "../../../src/text/json-fault.ts";
-import { readJson } from "../../../src/text/json.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
+import { findJsonFault } from "../../../src/api/text/json-fault.ts";
+import { readJson } from "../../../src/api/text/json.ts";
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 

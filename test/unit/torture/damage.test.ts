@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { Prng } from "../../../src/kernel/prng.ts";
+import { Prng } from "../../../src/core/kernel/prng.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
 import { fileFor, flipBits, loseEverything, truncateFile } from "../../torture/damage.ts";
 

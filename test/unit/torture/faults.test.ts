@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { Prng } from "../../../src/kernel/prng.ts";
+import { Prng } from "../../../src/core/kernel/prng.ts";
 import { everyFault, faultKinds, planFaults, processFaults } from "../../torture/faults.ts";
 
 function first(count: number, seed: number) {

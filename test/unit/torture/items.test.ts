@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { Prng } from "../../../src/kernel/prng.ts";
+import { Prng } from "../../../src/core/kernel/prng.ts";
 import type { CensusRecord, Fields, HistoryRecord, ItemOperationName, OperationRecord } from "../../torture/history.ts";
 import { broken, type Changes, operation } from "./records.ts";
 

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { Prng } from "../../../src/kernel/prng.ts";
+import { Prng } from "../../../src/core/kernel/prng.ts";
 import { drawScenario } from "../../torture/workload/kinds.ts";
 import { sqsConsumers, sqsSenders } from "../../torture/workload/sqs/scenarios.ts";
 

@@ -1,4 +1,4 @@
-import { Prng } from "../../../src/kernel/prng.ts";
+import { Prng } from "../../../src/core/kernel/prng.ts";
 import { newBody } from "../../torture/bodies.ts";
 import type { Fields, OperationRecord } from "../../torture/history.ts";
 import { type Changes, operation } from "./records.ts";

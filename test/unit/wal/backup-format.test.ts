@@ -1,17 +1,17 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import { BackupError } from "../../../src/wal/backup-error.ts";
-import { crc32c } from "../../../src/kernel/crc32c.ts";
-import type { GroupId, Snapshot } from "../../../src/raft/types.ts";
+import { BackupError } from "../../../src/core/wal/backup-error.ts";
+import { crc32c } from "../../../src/core/kernel/crc32c.ts";
+import type { GroupId, Snapshot } from "../../../src/core/raft/types.ts";
 import {
   BACKUP_END_BYTES,
   BACKUP_FORMAT,
   type BackupHead,
   MAX_BACKUP_FIELD_BYTES,
-} from "../../../src/wal/backup-format.ts";
-import { BackupReader } from "../../../src/wal/backup-reader.ts";
-import { readU32, writeU32 } from "../../../src/wal/integers.ts";
-import { SNAPSHOT_HEAD_BYTES } from "../../../src/wal/snapshot-header.ts";
+} from "../../../src/core/wal/backup-format.ts";
+import { BackupReader } from "../../../src/core/wal/backup-reader.ts";
+import { readU32, writeU32 } from "../../../src/core/wal/integers.ts";
+import { SNAPSHOT_HEAD_BYTES } from "../../../src/core/wal/snapshot-header.ts";
 import { backupFile, backupHead, joined, snapshotOf } from "../../support/cluster/backup-file.ts";
 import { filler } from "../../support/storage/wal.ts";
 

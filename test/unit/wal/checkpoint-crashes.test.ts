@@ -1,8 +1,8 @@
 import { expect, test } from "bun:test";
-import { Prng } from "../../../src/kernel/prng.ts";
+import { Prng } from "../../../src/core/kernel/prng.ts";
 import { MemoryCheckpoints } from "../../../src/sim/fakes/memory-checkpoints.ts";
 import { MemorySnapshotFiles } from "../../../src/sim/fakes/memory-snapshot-files.ts";
-import { SnapshotStore } from "../../../src/wal/snapshot-store.ts";
+import { SnapshotStore } from "../../../src/core/wal/snapshot-store.ts";
 import { fixedAndVariedSeeds } from "../../support/seed.ts";
 import {
   contentOf,

@@ -1,11 +1,11 @@
 import { describe, expect, test } from "bun:test";
-import type { Snapshot } from "../../../src/raft/types.ts";
+import type { Snapshot } from "../../../src/core/raft/types.ts";
 import { MemoryCheckpoints } from "../../../src/sim/fakes/memory-checkpoints.ts";
 import { MemorySnapshotFiles } from "../../../src/sim/fakes/memory-snapshot-files.ts";
-import { CheckpointWriter } from "../../../src/wal/checkpoint-writer.ts";
-import { isNoRoom } from "../../../src/wal/errors.ts";
-import { SnapshotStore } from "../../../src/wal/snapshot-store.ts";
-import { SnapshotWriter } from "../../../src/wal/snapshot-writer.ts";
+import { CheckpointWriter } from "../../../src/core/wal/checkpoint-writer.ts";
+import { isNoRoom } from "../../../src/core/wal/errors.ts";
+import { SnapshotStore } from "../../../src/core/wal/snapshot-store.ts";
+import { SnapshotWriter } from "../../../src/core/wal/snapshot-writer.ts";
 import {
   configuration,
   contentOf,

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
-import { encodeConfiguration } from "../../../src/raft/configuration.ts";
-import type { Configuration, Entry } from "../../../src/raft/types.ts";
+import { encodeConfiguration } from "../../../src/core/raft/configuration.ts";
+import type { Configuration, Entry } from "../../../src/core/raft/types.ts";
 import { MemoryVolume } from "../../../src/sim/fakes/memory-volume.ts";
 import { entries, entry, flush, logStart, open, truncate } from "../../support/storage/wal.ts";
 

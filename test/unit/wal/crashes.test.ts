@@ -1,12 +1,12 @@
 import { expect, test } from "bun:test";
-import { Prng } from "../../../src/kernel/prng.ts";
-import type { GroupLog } from "../../../src/raft/storage.ts";
-import type { Entry, HardState } from "../../../src/raft/types.ts";
+import { Prng } from "../../../src/core/kernel/prng.ts";
+import type { GroupLog } from "../../../src/core/raft/storage.ts";
+import type { Entry, HardState } from "../../../src/core/raft/types.ts";
 import { MemoryVolume } from "../../../src/sim/fakes/memory-volume.ts";
-import type { SegmentedLog } from "../../../src/wal/log.ts";
-import { openLog } from "../../../src/wal/open-log.ts";
-import { segmentName } from "../../../src/wal/segment.ts";
-import type { LogRecord } from "../../../src/wal/records.ts";
+import type { SegmentedLog } from "../../../src/core/wal/log.ts";
+import { openLog } from "../../../src/core/wal/open-log.ts";
+import { segmentName } from "../../../src/core/wal/segment.ts";
+import type { LogRecord } from "../../../src/core/wal/records.ts";
 import { fixedAndVariedSeeds } from "../../support/seed.ts";
 import { entries, entry, filler, hardState, logStart, readAll, truncate } from "../../support/storage/wal.ts";
 

@@ -1,10 +1,10 @@
 import { describe, expect, test } from "bun:test";
-import { crc32c } from "../../../src/kernel/crc32c.ts";
-import type { HardState } from "../../../src/raft/types.ts";
+import { crc32c } from "../../../src/core/kernel/crc32c.ts";
+import type { HardState } from "../../../src/core/raft/types.ts";
 import { MemoryVolume } from "../../../src/sim/fakes/memory-volume.ts";
-import { HARD_STATE_FILE, HARD_STATE_SLOT_BYTES, HardStateCopy } from "../../../src/wal/hard-state-copy.ts";
-import { writeU32 } from "../../../src/wal/integers.ts";
-import { SEGMENT_HEAD_BYTES, segmentName } from "../../../src/wal/segment.ts";
+import { HARD_STATE_FILE, HARD_STATE_SLOT_BYTES, HardStateCopy } from "../../../src/core/wal/hard-state-copy.ts";
+import { writeU32 } from "../../../src/core/wal/integers.ts";
+import { SEGMENT_HEAD_BYTES, segmentName } from "../../../src/core/wal/segment.ts";
 import { entries, entry, filler, flush, hardState, open } from "../../support/storage/wal.ts";
 
 const BITS = HARD_STATE_SLOT_BYTES * 8;

@@ -1,12 +1,12 @@
 import { describe, expect, test } from "bun:test";
-import { Prng } from "../../../src/kernel/prng.ts";
-import type { Entry } from "../../../src/raft/types.ts";
+import { Prng } from "../../../src/core/kernel/prng.ts";
+import type { Entry } from "../../../src/core/raft/types.ts";
 import { MemoryVolume, NO_ROOM } from "../../../src/sim/fakes/memory-volume.ts";
-import { MARK_BYTES, readFrame } from "../../../src/wal/frame.ts";
-import { HardStateCopy } from "../../../src/wal/hard-state-copy.ts";
-import { openLog } from "../../../src/wal/open-log.ts";
-import { type RecordVisitor, readRecords } from "../../../src/wal/record-codec.ts";
-import { SEGMENT_HEAD_BYTES, decodeSegmentHead } from "../../../src/wal/segment.ts";
+import { MARK_BYTES, readFrame } from "../../../src/core/wal/frame.ts";
+import { HardStateCopy } from "../../../src/core/wal/hard-state-copy.ts";
+import { openLog } from "../../../src/core/wal/open-log.ts";
+import { type RecordVisitor, readRecords } from "../../../src/core/wal/record-codec.ts";
+import { SEGMENT_HEAD_BYTES, decodeSegmentHead } from "../../../src/core/wal/segment.ts";
 import { variedSeeds } from "../../support/seed.ts";
 import {
   countingIdentity,

@@ -1,12 +1,12 @@
 import { describe, expect, test } from "bun:test";
-import { Prng } from "../../../src/kernel/prng.ts";
-import { UNKNOWN_INDEX } from "../../../src/raft/types.ts";
+import { Prng } from "../../../src/core/kernel/prng.ts";
+import { UNKNOWN_INDEX } from "../../../src/core/raft/types.ts";
 import { MemoryVolume } from "../../../src/sim/fakes/memory-volume.ts";
-import { AmnesiaError, LogCorruptError } from "../../../src/wal/errors.ts";
-import { HARD_STATE_FILE, HARD_STATE_SLOT_BYTES, HardStateCopy } from "../../../src/wal/hard-state-copy.ts";
-import type { SegmentedLog } from "../../../src/wal/log.ts";
-import { type LogOptions, openLog } from "../../../src/wal/open-log.ts";
-import { SEGMENT_HEAD_BYTES, segmentName } from "../../../src/wal/segment.ts";
+import { AmnesiaError, LogCorruptError } from "../../../src/core/wal/errors.ts";
+import { HARD_STATE_FILE, HARD_STATE_SLOT_BYTES, HardStateCopy } from "../../../src/core/wal/hard-state-copy.ts";
+import type { SegmentedLog } from "../../../src/core/wal/log.ts";
+import { type LogOptions, openLog } from "../../../src/core/wal/open-log.ts";
+import { SEGMENT_HEAD_BYTES, segmentName } from "../../../src/core/wal/segment.ts";
 import { variedSeed } from "../../support/seed.ts";
 import {
   countingIdentity,

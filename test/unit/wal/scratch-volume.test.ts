@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { MemoryVolume } from "../../../src/sim/fakes/memory-volume.ts";
-import { ScratchVolume } from "../../../src/wal/scratch-volume.ts";
+import { ScratchVolume } from "../../../src/core/wal/scratch-volume.ts";
 import { entries, entry, flush, hardState, open, readAll } from "../../support/storage/wal.ts";
 
 function written(): MemoryVolume {

@@ -1,10 +1,10 @@
 import { expect, test } from "bun:test";
-import { crc32c } from "../../../src/kernel/crc32c.ts";
-import { Prng } from "../../../src/kernel/prng.ts";
-import type { Snapshot } from "../../../src/raft/types.ts";
+import { crc32c } from "../../../src/core/kernel/crc32c.ts";
+import { Prng } from "../../../src/core/kernel/prng.ts";
+import type { Snapshot } from "../../../src/core/raft/types.ts";
 import { MemorySnapshotFiles } from "../../../src/sim/fakes/memory-snapshot-files.ts";
-import { SnapshotStore } from "../../../src/wal/snapshot-store.ts";
-import { SnapshotWriter } from "../../../src/wal/snapshot-writer.ts";
+import { SnapshotStore } from "../../../src/core/wal/snapshot-store.ts";
+import { SnapshotWriter } from "../../../src/core/wal/snapshot-writer.ts";
 import { fixedAndVariedSeeds } from "../../support/seed.ts";
 import { filler } from "../../support/storage/wal.ts";
 

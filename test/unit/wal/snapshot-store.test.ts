@@ -1,16 +1,21 @@
 import { describe, expect, test } from "bun:test";
-import { crc32c } from "../../../src/kernel/crc32c.ts";
-import { limits } from "../../../src/kernel/limits.ts";
-import type { GroupLog } from "../../../src/raft/storage.ts";
-import type { Snapshot } from "../../../src/raft/types.ts";
+import { crc32c } from "../../../src/core/kernel/crc32c.ts";
+import { limits } from "../../../src/core/kernel/limits.ts";
+import type { GroupLog } from "../../../src/core/raft/storage.ts";
+import type { Snapshot } from "../../../src/core/raft/types.ts";
 import { NO_ROOM } from "../../../src/sim/fakes/memory-volume.ts";
 import { MemorySnapshotFiles } from "../../../src/sim/fakes/memory-snapshot-files.ts";
-import { SnapshotDamagedError, SnapshotFormatError, SnapshotLostError, isNoRoom } from "../../../src/wal/errors.ts";
-import { writeU32 } from "../../../src/wal/integers.ts";
-import { SNAPSHOT_HEAD_BYTES } from "../../../src/wal/snapshot-header.ts";
-import { readSnapshot } from "../../../src/wal/snapshot-content.ts";
-import { SnapshotStore } from "../../../src/wal/snapshot-store.ts";
-import { SnapshotWriter } from "../../../src/wal/snapshot-writer.ts";
+import {
+  SnapshotDamagedError,
+  SnapshotFormatError,
+  SnapshotLostError,
+  isNoRoom,
+} from "../../../src/core/wal/errors.ts";
+import { writeU32 } from "../../../src/core/wal/integers.ts";
+import { SNAPSHOT_HEAD_BYTES } from "../../../src/core/wal/snapshot-header.ts";
+import { readSnapshot } from "../../../src/core/wal/snapshot-content.ts";
+import { SnapshotStore } from "../../../src/core/wal/snapshot-store.ts";
+import { SnapshotWriter } from "../../../src/core/wal/snapshot-writer.ts";
 import { filler } from "../../support/storage/wal.ts";
 
 const content = (index: number): Uint8Array => filler(2000 + index, index);

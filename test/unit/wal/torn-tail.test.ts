@@ -1,12 +1,12 @@
 import { describe, expect, test } from "bun:test";
-import { Prng } from "../../../src/kernel/prng.ts";
+import { Prng } from "../../../src/core/kernel/prng.ts";
 import { MemoryVolume, SECTOR_BYTES } from "../../../src/sim/fakes/memory-volume.ts";
-import { LogCorruptError } from "../../../src/wal/errors.ts";
-import { MARK_BYTES, sealUnit } from "../../../src/wal/frame.ts";
-import { SEGMENT_HEAD_BYTES, segmentName } from "../../../src/wal/segment.ts";
-import type { SegmentedLog } from "../../../src/wal/log.ts";
-import { openLog } from "../../../src/wal/open-log.ts";
-import type { LogRecord } from "../../../src/wal/records.ts";
+import { LogCorruptError } from "../../../src/core/wal/errors.ts";
+import { MARK_BYTES, sealUnit } from "../../../src/core/wal/frame.ts";
+import { SEGMENT_HEAD_BYTES, segmentName } from "../../../src/core/wal/segment.ts";
+import type { SegmentedLog } from "../../../src/core/wal/log.ts";
+import { openLog } from "../../../src/core/wal/open-log.ts";
+import type { LogRecord } from "../../../src/core/wal/records.ts";
 import { variedSeeds } from "../../support/seed.ts";
 import {
   countingIdentity,

@@ -1,5 +1,5 @@
 import { Redis } from "ioredis";
-import { connect } from "../../../../src/client/index.ts";
+import { connect } from "../../../../src/library/client/index.ts";
 import { HOST, loopbackUrl } from "../../servers/cluster.ts";
 
 /** A cache as an application sees it. Each read returns its own parsed value. */

@@ -1,4 +1,4 @@
-import { Prng } from "../../../../src/kernel/prng.ts";
+import { Prng } from "../../../../src/core/kernel/prng.ts";
 import { type Rate, summarizeLatencies } from "../../clients/closed-loop.ts";
 import { HttpConnection } from "../../clients/http-connection.ts";
 import { type Load, ours, type Workload } from "../../rounds/workload.ts";

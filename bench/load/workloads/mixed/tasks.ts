@@ -1,4 +1,4 @@
-import type { Prng } from "../../../../src/kernel/prng.ts";
+import type { Prng } from "../../../../src/core/kernel/prng.ts";
 
 /** Sends a request. Resolves with the reply's body if its status is 200. */
 export type Send = (method: string, path: string, body?: string) => Promise<string | undefined>;

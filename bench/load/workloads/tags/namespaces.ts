@@ -1,7 +1,7 @@
 /** The loads on cache namespaces. They run in the benchmark's own process. */
 import KeyvRedis from "@keyv/redis";
 import { Keyv } from "keyv";
-import { type Cluster as Client, connect } from "../../../../src/client/index.ts";
+import { type Cluster as Client, connect } from "../../../../src/library/client/index.ts";
 import { repeat, summarizeLatencies } from "../../clients/closed-loop.ts";
 import { startRedis } from "../../peers/redis.ts";
 import type { Stage } from "../../rounds/stage.ts";

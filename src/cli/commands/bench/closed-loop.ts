@@ -1,4 +1,4 @@
-import { MufakatError } from "../../../client/index.ts";
+import { MufakatError } from "../../../library/client/index.ts";
 import { pause } from "../../support/pause.ts";
 import { Latencies } from "./latencies.ts";
 import type { Load, Workload } from "./workloads.ts";

@@ -1,6 +1,6 @@
 /** The operations that `bench` repeats. They use only the public interface of the client. */
-import { type Cluster, MufakatError, RawJson } from "../../../client/index.ts";
-import { limits } from "../../../kernel/limits.ts";
+import { type Cluster, MufakatError, RawJson } from "../../../library/client/index.ts";
+import { limits } from "../../../core/kernel/limits.ts";
 
 export interface Load {
   /** Unique to this run. Every lock, queue and key starts with it. */

@@ -1,8 +1,8 @@
 /** The names that Kubernetes gives the pods of the StatefulSet NAME, with its Services NAME and NAME-nodes. */
 import { shownName } from "../../../api/names.ts";
-import { limits } from "../../../kernel/limits.ts";
-import { StartError } from "../../../kernel/start-error.ts";
-import type { HostPort } from "../../../text/addresses.ts";
+import { limits } from "../../../core/kernel/limits.ts";
+import { StartError } from "../../../core/kernel/start-error.ts";
+import type { HostPort } from "../../../api/text/addresses.ts";
 import { CliError } from "../../support/cli-error.ts";
 import type { FlagValues } from "../../support/definition/command.ts";
 import { optionalFlag } from "../../support/definition/flags.ts";

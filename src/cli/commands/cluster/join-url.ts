@@ -1,6 +1,6 @@
-import { memberUrl } from "../../../client/member-url.ts";
-import type { NodeTarget } from "../../../server/outgoing/node-client.ts";
-import { isLoopback, readHostPort } from "../../../text/addresses.ts";
+import { memberUrl } from "../../../library/client/member-url.ts";
+import type { NodeTarget } from "../../../node/server/outgoing/node-client.ts";
+import { isLoopback, readHostPort } from "../../../api/text/addresses.ts";
 import { ANSWER_MS } from "../../support/cluster/choose-node.ts";
 import { queryStatus } from "../../support/cluster/cluster-client.ts";
 

@@ -1,9 +1,9 @@
 /** Finds out whether a ledger can be continued, which node has most of it, and which nodes may have more. */
-import { MufakatError } from "../../../client/errors.ts";
-import type { Output } from "../../../client/operations.ts";
-import type { LedgerGenesis } from "../../../server/ledger/genesis.ts";
-import { CLOSED } from "../../../server/ledger/silence.ts";
-import { callNode, type NodeTarget } from "../../../server/outgoing/node-client.ts";
+import { MufakatError } from "../../../library/client/errors.ts";
+import type { Output } from "../../../library/client/operations.ts";
+import type { LedgerGenesis } from "../../../node/server/ledger/genesis.ts";
+import { CLOSED } from "../../../node/server/ledger/silence.ts";
+import { callNode, type NodeTarget } from "../../../node/server/outgoing/node-client.ts";
 import { CliError } from "../../support/cli-error.ts";
 import { type ClusterStatus, commandError } from "../../support/cluster/cluster-client.ts";
 import type { Survey } from "../../support/cluster/survey.ts";

@@ -1,8 +1,8 @@
 /** Finds the entries of earlier ledgers that a successor's validators cannot fetch from each other. */
-import { MufakatError } from "../../../client/errors.ts";
-import { type EntryRange, entriesOf, hasEntries, rangesText } from "../../../server/ledger/entry-range.ts";
-import { type LedgerGenesis, predecessorsOf } from "../../../server/ledger/genesis.ts";
-import { callNode } from "../../../server/outgoing/node-client.ts";
+import { MufakatError } from "../../../library/client/errors.ts";
+import { type EntryRange, entriesOf, hasEntries, rangesText } from "../../../node/server/ledger/entry-range.ts";
+import { type LedgerGenesis, predecessorsOf } from "../../../node/server/ledger/genesis.ts";
+import { callNode } from "../../../node/server/outgoing/node-client.ts";
 import { commandError } from "../../support/cluster/cluster-client.ts";
 import { STATUS_MS, type Validator } from "./closed-ledger.ts";
 

@@ -3,7 +3,7 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { listValidators } from "../../../api/ledger/operations.ts";
 import { parseReply } from "../../../api/parse-reply.ts";
-import { CONTINUITY_LEVEL } from "../../../kernel/feature-level.ts";
+import { CONTINUITY_LEVEL } from "../../../core/kernel/feature-level.ts";
 import {
   GENESIS_FILE,
   type LedgerGenesis,
@@ -11,10 +11,10 @@ import {
   readSecrets,
   type Secrets,
   secretsFile,
-} from "../../../server/ledger/genesis.ts";
-import { type Keys, type KnownSet, provenSets, signedChange } from "../../../server/ledger/signed-change.ts";
-import { NotProvenError } from "../../../server/ledger/verify-text.ts";
-import { isPresent } from "../../../text/read-file.ts";
+} from "../../../node/server/ledger/genesis.ts";
+import { type Keys, type KnownSet, provenSets, signedChange } from "../../../node/server/ledger/signed-change.ts";
+import { NotProvenError } from "../../../node/server/ledger/verify-text.ts";
+import { isPresent } from "../../../api/text/read-file.ts";
 import { CliError } from "../../support/cli-error.ts";
 import { firstNode } from "../../support/cluster/choose-node.ts";
 import type { ClientContext } from "../../support/definition/client-command.ts";

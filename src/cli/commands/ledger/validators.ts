@@ -1,12 +1,12 @@
 /** `ledger rotate`, `ledger add` and `ledger remove`. */
 import type { Command } from "@stricli/core";
 import { addNode } from "../../../api/members.ts";
-import { assert } from "../../../kernel/assert.ts";
-import { limits } from "../../../kernel/limits.ts";
-import { GENESIS_FILE, secretsFile } from "../../../server/ledger/genesis.ts";
-import { KeyFiles } from "../../../server/ledger/key-files.ts";
-import { type Keys, type KnownSet, toleranceText } from "../../../server/ledger/signed-change.ts";
-import { checkWorkingDirectory } from "../../../settings/working-directory.ts";
+import { assert } from "../../../core/kernel/assert.ts";
+import { limits } from "../../../core/kernel/limits.ts";
+import { GENESIS_FILE, secretsFile } from "../../../node/server/ledger/genesis.ts";
+import { KeyFiles } from "../../../node/server/ledger/key-files.ts";
+import { type Keys, type KnownSet, toleranceText } from "../../../node/server/ledger/signed-change.ts";
+import { checkWorkingDirectory } from "../../../node/settings/working-directory.ts";
 import type { CliContext } from "../../context.ts";
 import { CliError } from "../../support/cli-error.ts";
 import { clientCommand } from "../../support/definition/client-command.ts";

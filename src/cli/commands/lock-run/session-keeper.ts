@@ -1,7 +1,7 @@
-import type { Caller } from "../../../client/caller.ts";
-import { MufakatError } from "../../../client/errors.ts";
-import { processName } from "../../../client/process-name.ts";
-import { limits } from "../../../kernel/limits.ts";
+import type { Caller } from "../../../library/client/caller.ts";
+import { MufakatError } from "../../../library/client/errors.ts";
+import { processName } from "../../../library/client/process-name.ts";
+import { limits } from "../../../core/kernel/limits.ts";
 import { once } from "../../support/cluster/cluster-client.ts";
 import { pause } from "../../support/pause.ts";
 

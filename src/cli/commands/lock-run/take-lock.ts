@@ -1,6 +1,6 @@
-import type { Caller } from "../../../client/caller.ts";
-import { MufakatError } from "../../../client/errors.ts";
-import type { Output } from "../../../client/operations.ts";
+import type { Caller } from "../../../library/client/caller.ts";
+import { MufakatError } from "../../../library/client/errors.ts";
+import type { Output } from "../../../library/client/operations.ts";
 import { isRefusal } from "../../support/cluster/cluster-client.ts";
 import { pause } from "../../support/pause.ts";
 import { SessionKeeper } from "./session-keeper.ts";

@@ -6,7 +6,7 @@ import {
   DEFAULT_REDRIVE,
   redriveQueue,
 } from "../../../api/queues/control.ts";
-import type { Input, OperationName, Output } from "../../../client/operations.ts";
+import type { Input, OperationName, Output } from "../../../library/client/operations.ts";
 import { CliError } from "../../support/cli-error.ts";
 import { once } from "../../support/cluster/cluster-client.ts";
 import { numberFlag, switchFlag } from "../../support/definition/flags.ts";
@@ -15,7 +15,7 @@ import { validName } from "../../support/definition/names.ts";
 import { messageParameter, queueParameter } from "./queue-flags.ts";
 import { clientCommand, type ClientContext } from "../../support/definition/client-command.ts";
 import { snakeCase } from "../../../api/queues/declared.ts";
-import { QUEUE_SETTINGS } from "../../../queue/queue-settings.ts";
+import { QUEUE_SETTINGS } from "../../../core/queue/queue-settings.ts";
 
 export const purgeCommand = clientCommand({
   brief: "Delete a queue's ready and delayed messages",

@@ -1,8 +1,8 @@
-import { isFull } from "../../../kernel/full-queue.ts";
+import { isFull } from "../../../core/kernel/full-queue.ts";
 import { knownFields } from "../../../api/parse-reply.ts";
 import { browseMessages, listQueues, queueStatistics } from "../../../api/queues/views.ts";
-import type { Input, Output } from "../../../client/operations.ts";
-import { limits } from "../../../kernel/limits.ts";
+import type { Input, Output } from "../../../library/client/operations.ts";
+import { limits } from "../../../core/kernel/limits.ts";
 import type { CliContext } from "../../context.ts";
 import { CliError } from "../../support/cli-error.ts";
 import { fieldFlag, numberFlag } from "../../support/definition/flags.ts";

@@ -1,8 +1,8 @@
 import { publishMessage } from "../../../api/queues/messages.ts";
-import { printJson, type RawJson } from "../../../client/json.ts";
-import type { Input } from "../../../client/operations.ts";
-import { limits } from "../../../kernel/limits.ts";
-import { withoutMark } from "../../../text/decode.ts";
+import { printJson, type RawJson } from "../../../library/client/json.ts";
+import type { Input } from "../../../library/client/operations.ts";
+import { limits } from "../../../core/kernel/limits.ts";
+import { withoutMark } from "../../../api/text/decode.ts";
 import { CliError } from "../../support/cli-error.ts";
 import { fieldFlag, switchFlag } from "../../support/definition/flags.ts";
 import { jsonOf, readAll } from "../../support/streams/input.ts";

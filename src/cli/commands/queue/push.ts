@@ -1,8 +1,8 @@
 import { setPush } from "../../../api/queues/push.ts";
-import type { Output } from "../../../client/operations.ts";
-import { limits } from "../../../kernel/limits.ts";
-import { decodeText, TextError, withoutMark } from "../../../text/decode.ts";
-import { readFileWithin } from "../../../text/read-file.ts";
+import type { Output } from "../../../library/client/operations.ts";
+import { limits } from "../../../core/kernel/limits.ts";
+import { decodeText, TextError, withoutMark } from "../../../api/text/decode.ts";
+import { readFileWithin } from "../../../api/text/read-file.ts";
 import { CliError } from "../../support/cli-error.ts";
 import { clientCommand } from "../../support/definition/client-command.ts";
 import { numberFlag, requiredFlag, textFlag } from "../../support/definition/flags.ts";

@@ -4,7 +4,7 @@ import { showMessage } from "../../../api/queues/single-messages.ts";
 import { CliError } from "../../support/cli-error.ts";
 import { fieldFlag, fieldParser, numberFlag } from "../../support/definition/flags.ts";
 import type { FlagValues } from "../../support/definition/command.ts";
-import { type DeclaredAttribute, MESSAGE_ATTRIBUTES } from "../../../queue/message-attributes.ts";
+import { type DeclaredAttribute, MESSAGE_ATTRIBUTES } from "../../../core/queue/message-attributes.ts";
 
 export const queueParameter = { brief: "Name of the queue", placeholder: "QUEUE" } as const;
 

@@ -1,7 +1,7 @@
 /** The consumer commands: `queue receive`, `ack`, `nack` and `extend`. */
 import { receiveBatch } from "../../../api/queues/messages.ts";
 import { extendMessages, nackMessages } from "../../../api/queues/settlements.ts";
-import type { Input, Output } from "../../../client/operations.ts";
+import type { Input, Output } from "../../../library/client/operations.ts";
 import { CliError } from "../../support/cli-error.ts";
 import { once } from "../../support/cluster/cluster-client.ts";
 import { exitCode } from "../../support/exit-code.ts";

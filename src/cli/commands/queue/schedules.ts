@@ -1,5 +1,5 @@
 import { setSchedule } from "../../../api/queues/schedules.ts";
-import type { Input, Output } from "../../../client/operations.ts";
+import type { Input, Output } from "../../../library/client/operations.ts";
 import { CliError } from "../../support/cli-error.ts";
 import { once } from "../../support/cluster/cluster-client.ts";
 import { fieldFlag, numberFlag } from "../../support/definition/flags.ts";

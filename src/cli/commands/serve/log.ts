@@ -1,6 +1,6 @@
 import { pino } from "pino";
-import type { Logger } from "../../../server/running-node.ts";
-import type { LogFormat, LogLevel } from "../../../settings/definitions.ts";
+import type { Logger } from "../../../node/server/running-node.ts";
+import type { LogFormat, LogLevel } from "../../../node/settings/definitions.ts";
 
 export interface AdjustableLogger extends Logger {
   /** @param format undefined for the default */

@@ -1,16 +1,16 @@
 /** What `serve` does on SIGHUP. */
-import { limits } from "../../../kernel/limits.ts";
-import { StartError } from "../../../kernel/start-error.ts";
-import type { Reloaded, RunningNode } from "../../../server/running-node.ts";
-import { stampOf } from "../../../server/tls/followed-files.ts";
-import { TextError } from "../../../text/decode.ts";
-import { readFileWithin } from "../../../text/read-file.ts";
-import { kebabCase } from "../../../settings/setting.ts";
-import { nodeSettings } from "../../../settings/definitions.ts";
-import { findSecrets } from "../../../settings/ledger.ts";
-import type { CheckedConfiguration } from "../../../settings/node-configuration.ts";
+import { limits } from "../../../core/kernel/limits.ts";
+import { StartError } from "../../../core/kernel/start-error.ts";
+import type { Reloaded, RunningNode } from "../../../node/server/running-node.ts";
+import { stampOf } from "../../../node/server/tls/followed-files.ts";
+import { TextError } from "../../../api/text/decode.ts";
+import { readFileWithin } from "../../../api/text/read-file.ts";
+import { kebabCase } from "../../../node/settings/setting.ts";
+import { nodeSettings } from "../../../node/settings/definitions.ts";
+import { findSecrets } from "../../../node/settings/ledger.ts";
+import type { CheckedConfiguration } from "../../../node/settings/node-configuration.ts";
 import type { AdjustableLogger } from "./log.ts";
-import type { NodeSettings } from "../../../settings/settings.ts";
+import type { NodeSettings } from "../../../node/settings/settings.ts";
 
 const SETTING_NAMES = Object.keys(nodeSettings) as (keyof typeof nodeSettings)[];
 /** The settings that a running node can change. */

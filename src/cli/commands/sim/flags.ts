@@ -1,5 +1,5 @@
-import { limits } from "../../../kernel/limits.ts";
-import { StartError } from "../../../kernel/start-error.ts";
+import { limits } from "../../../core/kernel/limits.ts";
+import { StartError } from "../../../core/kernel/start-error.ts";
 import { CliError } from "../../support/cli-error.ts";
 import { defaultedFlag, jsonFlag, optionalFlag, switchFlag, textFlag } from "../../support/definition/flags.ts";
 import type { FlagValues } from "../../support/definition/command.ts";

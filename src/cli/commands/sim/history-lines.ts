@@ -1,7 +1,7 @@
 import { ApiError, errorCodes } from "../../../api/errors.ts";
-import { unreachable } from "../../../kernel/assert.ts";
-import * as outputs from "../../../server/locks/replies.ts";
-import { version } from "../../../server/version.ts";
+import { unreachable } from "../../../core/kernel/assert.ts";
+import * as outputs from "../../../node/server/locks/replies.ts";
+import { version } from "../../../node/server/version.ts";
 import type {
   AttemptResult,
   AttemptRecord,

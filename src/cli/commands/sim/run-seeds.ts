@@ -1,10 +1,10 @@
 import { writeFileSync } from "node:fs";
-import { Hash } from "../../../kernel/hash.ts";
-import { StartError } from "../../../kernel/start-error.ts";
+import { Hash } from "../../../core/kernel/hash.ts";
+import { StartError } from "../../../core/kernel/start-error.ts";
 import type { LedgerRunOptions, LedgerRunResult } from "../../../sim/ledger/run-ledger-seed.ts";
 import type { SimFailure, SimOptions, SimResult } from "../../../sim/run-seed.ts";
 import { Totals } from "../../../sim/report/totals.ts";
-import { kebabCase } from "../../../settings/setting.ts";
+import { kebabCase } from "../../../node/settings/setting.ts";
 import { CliError } from "../../support/cli-error.ts";
 import { requireOdd, type SimFlags } from "./flags.ts";
 import { historyLines } from "./history-lines.ts";

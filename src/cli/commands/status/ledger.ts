@@ -1,4 +1,4 @@
-import { callNode, type NodeTarget } from "../../../server/outgoing/node-client.ts";
+import { callNode, type NodeTarget } from "../../../node/server/outgoing/node-client.ts";
 import { plain } from "../../support/streams/output.ts";
 
 const TIMEOUT_MS = 2_000;

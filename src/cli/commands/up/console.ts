@@ -1,5 +1,5 @@
 import { type CliContext, usesColour } from "../../context.ts";
-import type { LogFormat } from "../../../settings/definitions.ts";
+import type { LogFormat } from "../../../node/settings/definitions.ts";
 
 /** One colour per node. Red is omitted because it suggests an error. */
 const COLOURS = ["\x1b[36m", "\x1b[33m", "\x1b[32m", "\x1b[35m", "\x1b[34m", "\x1b[96m", "\x1b[93m"];

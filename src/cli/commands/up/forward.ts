@@ -1,12 +1,12 @@
 /** Hands the settings of `up` to its nodes, which validate them. */
-import { clusterSettings, forwardedSettings } from "../../../settings/definitions.ts";
-import { nodeVariables } from "../../../settings/node-configuration.ts";
-import { kebabCase, variableName } from "../../../settings/setting.ts";
-import type { ClusterSettings, Environment } from "../../../settings/settings.ts";
-import { redisUrl } from "../../../settings/stores.ts";
+import { clusterSettings, forwardedSettings } from "../../../node/settings/definitions.ts";
+import { nodeVariables } from "../../../node/settings/node-configuration.ts";
+import { kebabCase, variableName } from "../../../node/settings/setting.ts";
+import type { ClusterSettings, Environment } from "../../../node/settings/settings.ts";
+import { redisUrl } from "../../../node/settings/stores.ts";
 import { jitSettings } from "./jit-settings.ts";
-import { describeUnused, unusedForStores } from "../../../settings/unused-settings.ts";
-import { misplacedVariables } from "../../../settings/variables.ts";
+import { describeUnused, unusedForStores } from "../../../node/settings/unused-settings.ts";
+import { misplacedVariables } from "../../../node/settings/variables.ts";
 
 const NAMES = Object.keys(forwardedSettings) as (keyof typeof forwardedSettings)[];
 const OWN_VARIABLES = [...nodeVariables, ...[...Object.keys(clusterSettings), "config"].map(variableName)];

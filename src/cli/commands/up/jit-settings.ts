@@ -1,4 +1,4 @@
-import type { Environment } from "../../../settings/settings.ts";
+import type { Environment } from "../../../node/settings/settings.ts";
 
 /**
  * The option below is set only on this version of Bun. Another version may lack it, and Bun refuses to start with an

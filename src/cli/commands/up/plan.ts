@@ -2,14 +2,14 @@
 import { existsSync } from "node:fs";
 import { createServer } from "node:net";
 import { join } from "node:path";
-import { PassingStartError, StartError } from "../../../kernel/start-error.ts";
-import type { SurveyedData } from "../../../server/startup/data-survey.ts";
-import { GENESIS_FILE, readGenesis, secretsFile, writeGenesis } from "../../../server/ledger/genesis.ts";
-import { PEER_PORT_OFFSET } from "../../../settings/addresses.ts";
-import type { ClusterSettings } from "../../../settings/settings.ts";
-import { checkWorkingDirectory } from "../../../settings/working-directory.ts";
+import { PassingStartError, StartError } from "../../../core/kernel/start-error.ts";
+import type { SurveyedData } from "../../../node/server/startup/data-survey.ts";
+import { GENESIS_FILE, readGenesis, secretsFile, writeGenesis } from "../../../node/server/ledger/genesis.ts";
+import { PEER_PORT_OFFSET } from "../../../node/settings/addresses.ts";
+import type { ClusterSettings } from "../../../node/settings/settings.ts";
+import { checkWorkingDirectory } from "../../../node/settings/working-directory.ts";
 import { forwardedFlags } from "./forward.ts";
-import type { LogFormat } from "../../../settings/definitions.ts";
+import type { LogFormat } from "../../../node/settings/definitions.ts";
 
 /** With a smaller budget, an ordinary load would make a node refuse work. */
 const MIN_MEMORY_MIB = 384;

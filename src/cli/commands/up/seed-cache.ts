@@ -1,12 +1,12 @@
 import { shownName } from "../../../api/names.ts";
-import { MufakatError } from "../../../client/errors.ts";
-import { limits } from "../../../kernel/limits.ts";
-import { StartError } from "../../../kernel/start-error.ts";
-import { nodeCaller } from "../../../server/outgoing/node-client.ts";
-import { TextError } from "../../../text/decode.ts";
-import { readMembersFile } from "../../../text/read-file.ts";
+import { MufakatError } from "../../../library/client/errors.ts";
+import { limits } from "../../../core/kernel/limits.ts";
+import { StartError } from "../../../core/kernel/start-error.ts";
+import { nodeCaller } from "../../../node/server/outgoing/node-client.ts";
+import { TextError } from "../../../api/text/decode.ts";
+import { readMembersFile } from "../../../api/text/read-file.ts";
 import { CliError } from "../../support/cli-error.ts";
-import type { Setting } from "../../../settings/settings.ts";
+import type { Setting } from "../../../node/settings/settings.ts";
 import { validKey } from "../../support/definition/names.ts";
 
 /** The raw JSON of each value, by key. */

@@ -1,4 +1,4 @@
-import { PassingStartError, StartError } from "../../../kernel/start-error.ts";
+import { PassingStartError, StartError } from "../../../core/kernel/start-error.ts";
 import { exitCode } from "../../support/exit-code.ts";
 import type { UpConsole } from "./console.ts";
 import type { ClusterPlan, NodePlan } from "./plan.ts";

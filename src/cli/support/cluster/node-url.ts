@@ -1,7 +1,7 @@
-import { formatHostPort, isWildcard } from "../../../text/addresses.ts";
-import { listenAddress, parseUrls, type Scheme } from "../../../settings/addresses.ts";
-import { loadLocalSettings } from "../../../settings/load-settings.ts";
-import { type Environment, findVariable } from "../../../settings/settings.ts";
+import { formatHostPort, isWildcard } from "../../../api/text/addresses.ts";
+import { listenAddress, parseUrls, type Scheme } from "../../../node/settings/addresses.ts";
+import { loadLocalSettings } from "../../../node/settings/load-settings.ts";
+import { type Environment, findVariable } from "../../../node/settings/settings.ts";
 
 /**
  * Returns the nodes that a client command contacts, from the first of:

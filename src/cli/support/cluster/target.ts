@@ -1,11 +1,11 @@
 /** Resolves the nodes that a client command contacts, and its credentials. */
-import { checkToken, type Credentials, readCaFile, readTokenFile } from "../../../server/outgoing/credentials.ts";
-import { loadLocalSettings } from "../../../settings/load-settings.ts";
-import { localTlsFile } from "../../../settings/security.ts";
-import { type Environment, findVariable } from "../../../settings/settings.ts";
+import { checkToken, type Credentials, readCaFile, readTokenFile } from "../../../node/server/outgoing/credentials.ts";
+import { loadLocalSettings } from "../../../node/settings/load-settings.ts";
+import { localTlsFile } from "../../../node/settings/security.ts";
+import { type Environment, findVariable } from "../../../node/settings/settings.ts";
 import type { TargetFlags } from "../definition/flags.ts";
 import { nodeUrls } from "./node-url.ts";
-import { droppedUrlParts, isLoopbackUrl } from "../../../settings/addresses.ts";
+import { droppedUrlParts, isLoopbackUrl } from "../../../node/settings/addresses.ts";
 
 export interface ClusterTarget extends Credentials {
   readonly urls: readonly string[];

@@ -1,8 +1,8 @@
 /** Defines a command that contacts a cluster. */
 import type { Command } from "@stricli/core";
-import type { Caller, CallOptions } from "../../../client/caller.ts";
-import type { Input, OperationName, Output } from "../../../client/operations.ts";
-import { nodeCaller } from "../../../server/outgoing/node-client.ts";
+import type { Caller, CallOptions } from "../../../library/client/caller.ts";
+import type { Input, OperationName, Output } from "../../../library/client/operations.ts";
+import { nodeCaller } from "../../../node/server/outgoing/node-client.ts";
 import type { CliContext } from "../../context.ts";
 import { CliError } from "../cli-error.ts";
 import { callCluster, clusterClient } from "../cluster/cluster-client.ts";

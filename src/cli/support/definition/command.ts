@@ -5,8 +5,8 @@ import { checkDashes } from "./dash-checks.ts";
 import { type Argument, type FlagDefinitions, jsonFlag } from "./flags.ts";
 import { type CommandHelp, help } from "./help.ts";
 import { jsonText, plain } from "../streams/output.ts";
-import { kebabCase } from "../../../settings/setting.ts";
-import { misspelledVariables } from "../../../settings/variables.ts";
+import { kebabCase } from "../../../node/settings/setting.ts";
+import { misspelledVariables } from "../../../node/settings/variables.ts";
 
 type Parsed<Definition> = Definition extends { readonly parse: (input: string) => infer Value } ? Value : string;
 

@@ -1,8 +1,8 @@
 /** Checks each command's uses of `-`, which means standard input or output wherever the placeholder is FILE. */
-import { STANDARD_STREAM } from "../../../text/read-file.ts";
+import { STANDARD_STREAM } from "../../../api/text/read-file.ts";
 import { CliError } from "../cli-error.ts";
-import { kebabCase, variableName } from "../../../settings/setting.ts";
-import { findVariable } from "../../../settings/settings.ts";
+import { kebabCase, variableName } from "../../../node/settings/setting.ts";
+import { findVariable } from "../../../node/settings/settings.ts";
 import type { CliContext } from "../../context.ts";
 import type { Argument, FlagDefinitions } from "./flags.ts";
 

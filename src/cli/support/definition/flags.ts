@@ -1,9 +1,9 @@
 /** Flag definitions and parsers that commands share. */
 import type { z } from "zod";
 import { shownName } from "../../../api/names.ts";
-import { StartError } from "../../../kernel/start-error.ts";
-import { checkName } from "../../../settings/addresses.ts";
-import { kebabCase } from "../../../settings/setting.ts";
+import { StartError } from "../../../core/kernel/start-error.ts";
+import { checkName } from "../../../node/settings/addresses.ts";
+import { kebabCase } from "../../../node/settings/setting.ts";
 
 export interface Argument {
   readonly brief: string;

@@ -1,4 +1,4 @@
-import { helpOf, type SettingDefinitions } from "../../../settings/setting.ts";
+import { helpOf, type SettingDefinitions } from "../../../node/settings/setting.ts";
 import { textFlag } from "./flags.ts";
 
 type SwitchFlag = ReturnType<typeof optionalSwitch>;

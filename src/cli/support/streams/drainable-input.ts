@@ -1,4 +1,4 @@
-import { limits } from "../../../kernel/limits.ts";
+import { limits } from "../../../core/kernel/limits.ts";
 import { pause } from "../pause.ts";
 
 /**

@@ -1,9 +1,9 @@
 import { createReadStream } from "node:fs";
 import { parseJson } from "../../../api/json-text.ts";
-import { RawJson } from "../../../client/json.ts";
-import { limits } from "../../../kernel/limits.ts";
-import { TextError } from "../../../text/decode.ts";
-import { STANDARD_STREAM } from "../../../text/read-file.ts";
+import { RawJson } from "../../../library/client/json.ts";
+import { limits } from "../../../core/kernel/limits.ts";
+import { TextError } from "../../../api/text/decode.ts";
+import { STANDARD_STREAM } from "../../../api/text/read-file.ts";
 import { CliError } from "../cli-error.ts";
 import type { CliContext } from "../../context.ts";
 

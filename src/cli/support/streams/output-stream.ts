@@ -1,7 +1,7 @@
 /** Writes binary output to standard output, a pipe or a device, none of which can be replaced like a file. */
 import { closeSync, fstatSync, openSync, type Stats, statSync, writeFileSync } from "node:fs";
 import { isatty } from "node:tty";
-import { STANDARD_STREAM } from "../../../text/read-file.ts";
+import { STANDARD_STREAM } from "../../../api/text/read-file.ts";
 import type { CliContext } from "../../context.ts";
 
 export interface OutputStream extends Disposable {

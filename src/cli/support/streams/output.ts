@@ -1,11 +1,11 @@
 /** Output formatting: escaping of untrusted text, JSON, tables, durations and progress bars. */
 import { SingleBar } from "cli-progress";
-import { type JsonPlaces, printJson, RawJson } from "../../../client/json.ts";
-import type { Progress } from "../../../server/backup/found-cluster.ts";
-import { parseExactly } from "../../../text/exact-json.ts";
-import type { Environment } from "../../../settings/settings.ts";
+import { type JsonPlaces, printJson, RawJson } from "../../../library/client/json.ts";
+import type { Progress } from "../../../node/server/backup/found-cluster.ts";
+import { parseExactly } from "../../../api/text/exact-json.ts";
+import type { Environment } from "../../../node/settings/settings.ts";
 import { type CliContext, type CliStream, usesColour } from "../../context.ts";
-import { shellWord } from "../../../text/shell-word.ts";
+import { shellWord } from "../../../api/text/shell-word.ts";
 
 /** Control and format characters, except U+200C and U+200D, which join letters and emoji. */
 const CONTROLS = /[[\p{Cc}\p{Cf}\u2028\u2029]--[\u200c\u200d]]/gv;

@@ -1,4 +1,4 @@
-import type { LockMode } from "../../../locks/types.ts";
+import type { LockMode } from "../../../core/locks/types.ts";
 import type { ModelOperation } from "./model.ts";
 
 /**

@@ -1,4 +1,4 @@
-import { unreachable } from "../../../kernel/assert.ts";
+import { unreachable } from "../../../core/kernel/assert.ts";
 import { grant, grantUnknown } from "./lock-grants.ts";
 import { shownBy } from "./lock-reads.ts";
 import type { LockInput, LockOperation, LockOutput, LockRelease, SessionEnd } from "./lock-operation.ts";

@@ -1,4 +1,4 @@
-import { unreachable } from "../../../kernel/assert.ts";
+import { unreachable } from "../../../core/kernel/assert.ts";
 import type { RefusalCode } from "./client-operation.ts";
 import type { LockAcquire, LockRelease, SessionEnd } from "./lock-operation.ts";
 import { afterLeases, isAnonymousOf, type LockState, withToken } from "./lock-state.ts";

@@ -1,4 +1,4 @@
-import { Heap } from "../../../kernel/heap.ts";
+import { Heap } from "../../../core/kernel/heap.ts";
 import type { Model, ModelOperation } from "./model.ts";
 import { type Schedule, schedule } from "./schedule.ts";
 

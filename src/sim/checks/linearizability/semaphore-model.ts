@@ -1,4 +1,4 @@
-import { unreachable } from "../../../kernel/assert.ts";
+import { unreachable } from "../../../core/kernel/assert.ts";
 import { ms } from "./lock-model.ts";
 import { isAnonymousOf, isDue } from "./lock-state.ts";
 import type { SessionEnd } from "./lock-operation.ts";

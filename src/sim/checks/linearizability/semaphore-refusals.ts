@@ -1,4 +1,4 @@
-import { unreachable } from "../../../kernel/assert.ts";
+import { unreachable } from "../../../core/kernel/assert.ts";
 import type { Refused } from "./client-operation.ts";
 import type { SessionEnd } from "./lock-operation.ts";
 import { isAnonymousOf } from "./lock-state.ts";

@@ -1,8 +1,8 @@
-import type { Digest } from "../../../kernel/digest.ts";
-import { makeBatch, outcomeDigest } from "../../../pbft/content.ts";
-import { type Statement, statementBytes } from "../../../pbft/statement.ts";
-import type { Batch, Executed, Outcome, PrePrepare, SignedVote, Vote } from "../../../pbft/types.ts";
-import type { AdversaryTools } from "../../../pbft/adversary.ts";
+import type { Digest } from "../../../core/kernel/digest.ts";
+import { makeBatch, outcomeDigest } from "../../../core/pbft/content.ts";
+import { type Statement, statementBytes } from "../../../core/pbft/statement.ts";
+import type { Batch, Executed, Outcome, PrePrepare, SignedVote, Vote } from "../../../core/pbft/types.ts";
+import type { AdversaryTools } from "../../../core/pbft/adversary.ts";
 
 /** Builds arbitrary messages and signs them with the adversary's own key. */
 export class AdversarySigner {

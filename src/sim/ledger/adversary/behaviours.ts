@@ -1,6 +1,6 @@
-import type { Adversary, AdversaryTools, Lie, MakeAdversary } from "../../../pbft/adversary.ts";
-import { makeBatch, makeBundle } from "../../../pbft/content.ts";
-import type { Batch, Message } from "../../../pbft/types.ts";
+import type { Adversary, AdversaryTools, Lie, MakeAdversary } from "../../../core/pbft/adversary.ts";
+import { makeBatch, makeBundle } from "../../../core/pbft/content.ts";
+import type { Batch, Message } from "../../../core/pbft/types.ts";
 import { AdversarySigner } from "./adversary-signer.ts";
 
 /** Receives messages but sends none. */

@@ -1,4 +1,4 @@
-import type { MakeAdversary } from "../../../pbft/adversary.ts";
+import type { MakeAdversary } from "../../../core/pbft/adversary.ts";
 import {
   equivocator,
   flooder,

@@ -1,6 +1,6 @@
-import type { NewView, PreparedCertificate, ViewChange } from "../../../pbft/types.ts";
-import { newViewDigest, viewChangeDigest } from "../../../pbft/view-codec.ts";
-import type { AdversaryTools, MakeAdversary } from "../../../pbft/adversary.ts";
+import type { NewView, PreparedCertificate, ViewChange } from "../../../core/pbft/types.ts";
+import { newViewDigest, viewChangeDigest } from "../../../core/pbft/view-codec.ts";
+import type { AdversaryTools, MakeAdversary } from "../../../core/pbft/adversary.ts";
 import { AdversarySigner } from "./adversary-signer.ts";
 
 /**

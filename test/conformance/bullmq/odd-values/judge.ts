@@ -1,4 +1,4 @@
-import { MufakatError } from "../../../../src/client/errors.ts";
+import { MufakatError } from "../../../../src/library/client/errors.ts";
 import type { Store } from "../application.ts";
 import type { Stores } from "../stores.ts";
 import type { Bullmq } from "../versions.ts";

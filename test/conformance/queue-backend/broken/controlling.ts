@@ -1,4 +1,4 @@
-import type { QueueStatistics } from "../../../../src/queue/types.ts";
+import type { QueueStatistics } from "../../../../src/core/queue/types.ts";
 import { bounds } from "../topics/bounds.ts";
 import { control } from "../topics/control.ts";
 import { deadLetters } from "../topics/failures.ts";

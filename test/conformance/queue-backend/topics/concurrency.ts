@@ -1,5 +1,5 @@
 import { expect } from "bun:test";
-import type { Delivery } from "../../../../src/queue/types.ts";
+import type { Delivery } from "../../../../src/core/queue/types.ts";
 import { message, numbered, SOON_MS, textOf } from "../messages.ts";
 import { inBackground, type TestQueue } from "../test-queue.ts";
 import type { Topic } from "../topic.ts";

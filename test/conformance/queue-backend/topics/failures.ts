@@ -1,5 +1,5 @@
 import { expect } from "bun:test";
-import { DEFAULT_SETTINGS } from "../../../../src/queue/settings.ts";
+import { DEFAULT_SETTINGS } from "../../../../src/core/queue/settings.ts";
 import { HOUR_MS, message, numbered, SOON_MS, textsOf } from "../messages.ts";
 import { inTime, type TestQueue } from "../test-queue.ts";
 import type { Topic } from "../topic.ts";

@@ -1,6 +1,6 @@
 import { expect } from "bun:test";
-import { limits } from "../../../../src/kernel/limits.ts";
-import { DEFAULT_SETTINGS } from "../../../../src/queue/settings.ts";
+import { limits } from "../../../../src/core/kernel/limits.ts";
+import { DEFAULT_SETTINGS } from "../../../../src/core/queue/settings.ts";
 import { message, numbered, rawMessage, textsOf } from "../messages.ts";
 import type { Topic } from "../topic.ts";
 

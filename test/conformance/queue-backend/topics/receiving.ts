@@ -1,5 +1,5 @@
 import { expect } from "bun:test";
-import { limits } from "../../../../src/kernel/limits.ts";
+import { limits } from "../../../../src/core/kernel/limits.ts";
 import { numbered, SOON_MS, textsOf } from "../messages.ts";
 import type { Topic } from "../topic.ts";
 

@@ -1,6 +1,6 @@
 import { expect } from "bun:test";
-import { intervalText } from "../../../../src/queue/intervals.ts";
-import type { Schedule } from "../../../../src/queue/types.ts";
+import { intervalText } from "../../../../src/core/queue/intervals.ts";
+import type { Schedule } from "../../../../src/core/queue/types.ts";
 import { eventually } from "../../../support/eventually.ts";
 import { HOUR_MS, message, textsOf } from "../messages.ts";
 import type { TestQueue } from "../test-queue.ts";

@@ -1,5 +1,5 @@
 import { expect } from "bun:test";
-import { DEFAULT_SETTINGS } from "../../../../src/queue/settings.ts";
+import { DEFAULT_SETTINGS } from "../../../../src/core/queue/settings.ts";
 import { CLOCK_SLACK_MS, HOUR_MS, numbered, SOON_MS, textsOf } from "../messages.ts";
 import type { Topic } from "../topic.ts";
 

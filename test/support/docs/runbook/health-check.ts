@@ -2,7 +2,7 @@
 import { expect } from "bun:test";
 import type { ledgerStatus, readEntry, submitEntry } from "../../../../src/api/ledger/operations.ts";
 import type { OperationOutput } from "../../../../src/api/operation.ts";
-import { shardOf } from "../../../../src/ring/shard-of.ts";
+import { shardOf } from "../../../../src/core/ring/shard-of.ts";
 import { answered } from "../../answered.ts";
 import { eventually } from "../../eventually.ts";
 import { samplesOf, valuesOf } from "../../telemetry/metrics-text.ts";

@@ -1,7 +1,7 @@
 /** The machines of a deployment. Each is a directory and an environment, in which a shell runs commands as typed. */
 import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { shellWord } from "../../../../src/text/shell-word.ts";
+import { shellWord } from "../../../../src/api/text/shell-word.ts";
 import { eventually } from "../../eventually.ts";
 import { freePorts } from "../../free-ports.ts";
 import { cleanEnvironment, type Program } from "../../cluster/process-cluster.ts";

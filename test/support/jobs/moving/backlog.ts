@@ -1,6 +1,6 @@
 /** A backlog with jobs of every kind, and what BullMQ's own getters show of it. */
 import type { Job, JobsOptions, Queue } from "bullmq";
-import type { Prng } from "../../../../src/kernel/prng.ts";
+import type { Prng } from "../../../../src/core/kernel/prng.ts";
 import { HOUR_MS, type Site } from "./sites.ts";
 
 const STATES = ["waiting", "prioritized", "delayed", "waiting-children", "active", "completed", "failed"] as const;

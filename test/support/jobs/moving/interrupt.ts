@@ -1,6 +1,6 @@
 /** Ends a move as a kill would: some of its calls reach the stores, and no later one does. */
-import { moveJobs } from "../../../../src/bullmq/move/move-jobs.ts";
-import type { QueuePair } from "../../../../src/bullmq/move/types.ts";
+import { moveJobs } from "../../../../src/library/bullmq/move/move-jobs.ts";
+import type { QueuePair } from "../../../../src/library/bullmq/move/types.ts";
 
 const WRITES = new Set(["transfer", "runCommand", "pause", "setQueueMeta", "removeQueueMetaFields"]);
 const KILLED = new Error("killed");

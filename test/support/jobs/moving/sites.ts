@@ -3,8 +3,8 @@ import * as newest from "bullmq";
 import type { BackendFactory, FlowProducer, Job, Processor, Queue, Worker, WorkerOptions } from "bullmq";
 import * as oldest from "bullmq-oldest";
 import { Redis } from "ioredis";
-import { backend } from "../../../../src/bullmq/index.ts";
-import type { Cluster } from "../../../../src/client/cluster.ts";
+import { backend } from "../../../../src/library/bullmq/index.ts";
+import type { Cluster } from "../../../../src/library/client/cluster.ts";
 import { memoryCluster } from "../../../../src/testing/index.ts";
 import { RedisServer } from "../../redis/redis-server.ts";
 

@@ -1,7 +1,7 @@
 /** The sessions, tokens, ids and receipts that one version gives its clients, and that another version must accept. */
 import { expect } from "bun:test";
-import type { Cluster } from "../../../../src/client/index.ts";
-import { limits } from "../../../../src/kernel/limits.ts";
+import type { Cluster } from "../../../../src/library/client/index.ts";
+import { limits } from "../../../../src/core/kernel/limits.ts";
 import { type NodeClient, success } from "../../cluster/node-client.ts";
 import type { ProcessCluster } from "../../cluster/process-cluster.ts";
 import { currentLibrary, type Library, type Sqs } from "../clients.ts";

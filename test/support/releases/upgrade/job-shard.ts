@@ -1,6 +1,6 @@
 /** Makes the versions exchange snapshots of the shard that holds the jobs, on disk and between nodes. */
 import { expect } from "bun:test";
-import { shardOf } from "../../../../src/ring/shard-of.ts";
+import { shardOf } from "../../../../src/core/ring/shard-of.ts";
 import { success } from "../../cluster/node-client.ts";
 import type { ProcessCluster } from "../../cluster/process-cluster.ts";
 import { eventually } from "../../eventually.ts";

@@ -1,6 +1,6 @@
 /** The clients that keep working while a cluster changes its version. */
 import { expect } from "bun:test";
-import type * as Client from "../../../../src/client/index.ts";
+import type * as Client from "../../../../src/library/client/index.ts";
 import { eventually } from "../../eventually.ts";
 import { faultsOf } from "../../locks/lock-history.ts";
 import { LockLoad } from "../../locks/lock-load.ts";
@@ -310,7 +310,7 @@ function nearCache({ credentials }: ProcessCluster, urls: readonly string[], { c
 
 /** The release's own client publishes under request ids, and its worker subscribes over the connection. */
 async function releasedClient(cluster: ProcessCluster, urls: readonly string[], release: Release): Promise<Load> {
-  const { connect } = await importFrom<typeof Client>(release, "src/client/index.ts");
+  const { connect } = await importFrom<typeof Client>(release, "src/library/client/index.ts");
   const client = connect(urls, { ...cluster.credentials, transport: "connection", timeoutMs: DEADLINE_MS });
   const queue = client.queue<number>("jobs");
   /** Both maps hold the number in each message, by the message's id. */

@@ -1,5 +1,5 @@
 /** Planted: a worker acks a message whose handler has thrown. */
-import { QueueWorker } from "../../../../src/client/queue/worker.ts";
+import { QueueWorker } from "../../../../src/library/client/queue/worker.ts";
 import { type Patch, patch } from "../../../planted/patch.ts";
 
 export const plant: Patch = patch(

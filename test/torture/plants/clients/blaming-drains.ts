@@ -1,5 +1,5 @@
 /** Planted: a message that is cut off by the end of a drain counts a failure. */
-import { QueueWorker } from "../../../../src/client/queue/worker.ts";
+import { QueueWorker } from "../../../../src/library/client/queue/worker.ts";
 import { type Patch, patch } from "../../../planted/patch.ts";
 
 export const plant: Patch = patch(

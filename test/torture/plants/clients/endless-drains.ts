@@ -1,5 +1,5 @@
 /** Planted: a drain aborts no handler, and waits for all of them. */
-import { QueueWorker } from "../../../../src/client/queue/worker.ts";
+import { QueueWorker } from "../../../../src/library/client/queue/worker.ts";
 import { type Patch, patch } from "../../../planted/patch.ts";
 
 type Worker = QueueWorker<unknown>;

@@ -1,5 +1,5 @@
 /** Planted: a drain runs one handler more than its concurrency. */
-import { QueueWorker } from "../../../../src/client/queue/worker.ts";
+import { QueueWorker } from "../../../../src/library/client/queue/worker.ts";
 import { type Patch, patch } from "../../../planted/patch.ts";
 
 export const plant: Patch = patch(

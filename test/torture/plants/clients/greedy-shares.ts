@@ -1,5 +1,5 @@
 /** Planted: a Worker overstates the backlog, so its share is a whole burst. */
-import { RemoteQueue } from "../../../../src/bullmq/remote-queue.ts";
+import { RemoteQueue } from "../../../../src/library/bullmq/remote-queue.ts";
 import { type Patch, patch } from "../../../planted/patch.ts";
 
 export const plant: Patch = patch(

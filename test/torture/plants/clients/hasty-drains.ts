@@ -1,5 +1,5 @@
 /** Planted: a drain reports an empty queue as soon as it holds no message, even if the cluster has not said so. */
-import { Subscription } from "../../../../src/client/queue/subscription.ts";
+import { Subscription } from "../../../../src/library/client/queue/subscription.ts";
 import { type Patch, patchGetter } from "../../../planted/patch.ts";
 
 export const plant: Patch = patchGetter<Subscription, boolean>(

@@ -1,6 +1,6 @@
 /** Planted: a client that closes leaks a descriptor for each node. */
 import { createServer } from "node:net";
-import { Nodes } from "../../../../src/client/nodes.ts";
+import { Nodes } from "../../../../src/library/client/nodes.ts";
 import { type Patch, patch } from "../../../planted/patch.ts";
 
 export const plant: Patch = patch(

@@ -1,5 +1,5 @@
 /** Planted: a worker reports every tenth ack as confirmed without sending it. */
-import { Subscription } from "../../../../src/client/queue/subscription.ts";
+import { Subscription } from "../../../../src/library/client/queue/subscription.ts";
 import { type Patch, patch } from "../../../planted/patch.ts";
 
 export const plant: Patch = patch(Subscription.prototype, Subscription.prototype.ack, (original) => {

@@ -1,5 +1,5 @@
 /** Planted: a worker sends no more requests after two have failed in a row. */
-import { Subscription } from "../../../../src/client/queue/subscription.ts";
+import { Subscription } from "../../../../src/library/client/queue/subscription.ts";
 import { type Patch, patch } from "../../../planted/patch.ts";
 
 export const plant: Patch = patch(

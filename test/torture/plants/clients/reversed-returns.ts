@@ -1,5 +1,5 @@
 /** Planted: the jobs that a Worker returns wait in reverse order. */
-import { RemoteQueue } from "../../../../src/bullmq/remote-queue.ts";
+import { RemoteQueue } from "../../../../src/library/bullmq/remote-queue.ts";
 import { type Patch, patch } from "../../../planted/patch.ts";
 
 export const plant: Patch = patch(

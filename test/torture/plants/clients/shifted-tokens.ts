@@ -1,5 +1,5 @@
 /** Planted: every third share locks its jobs with other tokens than their fetches bring. */
-import { RemoteQueue } from "../../../../src/bullmq/remote-queue.ts";
+import { RemoteQueue } from "../../../../src/library/bullmq/remote-queue.ts";
 import { type Patch, patch } from "../../../planted/patch.ts";
 
 export const plant: Patch = patch(RemoteQueue.prototype, RemoteQueue.prototype.execute, (original) => {

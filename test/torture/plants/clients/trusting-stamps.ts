@@ -1,5 +1,5 @@
 /** Planted: a client takes a missing stamp for a tag that was never invalidated (rule C10). */
-import { Cells } from "../../../../src/client/namespace/cells.ts";
+import { Cells } from "../../../../src/library/client/namespace/cells.ts";
 import { type Patch, patch } from "../../../planted/patch.ts";
 
 const NEVER = { text: '{"state":"stamped","at":"0"}', version: "0", expiresInMs: undefined };

@@ -1,5 +1,5 @@
 import { Job, Queue, type Worker } from "bullmq";
-import { type Cluster, connect } from "../../../../src/client/index.ts";
+import { type Cluster, connect } from "../../../../src/library/client/index.ts";
 import { eventually } from "../../../support/eventually.ts";
 import { jobs } from "../../../support/jobs/bullmq-app.ts";
 import type { BurstRecord } from "../../history.ts";

@@ -1,10 +1,10 @@
 import { type Job, Worker, type WorkerOptions } from "bullmq";
-import type { Cluster } from "../../../../src/client/index.ts";
-import { jobCommands } from "../../../../src/jobs/batch.ts";
-import type { JobCommand } from "../../../../src/jobs/commands.ts";
-import { jobResult } from "../../../../src/jobs/results.ts";
-import { ByteReader } from "../../../../src/kernel/bytes.ts";
-import { decode } from "../../../../src/machine/variants.ts";
+import type { Cluster } from "../../../../src/library/client/index.ts";
+import { jobCommands } from "../../../../src/core/jobs/batch.ts";
+import type { JobCommand } from "../../../../src/core/jobs/commands.ts";
+import { jobResult } from "../../../../src/core/jobs/results.ts";
+import { ByteReader } from "../../../../src/core/kernel/bytes.ts";
+import { decode } from "../../../../src/core/machine/variants.ts";
 import type { BurstRecord, History } from "../../history.ts";
 import { factoryOf, quiet } from "../jobs.ts";
 

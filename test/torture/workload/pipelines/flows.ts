@@ -8,8 +8,8 @@ import {
   type RedisQueueBackend,
   Worker,
 } from "bullmq";
-import { backend } from "../../../../src/bullmq/index.ts";
-import { type Cluster, connect } from "../../../../src/client/index.ts";
+import { backend } from "../../../../src/library/bullmq/index.ts";
+import { type Cluster, connect } from "../../../../src/library/client/index.ts";
 import type { TortureClient } from "../../client.ts";
 import type { Fields, History, ItemOperationName, OperationRecord } from "../../history.ts";
 import { publish } from "./native.ts";

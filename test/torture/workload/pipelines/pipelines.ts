@@ -1,4 +1,4 @@
-import { Prng } from "../../../../src/kernel/prng.ts";
+import { Prng } from "../../../../src/core/kernel/prng.ts";
 import { eventually } from "../../../support/eventually.ts";
 import { NodeChoice } from "../../../support/cluster/node-choice.ts";
 import { type ClientContext, type TargetNode, TortureClient } from "../../client.ts";

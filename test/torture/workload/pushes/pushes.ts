@@ -1,6 +1,6 @@
-import { type Cluster, connect, MufakatError } from "../../../../src/client/index.ts";
-import { limits } from "../../../../src/kernel/limits.ts";
-import { shardOf } from "../../../../src/ring/shard-of.ts";
+import { type Cluster, connect, MufakatError } from "../../../../src/library/client/index.ts";
+import { limits } from "../../../../src/core/kernel/limits.ts";
+import { shardOf } from "../../../../src/core/ring/shard-of.ts";
 import { emptied } from "../../checks/pushes/pushed-queue.ts";
 import type { PushRecord, ShardRecord } from "../../history.ts";
 import type { Recovery } from "../../recovery.ts";

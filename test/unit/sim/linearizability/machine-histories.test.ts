@@ -1,5 +1,5 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
-import { Prng } from "../../../../src/kernel/prng.ts";
+import { Prng } from "../../../../src/core/kernel/prng.ts";
 import type { ClientOperation } from "../../../../src/sim/checks/linearizability/client-operation.ts";
 import { judgeLinearizability } from "../../../../src/sim/checks/linearizability/judge-histories.ts";
 import { lockModel } from "../../../../src/sim/checks/linearizability/lock-model.ts";

@@ -1,6 +1,6 @@
-import { Prng } from "../../../../src/kernel/prng.ts";
-import type { ControlCommand, ControlResult } from "../../../../src/control/types.ts";
-import type { Principal } from "../../../../src/locks/types.ts";
+import { Prng } from "../../../../src/core/kernel/prng.ts";
+import type { ControlCommand, ControlResult } from "../../../../src/core/control/types.ts";
+import type { Principal } from "../../../../src/core/locks/types.ts";
 import { ClientHistory, type Asked } from "../../../../src/sim/workloads/client-history.ts";
 import type { ClientOperation } from "../../../../src/sim/checks/linearizability/client-operation.ts";
 import { Harness } from "../../locks/harness.ts";

@@ -1,5 +1,5 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
-import { Prng } from "../../../../src/kernel/prng.ts";
+import { Prng } from "../../../../src/core/kernel/prng.ts";
 import { judgeLinearizability } from "../../../../src/sim/checks/linearizability/judge-histories.ts";
 import { Partition } from "../../../../src/sim/checks/linearizability/partition.ts";
 import { linearize } from "../../../../src/sim/checks/linearizability/search.ts";

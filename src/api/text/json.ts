@@ -1,0 +1,95 @@
+import { limits } from "../../core/kernel/limits.ts";
+import { decodeText, placeIn, TextError, withoutMark } from "./decode.ts";
+import { findJsonFault } from "./json-fault.ts";
+
+/** A parsed JSON document with its original bytes. Store the bytes, because parsing rounds large numbers. */
+export interface JsonDocument {
+  readonly value: unknown;
+  readonly text: string;
+  /** A view of the input, without a byte order mark. */
+  readonly bytes: Uint8Array;
+}
+
+export interface JsonBounds {
+  /** Maximum nesting of objects and arrays. */
+  readonly maxDepth: number;
+  /** Maximum members per object. */
+  readonly maxFields: number;
+}
+
+const REQUEST: JsonBounds = { maxDepth: limits.maxJsonDepth, maxFields: limits.maxJsonFields };
+
+/**
+ * Parses untrusted bytes as JSON. All external JSON input goes through this function.
+ *
+ * @param firstLine the number of the first line, for the error message
+ * @throws {TextError} `is not JSON: line 3, column 7: …`
+ */
+export function readJson(bytes: Uint8Array, { firstLine = 1, bounds = REQUEST } = {}): JsonDocument {
+  const own = withoutMark(bytes);
+  checkBounds(own, bounds);
+  const text = decodeText(own, firstLine);
+  try {
+    return { value: JSON.parse(text) as unknown, text, bytes: own };
+  } catch {
+    throw new TextError(`is not JSON: ${whyNot(text, firstLine)}`);
+  }
+}
+
+function whyNot(text: string, firstLine: number): string {
+  if (/^[ \t\r\n]*$/.test(text)) return "it is empty";
+  const fault = findJsonFault(text);
+  if (fault === undefined) return "the parser rejected it";
+  const { line, column } = placeIn(text, fault.index, firstLine);
+  return `line ${line}, column ${column}: ${fault.reason}`;
+}
+
+const QUOTE = 0x22;
+const BACKSLASH = 0x5c;
+const COLON = 0x3a;
+const OPEN_OBJECT = 0x7b;
+const CLOSE_OBJECT = 0x7d;
+const OPEN_LIST = 0x5b;
+const CLOSE_LIST = 0x5d;
+
+/** Runs before the parser, which is fifteen times slower on very deep or wide documents. Tolerates invalid JSON. */
+export function checkBounds(json: Uint8Array, { maxDepth, maxFields }: JsonBounds = REQUEST): void {
+  if (json.length <= maxDepth) return;
+  const fields = new Uint32Array(maxDepth + 1);
+  let depth = 0;
+  for (let at = 0; at < json.length; at++) {
+    const byte = json[at];
+    if (byte === QUOTE) at = endOfString(json, at);
+    else if (byte === OPEN_OBJECT || byte === OPEN_LIST) {
+      depth += 1;
+      if (depth > maxDepth) throw new TextError(`has more than ${maxDepth} levels of nesting`);
+      fields[depth] = 0;
+    } else if (byte === CLOSE_OBJECT || byte === CLOSE_LIST) depth = Math.max(0, depth - 1);
+    else if (byte === COLON) {
+      const count = (fields[depth] ?? 0) + 1;
+      if (count > maxFields) throw new TextError(`has an object with more than ${maxFields} fields`);
+      fields[depth] = count;
+    }
+  }
+}
+
+/** A native `indexOf` call costs about as much as looping over this many bytes. */
+const SHORT_BYTES = 64;
+
+/** @returns the offset of the closing quote, or the end of the input */
+function endOfString(json: Uint8Array, start: number): number {
+  const near = Math.min(json.length, start + SHORT_BYTES);
+  let at = start + 1;
+  for (; at < near; at++) {
+    const byte = json[at];
+    if (byte === QUOTE) return at;
+    if (byte === BACKSLASH) at += 1;
+  }
+  for (; ; at++) {
+    at = json.indexOf(QUOTE, at);
+    if (at === -1) return json.length;
+    let escapes = 0;
+    while (json[at - escapes - 1] === BACKSLASH) escapes += 1;
+    if (escapes % 2 === 0) return at;
+  }
+}

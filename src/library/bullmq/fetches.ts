@@ -1,0 +1,151 @@
+import type { IQueueBackend } from "bullmq";
+import { onAbort } from "../client/abort.ts";
+import type { AnswerOf } from "../../core/jobs/questions.ts";
+import { limits } from "../../core/kernel/limits.ts";
+import { type NextJob, NO_JOB, toNextJob } from "./convert.ts";
+import { closed } from "./errors.ts";
+import type { BackendOptions } from "./options.ts";
+import type { RemoteQueue } from "./remote-queue.ts";
+import { after, pause, RETRY_MS } from "./session.ts";
+import type { Shares } from "./shares.ts";
+import type { LoopToken, Slots } from "./slots.ts";
+import { toClaim, toClaimTerms } from "./worker-options.ts";
+
+/** How long a Worker that pauses or closes waits for a claim that is under way. */
+const LAST_CLAIM_MS = 250;
+/** How long a forced close waits for such a claim and the return of its jobs. It covers an election. */
+const RETURN_MS = 3_000;
+
+/** The methods by which a Worker waits for jobs and fetches them (rule J7). */
+export class Fetches {
+  /** The last wait has just ended without work, so the next fetch can skip its claim. */
+  private isIdle = false;
+  /** When the next delayed job is due, or 0. Only a node of 0.3.0 says so; later ones wake one worker at that time. */
+  private dueMs = 0;
+  /** Aborts when the Worker pauses or closes. */
+  private fetching = new AbortController();
+
+  constructor(
+    private readonly queue: RemoteQueue,
+    private readonly options: BackendOptions,
+    private readonly backend: Pick<IQueueBackend, "closing" | "waitUntilReady">,
+    private readonly slots: Slots,
+    private readonly shares: Shares,
+  ) {}
+
+  async moveToActive(token: string): Promise<NextJob> {
+    const ofLoop = this.slots.fetch(token);
+    if (this.isIdle) {
+      this.isIdle = false;
+      return NO_JOB;
+    }
+    const { signal } = this.fetching;
+    try {
+      const [job, id, limitedMs] = this.shares.take(token) ?? (await this.claimUnlessStopped(token, ofLoop, signal));
+      if (job === null) this.slots.empty(token);
+      else this.slots.fill(token);
+      // A Worker fills all its slots before it starts any job, unless a further job is due. With many slots and a slow
+      // disk, the first job's lock could end meanwhile.
+      return [job, id, limitedMs, job === null ? 0 : Date.now()];
+    } catch (error) {
+      this.slots.empty(token);
+      this.shares.noteRefusal(error);
+      await pause(RETRY_MS, signal);
+      throw error;
+    }
+  }
+
+  /** The Worker never learns of a later due time, because every idle Worker would then claim at that time. */
+  async waitForJob(blockTimeout: number): Promise<{ member: string; score: number } | null> {
+    // With an aborted signal, the Worker would loop without ever giving the event loop a turn.
+    if (this.backend.closing !== undefined) throw closed();
+    void this.reconnectBlocking();
+    const { signal } = this.fetching;
+    try {
+      const { isReady, nextDueMs } = await this.wait(Math.ceil(1000 * blockTimeout) || Infinity, signal);
+      this.isIdle = !isReady && (nextDueMs === 0 || nextDueMs > Date.now());
+      this.dueMs = this.isIdle ? nextDueMs : 0;
+      if (isReady) return { member: "0", score: 0 };
+    } catch (error) {
+      await pause(RETRY_MS, signal);
+      if (!this.shares.noteRefusal(error) && !signal.aborted) throw error;
+    }
+    return null;
+  }
+
+  async disconnectBlocking(): Promise<void> {
+    this.fetching.abort();
+    this.shares.hurry();
+  }
+
+  async reconnectBlocking(): Promise<void> {
+    if (this.fetching.signal.aborted && this.backend.closing === undefined) this.fetching = new AbortController();
+  }
+
+  /** The process may exit after a forced close. So even that waits, if unstarted jobs have to go back. */
+  async awaitReturns(closing: Promise<void>): Promise<void> {
+    if (!this.shares.isUnderWay) return;
+    const hasClosed = new AbortController();
+    void closing.then(() => hasClosed.abort());
+    await pause(RETURN_MS, hasClosed.signal);
+  }
+
+  private async wait(mostMs: number, signal: AbortSignal): Promise<AnswerOf<"work" | "backlog">> {
+    const { session, prefix, name: queue } = this.queue;
+    const { shares, dueMs: knownDueMs } = this;
+    const wallMs = Date.now();
+    const timeoutMs = Math.min(mostMs, limits.maxWaitMs, (knownDueMs || Infinity) - wallMs);
+    if (!shares.isSupported)
+      return session.wait(prefix, { type: "work", queue, wallMs, knownDueMs }, timeoutMs, signal);
+    const answer = await session.wait(prefix, { type: "backlog", queue, wallMs }, timeoutMs, signal);
+    shares.seen = answer.jobs;
+    return answer;
+  }
+
+  /**
+   * If the Worker pauses or closes meanwhile, it still gets the job, as from Redis. It waits only briefly for that, so
+   * that it can close while the cluster is unreachable.
+   */
+  private claimUnlessStopped(token: string, ofLoop: LoopToken | undefined, signal: AbortSignal): Promise<NextJob> {
+    let isAbandoned = false;
+    return new Promise((resolve, reject) => {
+      let stopWaiting = onAbort(signal, () => {
+        stopWaiting = after(LAST_CLAIM_MS, () => {
+          isAbandoned = true;
+          resolve(NO_JOB);
+        });
+      });
+      // After a forced close, the Worker would still start the job, and then discard its result.
+      void this.queue.session
+        .keepOpen(() => this.claim(token, ofLoop, signal, () => isAbandoned || this.backend.closing !== undefined))
+        .then(resolve, reject)
+        .finally(() => stopWaiting());
+    });
+  }
+
+  private async claim(
+    token: string,
+    ofLoop: LoopToken | undefined,
+    signal: AbortSignal,
+    isAbandoned: () => boolean,
+  ): Promise<NextJob> {
+    const { queue, options, slots, shares } = this;
+    await this.backend.waitUntilReady();
+    if (ofLoop !== undefined && slots.areSeveral) await shares.checkSupport(signal);
+    await shares.yieldToOthers();
+    return shares.inOrder(async () => {
+      if (signal.aborted) return NO_JOB;
+      // Even one free slot takes a share, which keeps its job in order with those of the other slots.
+      if (ofLoop !== undefined && shares.isSupported) {
+        return shares.claim(ofLoop, toClaimTerms(options), isAbandoned);
+      }
+      shares.seen = 0;
+      const command = { type: "claim", queue: queue.name, wallMs: Date.now(), claim: toClaim(options, token) } as const;
+      const { jobs, limitedMs } = await queue.run("claimed", command);
+      const [job] = jobs;
+      if (!isAbandoned() || job === undefined) return toNextJob(queue.prefix, job, limitedMs);
+      queue.unclaim([{ id: job.id, token }]);
+      return NO_JOB;
+    });
+  }
+}

@@ -1,0 +1,89 @@
+// Checks, stores and reads the options of jobs and schedulers.
+import type { JobsOptions, RepeatableOptions } from "bullmq";
+import { readFlag } from "../client/values.ts";
+import { warnOnce } from "../client/warnings.ts";
+import { MAX_MS } from "../../core/jobs/fields.ts";
+import { badValue, toNumber, warnOfNonNumbers } from "./numbers.ts";
+import type { GroupOptions } from "./options.ts";
+import { checkRetention } from "./retention.ts";
+
+/**
+ * Only new jobs are checked, so that a stored scheduler goes on and `moveJobs` leaves nothing behind.
+ *
+ * @throws {MufakatError} if the job would never be due
+ */
+export function checkJobOptions(options: JobsOptions): void {
+  const { timestamp = 0, delay, attempts, keepLogs, backoff, deduplication } = options;
+  if (timestamp > MAX_MS && Number(delay) > 0)
+    throw badValue("A job's timestamp", "in milliseconds since 1970", timestamp);
+  if (timestamp < 0 || timestamp > MAX_MS) {
+    warnOnce("A job's timestamp is out of range, so the nearest valid one is stored. Pass milliseconds since 1970.");
+  }
+  warnOfNonNumbers("A job's", {
+    delay,
+    attempts,
+    keepLogs,
+    backoff: typeof backoff === "string" && backoff,
+    "backoff.delay": typeof backoff === "object" && backoff?.delay,
+    "deduplication.ttl": deduplication?.ttl,
+  });
+  // Options that were copied from a scheduler's job have a count.
+  const { repeat } = options as { readonly repeat?: { readonly count?: number } };
+  if (repeat && repeat.count === undefined) {
+    warnOnce("BullMQ 6 ignores a job's option repeat, so the job runs once. Use upsertJobScheduler.");
+  }
+  checkPriority(options.priority);
+  checkGroup(options.group);
+  checkRetention("job", "removeOnComplete", options.removeOnComplete);
+  checkRetention("job", "removeOnFail", options.removeOnFail);
+}
+
+export function checkGroup(group: GroupOptions | undefined): void {
+  if (!group) return;
+  const { concurrency, limit } = group;
+  warnOfNonNumbers("A group's", { concurrency, "limit.duration": limit?.duration });
+  if (Number.isNaN(Number(limit?.max ?? 0)))
+    warnOnce(`A group's limit.max is not a number, so it counts as ${limit?.max ? 1 : "not set"}. Pass a number.`);
+  if (limit?.max && (limit.duration ?? undefined) === undefined)
+    warnOnce("A group's limit has no duration, so its max limits nothing. Set limit.duration in milliseconds.");
+}
+
+/** Redis and release 0.3.0 accept a negative priority, so it is not refused. */
+export function checkPriority(priority = 0): void {
+  warnOfNonNumbers("A job's", { priority });
+  if (priority < 0) warnOnce("A job's priority is negative, so it counts as 0. Pass a number from 0 on.");
+}
+
+/** @throws {MufakatError} if the options describe no series of times */
+export function checkSchedule({ every, offset, limit, startDate, endDate }: RepeatableOptions): void {
+  warnOfNonNumbers("A scheduler's", { offset, limit });
+  if (every && !(every > 0 && every < Infinity)) throw badValue("A scheduler's every", "finite and above 0", every);
+  if (offset === Infinity) throw badValue("A scheduler's offset", "finite", offset);
+  if (Number.isNaN(startDate)) throw badValue("A scheduler's startDate", "a valid date", "Invalid Date");
+  if (Number.isNaN(endDate)) throw badValue("A scheduler's endDate", "a valid date", "Invalid Date");
+}
+
+/** Reads a flag as the client does, so that "false" from an environment variable is false. */
+export function isOn(flag: unknown, name: string): boolean {
+  return typeof flag === "string" ? readFlag(flag, name) === true : Boolean(flag);
+}
+
+/** JSON would turn `Infinity` into `null`, so that `attempts: Infinity` would allow one attempt. */
+export function stringifyOptions(given: JobsOptions): string {
+  // BullMQ expands only a number. It would take text for an unknown strategy, and leave a failed job active.
+  const delay = toNumber(given.backoff);
+  const options = typeof given.backoff === "string" ? { ...given, backoff: delay && { type: "fixed", delay } } : given;
+  const json = JSON.stringify(options);
+  if (!json.includes(":null")) return json;
+  return JSON.stringify(options, (_, value: unknown) =>
+    value === Infinity ? MAX_MS : value === null || Number.isNaN(value) ? undefined : value,
+  );
+}
+
+/** Redis drops an option that is `null`, which BullMQ would take for 0. Jobs of 0.3.0 may have such options. */
+export function parseOptions(json: string): JobsOptions {
+  return JSON.parse(
+    json,
+    json.includes(":null") ? (_, value: unknown) => value ?? undefined : undefined,
+  ) as JobsOptions;
+}

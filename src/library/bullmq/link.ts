@@ -1,0 +1,173 @@
+import { deferFor } from "../client/backend-access.ts";
+import type { Cluster } from "../client/cluster.ts";
+import { MufakatError } from "../client/errors.ts";
+import { type JobCommand, jobCommand, OPERATOR_COMMANDS } from "../../core/jobs/commands.ts";
+import { type AnswerOf, jobAnswer, type JobQuestion, jobQuestion } from "../../core/jobs/questions.ts";
+import { type JobResult, jobResult } from "../../core/jobs/results.ts";
+import { ByteReader, ByteWriter } from "../../core/kernel/bytes.ts";
+import { limits } from "../../core/kernel/limits.ts";
+import { decode, encode } from "../../core/machine/variants.ts";
+import { base64Of } from "../../api/text/base64.ts";
+
+/** The most that the encoded commands of a request may take. Their count takes the rest. */
+export const MAX_COMMAND_BYTES: number = limits.maxJobRequestBytes - 2;
+
+const scratch = new ByteWriter();
+
+/** All commands share one writer, so that none has to grow a new buffer. */
+function encodeCommand(command: JobCommand): Uint8Array {
+  scratch.reset();
+  jobCommand.write(scratch, command);
+  return scratch.copy();
+}
+
+interface Pending {
+  readonly resolve: (result: JobResult) => void;
+  readonly reject: (error: unknown) => void;
+  command: JobCommand;
+  bytes: Uint8Array;
+  /** The command gets a request of its own, because a node refused the batch that contained it. */
+  isAlone: boolean;
+}
+
+/**
+ * Sends the calls for the job queues of one prefix. Like a Redis connection, a link keeps their order, even
+ * across a fail-over: it has one request under way, and the commands that arrive meanwhile share the next.
+ *
+ * Every method rejects with a `MufakatError`.
+ */
+export class JobLink {
+  private pending: Pending[] = [];
+  private last: Promise<unknown> | undefined;
+  private isSending = false;
+  private readonly options: { readonly signal?: AbortSignal; readonly timeoutMs?: number };
+
+  /** @param until makes calls outlast an outage of up to `maxRetryMs` instead of the client's timeout, unless it aborts */
+  constructor(
+    private readonly cluster: Pick<Cluster, "call">,
+    private readonly prefix: string,
+    until?: AbortSignal,
+  ) {
+    this.options = until === undefined ? {} : { signal: until, timeoutMs: limits.maxRetryMs };
+  }
+
+  /** The command takes effect at most once, however often its request is repeated (rule Q1). */
+  async execute(command: JobCommand): Promise<JobResult> {
+    const bytes = encodeCommand(command);
+    if (bytes.length > MAX_COMMAND_BYTES) {
+      const message = `The request has ${bytes.length} bytes, and the limit is ${MAX_COMMAND_BYTES}: store large data elsewhere, and put a reference into the job.`;
+      throw new MufakatError("too_large", message, { details: { max_bytes: MAX_COMMAND_BYTES } });
+    }
+    const promise = new Promise<JobResult>((resolve, reject) => {
+      this.pending.push({ command, bytes, isAlone: false, resolve, reject });
+    });
+    this.last = promise;
+    if (!this.isSending) this.sendSoon();
+    return await promise;
+  }
+
+  /** The answer covers this link's earlier commands, and everything that was confirmed before the call (rule R4). */
+  async ask<Asked extends JobQuestion>(question: Asked): Promise<AnswerOf<Asked["type"]>> {
+    if (this.isSending) await this.last?.catch(() => {});
+    return await this.wait(question, 0);
+  }
+
+  /** Returns as soon as the answer is not empty, or with the empty answer after `timeoutMs`. */
+  async wait<Asked extends JobQuestion>(
+    question: Asked,
+    timeoutMs: number,
+    signal: AbortSignal | undefined = this.options.signal,
+  ): Promise<AnswerOf<Asked["type"]>> {
+    const wait = Math.ceil(Math.min(Math.max(timeoutMs, 0), limits.maxWaitMs)) / 1000;
+    const input = { key_prefix: this.prefix, question: base64Of(encode(jobQuestion, question)), wait };
+    const { answer } = await this.cluster.call("jobs.ask", input, { timeoutMs: this.options.timeoutMs, signal });
+    return decode(jobAnswer, Buffer.from(answer, "base64")) as AnswerOf<Asked["type"]>;
+  }
+
+  /** Waits for the end of the turn, in which the handlers of the last results give their next commands. */
+  private sendSoon(): void {
+    this.isSending = this.pending.length > 0;
+    if (this.isSending) deferFor(this.cluster, () => void this.send().finally(() => this.sendSoon()));
+  }
+
+  private async send(): Promise<void> {
+    const batch = this.pending.slice(0, batchLength(this.pending));
+    const waiting = this.pending.length - batch.length;
+    const writer = new ByteWriter(batch.reduce((sum, { bytes }) => sum + bytes.length, 16));
+    writer.varint(batch.length);
+    for (const { bytes } of batch) writer.raw(bytes);
+    try {
+      const input = { key_prefix: this.prefix, commands: base64Of(writer.copy()) };
+      const reply = await this.cluster.call("jobs.execute", input, this.options);
+      const reader = new ByteReader(Buffer.from(reply.results, "base64"));
+      const results: JobResult[] = [];
+      while (reader.remaining > 0) results.push(jobResult.read(reader));
+      // The shard may stop early, even before the first command (rule J5). The other commands stay pending.
+      this.pending.splice(0, results.length).forEach(({ resolve }, at) => resolve(results[at] as JobResult));
+    } catch (error) {
+      if (prepareRetry(batch, error)) return;
+      for (const { reject } of this.pending.splice(0, batch.length)) reject(error);
+      if (error instanceof MufakatError && error.retryable) this.giveUp(waiting, error);
+      else if (error instanceof MufakatError && error.code === "bad_request") this.giveUpFlow(batch[0]?.command, error);
+    }
+  }
+
+  /** A cluster that does not know large flows would refuse each part, and may take seconds for each refusal. */
+  private giveUpFlow(refused: JobCommand | undefined, error: MufakatError): void {
+    if (refused?.type !== "stage" || refused.index > 0) return;
+    const isOfFlow = ({ command }: Pending): boolean => "flow" in command && command.flow === refused.flow;
+    for (const { reject } of this.pending.filter(isOfFlow)) reject(error);
+    this.pending = this.pending.filter((each) => !isOfFlow(each));
+  }
+
+  /**
+   * Fails the first commands, which have waited while the client repeated a request in vain. Otherwise each batch of a
+   * backlog would take a timeout of its own. A node that has no room for new jobs may still take the other commands.
+   */
+  private giveUp(count: number, cause: MufakatError): void {
+    const isUnknown = cause.outcome === "unknown";
+    const message = isUnknown
+      ? "The call was not sent, because the cluster did not answer an earlier one."
+      : cause.message;
+    const error = new MufakatError(isUnknown ? "no_connection" : cause.code, message, {
+      cause,
+      details: cause.details,
+      retryable: true,
+    });
+    const lacksRoom = cause.code === "limit" || cause.code === "disk_full";
+    const mayPass = ({ command }: Pending): boolean => lacksRoom && !("jobs" in command);
+    const waited = this.pending.splice(0, count);
+    for (const each of waited) if (!mayPass(each)) each.reject(error);
+    this.pending = [...waited.filter(mayPass), ...this.pending];
+  }
+}
+
+/** A node refuses a request as a whole, so only commands of one kind share it. */
+function batchLength(pending: readonly Pending[]): number {
+  const [first] = pending;
+  if (first === undefined || first.isAlone || OPERATOR_COMMANDS.has(first.command.type)) return 1;
+  const adds = "jobs" in first.command;
+  let size = 0;
+  const end = pending.findIndex(({ command, bytes }, at) => {
+    size += bytes.length;
+    const isAlike = "jobs" in command === adds && !OPERATOR_COMMANDS.has(command.type);
+    return !isAlike || size > MAX_COMMAND_BYTES || at === limits.maxJobsPerStep;
+  });
+  return end < 0 ? pending.length : end;
+}
+
+/** @returns whether a refused batch was changed so that some of it may pass */
+function prepareRetry(batch: readonly Pending[], error: unknown): boolean {
+  if (!(error instanceof MufakatError) || error.outcome !== "definite") return false;
+  const isFull = error.code === "disk_full";
+  if (batch.length > 1 && (isFull || error.code === "forbidden" || error.code === "bad_request")) {
+    for (const each of batch) each.isAlone = true;
+    return true;
+  }
+  // A full disk still takes the end of a job, but not the claim of the next (rule R9).
+  const [only] = batch;
+  if (!isFull || only === undefined || !("next" in only.command) || only.command.next === undefined) return false;
+  only.command = { ...only.command, next: undefined };
+  only.bytes = encodeCommand(only.command);
+  return true;
+}

@@ -1,0 +1,114 @@
+// Puts a listing together from its answers (rule J8).
+import { warnOnce } from "../client/warnings.ts";
+import { JOB_STATES, type JobState, MAX_MS } from "../../core/jobs/fields.ts";
+import type { ListCursor, ListItem, ListSubject } from "../../core/jobs/listing-fields.ts";
+import type { AnswerOf, JobQuestion, QuestionOf } from "../../core/jobs/questions.ts";
+import { limits } from "../../core/kernel/limits.ts";
+import { isUnsupported, overLimit } from "./errors.ts";
+
+export type Ask = <Question extends JobQuestion>(question: Question) => Promise<AnswerOf<Question["type"]>>;
+export type Ranks = Pick<QuestionOf<"list">, "start" | "end" | "ascending">;
+type RankQuestion = QuestionOf<"range" | "logs" | "children" | "schedulers">;
+
+export interface Listed {
+  readonly items: readonly Omit<ListItem, "list">[];
+  /** The length of the whole list when the listing began. */
+  readonly total: number;
+}
+
+/** @returns one result for each of the subject's lists */
+export async function readLists(ask: Ask, queue: string, of: ListSubject, ranks: Ranks): Promise<Listed[]> {
+  try {
+    return await readByPlace(ask, queue, of, ranks);
+  } catch (error) {
+    if (!isUnsupported(error)) throw error;
+    const skipped = of.type === "children" ? of.after : 0;
+    return await Promise.all(toRankQuestions(queue, of, ranks).map((question) => readByRank(ask, question, skipped)));
+  }
+}
+
+async function readByPlace(ask: Ask, queue: string, of: ListSubject, ranks: Ranks): Promise<Listed[]> {
+  const latest = new Map<string, ListItem>();
+  let totals: readonly number[] | undefined;
+  let cursor: ListCursor | undefined;
+  let catchUps = 0;
+  do {
+    const page = await ask({ type: "list", queue, of, ...ranks, cursor });
+    for (const item of page.items) {
+      latest.delete(item.id);
+      latest.set(item.id, item);
+    }
+    totals ??= page.totals;
+    cursor = page.cursor;
+    if (cursor?.list === totals.length && ++catchUps > limits.maxCatchUpSteps) throw overLimit("maxCatchUpSteps");
+  } while (cursor !== undefined);
+
+  const { start, end, ascending } = ranks;
+  // Items may have moved into the range. They were read last, so they are the ones to go if there are too many.
+  const most = start < 0 === end < 0 ? end - start + 1 : Infinity;
+  return totals.map((total, list) => {
+    const items = [...latest.values()].filter((item) => item.list === list).slice(0, most);
+    items.sort((a, b) => a.score - b.score || a.sequence - b.sequence);
+    return { items: ascending ? items : items.reverse(), total };
+  });
+}
+
+function toRankQuestions(queue: string, of: ListSubject, ranks: Ranks): RankQuestion[] {
+  switch (of.type) {
+    case "jobs":
+      return of.states.map((state) => ({ type: "range", queue, state, ...ranks }));
+    case "logs":
+      return [{ type: "logs", queue, id: of.id, ...ranks }];
+    case "children":
+      return of.kinds.map((kind) => ({ type: "children", queue, id: of.id, kind, ...ranks }));
+    case "schedulers":
+      return [{ type: "schedulers", queue, id: undefined, ...ranks }];
+  }
+}
+
+/** For a cluster below feature level 14. Ranks shift between two answers, so this may omit or repeat items. */
+async function readByRank(ask: Ask, question: RankQuestion, skipped: number): Promise<Listed> {
+  const items: Listed["items"][number][] = [];
+  let total: number | undefined;
+  let start: number | undefined = question.start + skipped;
+  do {
+    const page: AnswerOf<RankQuestion["type"]> = await ask({ ...question, start, end: question.end + skipped });
+    for (const { id = "", score = 0, value = new Uint8Array() } of toItems(page)) {
+      items.push({ id, score, sequence: skipped + items.length + 1, value });
+    }
+    total ??= page.total - skipped;
+    start = page.next;
+  } while (start !== undefined);
+  return { items, total };
+}
+
+function toItems(
+  page: AnswerOf<RankQuestion["type"]>,
+): { id?: string; score?: number; value?: Uint8Array | undefined }[] {
+  switch (page.type) {
+    case "range":
+      return page.ids.map((id) => ({ id }));
+    case "logs":
+      return page.rows.map((value) => ({ value }));
+    case "children":
+      return page.children.map(({ key, value }) => ({ id: `${key.queue}:${key.id}`, value }));
+    case "schedulers":
+      return page.schedulers.map(({ id, nextMs }) => ({ id, score: nextMs }));
+  }
+}
+
+/** @returns undefined for a list that has no jobs here, such as `paused` */
+export function toJobState(type: string): JobState | undefined {
+  const state = type === "wait" ? "waiting" : JOB_STATES.find((known) => known === type);
+  // BullMQ and its dashboards also ask for these two types.
+  if (state === undefined && type !== "paused" && type !== "repeat") {
+    const shown = JSON.stringify(String(type).slice(0, limits.maxShownName));
+    warnOnce(`${shown} is not a job state, so it matches no job. Use one of ${JOB_STATES.join(", ")}.`);
+  }
+  return state;
+}
+
+export function toRanks(start = 0, end = -1, ascending = true): Ranks {
+  const rank = (value: number): number => Math.max(-MAX_MS, Math.min(Math.trunc(value) || 0, MAX_MS));
+  return { start: rank(start), end: rank(end), ascending };
+}

@@ -1,0 +1,128 @@
+import type { JobsOptions, RepeatableOptions } from "bullmq";
+import type { CommandOf } from "../../core/jobs/commands.ts";
+import type { AnswerOf } from "../../core/jobs/questions.ts";
+import { limits } from "../../core/kernel/limits.ts";
+import { encodeText, toJobGroup, encodeJson, toPriority, decodeText } from "./convert.ts";
+import { overLimit } from "./errors.ts";
+import { checkJobOptions, checkSchedule, isOn, stringifyOptions } from "./job-options.ts";
+import { toRanks } from "./listing.ts";
+import { toNonNegativeInteger, toIntegerIfSet } from "./numbers.ts";
+import { expected, type RemoteQueue } from "./remote-queue.ts";
+
+type Iteration = Omit<CommandOf<"advanceScheduler">, "type" | "producer">;
+
+/** The methods of job schedulers. BullMQ computes the due times of cron patterns, and the table those of intervals. */
+export class Schedulers {
+  constructor(private readonly queue: RemoteQueue) {}
+
+  async addJobScheduler(
+    id: string,
+    nextMillis: number,
+    templateData: string,
+    templateOpts: JobsOptions,
+    schedule: RepeatableOptions,
+    jobOpts: JobsOptions,
+  ): Promise<[string, number]> {
+    checkSchedule(schedule);
+    checkJobOptions(templateOpts);
+    const { name, every, offset, startDate, endDate, limit, pattern, tz } = schedule;
+    const iteration = this.toIteration(id, nextMillis, jobOpts);
+    const data = encodeText(templateData);
+    const details = encodeJson({ endDate, limit, pattern, tz, opts: unlessEmpty(stringifyOptions(templateOpts)) });
+    if (data.length + details.length + iteration.options.length > limits.maxJobBytes) throw overLimit("maxJobBytes");
+    const next = await this.queue.run(
+      "scheduled",
+      {
+        type: "setScheduler",
+        ...iteration,
+        name: String(name),
+        data,
+        details,
+        everyMs: every ? toNonNegativeInteger(every) || 1 : undefined,
+        offsetMs: toIntegerIfSet(offset),
+        startMs: toIntegerIfSet(startDate),
+      },
+      { command: "addJobScheduler" },
+    );
+    return [next.id, next.delayMs];
+  }
+
+  async updateJobSchedulerNextMillis(
+    id: string,
+    nextMillis: number,
+    _templateData: string,
+    jobOpts: JobsOptions,
+    producer = "",
+  ): Promise<string | null> {
+    const command = { type: "advanceScheduler", ...this.toIteration(id, nextMillis, jobOpts), producer } as const;
+    const result = await this.queue.execute(command).catch(this.queue.endRetries);
+    return result.type === "count" ? null : expected("scheduled", result, { command: "updateJobScheduler" }).id;
+  }
+
+  /** @returns 0 if the scheduler was removed, and 1 if there was none */
+  async removeJobScheduler(id: string): Promise<number> {
+    return 1 - (await this.queue.count({ type: "removeScheduler", queue: this.queue.name, id: String(id) }));
+  }
+
+  /** @returns the names and values of the scheduler's fields in turn, and its next due time */
+  async getJobScheduler(id: string): Promise<[string[] | null, string | null]> {
+    const [found] = await this.find(String(id));
+    return found === undefined ? [null, null] : [toRedisFields(found).flat(), String(found.nextMs)];
+  }
+
+  async getJobSchedulerData(id: string): Promise<Record<string, string>> {
+    return Object.fromEntries((await this.find(id)).flatMap(toRedisFields));
+  }
+
+  async isJobScheduler(id: string): Promise<boolean> {
+    return (await this.find(id).catch(this.queue.endRetries)).length > 0;
+  }
+
+  async getJobSchedulersRange(start: number, end: number, asc: boolean): Promise<string[]> {
+    const { items } = await this.queue.list({ type: "schedulers" }, toRanks(start, end, asc));
+    return items.flatMap(({ id, score: nextMs }) => [id, `${nextMs}`]);
+  }
+
+  async getJobSchedulersCount(): Promise<number> {
+    return (await this.queue.ask({ type: "schedulers", queue: this.queue.name, id: undefined, ...toRanks(1, 0) }))
+      .total;
+  }
+
+  /** The list has the scheduler with this id, or is empty. */
+  private async find(id: string): Promise<AnswerOf<"schedulers">["schedulers"]> {
+    return (await this.queue.ask({ type: "schedulers", queue: this.queue.name, id, ...toRanks() })).schedulers;
+  }
+
+  private toIteration(id: string, nextMillis: number, opts: JobsOptions): Iteration {
+    return {
+      queue: this.queue.name,
+      id: String(id),
+      wallMs: Date.now(),
+      nextMs: toNonNegativeInteger(nextMillis),
+      options: encodeText(stringifyOptions(opts)),
+      priority: toPriority(opts.priority),
+      lifo: isOn(opts.lifo, "lifo"),
+      group: toJobGroup(opts),
+    };
+  }
+}
+
+function unlessEmpty(json: string): string | undefined {
+  return json === "{}" ? undefined : json;
+}
+
+/** The fields of the hash that Redis would have. */
+function toRedisFields(scheduler: AnswerOf<"schedulers">["schedulers"][number]): [string, string][] {
+  const fields: Record<string, string | number | null | undefined> = {
+    ...(JSON.parse(decodeText(scheduler.details)) as object),
+    name: scheduler.name,
+    data: unlessEmpty(decodeText(scheduler.data)),
+    every: scheduler.everyMs,
+    offset: scheduler.offsetMs,
+    startDate: scheduler.startMs,
+    ic: scheduler.iterations,
+  };
+  return Object.entries(fields).flatMap(([name, value]) =>
+    value === undefined || value === null ? [] : [[name, `${value}`]],
+  );
+}

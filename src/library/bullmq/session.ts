@@ -1,0 +1,154 @@
+import * as bullmq from "bullmq";
+import { backendAccessOf, deferFor } from "../client/backend-access.ts";
+import type { Cluster } from "../client/cluster.ts";
+import { deferCallback } from "../client/context.ts";
+import type { MufakatError } from "../client/errors.ts";
+import type { JobCommand } from "../../core/jobs/commands.ts";
+import type { AnswerOf, JobQuestion } from "../../core/jobs/questions.ts";
+import type { JobResult } from "../../core/jobs/results.ts";
+import { closed, forBullmq } from "./errors.ts";
+import { JobLink } from "./link.ts";
+import { OutageWatch } from "./outages.ts";
+
+/** The module keeps the real timers, because the application's tests may replace the global ones with fakes. */
+const { setTimeout, clearTimeout } = globalThis;
+
+/** How long a closing backend waits for the results of its last commands. */
+const CLOSE_MS = 5_000;
+/** The pause after a failure that BullMQ would repeat at once. Otherwise it would flood the node and the log. */
+export const RETRY_MS = 1_000;
+
+/** @returns a function that cancels the timer */
+export function after(delayMs: number, run: () => void): () => void {
+  const timer = setTimeout(run, delayMs);
+  return () => clearTimeout(timer);
+}
+
+/** Resolves after the delay, or as soon as the signal has aborted. */
+export function pause(delayMs: number, signal: AbortSignal): Promise<void> {
+  return new Promise((resolve) => {
+    if (signal.aborted) return resolve();
+    const end = (): void => {
+      cancel();
+      signal.removeEventListener("abort", end);
+      resolve();
+    };
+    const cancel = after(delayMs, end);
+    signal.addEventListener("abort", end);
+  });
+}
+
+/** What one of BullMQ's objects has in place of a Redis connection: a link for each prefix that it uses. */
+export class Session {
+  private readonly links = new Map<string, JobLink>();
+  private readonly prefixes = new Set<string>();
+  private readonly closer = new AbortController();
+  /** Aborts when the session has closed, and ends the calls that still repeat. */
+  private readonly ender = new AbortController();
+  private readonly outages: OutageWatch;
+  private pending = 0;
+  private releaseClient: (() => void) | undefined;
+
+  /**
+   * @param isPatient makes calls outlast an outage, as a Worker's must. A producer's fail after the client's timeout.
+   * @param onOutage gets the failures that the application should hear of, although the calls go on
+   */
+  constructor(
+    private readonly cluster: Cluster,
+    private readonly isPatient: boolean,
+    private readonly onOutage: (error: Error) => void = () => {},
+  ) {
+    this.outages = new OutageWatch(cluster);
+  }
+
+  /** Aborts when the session begins to close. */
+  get signal(): AbortSignal {
+    return this.closer.signal;
+  }
+
+  defer(run: () => void): void {
+    deferFor(this.cluster, run);
+  }
+
+  execute(prefix: string, command: JobCommand): Promise<JobResult> {
+    return this.run(prefix, () => this.linkTo(prefix).execute(command));
+  }
+
+  ask<Question extends JobQuestion>(prefix: string, question: Question): Promise<AnswerOf<Question["type"]>> {
+    return this.run(prefix, () => this.linkTo(prefix).ask(question));
+  }
+
+  /** @param signal must abort when the session closes */
+  wait<Question extends JobQuestion>(
+    prefix: string,
+    question: Question,
+    timeoutMs: number,
+    signal: AbortSignal,
+  ): Promise<AnswerOf<Question["type"]>> {
+    return this.run(prefix, () => this.linkTo(prefix).wait(question, timeoutMs, signal));
+  }
+
+  /**
+   * Asks the first question. A patient link would also repeat it while the cluster is below the level of jobs, and the
+   * application would never learn why nothing happens.
+   */
+  async greet<Question extends JobQuestion>(prefix: string, question: Question): Promise<AnswerOf<Question["type"]>> {
+    for (const { signal } = this; ; await pause(RETRY_MS, signal)) {
+      try {
+        return await this.run(prefix, () => new JobLink(this.cluster, prefix).wait(question, 0, signal));
+      } catch (error) {
+        if (!this.isPatient || signal.aborted || !(error instanceof bullmq.ConnectionClosedError)) throw error;
+      }
+    }
+  }
+
+  /** Gives the pending calls some time to end, and refuses all later ones. */
+  async close(): Promise<void> {
+    this.closer.abort();
+    if (this.pending > 0) await pause(CLOSE_MS, this.ender.signal);
+    this.end();
+  }
+
+  /** Makes `close` wait for the task, which may make several calls. */
+  keepOpen<Reply>(task: () => Promise<Reply>): Promise<Reply> {
+    return this.run(undefined, task);
+  }
+
+  /** @param prefix is given if the task is one call, whose success shows that the cluster answers */
+  private async run<Reply>(prefix: string | undefined, task: () => Promise<Reply>): Promise<Reply> {
+    if (this.ender.signal.aborted) throw closed();
+    this.pending++;
+    this.releaseClient ??= backendAccessOf(this.cluster)?.retain(this.onAttemptFailed);
+    if (prefix !== undefined) this.prefixes.add(prefix);
+    try {
+      const reply = await task();
+      if (prefix !== undefined) this.outages.answered();
+      return reply;
+    } catch (error) {
+      throw forBullmq(error, this.isPatient);
+    } finally {
+      if (--this.pending === 0 && this.signal.aborted) this.end();
+    }
+  }
+
+  private end(): void {
+    this.ender.abort();
+    // A call that still repeats would connect the client again.
+    if (this.pending > 0) return;
+    this.releaseClient?.();
+    this.releaseClient = undefined;
+  }
+
+  private readonly onAttemptFailed = (cause: MufakatError, prefix: string): void => {
+    if (this.signal.aborted || this.pending === 0 || !this.prefixes.has(prefix)) return;
+    const error = this.outages.failed(cause, performance.now());
+    if (error !== undefined) deferCallback(this.onOutage)(error);
+  };
+
+  private linkTo(prefix: string): JobLink {
+    const { links, cluster, isPatient, ender } = this;
+    const link = links.get(prefix) ?? new JobLink(cluster, prefix, isPatient ? ender.signal : undefined);
+    links.set(prefix, link);
+    return link;
+  }
+}

@@ -1,0 +1,173 @@
+import { warnOnce } from "../client/warnings.ts";
+import type { ClaimTerms, JobView } from "../../core/jobs/fields.ts";
+import type { ResultOf } from "../../core/jobs/results.ts";
+import { type NextJob, NO_JOB, toNextJob } from "./convert.ts";
+import { isUnsupported } from "./errors.ts";
+import type { RemoteQueue } from "./remote-queue.ts";
+import { after } from "./session.ts";
+import type { LoopToken, Slots } from "./slots.ts";
+
+/** A cluster that knows no shares is asked again after this time, because it may have been upgraded. */
+const ASK_AGAIN_MS = 60_000;
+/** The longest that a Worker leaves the rest of a burst to other workers, which may be busy or dead. */
+const MAX_YIELD_MS = 100;
+/** A processor that blocks the event loop delays the fetches. No lock is renewed meanwhile, so the jobs go back. */
+const MAX_HANDOVER_MS = 1_000;
+
+/** What a share answers to the Worker's next fetches, which follow within one turn of the event loop. */
+interface Handover {
+  readonly answers: { readonly token: string; readonly job: JobView | undefined }[];
+  readonly limitedMs: number;
+  readonly untilMs: number;
+  readonly end: () => void;
+}
+
+/**
+ * Fills a Worker's free slots with one commit (rule J7). A Worker fetches for one slot after another, so a claim locks
+ * its jobs with the tokens of the fetches that will follow. The jobs that the Worker does not fetch at once go back.
+ */
+export class Shares {
+  /** Whether the cluster is known to have the feature level for shares. */
+  isSupported = false;
+  /** How many jobs were waiting when the Worker was last woken, or 0 if it has claimed since. */
+  seen = 0;
+  private askAgainMs = -Infinity;
+  /** Pending from a claim until its jobs are handed over or on their way back. */
+  private current: Promise<void> | undefined;
+  private handover: Handover | undefined;
+  private mayYield = false;
+  private yieldUntilMs = 0;
+  private stopYielding = (): void => {};
+
+  constructor(
+    private readonly queue: RemoteQueue,
+    private readonly slots: Slots,
+  ) {}
+
+  /** Whether jobs may be claimed that have not been handed over. */
+  get isUnderWay(): boolean {
+    return this.current !== undefined;
+  }
+
+  /** Asks a question, because a refused command would also fail the others in its request. */
+  async checkSupport(signal: AbortSignal): Promise<void> {
+    if (this.isSupported || performance.now() < this.askAgainMs) return;
+    const { session, prefix, name: queue } = this.queue;
+    try {
+      this.seen = (await session.wait(prefix, { type: "backlog", queue, wallMs: Date.now() }, 0, signal)).jobs;
+      this.isSupported = true;
+    } catch (error) {
+      if (!this.noteRefusal(error) && !signal.aborted) throw error;
+    }
+  }
+
+  /** @returns whether the error says that the cluster knows no shares */
+  noteRefusal(error: unknown): boolean {
+    if (!isUnsupported(error)) return false;
+    this.isSupported = false;
+    this.askAgainMs = performance.now() + ASK_AGAIN_MS;
+    warnOnce("Workers claim one job at a time, which is slower, until all nodes run 0.5.0 without --hold-level.");
+    return true;
+  }
+
+  /** Sends a command that claims. It waits for a share that is under way, whose earlier jobs might yet go back. */
+  async inOrder<Result>(send: () => Promise<Result>): Promise<Result> {
+    while (this.current !== undefined) await this.current;
+    // Each result must take the same number of microtasks from here on, or the jobs of one reply would change places.
+    return await send();
+  }
+
+  /** Must be called through {@link inOrder}. @returns the answer to the first fetch */
+  async claim(first: LoopToken, terms: ClaimTerms, isAbandoned: () => boolean): Promise<NextJob> {
+    const { queue, seen } = this;
+    const slots = this.slots.free;
+    const end = this.begin();
+    const sentMs = performance.now();
+    let share: ResultOf<"share">;
+    try {
+      const command = { type: "claimShare", queue: queue.name, wallMs: Date.now(), terms, slots, seen } as const;
+      share = await queue.run("share", { ...command, ...first });
+    } catch (error) {
+      end();
+      throw error;
+    }
+    const { jobs, limitedMs, hasMore, isDivided } = share;
+    // The same reply may have had earlier jobs for other slots, which take longer on their way through BullMQ.
+    if (jobs.length > 0) await new Promise<void>((resolve) => queue.session.defer(resolve));
+    const nowMs = performance.now();
+    const isLast = jobs.length === 0 || !hasMore || limitedMs > 0;
+    const nexts = isLast && jobs.length < slots ? [...jobs, undefined] : jobs;
+    if (isDivided && !isLast) this.yieldUntilMs = nowMs + Math.min((jobs.length - 1) * (nowMs - sentMs), MAX_YIELD_MS);
+
+    const answers = nexts.map((job, at) => ({ token: `${first.tokenStem}${first.firstToken + at}`, job }));
+    // The locks began with the commit. After a late reply, other workers may have taken the jobs over.
+    const untilMs = Math.min(nowMs + MAX_HANDOVER_MS, sentMs + terms.lockMs / 4);
+    const handover = { answers, limitedMs, untilMs, end };
+    this.handover = handover;
+    queue.session.defer(() => this.close(handover));
+    return isAbandoned() ? NO_JOB : this.next(handover);
+  }
+
+  /** The answer to a fetch, if the last share has one. */
+  take(token: string): NextJob | undefined {
+    const { handover } = this;
+    if (handover?.answers[0]?.token !== token) return undefined;
+    return performance.now() > handover.untilMs ? undefined : this.next(handover);
+  }
+
+  /**
+   * After its share of a burst, a Worker leaves the rest to the others for as long as single claims would have taken.
+   * Otherwise it would take the share of a worker that is one commit late.
+   */
+  async yieldToOthers(): Promise<void> {
+    const restMs = this.yieldUntilMs - performance.now();
+    this.yieldUntilMs = 0;
+    if (restMs <= 0 || !this.mayYield) return;
+    await new Promise<void>((resolve) => {
+      const stopTimer = after(Math.min(restMs, MAX_YIELD_MS), resolve);
+      this.stopYielding = () => {
+        stopTimer();
+        resolve();
+      };
+    });
+  }
+
+  /** A job has ended, or the Worker stops. While it yields, it could neither start a slot's next job nor close. */
+  hurry(): void {
+    this.mayYield = false;
+    this.stopYielding();
+  }
+
+  /** @returns a function that lets other claims be sent, and the session close */
+  private begin(): () => void {
+    let release = (): void => {};
+    const current = new Promise<void>((resolve) => (release = resolve));
+    // The further `await` keeps the session open until the commands that wait in `inOrder` are sent.
+    this.queue.session.keepOpen(async () => await current).catch(() => {});
+    this.current = current;
+    this.seen = 0;
+    this.mayYield = true;
+    return () => {
+      this.current = undefined;
+      release();
+    };
+  }
+
+  /** @throws {SyntaxError} if the job is unreadable, which fails only this fetch */
+  private next(handover: Handover): NextJob {
+    const answer = handover.answers.shift();
+    if (handover.answers.length === 0) this.close(handover);
+    return toNextJob(this.queue.prefix, answer?.job, handover.limitedMs);
+  }
+
+  private close(handover: Handover): void {
+    if (this.handover !== handover) return;
+    this.handover = undefined;
+    const locks = handover.answers.flatMap(({ token, job }) => (job === undefined ? [] : [{ id: job.id, token }]));
+    if (locks.length > 0) {
+      this.slots.shrink();
+      this.queue.unclaim(locks);
+    }
+    handover.end();
+  }
+}

@@ -1,0 +1,125 @@
+import { LEASE_MS } from "../../../core/cache/lease.ts";
+import type { Poll } from "../../../core/cache/loan-messages.ts";
+import { Lender, type Moment, type NearCopies, type NearCopy } from "../../../core/cache/near-copies.ts";
+import type { Caller } from "../caller.ts";
+import type { Clock } from "../clock.ts";
+import type { MufakatError } from "../errors.ts";
+import { type Output, routes } from "../operations.ts";
+import type { RemoteNode } from "../remote-node.ts";
+import { warnOnce } from "../warnings.ts";
+
+class PolledLender extends Lender {
+  /** A copy was read since the last poll ended. `hits` cannot tell, because the reads of tags do not count there. */
+  wasRead = false;
+}
+
+/** Keeps the lease of a copy's lender alive. */
+export function noteRead({ lender }: NearCopy): void {
+  // The cast is safe: `Lenders` creates all of a client's lenders.
+  (lender as PolledLender).wasRead = true;
+}
+
+/** A node that lends copies of cached values to this client. */
+interface Source {
+  readonly node: RemoteNode;
+  readonly lender: PolledLender;
+  isPolling: boolean;
+  /** About when the application last read one of the node's keys. */
+  readAtMs: number;
+}
+
+/** A client that has not read for this long gives up its lease, and sends nothing until it reads again. */
+const IDLE_MS = 3_000;
+/** A poll times out after the length of a lease, because a later reply could only grant a lease that has expired. */
+const POLL_TIMEOUT_MS = LEASE_MS;
+/** `close()` waits this long for a node to confirm that the client has given up its lease. */
+const GOODBYE_MS = 250;
+/** The pause after a node has refused a poll, for example because it runs an older release. */
+const REFUSED_MS = 10_000;
+
+export function momentOf(clock: Clock): Moment {
+  return { monotonicMs: clock.monotonicMs(), wallMs: clock.wallMs() };
+}
+
+/** Polls the nodes that lend to a near cache, for as long as the application reads. */
+export class Lenders {
+  slowPeriods = 0;
+  private readonly sources = new Map<RemoteNode, Source>();
+  private isClosed = false;
+
+  constructor(
+    private readonly caller: Caller,
+    private readonly copies: NearCopies,
+  ) {
+    caller.closers.leases.add(() => this.close());
+  }
+
+  /** Returns the lender for the node that gets the key's requests, and starts to poll that node if necessary. */
+  choose(key: string, { monotonicMs }: Moment): Lender | undefined {
+    const node = this.isClosed ? undefined : this.caller.nodes.choose("cache.borrow", undefined, key);
+    if (node === undefined) return undefined;
+    // The near cache needs a WebSocket. Over HTTP, a load balancer could send each poll to a different node.
+    if (!node.isConnection) {
+      warnOnce("the near cache is off, because the client uses HTTP.");
+      return undefined;
+    }
+    let source = this.sources.get(node);
+    if (source === undefined) {
+      this.sources.set(node, (source = { node, lender: new PolledLender(), isPolling: false, readAtMs: 0 }));
+    }
+    source.readAtMs = monotonicMs;
+    if (!source.isPolling && monotonicMs >= source.lender.barredUntilMs) void this.keepPolling(source);
+    return source.lender;
+  }
+
+  private async keepPolling(source: Source): Promise<void> {
+    const { clock } = this.caller;
+    const { lender } = source;
+    source.isPolling = true;
+    try {
+      for (let isReading = true; isReading && !this.isClosed;) {
+        const { barred_ms: barredMs } = await this.poll(source, "reading", POLL_TIMEOUT_MS);
+        const nowMs = clock.monotonicMs();
+        if (lender.wasRead) source.readAtMs = nowMs;
+        lender.wasRead = false;
+        if (barredMs > LEASE_MS) this.wasSlow();
+        isReading = barredMs === 0 && nowMs - source.readAtMs < IDLE_MS;
+      }
+      if (lender.borrower !== 0 && !this.isClosed) await this.poll(source, "resting", POLL_TIMEOUT_MS);
+    } catch (cause) {
+      const { code, message } = cause as MufakatError;
+      // End the lease, so that the next read misses and polls again. Otherwise the node could not reach this client to
+      // recall a copy, and would wait for the lease to expire.
+      lender.lease.end();
+      if (code !== "no_connection") lender.barredUntilMs = clock.monotonicMs() + REFUSED_MS;
+      if (code === "forbidden") warnOnce(`the near cache is off. ${message}`);
+    }
+    source.isPolling = false;
+  }
+
+  private async poll(
+    { node, lender }: Source,
+    intent: Poll["intent"],
+    timeoutMs: number,
+  ): Promise<Output<"cache.poll">> {
+    const poll = this.copies.poll(lender, intent);
+    const sentAt = momentOf(this.caller.clock);
+    // Nodes of 0.3.0 refuse a poll with a client name. They can be recognized by their lack of `cache.keep`.
+    const input = node.offers("cache.keep") ? { ...poll, client: this.caller.name } : { ...poll };
+    const request = { name: "cache.poll", route: routes["cache.poll"], input };
+    const reply = (await node.send(request, timeoutMs)) as Output<"cache.poll">;
+    const { borrower, recalled, recalls, lease_ms: leaseMs, barred_ms: barredMs } = reply;
+    this.copies.polled(lender, poll, sentAt, { borrower, recalled, recalls, leaseMs, barredMs });
+    return reply;
+  }
+
+  private wasSlow(): void {
+    this.slowPeriods++;
+    warnOnce("this process was too slow to drop a copy, which delayed a write. Its near cache rests for a minute.");
+  }
+
+  private close(): Promise<unknown> {
+    this.isClosed = true;
+    return Promise.allSettled(Array.from(this.sources.values(), (source) => this.poll(source, "leaving", GOODBYE_MS)));
+  }
+}

@@ -1,0 +1,226 @@
+import { utf8Length } from "../../../core/kernel/utf8.ts";
+import { limits } from "../api/limits.ts";
+import type { Caller, RequestOptions } from "../caller.ts";
+import { settles } from "../clock.ts";
+import { bindContext } from "../context.ts";
+import { abortError, closedError, inRange, MufakatError } from "../errors.ts";
+import type { Output } from "../operations.ts";
+import { type OptionReaders, requestOptions } from "../options.ts";
+import { readFlag, readLimit, readListener, readNumber, refuseGenerator } from "../values.ts";
+import { warnOfOutage } from "../warnings.ts";
+import { fill, type Load, type Loaded, type Loader, type LoadSteps, runLoader } from "./fill.ts";
+import { FAIL_OPEN_MS, type Outages } from "./outages.ts";
+
+export interface FailOpenOptions {
+  /**
+   * While the cache is unavailable, a read misses, a loader runs at once, and nothing is stored. `timeoutMs` then
+   * defaults to 1,000, and only the calls that discover the outage wait that long. A single slow key affects only its
+   * own calls.
+   */
+  readonly failOpen?: boolean | undefined;
+  /** Receives the cause, just before the call goes on without the cache. Defaults to a warning once a minute. */
+  readonly onFailOpen?: ((error: MufakatError) => void) | undefined;
+}
+
+export interface LoadOptions extends RequestOptions, FailOpenOptions {
+  /** The TTL of the loaded value. */
+  readonly ttlMs?: number | undefined;
+  /** How long to wait for other loaders before failing with `lock_held`. Defaults to 60,000. */
+  readonly waitMs?: number | undefined;
+  /** How long the other callers wait if this process dies while it loads. Defaults to 10,000. */
+  readonly leaseMs?: number | undefined;
+  /** How long the loader may run. After that its signal aborts, the key is free, and the call fails with `load_timeout`. */
+  readonly loaderTimeoutMs?: number | undefined;
+}
+
+export const loadOptions: OptionReaders<LoadOptions> = {
+  ...requestOptions,
+  ttlMs: readNumber,
+  waitMs: readLimit,
+  leaseMs: readNumber,
+  loaderTimeoutMs: readLimit,
+  failOpen: readFlag,
+  onFailOpen: readListener,
+};
+
+interface Call extends Load {
+  readonly options: LoadOptions;
+  /** The end of `waitMs`. */
+  readonly untilMs: number;
+  /** The end of the present step's wait. `timeoutMs` counts from here. */
+  stepEndMs: number;
+  /** The fill that the call waits for. Empty if the nodes do not name their fills. */
+  fillId?: string | undefined;
+}
+
+type Reply = Output<"cache.beginFill"> | { readonly status: "failed"; readonly error: MufakatError };
+
+/** One request, which the concurrent calls for a key share. */
+interface Round {
+  /** The number of calls that had begun when it was sent. Later ones must not take its value (rule C1). */
+  readonly calls: number;
+  readonly dueMs: number;
+  readonly reply: Promise<Reply>;
+  /** The load that one of its calls has started because of the reply, and that call's signal. */
+  load?: readonly [Promise<Loaded>, AbortSignal | undefined];
+}
+
+export const DEFAULT_WAIT_MS = 60_000;
+const DEFAULT_LEASE_MS = 10_000;
+/** The longest wait of one request. Short, because the runtime may queue an extension behind waiting requests. */
+const POLL_MS = 2_000;
+
+/**
+ * Runs one client's `getOrLoad` calls on the cache's fill tokens. Each call runs its own loop, so a loader runs in its
+ * caller's context.
+ *
+ * A call waits for at most two loads. If the first leaves no value, the calls that waited for it share the outcome of one
+ * more. If another process has taken the token for that, this one loads beside it, because it could not see that load fail.
+ */
+export class Loads {
+  private readonly rounds = new Map<string, Round>();
+  private calls = 0;
+
+  constructor(
+    private readonly caller: Caller,
+    private readonly outages: Outages,
+  ) {}
+
+  /** @param ttl in seconds */
+  getOrLoad(
+    key: string,
+    loader: Loader<unknown>,
+    ttl: number | undefined,
+    options: LoadOptions,
+    steps?: LoadSteps,
+  ): Promise<Loaded> {
+    const call = this.newCall(key, loader, ttl, options);
+    return this.run(steps === undefined ? call : { ...call, steps });
+  }
+
+  /** Runs the loader with the call's signal and time limit, and stores nothing. */
+  runUncached(key: string, loader: Loader<unknown>, options: LoadOptions): Promise<Loaded> {
+    return runLoader(this.caller, this.newCall(key, loader, undefined, options));
+  }
+
+  private newCall(key: string, loader: Loader<unknown>, ttl: number | undefined, options: LoadOptions): Call {
+    const { caller } = this;
+    const { signal, failOpen, timeoutMs = Math.min(caller.timeoutMs, failOpen ? FAIL_OPEN_MS : Infinity) } = options;
+    readLoader(loader);
+    // No node checks the key during an outage.
+    if (failOpen) inRange("The key's length", typeof key === "string" ? utf8Length(key) : 0, 1, limits.maxNameBytes);
+    inRange("timeoutMs", timeoutMs, 1, limits.maxRetryMs);
+    const leaseMs = inRange("leaseMs", options.leaseMs ?? DEFAULT_LEASE_MS, limits.minTtlMs, limits.maxFillMs);
+    const stepEndMs = caller.clock.monotonicMs();
+    const untilMs = stepEndMs + inRange("waitMs", options.waitMs ?? DEFAULT_WAIT_MS, 0, Infinity);
+    const loaderTimeoutMs = inRange("loaderTimeoutMs", options.loaderTimeoutMs ?? Infinity, 1, Infinity);
+    return { key, loader, ttl, leaseMs, timeoutMs, loaderTimeoutMs, signal, options, untilMs, stepEndMs };
+  }
+
+  private async run(call: Call): Promise<Loaded> {
+    const { caller } = this;
+    const { clock } = caller;
+    const { signal, timeoutMs, untilMs } = call;
+    const { failOpen } = call.options;
+    const number = ++this.calls;
+    let hasWaited = false;
+    for (;;) {
+      if (signal?.aborted) throw abortError(signal);
+      const outage = failOpen && !caller.isClosing && this.outages.causeFor(call.key);
+      if (outage) return this.failOpen(call, outage);
+      const { fillId } = call;
+      const isWaiting = fillId !== undefined;
+      const dueMs = call.stepEndMs + timeoutMs;
+      const lane = `${!failOpen} ${fillId} ${call.key}`;
+      const joined = this.rounds.get(lane);
+      const round = joined ?? this.ask(lane, call);
+      const follow = (work: Promise<unknown>, endMs: number): Promise<boolean> =>
+        settles(clock, work, endMs - clock.monotonicMs(), signal);
+      const isAnswered = !joined || (await follow(round.reply, isWaiting ? untilMs : dueMs));
+      const reply = isAnswered ? await round.reply : failed(lateError(call, isWaiting));
+      const nowMs = clock.monotonicMs();
+      if (reply.status === "failed") {
+        const { error } = reply;
+        if (failOpen && error.retryable) {
+          this.outages.failed(call.key, error, call.stepEndMs);
+          return this.failOpen(call, error);
+        }
+        // Another call's signal or earlier deadline is no reason to fail this one.
+        const isForeign = error.retryable ? dueMs > round.dueMs + timeoutMs / 10 : error.code === "aborted";
+        if (joined && isAnswered && isForeign) continue;
+        throw error;
+      }
+      this.outages.answered(nowMs);
+      const isFresh = number <= round.calls;
+      if (reply.status === "found" && isFresh) return reply;
+      const isReplaced = reply.status === "loading" && fillId && reply.fill_id !== fillId;
+      if (!round.load && (isReplaced || reply.status === "granted")) {
+        const load =
+          reply.status === "granted" ? fill(caller, call, reply.fill_token, dueMs - nowMs) : runLoader(caller, call);
+        round.load = [load, signal];
+        return load;
+      }
+      if (round.load && hasWaited) {
+        const [load, loadSignal] = round.load;
+        if (!(await follow(load, untilMs))) throw lateError(call, true);
+        if (loadSignal?.aborted !== true) return load;
+      }
+      hasWaited ||= reply.status !== "found";
+      call.fillId = reply.status === "loading" && isFresh ? (reply.fill_id ?? "") : undefined;
+      if (call.fillId !== undefined && nowMs >= untilMs) throw lateError(call, true);
+      // While the client closes, a handler may still wait for a short load.
+      if (call.fillId !== undefined && isWaiting && caller.isClosing) throw closedError();
+      call.stepEndMs = Math.min(untilMs, clock.monotonicMs() + (call.fillId === undefined ? 0 : POLL_MS));
+    }
+  }
+
+  private ask(lane: string, { key, leaseMs, timeoutMs, signal, options, stepEndMs, fillId }: Call): Round {
+    const waitMs = stepEndMs - this.caller.clock.monotonicMs();
+    const input = { key, lease: leaseMs / 1000, wait: Math.max(0, waitMs) / 1000, fill_id: fillId || undefined };
+    const stopWatching = options.failOpen ? this.outages.watch(Math.max(0, waitMs + timeoutMs / 2)) : undefined;
+    const reply = this.caller
+      .call("cache.beginFill", input, {
+        signal,
+        timeoutMs: Math.max(1, timeoutMs + Math.min(0, waitMs)),
+        repeatable: true,
+        retryMs: options.failOpen ? 0 : undefined,
+      })
+      .catch(failed)
+      .finally(() => {
+        stopWatching?.();
+        this.rounds.delete(lane);
+      });
+    const round = { calls: this.calls, dueMs: stepEndMs + timeoutMs, reply };
+    this.rounds.set(lane, round);
+    return round;
+  }
+
+  /** A loader without a token stores nothing, so it cannot undo a write that it has missed. */
+  private failOpen(call: Call, outage: MufakatError): Promise<Loaded> {
+    reportFailOpen(call.options, outage);
+    return runLoader(this.caller, call);
+  }
+}
+
+export function reportFailOpen({ onFailOpen }: FailOpenOptions, cause: MufakatError): void {
+  if (onFailOpen) bindContext(onFailOpen)(cause);
+  else warnOfOutage("calls with failOpen go on without the cache", cause);
+}
+
+export function readLoader<Given>(loader: Given): Given {
+  if (typeof loader !== "function") throw new MufakatError("bad_request", "The loader must be a function.");
+  refuseGenerator(loader, "The loader");
+  return loader;
+}
+
+function failed(error: MufakatError): Reply {
+  return { status: "failed", error };
+}
+
+/** Why a call has stopped waiting for a request or a load that it shares. */
+function lateError({ key, signal }: Call, isWaiting: boolean): MufakatError {
+  if (signal?.aborted) return abortError(signal);
+  return isWaiting
+    ? new MufakatError("lock_held", `Another caller is still loading "${key}" after waitMs.`)
+    : new MufakatError("no_connection", `No node answered for "${key}" in time.`, { retryable: true });
+}

@@ -1,0 +1,348 @@
+import { ChurnMap } from "../../../core/kernel/churn.ts";
+import { onAbort } from "../abort.ts";
+import { limits } from "../api/limits.ts";
+import type { Caller, CallOptions } from "../caller.ts";
+import { sleep } from "../clock.ts";
+import { bindContext } from "../context.ts";
+import { inRange, MufakatError } from "../errors.ts";
+import { warnOfOutage } from "../warnings.ts";
+import type { Claim, Grant } from "./claims.ts";
+import { Withdrawal, waitInQueue } from "./waiting.ts";
+
+const DEFAULT_TTL_MS = 30_000;
+/** A shorter lease would not survive an election. */
+export const MIN_TTL_MS = 1_000;
+/** The leader's clock may run 1 % fast, and this one 1 % slow (rule T2). */
+const DRIFT = 0.02;
+/** A forward jump of the leader's clock costs up to two heartbeats (rule T2). This covers twice the default. */
+const JUMP_MS = 200;
+/** Timers stop while the machine sleeps, so a lease looks at the wall clock this often. */
+const CHECK_MS = 1_000;
+/** While time is left, a wait resumes after these errors and a pause. */
+const KEEPS_WAITING = /^(lock_held|no_connection|no_leader|outcome_unknown)$/;
+const PAUSE_MS = 50;
+/** A closing client tries the next node after this long, so that a paused node does not delay the exit. */
+const CLOSING_ATTEMPT_MS = 500;
+const REPLACED = "has ended because the cluster was replaced";
+
+/** The grants of one request, with both clocks as they read before it was sent. */
+interface Answer {
+  grants: readonly Grant[];
+  monotonicMs: number;
+  wallMs: number;
+}
+
+/** What the leases of one client share. */
+export interface LeaseHost {
+  readonly caller: Caller;
+  /** How often the cluster has been replaced. */
+  readonly generation: number;
+}
+
+/** The valid leases of all clients in this process, with their tokens, by {@link Grant.key}. */
+const holders = new ChurnMap<string, Map<Lease, number>>();
+
+/**
+ * One acquisition from its first request to its release. It waits, then is valid and renews itself, and then ends: it
+ * is released or lost. A lease that has ended never becomes valid again.
+ *
+ * A lost lease stops renewing but is not released until its user says so, because the user's work may still be running.
+ */
+export class Lease {
+  /** Ends the wait. */
+  readonly waiting = new Withdrawal();
+  /** Why the lease ended, unless it was released in time. */
+  loss: MufakatError | undefined;
+  /** Attempts without a known result. Such an attempt may still reach the cluster. */
+  unanswered = 0;
+  answer: Answer = { grants: [], monotonicMs: 0, wallMs: 0 };
+  validSinceMs: number | undefined;
+  /** A leadership is not renewed while the client closes, so that a stuck handler cannot keep a successor waiting. */
+  isLeadership = false;
+  private readonly caller: Caller;
+  /** The generation of the cluster that got the last attempt to acquire or renew. */
+  private generation = 0;
+  private readonly usableMs: number;
+  private hasEnded = false;
+  private controller: AbortController | undefined;
+  private abortSignal: (() => void) | undefined;
+  private stopTimer: (() => void) | undefined;
+  private renewal: Promise<void> | undefined;
+  private renewalError: unknown;
+  private releasing: Promise<boolean> | undefined;
+
+  /** @param onIdle called when the lease is lost, and when its release has finished */
+  constructor(
+    readonly host: LeaseHost,
+    private readonly claim: Claim,
+    private readonly owner: string,
+    private readonly onIdle: (isReleased: boolean) => void,
+    private readonly ttlMs: number = DEFAULT_TTL_MS,
+    private readonly timeoutMs?: number,
+  ) {
+    this.caller = host.caller;
+    this.usableMs = inRange("ttlMs", ttlMs, MIN_TTL_MS, limits.maxTtlMs) * (1 - DRIFT) - JUMP_MS;
+  }
+
+  /** The difference between the two clocks is a sleep or a jump, and counts as time that has passed. */
+  get remainingMs(): number {
+    const { clock } = this.caller;
+    const elapsedMs = clock.monotonicMs() - this.answer.monotonicMs;
+    return this.usableMs - elapsedMs - Math.abs(clock.wallMs() - this.answer.wallMs - elapsedMs);
+  }
+
+  /** Its listeners run in the context that first read it, and not in that of the timer or call that ends the lease. */
+  get signal(): AbortSignal {
+    this.controller ??= new AbortController();
+    this.abortSignal ??= bindContext(() => this.controller?.abort(this.reason()));
+    if (!this.check()) this.abortSignal();
+    return this.controller.signal;
+  }
+
+  /** Ends the lease if its deadline has passed or its cluster is gone. @returns whether it is valid */
+  check(): boolean {
+    if (!this.hasEnded && this.isOrphan) this.lose(this.error(REPLACED));
+    if (!this.hasEnded && this.remainingMs <= 0) this.lose(this.error("was not renewed in time", this.renewalError));
+    return !this.hasEnded;
+  }
+
+  reason(): MufakatError {
+    return this.loss ?? this.error("has been released");
+  }
+
+  /**
+   * After a failure, the caller must {@link release} the lease.
+   *
+   * @param releases this client's background releases of the same names. The request does not wait for them, because it
+   * seldom overtakes them. If it is refused, it is sent once more when they have finished.
+   */
+  async acquire(waitMs: number, releases: readonly Promise<void>[]): Promise<void> {
+    const { clock } = this.caller;
+    const timeoutMs = inRange("timeoutMs", this.timeoutMs ?? this.caller.timeoutMs, 1, limits.maxRetryMs);
+    const endMs = clock.monotonicMs() + waitMs;
+    // All requests share one limit.
+    const limitMs = (): number => Math.max(1, timeoutMs + Math.min(0, endMs - clock.monotonicMs()));
+    for (let restMs = waitMs; ; restMs = endMs - clock.monotonicMs()) {
+      if (restMs < 0 && -restMs > timeoutMs) throw this.error("expired before its grant arrived; raise ttlMs");
+      try {
+        this.answer = await waitInQueue(clock, Math.max(0, restMs), this.waiting.signal, (partMs, signal) =>
+          this.submit(partMs, { signal, timeoutMs: limitMs() }),
+        );
+        // The deadline counts from before the wait. No token has been handed out yet, so a new one is as good.
+        if (this.renewInMs <= 0) {
+          const options = { signal: this.waiting.signal, timeoutMs: limitMs(), attemptMs: this.usableMs / 2 };
+          this.answer = await this.submit(0, options);
+        }
+        if (this.remainingMs > 0 && !this.isOrphan && this.register()) return this.tick();
+      } catch (error) {
+        const { code } = error as MufakatError;
+        if (code === "lock_held" && releases.length > 0) {
+          await this.inTime(Promise.all(releases), limitMs() / 2, this.waiting.signal);
+          releases = [];
+          continue;
+        }
+        // Lease time may run faster than this clock, so a nearly complete wait counts as complete.
+        const isEarly = endMs - clock.monotonicMs() > JUMP_MS;
+        if (!isEarly || !KEEPS_WAITING.test(code)) throw error;
+        await sleep(clock, PAUSE_MS, this.waiting.signal);
+      }
+    }
+  }
+
+  lose(error: MufakatError): void {
+    if (this.hasEnded) return;
+    this.loss = error;
+    this.end();
+    if (this.releasing === undefined) this.onIdle(false);
+  }
+
+  /** Never rejects: a hold that cannot be released expires. @returns false if the lease had been lost */
+  release(): Promise<boolean> {
+    if (this.releasing !== undefined) return this.releasing;
+    this.releasing = this.giveBack();
+    if (this.validSinceMs === undefined || this.check()) this.end();
+    return this.releasing;
+  }
+
+  /** Waits for the release only until the time limit or the signal. It then goes on in the background. */
+  releaseInTime(signal?: AbortSignal): Promise<boolean> {
+    const { caller, timeoutMs } = this;
+    const released = this.release();
+    // A lone request has the client's limit, so the usual release needs no timer.
+    if (timeoutMs === undefined && !signal && !this.renewal) return released;
+    return this.inTime(released, timeoutMs ?? caller.timeoutMs, signal);
+  }
+
+  /** Waits for the work, the time limit or the signal. @returns false if the lease has been lost */
+  private inTime(work: Promise<unknown>, timeoutMs: number, signal: AbortSignal | undefined): Promise<boolean> {
+    return new Promise((resolve) => {
+      const end = (): void => {
+        stopTimer();
+        stopListening();
+        resolve(this.loss === undefined);
+      };
+      const stopTimer = this.caller.clock.after(timeoutMs, end);
+      const stopListening = onAbort(signal, end);
+      if (signal?.aborted) end();
+      else void work.then(end);
+    });
+  }
+
+  private get isOrphan(): boolean {
+    return this.generation !== this.host.generation;
+  }
+
+  private get renewInMs(): number {
+    return this.remainingMs - (this.usableMs * 2) / 3;
+  }
+
+  private async submit(waitMs: number, { signal, timeoutMs, attemptMs }: CallOptions): Promise<Answer> {
+    const { clock } = this.caller;
+    const answer: Answer = { grants: [], monotonicMs: 0, wallMs: 0 };
+    let attempts = 0;
+    const onSend = (): void => {
+      if (this.hasEnded) throw this.reason();
+      this.generation = this.host.generation;
+      attempts++;
+      this.unanswered++;
+      answer.monotonicMs = clock.monotonicMs();
+      answer.wallMs = clock.wallMs();
+    };
+    try {
+      const terms = { owner: this.owner, ttl: Math.ceil(this.ttlMs) / 1000, timeout: Math.ceil(waitMs) / 1000 };
+      answer.grants = await this.claim.acquire(terms, { signal, timeoutMs, attemptMs, onSend, repeatable: true });
+      this.unanswered--;
+      return answer;
+    } catch (error) {
+      if ((error as MufakatError).outcome === "definite") this.unanswered -= attempts;
+      throw error;
+    }
+  }
+
+  /**
+   * Ends the local leases that this grant has replaced. Otherwise, after the event loop was blocked past a holder's
+   * deadline, the next waiter could get its grant before the holder's timer runs.
+   *
+   * @returns false if this grant arrived late and has itself been replaced
+   */
+  private register(): boolean {
+    const { grants, monotonicMs } = this.answer;
+    for (const { key, token } of grants) {
+      for (const [other, otherToken] of holders.get(key) ?? []) {
+        // Another client may use another cluster, so only its deadline counts.
+        if (!other.check() || other.caller !== this.caller) continue;
+        if (otherToken === token) break;
+        if (otherToken > token && (other.validSinceMs ?? 0) >= monotonicMs) return false;
+        other.lose(other.error("has passed to another holder"));
+      }
+    }
+    if (this.waiting.aborted) return false;
+    for (const { key, token } of grants) holders.set(key, (holders.get(key) ?? new Map()).set(this, token));
+    this.validSinceMs = this.caller.clock.monotonicMs();
+    return true;
+  }
+
+  /** The lease's only timer starts renewals, enforces the deadline, and looks out for a replaced cluster. */
+  private tick(): void {
+    this.stopTimer?.();
+    if (!this.check()) return;
+    let delayMs = this.renewInMs;
+    if (delayMs <= 0) {
+      if (!(this.isLeadership && this.caller.isClosing)) this.renewal ??= this.renew();
+      delayMs = Math.min(this.remainingMs, this.usableMs / 10);
+    }
+    this.stopTimer = this.caller.clock.after(Math.min(Math.ceil(delayMs), CHECK_MS), () => {
+      this.caller.verifyCluster((error) => this.lose(this.error("cannot be renewed", error)));
+      this.tick();
+    });
+  }
+
+  private async renew(): Promise<void> {
+    const options = { attemptMs: this.usableMs / 4 };
+    const answer = await this.submit(0, options).catch((error: MufakatError) => error);
+    this.renewal = undefined;
+    const hasFailed = answer instanceof Error;
+    this.renewalError = hasFailed ? answer : undefined;
+    // Only a conflict proves that the hold has ended. After other failures the next tick tries again.
+    if (hasFailed && !/^(lock_held|semaphore_limit)$/.test(answer.code)) return;
+    if (hasFailed || answer.grants.some(({ token }, at) => token !== this.answer.grants[at]?.token)) {
+      // A renewal after the end of the hold has acquired it again, and another holder may have come between.
+      this.loss ??= this.error("has ended in the cluster", this.renewalError);
+      void this.release();
+    } else if (this.check()) {
+      this.answer = answer;
+      this.tick();
+    }
+  }
+
+  private end(): void {
+    this.hasEnded = true;
+    this.stopTimer?.();
+    for (const { key } of this.answer.grants) {
+      const leases = holders.get(key);
+      if (leases?.delete(this) && leases.size === 0) holders.delete(key);
+    }
+    this.abortSignal?.();
+  }
+
+  private async giveBack(): Promise<boolean> {
+    // Otherwise the release could overtake a renewal, which would acquire the lock again. A closing client takes that
+    // risk after a moment: the lock then expires, as it would if the process were killed for being slow.
+    await (this.renewal && this.caller.isClosing ? sleep(this.caller.clock, CLOSING_ATTEMPT_MS) : this.renewal);
+    if (this.unanswered > 0 && !this.caller.isClosing) this.releaseAgainLater();
+    if (this.unanswered > 0 || this.answer.grants.length > 0) {
+      await Promise.all(this.claim.names.map((name, at) => this.releaseOne(name, this.answer.grants[at]?.token)));
+    }
+    this.onIdle(true);
+    return this.loss === undefined;
+  }
+
+  /** An abandoned attempt may be granted after the release. If it comes later still, its hold has to expire. */
+  private releaseAgainLater(): void {
+    const { caller, claim } = this;
+    const cancel = async (): Promise<void> => stopTimer();
+    const stopTimer = caller.clock.after(limits.waiterGraceMs, () => {
+      caller.closers.leases.delete(cancel);
+      for (const name of claim.names) this.sendRelease(name, 0).catch(() => {});
+    });
+    caller.closers.leases.add(cancel);
+    // The owner must not be used for these names again.
+    this.unanswered = Infinity;
+  }
+
+  /** Releases by owner, because an unanswered attempt may have got a token that this process has not seen. */
+  private async releaseOne(name: string, token: number | undefined): Promise<void> {
+    try {
+      const { fencing_token = token } = await this.sendRelease(name, this.ttlMs);
+      this.unanswered--;
+      if (fencing_token === token) return;
+    } catch (error) {
+      const { code, outcome, retryable } = error as MufakatError;
+      if (this.isOrphan) this.loss ??= this.error(REPLACED);
+      else if (retryable && token !== undefined && this.loss === undefined) {
+        warnOfOutage(
+          "a lock or permit could not be released, and blocks others until its ttlMs ends",
+          error as MufakatError,
+        );
+      }
+      // An earlier attempt may have released the hold, or it may have expired since the user let go of it.
+      if (!/^not_(held|owner)$/.test(code) || outcome === "unknown" || this.remainingMs <= 0) return;
+    }
+    this.loss ??= this.error("has ended in the cluster");
+  }
+
+  private sendRelease(name: string, retryMs: number): ReturnType<Claim["release"]> {
+    const onSend = (): void => {
+      if (this.isOrphan) throw this.reason();
+      this.unanswered++;
+    };
+    // A spread here would cost a fifth of the client's time per lock under Node 20.
+    const attemptMs = this.caller.isClosing ? CLOSING_ATTEMPT_MS : undefined;
+    return this.claim.release(name, this.owner, { attemptMs, retryMs: attemptMs ?? retryMs, repeatable: true, onSend });
+  }
+
+  private error(what: string, cause?: unknown): MufakatError {
+    const names = this.claim.names.map((name) => JSON.stringify(name)).join(", ");
+    return new MufakatError("lock_lost", `The lease of ${names} ${what}.`, { cause });
+  }
+}

@@ -1,0 +1,62 @@
+import type { LentValue, Moment, NearCopy } from "../../../core/cache/near-copies.ts";
+import { kindOfKey } from "../../../core/kernel/namespace-keys.ts";
+import { momentOf } from "../cache/lenders.ts";
+import type { Caller } from "../caller.ts";
+import type { NearCache } from "../near-cache.ts";
+import { parseEntry, valueText } from "./entries.ts";
+import type { NamespaceKeys } from "./keys.ts";
+import { counts, toStanding } from "./stamps.ts";
+
+/** What the check of an entry has found. It holds as long as the near cache serves the same copies. */
+interface Verdict {
+  readonly tags: readonly string[];
+  /** The JSON of the entry's value. */
+  readonly text: string;
+  /** The entry, the generation and the stamps. */
+  readonly copies: readonly NearCopy[];
+  readonly counted: NearCopy | undefined;
+}
+
+/** Serves an entry at once if the near cache has all that it depends on. Otherwise the ordinary read decides. */
+export class NearHits {
+  /** A verdict goes with its value. The record of a recalled copy stays, and would keep the text in memory. */
+  private readonly verdicts = new WeakMap<LentValue, Verdict>();
+
+  constructor(
+    private readonly caller: Caller,
+    private readonly near: NearCache,
+  ) {}
+
+  /** @param tags those that the entry must have */
+  find(namespace: NamespaceKeys, key: string, tags: readonly string[]): Promise<unknown> | undefined {
+    const { near, caller } = this;
+    const now = momentOf(caller.clock);
+    const entry = near.peek(key, now);
+    const lent = entry?.value;
+    if (entry === undefined || lent === undefined) return undefined;
+    const verdict = this.verdicts.get(lent) ?? this.check(namespace, entry, lent, now);
+    if (verdict === undefined || !tags.every((tag) => verdict.tags.includes(tag))) return undefined;
+    const hit = near.serve(verdict.copies, now, verdict, verdict.counted);
+    if (hit === undefined) this.verdicts.delete(lent);
+    return hit;
+  }
+
+  private check(namespace: NamespaceKeys, copy: NearCopy, lent: LentValue, now: Moment): Verdict | undefined {
+    const entry = parseEntry(lent.text);
+    const text = entry && valueText(entry, lent.text);
+    const stamps = entry && namespace.unhashedStamps(entry.tags);
+    if (entry === undefined || text === undefined || stamps === undefined) return undefined;
+    const others = [namespace.generation, ...stamps].map((key) => this.near.peek(key, now));
+    const [generation, ...values] = others.map((other) => other?.value);
+    if (!counts(entry, toStanding(generation, values))) return undefined;
+    const counted = kindOfKey(copy.key) === "entry" ? copy : undefined;
+    const verdict = {
+      tags: entry.tags,
+      text,
+      counted,
+      copies: [copy, ...others.filter((other) => other !== undefined)],
+    };
+    this.verdicts.set(lent, verdict);
+    return verdict;
+  }
+}

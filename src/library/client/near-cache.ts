@@ -1,0 +1,291 @@
+import { ChurnMap } from "../../core/kernel/churn.ts";
+import { kindOfKey } from "../../core/kernel/namespace-keys.ts";
+import { leftMs, type LentValue, type Moment, type NearCopy, NearCopies } from "../../core/cache/near-copies.ts";
+import { limits } from "./api/limits.ts";
+import type { CacheEntry, CacheKey } from "./cache.ts";
+import type { Loader } from "./cache/fill.ts";
+import type { LoadOptions } from "./cache/loads.ts";
+import { requireJsonValue, unlessMiss } from "./cache/replies.ts";
+import { Lenders, momentOf, noteRead } from "./cache/lenders.ts";
+import type { Caller, CallOptions, RequestOptions } from "./caller.ts";
+import { inRange, type MufakatError } from "./errors.ts";
+import type { Output } from "./operations.ts";
+import { readOptions, requestOptions } from "./options.ts";
+import { isServerRuntime } from "./runtime.ts";
+import { readNumber } from "./values.ts";
+
+export interface NearCacheOptions {
+  /** The memory for the copies. A copy counts as 480 bytes, plus two for each character of its key, version and JSON. */
+  readonly maxBytes: number;
+}
+
+/** The figures of a client's near cache. The counters start with the client. */
+export interface NearCacheStats {
+  readonly hits: number;
+  readonly misses: number;
+  /** Copies that a node has recalled, mostly because of a write. */
+  readonly invalidations: number;
+  /** Copies dropped to stay within `maxBytes`. */
+  readonly evictions: number;
+  /** How often a node has found this client too slow, and has lent it nothing for a minute. */
+  readonly slowPeriods: number;
+  readonly entries: number;
+  readonly bytes: number;
+}
+
+type Found = (LentValue & { readonly onChecked?: (isCurrent: boolean) => void }) | undefined;
+type HandleFactory = (key: string) => CacheKey<unknown>;
+
+/**
+ * After this long, consecutive hits yield to the event loop. Otherwise a loop of reads would keep the client from
+ * receiving recalls.
+ */
+const YIELD_MS = 4;
+
+/**
+ * Browsers and the edge get no near cache. A hidden tab would delay writes, and on Workers the clocks stand still
+ * between I/O.
+ */
+export function nearCache(
+  caller: Caller,
+  remoteHandle: HandleFactory,
+  options?: NearCacheOptions,
+): NearCache | undefined {
+  if (!options || !isServerRuntime) return undefined;
+  const { maxBytes } = readOptions("nearCache", options, { maxBytes: readNumber });
+  return new NearCache(caller, remoteHandle, inRange("nearCache.maxBytes", maxBytes, 1, limits.maxNearCacheBytes));
+}
+
+/** Answers a client's cache reads from its own memory, and borrows the values that it misses (rule C8). */
+export class NearCache {
+  private readonly copies: NearCopies;
+  private readonly lenders: Lenders;
+  /** The request under way for each key. */
+  private readonly requests = new ChurnMap<string, Promise<LentValue | undefined>>();
+  /** Each read counts once, when it begins. A read that has missed may still use a copy that arrives later. */
+  private hits = 0;
+  private misses = 0;
+  /** The current run of consecutive hits. It ends when the event loop turns. */
+  private run: { readonly sinceMs: number; readonly ended: Promise<void> } | undefined;
+  /** Set once a run of hits has lasted `YIELD_MS`. Further hits await it, so that the event loop can turn. */
+  private pause: Promise<void> | undefined;
+
+  /** @param remoteHandle makes a handle that asks the cluster */
+  constructor(
+    private readonly caller: Caller,
+    private readonly remoteHandle: HandleFactory,
+    maxBytes: number,
+  ) {
+    this.copies = new NearCopies(maxBytes);
+    this.lenders = new Lenders(caller, this.copies);
+  }
+
+  stats(): NearCacheStats {
+    const { counts, entries, bytes } = this.copies;
+    return { ...counts, hits: this.hits, misses: this.misses, slowPeriods: this.lenders.slowPeriods, entries, bytes };
+  }
+
+  handle(key: string): CacheKey<unknown> {
+    return {
+      get: (options) => this.get(key, options),
+      read: (options) => this.read(key, options),
+      set: (value, options) => this.remoteHandle(key).set(value, options),
+      delete: (options) => this.remoteHandle(key).delete(options),
+      getOrLoad: (loader, options) => this.getOrLoad(key, loader, options),
+    };
+  }
+
+  /**
+   * Reads several keys of a namespace, without parsing their values.
+   *
+   * @param send makes the request for a key that has no copy
+   */
+  async readAll(
+    keys: readonly string[],
+    options: RequestOptions,
+    send: (key: string, request: (options: CallOptions) => Promise<Found>) => Promise<Found>,
+  ): Promise<Found[]> {
+    const hits = keys.map((key) => this.findUnchecked(key, options));
+    if (!hits.includes(undefined)) return this.pause?.then(() => hits) ?? hits;
+    return Promise.all(keys.map(async (key, at) => hits[at] ?? send(key, (each) => this.request(key, each))));
+  }
+
+  /** Returns the copy if it may be served now. Unlike a read, this counts neither a hit nor a miss. */
+  peek(key: string, { monotonicMs, wallMs }: Moment): NearCopy | undefined {
+    return this.copies.find(key, monotonicMs, wallMs);
+  }
+
+  /**
+   * Parses the value that was made of copies from {@link peek}.
+   *
+   * @param counted the one copy that counts as a hit
+   * @returns undefined unless all of them may still be served
+   */
+  serve(
+    copies: readonly NearCopy[],
+    { monotonicMs, wallMs }: Moment,
+    json: Pick<LentValue, "text">,
+    counted: NearCopy | undefined,
+  ): Promise<unknown> | undefined {
+    for (const copy of copies) if (!this.copies.serves(copy, monotonicMs, wallMs)) return undefined;
+    for (const copy of copies) this.use(copy, monotonicMs);
+    if (counted !== undefined) this.count(counted);
+    return this.pause?.then(() => this.caller.parse(json)) ?? Promise.resolve(this.caller.parse(json));
+  }
+
+  private async get(key: string, given?: RequestOptions): Promise<unknown> {
+    const options = given ? readOptions("cache.get", given, requestOptions) : undefined;
+    const hit = this.find(key, options)?.value;
+    // This hot path uses `then`, because an `await` slows a function down even when it is not reached.
+    if (hit === undefined) return this.fetch(key, options).then((found) => found && this.caller.parse(found));
+    return this.pause?.then(() => this.caller.parse(hit)) ?? this.caller.parse(hit);
+  }
+
+  private async read(key: string, given?: RequestOptions): Promise<CacheEntry<unknown> | undefined> {
+    const options = given ? readOptions("cache.read", given, requestOptions) : undefined;
+    const hit = this.withRemainingTtl(this.find(key, options));
+    if (hit !== undefined && this.pause !== undefined) await this.pause;
+    const found = hit ?? (await this.fetch(key, options));
+    return found && { value: this.caller.parse(found), ...found };
+  }
+
+  private async getOrLoad(key: string, loader: Loader<unknown>, options?: LoadOptions): Promise<unknown> {
+    const hit = this.find(key, options)?.value;
+    if (hit !== undefined && this.pause !== undefined) await this.pause;
+    if (hit !== undefined) return this.caller.parse(hit);
+    const value = await this.remoteHandle(key).getOrLoad(loader, options);
+    this.keep(key, value);
+    return value;
+  }
+
+  /**
+   * Borrows a value that `getOrLoad` has returned, in the background. That takes an extra request, because the node
+   * lends no copy during a fill.
+   */
+  private keep(key: string, value: unknown): void {
+    const now = momentOf(this.caller.clock);
+    const isLeased = this.lenders.choose(key, now)?.lease.isAlive(now.monotonicMs, now.wallMs);
+    // Without a lease the cache may be down, and such requests would pile up.
+    if (value === undefined || isLeased !== true) return;
+    const node = this.caller.nodes.choose("cache.keep", undefined, key);
+    // A node of 0.3.0 has only `cache.borrow`, which it counts as a second read.
+    this.borrow(node?.offers("cache.keep") === true ? "cache.keep" : "cache.borrow", key)?.catch(() => {});
+  }
+
+  private find(key: string, options: RequestOptions | undefined): NearCopy | undefined {
+    const copy = this.findUncounted(key, options);
+    this.count(copy);
+    return copy;
+  }
+
+  /** Of a namespace's keys only an entry counts, and its copy is a hit only once its tags are checked. */
+  private findUnchecked(key: string, options: RequestOptions): Found {
+    const copy = this.findUncounted(key, options);
+    const value = this.withRemainingTtl(copy);
+    if (kindOfKey(key) !== "entry") return value;
+    if (value === undefined) this.misses++;
+    return value && { ...value, onChecked: (isCurrent) => this.count(isCurrent ? copy : undefined) };
+  }
+
+  private findUncounted(key: string, options: RequestOptions | undefined): NearCopy | undefined {
+    const { clock } = this.caller;
+    const nowMs = clock.monotonicMs();
+    // An aborted read counts as a miss, so that the request to the cluster throws the abort error.
+    const copy = options?.signal?.aborted === true ? undefined : this.copies.find(key, nowMs, clock.wallMs());
+    if (copy !== undefined) this.use(copy, nowMs);
+    return copy;
+  }
+
+  private count(hit: NearCopy | undefined): void {
+    if (hit === undefined) this.misses++;
+    else {
+      this.hits++;
+      hit.lender.hits++;
+    }
+  }
+
+  private use(copy: NearCopy, nowMs: number): void {
+    noteRead(copy);
+    if (this.run === undefined) this.beginRun(nowMs);
+    else if (nowMs - this.run.sinceMs >= YIELD_MS) this.pause = this.run.ended;
+  }
+
+  private beginRun(sinceMs: number): void {
+    const ended = new Promise<void>((resolve) =>
+      this.caller.clock.defer(() => {
+        this.run = this.pause = undefined;
+        resolve();
+      }),
+    );
+    this.run = { sinceMs, ended };
+  }
+
+  /** The copy's value, with what is left of its TTL. */
+  private withRemainingTtl(copy: NearCopy | undefined): LentValue | undefined {
+    if (copy?.value?.expiresInMs === undefined) return copy?.value;
+    const { monotonicMs, wallMs } = momentOf(this.caller.clock);
+    return { ...copy.value, expiresInMs: Math.max(1, Math.ceil(leftMs(copy, monotonicMs, wallMs))) };
+  }
+
+  /**
+   * Reads a key that the near cache has missed. After a write, all readers of a hot key miss at once, so reads without
+   * options wait for the request that is under way. They may use the copy that it borrows. They must not use its reply,
+   * which the node may have sent before they began (rule C1). If it leaves no copy, they share a second request.
+   */
+  private async fetch(key: string, options: RequestOptions | undefined): Promise<LentValue | undefined> {
+    if (options !== undefined) return this.request(key, options);
+    const { caller, requests } = this;
+    const earlier = requests.get(key);
+    if (earlier === undefined) return this.startSharedRequest(key, undefined);
+    const dueMs = caller.clock.monotonicMs() + caller.timeoutMs;
+    const remainingTimeout = (): RequestOptions => ({ timeoutMs: Math.max(1, dueMs - caller.clock.monotonicMs()) });
+    await earlier.catch(() => {});
+    const { monotonicMs, wallMs } = momentOf(caller.clock);
+    const hit = this.withRemainingTtl(this.copies.find(key, monotonicMs, wallMs));
+    if (hit !== undefined) return hit;
+    const later = requests.get(key);
+    if (later === undefined) return this.startSharedRequest(key, remainingTimeout());
+    return later.catch((error: MufakatError) => {
+      // The shared request had an earlier reader's deadline, so this reader may still have time for a request of its
+      // own.
+      if (error.retryable && caller.clock.monotonicMs() < dueMs) return this.request(key, remainingTimeout());
+      throw error;
+    });
+  }
+
+  private startSharedRequest(key: string, options: RequestOptions | undefined): Promise<LentValue | undefined> {
+    const request = this.request(key, options).finally(() => this.requests.delete(key));
+    this.requests.set(key, request);
+    return request;
+  }
+
+  private async request(key: string, options: RequestOptions | undefined): Promise<LentValue | undefined> {
+    const reply = await (
+      this.borrow("cache.borrow", key, options) ?? this.caller.call("cache.read", { key }, options)
+    ).catch(unlessMiss);
+    return reply && { text: requireJsonValue(reply).text, version: reply.version, expiresInMs: reply.expires_in_ms };
+  }
+
+  /** @returns undefined, without sending a request, if the client cannot borrow the key now */
+  private borrow(
+    operation: "cache.borrow" | "cache.keep",
+    key: string,
+    options?: RequestOptions,
+  ): Promise<Output<"cache.borrow">> | undefined {
+    const { caller, copies } = this;
+    const now = momentOf(caller.clock);
+    const lender = this.lenders.choose(key, now);
+    if (lender === undefined || !copies.borrow(key, lender, now)) return undefined;
+    return caller.call(operation, { key, borrower: lender.borrower }, options).then(
+      (reply) => {
+        const { data, lent, version, expires_in_ms: expiresInMs } = reply;
+        copies.borrowed(key, lent && data ? { text: data.text, version, expiresInMs } : undefined);
+        return reply;
+      },
+      (error: unknown) => {
+        copies.borrowed(key, undefined);
+        throw error;
+      },
+    );
+  }
+}

@@ -1,0 +1,341 @@
+import { ChurnSet } from "../../../core/kernel/churn.ts";
+import { onAbort } from "../abort.ts";
+import { limits } from "../api/limits.ts";
+import type { Caller } from "../caller.ts";
+import { bindContext } from "../context.ts";
+import { asyncDispose } from "../dispose.ts";
+import { closedError, inRange, MufakatError } from "../errors.ts";
+import type { Input } from "../operations.ts";
+import { type OptionReaders, readOptions } from "../options.ts";
+import { integerInRange, readListener, readNumber, readSignal, refuseGenerator } from "../values.ts";
+import { warnOnce } from "../warnings.ts";
+import { type Delivery, instant, type Job, tokensOf } from "./delivery.ts";
+import { toHandlerFailure } from "./failures.ts";
+import { HeldDeliveries } from "./held-deliveries.ts";
+import { seconds } from "./messages.ts";
+import { backOffMs, STOP_ATTEMPT_MS, Subscription } from "./subscription.ts";
+import type { StopOptions, Worker, WorkerHealth, WorkOptions } from "./worker-types.ts";
+
+export const workOptions: OptionReaders<WorkOptions> = {
+  concurrency: readNumber,
+  prefetch: readNumber,
+  visibilityMs: readNumber,
+  handlerTimeoutMs: readNumber,
+  signal: readSignal,
+  onCompleted: readListener,
+  onDeadLetter: readListener,
+  onError: readListener,
+};
+
+/** The core does not retry these, but a full shard or a proxy's error page can pass. */
+const MAY_PASS = /^(limit|bad_reply|wrong_cluster)$/;
+/** After the time limit of `stop`, the aborted handlers get this long to end and return their messages. */
+const STOP_GRACE_MS = 250;
+const STOPPED = "its worker has stopped";
+/** The end of a drain excuses a message this often. Without a bound, a slow one that always starts late would never fail. */
+const EXCUSED_RETURNS = 3;
+
+/** A handler's failure. The box tells a thrown `undefined` from a success. */
+type Thrown = { readonly error: unknown };
+
+/** Makes a worker stop, instead of waiting, when the queue has nothing for it and no handler runs. */
+interface DrainHooks {
+  /** No handler starts after this time on the monotonic clock. */
+  readonly lastStartMs: number;
+  /** When the running handlers are cut off, on the monotonic clock. */
+  readonly endMs: number;
+  onEmpty(): void;
+  /** Called before the next message is requested. */
+  onSucceeded(tookMs: number): void;
+}
+
+/** Runs the handlers of one worker. {@link Subscription} fetches and acks its messages, and {@link HeldDeliveries} extends them. */
+export class QueueWorker<Data> implements Worker {
+  readonly done: Promise<void>;
+  private state: "working" | "stopping" | "stopped" = "working";
+  private readonly handler: (data: Data, job: Job) => unknown;
+  private readonly options: WorkOptions<Data>;
+  private readonly concurrency: number;
+  private readonly held: HeldDeliveries;
+  private readonly subscription: Subscription;
+  private readonly waiting: Delivery[] = [];
+  private running = 0;
+  private isConfirming = false;
+  /** The worker no longer waits for its handlers, so it cannot tell whether one that returns has finished its work. */
+  private isCutOff = false;
+  private readonly cleanUps: ((error?: MufakatError) => void)[] = [];
+  /** Each cancels the time limit of a running handler. */
+  private readonly limitTimers = new ChurnSet<() => void>();
+  private readonly stopWatchingCluster: () => void;
+
+  constructor(
+    private readonly caller: Caller,
+    private readonly queue: string,
+    handler: (data: Data, job: Job) => unknown,
+    given?: WorkOptions<Data>,
+    private readonly drain?: DrainHooks,
+  ) {
+    const options = readOptions("queue.work", given, workOptions);
+    const { concurrency = 1, prefetch = 0, handlerTimeoutMs, signal } = options;
+    if (caller.isClosing) throw closedError();
+    if (typeof handler !== "function") throw new MufakatError("bad_request", "The handler must be a function.");
+    refuseGenerator(handler, "The handler");
+    seconds("handlerTimeoutMs", handlerTimeoutMs, 1, limits.maxVisibilityMs);
+    this.handler = bindContext(handler);
+    this.options = {
+      handlerTimeoutMs,
+      signal,
+      onCompleted: bindContext(options.onCompleted?.bind(given)),
+      onDeadLetter: bindContext(options.onDeadLetter?.bind(given)),
+      onError: bindContext(options.onError),
+    };
+    this.concurrency = integerInRange("concurrency", concurrency, 1, limits.maxWorkerMessages);
+    this.held = new HeldDeliveries(caller, queue, this.report, () => this.advance());
+    this.subscription = new Subscription(caller, this.held, {
+      queue,
+      capacity: concurrency + integerInRange("prefetch", prefetch, 0, limits.maxWorkerMessages - concurrency),
+      visibility: seconds("visibilityMs", options.visibilityMs, limits.minVisibilityMs, limits.maxVisibilityMs),
+      waits: drain === undefined,
+      onReply: (deliveries) => this.accept(deliveries),
+      onAcked: ({ data, job }) => {
+        const { onCompleted } = this.options;
+        if (onCompleted !== undefined) void this.callBack(() => onCompleted(data as Data, job), job);
+      },
+      onError: (error) => this.requestFailed(error),
+    });
+    const stop = (): Promise<void> => this.stop();
+    this.done = new Promise((resolve, reject) => {
+      this.cleanUps.push((error) => (error === undefined ? resolve() : reject(error)));
+    });
+    // Without `onError`, an ignored `done` is an unhandled rejection, so that a process does not idle without its worker.
+    if (options.onError !== undefined) this.done.catch(() => {});
+    caller.closers.workers.add(stop);
+    this.cleanUps.push(
+      () => caller.closers.workers.delete(stop),
+      onAbort(signal, () => void stop()),
+      caller.on("closeTimedOut", () => this.cutOff()),
+    );
+    this.stopWatchingCluster = caller.on("replaced", () => {
+      this.waiting.length = 0;
+      this.held.clusterReplaced();
+      if (this.state !== "stopped") this.subscription.restart();
+    });
+    if (signal?.aborted === true) this.end();
+    this.advance();
+  }
+
+  health(): WorkerHealth {
+    const { state, running, subscription } = this;
+    // A worker whose slots are all busy sends too few requests to notice an outage.
+    const error = this.caller.outage ?? subscription.error;
+    const isConnecting = state === "working" && (error !== undefined || !subscription.isConfirmed);
+    return { state: isConnecting ? "connecting" : state, running, error };
+  }
+
+  async stop(options: StopOptions = {}): Promise<void> {
+    const { timeoutMs } = readOptions("worker.stop", options, { timeoutMs: readNumber });
+    if (timeoutMs !== undefined) {
+      this.after(inRange("timeoutMs", timeoutMs, 0, limits.maxVisibilityMs), () => this.cutOff());
+    }
+    this.finishRunning();
+    const reason = new MufakatError("aborted", `The worker of queue ${this.queue} is stopping.`);
+    for (const delivery of this.held.all) if (delivery.state === "running") delivery.askToStop(reason);
+    await this.done.catch(() => {});
+  }
+
+  /** Starts no more handlers, and ends after the running ones. */
+  finishRunning(): void {
+    if (this.state !== "working") return;
+    this.state = "stopping";
+    for (const delivery of this.waiting.splice(0)) this.held.all.delete(delivery);
+    this.subscription.drain();
+    this.advance();
+  }
+
+  [asyncDispose](): Promise<void> {
+    return this.stop();
+  }
+
+  private accept(deliveries: readonly Delivery[]): void {
+    if (deliveries[0] !== undefined && deliveries[0].message.failures === undefined) {
+      warnOnce(
+        "DeadLetterError, job.failures, job.isLastAttempt and crash isolation need feature level 9: upgrade all nodes.",
+      );
+    }
+    this.held.add(deliveries);
+    this.waiting.push(...deliveries);
+    this.advance();
+  }
+
+  private advance(): void {
+    const { waiting, subscription, caller } = this;
+    while (this.state === "working" && this.running < this.concurrency && waiting[0] !== undefined) {
+      const [next] = waiting;
+      // Read the clock each time: the previous handler may have blocked the event loop, and so delayed the timers.
+      if (this.drain !== undefined && caller.clock.monotonicMs() > this.drain.lastStartMs) return this.finishRunning();
+      if (next.loss === undefined && !next.canStart(instant(caller.clock))) break;
+      waiting.shift();
+      if (next.loss === undefined) void this.run(next);
+    }
+    if (this.state === "working" && subscription.isExhausted) {
+      this.drain?.onEmpty();
+      return void this.stop();
+    }
+    if (this.state !== "stopped") subscription.flushSoon();
+    if (this.state === "working" || this.running > 0) return;
+    if (this.state === "stopped") return this.stopWatchingCluster();
+    if (this.held.all.size === 0 && !subscription.mustResume) return this.end();
+    if (this.isConfirming) return;
+    this.isConfirming = true;
+    this.after(caller.timeoutMs, () => this.end());
+    // A nack that went to a silent node would delay the stop by seconds.
+    this.after(STOP_ATTEMPT_MS, () => {
+      for (const { nackAgain } of this.held.all) nackAgain?.();
+    });
+  }
+
+  private async run(delivery: Delivery): Promise<void> {
+    const { handler, caller } = this;
+    const { handlerTimeoutMs } = this.options;
+    const startMs = this.drain === undefined ? 0 : caller.clock.monotonicMs();
+    const leftMs = Math.max(0, Math.floor((this.drain?.endMs ?? Infinity) - startMs));
+    const limitMs = Math.min(handlerTimeoutMs ?? Infinity, leftMs);
+    const cluster = this.held.signal;
+    let stopTimer: (() => void) | undefined;
+    const end = (thrown?: Thrown): void => {
+      if (stopTimer !== undefined && this.limitTimers.delete(stopTimer)) stopTimer();
+      if (delivery.state === "running") this.finish(delivery, cluster, thrown);
+    };
+    this.running++;
+    delivery.state = "running";
+    if (limitMs !== Infinity) {
+      stopTimer = caller.clock.after(limitMs, () => {
+        const { job } = delivery;
+        const isCutShort = limitMs !== handlerTimeoutMs;
+        const isExcused = isCutShort && job.attempt - job.failures <= EXCUSED_RETURNS;
+        const what = isCutShort ? "still ran when the time of drain ended, after" : "took longer than";
+        const message = `Message ${job.id} of queue ${this.queue} ${what} ${limitMs} ms.`;
+        const error = new MufakatError(isExcused ? "aborted" : "job_timeout", message);
+        delivery.abort(error);
+        if (!isExcused) this.report(error, job);
+        end({ error });
+      });
+      this.limitTimers.add(stopTimer);
+    }
+    try {
+      delivery.data = caller.parse(delivery.message.data);
+      await handler(delivery.data as Data, delivery.job);
+    } catch (error) {
+      return end({ error });
+    }
+    this.drain?.onSucceeded(caller.clock.monotonicMs() - startMs);
+    end();
+  }
+
+  /** Frees the slot, and acks, nacks or returns the message. @param cluster aborts when its cluster is replaced */
+  private finish(delivery: Delivery, cluster: AbortSignal, thrown: Thrown | undefined): void {
+    const { loss, message } = delivery;
+    this.running--;
+    if (thrown === undefined && !this.isCutOff) {
+      delivery.state = "succeeded";
+      if (!cluster.aborted) this.subscription.ack(delivery);
+      return this.advance();
+    }
+    delivery.state = "failed";
+    const error = thrown?.error;
+    const { reason, isAbort, isFinal, delay } = toHandlerFailure(error, this.options.signal);
+    const isStopped = isAbort === true && this.state !== "working";
+    const isReported = loss !== undefined && error === loss;
+    if (thrown !== undefined && !isStopped && !isReported) this.report(error, delivery.job);
+    // Below feature level 9, the cluster would refuse `dead_letter`.
+    const dead_letter = message.failures === undefined ? undefined : isFinal;
+    const fields = isStopped || this.isCutOff ? { unstarted: true } : { reason, delay, dead_letter };
+    const input = { ack_tokens: tokensOf([delivery]), ...fields };
+    delivery.nackAgain = () => void this.nack(delivery, input, error, cluster, STOP_ATTEMPT_MS);
+    void this.nack(delivery, input, error, cluster);
+    this.advance();
+  }
+
+  private async nack(
+    delivery: Delivery,
+    input: Input<"queues.nack">,
+    error: unknown,
+    signal: AbortSignal,
+    attemptMs?: number,
+  ): Promise<void> {
+    const { caller, held, queue } = this;
+    const { data, job } = delivery;
+    for (let failures = 0; failures === 0 || held.all.has(delivery); failures++) {
+      try {
+        const reply = await caller.call("queues.nack", input, { queue, signal, attemptMs });
+        if (input.unstarted !== true && "results" in reply && reply.results[0] === "dead_lettered") {
+          void this.callBack(() => this.options.onDeadLetter?.(data as Data, job, error), job);
+        }
+        held.all.delete(delivery);
+        this.subscription.expectMore();
+        return this.advance();
+      } catch (refusal) {
+        if (!held.all.has(delivery)) return;
+        // On Redis, a newer node may have delivered the message while nodes of release 0.2.0 remain.
+        if (input.dead_letter && (refusal as MufakatError).code === "bad_request") {
+          warnOnce("a node has refused a DeadLetterError, so it counts as an ordinary failure. Upgrade all nodes.");
+          input = { ...input, dead_letter: undefined };
+        } else this.requestFailed(refusal as MufakatError);
+        await new Promise<void>((resolve) => this.after(backOffMs(caller.clock, failures), resolve));
+      }
+    }
+  }
+
+  private async callBack(run: () => unknown, job: Job): Promise<void> {
+    try {
+      await run();
+    } catch (error) {
+      this.report(error, job);
+    }
+  }
+
+  private requestFailed(error: MufakatError): void {
+    if (!error.retryable && !MAY_PASS.test(error.code)) this.end(error);
+    this.report(error);
+  }
+
+  private readonly report = (error: unknown, job?: Job): void => {
+    // oxlint-disable-next-line no-console -- without `onError`, the error has no other place to go
+    const log = (thrown: unknown): void => console.error("mufakat: worker of queue %s:", this.queue, thrown);
+    const { onError = log } = this.options;
+    // A callback that throws or rejects must not break the worker.
+    new Promise((resolve) => resolve(onError(error, job))).catch(log);
+  };
+
+  /** Sets a timer that ends with the worker. */
+  private after(delayMs: number, run: () => void): void {
+    if (this.state !== "stopped") this.cleanUps.push(this.caller.clock.after(delayMs, run));
+  }
+
+  private cutOff(): void {
+    if (this.running === 0) return this.end();
+    this.giveUpHandlers();
+    this.after(STOP_GRACE_MS, () => this.end());
+  }
+
+  private giveUpHandlers(): void {
+    this.isCutOff = true;
+    // The timer of a handler that hangs would keep the process alive.
+    for (const stopTimer of this.limitTimers) stopTimer();
+    for (const delivery of this.held.all) if (delivery.state === "running") this.held.lose(delivery, STOPPED);
+  }
+
+  private end(error?: MufakatError): void {
+    if (this.drain !== undefined && error === undefined && this.subscription.mustResume) {
+      const message = `The cluster has not confirmed the end of a drain of queue ${this.queue}. If it has delivered more messages, they fail after their visibility.`;
+      this.report(new MufakatError("delivery_lost", message, { outcome: "unknown" }));
+    }
+    this.state = "stopped";
+    this.giveUpHandlers();
+    this.subscription.error = error;
+    this.subscription.close();
+    this.held.abandon(STOPPED);
+    for (const cleanUp of this.cleanUps.splice(0)) cleanUp(error);
+    this.advance();
+  }
+}

@@ -1,0 +1,207 @@
+import { valueSlices } from "../../api/text/json-slices.ts";
+import { limits } from "./api/limits.ts";
+import type { Clock } from "./clock.ts";
+import { connectionError, messageOf, MufakatError, type Refusal, refusalError } from "./errors.ts";
+import { tooLarge } from "./http-transport.ts";
+import { encoder, keepJson, printJson } from "./json.ts";
+import { NumberedItems } from "./numbered-items.ts";
+import type { Attempt, ClusterView, Link, LinkEvents, Transport } from "./transport.ts";
+
+/** The part of the WebSocket interface that the client uses. The `ws` package fits it too. */
+export interface Socket {
+  /** Only the sockets of `memoryCluster` set it. */
+  readonly isInMemory?: boolean;
+  send(text: string): void;
+  close(code?: number): void;
+  /** Closes without waiting for the peer. Bun and `ws` have it. */
+  terminate?(): void;
+  addEventListener(type: "open" | "error", listener: () => void): void;
+  addEventListener(type: "message", listener: (event: { data: unknown }) => void): void;
+  addEventListener(type: "close", listener: (event: { code: number; reason: string }) => void): void;
+}
+
+export type SocketClass = new (url: string, protocol: string) => Socket;
+
+interface SocketOptions {
+  readonly clock: Clock;
+  readonly WebSocket: SocketClass;
+  readonly token?: string | undefined;
+}
+
+type Reply = readonly [id: number, status: number, body: unknown];
+type Announcement = ClusterView & {
+  readonly type: string;
+  readonly abilities: readonly string[];
+  readonly options?: readonly string[];
+};
+type Stopping = { readonly type: "stopping"; readonly started: readonly number[] };
+type Refused = { readonly type: "refused"; readonly status: number; readonly error: Refusal };
+
+/** A frame is sent before it exceeds this many characters, unless it has only one request. */
+const FRAME_LENGTH = 256 * 1024;
+/** A paused node never completes the closing handshake, and the open socket would keep the process alive. */
+const CLOSE_WAIT_MS = 500;
+/** The id of a request, and the brackets of its frame. */
+const MAX_ID_BYTES = 12;
+const WAITING = 102;
+const CLOSE_NORMAL = 1000;
+const CLOSE_WILL_RETRY = 4000;
+
+/** Sends attempts over one WebSocket per node. docs/reference/connection.md describes the protocol. */
+export function socketTransport({ clock, WebSocket, token }: SocketOptions): Transport {
+  return (url, events) =>
+    new Promise((resolve, reject) => {
+      const socket = new WebSocket(`${url.replace(/^http/, "ws")}/connect`, "mufakat.v1");
+      let link: SocketLink | undefined;
+      const fail = (why: string): void => {
+        if (link !== undefined) return events.onBroken(why);
+        reject(connectionError(url, why, "definite"));
+      };
+      events.signal.addEventListener("abort", () => {
+        fail("the connection was abandoned");
+        abandon(socket);
+      });
+      socket.addEventListener("open", () => socket.send(JSON.stringify({ version: 1, token })));
+      socket.addEventListener("error", () => fail("the WebSocket failed"));
+      socket.addEventListener("close", ({ code, reason }) =>
+        fail(`the connection closed (${`${code} ${reason}`.trim()})`),
+      );
+      socket.addEventListener("message", ({ data }) => {
+        try {
+          if (link !== undefined) return link.receive(data as string);
+          const first = JSON.parse(data as string) as Announcement | Refused;
+          if ("error" in first) return reject(refusalError(url, first.status, first.error));
+          link = new SocketLink(url, socket, first, clock, events);
+          resolve(link);
+        } catch (error) {
+          fail(`it sent a malformed frame (${messageOf(error)})`);
+          abandon(socket);
+        }
+      });
+    });
+}
+
+/** A silent node would never complete the closing handshake. */
+function abandon(socket: Socket): void {
+  if (socket.terminate === undefined) socket.close(CLOSE_WILL_RETRY);
+  else socket.terminate();
+}
+
+class SocketLink implements Link {
+  /** By id. A withdrawn request keeps its id, as null, until its final reply has come. */
+  private attempts = new NumberedItems<Attempt | null>();
+  private readonly offered: ReadonlySet<string>;
+  /** The requests of this turn, separated by commas. */
+  private unsent = "";
+
+  constructor(
+    private readonly url: string,
+    private readonly socket: Socket,
+    readonly view: Announcement,
+    private readonly clock: Clock,
+    private readonly events: LinkEvents,
+  ) {
+    if (view.type !== "welcome") throw new Error("the first frame is not a welcome");
+    this.offered = new Set(view.abilities);
+  }
+
+  get isInMemory(): boolean | undefined {
+    return this.socket.isInMemory;
+  }
+
+  offers(name: string): boolean {
+    return this.offered.has(name);
+  }
+
+  send(attempt: Attempt): () => void {
+    const { name, route, input, idempotencyKey, traceparent } = attempt;
+    const { url } = this;
+    if (!this.offered.has(name)) {
+      throw new MufakatError("feature_level", `${url} does not support ${name}: upgrade it.`, { url, retryable: true });
+    }
+    // Release 0.2.0 lists no options, and refuses this one.
+    const tracestate = attempt.tracestate && this.view.options?.includes("tracestate") ? attempt.tracestate : undefined;
+    const options =
+      (idempotencyKey ?? traceparent) === undefined
+        ? ""
+        : `,${JSON.stringify({ idempotencyKey, traceparent, tracestate })}`;
+    const isShort = route.short && !options && this.offered.has(route.short);
+    const request = `,"${isShort ? route.short : name}",${printJson(isShort ? input["key"] : input, route.sends)}${options}]`;
+    // An oversized frame would close the connection under all other requests.
+    if (request.length > FRAME_LENGTH && encoder.encode(request).length + MAX_ID_BYTES > limits.maxRequestFrameBytes)
+      throw tooLarge();
+    const id = this.attempts.add(attempt);
+    this.write(`[${id}${request}`);
+    return () => {
+      const { items } = this.attempts;
+      if (items[id] !== attempt) return;
+      items[id] = null;
+      this.write(`[${id},"cancel"]`);
+    };
+  }
+
+  close(willRetry: boolean): void {
+    this.attempts = new NumberedItems();
+    this.unsent = "";
+    const { socket } = this;
+    if (willRetry) return abandon(socket);
+    if (socket.terminate !== undefined) {
+      const stopTimer = this.clock.after(CLOSE_WAIT_MS, () => abandon(socket));
+      socket.addEventListener("close", stopTimer);
+    }
+    socket.close(CLOSE_NORMAL);
+  }
+
+  receive(text: string): void {
+    const frame = JSON.parse(text) as Reply[] | Announcement | Stopping;
+    if (!Array.isArray(frame)) {
+      if (frame.type === "leaders") this.events.onView(frame);
+      else if (frame.type === "stopping" && "started" in frame) this.stopping(new Set(frame.started));
+      return;
+    }
+    let sources: Uint8Array[] | undefined;
+    frame.forEach(([id, status, body], at) => {
+      const attempt = this.attempts.items[id];
+      if (attempt === undefined) return;
+      if (status === WAITING) return attempt?.onWaiting?.();
+      this.attempts.delete(id, attempt);
+      if (attempt === null) return;
+      if (status !== 200) return attempt.reject(refusalError(this.url, status, body as Refusal));
+      const { returns } = attempt.route;
+      if (returns !== undefined) {
+        const source = (sources ??= valueSlices(encoder.encode(text)))[at];
+        // The id and the status are numbers, so the first brace starts the output.
+        if (source !== undefined) keepJson(body, source.subarray(source.indexOf(0x7b)), returns);
+      }
+      attempt.resolve(body);
+    });
+  }
+
+  /** The node will never start the other requests, so even a write that is unsafe to repeat can go to another node. */
+  private stopping(started: ReadonlySet<number>): void {
+    const why = "the node is stopping";
+    const unstarted = this.attempts.items.filter((_attempt, id) => !started.has(id));
+    for (const attempt of unstarted) attempt?.reject(connectionError(this.url, why, "definite"));
+    this.events.onBroken(why);
+  }
+
+  private write(request: string): void {
+    if (this.unsent.length + request.length > FRAME_LENGTH) this.flush();
+    if (this.unsent === "") this.clock.defer(this.flushSoon);
+    this.unsent += this.unsent === "" ? request : `,${request}`;
+  }
+
+  /** One more turn lets the replies of other nodes arrive, so that the calls that follow them share this frame. */
+  private readonly flushSoon = (): void => this.clock.defer(this.flush);
+
+  private readonly flush = (): void => {
+    const { unsent } = this;
+    this.unsent = "";
+    try {
+      if (unsent !== "") this.socket.send(`[${unsent}]`);
+    } catch (error) {
+      // workerd throws once the socket has closed. A full frame is flushed inside `send`, which must not fail attempts.
+      queueMicrotask(() => this.events.onBroken(messageOf(error)));
+    }
+  };
+}

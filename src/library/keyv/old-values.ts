@@ -1,0 +1,51 @@
+import type { CacheNamespace } from "../client/namespace.ts";
+import { limits } from "../../core/kernel/limits.ts";
+
+/**
+ * Removes the values that failed writes have left in a namespace. The application has replaced them, so they must not
+ * be served once the cache answers again.
+ */
+export class OldValues {
+  /** For each key that is being deleted, whether another write has failed since that delete began. */
+  private readonly deleting = new Map<string, boolean>();
+  private isClearing = false;
+  /** A write has failed since the running `clear` began. */
+  private mustClear = false;
+
+  constructor(
+    private readonly namespace: CacheNamespace<unknown>,
+    private readonly onFailure: (error: unknown) => void,
+  ) {}
+
+  /** Whether the key may still have an old value. */
+  has(key: string): boolean {
+    return this.isClearing || this.deleting.has(key);
+  }
+
+  /** In an outage every write fails. So many deletes, each with its retries, would keep the process busy. */
+  drop(key: string): void {
+    const { deleting } = this;
+    if (deleting.has(key)) return void deleting.set(key, true);
+    if (this.isClearing || deleting.size >= limits.maxDroppedKeyvValues) return void this.clear();
+    void this.delete(key);
+  }
+
+  private async delete(key: string): Promise<void> {
+    do {
+      this.deleting.set(key, false);
+      await this.namespace.delete(key).catch(this.onFailure);
+    } while (this.deleting.get(key));
+    this.deleting.delete(key);
+  }
+
+  private async clear(): Promise<void> {
+    this.mustClear = true;
+    if (this.isClearing) return;
+    this.isClearing = true;
+    while (this.mustClear) {
+      this.mustClear = false;
+      await this.namespace.clear().catch(this.onFailure);
+    }
+    this.isClearing = false;
+  }
+}

@@ -1,0 +1,205 @@
+import { EventEmitter } from "node:events";
+import { backendAccessOf } from "../client/backend-access.ts";
+import type { Cluster } from "../client/cluster.ts";
+import { deferCallback } from "../client/context.ts";
+import { messageOf, MufakatError } from "../client/errors.ts";
+import type { CacheNamespace, NamespaceReadOptions } from "../client/namespace.ts";
+import { PendingChanges } from "../client/namespace/pending-changes.ts";
+import { isWorkerd } from "../client/runtime.ts";
+import { failureWarning, warn, warnOnce } from "../client/warnings.ts";
+import { limits } from "../../core/kernel/limits.ts";
+import { OldValues } from "./old-values.ts";
+import type { KeyvStoreOptions } from "./options.ts";
+import { Turns } from "./turns.ts";
+
+interface Item {
+  readonly key: string;
+  readonly value: unknown;
+  /** From Keyv 6. */
+  readonly expires?: number | undefined;
+  /** From Keyv 5. */
+  readonly ttl?: number | undefined;
+}
+
+/** One of Keyv's namespaces, and the changes that are under way in it. */
+interface Opened {
+  readonly name: string;
+  readonly handle: CacheNamespace<unknown>;
+  readonly turns: Turns;
+  readonly pending: PendingChanges;
+  readonly oldValues: OldValues | undefined;
+}
+
+/**
+ * Keyv 6 passes the time of the expiry where Keyv 5 passes a TTL, and a store is not told which version calls it. A number
+ * counts as a time unless it lies further in the past than this. As a TTL, it would be more than 50 years.
+ */
+const MAX_PAST_MS = 86_400_000;
+/** A call for many keys joins the line piece by piece, so that other calls get their turns in between. */
+const CHUNK = limits.maxRunningKeyvCalls;
+/** Writes are slower than reads. And if as many ran at once, one slow moment would fail enough to clear the namespace. */
+const WRITE_TURNS = 4;
+const SHARED_STORE =
+  "two Keyvs seem to share one store, which mixes their namespaces. Call keyvStore() once for each Keyv. " +
+  "If you listen for the store's errors yourself, use its option onError instead.";
+
+/** A Keyv store on the cache namespace that has the name of Keyv's own namespace. */
+export class KeyvStore extends EventEmitter {
+  /** Keyv sets it. */
+  namespace: string | undefined;
+  /** Makes Keyv 6 use this store directly. Its bridge for older stores could not clear one namespace. */
+  readonly capabilities = { expires: true };
+  /** Keyv 5 and NestJS expect this member. */
+  readonly opts = {};
+  private readonly failOpen: boolean;
+  private readonly onError: ((error: unknown) => void) | undefined;
+  private readonly warnOfFailure = failureWarning();
+  private opened: Opened | undefined;
+
+  constructor(
+    private readonly cluster: Cluster,
+    private readonly options: KeyvStoreOptions,
+  ) {
+    super();
+    this.failOpen = options.failOpen ?? true;
+    this.onError = options.onError && deferCallback(options.onError);
+    // A call does not say which Keyv makes it. But each Keyv listens for its store's errors.
+    this.on("newListener", (event) => event === "error" && this.listenerCount(event) > 0 && warnOnce(SHARED_STORE));
+  }
+
+  get(key: string): Promise<unknown> {
+    const opened = this.open();
+    return opened.turns.run(() => this.read(opened, key));
+  }
+
+  async has(key: string): Promise<boolean> {
+    return (await this.get(key)) !== undefined;
+  }
+
+  /** @param end the time of the expiry or a TTL, in ms */
+  set(key: string, value: unknown, end?: number): Promise<boolean> {
+    const opened = this.open();
+    const nowMs = Date.now();
+    const leftMs = end !== undefined && end >= nowMs - MAX_PAST_MS ? end - nowMs : end || Infinity;
+    if (leftMs <= 0) return this.delete(key).then(() => true);
+    return opened.turns.run(() => this.write(opened, key, value, nowMs + leftMs), WRITE_TURNS);
+  }
+
+  delete(key: string): Promise<boolean> {
+    const { handle, turns, pending } = this.open();
+    return this.finishRemoval(turns.inOrder(() => pending.remove(key, () => handle.delete(key))));
+  }
+
+  async clear(): Promise<void> {
+    const { handle, turns, pending } = this.open();
+    await this.finishRemoval(turns.inOrder(() => pending.allSettled()).then(() => handle.clear()));
+  }
+
+  getMany(keys: readonly string[]): Promise<unknown[]> {
+    return inChunks(keys, (key) => this.get(key));
+  }
+
+  hasMany(keys: readonly string[]): Promise<boolean[]> {
+    return inChunks(keys, (key) => this.has(key));
+  }
+
+  setMany(items: readonly Item[]): Promise<boolean[]> {
+    return inChunks(items, ({ key, value, expires, ttl }) => this.set(key, value, expires ?? ttl));
+  }
+
+  deleteMany(keys: readonly string[]): Promise<boolean[]> {
+    return this.closeAfter(inChunks(keys, (key) => this.delete(key)));
+  }
+
+  /** Leaves the client open, because it belongs to the application and may hold its locks. */
+  disconnect(): Promise<void> {
+    const { turns, pending } = this.open();
+    return turns.inOrder(() => pending.allSettled());
+  }
+
+  private async read({ handle, pending, oldValues }: Opened, key: string): Promise<unknown> {
+    const mayBeOld = !(await pending.settled(key)) || oldValues?.has(key);
+    // A store that does not fail open asks all the same, and so reports the outage.
+    if (mayBeOld && this.failOpen) return undefined;
+    return handle.get(key, this.request()).catch((error: unknown) => this.survive(error));
+  }
+
+  private async write(
+    { handle, pending, oldValues }: Opened,
+    key: string,
+    value: unknown,
+    expiresAtMs: number,
+  ): Promise<boolean> {
+    const ttlMs = Math.min(Math.max(Math.ceil(expiresAtMs - Date.now()), limits.minCacheTtlMs), limits.maxCacheTtlMs);
+    const isFree = pending.settled(key);
+    const written = pending.write(key, () => handle.set(key, value, { ...this.request(), ttlMs }));
+    // The write keeps its place, even if its caller stops waiting.
+    written.catch(() => {});
+    try {
+      if (!(await isFree) && this.failOpen) {
+        const facts = { outcome: "unknown", retryable: true } as const;
+        throw new MufakatError("no_connection", "The cache has not answered an earlier change of this key.", facts);
+      }
+      const isStored = await written;
+      if (!isStored) oldValues?.drop(key);
+      return isStored;
+    } catch (error) {
+      // After a lasting refusal, such as that of a large value, the cache is up and can delete the old value at once.
+      if ((error as MufakatError).retryable) oldValues?.drop(key);
+      else await handle.delete(key).catch(() => {});
+      return this.survive(error) ?? false;
+    }
+  }
+
+  /** On workerd, work that is under way ends with its request, so other requests must not wait for it. */
+  private open(): Opened {
+    const name = this.namespace || "keyv";
+    if (this.opened?.name === name && !isWorkerd) return this.opened;
+    const handle = this.cluster.cacheNamespace(name);
+    const onFailure = (error: unknown): void =>
+      this.report("Keyv could not delete a value after a failed write, so it may be served", error);
+    const oldValues = isWorkerd ? undefined : new OldValues(handle, onFailure);
+    return (this.opened = { name, handle, turns: new Turns(), pending: new PendingChanges(), oldValues });
+  }
+
+  private request(): NamespaceReadOptions {
+    const { failOpen, options } = this;
+    return { failOpen, timeoutMs: options.timeoutMs, onFailOpen: (error) => this.survive(error) };
+  }
+
+  private report(what: string, error: unknown): void {
+    if (this.onError !== undefined) this.onError(error);
+    else this.warnOfFailure(what, error);
+  }
+
+  private survive(error: unknown): undefined {
+    this.report("a read or write of Keyv has failed", error);
+    if (!this.failOpen) throw error;
+  }
+
+  /** The client does not know of a removal that waits in line here, and would close without it. */
+  private closeAfter<Result>(removal: Promise<Result>): Promise<Result> {
+    return backendAccessOf(this.cluster)?.closeAfter?.(removal) ?? removal;
+  }
+
+  private finishRemoval<Result>(removal: Promise<Result>): Promise<Result> {
+    return this.closeAfter(removal).catch((error: unknown) => this.failToInvalidate(error));
+  }
+
+  private failToInvalidate(error: unknown): never {
+    if (this.onError !== undefined) this.onError(error);
+    else warn(`a delete of Keyv has failed, so an old value may be served: ${messageOf(error)}`);
+    throw error;
+  }
+}
+
+async function inChunks<Given, Result>(
+  all: readonly Given[],
+  run: (each: Given) => Promise<Result>,
+): Promise<Result[]> {
+  const results: Result[] = [];
+  for (let from = 0; from < all.length; from += CHUNK) {
+    results.push(...(await Promise.all(all.slice(from, from + CHUNK).map(run))));
+  }
+  return results;
+}

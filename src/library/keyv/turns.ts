@@ -1,0 +1,64 @@
+import type { MufakatError } from "../client/errors.ts";
+import { limits } from "../../core/kernel/limits.ts";
+
+/** A success cancels this share of a timeout. So rare timeouts never add up, but those of one hung node in seven do. */
+const SUCCESS_WEIGHT = 1 / 16;
+
+/**
+ * Starts a store's calls in order, and only some at once. Thousands that started together would wait for each other
+ * until all of them timed out.
+ */
+export class Turns {
+  private running = 0;
+  private waiting = 0;
+  /** Counts since a turn was last free. */
+  private timeouts = 0;
+  /** Resolves when the last call in the line has started. */
+  private last: Promise<void> | undefined;
+  private wakeFirst = (): void => {};
+
+  /** Runs a read or a write. @param turns how many calls it counts for */
+  run<Result>(call: () => Promise<Result>, turns: number = 1): Promise<Result> {
+    return this.inOrder(() => this.count(call(), turns));
+  }
+
+  /** Starts a call after the earlier ones. It holds up no later call, so it may retry for long. */
+  inOrder<Result>(call: () => Promise<Result>): Promise<Result> {
+    return this.waiting === 0 && this.hasRoom ? call() : this.wait(call);
+  }
+
+  private get hasRoom(): boolean {
+    // One slow moment fails all running calls. More failures mean an outage, in which a line would add up the time limits.
+    const isDown = this.timeouts > limits.maxRunningKeyvCalls;
+    return this.running < limits.maxRunningKeyvCalls || isDown || this.waiting > limits.maxWaitingKeyvCalls;
+  }
+
+  private async wait<Result>(call: () => Promise<Result>): Promise<Result> {
+    const previous = this.last;
+    let passOn = (): void => {};
+    this.last = new Promise((resolve) => (passOn = resolve));
+    this.waiting++;
+    this.wakeFirst();
+    await previous;
+    while (!this.hasRoom) await new Promise<void>((resolve) => (this.wakeFirst = resolve));
+    this.waiting--;
+    passOn();
+    return call();
+  }
+
+  private count<Result>(running: Promise<Result>, turns: number): Promise<Result> {
+    this.running += turns;
+    running.then(
+      () => this.end(turns, false),
+      (error: MufakatError) => this.end(turns, error.retryable),
+    );
+    return running;
+  }
+
+  private end(turns: number, hasTimedOut: boolean): void {
+    this.running -= turns;
+    if (this.running + this.waiting < limits.maxRunningKeyvCalls) this.timeouts = 0;
+    else this.timeouts = Math.max(0, this.timeouts + (hasTimedOut ? 1 : -SUCCESS_WEIGHT));
+    this.wakeFirst();
+  }
+}

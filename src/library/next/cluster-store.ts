@@ -1,0 +1,165 @@
+import type { CacheNamespace, NamespaceReadOptions } from "../client/namespace.ts";
+import { PendingChanges } from "../client/namespace/pending-changes.ts";
+import { failureWarning } from "../client/warnings.ts";
+import { limits } from "../../core/kernel/limits.ts";
+import { PATH_TAG } from "./internals.ts";
+import { Invalidations } from "./invalidations.ts";
+import { Marks } from "./marks.ts";
+import { pack, unpack } from "./packing.ts";
+import { PART_LENGTH, type Parts, PartStore } from "./parts.ts";
+import { type Hit, type NewEntry, nowMs, PAGE_TAG, type ReadRequest, type Store } from "./store.ts";
+
+/** What is stored under an entry's key. */
+interface Head extends Parts {
+  readonly mark: string;
+  readonly tags: readonly string[];
+  /** It was made from a stale value, and counts as a miss. */
+  readonly isStale?: boolean;
+}
+
+/** A read that has taken longer, for example during a fail-over, checks its entry again. */
+const SLOW_READ_MS = 50;
+/** No request waits for a write, so it can have more time than a read. */
+const WRITE_MS = 10_000;
+/**
+ * Every `revalidatePath` invalidates this tag too. While it is current, no path was revalidated, so the tags of a request's
+ * path need no check. That matters because a path that is new has no stamps that are as old as the entry.
+ *
+ * A read whose result may become part of a function asks for this tag itself, because any path may use that function.
+ */
+export const ANY_PATH: string = `${PATH_TAG}any`;
+
+/** The key of an entry that says that some tag was invalidated lazily within the life of the other entries. */
+const USES_LAZY = "uses-lazy";
+
+/** Keeps the entries of Next.js in a cache namespace. */
+export class ClusterStore implements Store {
+  private readonly marks = new Marks();
+  private readonly pending = new PendingChanges();
+  private readonly invalidations: Invalidations;
+  private readonly parts: PartStore;
+  private readonly warnOfFailure = failureWarning();
+  private readonly report = (error: unknown): undefined => {
+    this.warnOfFailure("Next.js goes on without its cache", error);
+  };
+  private readonly open: NamespaceReadOptions = { failOpen: true, onFailOpen: this.report };
+
+  constructor(private readonly namespace: CacheNamespace<unknown>) {
+    this.invalidations = new Invalidations(namespace);
+    this.parts = new PartStore(namespace);
+  }
+
+  async read(key: string, { tags, isDue }: ReadRequest): Promise<Hit | undefined> {
+    const fromMs = nowMs();
+    const found = await this.find(key, tags).catch(this.report);
+    // Next.js begins a load after this read, and that load needs a recent mark.
+    if (found === undefined || found.isStale || isDue(found.value as never)) await this.mark(tags).catch(this.report);
+    if (found === undefined) return undefined;
+    // Next.js gives the result to the requests that have arrived meanwhile too, and an invalidation may have preceded them.
+    if (nowMs() - fromMs > SLOW_READ_MS && !(await this.isValid(found, tags).catch(this.report))) {
+      return void (await this.mark(tags).catch(this.report));
+    }
+    return found;
+  }
+
+  /** It does not wait for the cluster, because Next.js hands the entry to new requests until it has returned. */
+  write(key: string, entry: NewEntry): void {
+    const { began } = entry;
+    const mark = typeof began === "string" ? began : this.marks.before(began);
+    if (mark !== undefined)
+      void this.pending.write(key, () => this.store(key, entry, mark).catch(this.report).then(Boolean));
+  }
+
+  async invalidate(tags: readonly string[], isLazy: boolean): Promise<void> {
+    if (isLazy)
+      await this.namespace.set(USES_LAZY, true, { ...this.open, ttlMs: limits.maxTaggedTtlMs }).catch(this.report);
+    return this.invalidations.run(isLazy ? tags.map(lazyTag) : withAnyPath(tags));
+  }
+
+  markBefore(beganMs: number): string | undefined {
+    return this.marks.before(beganMs);
+  }
+
+  private async find(key: string, asked: readonly string[]): Promise<Hit | undefined> {
+    await this.pending.settled(key);
+    const head = (await this.namespace.get(key, this.open)) as Head | undefined;
+    if (head === undefined || head.isStale) return undefined;
+    const { mark, tags } = head;
+    const lazy = lazyTags([...tags, ...asked]);
+    const [text, isValid, isFresh] = await Promise.all([
+      this.parts.read(head, this.open),
+      this.isValid({ mark, tags: [] }, asked),
+      this.isCurrent(mark, lazy),
+    ]);
+    if (text === undefined || !isValid || this.invalidations.affects(tags)) return undefined;
+    const isLazyPending = this.invalidations.affects(lazy);
+    // A lost stamp looks like a lazy invalidation. While Next.js renders a stale page again, it serves that page without
+    // asking, even after the next invalidation. So an application that never revalidates lazily gets a miss instead.
+    if (!isFresh && !isLazyPending && (await this.namespace.get(USES_LAZY, this.open)) === undefined) return undefined;
+    return { value: unpack(text), isStale: !isFresh || isLazyPending, mark, tags };
+  }
+
+  /** Whether an entry with this mark and these tags counts for a request that has the `asked` tags. */
+  private async isValid({ mark, tags }: Pick<Head, "mark" | "tags">, asked: readonly string[]): Promise<boolean> {
+    const all = [...tags, ...asked];
+    const withoutPaths = withAnyPath(asked).filter((tag) => tag === ANY_PATH || !tag.startsWith(PATH_TAG));
+    const isValid =
+      (await this.isCurrent(mark, [...tags, ...withoutPaths])) ||
+      (await this.isCurrent(mark, all)) ||
+      // A tag that is unknown makes those checks fail. Once it is stamped, the entry may count after all.
+      ((await this.mark(asked)) && (await this.isCurrent(mark, all)));
+    return isValid && !this.invalidations.affects(all);
+  }
+
+  private async isCurrent(mark: string, tags: readonly string[]): Promise<boolean> {
+    return tags.length === 0 || this.namespace.isCurrent(mark, { ...this.open, tags });
+  }
+
+  private async store(key: string, { value, tags, isStale, expire = Infinity }: NewEntry, mark: string): Promise<void> {
+    const { namespace } = this;
+    const open = { ...this.open, timeoutMs: WRITE_MS };
+    const ttlMs = Math.min(Math.ceil(expire * 1000), limits.maxTaggedTtlMs);
+    if (ttlMs < 1) return;
+    // Without the stamps of its lazy tags, the entry would be stale at once. Nothing is packed during an outage.
+    if (!(await this.mark(tags))) return;
+    const text = pack(isStale ? null : value);
+    if (text.length > limits.maxNextEntryBytes)
+      throw new Error(`An entry has more than ${limits.maxNextEntryBytes} bytes.`);
+    // Do not send the parts of an entry that is already outdated.
+    if (text.length > PART_LENGTH && !(await namespace.isCurrent(mark, { ...open, tags }))) return;
+    await this.parts.write(key, text, { ...open, ttlMs }, (parts) => {
+      const head: Head = { ...parts, mark, tags, isStale };
+      return namespace.set(key, head, { ...open, ttlMs, tags, mark });
+    });
+  }
+
+  /** Stamps the tags, and records the present mark. @returns false if the cache is unavailable */
+  private async mark(tags: readonly string[]): Promise<boolean> {
+    let isAvailable = true;
+    const onFailOpen = (error: unknown): void => {
+      isAvailable = false;
+      this.report(error);
+    };
+    const mark = await this.namespace.mark({
+      failOpen: true,
+      onFailOpen,
+      tags: [...withAnyPath(tags), ...lazyTags(tags)],
+    });
+    if (isAvailable) this.marks.add(mark, nowMs());
+    return isAvailable;
+  }
+}
+
+function withAnyPath(tags: readonly string[]): readonly string[] {
+  return tags.some((tag) => tag.startsWith(PATH_TAG)) ? [...tags, ANY_PATH] : tags;
+}
+
+/** A lazy invalidation has a tag of its own, which makes an entry stale and leaves it valid. */
+function lazyTag(tag: string): string {
+  return `_lazy_:${tag}`;
+}
+
+/** `revalidatePath` and `res.revalidate` are never lazy. */
+function lazyTags(tags: readonly string[]): string[] {
+  return tags.filter((tag) => !tag.startsWith(PATH_TAG) && !tag.startsWith(PAGE_TAG)).map(lazyTag);
+}

@@ -1,0 +1,79 @@
+import type { ClientSettings } from "../client/backend-access.ts";
+import { connect } from "../client/connect.ts";
+import { inRange, messageOf } from "../client/errors.ts";
+import { isServerRuntime } from "../client/runtime.ts";
+import { readNumber } from "../client/values.ts";
+import { failureWarning, warn } from "../client/warnings.ts";
+import { limits } from "../../core/kernel/limits.ts";
+import { ClusterStore } from "./cluster-store.ts";
+import { isLocal, variable } from "./internals.ts";
+import { LocalStore } from "./local-store.ts";
+import type { Store } from "./store.ts";
+
+interface Host {
+  /** Reads the variables, and the files that they name. */
+  readVariables?: () => ClientSettings | undefined;
+  /** Returns the path of a file beside the entry point. */
+  pathOf?: (file: string) => string;
+  nextVersion?: () => string | undefined;
+}
+
+/** What only Node can do. The Edge runtime loads the handlers too, so `node.ts` fills this in. */
+export const host: Host = {};
+
+/** The symbol is global, because Next.js loads the handlers from their files, and bundles a second copy for routes. */
+const STORE = Symbol.for("mufakat.nextStore");
+const MIB = 1024 * 1024;
+const globals = globalThis as {
+  [STORE]?: Store;
+  AsyncLocalStorage?: { snapshot(): <Result>(run: () => Result) => Result };
+};
+
+/**
+ * Runs the client outside of any request. Within one, Next.js takes a look at the clock for a sign of a dynamic page,
+ * and would send the client's own `fetch` through the cache.
+ */
+const outside = globals.AsyncLocalStorage?.snapshot() ?? ((run) => run());
+
+/** The store of this process. */
+export function sharedStore(): Store {
+  try {
+    return (globals[STORE] ??= outside(openStore));
+  } catch (error) {
+    return (globals[STORE] = brokenStore(error));
+  }
+}
+
+/** A wrong variable leaves the site up without its cache, as a wrong token does. */
+function brokenStore(error: unknown): Store {
+  const warnOfFailure = failureWarning();
+  return {
+    read: async () => warnOfFailure("Next.js goes on without its cache", error) as undefined,
+    write: () => {},
+    markBefore: () => undefined,
+    invalidate() {
+      warn(`revalidating has failed: ${messageOf(error)}`);
+      return Promise.reject(error);
+    },
+  };
+}
+
+function openStore(): Store {
+  if (isLocal()) return new LocalStore();
+  const { urls, ...settings } = host.readVariables?.() ?? {};
+  const name = "MUFAKAT_NEXT_NEAR_CACHE_MB";
+  const megabytes = inRange(name, readNumber(variable(name) ?? 0, name), 0, limits.maxNearCacheBytes / MIB);
+  const cluster = connect(urls, {
+    ...settings,
+    // A server's Edge routes share its variables.
+    nearCache: megabytes > 0 && isServerRuntime ? { maxBytes: megabytes * MIB } : undefined,
+    transport: host.readVariables === undefined ? "http" : undefined,
+  });
+  const store = new ClusterStore(cluster.cacheNamespace(variable("MUFAKAT_NEXT_NAMESPACE") ?? "next"));
+  return {
+    read: (key, request) => outside(() => store.read(key, request)),
+    write: (key, entry) => outside(() => store.write(key, entry)),
+    markBefore: (beganMs) => store.markBefore(beganMs),
+    invalidate: (tags, isLazy) => outside(() => store.invalidate(tags, isLazy)),
+  };
+}

@@ -1,0 +1,643 @@
+import type { CacheEffect, CacheOptions } from "../../../core/cache/cache-context.ts";
+import { CacheNode } from "../../../core/cache/cache-node.ts";
+import { homesOf } from "../../../core/cache/homes.ts";
+import type { Loaded } from "../../../core/cache/directory-entry.ts";
+import { Lease, LEASE_MS } from "../../../core/cache/lease.ts";
+import type { SaveResult } from "../../../core/cache/line-controller.ts";
+import type { Change, Outcome, SeenLine } from "../../../core/cache/line.ts";
+import type { Poll, PollReply } from "../../../core/cache/loan-messages.ts";
+import { unreachable } from "../../../core/kernel/assert.ts";
+import { NEAR_CACHE_LEVEL } from "../../../core/kernel/feature-level.ts";
+import type { Sender } from "../../../core/kernel/interrupt.ts";
+import { emptyRoster, type Member, type Roster } from "../../../core/control/roster.ts";
+import { firstEpochAt } from "../../../core/control/generation.ts";
+import type { ReplicaId } from "../../../core/raft/types.ts";
+import { CACHE_VIRTUAL_NODES, HashRing } from "../../../core/ring/hash-ring.ts";
+import { hash64 } from "../../../core/ring/hash64.ts";
+import { DurationHistogram } from "../duration-histogram.ts";
+import type { LoopComponent } from "../loop-component.ts";
+import type { CacheHostMessage, PeerMessage } from "../peer-messages.ts";
+import type { Clock, Random } from "../ports.ts";
+import type { LeaseGrant, LeaseRequest } from "./cache-leases.ts";
+import { greeting, MemberLinks } from "./member-links.ts";
+import { PastHomes } from "./past-homes.ts";
+import { type ControlGroup, RosterKeeper } from "./roster-keeper.ts";
+
+/** The engine services that the cache host uses. */
+export interface CacheServices {
+  readonly self: ReplicaId;
+  /** Requests a turn that skips the Raft groups. */
+  wakeComponents(): void;
+  send(peer: ReplicaId, message: PeerMessage): void;
+  isConnected(peer: ReplicaId): boolean;
+  peers(): Iterable<ReplicaId>;
+}
+
+/** The backing store or origin. Each callback is called once, asynchronously. */
+export interface Backing {
+  readonly kind: "store" | "origin";
+  load(key: string, fence: string, done: (loaded: Loaded) => void): void;
+  save(key: string, version: string, change: Change, done: (end: SaveResult) => void): void;
+}
+
+/** Says whether a near cache has ever used this node. It outlasts the process (rule C8). */
+export interface LoanMark {
+  readonly isSet: boolean;
+  /** Sets the mark durably. After a failure it stays unset. */
+  set(): void;
+}
+
+export interface CacheHostOptions {
+  readonly bounds: CacheOptions["bounds"];
+  readonly clock: Clock;
+  readonly random: Pick<Random, "identity">;
+  readonly group: ControlGroup & { readonly raft: { readonly leader: ReplicaId } };
+  /** The latest roster that this node has applied. */
+  readonly roster: () => Roster;
+  readonly backing?: Backing | undefined;
+  /** Without it, the node assumes that it has lent. */
+  readonly loanMark?: LoanMark | undefined;
+  /** Called when this node learns that it was excluded, with the number of values that it discards. */
+  readonly onExcluded?: (values: number) => void;
+  /** Defaults to {@link LEASE_MS}. Must be the same on all nodes. */
+  readonly leaseMs?: number | undefined;
+}
+
+/** The inputs of {@link homeRing} in one epoch. */
+export interface CacheRing {
+  readonly epoch: number;
+  readonly nodes: readonly ReplicaId[];
+  readonly virtualNodes: number;
+}
+
+export type CacheResult =
+  | Outcome
+  /** The request timed out, or its sender `isLate`. If `isDefinite`, it had no effect and never will. */
+  | { readonly type: "unreachable"; readonly isDefinite: boolean; readonly isLate?: true };
+
+interface CacheRequest {
+  readonly key: string;
+  readonly isRead: boolean;
+  readonly startMs: number;
+  readonly sender: Sender | undefined;
+  readonly done: (end: CacheResult) => void;
+}
+
+/** The renewal interval, as a fraction of the lease. The lease survives three lost requests. */
+const RENEW = 0.23;
+/** A peer counts as unheard after this fraction of a lease without a message. */
+const SILENT = 0.6;
+/** How long a reading of the monotonic clock serves hits. An expired value can be noticed this late. */
+const WATCHED_MS = 25;
+/** The number of unanswered lease requests for which a grant is still accepted. */
+const MAX_ASKED = 8;
+/** Request timeouts. They are long enough for a crashed node to be excluded first. */
+const READ_WAIT_MS = 3_000;
+const CHANGE_WAIT_MS = 5_000;
+/** Senders are asked about changes that have waited this long. Asking about all would slow down a busy node. */
+const WAITING_MS = 50;
+/** The senders that are asked in a millisecond, on average. */
+const SENDERS_PER_MS = 200;
+/** Lines handled per step when entering an epoch or leaving the cache. A turn repeats steps for `STEPS_MS`. */
+const STEP = 64;
+const STEPS_MS = 5;
+/** How long a node may move its lines. Writes can append lines faster than the scan reads them, so it might never end. */
+const MOVE_MS = 60_000;
+const BOUNDS_MS = [0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 50, 100, 500, 2_500];
+
+/**
+ * Runs the pure `CacheNode` in the engine's loop. The host renews the node's lease, carries its messages over links,
+ * calls the backing store and times out client requests.
+ *
+ * A node starts as a non-member and asks the control leader to join. It is a member once the roster names its identity,
+ * and serves lines locally while its lease is alive. If it is excluded or misses an epoch, it drops all lines and joins
+ * again under a new identity (rule C4). At shutdown its intent goes from `staying` through `leaving`, while it hands
+ * off its lines, to `gone`.
+ */
+export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
+  readonly messageTypes = ["cache", "leaseRequest", "leaseGrant"] as const;
+  readonly node: CacheNode;
+  readonly latenciesMs = {
+    remoteFill: new DurationHistogram(BOUNDS_MS),
+    ownershipTransfer: new DurationHistogram(BOUNDS_MS),
+    invalidationRound: new DurationHistogram(BOUNDS_MS),
+  };
+  private readonly leaseMs: number;
+  private readonly lease: Lease;
+  private readonly links = new MemberLinks();
+  private readonly pastHomes: PastHomes;
+  /** The last epoch before the current one that all members have learned of. */
+  private commonEpoch = 0;
+  /** When this node began to move its lines, if it still does. */
+  private movingSinceMs: number | undefined;
+  private readonly keeper: RosterKeeper;
+  private readonly requests = new Map<number, CacheRequest>();
+  private readonly polls = new Map<number, (reply: PollReply) => void>();
+  private isLending = true;
+  private lastId = 0;
+  /** Applied rosters that the next turn will follow. */
+  private rosters: Roster[] = [];
+  private roster = emptyRoster;
+  /** This node's roster entry, or undefined if it is not a member. */
+  private self: Member | undefined;
+  private identity: number;
+  /** When each unanswered lease request was sent, on both clocks. */
+  private readonly asked = new Map<number, readonly [monotonicMs: number, wallMs: number]>();
+  private lastRequest = 0;
+  /** The size that the node's memory allows. The turns evict lines until the cache is within it. */
+  limitBytes: number;
+  /** The wall time at which both clocks were last read. */
+  private checkedAtWallMs = 0;
+  private askAtMs = 0;
+  private intent: LeaseRequest["intent"] = "staying";
+  private askSendersAtMs = 0;
+  /** Whether the last look at the clocks found the lease alive. */
+  private hadLease = false;
+  private wasExcluded = false;
+
+  constructor(
+    private readonly options: CacheHostOptions,
+    private readonly services: CacheServices,
+  ) {
+    const { bounds, backing, random } = options;
+    const leaseMs = (this.leaseMs = options.leaseMs ?? LEASE_MS);
+    this.node = new CacheNode({
+      self: services.self,
+      bounds,
+      place: homeRing(),
+      backing: backing?.kind ?? "none",
+      leaseMs,
+    });
+    this.pastHomes = new PastHomes(services.self, homeRing());
+    this.limitBytes = bounds.maxBytes;
+    this.identity = random.identity();
+    this.lease = new Lease(this.leaseMs);
+    this.keeper = new RosterKeeper(
+      options.group,
+      options.roster,
+      (to, grant) => {
+        if (to === services.self) this.granted(grant);
+        else services.send(to, { type: "leaseGrant", grant });
+      },
+      this.leaseMs,
+      () => firstEpochAt(options.clock.wallMs()),
+    );
+  }
+
+  /** Counts the members that have left the roster since this node started. */
+  departures = 0;
+
+  /** Called when this node learns that it was excluded, and again when it is back. */
+  onAbsence: ((event: "excluded" | "readmitted") => void) | undefined;
+
+  /** Whether lines may be served locally. */
+  get hasLease(): boolean {
+    const { clock } = this.options;
+    return this.self !== undefined && this.lease.isAlive(clock.monotonicMs(), clock.wallMs());
+  }
+
+  /** Whether something waits for a timer. The engine then ticks every 16 ms, and otherwise with its heartbeats. */
+  get isBusy(): boolean {
+    return this.requests.size > 0 || this.askAtMs === 0 || this.links.isBusy;
+  }
+
+  get ring(): CacheRing {
+    return { epoch: this.roster.epoch, nodes: homesOf(this.roster), virtualNodes: CACHE_VIRTUAL_NODES };
+  }
+
+  /** Undefined while this node is not a member. */
+  homeOf(key: string): ReplicaId | undefined {
+    return this.node.homeOf(key);
+  }
+
+  /** 0 while this node is not a member. */
+  get epoch(): number {
+    return this.node.epoch;
+  }
+
+  /** Whether this node was the key's home in `epoch`, and has been a member and its home ever since. */
+  isHomeSince(key: string, epoch: number): boolean {
+    return epoch === this.node.epoch || this.pastHomes.isHomeSince(key, epoch);
+  }
+
+  /** For a key whose home is this node: whether its previous home knows that too. */
+  hasTakenOver(key: string): boolean {
+    return this.isEpochCommon || this.pastHomes.isHomeSince(key, this.commonEpoch);
+  }
+
+  get staleMessages(): number {
+    return this.node.staleMessages + this.links.staleParcels;
+  }
+
+  /** Called when the control group applies a new roster. */
+  rosterChanged(roster: Roster): void {
+    this.rosters.push(roster);
+  }
+
+  /** The time left until `untilMs` on this node's monotonic clock. */
+  leftMs(untilMs: number): number {
+    return Math.max(0, untilMs - this.options.clock.monotonicMs());
+  }
+
+  /** The line, if it may be served without asking another node. */
+  peek(key: string): SeenLine | undefined {
+    this.checkLease();
+    return this.node.peek(key);
+  }
+
+  /** The object stored by {@link remember}, if its line is unchanged and may still be served. */
+  recall(key: string): object | undefined {
+    this.checkLease();
+    return this.node.recall(key);
+  }
+
+  /** Attaches an object to the line that `peek` just returned. */
+  remember(key: string, thing: object, bytes: number): void {
+    this.node.lines.remember(key, thing, bytes);
+  }
+
+  /** Calls `done` once, possibly synchronously. @returns an id for {@link cancel} */
+  read(key: string, done: CacheRequest["done"]): number {
+    return this.request(key, true, done, undefined, (id) => this.node.read(id, key));
+  }
+
+  change(
+    key: string,
+    { condition, value, ttlMs }: Omit<Change, "id">,
+    done: CacheRequest["done"],
+    sender?: Sender,
+  ): number {
+    return this.request(key, false, done, sender, (id) => this.node.change(key, { id, condition, value, ttlMs }));
+  }
+
+  /** Cancels a request whose client has disconnected. Its `done` is not called. */
+  cancel(id: number): void {
+    const request = this.requests.get(id);
+    if (request === undefined) return;
+    this.requests.delete(id);
+    this.begin();
+    this.node.cancel(id, request.key);
+    this.proceed();
+  }
+
+  /** Drops the key's line, first writing it back to its home if modified. @returns whether there was a line */
+  invalidate(key: string): boolean {
+    this.begin();
+    const existed = this.node.giveUp(key);
+    this.proceed();
+    return existed;
+  }
+
+  /**
+   * Lends a value that a read has just returned to a client's near cache.
+   *
+   * @param leftMs the rest of the value's TTL, if it has one
+   * @returns the TTL of the client's copy, which may be infinite, or undefined if the client must not keep it
+   */
+  lend(key: string, version: string, borrower: number, leftMs = Number.POSITIVE_INFINITY): number | undefined {
+    this.begin();
+    const ttlMs = this.node.loans.copyTtlMs(leftMs);
+    const isLent = this.node.lend(key, version, borrower, ttlMs);
+    this.proceed();
+    return isLent ? ttlMs : undefined;
+  }
+
+  /** Takes a near cache's poll. Calls `done` once, possibly synchronously, and within a fifth of a lease. */
+  poll(poll: Poll, done: (reply: PollReply) => void): void {
+    const id = ++this.lastId;
+    this.polls.set(id, done);
+    const mayLend = this.isLending && this.options.group.machine.featureLevel >= NEAR_CACHE_LEVEL;
+    if (mayLend && !this.hasLent) this.options.loanMark?.set();
+    this.begin();
+    this.node.loans.setOpen(mayLend && this.hasLent);
+    this.node.poll(id, poll, () => this.options.random.identity());
+    this.proceed();
+  }
+
+  /** Asks all near caches to give up their leases. `node.loans.clients` counts those that have not. */
+  stopLending(): void {
+    this.isLending = false;
+    this.node.loans.setOpen(false);
+    this.proceed();
+  }
+
+  /** Starts to hand off all lines and leave the roster. {@link hasLeft} reports completion. */
+  leave(): void {
+    if (this.intent === "staying") this.intent = this.self === undefined ? "gone" : "leaving";
+    this.askAtMs = 0;
+    this.services.wakeComponents();
+  }
+
+  /** @param bytes at most the `maxBytes` of the bounds */
+  limitTo(bytes: number): void {
+    this.limitBytes = bytes;
+    this.services.wakeComponents();
+  }
+
+  /** The size of the values that are on their way to other nodes. */
+  get unsentBytes(): number {
+    return this.links.bytes;
+  }
+
+  get hasLeft(): boolean {
+    return this.intent !== "staying" && this.self === undefined;
+  }
+
+  connected(peer: ReplicaId): void {
+    this.links.connected(peer);
+  }
+
+  /** The leader grants a lease after a read barrier of the control group. */
+  needsControlGroup(message: PeerMessage): boolean {
+    return message.type === "leaseRequest";
+  }
+
+  receive(peer: ReplicaId, message: CacheHostMessage): void {
+    const nowMs = this.begin();
+    if (message.type === "cache") this.links.receive(peer, message.parcel, nowMs, this.node);
+    else if (message.type === "leaseRequest") this.keeper.asked(peer, message.request, nowMs);
+    else this.granted(message.grant);
+    this.carryOut();
+  }
+
+  tick(): void {
+    const nowMs = this.begin();
+    this.keeper.tick(nowMs);
+    this.sweep(nowMs);
+    this.node.tick();
+    if (nowMs >= this.askAtMs) this.renew(nowMs);
+  }
+
+  /** Any tick may leave messages in the links, which {@link turn} sends. */
+  isDue(): boolean {
+    return true;
+  }
+
+  /** The applied entries may have changed the roster. */
+  applied(): void {
+    this.turn();
+  }
+
+  /** Follows new rosters, continues the work that is done in steps, and sends the links' messages. */
+  turn(): void {
+    const nowMs = this.begin();
+    const { rosters } = this;
+    this.rosters = [];
+    for (const roster of rosters) this.follow(roster, nowMs);
+    const hasMoved = this.repeat(() => !this.node.settle(STEP));
+    this.movingSinceMs = hasMoved ? undefined : (this.movingSinceMs ?? nowMs);
+    if (this.node.lines.maxBytes !== this.limitBytes) this.repeat(() => this.node.resize(this.limitBytes, STEP));
+    if (this.self?.isLeaving === true) {
+      this.repeat(() => this.node.depart(STEP));
+      if (this.node.lines.entries === 0) this.intent = "gone";
+    }
+    // Answering here lets the recalls of one turn share a reply.
+    if (this.node.loans.hasDue) this.node.loans.answerDue(this.lease.leftMs(nowMs, this.checkedAtWallMs));
+    this.carryOut();
+    this.links.flush(nowMs, (to, parcel) => this.services.send(to, { type: "cache", parcel }));
+  }
+
+  /** Whether all members have learned of this epoch. Those that do not greet with it show that only by moving their lines. */
+  private get isEpochCommon(): boolean {
+    return this.node.isSettled || this.links.allKnow(this.node.epoch);
+  }
+
+  private get hasLent(): boolean {
+    return this.options.loanMark?.isSet ?? true;
+  }
+
+  /** Repeats `step` while it returns true. If the time budget runs out first, requests another turn and returns false. */
+  private repeat(step: () => boolean): boolean {
+    const { clock } = this.options;
+    const untilMs = clock.monotonicMs() + STEPS_MS;
+    while (step()) {
+      if (clock.monotonicMs() < untilMs) continue;
+      this.services.wakeComponents();
+      return false;
+    }
+    return true;
+  }
+
+  /** Checks the lease against a clock read now, after the client's request arrived (rule C3). */
+  private checkLease(): void {
+    const wallMs = this.options.clock.wallMs();
+    const sinceMs = wallMs - this.checkedAtWallMs;
+    // The wall clock alone suffices if both clocks were read recently. After a pause, read the monotonic clock too: the
+    // wall clock may have been set back.
+    const isWatched = sinceMs >= 0 && sinceMs <= WATCHED_MS && this.lease.isAliveBy(wallMs);
+    if (!isWatched) this.begin();
+  }
+
+  private begin(): number {
+    const { clock } = this.options;
+    const nowMs = clock.monotonicMs();
+    const wallMs = clock.wallMs();
+    this.checkedAtWallMs = wallMs;
+    const hasLease = this.lease.isAlive(nowMs, wallMs);
+    if (hasLease && !this.hadLease) this.dropLateChanges(nowMs, 0);
+    else if (nowMs >= this.askSendersAtMs) this.dropLateChanges(nowMs, WAITING_MS);
+    this.hadLease = hasLease;
+    this.node.begin(nowMs, hasLease);
+    return nowMs;
+  }
+
+  /** Runs before each event, since any event could apply a change that has waited (rule Q5). */
+  private dropLateChanges(nowMs: number, minAgeMs: number): void {
+    this.askSendersAtMs = nowMs + 1;
+    let isDropping = false;
+    for (const [id, { key, startMs, sender }] of this.requests) {
+      if (nowMs - startMs < minAgeMs) break;
+      this.askSendersAtMs += 1 / SENDERS_PER_MS;
+      if (sender?.isLate !== true) continue;
+      // Without a lease the node serves nothing, so cancelling one late change cannot apply the next.
+      this.node.begin(nowMs, false);
+      if (!this.node.cancel(id, key)) continue;
+      isDropping = true;
+      this.end(id, { type: "unreachable", isDefinite: true, isLate: true });
+    }
+    if (isDropping) this.services.wakeComponents();
+  }
+
+  private request(
+    key: string,
+    isRead: boolean,
+    done: CacheRequest["done"],
+    sender: Sender | undefined,
+    work: (id: number) => void,
+  ): number {
+    const id = ++this.lastId;
+    this.requests.set(id, { key, isRead, startMs: this.begin(), sender, done });
+    work(id);
+    this.proceed();
+    return id;
+  }
+
+  /** Carries out effects outside a turn, and requests a turn to send any messages. */
+  private proceed(): void {
+    if (this.carryOut() || this.node.loans.hasDue) this.services.wakeComponents();
+  }
+
+  /** @returns whether any message was queued for a peer */
+  private carryOut(): boolean {
+    let hasMessages = false;
+    for (let effects = this.node.takeEffects(); effects.length > 0; effects = this.node.takeEffects()) {
+      for (const effect of effects) {
+        hasMessages ||= effect.type === "send";
+        this.act(effect);
+      }
+    }
+    return hasMessages;
+  }
+
+  private act(effect: CacheEffect): void {
+    const { backing } = this.options;
+    switch (effect.type) {
+      case "send":
+        this.links.send(effect.to, effect.epoch, effect.message);
+        return;
+      case "answer":
+        this.end(effect.id, effect.outcome);
+        return;
+      case "polled":
+        this.polls.get(effect.id)?.(effect.reply);
+        this.polls.delete(effect.id);
+        return;
+      case "round":
+        this.latenciesMs.invalidationRound.observe(effect.tookMs);
+        return;
+      case "load":
+        backing?.load(effect.key, effect.fence, (loaded) => {
+          this.begin();
+          this.node.loaded(effect.id, loaded);
+          this.proceed();
+        });
+        return;
+      case "save":
+        backing?.save(effect.key, effect.version, effect.change, (end) => {
+          this.begin();
+          this.node.saved(effect.change.id, end);
+          this.proceed();
+        });
+        return;
+      default:
+        unreachable(effect);
+    }
+  }
+
+  private end(id: number, end: CacheResult): void {
+    const request = this.requests.get(id);
+    if (request === undefined) return;
+    this.requests.delete(id);
+    const tookMs = this.options.clock.monotonicMs() - request.startMs;
+    if (end.type === "hit" && end.by !== "local") this.latenciesMs.remoteFill.observe(tookMs);
+    else if (end.type === "written" && end.isTransfer) this.latenciesMs.ownershipTransfer.observe(tookMs);
+    request.done(end);
+  }
+
+  private sweep(nowMs: number): void {
+    for (const [id, { key, isRead, startMs }] of this.requests) {
+      // Requests are in arrival order, and reads have the shorter timeout.
+      if (nowMs - startMs < READ_WAIT_MS) return;
+      if (!isRead && nowMs - startMs < CHANGE_WAIT_MS) continue;
+      const isDefinite = this.node.cancel(id, key);
+      this.end(id, { type: "unreachable", isDefinite });
+    }
+  }
+
+  private follow(roster: Roster, nowMs: number): void {
+    const self = roster.members.find(({ node, identity }) => node === this.services.self && identity === this.identity);
+    const isNext = this.self === undefined ? self?.since === roster.epoch : roster.epoch === this.roster.epoch + 1;
+    const isThere = new Set(roster.members.map(({ id }) => id));
+    for (const { id } of this.roster.members) if (!isThere.has(id)) this.departures++;
+    this.roster = roster;
+    // A member must see every epoch. After a roster from a snapshot, this node cannot know what happened in the skipped
+    // epochs, or which homes its peers used in them.
+    const isMember = self !== undefined && isNext;
+    if (!isMember && (this.self ?? self) !== undefined) {
+      if (this.intent === "staying" && this.self !== undefined) this.options.onExcluded?.(this.node.lines.entries);
+      this.wasExcluded = true;
+      this.onAbsence?.("excluded");
+      this.node.leave();
+      this.pastHomes.leave();
+      this.lease.end();
+      this.identity = this.options.random.identity();
+      this.askAtMs = 0;
+    }
+    this.self = isMember ? self : undefined;
+    if (isMember) {
+      if (this.isEpochCommon) this.commonEpoch = this.node.epoch;
+      this.node.enter(roster);
+      this.pastHomes.enter(roster.epoch, homesOf(roster));
+    }
+    this.links.follow(this.self, roster, nowMs);
+    // Rate limits wait for this greeting, so it goes before the lines that move.
+    this.greet();
+    // A new member asks for its first lease at once, and a node that has lost its predecessor asks to join.
+    if (!isMember || self.since === roster.epoch) this.askAtMs = 0;
+  }
+
+  private greet(): void {
+    const parcel = greeting(this.roster.epoch);
+    for (const peer of this.services.peers()) this.services.send(peer, { type: "cache", parcel });
+  }
+
+  private renew(nowMs: number): void {
+    const { services, options, links } = this;
+    this.askAtMs = nowMs + RENEW * this.leaseMs;
+    this.greet();
+    const { leader } = options.group.raft;
+    if (leader === 0 || (this.intent === "gone" && this.self === undefined)) return;
+    const id = ++this.lastRequest;
+    this.asked.set(id, [nowMs, options.clock.wallMs()]);
+    for (const old of this.asked.keys()) if (old <= id - MAX_ASKED) this.asked.delete(old);
+    const isOverdue = nowMs - (this.movingSinceMs ?? nowMs) > MOVE_MS;
+    const request: LeaseRequest = this.predecessorsGoodbye() ?? {
+      id,
+      identity: this.identity,
+      member: this.self?.id ?? 0,
+      epoch: isOverdue ? 0 : this.node.epoch,
+      intent: this.intent,
+      hears: links.heard(SILENT * this.leaseMs, nowMs),
+    };
+    if (leader === services.self) this.keeper.asked(leader, request, nowMs);
+    else services.send(leader, { type: "leaseRequest", request });
+  }
+
+  /** No client serves the values of a node that has never lent, so its last membership can end at once. */
+  private predecessorsGoodbye(): LeaseRequest | undefined {
+    if (this.self !== undefined || this.hasLent) return undefined;
+    const last = this.roster.members.find(({ node }) => node === this.services.self);
+    // The leader ignores a request that is older than the predecessor's own last one.
+    return (
+      last && { id: Number.MAX_SAFE_INTEGER, identity: last.identity, member: 0, epoch: 0, intent: "gone", hears: [] }
+    );
+  }
+
+  private granted({ id, member }: LeaseGrant): void {
+    const asked = this.asked.get(id);
+    if (asked === undefined || member !== this.self?.id) return;
+    this.asked.delete(id);
+    if (this.wasExcluded) this.onAbsence?.("readmitted");
+    this.wasExcluded = false;
+    this.lease.renewed(...asked);
+    this.begin();
+  }
+}
+
+/** Maps keys to homes. Every node computes the same mapping. */
+export function homeRing(): CacheOptions["place"] {
+  // An epoch change compares two placements, so each node list has its own ring.
+  const rings = new WeakMap<readonly ReplicaId[], HashRing>();
+  const ringOf = (nodes: readonly ReplicaId[]): HashRing => {
+    const members = nodes.map((node) => ({ id: String(node), weight: 1 }));
+    const ring = new HashRing(members, CACHE_VIRTUAL_NODES);
+    rings.set(nodes, ring);
+    return ring;
+  };
+  let lastKey = "";
+  let lastHash = hash64("");
+  return (key, nodes) => {
+    if (key !== lastKey) [lastKey, lastHash] = [key, hash64(key)];
+    return Number((rings.get(nodes) ?? ringOf(nodes)).ownerOf(lastHash));
+  };
+}

@@ -1,0 +1,91 @@
+import { RateCounts, type RateDecision } from "../../../core/cache/rate-counts.ts";
+import { ChurnMap } from "../../../core/kernel/churn.ts";
+import { limits } from "../../../core/kernel/limits.ts";
+import type { ReplicaId } from "../../../core/raft/types.ts";
+import type { LoopComponent } from "../loop-component.ts";
+import type { Clock, Random } from "../ports.ts";
+import type { CacheHost, CacheServices } from "./cache-host.ts";
+import type { RateMessage, RateRequest } from "./rate-messages.ts";
+
+/** After `unreachable`, nothing was counted. After `unknown`, the home may have counted the cost. */
+export type RateResult = RateDecision | "unreachable" | "unknown";
+
+interface Forwarded {
+  readonly home: ReplicaId;
+  readonly sentAtMs: number;
+  readonly done: (result: RateResult) => void;
+}
+
+const SWEPT_PER_TICK = 1_000;
+
+/**
+ * Decides each take of a rate limit at the cache's home of its key (rule C9). A node that is not the home forwards the
+ * request once, and never repeats it.
+ */
+export class RateHost implements LoopComponent<RateMessage["type"]> {
+  readonly messageTypes = ["rateRequest", "rateReply"] as const;
+  readonly counts = new RateCounts(limits.maxRateLimitBytes);
+  /** Oldest first. */
+  private readonly forwarded = new ChurnMap<number, Forwarded>();
+  private lastId: number;
+
+  constructor(
+    private readonly cache: Pick<CacheHost, "homeOf" | "hasLease" | "hasTakenOver" | "epoch" | "isHomeSince">,
+    private readonly services: CacheServices,
+    private readonly clock: Clock,
+    random: Pick<Random, "identity">,
+  ) {
+    // A late reply to an earlier process of this node must match no request.
+    this.lastId = Math.floor(random.identity() / 2);
+  }
+
+  /** Answers at once if this node is the home. */
+  ask(request: RateRequest): RateResult | Promise<RateResult> {
+    const { services } = this;
+    const home = this.cache.homeOf(request.key);
+    if (home === services.self) return this.decide(request) ?? "unreachable";
+    if (home === undefined || !services.isConnected(home)) return "unreachable";
+    const id = ++this.lastId;
+    services.send(home, { type: "rateRequest", id, request });
+    services.wakeComponents();
+    return new Promise((done) => this.forwarded.set(id, { home, sentAtMs: this.clock.monotonicMs(), done }));
+  }
+
+  receive(peer: ReplicaId, message: RateMessage): void {
+    const { id } = message;
+    if (message.type === "rateRequest") {
+      const isHome = this.cache.homeOf(message.request.key) === this.services.self;
+      this.services.send(peer, { type: "rateReply", id, decision: isHome ? this.decide(message.request) : undefined });
+    } else if (this.forwarded.get(id)?.home === peer) this.end(id, message.decision ?? "unreachable");
+  }
+
+  disconnected(peer: ReplicaId): void {
+    for (const [id, { home }] of this.forwarded.entries()) if (home === peer) this.end(id, "unknown");
+  }
+
+  tick(): void {
+    if (this.counts.size === 0 && this.forwarded.size === 0) return;
+    const nowMs = this.clock.monotonicMs();
+    this.counts.sweep(nowMs, SWEPT_PER_TICK);
+    for (const [id, { sentAtMs }] of this.forwarded.entries()) {
+      if (nowMs - sentAtMs < limits.maxRateLimitWaitMs) return;
+      this.end(id, "unknown");
+    }
+  }
+
+  /**
+   * Two nodes must never decide for one key at once: each would allow the whole limit, and miss the other's resets. That
+   * could happen without a lease, and while the previous home has not learned of the move.
+   */
+  private decide(request: RateRequest): RateDecision | undefined {
+    const { cache } = this;
+    if (!cache.hasLease || !cache.hasTakenOver(request.key)) return undefined;
+    if (request.cost === undefined) this.counts.reset(request);
+    return this.counts.take(request, request.cost ?? 0, this.clock.monotonicMs(), cache);
+  }
+
+  private end(id: number, result: RateResult): void {
+    this.forwarded.get(id)?.done(result);
+    this.forwarded.delete(id);
+  }
+}

@@ -1,0 +1,146 @@
+import { assert } from "../../../core/kernel/assert.ts";
+import type { RaftLog } from "../../../core/raft/log.ts";
+import type { Entry, GroupId } from "../../../core/raft/types.ts";
+import { type ApplyJournal, POISON_DEATHS, type Suspect } from "./apply-journal.ts";
+import { ApplyError, type GroupStop } from "./group-stop.ts";
+import type { Outcome, StateMachine } from "./state-machine.ts";
+
+/** Bounds on the slice of entries applied between two clock reads. */
+const APPLY_ENTRIES = 256;
+const APPLY_BYTES = 256 * 1024;
+/** The time per turn for applying entries, shared by all groups (rule D10). */
+const APPLY_BUDGET_MS = 8;
+/** An entry's approximate overhead in the log. */
+const ENTRY_BYTES = 24;
+
+export interface ApplierOptions<Result> {
+  readonly group: GroupId;
+  readonly log: RaftLog;
+  readonly machine: StateMachine<Result>;
+  readonly journal: ApplyJournal;
+  /** {@link ApplierOptions.onCheckpoint} is called at each index that is a multiple of this. */
+  readonly checkpointEvery: number;
+  /** The highest feature level that this release supports. */
+  readonly supportedLevel: number;
+  /** Called after the entry at `index` is applied. May call {@link Applier.stop}. */
+  onCheckpoint(index: number): void;
+  /** Called after each entry, with {@link Applier.appliedBytes}. */
+  onApplied?(entry: Entry, appliedBytes: number): void;
+  onStopped(stop: GroupStop): void;
+  onOutcome(outcome: Outcome<Result>): void;
+  readonly nowMs: () => number;
+}
+
+/**
+ * Feeds committed entries to the state machine, each once and in order (rule D3). Stops at an entry that keeps crashing
+ * the process, or at an unsupported feature level (rule R7).
+ */
+export class Applier<Result> {
+  stopped: GroupStop | undefined;
+  /** The size of the entries applied since startup. */
+  appliedBytes = 0;
+  private suspect: Suspect | undefined;
+  private readonly emit: (outcome: Outcome<Result>) => void;
+
+  constructor(private readonly options: ApplierOptions<Result>) {
+    this.suspect = options.journal.suspect(options.group);
+    this.emit = (outcome) => options.onOutcome(outcome);
+    this.forgetSuspect();
+  }
+
+  get hasMore(): boolean {
+    return this.stopped === undefined && this.options.log.appliedIndex < this.applicable;
+  }
+
+  /**
+   * Applies entries for its `share` of the budget, and at least one slice.
+   *
+   * @throws {ApplyError} if the process must exit
+   */
+  run(share = 1): void {
+    if (!this.hasMore || this.isOutdated(this.options.log.appliedIndex)) return;
+    const { log, journal, nowMs } = this.options;
+    const startMs = nowMs();
+    do {
+      const first = log.appliedIndex + 1;
+      if (this.isPoisoned(first)) break;
+      const entries = log.slice(first, this.lastOfSlice(first), APPLY_BYTES);
+      journal.begin(this.options.group, first, first + entries.length - 1);
+      this.apply(entries);
+      this.forgetSuspect();
+    } while (this.hasMore && nowMs() - startMs <= share * APPLY_BUDGET_MS);
+    journal.end();
+  }
+
+  /** Called after a snapshot replaced the state, possibly skipping the suspect entries. */
+  jumped(): void {
+    this.forgetSuspect();
+  }
+
+  stop(stop: GroupStop): void {
+    if (this.stopped !== undefined) return;
+    this.stopped = stop;
+    this.options.onStopped(stop);
+  }
+
+  /** The last index that is both committed and locally durable (rule D3). */
+  private get applicable(): number {
+    return Math.min(this.options.log.commitIndex, this.options.log.durableIndex);
+  }
+
+  /** Suspect entries are applied one per slice, so that the next crash identifies the entry. */
+  private lastOfSlice(first: number): number {
+    const { suspect } = this;
+    const last = Math.min(this.applicable, first + APPLY_ENTRIES - 1);
+    if (suspect === undefined || first > suspect.to) return last;
+    return first < suspect.from ? Math.min(last, suspect.from - 1) : first;
+  }
+
+  /** Stops the group if the entries after `index` need an unsupported feature level. */
+  private isOutdated(index: number): boolean {
+    const { machine, supportedLevel: supported } = this.options;
+    const level = machine.featureLevel;
+    if (level <= supported) return false;
+    this.stop({ reason: "outdated", index, level, supported });
+    return true;
+  }
+
+  private isPoisoned(index: number): boolean {
+    const { suspect } = this;
+    if (suspect === undefined || suspect.deaths < POISON_DEATHS || index < suspect.from) return false;
+    this.stop({ reason: "poisoned", index, deaths: suspect.deaths, error: suspect.error });
+    return true;
+  }
+
+  private apply(entries: readonly Entry[]): void {
+    const { log, machine, checkpointEvery } = this.options;
+    try {
+      for (const entry of entries) {
+        assert(entry.index === log.appliedIndex + 1, "entries are applied in order, each once");
+        machine.apply(entry, this.emit);
+        log.appliedIndex = entry.index;
+        this.appliedBytes += ENTRY_BYTES + entry.payload.length;
+        if (entry.kind === "feature" && this.isOutdated(entry.index)) return;
+        this.options.onApplied?.(entry, this.appliedBytes);
+        if (entry.index % checkpointEvery !== 0) continue;
+        this.options.onCheckpoint(entry.index);
+        if (this.stopped !== undefined) return;
+      }
+    } catch (error) {
+      this.threw(log.appliedIndex + 1, error);
+    }
+  }
+
+  private threw(index: number, error: unknown): void {
+    const { group, journal } = this.options;
+    const { deaths, error: message } = journal.threw(group, index, String(error));
+    if (deaths < POISON_DEATHS) throw new ApplyError(group, index, deaths, error);
+    this.stop({ reason: "poisoned", index, deaths, error: message });
+  }
+
+  private forgetSuspect(): void {
+    if (this.suspect === undefined || this.options.log.appliedIndex < this.suspect.to) return;
+    this.suspect = undefined;
+    this.options.journal.cleared(this.options.group);
+  }
+}

@@ -1,0 +1,83 @@
+import type { Configuration, GroupId, ReplicaId } from "../../../core/raft/types.ts";
+
+const CONTROL_GROUP = 0;
+
+/** Ties the levels of a node's groups together, so that one node can hold them all. */
+export interface LevelPolicy {
+  /** The level at which an operator holds the cluster through this node. */
+  readonly hold: number | undefined;
+  /** The level that this node's replica of the control group has applied. */
+  controlLevel(): number;
+  /** Whether the control group is new and about to rise, because all its replicas have announced a higher level. */
+  isFirstLevelDue(): boolean;
+  /** The clock from which a new cluster's numbers start. If it returns 0, they start at 1. */
+  wallMs(): number;
+}
+
+/**
+ * The feature levels that this node and its connected peers announce (rule R7).
+ *
+ * A node that holds a level announces it as if it ran that release. The control group has a replica on every node, so
+ * it cannot rise past the hold, even while that node is down. Shards never rise past the control group.
+ */
+export class FeatureLevels {
+  private readonly peers = new Map<ReplicaId, number>();
+  /** Without a policy each group rises separately, as in releases before level 7. */
+  policy: LevelPolicy | undefined;
+
+  /** @param own the highest level that this release supports */
+  constructor(readonly own: number) {}
+
+  /**
+   * Never below the cluster's level. Otherwise a node whose hold came too late could never become a voter of a shard.
+   */
+  get announced(): number {
+    const { own, policy } = this;
+    return policy?.hold === undefined ? own : Math.min(own, Math.max(policy.hold, policy.controlLevel()));
+  }
+
+  /** The highest level to which this node may raise the group. */
+  ceiling(group: GroupId): number {
+    const { announced, policy } = this;
+    return group === CONTROL_GROUP || policy === undefined ? announced : Math.min(announced, policy.controlLevel());
+  }
+
+  heard(peer: ReplicaId, level: number): void {
+    this.peers.set(peer, level);
+  }
+
+  /** Call on disconnect: the peer may come back running another release. */
+  forget(peer: ReplicaId): void {
+    this.peers.delete(peer);
+  }
+
+  knows(peer: ReplicaId, level: number): boolean {
+    return (this.peers.get(peer) ?? 0) >= level;
+  }
+
+  /** Whether this node or a connected peer lacks `level`, or holds a lower one. */
+  hasNodeBelow(level: number): boolean {
+    return [this.announced, ...this.peers.values()].some((known) => known < level);
+  }
+
+  /** A replica that has not announced support for `level`, or 0 if all have. */
+  lagging({ voters, learners }: Configuration, self: ReplicaId, level: number): ReplicaId {
+    if (this.announced < level) return self;
+    return [...voters, ...learners].find((replica) => replica !== self && !this.knows(replica, level)) ?? 0;
+  }
+
+  /**
+   * The highest level that every replica supports, or undefined while one has not announced its level. Otherwise a node
+   * that is down could return with an old release, and apply entries of the raised level differently.
+   */
+  common({ voters, learners }: Configuration, self: ReplicaId): number | undefined {
+    let common = this.own;
+    for (const replica of [...voters, ...learners]) {
+      if (replica === self) continue;
+      const level = this.peers.get(replica);
+      if (level === undefined) return undefined;
+      common = Math.min(common, level);
+    }
+    return common;
+  }
+}

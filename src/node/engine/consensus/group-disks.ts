@@ -1,0 +1,118 @@
+import { majority } from "../../../core/raft/quorum.ts";
+import type { Raft } from "../../../core/raft/raft.ts";
+import type { Configuration, ReplicaId } from "../../../core/raft/types.ts";
+import { type DiskState, isSlowDisk } from "../disk-report.ts";
+import { type DiskWatch, ENTRY_BYTES } from "../disk-watch.ts";
+
+/** Whether this leader should append. `elsewhere`: its own disk is full, but a majority has room and will take over. */
+export type Admission = "yes" | "elsewhere" | "diskFull";
+
+/** The intervals between leadership transfers attempted because of a full or a slow disk. */
+const FULL_PAUSE_MS = 1_000;
+const SLOW_PAUSE_MS = 60_000;
+/** A peer that is up has connected and reported within this time. */
+const UNHEARD_MS = 2_000;
+
+/**
+ * Decides from the disks of a group's voters which proposals the leader accepts, whether lease time runs, and where to
+ * transfer leadership (rule D9). Each group decides separately. Otherwise a shard whose own replicas lack room would
+ * accept entries that never commit, as long as most other nodes had room.
+ */
+export class GroupDisks {
+  /** The voters other than this node. */
+  private voters: readonly ReplicaId[] = [];
+  private selfVotes = true;
+  /** Kept per group. With one pause per node, a node with a slow disk would transfer only one group a minute. */
+  private handOverNotBeforeMs = Number.NEGATIVE_INFINITY;
+  private unheardSinceMs = Infinity;
+
+  constructor(
+    private readonly self: ReplicaId,
+    private readonly node: DiskWatch,
+  ) {}
+
+  follow({ voters }: Configuration): void {
+    this.voters = voters.filter((replica) => replica !== this.self);
+    this.selfVotes = voters.includes(this.self);
+  }
+
+  /** Whether this node, or too many for a majority, cannot even write keepalives. Lease time must then stop. */
+  get isStalled(): boolean {
+    const { node } = this;
+    if (node.allHaveRoom) return false;
+    // Count an unreachable voter as exhausted. With one of three exhausted and one down, heartbeat rounds succeed but
+    // nothing commits, so leases would expire.
+    return node.state === "exhausted" || !this.isMajority((state) => state !== "exhausted", "exhausted");
+  }
+
+  /**
+   * @param reserved true for keepalive, release, cancel and time entries, which may use a full disk's reserve (rule R9)
+   */
+  admission(reserved: boolean): Admission {
+    const { node } = this;
+    if (node.allHaveRoom) return "yes";
+    const takes = (state: DiskState): boolean => state === "ok" || (reserved && state === "full");
+    if (!this.isMajority(takes)) return "diskFull";
+    return takes(node.state) ? "yes" : "elsewhere";
+  }
+
+  /**
+   * Whether the other voters with room for new data are no majority by themselves (rule D12). Call it regularly.
+   *
+   * A voter without a report counts as down only once the group has had a leader for a while. Otherwise a node that
+   * has just connected to its first peer would make the whole cluster refuse.
+   */
+  needsThisDisk(hasLeader: boolean, nowMs: number): boolean {
+    const reports = this.voters.map((voter) => this.node.peerReport(voter));
+    const unheard = reports.filter((report) => report === undefined).length;
+    this.unheardSinceMs = hasLeader && unheard > 0 ? Math.min(this.unheardSinceMs, nowMs) : Infinity;
+    let withRoom = reports.filter((report) => report?.state === "ok" && report.reserve === undefined).length;
+    if (nowMs - this.unheardSinceMs < UNHEARD_MS) withRoom += unheard;
+    return this.selfVotes && withRoom < majority(this.voters.length + 1);
+  }
+
+  /** Whether a time entry would be accepted now. */
+  get takesTime(): boolean {
+    return this.node.fits(ENTRY_BYTES) && this.admission(true) === "yes";
+  }
+
+  /**
+   * Called periodically on the leader. Halts lease time during a stall, and pauses replication to exhausted followers.
+   *
+   * @returns the replica that should take over because of this node's disk, or 0
+   */
+  check(raft: Raft, nowMs: number, isConnected: (replica: ReplicaId) => boolean): ReplicaId {
+    raft.leaseTime.halted = this.isStalled;
+    this.node.forEachPeer((peer, state) => raft.hold(peer, state === "exhausted"));
+    if (raft.transferee !== 0) return 0;
+    return this.betterLeader(raft, nowMs, isConnected);
+  }
+
+  /** The connected voter that could take over soonest, preferring those with disk space. 0 if there is none. */
+  successor(raft: Raft, isConnected: (replica: ReplicaId) => boolean): ReplicaId {
+    const hasRoom = (replica: ReplicaId): boolean => (this.node.peerReport(replica)?.state ?? "ok") === "ok";
+    const best = raft.successor((replica) => isConnected(replica) && hasRoom(replica));
+    return best !== 0 ? best : raft.successor(isConnected);
+  }
+
+  private betterLeader(raft: Raft, nowMs: number, isConnected: (replica: ReplicaId) => boolean): ReplicaId {
+    const { node } = this;
+    const isFull = node.state !== "ok";
+    if ((!isFull && !node.isSlow(nowMs)) || nowMs < this.handOverNotBeforeMs) return 0;
+    const { medianSyncUs } = node.report;
+    const to = raft.successor((replica) => {
+      const peer = node.peerReport(replica);
+      const isBetter = peer?.state === "ok" && (isFull || isSlowDisk(medianSyncUs, [peer.medianSyncUs]));
+      return isBetter && isConnected(replica);
+    });
+    if (to !== 0) this.handOverNotBeforeMs = nowMs + (isFull ? FULL_PAUSE_MS : SLOW_PAUSE_MS);
+    return to;
+  }
+
+  /** Whether `takes` holds for a majority of voters. @param unheard the state assumed for a voter without a report */
+  private isMajority(takes: (state: DiskState) => boolean, unheard: DiskState = "ok"): boolean {
+    let count = this.selfVotes && takes(this.node.state) ? 1 : 0;
+    for (const voter of this.voters) if (takes(this.node.peerReport(voter)?.state ?? unheard)) count++;
+    return count >= majority(this.voters.length + (this.selfVotes ? 1 : 0));
+  }
+}

@@ -1,0 +1,554 @@
+import { LEVEL_0_5 } from "../../../core/kernel/feature-level.ts";
+import { generationOf } from "../../../core/raft/group-generation.ts";
+import type { ChunkOrder, Effects } from "../../../core/raft/outbox.ts";
+import type { FlushMark, Raft } from "../../../core/raft/raft.ts";
+import type { GroupId, ReplicaId, Snapshot, SnapshotChunk } from "../../../core/raft/types.ts";
+import type { GroupMessage } from "../peer-messages.ts";
+import { GroupSnapshots } from "../snapshots/group-snapshots.ts";
+import type { SnapshotMade } from "../snapshots/snapshot-maker.ts";
+import type { SnapshotMark } from "../snapshots/snapshot-marks.ts";
+import type { SnapshotPace } from "../snapshots/snapshot-points.ts";
+import { StateCaptures } from "../snapshots/state-captures.ts";
+import { Applier } from "./applier.ts";
+import type { ApplyJournal } from "./apply-journal.ts";
+import { GroupDisks } from "./group-disks.ts";
+import type { GroupServices } from "./group-services.ts";
+import type { GroupStop } from "./group-stop.ts";
+import type { Ingress } from "./ingress.ts";
+import { LeaderEntries } from "./leader-entries.ts";
+import { type Members, MembersInForce } from "./members.ts";
+import type { MembershipChange } from "./membership-change.ts";
+import { Membership, type MembershipDone, type MembershipServices } from "./membership.ts";
+import type { Answered } from "./questions.ts";
+import type { BarrierDone, ReadBarriers } from "./read-barriers.ts";
+import { GroupReplica } from "./replica.ts";
+import { Router } from "./router.ts";
+import { type ExchangeOptions, StateExchange } from "./state-agreement.ts";
+import type { StateMachine } from "./state-machine.ts";
+import type { TransferResult, Transfers } from "./transfers.ts";
+
+export interface ApplyOptions<Command, Result> {
+  /** Creates an empty host for the same group; see {@link GroupHost.renewed}. */
+  readonly renew: (before: GroupHost<Command, Result>) => GroupHost<Command, Result>;
+  readonly journal: ApplyJournal;
+  /** The number of entries between state-hash comparisons. Must be the same on all replicas. */
+  readonly stateHashEvery: number;
+  readonly snapshotPace: SnapshotPace;
+}
+
+/** A group of any kind. The engine never inspects commands or results. */
+// oxlint-disable-next-line typescript/no-explicit-any -- existential type: Command and Result differ by group
+export type AnyGroup = GroupHost<any, any>;
+
+const EMPTY = new Uint8Array(0);
+
+/**
+ * One Raft group on one node. The host connects the pure Raft core and the state machine to the engine, which calls
+ * `receive`, `tick`, `pump`, `persisted` and `apply` in its turns.
+ *
+ * A proposal moves one way: {@link Ingress} → {@link Router} → {@link GroupReplica}. Once its entry is committed and
+ * durable, the {@link Applier} runs it and the router takes the outcome back to the ingress.
+ *
+ * Every node has a host for every group. A host normally serves from its own replica. It is *outside* while the node is
+ * not a voter of the shard, and then relies on the leader for results. It is *stopped* after a {@link GroupStop}, and
+ * then votes and replicates but no longer applies.
+ */
+export class GroupHost<Command, Result> {
+  private seenTerm = 0;
+  private seenLeader: ReplicaId = 0;
+  /** The most recent known leader. Unlike `seenLeader`, it is not reset during elections. */
+  private lastLeader: ReplicaId = 0;
+  readonly disks: GroupDisks;
+  private readonly entries: LeaderEntries;
+  private readonly router: Router<Command, Result>;
+  private refilling: boolean;
+  /** Whether the snapshots of the host that this one replaced still have to be deleted. */
+  private hasLeftovers = false;
+  private readonly applier: Applier<Result>;
+  readonly snapshots: GroupSnapshots;
+  private readonly exchange: StateExchange;
+  private readonly captures: StateCaptures;
+  private readonly membership: Membership;
+  private readonly inForce: MembersInForce;
+  private members: Members;
+  /** The position in `voters` of the last transfer target of a stopped leader. */
+  private askedAt = 0;
+
+  constructor(
+    readonly group: GroupId,
+    readonly raft: Raft,
+    readonly machine: StateMachine<Result>,
+    readonly ingress: Ingress<Command, Result>,
+    barriers: ReadBarriers,
+    private readonly transfers: Transfers,
+    private readonly services: GroupServices,
+    private readonly options: ApplyOptions<Command, Result>,
+  ) {
+    const { journal, stateHashEvery: every, snapshotPace: pace } = options;
+    this.inForce = new MembersInForce(raft);
+    this.members = this.inForce.current;
+    this.disks = new GroupDisks(services.self, services.disk);
+    this.entries = new LeaderEntries(raft, machine, this.disks, services);
+    const replica = new GroupReplica(group, raft, machine, this.disks, this.entries, services);
+    this.router = new Router(ingress, barriers, replica, services);
+    this.refilling = raft.repairing;
+    const link: Pick<ExchangeOptions, "group" | "self" | "send"> = {
+      group,
+      self: services.self,
+      send: (peer, message) => services.send(peer, message),
+    };
+    this.exchange = new StateExchange({
+      ...link,
+      formula: machine.stateHashFormula,
+      every,
+      onDecided: (stop) => this.applier.stop(stop),
+    });
+    this.captures = new StateCaptures({ ...link, machine, pace });
+    this.applier = new Applier({
+      group,
+      log: raft.log,
+      machine,
+      journal,
+      checkpointEvery: every,
+      supportedLevel: services.features.own,
+      onOutcome: this.router.deliverOutcome,
+      onCheckpoint: (index) => this.exchange.checkpoint(index, machine.stateHash(), raft.log.commitIndex),
+      onApplied: (entry, appliedBytes) => this.snapshots.applied(entry, appliedBytes),
+      onStopped: (stop) => this.stop(stop),
+      nowMs: () => services.nowMs(),
+    });
+    this.exchange.follow(this.members.configuration);
+    this.captures.exchange.follow(this.members.configuration);
+    this.disks.follow(this.members.configuration);
+    this.membership = new Membership(raft, this.membershipServices(), ingress.identity);
+    const { log, snapshots, statistics } = services;
+    this.snapshots = new GroupSnapshots({
+      group,
+      self: services.self,
+      captures: this.captures,
+      raft,
+      machine,
+      log,
+      pace,
+      statistics,
+      ...snapshots,
+      appliedBytes: () => this.applier.appliedBytes,
+      nowMs: () => services.nowMs(),
+      wake: () => services.wake(),
+      isOutside: () => this.isOutside,
+      news: (news) => services.snapshotEvent(group, news),
+      askForPoint: (after) => this.askForPoint(after),
+      pauseWriters: (pauseMs) => this.pauseWriters(pauseMs),
+      jumped: () => this.jumped(),
+      failed: (error) => services.fail(error),
+    });
+  }
+
+  /** Picks up configuration changes and returns the members. The object is the same until they change. */
+  followMembers(): Members {
+    const { current } = this.inForce;
+    if (current.configuration !== this.members.configuration) {
+      this.services.statistics.configurationChanges++;
+      this.services.clusterChanged();
+      this.exchange.follow(current.configuration);
+      this.captures.exchange.follow(current.configuration);
+      this.disks.follow(current.configuration);
+    }
+    this.members = current;
+    return current;
+  }
+
+  /** Whether entries are waiting to be applied or a snapshot is being installed. */
+  get isApplying(): boolean {
+    return this.applier.hasMore || this.raft.snapshots.isInstalling;
+  }
+
+  /** Whether {@link pump} or {@link apply} may have something to do. */
+  get hasWork(): boolean {
+    return (
+      this.isWaiting || this.router.isReading || this.isApplying || this.snapshots.isEncoding || this.entries.isTimeDue
+    );
+  }
+
+  /** Whether a request has not been answered, and may have to be sent again. Those in a lock's queue do not count. */
+  get isWaiting(): boolean {
+    return this.router.isWaiting || this.membership.hasWork;
+  }
+
+  get isBuildingSnapshot(): boolean {
+    return this.snapshots.isBusy;
+  }
+
+  /** Why this replica has stopped applying and serving, or undefined if it has not. */
+  get stopped(): GroupStop | undefined {
+    return this.applier.stopped;
+  }
+
+  /**
+   * Counts entries written while a damaged log is being repaired.
+   *
+   * @returns whether the repair has just finished
+   */
+  isRefilled(entries: number): boolean {
+    if (!this.refilling) return false;
+    this.services.statistics.refilledEntries += entries;
+    this.refilling = this.raft.repairing;
+    return !this.refilling;
+  }
+
+  /** Successful comparisons of the state hash with a majority's (rule R8). */
+  get stateChecks(): { readonly checks: number; readonly agreedIndex: number } {
+    return this.exchange.agreement;
+  }
+
+  receive(peer: ReplicaId, message: GroupMessage): void {
+    switch (message.type) {
+      case "raft":
+        this.raft.step(message.message);
+        this.noticeLeader();
+        return;
+      case "proposals":
+      case "refused":
+      case "follow":
+      case "outcomes":
+      case "readRequest":
+      case "readReply":
+      case "question":
+      case "answer":
+        this.router.receive(peer, message);
+        return;
+      case "stateHash":
+        this.exchange.heard(peer, message);
+        this.captures.exchange.heard(peer, message);
+        return;
+      case "pointRequest":
+        this.proposePoint(message.after);
+        return;
+      case "writePause":
+        this.router.pause(message.pauseMs, this.services.nowMs());
+        return;
+      case "transferRequest":
+        this.transferFor(peer, message.id, message.to);
+        return;
+      case "membershipRequest":
+        this.membership.asked(peer, message, this.services.nowMs());
+        return;
+      case "membershipReply":
+        this.membership.answered(message, this.services.nowMs());
+        return;
+      case "transferRefused":
+        this.transfers.refused(message.id, message.reason);
+        return;
+    }
+  }
+
+  /** @param beats whether a leader sends heartbeats now */
+  tick(nowMs: number, beats: boolean): void {
+    this.raft.tick(nowMs, beats, this.isOutside);
+    this.noticeLeader();
+  }
+
+  /** Housekeeping that is not latency-sensitive. Runs less often than {@link tick}. */
+  tidy(nowMs: number): void {
+    this.checkDisks(nowMs);
+    this.router.sweep(nowMs);
+    this.transfers.sweep(nowMs);
+    this.membership.tick(nowMs);
+    this.snapshots.tick(nowMs, this.stopped === undefined);
+    if (this.stopped !== undefined) this.tickStopped(nowMs);
+    else this.entries.raiseFeatureLevel(this.group);
+  }
+
+  /** Makes a leader react to full or slow disks, its own or its peers' (rule D9). */
+  checkDisks(nowMs: number): void {
+    if (this.raft.role !== "leader") return;
+    const to = this.disks.check(this.raft, nowMs, (replica) => this.services.isConnected(replica));
+    if (to !== 0) this.handOver(to, nowMs, () => {});
+  }
+
+  peerConnected(peer: ReplicaId): void {
+    // Messages sent while the peer was disconnected were dropped.
+    this.raft.disconnected(peer);
+    this.exchange.connected(peer);
+    this.captures.exchange.connected(peer);
+    if (peer === this.raft.leader) this.membership.leaderChanged(this.services.nowMs());
+    this.router.connected(peer, this.services.nowMs());
+  }
+
+  peerDisconnected(peer: ReplicaId): void {
+    this.raft.disconnected(peer);
+    this.router.disconnected(peer);
+  }
+
+  readBarrier(nowMs: number, done: BarrierDone): void {
+    this.router.readBarrier(nowMs, done);
+  }
+
+  /** Whether this node is not a voter of the group, and so must ask the leader about its state. */
+  get isOutside(): boolean {
+    return this.router.isOutside;
+  }
+
+  /** Queries the state on the leader; see {@link StateMachine.answer}. */
+  query(question: Uint8Array, nowMs: number, done: Answered): void {
+    this.router.query(question, nowMs, done);
+  }
+
+  /** Whether this node is outside the group and has a log that can be discarded now. */
+  get canForget(): boolean {
+    const { log, snapshots } = this.raft;
+    return this.isOutside && log.lastIndex > 0 && snapshots.receiving === undefined && this.canReset;
+  }
+
+  /** Whether the state can be reset: no snapshot work or question is in progress. */
+  private get canReset(): boolean {
+    const isBusy = this.snapshots.isBusy || this.snapshots.hasMarks || this.raft.snapshots.isInstalling;
+    return !isBusy && !this.router.isAsking && this.machine.reset !== undefined;
+  }
+
+  /**
+   * Discards the log and state if a message comes from a later generation of the group, which they may contradict.
+   *
+   * @param term the message's term
+   * @returns false if they cannot be discarded yet; the caller drops the message, and Raft resends it
+   */
+  enterGeneration(term: number): boolean {
+    const { raft } = this;
+    if (generationOf(term) <= generationOf(raft.term) || raft.log.lastIndex === 0) return true;
+    if (!this.canReset) return false;
+    this.router.failReads();
+    this.services.renew(this.group);
+    return true;
+  }
+
+  /**
+   * Returns an empty host to replace this one. The log and state are discarded, but the term, the vote and the position
+   * of the log's end are kept. If the node rejoins, it acts as a replica that lost all its entries (rule D7). If it
+   * forgot its vote, it could rejoin under the same id and vote for another candidate in the same term.
+   */
+  renewed(): GroupHost<Command, Result> {
+    this.snapshots.close();
+    const next = this.options.renew(this);
+    next.hasLeftovers = true;
+    return next;
+  }
+
+  /** Called when the flush with this mark, and every earlier one, is durable. */
+  persisted(mark: FlushMark): void {
+    this.raft.persisted(mark);
+    // The reset of the log is now durable, so recovery no longer needs the old snapshots.
+    if (this.hasLeftovers) this.services.snapshots.store.forget(this.group);
+    this.hasLeftovers = false;
+  }
+
+  /** Requests a snapshot that covers everything applied so far. Calls `done` once, in a later turn. */
+  takeSnapshot(done: SnapshotMade): void {
+    const { log } = this.raft;
+    this.markSnapshot(log.appliedIndex, log.term(log.appliedIndex) ?? 0).build(done);
+    this.services.wake();
+  }
+
+  /** Reserves a snapshot of exactly this entry. The mark fails if this replica has already applied a later one. */
+  markSnapshot(index: number, term: number): SnapshotMark {
+    return this.snapshots.mark(index, term);
+  }
+
+  /** Holds all requests back for a backup (rule M3). @returns false unless this replica leads and is not paused yet */
+  pauseWrites(): boolean {
+    return this.stopped === undefined && this.raft.pause();
+  }
+
+  resumeWrites(): void {
+    this.raft.resume();
+    this.router.proposeHeld();
+  }
+
+  /**
+   * Asks the leader, local or remote, to transfer leadership. Calls `done` once.
+   *
+   * @param to the target, or 0 for the voter that can take over soonest
+   */
+  transferLeadership(to: ReplicaId, nowMs: number, done: (end: TransferResult) => void): void {
+    const { leader } = this.raft;
+    if (leader === this.services.self) this.handOver(to, nowMs, done);
+    else if (leader === 0 || !this.services.isConnected(leader)) done("notLeader");
+    else {
+      const id = this.transfers.add(to, nowMs, done);
+      if (id !== undefined) this.services.send(leader, { type: "transferRequest", group: this.group, id, to });
+    }
+  }
+
+  /** Asks the leader, local or remote, for a membership change. Calls `done` once. */
+  changeMembers(change: MembershipChange, nowMs: number, done: MembershipDone): void {
+    this.membership.request(change, nowMs, done);
+  }
+
+  /**
+   * Proposes or forwards pending requests. The time entry goes last, so this turn's keepalives still renew (rule T2).
+   */
+  pump(nowMs: number): void {
+    if (this.stopped !== undefined) return;
+    this.router.pump(nowMs);
+    if (this.raft.role === "leader") this.entries.proposeTime();
+  }
+
+  /**
+   * @param share this group's fraction of the turn's budget, 0…1 (rule D10)
+   * @returns false if another turn is needed, because work remains or a time entry is due
+   */
+  apply(share: number): boolean {
+    const { log } = this.raft;
+    const before = log.appliedIndex;
+    this.applier.run(share);
+    this.services.statistics.appliedEntries += log.appliedIndex - before;
+    this.router.flushOutcomes();
+    const isSettled = this.snapshots.proceed(share);
+    if (log.appliedIndex > before) log.evictSpent(this.raft.leads?.replicatedIndex ?? log.lastIndex);
+    log.trimCache();
+    this.router.releaseReads(log.appliedIndex);
+    // Reply in this turn: a node that asked for its own removal is disconnected when the turn ends.
+    if (this.membership.hasWork) this.membership.carryOut(this.services.nowMs());
+    const isTimeDue = this.stopped === undefined && this.entries.isTimeDue;
+    return isSettled && !this.applier.hasMore && !isTimeDue;
+  }
+
+  /** Carries out the effects for incoming snapshots. The engine sends outgoing chunks. */
+  handleSnapshots(effects: Effects): void {
+    this.snapshots.carryOut(effects);
+  }
+
+  /** See `PieceStored`. */
+  snapshotStored(error: Error | undefined, snapshot: Snapshot, bytes: number): void {
+    this.snapshots.stored(error, snapshot, bytes);
+  }
+
+  /** Reads a chunk into a message. Returns undefined if the snapshot is gone or leadership has changed. */
+  snapshotChunk({ to, term, snapshot, offset, bytes: length }: ChunkOrder): SnapshotChunk | undefined {
+    const { raft, group, services } = this;
+    if (raft.role !== "leader" || raft.term !== term) return undefined;
+    const bytes = length === 0 ? EMPTY : this.snapshots.read(snapshot, offset, length);
+    if (bytes === undefined) return undefined;
+    services.statistics.snapshotBytesSent += length;
+    return { type: "snapshotChunk", group, from: services.self, to, term, snapshot, offset, bytes };
+  }
+
+  readReady(id: number, index: number): void {
+    this.router.readEnded(id, index);
+  }
+
+  readFailed(id: number): void {
+    this.router.readEnded(id, 0);
+  }
+
+  private membershipServices(): MembershipServices {
+    const { services, group, machine } = this;
+    return {
+      self: services.self,
+      group,
+      features: services.features,
+      featureLevel: () => machine.featureLevel,
+      send: (peer, message) => services.send(peer, message),
+      isConnected: (peer) => services.isConnected(peer),
+      announced: (replica) => services.announced(replica),
+      announcesLeaving: () => services.shards.announcesLeaving(group),
+      mayLeave: (replica, isLost) => services.shards.mayLeave(group, replica, isLost),
+      acceptLoss: (shard) => services.shards.acceptLoss(shard),
+      promotesLearners: () => services.shards.promotesLearners(group),
+      giveWay: () => {
+        const to = this.successor();
+        if (to !== 0) this.handOver(to, services.nowMs(), () => {});
+        return to !== 0;
+      },
+    };
+  }
+
+  private askForPoint(after: number): void {
+    const { raft, services, group } = this;
+    if (raft.leader === services.self) this.proposePoint(after);
+    else services.send(raft.leader, { type: "pointRequest", group, after });
+  }
+
+  private proposePoint(after: number): void {
+    if (this.stopped === undefined && after >= this.snapshots.pointIndex) this.entries.proposePoint(after);
+  }
+
+  private pauseWriters(pauseMs: number): void {
+    const { services, group } = this;
+    if (this.isOutside || !this.router.pause(pauseMs, services.nowMs())) return;
+    services.statistics.writePauseMs += pauseMs;
+    for (const peer of services.peers()) {
+      if (services.features.knows(peer, LEVEL_0_5)) services.send(peer, { type: "writePause", group, pauseMs });
+    }
+  }
+
+  /** Called when a snapshot from the leader has replaced the state. */
+  private jumped(): void {
+    this.applier.jumped();
+    if (this.stopped === undefined) this.router.snapshotInstalled(this.services.nowMs());
+  }
+
+  private stop(stop: GroupStop): void {
+    this.raft.avoidLeading();
+    this.router.stop();
+    this.services.groupStopped(this.group, stop);
+  }
+
+  private tickStopped(nowMs: number): void {
+    if (this.stopped?.reason === "split") this.exchange.repeat(nowMs);
+    const { raft, services } = this;
+    const { voters } = raft.configuration;
+    if (raft.role !== "leader" || raft.transferee !== 0) return;
+    // Try the voters in rotation, because one that has also stopped will not take over.
+    this.askedAt = (this.askedAt + 1) % voters.length;
+    const target = voters[this.askedAt] ?? 0;
+    if (target !== services.self && services.isConnected(target)) raft.transferTo(target);
+  }
+
+  private transferFor(peer: ReplicaId, id: number, to: ReplicaId): void {
+    this.handOver(to, this.services.nowMs(), (end) => {
+      // The peer detects success when it sees the new leader.
+      if (end === "transferred") return;
+      this.services.send(peer, { type: "transferRefused", group: this.group, id, reason: end });
+    });
+  }
+
+  private handOver(to: ReplicaId, nowMs: number, done: (end: TransferResult) => void): void {
+    const { raft, services } = this;
+    const before = raft.transferee;
+    const target = to !== 0 ? to : before !== 0 ? before : this.successor();
+    if (raft.role !== "leader") done("notLeader");
+    else if (to === services.self) done("transferred");
+    else if (target === 0 || !services.isConnected(target)) done("unreachable");
+    else {
+      const start = raft.transferTo(target);
+      if (start !== "started") done(start === "unknown" ? "notVoter" : start);
+      else {
+        if (before === 0) this.transfers.begun();
+        if (before === 0) services.handingOver(this.group, raft.term, target);
+        this.transfers.add(to, nowMs, done);
+      }
+    }
+  }
+
+  private successor(): ReplicaId {
+    return this.disks.successor(this.raft, (replica) => this.services.isConnected(replica));
+  }
+
+  private noticeLeader(): void {
+    const { term, leader } = this.raft;
+    if (term === this.seenTerm && leader === this.seenLeader) return;
+    if (leader !== 0) {
+      this.transfers.leads(leader, this.lastLeader);
+      this.lastLeader = leader;
+    }
+    if (leader !== this.seenLeader && leader !== 0) this.services.statistics.leaderChanges++;
+    this.seenTerm = term;
+    this.seenLeader = leader;
+    this.entries.leaderChanged(this.services.nowMs());
+    this.services.leaderChanged(this.group, term, leader, this.raft.wasHandedOver);
+    if (leader === 0) return;
+    const nowMs = this.services.nowMs();
+    this.membership.leaderChanged(nowMs);
+    this.router.resend(nowMs);
+  }
+}

@@ -1,0 +1,112 @@
+import {
+  encodeFeatureLevel,
+  encodeWallTime,
+  FIRST_FEATURE_LEVEL,
+  LEDGER_LEVEL,
+  LEVEL_0_5,
+  RESTORE_LEVEL,
+} from "../../../core/kernel/feature-level.ts";
+import type { Raft } from "../../../core/raft/raft.ts";
+import type { GroupId } from "../../../core/raft/types.ts";
+import type { GroupDisks } from "./group-disks.ts";
+import type { GroupServices } from "./group-services.ts";
+import type { StateMachine } from "./state-machine.ts";
+
+/** The longest interval between time entries while the state depends on time, in ms. A restart loses that much (rule T1). */
+const TIME_ENTRY_MS = 5_000;
+/** How long a new group holds its first commands for a replica that has not announced its level. */
+const FIRST_LEVEL_MS = 2_000;
+const EMPTY = new Uint8Array(0);
+
+/** The entries that a leader proposes on its own: time entries, points and feature-level increases. */
+export class LeaderEntries {
+  /** The index of this leader's last time entry. */
+  private timeIndex = 0;
+  private timeLeaseMs = 0;
+  /** The index of this leader's last point entry. */
+  private pointIndex = 0;
+  /** The index of this leader's last feature entry. */
+  private levelIndex = 0;
+  /** When this replica first knew a leader. */
+  private ledSinceMs = Number.POSITIVE_INFINITY;
+  /** This leader cannot decide on the first feature entry yet, because it waits for its log or the control group. */
+  private isLevelPostponed = false;
+
+  constructor(
+    private readonly raft: Raft,
+    private readonly machine: StateMachine<unknown>,
+    private readonly disks: Pick<GroupDisks, "takesTime">,
+    private readonly node: Pick<GroupServices, "self" | "features" | "nowMs">,
+  ) {}
+
+  leaderChanged(nowMs: number): void {
+    this.timeIndex = 0;
+    this.levelIndex = 0;
+    this.pointIndex = 0;
+    this.isLevelPostponed = this.raft.role === "leader";
+    if (this.raft.leader !== 0) this.ledSinceMs = Math.min(this.ledSinceMs, nowMs);
+  }
+
+  /**
+   * Whether commands should wait for a new group's first feature entry. Otherwise its first tokens and message numbers
+   * would count from 1, like those of an earlier cluster (rule M2).
+   */
+  awaitsFirstLevel(): boolean {
+    const { machine, node } = this;
+    if (machine.featureLevel >= LEDGER_LEVEL || this.levelIndex !== 0 || node.features.policy === undefined)
+      return false;
+    return this.isLevelPostponed || node.nowMs() < this.ledSinceMs + FIRST_LEVEL_MS;
+  }
+
+  /** Only one time entry is in flight at a time, because the next deadline is known only after it is applied. */
+  get isTimeDue(): boolean {
+    if (!this.raft.established) return false;
+    const deadlineMs = this.machine.nextDeadlineMs() ?? (this.machine.countsTime === true ? Infinity : undefined);
+    const { log, leaseTime } = this.raft;
+    if (deadlineMs === undefined || log.appliedIndex < this.timeIndex) return false;
+    // Proposals are refused during a transfer or a pause and on a full disk, so true would make the loop spin.
+    if (this.raft.transferee !== 0 || this.raft.isPaused || !this.disks.takesTime) return false;
+    return leaseTime.nowMs >= deadlineMs || leaseTime.nowMs - this.timeLeaseMs >= TIME_ENTRY_MS;
+  }
+
+  proposeTime(): void {
+    const { log, leaseTime } = this.raft;
+    if (!this.isTimeDue || this.raft.propose("time", EMPTY, true) !== "accepted") return;
+    this.timeIndex = log.lastIndex;
+    this.timeLeaseMs = leaseTime.nowMs;
+  }
+
+  /** Makes every replica take a snapshot, unless this leader has proposed a point later than `after` (rule D11). */
+  proposePoint(after: number): void {
+    const { raft, machine } = this;
+    if (!raft.established || this.pointIndex > after || machine.featureLevel < LEVEL_0_5) return;
+    if (raft.propose("point", EMPTY, true) === "accepted") this.pointIndex = raft.log.lastIndex;
+  }
+
+  /**
+   * Raises the level to the highest that all replicas support (rule R7). The entry is idempotent, so retries are safe.
+   */
+  raiseFeatureLevel(group: GroupId): void {
+    const { raft, machine } = this;
+    if (!raft.established) return;
+    const { features, self } = this.node;
+    const ceiling = features.ceiling(group);
+    // A shard cannot rise before the control group has.
+    this.isLevelPostponed = ceiling === FIRST_FEATURE_LEVEL && features.policy?.isFirstLevelDue() === true;
+    if (machine.featureLevel >= ceiling) return;
+    if (raft.log.appliedIndex < this.levelIndex) return;
+    // A machine that still replays its log has the first level too, and a second time entry would move its numbers.
+    if (machine.featureLevel === FIRST_FEATURE_LEVEL && raft.log.term(raft.log.appliedIndex) !== raft.term) {
+      this.isLevelPostponed = true;
+      return;
+    }
+    const level = Math.min(ceiling, features.common(raft.configuration, self) ?? 0);
+    if (level <= machine.featureLevel) return;
+    if (raft.propose("feature", encodeFeatureLevel(level), true) !== "accepted") return;
+    this.levelIndex = raft.log.lastIndex;
+    // Only a new control group has the first level. An earlier release must be able to decode the feature entry, so
+    // the time goes into an entry of its own.
+    if (machine.featureLevel !== FIRST_FEATURE_LEVEL || level < RESTORE_LEVEL || features.policy === undefined) return;
+    raft.propose("time", encodeWallTime(features.policy.wallMs()), true);
+  }
+}

@@ -1,0 +1,415 @@
+import { CORRECTIONS_LEVEL, MEMBERSHIP_LEVEL } from "../../../core/kernel/feature-level.ts";
+import { revivalOf, withLeaving, withRevival } from "../../../core/raft/configuration.ts";
+import type { Raft } from "../../../core/raft/raft.ts";
+import type { Configuration, GroupId, NodeFacts, ReplicaId } from "../../../core/raft/types.ts";
+import type { PeerMessage } from "../peer-messages.ts";
+import type { FeatureLevels } from "./feature-levels.ts";
+import {
+  type Acceptance,
+  type MembershipAnswer,
+  type MembershipChange,
+  type MembershipResult,
+  type MembershipQuestion,
+  nextReplica,
+  nextStep,
+  promoted,
+  withAnnounced,
+  withLeaver,
+} from "./membership-change.ts";
+
+export interface MembershipServices {
+  readonly self: ReplicaId;
+  readonly group: GroupId;
+  readonly features: FeatureLevels;
+  /** The level in force in this group. */
+  featureLevel(): number;
+  send(peer: ReplicaId, message: PeerMessage): void;
+  isConnected(peer: ReplicaId): boolean;
+  /** The facts announced by this node or by a connected peer. */
+  announced(replica: ReplicaId): NodeFacts | undefined;
+  /** Whether a replica is marked as leaving before its removal, so that the shards remove it first. */
+  announcesLeaving(): boolean;
+  /** Whether no shard still needs the replica. @param isLost an operator has written off its data */
+  mayLeave(replica: ReplicaId, isLost: boolean): boolean;
+  /** Decides how to revive a lost shard. Returns undefined if there is no such shard. */
+  acceptLoss(group: GroupId): Acceptance | undefined;
+  /** Whether learners are promoted as soon as they have caught up. */
+  promotesLearners(): boolean;
+  /** Starts a leadership transfer. @returns false if there is no suitable target */
+  giveWay(): boolean;
+}
+
+export type MembershipDone = (end: MembershipResult) => void;
+
+/** A change requested at this node, waiting for the leader's answer. */
+interface PendingChange {
+  readonly id: number;
+  readonly change: MembershipChange;
+  readonly done: MembershipDone;
+  readonly createdAtMs: number;
+  /** The term of the last leader asked, or 0. */
+  askedTerm: number;
+  /** The next replica id in the committed configuration when the change was requested. */
+  readonly nextReplica: ReplicaId;
+  /** See {@link MembershipQuestion.triedFrom}. */
+  triedFrom: ReplicaId;
+  askAtMs: number;
+}
+
+/** A change that this leader is carrying out, for itself or for a peer. */
+interface Work {
+  readonly peer: ReplicaId;
+  readonly question: MembershipQuestion;
+  readonly createdAtMs: number;
+  /** The change removes this leader, which has already tried to transfer leadership. */
+  gaveWay: boolean;
+  /** The change is in the log and may commit. */
+  proposed: boolean;
+}
+
+/** The timeout of a change, including its wait for a leader and for other changes. */
+export const MEMBERSHIP_WAIT_MS = 8_000;
+/** The leader gives up earlier, so that the requester learns the reason. */
+const WORK_MS = 6_000;
+/** The resend interval, in case the request or its reply was lost. */
+const ASK_AGAIN_MS = 500;
+/** How long the requester of a removal may still retry with a new leader. */
+const ABANDONED_MS = MEMBERSHIP_WAIT_MS + 2 * ASK_AGAIN_MS;
+/** The fewest voters that tolerate the loss of one. */
+const SAFE_VOTERS = 3;
+/** Requests come only from operators and joining nodes, so they are few. */
+const MAX_REQUESTS = 64;
+/** Far more requests than can end while a duplicate is in flight. */
+const MAX_ENDED = 256;
+
+/**
+ * Changes a group's membership. On any node it sends requests to the leader and retries them. On the leader it carries
+ * them out, promotes learners and records the addresses that nodes announce. One change is in flight at a time (rule
+ * R5). Each step is derived from the configuration in force, so a new leader can continue it (rule R6).
+ */
+export class Membership {
+  private requests: PendingChange[] = [];
+  private work: Work[] = [];
+  /** The results of this term's requests, by peer and id, oldest first. */
+  private readonly ended = new Map<string, MembershipResult>();
+  private endedTerm = 0;
+  /** Since when a replica has been marked as leaving without a pending request to remove it. */
+  private abandonedSinceMs: number | undefined;
+  private nextId: number;
+
+  /** @param seed unique to this process, so that a late reply to an earlier process matches no request */
+  constructor(
+    private readonly raft: Raft,
+    private readonly services: MembershipServices,
+    seed: number,
+  ) {
+    this.nextId = Math.floor(seed / 2) + 1;
+  }
+
+  /** Calls `done` once with the result. */
+  request(change: MembershipChange, nowMs: number, done: MembershipDone): void {
+    if (this.requests.length >= MAX_REQUESTS) {
+      done({ type: "busy", replica: 0 });
+      return;
+    }
+    const { configurations, commitIndex } = this.raft.log;
+    const from = { nextReplica: nextReplica(configurations.at(commitIndex)), triedFrom: 0 };
+    const request = { id: this.nextId++, change, done, createdAtMs: nowMs };
+    this.requests.push({ ...request, ...from, askedTerm: 0, askAtMs: nowMs });
+    this.sendRequest(nowMs);
+  }
+
+  /** Handles a request addressed to this replica as the leader. */
+  asked(peer: ReplicaId, question: MembershipQuestion, nowMs: number): void {
+    const { raft } = this;
+    if (this.work.some((work) => work.peer === peer && work.question.id === question.id)) return;
+    // Refuse a request of another term. Otherwise a delayed request could add a node that was since added and removed.
+    if (raft.role !== "leader" || question.term !== raft.term) {
+      this.answer(peer, question, { type: "notLeader", replica: 0 }, nowMs);
+      return;
+    }
+    const before = this.endOf(peer, question);
+    if (before !== undefined) this.answer(peer, question, before, nowMs);
+    // If there is no room, stay silent and let the peer retry. If the request got a definite refusal, its duplicate
+    // could still find room and be carried out.
+    else if (this.work.length < MAX_REQUESTS) {
+      this.work.push({ peer, question, createdAtMs: nowMs, gaveWay: false, proposed: false });
+      this.carryOut(nowMs);
+    }
+  }
+
+  answered({ id, term, end }: MembershipAnswer, nowMs: number): void {
+    const request = this.requests.find((each) => each.id === id);
+    if (request === undefined) return;
+    // Ignore a deposed leader's refusal, because its successor may be carrying out the change.
+    if (term !== request.askedTerm && end.type !== "done") return;
+    if (end.type === "notLeader") {
+      request.askAtMs = nowMs + ASK_AGAIN_MS / 5;
+      return;
+    }
+    this.finish(request, end);
+  }
+
+  private finish(request: PendingChange, end: MembershipResult): void {
+    this.requests = this.requests.filter((each) => each !== request);
+    request.done(end);
+  }
+
+  /** Resends all pending requests to the current leader. */
+  leaderChanged(nowMs: number): void {
+    for (const request of this.requests) request.askAtMs = nowMs;
+    this.sendRequest(nowMs);
+  }
+
+  tick(nowMs: number): void {
+    this.expire(nowMs);
+    this.sendRequest(nowMs);
+    this.carryOut(nowMs);
+    this.proceed(nowMs);
+  }
+
+  private sendRequest(nowMs: number): void {
+    const { raft, services } = this;
+    const { leader, term } = raft;
+    for (const request of this.requests.filter(({ askAtMs }) => askAtMs <= nowMs)) {
+      request.askAtMs = nowMs + ASK_AGAIN_MS;
+      if (leader === 0 || !this.understands(leader, levelOf(request.change))) continue;
+      if (request.askedTerm !== 0 && request.askedTerm !== term) request.triedFrom = request.nextReplica;
+      request.askedTerm = term;
+      const { id, triedFrom } = request;
+      const change = this.understands(leader, CORRECTIONS_LEVEL) ? request.change : withoutLostFlag(request.change);
+      const question = { id, term, triedFrom, change };
+      if (leader === services.self) this.asked(leader, question, nowMs);
+      else services.send(leader, { type: "membershipRequest", group: services.group, ...question });
+    }
+  }
+
+  private understands(leader: ReplicaId, level: number): boolean {
+    const { self, features } = this.services;
+    if (leader === self) return true;
+    return this.services.isConnected(leader) && features.knows(leader, level);
+  }
+
+  private expire(nowMs: number): void {
+    for (const request of this.requests.filter(({ createdAtMs }) => nowMs - createdAtMs >= MEMBERSHIP_WAIT_MS)) {
+      const type = request.askedTerm === 0 ? this.unsentEnd : "timedOut";
+      this.finish(request, { type, replica: this.raft.leader });
+    }
+  }
+
+  private get unsentEnd(): MembershipResult["type"] {
+    const { leader } = this.raft;
+    return leader !== 0 && this.services.isConnected(leader) ? "outdated" : "timedOut";
+  }
+
+  /** Advances each change that this leader is carrying out. */
+  carryOut(nowMs: number): void {
+    if (this.work.length === 0) return;
+    for (const work of [...this.work]) {
+      const end = this.step(work, nowMs);
+      if (end === undefined) continue;
+      this.work = this.work.filter((each) => each !== work);
+      this.remember(work, end);
+      this.answer(work.peer, work.question, end, nowMs);
+    }
+  }
+
+  get hasWork(): boolean {
+    return this.work.length > 0;
+  }
+
+  /** @returns the result, or undefined while the change is in progress */
+  private step(work: Work, nowMs: number): MembershipResult | undefined {
+    const { raft, services } = this;
+    const { self } = services;
+    const { change, term } = work.question;
+    if (raft.role !== "leader" || raft.term !== term) return { type: "notLeader", replica: 0 };
+    const isLate = nowMs - work.createdAtMs >= WORK_MS;
+    // The pending entry may be this change's own and still commit, so a definite refusal would be wrong (rule Q2).
+    if (!this.isIdle) return isLate ? unfinished(work.question, work.proposed) : undefined;
+    if (services.featureLevel() < MEMBERSHIP_LEVEL) {
+      if (nowMs - work.createdAtMs < WORK_MS / 2) return undefined;
+      return { type: "outdated", replica: services.features.lagging(raft.configuration, self, MEMBERSHIP_LEVEL) };
+    }
+    if (change.type === "acceptLoss") return this.acceptLoss(work, change, isLate);
+    // A voter under repair does not count. If one of two remaining voters were under repair and the other restarted, no
+    // leader could ever be elected (rule D7).
+    const isSound = (replica: ReplicaId): boolean =>
+      replica === self || (services.isConnected(replica) && raft.follower(replica)?.repairing !== true);
+    const next = nextStep(change, raft.configuration, isSound);
+    if (next.type === "end" && next.end.type === "done") return next.end;
+    if (isInDoubt(work.question, raft.configuration)) return { type: "timedOut", replica: 0 };
+    if (next.type === "end") return next.end;
+    // Give up on a late request. Otherwise a removal that the operator abandoned could take effect much later.
+    if (isLate) return unfinished(work.question, work.proposed);
+    // A voter that has just reconnected has not said yet whether it is under repair.
+    const isInSync = (replica: ReplicaId): boolean => replica === self || (isSound(replica) && raft.isInSync(replica));
+    if (nextStep(change, raft.configuration, isInSync).type === "end") return undefined;
+    if (change.type === "remove" && this.isNeeded(change.replica)) return undefined;
+    if (change.type === "remove" && services.announcesLeaving()) {
+      const { leaving } = raft.configuration.facts ?? {};
+      // One node leaves at a time. Otherwise the last two nodes could both be leaving, and pass leadership back and
+      // forth indefinitely.
+      if (leaving !== undefined && !leaving.includes(change.replica)) return undefined;
+      const announced = withLeaver(raft.configuration, change.replica);
+      if (announced !== undefined) {
+        raft.proposeConfiguration(announced);
+        return undefined;
+      }
+    }
+    // Wait for the shards to release the node. One in which it is one of two voters would never commit again (rule R6).
+    if (change.type === "remove" && !services.mayLeave(change.replica, change.isLost === true)) return undefined;
+    if (change.type === "remove" && change.replica === self && this.givesWay(work)) return undefined;
+    if (raft.proposeConfiguration(next.configuration) === "accepted") work.proposed = true;
+    return undefined;
+  }
+
+  /** Tries one leadership transfer per request. If no other node takes over, the leader removes itself. */
+  private givesWay(work: Work): boolean {
+    if (work.gaveWay) return false;
+    work.gaveWay = true;
+    return this.services.giveWay();
+  }
+
+  private acceptLoss(
+    work: Work,
+    { group, generation }: Extract<MembershipChange, { readonly type: "acceptLoss" }>,
+    isLate: boolean,
+  ): MembershipResult | undefined {
+    const { raft, services } = this;
+    const { configuration } = raft;
+    const before = revivalOf(configuration, group);
+    if (before !== undefined && before.generation >= generation) return { type: "done", replica: before.replica };
+    if (isLate && work.proposed) return unfinished(work.question, true);
+    if (services.featureLevel() < CORRECTIONS_LEVEL) {
+      return { type: "outdated", replica: services.features.lagging(configuration, services.self, CORRECTIONS_LEVEL) };
+    }
+    const acceptance = services.acceptLoss(group);
+    if (acceptance === undefined || configuration.facts === undefined) return { type: "notLost", replica: 0 };
+    // Wait: each node reports its copy once it notices that the shard has no leader.
+    if (acceptance.type === "unreached" && !isLate) return undefined;
+    if (acceptance.type !== "revival") return { replica: 0, ...acceptance };
+    if (isLate) return unfinished(work.question, work.proposed);
+    const facts = withRevival(configuration.facts, acceptance.revival);
+    if (raft.proposeConfiguration({ ...configuration, facts }) === "accepted") work.proposed = true;
+    return undefined;
+  }
+
+  /**
+   * Whether the voter must stay until another replica has caught up. For example, in {A, B, C}, C is refilling a
+   * replaced disk. If B left, A would hold the only full copy. A voter that is down protects nothing and need not stay.
+   */
+  private isNeeded(replica: ReplicaId): boolean {
+    const { raft, services } = this;
+    const { voters, learners } = raft.configuration;
+    const isThere = (other: ReplicaId): boolean => other === services.self || services.isConnected(other);
+    if (!voters.includes(replica) || !isThere(replica)) return false;
+    const others = voters.filter((other) => other !== replica);
+    if (others.some((other) => raft.follower(other)?.repairing === true)) return true;
+    // A place reserved for a future node does not delay the removal if enough voters remain.
+    return learners.some((learner) => isThere(learner) || others.length < SAFE_VOTERS);
+  }
+
+  /**
+   * Clears the leaving mark of a replica whose removal is no longer requested. A request times out if a shard cannot
+   * remove the replica or the leader crashes. If the mark stayed, no shard would use the node again.
+   */
+  private clearAbandonedRemoval(nowMs: number): boolean {
+    const { raft } = this;
+    const { facts } = raft.configuration;
+    const leaving = facts?.leaving?.filter((replica) => this.isAskedToLeave(replica)) ?? [];
+    if (facts?.leaving === undefined || leaving.length === facts.leaving.length) this.abandonedSinceMs = undefined;
+    else {
+      this.abandonedSinceMs ??= nowMs;
+      if (nowMs - this.abandonedSinceMs < ABANDONED_MS) return false;
+      raft.proposeConfiguration({ ...raft.configuration, facts: withLeaving(facts, leaving) });
+      return true;
+    }
+    return false;
+  }
+
+  private isAskedToLeave(replica: ReplicaId): boolean {
+    return this.work.some(({ question: { change } }) => change.type === "remove" && change.replica === replica);
+  }
+
+  /** Makes the changes that need no request: records announced facts and promotes learners that have caught up. */
+  private proceed(nowMs: number): void {
+    const { raft, services } = this;
+    if (raft.role !== "leader" || !this.isIdle || services.featureLevel() < MEMBERSHIP_LEVEL) return;
+    const { configuration } = raft;
+    if (this.clearAbandonedRemoval(nowMs)) return;
+    const told = withAnnounced(configuration, (replica) => services.announced(replica));
+    if (told !== undefined) {
+      raft.proposeConfiguration(told);
+      return;
+    }
+    if (!services.promotesLearners()) return;
+    for (const learner of configuration.learners) {
+      if (!services.isConnected(learner) || !raft.isCaughtUp(learner)) continue;
+      // A learner with an old release cannot apply the entries, and would displace a voter that can (rule R7).
+      if (!services.features.knows(learner, services.featureLevel())) continue;
+      raft.proposeConfiguration(promoted(configuration, learner));
+      return;
+    }
+  }
+
+  /** Whether this leader is established, with no transfer or configuration change in progress. */
+  private get isIdle(): boolean {
+    const { raft } = this;
+    const { configurations, commitIndex } = raft.log;
+    return raft.established && raft.transferee === 0 && configurations.current.index <= commitIndex;
+  }
+
+  private answer(peer: ReplicaId, { id, term }: MembershipQuestion, end: MembershipResult, nowMs: number): void {
+    const { self, group } = this.services;
+    if (peer === self) this.answered({ id, term, end }, nowMs);
+    else this.services.send(peer, { type: "membershipReply", group, id, term, end });
+  }
+
+  /**
+   * The recorded result for a duplicate request. Otherwise a late copy could be carried out after the request got a
+   * definite refusal.
+   */
+  private endOf(peer: ReplicaId, { id }: MembershipQuestion): MembershipResult | undefined {
+    if (this.endedTerm !== this.raft.term) this.ended.clear();
+    this.endedTerm = this.raft.term;
+    return this.ended.get(`${peer} ${id}`);
+  }
+
+  private remember({ peer, question }: Work, end: MembershipResult): void {
+    if (this.endedTerm !== question.term) return;
+    this.ended.set(`${peer} ${question.id}`, end);
+    const [oldest] = this.ended.keys();
+    if (this.ended.size > MAX_ENDED && oldest !== undefined) this.ended.delete(oldest);
+  }
+}
+
+/**
+ * The result of a change that ran out of time. It is definite only if no leader has proposed it, because an earlier
+ * leader's entry may still commit (rule Q2). Refusals made while idle are definite regardless: an entry of this term
+ * has committed by then, and no entry of an earlier term can follow it.
+ */
+function unfinished({ triedFrom }: MembershipQuestion, proposed: boolean): MembershipResult {
+  return { type: proposed || triedFrom !== 0 ? "timedOut" : "busy", replica: 0 };
+}
+
+/** The feature level that the leader must support to understand the change. */
+function levelOf({ type }: MembershipChange): number {
+  return type === "acceptLoss" ? CORRECTIONS_LEVEL : MEMBERSHIP_LEVEL;
+}
+
+function withoutLostFlag(change: MembershipChange): MembershipChange {
+  return change.type === "remove" ? { type: "remove", replica: change.replica } : change;
+}
+
+/**
+ * Whether an earlier leader may already have added the node. If so, the request is neither carried out nor refused.
+ *
+ * A leader may add the node and crash before it replies. If the node has been removed since, the retry would add it
+ * again. If it has become a voter or the cluster has filled up, a change that happened would get a definite refusal
+ * (rule Q2). A removal is never in doubt: replica ids are not reused, so a replica that is still a member was not
+ * removed.
+ */
+function isInDoubt({ change, triedFrom }: MembershipQuestion, configuration: Configuration): boolean {
+  return change.type === "add" && triedFrom !== 0 && nextReplica(configuration) > triedFrom;
+}

@@ -1,0 +1,60 @@
+import type { GroupId, ReplicaId } from "../../../core/raft/types.ts";
+import type { PeerMessage } from "../peer-messages.ts";
+import type { RelayedOutcome } from "../shards/shard-messages.ts";
+import type { Outcome } from "./state-machine.ts";
+
+/** A message of outcomes is sent once its results reach this size. */
+const MESSAGE_BYTES = 256 * 1024;
+
+/**
+ * Sends outcomes from the leader to nodes outside the group, which cannot learn them by applying entries. The relay
+ * keeps nothing for resending. If an outcome is lost, the ingress proposes the operation again under the same id, and
+ * the state machine returns the cached reply without executing it twice (rule Q1).
+ */
+export class OutcomeRelay<Result> {
+  /** The peer of each subscribed ingress. Only a peer's latest ingress is kept. */
+  private readonly followers = new Map<number, ReplicaId>();
+  private readonly waiting = new Map<number, RelayedOutcome[]>();
+
+  constructor(
+    private readonly group: GroupId,
+    private readonly encode: ((result: Result) => Uint8Array) | undefined,
+    private readonly send: (peer: ReplicaId, message: PeerMessage) => void,
+  ) {}
+
+  follow(peer: ReplicaId, ingress: number): void {
+    if (this.followers.get(ingress) === peer) return;
+    this.forget(peer);
+    this.followers.set(ingress, peer);
+  }
+
+  forget(peer: ReplicaId): void {
+    for (const [ingress, follower] of this.followers) if (follower === peer) this.followers.delete(ingress);
+  }
+
+  applied({ ingress, sequence, result }: Outcome<Result>): void {
+    if (this.encode === undefined || !this.followers.has(ingress)) return;
+    const outcomes = this.waiting.get(ingress) ?? [];
+    outcomes.push({ sequence, result: result === undefined ? undefined : this.encode(result) });
+    this.waiting.set(ingress, outcomes);
+  }
+
+  /** Sends the outcomes of one turn in batches. */
+  flush(): void {
+    if (this.waiting.size === 0) return;
+    for (const [ingress, outcomes] of this.waiting) {
+      const peer = this.followers.get(ingress);
+      if (peer === undefined) continue;
+      let bytes = 0;
+      let first = 0;
+      for (const [i, { result }] of outcomes.entries()) {
+        bytes += result?.length ?? 0;
+        if (bytes < MESSAGE_BYTES && i < outcomes.length - 1) continue;
+        this.send(peer, { type: "outcomes", group: this.group, ingress, outcomes: outcomes.slice(first, i + 1) });
+        first = i + 1;
+        bytes = 0;
+      }
+    }
+    this.waiting.clear();
+  }
+}

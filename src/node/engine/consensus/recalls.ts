@@ -1,0 +1,47 @@
+import type { Sender } from "../../../core/kernel/interrupt.ts";
+import { limits } from "../../../core/kernel/limits.ts";
+import type { ReplicaId } from "../../../core/raft/types.ts";
+import type { GroupServices } from "./group-services.ts";
+
+interface Forwarded {
+  readonly peer: ReplicaId;
+  readonly sequence: number;
+  readonly sender: Sender;
+  readonly atMs: number;
+}
+
+/**
+ * Takes back forwarded operations that could undo a later one (rule Q5). TCP would deliver them when a cut in the
+ * network has healed, seconds after their clients have given up. Resetting the connection discards them in the kernel.
+ * The ingress then proposes again whatever is not late.
+ */
+export class Recalls {
+  private forwarded: Forwarded[] = [];
+
+  constructor(
+    private readonly services: Pick<GroupServices, "heardAtMs" | "resetConnection">,
+    private readonly isOutstanding: (sequence: number) => boolean,
+  ) {}
+
+  note(forwarded: Forwarded): void {
+    this.forwarded.push(forwarded);
+  }
+
+  /** Resets the connections to silent leaders. A leader that is only slow still sends heartbeats, so it is spared. */
+  sweep(nowMs: number): void {
+    if (this.forwarded.length === 0) return;
+    this.forwarded = this.forwarded.filter(({ sequence }) => this.isOutstanding(sequence));
+    const silent = this.forwarded.filter(({ peer, sender, atMs }) => {
+      const silenceMs = nowMs - Math.max(atMs, this.services.heardAtMs(peer));
+      return silenceMs >= limits.maxRecallSilenceMs || (silenceMs >= limits.recallSilenceMs && sender.isLate);
+    });
+    for (const peer of new Set(silent.map((each) => each.peer))) {
+      this.disconnected(peer);
+      this.services.resetConnection(peer);
+    }
+  }
+
+  disconnected(peer: ReplicaId): void {
+    this.forwarded = this.forwarded.filter((each) => each.peer !== peer);
+  }
+}

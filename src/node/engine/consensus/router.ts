@@ -1,0 +1,341 @@
+import { unreachable } from "../../../core/kernel/assert.ts";
+import { DecodeError } from "../../../core/kernel/bytes.ts";
+import { limits } from "../../../core/kernel/limits.ts";
+import type { ReplicaId } from "../../../core/raft/types.ts";
+import type { PeerMessage } from "../peer-messages.ts";
+import type { RelayedOutcome } from "../shards/shard-messages.ts";
+import type { ShardLeader } from "../shards/shard-reports.ts";
+import type { GroupServices } from "./group-services.ts";
+import type { AttemptResult, Ingress, Proposal, ProposalRefusal, RefusedAttempt } from "./ingress.ts";
+import { OutcomeRelay } from "./outcome-relay.ts";
+import { type Answered, Questions } from "./questions.ts";
+import type { BarrierDone, ReadBarriers } from "./read-barriers.ts";
+import { Recalls } from "./recalls.ts";
+import type { GroupReplica } from "./replica.ts";
+import type { Outcome } from "./state-machine.ts";
+
+type RouterMessage = Extract<
+  PeerMessage,
+  { type: "proposals" | "refused" | "follow" | "outcomes" | "readRequest" | "readReply" | "question" | "answer" }
+>;
+
+/** A message of forwarded proposals is sent once its payloads reach this size. */
+const FORWARD_BYTES = 256 * 1024;
+/** Writes pass for at least this long between two pauses, however many replicas ask for one. */
+const BETWEEN_PAUSES_MS = 50;
+
+/**
+ * The middle stage of ingress → router → replica: takes a group's proposals and reads to its leader, and their results
+ * back. Once per turn, {@link pump} drains the ingress along one of three routes:
+ *
+ * - **Here.** This node leads, so proposals go straight to its replica.
+ * - **To the leader.** This node follows. It forwards proposals to the leader's router, which hands them to the replica
+ *   there. It learns the outcomes by applying the entries itself.
+ * - **From outside.** This node is not a voter of the shard. It learns the leader from shard reports and forwards in
+ *   the same way, but the leader relays the outcomes and answers questions about the state.
+ *
+ * While no leader is reachable, proposals stay in the ingress, which owns their retries and timeouts.
+ */
+export class Router<Command, Result> {
+  private readonly questions: Questions;
+  private readonly recalls: Recalls;
+  private readonly relay: OutcomeRelay<Result>;
+  /** Each peer's ingress and its latest attempt, so that an attempt is proposed or refused only once. */
+  private readonly attempts = new Map<ReplicaId, { readonly ingress: number; last: number }>();
+  /** Forwarded proposals that arrived during a pause. A refusal would delay them until the peer's next retry. */
+  private held: { readonly peer: ReplicaId; readonly proposals: readonly Proposal[] }[] = [];
+  /** The reported leader. Set only while this node is outside the group. */
+  private outside: ShardLeader | undefined;
+  /** Until then, only reserved proposals leave the ingress. */
+  private pausedUntilMs = Number.NEGATIVE_INFINITY;
+
+  constructor(
+    private readonly ingress: Ingress<Command, Result>,
+    private readonly barriers: ReadBarriers,
+    private readonly replica: GroupReplica,
+    private readonly services: GroupServices,
+  ) {
+    this.questions = new Questions(ingress.identity);
+    this.recalls = new Recalls(services, (sequence) => ingress.isOutstanding(sequence));
+    this.relay = new OutcomeRelay(replica.group, ingress.protocol.encodeResult, (peer, message) => {
+      services.send(peer, message);
+    });
+  }
+
+  get isOutside(): boolean {
+    return this.outside !== undefined;
+  }
+
+  /** Whether a caller of {@link ask} is still waiting. */
+  get isAsking(): boolean {
+    return this.questions.isAsking;
+  }
+
+  get isWaiting(): boolean {
+    return this.ingress.isWaiting || this.barriers.hasUnasked || this.questions.isAsking;
+  }
+
+  get isReading(): boolean {
+    return this.barriers.isOpen;
+  }
+
+  readBarrier(nowMs: number, done: BarrierDone): void {
+    this.barriers.add(nowMs, done);
+  }
+
+  query(question: Uint8Array, nowMs: number, done: Answered): void {
+    this.questions.query(question, nowMs, done);
+  }
+
+  // Requests of this node, on their way to the leader.
+
+  /** Holds this node's writes back while a replica's snapshots catch up (rule D11). @returns false if it is too soon */
+  pause(pauseMs: number, nowMs: number): boolean {
+    if (nowMs < this.pausedUntilMs + BETWEEN_PAUSES_MS) return false;
+    this.pausedUntilMs = nowMs + Math.min(pauseMs, limits.maxWritePauseMs);
+    return true;
+  }
+
+  pump(nowMs: number): void {
+    const { services, replica } = this;
+    this.updateOutside(nowMs);
+    if (!this.ingress.hasUnsent && !this.barriers.hasUnasked && !this.questions.isAsking) return;
+    const leader = this.outside?.leader ?? replica.raft.leader;
+    if (leader === services.self) this.pumpHere(nowMs);
+    else if (leader !== 0 && services.isConnected(leader)) this.pumpTo(leader, nowMs);
+  }
+
+  private pumpHere(nowMs: number): void {
+    if (!this.replica.raft.isPaused) this.ingress.pump(nowMs, this.proposeHere, nowMs < this.pausedUntilMs);
+    this.barriers.pump(nowMs, this.readHere);
+    // Questions can be left over from when this node was outside.
+    this.questions.pump(nowMs, this.answerHere);
+  }
+
+  private readonly proposeHere = (proposal: Proposal): AttemptResult => {
+    const proposed = this.replica.propose(proposal);
+    if (proposed === "accepted") return "sent";
+    return proposed === "notLeader" ? "unsent" : proposed;
+  };
+
+  private readonly readHere = (id: number): boolean => this.replica.startRead(this.services.self, id);
+
+  private readonly answerHere = (id: number, question: Uint8Array): void => {
+    this.answerFor(this.services.self, id, question);
+  };
+
+  private pumpTo(leader: ReplicaId, nowMs: number): void {
+    const { services, isOutside } = this;
+    const { group } = this.replica;
+    let proposals: Proposal[] = [];
+    let bytes = 0;
+    const flush = (): void => {
+      if (proposals.length === 0) return;
+      if (isOutside) services.send(leader, { type: "follow", group, ingress: this.ingress.identity });
+      services.send(leader, { type: "proposals", group, proposals });
+      proposals = [];
+      bytes = 0;
+    };
+    const forward = (proposal: Proposal): AttemptResult => {
+      services.statistics.forwarded++;
+      const { sequence, sender } = proposal;
+      if (sender !== undefined) this.recalls.note({ peer: leader, sequence, sender, atMs: nowMs });
+      proposals.push(proposal);
+      bytes += proposal.payload.length;
+      if (bytes >= FORWARD_BYTES) flush();
+      return "sent";
+    };
+    this.ingress.pump(nowMs, forward, nowMs < this.pausedUntilMs);
+    flush();
+    this.questions.pump(nowMs, (id, question) => services.send(leader, { type: "question", group, id, question }));
+    if (isOutside) return;
+    this.barriers.pump(nowMs, (id) => {
+      services.send(leader, { type: "readRequest", group, id });
+      return true;
+    });
+  }
+
+  // Requests of peers, and their replies to ours.
+
+  receive(peer: ReplicaId, message: RouterMessage): void {
+    const { ingress, services } = this;
+    switch (message.type) {
+      case "proposals":
+        if (this.replica.raft.isPaused || this.held.length > 0) this.held.push({ peer, proposals: message.proposals });
+        else this.proposeFor(peer, message.proposals);
+        return;
+      case "refused":
+        if (message.ingress === ingress.identity) ingress.refused(message.attempts, message.reason, services.nowMs());
+        return;
+      case "follow":
+        this.relay.follow(peer, message.ingress);
+        return;
+      case "outcomes":
+        if (message.ingress === ingress.identity) for (const outcome of message.outcomes) this.relayed(outcome);
+        return;
+      case "readRequest":
+        if (!this.replica.startRead(peer, message.id)) this.deliverReadIndex(peer, message.id, 0);
+        return;
+      case "readReply":
+        this.deliverReadIndex(services.self, message.id, message.index);
+        return;
+      case "question":
+        this.answerFor(peer, message.id, message.question);
+        return;
+      case "answer":
+        this.questions.answered(message.id, message.answer, services.nowMs());
+        return;
+      default:
+        unreachable(message);
+    }
+  }
+
+  /** Proposes what peers have forwarded during a pause, which has ended. */
+  proposeHeld(): void {
+    const { held } = this;
+    this.held = [];
+    for (const { peer, proposals } of held) this.proposeFor(peer, proposals);
+  }
+
+  private proposeFor(peer: ReplicaId, proposals: readonly Proposal[]): void {
+    const { replica, services } = this;
+    const ingress = proposals[0]?.ingress ?? 0;
+    let seen = this.attempts.get(peer);
+    if (seen?.ingress !== ingress) this.attempts.set(peer, (seen = { ingress, last: 0 }));
+    const refusals = new Map<ProposalRefusal, RefusedAttempt[]>();
+    for (const proposal of proposals) {
+      // A refusal would not be definite if a duplicate of the attempt could still be accepted (rule Q2).
+      if (proposal.attempt <= seen.last) continue;
+      seen.last = proposal.attempt;
+      const proposed = replica.propose(proposal);
+      if (proposed === "accepted") continue;
+      const attempts = refusals.get(proposed);
+      if (attempts === undefined) refusals.set(proposed, [proposal]);
+      else attempts.push(proposal);
+    }
+    for (const [reason, attempts] of refusals) {
+      services.send(peer, { type: "refused", group: replica.group, reason, ingress, attempts });
+    }
+  }
+
+  /** Answers after a read barrier, so that the answer is linearizable. `peer` may be this node. */
+  private answerFor(peer: ReplicaId, id: number, question: Uint8Array): void {
+    const { replica, services } = this;
+    this.barriers.add(services.nowMs(), (index) => {
+      let answer: Uint8Array | undefined;
+      try {
+        if (index !== undefined && !this.isOutside) answer = replica.answer(question);
+      } catch (error) {
+        if (!(error instanceof DecodeError)) throw error;
+      }
+      if (peer === services.self) this.questions.answered(id, answer, services.nowMs());
+      else services.send(peer, { type: "answer", group: replica.group, id, answer });
+    });
+  }
+
+  // Results, on their way back.
+
+  /** Takes an outcome of the local state machine to the ingress that submitted the operation. */
+  readonly deliverOutcome = (outcome: Outcome<Result>): void => {
+    if (outcome.ingress === this.ingress.identity) this.ingress.outcome(outcome.sequence, outcome.result);
+    else if (this.replica.raft.role === "leader") this.relay.applied(outcome);
+  };
+
+  /** Sends this turn's outcomes to the nodes outside the group. */
+  flushOutcomes(): void {
+    this.relay.flush();
+  }
+
+  /** Completes the reads whose index has been applied. */
+  releaseReads(appliedIndex: number): void {
+    this.barriers.applied(appliedIndex);
+  }
+
+  /** Raft confirmed a read at `index`, or lost leadership first (index 0). */
+  readEnded(read: number, index: number): void {
+    const origin = this.replica.endRead(read);
+    if (origin !== undefined) this.deliverReadIndex(origin.peer, origin.id, index);
+  }
+
+  private deliverReadIndex(to: ReplicaId, id: number, index: number): void {
+    const { services } = this;
+    if (to !== services.self) services.send(to, { type: "readReply", group: this.replica.group, id, index });
+    else if (index > 0) this.barriers.answered(id, index);
+    else this.barriers.refused(id, services.nowMs());
+  }
+
+  private relayed({ sequence, result: encoded }: RelayedOutcome): void {
+    let result: Result | undefined;
+    try {
+      result = encoded && this.ingress.protocol.decodeResult?.(encoded);
+    } catch (error) {
+      if (error instanceof DecodeError) return;
+      throw error;
+    }
+    this.ingress.outcome(sequence, result);
+  }
+
+  // Timeouts and changes of route.
+
+  sweep(nowMs: number): void {
+    if (this.isOutside) this.ingress.askOverdue(nowMs);
+    this.recalls.sweep(nowMs);
+    this.ingress.sweep(nowMs);
+    this.barriers.sweep(nowMs);
+    this.questions.sweep(nowMs);
+  }
+
+  /** Messages sent over an earlier connection to the peer may have been lost. */
+  connected(peer: ReplicaId, nowMs: number): void {
+    if (peer === this.outside?.leader) this.resendFromOutside(nowMs);
+    else if (peer === this.replica.raft.leader) this.resend(nowMs);
+  }
+
+  disconnected(peer: ReplicaId): void {
+    this.relay.forget(peer);
+    this.recalls.disconnected(peer);
+  }
+
+  /** Sends everything in flight again, because the leader, its term or the connection to it changed. */
+  resend(nowMs: number): void {
+    this.ingress.repropose();
+    this.barriers.leaderChanged();
+    this.questions.askAgain(nowMs);
+  }
+
+  /** A snapshot replaced entries, so their outcomes will never be emitted here. */
+  snapshotInstalled(nowMs: number): void {
+    this.ingress.outcomesSkipped(nowMs);
+  }
+
+  /** Fails the reads that wait for the local state, which is about to be discarded. */
+  failReads(): void {
+    this.barriers.giveUp();
+  }
+
+  /** Fails the operations and reads that wait for the local replica, which has stopped applying. */
+  stop(): void {
+    this.ingress.giveUp();
+    this.barriers.giveUp();
+  }
+
+  private updateOutside(nowMs: number): void {
+    const { outside } = this;
+    const now = this.services.shards.leaderOutside(this.replica);
+    if (now?.leader === outside?.leader && now?.term === outside?.term) return;
+    this.outside = now;
+    if (now === undefined) this.resend(nowMs);
+    else this.resendFromOutside(nowMs);
+  }
+
+  /**
+   * The previous leader may have applied an operation without relaying its outcome, so all are proposed again under
+   * their ids, including those queued in the state machine. Read barriers need local state: they fail, and their
+   * callers fall back to {@link ask}.
+   */
+  private resendFromOutside(nowMs: number): void {
+    this.ingress.outcomesSkipped(nowMs);
+    this.questions.askAgain(nowMs);
+    this.barriers.giveUp();
+  }
+}

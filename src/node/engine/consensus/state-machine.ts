@@ -1,0 +1,100 @@
+import type { FrozenState, KeptPages, PageFile, SnapshotPiece } from "../../../core/kernel/snapshot-pages.ts";
+import type { Entry } from "../../../core/raft/types.ts";
+
+/** Identifies an operation across retries (rule Q1). */
+interface OperationId {
+  /** The process that received the request. Drawn at random from 1…2⁵³−1 at each start. */
+  readonly ingress: number;
+  /** 1, 2, 3, … within the ingress. */
+  readonly sequence: number;
+}
+
+/** The effect of an applied entry on one operation. */
+export interface Outcome<Result> extends OperationId {
+  /** Absent if the operation now waits and a later entry will finish it. The ingress then stops proposing it. */
+  readonly result?: Result;
+}
+
+/**
+ * A deterministic state machine: the same entries give the same state and the same outcomes on every
+ * replica. It sees no clock but the entry's lease time (rules T2, R7).
+ */
+export interface StateMachine<Result> {
+  /** Applies the next entry and emits outcomes in order of effect. Never throws for a decodable entry (rule R7). */
+  apply(entry: Entry, emit: (outcome: Outcome<Result>) => void): void;
+  /** Earliest lease time at which a time entry would expire something, in ms; undefined when nothing is pending. */
+  nextDeadlineMs(): number | undefined;
+  /** Whether the state has ages or windows without a deadline. The leader then logs the time regularly (rule T1). */
+  readonly countsTime?: boolean;
+  /** A digest of the whole state, for comparing replicas. */
+  digest(): string;
+  /**
+   * A cheap running hash of everything applied, for comparing live replicas. Once two replicas differ, their hashes
+   * stay different (rule R8). An integer in 0…2⁵³−1.
+   */
+  stateHash(): number;
+  /** Increases whenever the definition of {@link stateHash} changes. Only hashes of one formula are comparable. */
+  readonly stateHashFormula: number;
+  /** Part of the state. `feature` entries raise it (rule R7). */
+  readonly featureLevel: number;
+  /**
+   * A cheap estimate of the records that {@link snapshot} encodes. It is equal on replicas at the same entry. A state
+   * without it is never encoded on the loop.
+   */
+  readonly records?: number | undefined;
+  /** Those of the {@link records} that {@link freeze} leaves to be encoded later. */
+  readonly frozenRecords?: number | undefined;
+  /** Grows with each change of the state, and so with the time that a replay takes. It starts anywhere. */
+  readonly changes?: number | undefined;
+  /** The bytes of clients' data that the state keeps in memory beside its records. */
+  readonly bodyBytes?: number | undefined;
+  /** Where the state keeps what is not in memory. */
+  readonly pageFile?: PageFile | undefined;
+  /**
+   * The whole state as of the last applied entry, as pages and pieces of at most `limits.maxSnapshotChunkBytes`. No
+   * entry may be applied during iteration. Replicas at the same entry produce the same bytes (`snapshotBytes`), whether
+   * they got there by replay or from a snapshot.
+   */
+  snapshot(): Iterable<SnapshotPiece>;
+  /** Like {@link snapshot}, for a state that has pages or can be encoded in several turns. */
+  freeze?(): FrozenState;
+  /**
+   * Starts to restore a snapshot. The current state stays in force until {@link StateRestoration.finish}.
+   *
+   * @param kept the pages for {@link StateRestoration.refer}, held while the state needs them; omit for plain bytes
+   */
+  restore(kept?: KeptPages): StateRestoration;
+  /**
+   * Answers a read-only query from a node outside the group. Omitted if every node has a replica.
+   *
+   * @param nowMs lease time
+   * @throws {DecodeError}
+   */
+  answer?(question: Uint8Array, nowMs: number): Uint8Array;
+  /** Returns to the empty state. Needed only if a node can leave the group and stay in the cluster. */
+  reset?(): void;
+  /** Releases any resources other than memory. */
+  close?(): void;
+}
+
+/** A restore in progress. After an error it is unusable, and the machine is unchanged. */
+export interface StateRestoration {
+  /**
+   * Consumes the next bytes, which may be split anywhere. Takes at most a few ms per 256 KiB.
+   *
+   * @throws {DecodeError} if the content is malformed
+   */
+  take(bytes: Uint8Array): void;
+  /**
+   * Consumes a reference to a page instead of its bytes.
+   *
+   * @throws {DecodeError} if no page is allowed at this position
+   */
+  refer(page: number): void;
+  /**
+   * Replaces the machine's state with the restored one, and notifies observers.
+   *
+   * @throws {DecodeError} if the content is incomplete
+   */
+  finish(): void;
+}

@@ -1,0 +1,51 @@
+import { type ByteReader, type ByteWriter, DecodeError } from "../../../core/kernel/bytes.ts";
+import type { GroupId } from "../../../core/raft/types.ts";
+
+/**
+ * The steps of a cut, between the node that takes a backup and the leader of one group (rule M3). The receiver must
+ * support `MOMENT_LEVEL`.
+ */
+export type CutMessage = { readonly type: "cut"; readonly cut: number; readonly group: GroupId } & CutStep;
+
+export type CutStep =
+  /** Append nothing for at most `pauseMs`. `keeps`: the sender has no replica, so the leader provides the snapshot. */
+  | { readonly step: "pause"; readonly pauseMs: number; readonly keeps: boolean }
+  /** The leader's log ends with this entry. */
+  | { readonly step: "paused"; readonly index: number; readonly term: number }
+  /**
+   * - `resume`: all groups are paused, so writes may go on.
+   * - `confirmed`: the pause lasted until `resume`, and the sender still led the group after that.
+   * - `refused`: the sender does not lead, is paused for another cut, or cannot confirm.
+   * - `keep`: build the snapshot, and keep it. It is repeated for as long as the backup lasts.
+   * - `drop`: the cut has failed, or its backup has ended.
+   */
+  | { readonly step: "resume" | "confirmed" | "refused" | "keep" | "drop" };
+
+/** Codes on the wire: append only, never renumber. */
+const steps = ["pause", "paused", "resume", "confirmed", "refused", "keep", "drop"] as const;
+
+export function writeCutMessage(writer: ByteWriter, message: CutMessage): void {
+  writer.varint(message.cut);
+  writer.varint(message.group);
+  writer.u8(steps.indexOf(message.step));
+  if (message.step === "pause") {
+    writer.varint(message.pauseMs);
+    writer.u8(Number(message.keeps));
+  } else if (message.step === "paused") {
+    writer.varint(message.index);
+    writer.varint(message.term);
+  }
+}
+
+/** @throws {DecodeError} */
+export function readCutMessage(reader: ByteReader): CutMessage {
+  const head = { type: "cut", cut: reader.varint(), group: reader.varint() } as const;
+  const step = steps[reader.u8()];
+  if (step === undefined) throw new DecodeError("unknown step of a cut");
+  if (step === "paused") return { ...head, step, index: reader.varint(), term: reader.varint() };
+  if (step !== "pause") return { ...head, step };
+  const pauseMs = reader.varint();
+  const keeps = reader.u8();
+  if (keeps > 1) throw new DecodeError("a flag must be 0 or 1");
+  return { ...head, step, pauseMs, keeps: keeps === 1 };
+}

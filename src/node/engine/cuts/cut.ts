@@ -1,0 +1,124 @@
+import { limits } from "../../../core/kernel/limits.ts";
+import type { GroupId, ReplicaId } from "../../../core/raft/types.ts";
+import type { SnapshotMark } from "../snapshots/snapshot-marks.ts";
+import type { CutMessage, CutStep } from "./cut-messages.ts";
+import type { CutPorts } from "./cut-ports.ts";
+import type { KeptSnapshots } from "./kept-snapshots.ts";
+
+/** One group's part in a cut. */
+export interface CutGroup {
+  readonly group: GroupId;
+  readonly leader: ReplicaId;
+  /** Whether this node's replica provides the snapshot. Otherwise the leader's does. */
+  readonly isHere: boolean;
+}
+
+/** Called once. @param failedGroup a group that prevented the cut, or undefined if it has succeeded */
+export type CutDone = (failedGroup: GroupId | undefined) => void;
+
+interface Part extends CutGroup {
+  answer: "none" | "paused" | "confirmed" | "refused";
+  /** Set once the group is paused, if this node provides its snapshot. */
+  mark: SnapshotMark | undefined;
+}
+
+/** How often a cut reminds the other nodes to keep its snapshots. */
+const KEEP_EVERY_MS = limits.backupKeepMs / 10;
+
+/**
+ * One attempt to find a common moment of all groups (rule M3). The moment is when the last leader's `paused` arrives.
+ * Every entry up to a group's pause was appended before it, and every later entry commits after it.
+ */
+export class Cut {
+  private phase: "new" | "pausing" | "confirming" | "made" | "ended" = "new";
+  private readonly parts: Part[];
+  /** When the phase times out, or when a cut that is made sends its next reminder. */
+  private dueMs = 0;
+
+  constructor(
+    readonly id: number,
+    groups: readonly CutGroup[],
+    private readonly pauseMs: number,
+    private readonly ports: CutPorts,
+    private readonly kept: KeptSnapshots,
+    private readonly done: CutDone,
+  ) {
+    this.parts = groups.map((group) => ({ ...group, answer: "none", mark: undefined }));
+  }
+
+  get isBusy(): boolean {
+    return this.phase !== "made" && this.phase !== "ended";
+  }
+
+  heard(peer: ReplicaId, message: CutMessage, nowMs: number): void {
+    const { cut, group } = message;
+    const part = this.parts.find((each) => each.group === group && each.leader === peer);
+    if (cut !== this.id || part === undefined || part.answer === "refused") return;
+    if (message.step === "confirmed" || message.step === "refused") part.answer = message.step;
+    if (message.step !== "paused" || part.answer !== "none") return;
+    part.answer = "paused";
+    if (!part.isHere) return;
+    // This replica cannot have applied a later entry, because the leader is still paused.
+    part.mark = this.ports.group(group)?.markSnapshot(message.index, message.term);
+    if (part.mark !== undefined) this.kept.add(this.ports.self, cut, group, part.mark, nowMs);
+  }
+
+  turn(nowMs: number): void {
+    if (this.isBusy) this.advance(nowMs);
+    if (this.phase !== "made" || nowMs < this.dueMs) return;
+    this.dueMs = nowMs + KEEP_EVERY_MS;
+    for (const { group, leader, isHere } of this.parts) {
+      this.ports.send(isHere ? this.ports.self : leader, this.id, group, { step: "keep" });
+    }
+  }
+
+  /** Releases the pauses and the snapshots. */
+  end(): void {
+    if (this.phase === "ended") return;
+    this.phase = "ended";
+    this.tellLeaders(() => ({ step: "drop" }));
+    for (const { group } of this.parts) this.kept.drop(this.id, group);
+  }
+
+  private advance(nowMs: number): void {
+    const { parts, pauseMs } = this;
+    const broken = parts.find((part) => this.isBroken(part));
+    const awaited = parts.find((part) => this.isAwaited(part));
+    if (broken !== undefined) this.fail(broken);
+    else if (awaited !== undefined) {
+      if (nowMs >= this.dueMs) this.fail(awaited);
+    } else if (this.phase === "new") {
+      this.phase = "pausing";
+      this.dueMs = nowMs + pauseMs;
+      this.tellLeaders(({ isHere }) => ({ step: "pause", pauseMs, keeps: !isHere }));
+    } else if (this.phase === "pausing") {
+      this.phase = "confirming";
+      this.dueMs = nowMs + limits.backupConfirmMs;
+      this.tellLeaders(() => ({ step: "resume" }));
+    } else {
+      this.phase = "made";
+      this.dueMs = nowMs;
+      this.done(undefined);
+    }
+  }
+
+  private isBroken({ answer, leader, mark }: Part): boolean {
+    return answer === "refused" || mark?.failure !== undefined || !this.ports.reaches(leader);
+  }
+
+  private isAwaited({ answer, isHere, mark }: Part): boolean {
+    if (this.phase === "new") return false;
+    if (this.phase === "pausing") return answer === "none";
+    // The paused leader's last entry need not be committed yet.
+    return answer !== "confirmed" || (isHere && mark?.checkpoint === undefined);
+  }
+
+  private fail({ group }: Part): void {
+    this.end();
+    this.done(group);
+  }
+
+  private tellLeaders(stepFor: (part: Part) => CutStep): void {
+    for (const part of this.parts) this.ports.send(part.leader, this.id, part.group, stepFor(part));
+  }
+}

@@ -1,0 +1,99 @@
+import { limits } from "../../../core/kernel/limits.ts";
+import type { ReplicaId } from "../../../core/raft/types.ts";
+import type { AnyGroup } from "../consensus/group-host.ts";
+import type { SnapshotMark } from "../snapshots/snapshot-marks.ts";
+import type { CutMessage } from "./cut-messages.ts";
+import type { CutPorts } from "./cut-ports.ts";
+import type { KeptSnapshots } from "./kept-snapshots.ts";
+
+interface Pause {
+  /** The node that takes the backup. */
+  readonly owner: ReplicaId;
+  readonly cut: number;
+  readonly host: AnyGroup;
+  /** The last entry of the log, whose term is this leader's. */
+  readonly index: number;
+  readonly term: number;
+  /** Set if this node provides the snapshot. */
+  readonly mark: SnapshotMark | undefined;
+  /** `confirming`: writes go on, and a heartbeat round is under way. `led`: that round has succeeded. */
+  phase: "paused" | "confirming" | "led";
+  untilMs: number;
+}
+
+/** A leader's side of cuts (rule M3): it pauses its group, and then confirms that the pause was unbroken. */
+export class GroupPauses {
+  private readonly all = new Set<Pause>();
+
+  constructor(
+    private readonly ports: CutPorts,
+    private readonly kept: KeptSnapshots,
+  ) {}
+
+  get isBusy(): boolean {
+    return this.all.size > 0;
+  }
+
+  pause(owner: ReplicaId, { cut, group, pauseMs, keeps }: CutMessage & { step: "pause" }, nowMs: number): void {
+    const host = this.ports.group(group);
+    if (host?.pauseWrites() !== true) {
+      this.ports.send(owner, cut, group, { step: "refused" });
+      return;
+    }
+    const { lastIndex: index, lastTerm: term } = host.raft.log;
+    const mark = keeps ? host.markSnapshot(index, term) : undefined;
+    if (mark !== undefined) this.kept.add(owner, cut, group, mark, nowMs);
+    const untilMs = nowMs + Math.min(pauseMs, limits.maxBackupPauseMs);
+    this.all.add({ owner, cut, host, index, term, mark, phase: "paused", untilMs });
+    this.ports.send(owner, cut, group, { step: "paused", index, term });
+  }
+
+  resume(message: CutMessage, nowMs: number): void {
+    const pause = this.find(message);
+    if (pause?.phase !== "paused") return;
+    const { host } = pause;
+    // A pause does not stop changes of membership.
+    if (host.raft.log.lastIndex !== pause.index) return this.refuse(pause);
+    host.resumeWrites();
+    pause.phase = "confirming";
+    pause.untilMs = nowMs + limits.backupConfirmMs;
+    // Otherwise a deposed leader could confirm, although its successor had already committed later entries.
+    host.readBarrier(nowMs, (index) => {
+      if (index !== undefined) pause.phase = "led";
+    });
+  }
+
+  drop(message: CutMessage): void {
+    const pause = this.find(message);
+    if (pause !== undefined) this.end(pause);
+  }
+
+  turn(nowMs: number): void {
+    for (const pause of this.all) {
+      const { owner, cut, host, mark } = pause;
+      // Another leader can also answer a read barrier, but only in a later term.
+      const leads = host.raft.role === "leader" && host.raft.term === pause.term;
+      const isAwaited = nowMs < pause.untilMs && this.ports.reaches(owner);
+      if (!leads || !isAwaited || mark?.failure !== undefined) this.refuse(pause);
+      else if (pause.phase === "led" && (mark === undefined || mark.checkpoint !== undefined)) {
+        this.end(pause);
+        this.ports.send(owner, cut, host.group, { step: "confirmed" });
+      }
+    }
+  }
+
+  private find({ cut, group }: CutMessage): Pause | undefined {
+    return [...this.all].find((pause) => pause.cut === cut && pause.host.group === group);
+  }
+
+  private refuse(pause: Pause): void {
+    this.end(pause);
+    this.kept.drop(pause.cut, pause.host.group);
+    this.ports.send(pause.owner, pause.cut, pause.host.group, { step: "refused" });
+  }
+
+  private end(pause: Pause): void {
+    this.all.delete(pause);
+    if (pause.phase === "paused") pause.host.resumeWrites();
+  }
+}

@@ -1,0 +1,81 @@
+import { limits } from "../../../core/kernel/limits.ts";
+import type { GroupId, ReplicaId } from "../../../core/raft/types.ts";
+import type { SnapshotStore } from "../../../core/wal/snapshot-store.ts";
+import type { SnapshotMade } from "../snapshots/snapshot-maker.ts";
+import { OVERTAKEN, type SnapshotMark } from "../snapshots/snapshot-marks.ts";
+
+interface Kept {
+  /** The node that takes the backup. */
+  readonly owner: ReplicaId;
+  readonly cut: number;
+  readonly group: GroupId;
+  readonly mark: SnapshotMark;
+  heardAtMs: number;
+  /** Set when the build has ended. */
+  result: Parameters<SnapshotMade> | undefined;
+  readonly waiting: SnapshotMade[];
+  unpin: (() => void) | undefined;
+}
+
+/**
+ * The snapshots that this node provides for cuts, its own or a peer's. It keeps one for each owner and group, until the
+ * owner drops it or falls silent.
+ */
+export class KeptSnapshots {
+  private readonly all = new Set<Kept>();
+
+  constructor(private readonly store: Pick<SnapshotStore, "pin">) {}
+
+  add(owner: ReplicaId, cut: number, group: GroupId, mark: SnapshotMark, nowMs: number): void {
+    for (const kept of this.all) if (kept.owner === owner && kept.group === group) this.remove(kept);
+    this.all.add({ owner, cut, group, mark, heardAtMs: nowMs, result: undefined, waiting: [], unpin: undefined });
+  }
+
+  /** Starts the build, unless it has begun, and keeps the snapshot for longer. */
+  keep(cut: number, group: GroupId, nowMs: number): void {
+    const kept = this.find(cut, group);
+    if (kept === undefined) return;
+    kept.heardAtMs = nowMs;
+    this.build(kept);
+  }
+
+  /** Calls `done` once. The snapshot is pinned during the call. */
+  snapshot(cut: number, group: GroupId, done: SnapshotMade): void {
+    const kept = this.find(cut, group);
+    if (kept === undefined) done(OVERTAKEN, undefined);
+    else if (kept.result !== undefined) done(...kept.result);
+    else {
+      kept.waiting.push(done);
+      this.build(kept);
+    }
+  }
+
+  drop(cut: number, group: GroupId): void {
+    const kept = this.find(cut, group);
+    if (kept !== undefined) this.remove(kept);
+  }
+
+  sweep(nowMs: number): void {
+    for (const kept of this.all) if (nowMs - kept.heardAtMs > limits.backupKeepMs) this.remove(kept);
+  }
+
+  private find(cut: number, group: GroupId): Kept | undefined {
+    return [...this.all].find((kept) => kept.cut === cut && kept.group === group);
+  }
+
+  private build(kept: Kept): void {
+    if (kept.result !== undefined || kept.mark.isWanted) return;
+    kept.mark.build((failure, snapshot) => {
+      kept.result = [failure, snapshot];
+      kept.unpin = snapshot && this.store.pin(kept.group, snapshot);
+      for (const done of kept.waiting.splice(0)) done(failure, snapshot);
+    });
+  }
+
+  private remove(kept: Kept): void {
+    this.all.delete(kept);
+    kept.mark.cancel();
+    kept.unpin?.();
+    for (const done of kept.waiting.splice(0)) done(OVERTAKEN, undefined);
+  }
+}

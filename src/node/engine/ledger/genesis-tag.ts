@@ -1,0 +1,38 @@
+/**
+ * Validators switch to a successor genesis one at a time, so for a while honest peers sign under different ones. A
+ * successor's frames therefore begin with a tag that names it. The frames of a first genesis have none.
+ */
+import { fromHex } from "../../../core/kernel/portable.ts";
+import type { LedgerSettings } from "./ledger-settings.ts";
+
+/** A tag begins with this many zero bytes. No untagged frame does, because there is no validator set 0. */
+const MARK_BYTES = 2;
+const ID_BYTES = 8;
+
+export class GenesisTag {
+  /** Undefined under a first genesis. */
+  private readonly tag: Uint8Array | undefined;
+
+  constructor({ clusterId, sequenceBefore }: LedgerSettings["genesis"]) {
+    const hex = "00".repeat(MARK_BYTES) + clusterId.slice(0, 2 * ID_BYTES);
+    this.tag = sequenceBefore === undefined ? undefined : fromHex(hex);
+  }
+
+  /** @param usesTags whether this node and the peer both know tags */
+  add(frame: Uint8Array, usesTags: boolean): Uint8Array {
+    const { tag } = this;
+    if (tag === undefined || !usesTags) return frame;
+    const tagged = new Uint8Array(tag.length + frame.length);
+    tagged.set(tag);
+    tagged.set(frame, tag.length);
+    return tagged;
+  }
+
+  /** @returns the frame, or undefined if its sender runs under another genesis */
+  remove(bytes: Uint8Array, usesTags: boolean): Uint8Array | undefined {
+    const { tag } = this;
+    const isTagged = bytes[0] === 0 && bytes[1] === 0;
+    if (!isTagged) return tag === undefined || !usesTags ? bytes : undefined;
+    return tag?.every((byte, at) => byte === bytes[at]) === true ? bytes.subarray(tag.length) : undefined;
+  }
+}

@@ -1,0 +1,81 @@
+import { CONTINUITY_LEVEL, MOMENT_LEVEL } from "../../core/kernel/feature-level.ts";
+import type { ReplicaId } from "../../core/raft/types.ts";
+import type { GroupServices } from "./consensus/group-services.ts";
+import type { DiskReport, DiskState } from "./disk-report.ts";
+import type { MemoryReports } from "./memory-reports.ts";
+import type { EngineEvents } from "./engine-host.ts";
+
+interface ReportServices extends Pick<GroupServices, "disk" | "features" | "send" | "wake"> {
+  readonly memory: MemoryReports;
+  peers(): Iterable<ReplicaId>;
+}
+
+/** Tells the peers about this node's disk, memory and feature level, and notices when any node's disk changes state. */
+export class NodeReports {
+  /** Newly connected peers that still need this node's disk report and feature level. */
+  private readonly newPeers = new Set<ReplicaId>();
+  private diskState: DiskState = "ok";
+  private hasDiskChange = false;
+
+  constructor(
+    private readonly services: ReportServices,
+    private readonly events: Pick<EngineEvents, "diskChanged">,
+  ) {}
+
+  connected(peer: ReplicaId): void {
+    this.newPeers.add(peer);
+  }
+
+  forget(peer: ReplicaId): void {
+    this.newPeers.delete(peer);
+  }
+
+  heardDisk(peer: ReplicaId, report: DiskReport, nowMs: number): void {
+    const { disk } = this.services;
+    const hadRoom = disk.allHaveRoom;
+    disk.heard(peer, report, nowMs);
+    if (!hadRoom || !disk.allHaveRoom) this.diskChanged();
+  }
+
+  /** Whether a disk may have filled up or gained room since the last call. */
+  takeDiskChange(): boolean {
+    const { hasDiskChange } = this;
+    this.hasDiskChange = false;
+    return hasDiskChange;
+  }
+
+  /** Expires the peers' old reports, and repeats this node's report while it is short of memory. */
+  tick(nowMs: number): void {
+    const { services } = this;
+    const { disk, features, memory } = services;
+    disk.tick(nowMs);
+    if (!memory.tick(nowMs)) return;
+    for (const peer of services.peers()) {
+      if (features.knows(peer, MOMENT_LEVEL)) services.send(peer, { type: "memoryShort", holders: memory.holders });
+      else if (features.knows(peer, CONTINUITY_LEVEL)) services.send(peer, { type: "memoryShort" });
+    }
+  }
+
+  /** Sends the disk report and feature level periodically, when the disk's state changes, and to new peers. */
+  sendDue(nowMs: number): void {
+    const { services } = this;
+    const { disk, features } = services;
+    if (disk.state !== this.diskState) {
+      this.diskState = disk.state;
+      this.diskChanged();
+      this.events.diskChanged(disk.state, disk.refusal);
+    }
+    const due = disk.due(nowMs);
+    if (due === undefined && this.newPeers.size === 0) return;
+    for (const peer of due === undefined ? this.newPeers : services.peers()) {
+      services.send(peer, { type: "disk", ...(due ?? disk.report) });
+      services.send(peer, { type: "features", level: features.announced });
+    }
+    this.newPeers.clear();
+  }
+
+  private diskChanged(): void {
+    this.hasDiskChange = true;
+    this.services.wake();
+  }
+}

@@ -1,0 +1,30 @@
+import { encodeCommand, type QueueCommand, usesReserve } from "../../../core/queue/commands.ts";
+import { decodeResult, encodeResult, type QueueResult } from "../../../core/queue/results.ts";
+import type { OperationOptions, OperationProtocol } from "../consensus/ingress.ts";
+
+/** The protocol between the ingress of `nodeId` and the queue machine. */
+export function queueProtocol(nodeId: string): OperationProtocol<QueueCommand, QueueResult> {
+  return {
+    encode: encodeCommand,
+    register: { type: "registerIngress", node: nodeId },
+    cancel: (ingress, sequence) => ({ type: "cancel", ingress, sequence }),
+    isStale: (result) => result.type === "error" && result.code === "stale_operation",
+    encodeResult,
+    decodeResult,
+  };
+}
+
+/** The ingress options for a command. Commands that settle, return or purge messages use the reserved capacity (rule R9). */
+export function queueOperationOptions(command: QueueCommand, idempotencyKey: string | undefined): OperationOptions {
+  if (
+    command.type === "receive" ||
+    command.type === "receiveRuns" ||
+    command.type === "receiveSqs" ||
+    (command.type === "subscribe" && command.max > 0)
+  ) {
+    return { cancellable: true, waitMs: command.waitMs };
+  }
+  // A purge frees a full disk. It is reserved only here, because `usesReserve` also decides replicated limits.
+  const isPurge = (command.type === "numbered" ? command.command : command).type === "purge";
+  return { idempotencyKey, reserved: isPurge || usesReserve(command) };
+}

@@ -1,0 +1,294 @@
+import { PLACEMENT_LEVEL } from "../../../core/kernel/feature-level.ts";
+import { generationOf } from "../../../core/raft/group-generation.ts";
+import { roleIn } from "../../../core/raft/configuration.ts";
+import type { RaftLog } from "../../../core/raft/log.ts";
+import type { GroupId, ReplicaId } from "../../../core/raft/types.ts";
+import type { AnyGroup } from "../consensus/group-host.ts";
+import type { ShardPolicy } from "../consensus/group-services.ts";
+import type { Acceptance } from "../consensus/membership-change.ts";
+import type { PeerMessage } from "../peer-messages.ts";
+import { DesiredPlacement, type ShardTarget } from "./desired-placement.ts";
+import { ShardHealth } from "./shard-health.ts";
+import { ShardLosses } from "./shard-losses.ts";
+import type { Remnant } from "./shard-messages.ts";
+import { type ClusterView, ShardMoves, type ShardMoveServices, viewFrom } from "./shard-moves.ts";
+import { type ShardLeader, type ShardMembers, type ShardReport, ShardReports } from "./shard-reports.ts";
+
+export interface ShardServices extends ShardMoveServices {
+  nowMs(): number;
+  send(peer: ReplicaId, message: PeerMessage): void;
+  /** Discards this node's log and state of the shard. */
+  renew(shard: GroupId): void;
+}
+
+const CONTROL_GROUP = 0;
+/** A shard's leader repeats its report at this interval, and sends changes at once. */
+const REPORT_EVERY_MS = 500;
+const FORGET_AFTER_MS = 10_000;
+
+export interface ShardOptions {
+  /** Replicas per shard, if the cluster has that many nodes. Must be the same on all nodes. */
+  readonly replicas: number;
+  /** How long a node keeps its copy of a shard that it has left, so that a quick return is cheap. Defaults to 10 s. */
+  readonly forgetAfterMs?: number;
+}
+
+export interface Replication {
+  readonly wanted: number;
+  readonly inSync: readonly ReplicaId[] | undefined;
+}
+
+/**
+ * Coordinates the queue shards with the control group on one node (rule R6). {@link DesiredPlacement} says where each
+ * shard should live, and {@link ShardMoves} moves the shards that this node leads. {@link ShardReports} and {@link
+ * ShardHealth} track where the others are and how they are doing, and {@link ShardLosses} detects those that have
+ * permanently lost their majority.
+ *
+ * A node leaves the cluster in three steps: the control group marks it as leaving, every shard commits a configuration
+ * without it, and then the control group removes it.
+ */
+export class Shards implements ShardPolicy {
+  readonly reports = new ShardReports();
+  readonly health: ShardHealth;
+  private readonly placement: DesiredPlacement;
+  private readonly moves: ShardMoves;
+  private readonly losses: ShardLosses;
+  private readonly leftAtMs = new Map<GroupId, number>();
+  private readonly reported = new Map<GroupId, { readonly members: ShardMembers; readonly atMs: number }>();
+
+  constructor(
+    /** All groups on this node, including the control group. */
+    private readonly groups: ReadonlyMap<GroupId, AnyGroup>,
+    private readonly services: ShardServices,
+    private readonly options: ShardOptions,
+  ) {
+    this.health = new ShardHealth(services);
+    this.placement = new DesiredPlacement(options.replicas);
+    this.moves = new ShardMoves(services, this.placement);
+    this.losses = new ShardLosses(services, this.reports, this.health);
+  }
+
+  tick(nowMs: number): void {
+    const { control } = this;
+    if (control === undefined) return;
+    this.health.tick(this.groups.values(), [...control.followMembers().replicas.keys()], nowMs);
+    if (this.groups.size === 1) return;
+    const view = viewFrom(control);
+    // A new cluster begins at level 1. Its shards keep their initial replicas until the level has risen.
+    if (view.level < PLACEMENT_LEVEL) return;
+    this.placement.update(view.members.configuration, this.groups.size - 1);
+    this.revive(view);
+    this.moves.tick(view, this.all(), nowMs);
+    this.report(control, nowMs);
+    this.forget(nowMs);
+  }
+
+  heard(peer: ReplicaId, report: ShardReport, nowMs: number): void {
+    this.reports.heard(peer, report);
+    this.health.led(report.group, nowMs);
+  }
+
+  /** Makes all reports due, because a newly connected peer has missed them. */
+  connected(): void {
+    this.health.connected();
+    this.reported.clear();
+  }
+
+  /** The shard's ring placement. Undefined if the group is not a shard or the placement is not known yet. */
+  wishFor(group: GroupId): ShardTarget | undefined {
+    return this.placement.of(group);
+  }
+
+  /**
+   * How many voters the group should have at the current cluster size, and which voters its leader reports as in sync.
+   * `inSync` is undefined without a recent report.
+   */
+  replicationOf(group: GroupId): Replication {
+    const { control, options, health, services } = this;
+    const { voters = [], learners = [], facts } = control?.raft.configuration ?? {};
+    const staying = [...voters, ...learners].filter((replica) => facts?.leaving?.includes(replica) !== true).length;
+    const wanted = group === CONTROL_GROUP ? staying : Math.min(staying, options.replicas);
+    return { wanted, inSync: health.inSyncOf(group, services.nowMs()) };
+  }
+
+  /**
+   * The reported leader of a shard in which this node is not a voter. The local replica is no guide then: a learner may
+   * be hours behind, and a removed replica receives nothing. Undefined if this node leads or votes, or has no report
+   * yet.
+   */
+  leaderOutside(shard: Pick<AnyGroup, "group" | "raft">): ShardLeader | undefined {
+    const { group, raft } = shard;
+    const leader = this.reports.leaderOf(group);
+    if (leader === undefined || raft.role === "leader") return undefined;
+    return this.isVoterIn(shard) ? undefined : leader;
+  }
+
+  /**
+   * This node's roles in the shard's committed and newest configurations. The committed one matters because, until a
+   * leader's own removal commits, that node may be the only one that can be elected (Raft thesis §4.2.2). The newest
+   * matters because a restarted node does not yet know that its addition has committed.
+   */
+  private rolesIn(shard: Pick<AnyGroup, "group" | "raft">): ReturnType<typeof roleIn>[] {
+    const { reports, services } = this;
+    return [reports.membersOf(shard).configuration, reports.newestOf(shard)].map((each) => roleIn(each, services.self));
+  }
+
+  /** Whether either of {@link rolesIn} is voter. Runs in every turn, so it avoids the arrays. */
+  private isVoterIn(shard: Pick<AnyGroup, "group" | "raft">): boolean {
+    const { reports, services } = this;
+    if (roleIn(reports.membersOf(shard).configuration, services.self) === "voter") return true;
+    return roleIn(reports.newestOf(shard), services.self) === "voter";
+  }
+
+  /** The reported leader and configuration of a shard that this node is outside of. Otherwise undefined. */
+  seenFromOutside(
+    shard: Pick<AnyGroup, "group" | "raft">,
+  ): (ShardLeader & Pick<ShardMembers, "configuration">) | undefined {
+    const known = this.leaderOutside(shard);
+    if (known === undefined) return undefined;
+    const leader = this.health.isLeaderless(shard.group, this.services.nowMs()) ? 0 : known.leader;
+    const newest = this.reports.newestOf(shard);
+    // A joined node's empty configuration has the same index as that of a shard that has never moved.
+    const told = newest.voters.length === 0 ? this.reports.toldOf(shard.group)?.configuration : undefined;
+    return { term: known.term, leader, configuration: told ?? newest };
+  }
+
+  /** Whether the group marks a replica as leaving before removing it, so that the shards remove it first (rule R6). */
+  announcesLeaving(group: GroupId): boolean {
+    return group === CONTROL_GROUP && this.groups.size > 1;
+  }
+
+  /**
+   * A replica may leave the cluster once it has left every shard. @param isLost an operator has written off its data
+   */
+  mayLeave(group: GroupId, replica: ReplicaId, isLost = false): boolean {
+    const { control } = this;
+    if (group !== CONTROL_GROUP || control === undefined || this.groups.size === 1) return true;
+    const sinceIndex = leavingSince(control.raft.log, replica);
+    if (sinceIndex === undefined) return false;
+    return [...this.all()].every((shard) => {
+      return this.hasLeft(shard, replica, sinceIndex) || !this.isAwaited(shard, replica, isLost);
+    });
+  }
+
+  /**
+   * Whether the replica's removal must wait for this shard. A leaderless shard does not delay the removal of a replica
+   * that is permanently gone: its next leader will see that the replica has left the cluster. A lost shard delays only
+   * its own replicas.
+   *
+   * Otherwise a shard {A, B} in which B lost its disk would be stuck: B could not be replaced until the shard removed
+   * it, and the shard has no leader until B is replaced.
+   */
+  private isAwaited(shard: AnyGroup, replica: ReplicaId, isGone: boolean): boolean {
+    const { control, losses, services, health } = this;
+    const nowMs = services.nowMs();
+    if (control === undefined || !health.isLeaderless(shard.group, nowMs)) return true;
+    if (isGone && !services.isConnected(replica)) return false;
+    const cluster = viewFrom(control).members.configuration;
+    return !losses.isLost(cluster, shard, nowMs) || losses.hasPart(cluster, replica, shard, nowMs);
+  }
+
+  /** Decides how to revive a shard that has permanently lost its majority. Undefined if there is no such shard. */
+  acceptLoss(group: GroupId): Acceptance | undefined {
+    const { control, placement, services } = this;
+    const shard = this.groups.get(group);
+    if (control === undefined || shard === undefined || group === CONTROL_GROUP) return undefined;
+    const { configuration } = viewFrom(control).members;
+    const desired = [placement.leaderOf(group), ...placement.replicasOf(group)].filter((replica) => replica !== 0);
+    return this.losses.accept(configuration, shard, desired, services.nowMs());
+  }
+
+  /** The surviving copies of a lost shard, or undefined if the shard is not known to be lost. */
+  remnantsOf(group: GroupId): ReadonlyMap<ReplicaId, Remnant> | undefined {
+    const { control, services, health } = this;
+    const shard = this.groups.get(group);
+    if (control === undefined || shard === undefined || group === CONTROL_GROUP) return undefined;
+    const nowMs = services.nowMs();
+    // Every request calls this, so do the cheap check first.
+    if (!health.isLeaderless(group, nowMs)) return undefined;
+    const isLost = this.losses.isLost(viewFrom(control).members.configuration, shard, nowMs);
+    if (!isLost) return undefined;
+    return new Map([...health.remnantsOf(group, nowMs)].filter(([, { lastIndex }]) => lastIndex > 0));
+  }
+
+  /** Revives each shard for which the control group has chosen this node's copy. */
+  private revive({ index, members: { configuration } }: ClusterView): void {
+    const { self } = this.services;
+    for (const { group, generation, replica } of configuration.facts?.revived ?? []) {
+      const raft = this.groups.get(group)?.raft;
+      if (replica !== self || raft === undefined || generationOf(raft.term) >= generation) continue;
+      raft.revive(generation, { voters: [self], learners: [], asOf: index });
+    }
+  }
+
+  /** Whether `Membership` promotes the group's learners. In a shard {@link ShardMoves} does, from its view of the cluster. */
+  promotesLearners(group: GroupId): boolean {
+    return group === CONTROL_GROUP;
+  }
+
+  private get control(): AnyGroup | undefined {
+    return this.groups.get(CONTROL_GROUP);
+  }
+
+  private *all(): Generator<AnyGroup> {
+    for (const group of this.groups.values()) if (group.group !== CONTROL_GROUP) yield group;
+  }
+
+  /**
+   * Whether the shard has committed a configuration without the replica, made by a leader that knew it was leaving. No
+   * later configuration adds it back, so a true result holds even if this node's information is stale.
+   */
+  private hasLeft(shard: AnyGroup, replica: ReplicaId, sinceIndex: number): boolean {
+    const { configuration } = this.reports.membersOf(shard);
+    return roleIn(configuration, replica) === "none" && (configuration.asOf ?? 0) >= sinceIndex;
+  }
+
+  private forget(nowMs: number): void {
+    const { self } = this.services;
+    for (const shard of this.all()) {
+      const { group } = shard;
+      const hasLeft = this.rolesIn(shard).every((role) => role === "none");
+      const isGone = hasLeft && !this.placement.replicasOf(group).includes(self);
+      if (!isGone || !shard.canForget) {
+        this.leftAtMs.delete(group);
+        continue;
+      }
+      const leftMs = this.leftAtMs.get(group) ?? nowMs;
+      this.leftAtMs.set(group, leftMs);
+      if (nowMs - leftMs >= (this.options.forgetAfterMs ?? FORGET_AFTER_MS)) this.services.renew(group);
+    }
+  }
+
+  private report(control: AnyGroup, nowMs: number): void {
+    for (const shard of this.all()) {
+      const { group, raft } = shard;
+      if (!raft.established) {
+        this.reported.delete(group);
+        continue;
+      }
+      const members = raft.log.configurations.standingAt(raft.log.commitIndex);
+      const last = this.reported.get(group);
+      if (last?.members === members && nowMs - last.atMs < REPORT_EVERY_MS) continue;
+      this.reported.set(group, { members, atMs: nowMs });
+      // After a restart, `members` may be a snapshot, which has an older term of its own.
+      const { index, configuration } = members;
+      const report = { type: "shardReport", group, term: raft.term, index, configuration } as const;
+      for (const peer of control.followMembers().replicas.keys()) {
+        // Wait for the peer to announce its level. A release that does not know this message would close the
+        // connection.
+        if (this.services.features.knows(peer, PLACEMENT_LEVEL)) this.services.send(peer, report);
+      }
+    }
+  }
+}
+
+/** The committed index since which the replica has been continuously marked as leaving, or undefined. */
+function leavingSince({ configurations, commitIndex }: RaftLog, replica: ReplicaId): number | undefined {
+  let sinceIndex: number | undefined;
+  for (const { index, configuration } of configurations.since(0)) {
+    if (index > commitIndex) break;
+    const isLeaving = configuration.facts?.leaving?.includes(replica) === true;
+    sinceIndex = isLeaving ? (sinceIndex ?? index) : undefined;
+  }
+  return sinceIndex;
+}

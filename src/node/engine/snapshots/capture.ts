@@ -1,0 +1,106 @@
+import { assert } from "../../../core/kernel/assert.ts";
+import { combineCrc32c, crc32c } from "../../../core/kernel/crc32c.ts";
+import { limits } from "../../../core/kernel/limits.ts";
+import { type FrozenState, type PagePlace, pageSum, type SnapshotPiece } from "../../../core/kernel/snapshot-pages.ts";
+import type { StateMachine } from "../consensus/state-machine.ts";
+
+/** What a turn encodes of a frozen state, which takes about 2 ms (rule D10). A page is only referred to, and counts little. */
+const STEP_BYTES = 256 * 1024;
+const PAGE_STEP_BYTES = 256;
+/** The checksum of a piece takes this share of the time that its encoding takes. */
+const CHECKSUM_SHARE = 1 / 8;
+
+/** Freezes any machine. One without `freeze` is encoded at once, and its pages are loaded. */
+export function freezeState(machine: StateMachine<unknown>): FrozenState {
+  if (machine.freeze !== undefined) return machine.freeze();
+  const loaded = new Map<number, Uint8Array>();
+  function* live(): Generator<SnapshotPiece> {
+    for (const piece of machine.snapshot()) {
+      if (!(piece instanceof Uint8Array)) loaded.set(piece.id, piece.load());
+      yield piece;
+    }
+  }
+  const placeOf = (id: number): PagePlace => {
+    const source = loaded.get(id) as Uint8Array;
+    return { id, ...pageSum(source), source };
+  };
+  return { live: live(), frozen: [].values(), placeOf, release: () => {} };
+}
+
+/** Encodes a whole state at once. @returns undefined if it has a page or more than `maxBytes` */
+export function encodeSmallState(machine: StateMachine<unknown>, maxBytes: number): FrozenState | undefined {
+  const live: Uint8Array[] = [];
+  let bytes = 0;
+  for (const piece of machine.snapshot()) {
+    if (!(piece instanceof Uint8Array) || (bytes += piece.length) > maxBytes) return undefined;
+    live.push(piece);
+  }
+  const placeOf = (): never => assert(false, "a small state has no pages") as never;
+  return { live, frozen: [].values(), placeOf, release: () => {} };
+}
+
+/** A snapshot that the loop encodes from its own state. Its pages stay where they are until {@link release}. */
+export class Capture {
+  readonly pieces: (Uint8Array | PagePlace)[] = [];
+  /** The CRC-32C of the content so far. In the end it is the snapshot's digest. */
+  checksum = 0;
+  /** The highest id among its pages. */
+  lastPage = 0;
+  isComplete = false;
+  private isReleased = false;
+  /** The number of pieces in the checksum so far. Later turns add the live pieces, which keeps the first turn short. */
+  private summed = 0;
+
+  constructor(
+    readonly index: number,
+    private readonly state: FrozenState,
+  ) {}
+
+  /** Encodes the part that the next entry may change. @returns false if that part is too large */
+  encodeLive(): boolean {
+    let bytes = 0;
+    for (const piece of this.state.live) {
+      bytes += this.add(piece);
+      if (bytes > limits.maxCaptureBytes) return false;
+    }
+    return true;
+  }
+
+  /** Encodes and checksums a turn's share of the rest. */
+  encodeFrozen(): void {
+    for (let bytes = 0; bytes < STEP_BYTES && !this.isComplete;) {
+      const unsummed = this.pieces[this.summed];
+      if (unsummed === undefined) {
+        const next = this.state.frozen.next();
+        if (next.done === true) this.isComplete = true;
+        else bytes += this.add(next.value);
+      } else bytes += CHECKSUM_SHARE * this.sum(unsummed);
+    }
+  }
+
+  release(): void {
+    if (!this.isReleased) this.state.release();
+    this.isReleased = true;
+  }
+
+  private add(piece: SnapshotPiece): number {
+    if (piece instanceof Uint8Array) {
+      this.pieces.push(piece);
+      return piece.length;
+    }
+    const place = this.state.placeOf(piece.id);
+    this.pieces.push(place);
+    this.lastPage = Math.max(this.lastPage, place.id);
+    return PAGE_STEP_BYTES;
+  }
+
+  private sum(piece: Uint8Array | PagePlace): number {
+    this.summed += 1;
+    if (piece instanceof Uint8Array) {
+      this.checksum = crc32c(piece, 0, piece.length, this.checksum);
+      return piece.length;
+    }
+    this.checksum = combineCrc32c(this.checksum, piece.crc, piece.bytes);
+    return PAGE_STEP_BYTES;
+  }
+}

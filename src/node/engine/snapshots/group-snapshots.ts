@@ -1,0 +1,360 @@
+import { LEVEL_0_5 } from "../../../core/kernel/feature-level.ts";
+import { limits } from "../../../core/kernel/limits.ts";
+import type { Effects } from "../../../core/raft/outbox.ts";
+import type { Raft } from "../../../core/raft/raft.ts";
+import type { Entry, GroupId, ReplicaId, Snapshot } from "../../../core/raft/types.ts";
+import { LogDamageError } from "../../../core/wal/errors.ts";
+import type { WriteAheadLog } from "../../../core/wal/records.ts";
+import type { SnapshotStore } from "../../../core/wal/snapshot-store.ts";
+import type { StateMachine } from "../consensus/state-machine.ts";
+import type { EngineStatistics } from "../statistics.ts";
+import { type CheckpointSize, Reclaiming } from "./reclaiming.ts";
+import { type BudgetedGroup, LiveWork, WritePacer } from "./replay-budget.ts";
+import { SnapshotInstaller } from "./snapshot-installer.ts";
+import type { SnapshotFailure, SnapshotMaker } from "./snapshot-maker.ts";
+import type { SnapshotMark } from "./snapshot-marks.ts";
+import { type Applied, type SnapshotPace, SnapshotPoints, workOf } from "./snapshot-points.ts";
+import { SnapshotScheduler } from "./snapshot-scheduler.ts";
+import type { StateCaptures } from "./state-captures.ts";
+
+export interface SnapshotPorts {
+  readonly store: SnapshotStore;
+  readonly maker: SnapshotMaker;
+}
+
+/** Snapshot events for the operator's log. */
+export type SnapshotEvent =
+  | { readonly type: "taken"; readonly snapshot: Snapshot; readonly durationMs: number; readonly isCaptured: boolean }
+  | { readonly type: "failed"; readonly index: number; readonly failure: SnapshotFailure }
+  | { readonly type: "installed"; readonly snapshot: Snapshot }
+  /** A snapshot from the leader was rejected. */
+  | { readonly type: "refused"; readonly snapshot: Snapshot; readonly error: Error };
+
+export interface GroupSnapshotsOptions extends SnapshotPorts {
+  readonly group: GroupId;
+  readonly self: ReplicaId;
+  readonly captures: StateCaptures;
+  readonly raft: Raft;
+  readonly machine: StateMachine<unknown>;
+  readonly log: WriteAheadLog;
+  readonly pace: SnapshotPace;
+  readonly statistics: EngineStatistics;
+  /** The size of the entries applied since startup. */
+  readonly appliedBytes: () => number;
+  readonly nowMs: () => number;
+  readonly wake: () => void;
+  /** Whether this node is no longer a member of the group. */
+  readonly isOutside: () => boolean;
+  readonly news: (news: SnapshotEvent) => void;
+  /** Asks the leader for a point, unless it knows one after this index. */
+  readonly askForPoint: (after: number) => void;
+  /** Asks all nodes to hold the group's writes back. */
+  readonly pauseWriters: (pauseMs: number) => void;
+  /** Called when an installed snapshot has replaced the state. */
+  readonly jumped: () => void;
+  /** The disk failed (rule D9). */
+  readonly failed: (error: Error) => void;
+}
+
+/** After its replay, a replica asks for no point for this long, so that no build delays the replicas that still replay. */
+const AFTER_REPLAY_MS = 3_000;
+/** The estimated size of a record in a snapshot. */
+const RECORD_BYTES = 128;
+/** More segments than `maxTrailingBytes` can span. */
+const TRAILING_SEGMENTS = 4;
+
+/**
+ * One group's snapshots on one node. {@link SnapshotScheduler} has local snapshots built off the loop so that the log
+ * can be compacted. {@link SnapshotInstaller} installs the leader's snapshot when this replica is too far behind.
+ */
+export class GroupSnapshots implements BudgetedGroup {
+  readonly budget: number;
+  /** The newest point that this replica has applied, or 0. A snapshot that it has restored may be of another entry. */
+  pointIndex = 0;
+  readonly reclaiming: Reclaiming;
+  private readonly points: SnapshotPoints;
+  private readonly scheduler: SnapshotScheduler;
+  private readonly installer: SnapshotInstaller;
+  private readonly pacer: WritePacer;
+  private readonly live = new LiveWork();
+  /** The last entry to replay: the log's end at the start, lowered if a leader cuts the log. */
+  private startIndex: number;
+  private asksFromMs = Number.NEGATIVE_INFINITY;
+  private serves = true;
+  /** The segments that the group held at its last point. */
+  private pointedSegments = 0;
+  /** {@link buildBytes} when the last build found no room, until its point is replaced or built. */
+  private unfitBytes: number | undefined;
+
+  constructor(private readonly options: GroupSnapshotsOptions) {
+    const { machine, raft, pace } = options;
+    this.budget = pace.maxReplayWork ?? limits.maxReplayWork;
+    this.startIndex = raft.log.lastIndex;
+    this.reclaiming = new Reclaiming(raft.log.snapshot?.totalBytes ?? 0);
+    this.pacer = new WritePacer(this.budget);
+    this.points = new SnapshotPoints(pace, machine, raft.log.appliedIndex);
+    this.scheduler = new SnapshotScheduler({
+      ...options,
+      present: () => ({ index: raft.log.appliedIndex, stateHash: machine.stateHash(), applied: this.appliedSoFar }),
+      holdsLog: () => this.holdsLog,
+      wantedBytes: () => this.reclaiming.wantedBytes,
+      taken: (snapshot, durationMs, isCaptured) => this.taken(snapshot, durationMs, isCaptured),
+      failed: (index, failure, isUnrecoverable) => this.takeFailed(index, failure, isUnrecoverable),
+    });
+    this.installer = new SnapshotInstaller({
+      ...options,
+      installed: (snapshot) => this.installed(snapshot),
+      refused: (snapshot, error) => this.refused(snapshot, error),
+    });
+    this.countFromHere();
+  }
+
+  /** Whether a snapshot is being built. */
+  get isBusy(): boolean {
+    return this.scheduler.making;
+  }
+
+  /** Starts a snapshot if one is due and the group `serves`, and deletes an abandoned incoming one. */
+  tick(nowMs: number, serves: boolean): void {
+    this.serves = serves;
+    const { appliedIndex, lastIndex } = this.options.raft.log;
+    // A leader may have replaced uncommitted entries with fewer. In a quiet group, the replay would then never end.
+    this.startIndex = Math.min(this.startIndex, lastIndex);
+    if (appliedIndex < this.startIndex) this.asksFromMs = nowMs + AFTER_REPLAY_MS;
+    // Work that was done without a budget must not count, or a rise of the feature level would stop the writers.
+    this.live.count(this.appliedSoFar.work, nowMs, appliedIndex > this.startIndex && this.isBudgeted);
+    if (this.unfitBytes !== undefined) this.replaceUnfitPoint(this.unfitBytes, nowMs);
+    if (serves) this.scheduler.tick(nowMs);
+    else this.scheduler.stop();
+    this.installer.tidy();
+    // Ask only when no build runs. Otherwise the capture would be replaced before it is written.
+    if (!this.scheduler.isFree(nowMs)) return;
+    const hasEnoughBytes = this.points.hasEnoughBytes(this.options.appliedBytes());
+    if (this.needsPointForSpace(nowMs) || hasEnoughBytes || this.needsPointForLog()) this.askForPoint();
+  }
+
+  get checkpointSize(): CheckpointSize {
+    const { machine, store, group } = this.options;
+    const { records = 0, bodyBytes = 0, pageFile } = machine;
+    const newest = store.newest(group);
+    // A snapshot from a leader or a backup is a file, with which the next checkpoint cannot share pages.
+    const sharesPages = newest !== undefined && store.database(group, newest) !== undefined;
+    const usedBytes = pageFile?.usedBytes ?? 0;
+    const writtenBytes = (pageFile?.writtenBytes ?? 0) - (this.scheduler.covered.pageBytes ?? 0);
+    return {
+      stateBytes: records * RECORD_BYTES + bodyBytes,
+      newPageBytes: sharesPages ? Math.min(usedBytes, Math.max(0, writtenBytes)) : usedBytes,
+      // With a file, the node reaches its reserve at half its peers' backlog. It must not make them refuse new data.
+      backlogBytes: sharesPages ? newest.totalBytes + usedBytes : 0,
+    };
+  }
+
+  /** Lets go of what the next snapshot would have needed, because the state is being discarded. */
+  close(): void {
+    this.scheduler.forget();
+  }
+
+  /** Whether {@link proceed} has a capture to encode. */
+  get isEncoding(): boolean {
+    return this.scheduler.isEncoding;
+  }
+
+  get workSincePoint(): number {
+    return this.canGetPoint ? this.beyondRecords(this.appliedSoFar.work - this.points.previous.work) : 0;
+  }
+
+  get workSinceSnapshot(): number {
+    const { scheduler, options } = this;
+    if (!this.canGetPoint || scheduler.isStuck(options.nowMs())) return 0;
+    return this.beyondRecords(this.live.total - scheduler.covered.liveWork);
+  }
+
+  askForPoint(): void {
+    if (this.canGetPoint) this.options.askForPoint(this.points.previousIndex);
+  }
+
+  limitRate(workPerSecond: number, nowMs: number): void {
+    this.scheduler.isUrgent = workPerSecond !== Infinity;
+    const pauseMs = this.pacer.pauseMs(this.live.total, workPerSecond, nowMs);
+    if (pauseMs > 0 && this.isBudgeted) this.options.pauseWriters(pauseMs);
+  }
+
+  /** Earlier releases know neither `point` entries nor pauses. */
+  private get isBudgeted(): boolean {
+    return this.serves && this.options.machine.featureLevel >= LEVEL_0_5;
+  }
+
+  /**
+   * A group gets no snapshot while it has no leader, or until shortly after its replay. Its work must not count then,
+   * or it would slow the other groups' writers.
+   */
+  private get canGetPoint(): boolean {
+    const { raft, isOutside, nowMs } = this.options;
+    return this.isBudgeted && raft.leader !== 0 && nowMs() >= this.asksFromMs && !isOutside();
+  }
+
+  private get appliedSoFar(): Applied {
+    const bytes = this.options.appliedBytes();
+    const { changes = 0, pageFile } = this.options.machine;
+    return { bytes, work: workOf(changes, bytes), liveWork: this.live.total, pageBytes: pageFile?.writtenBytes };
+  }
+
+  /** A larger state makes a snapshot cost more, so every four records allow one more unit of work. */
+  private beyondRecords(work: number): number {
+    return work === 0 ? 0 : Math.max(0, work - (this.options.machine.records ?? 0) / 4);
+  }
+
+  private get heldSegments(): number {
+    return this.options.log.heldSegments?.(this.options.group) ?? 0;
+  }
+
+  private get holdsLog(): boolean {
+    return this.isBudgeted && this.heldSegments >= this.maxHeldSegments;
+  }
+
+  /** A nearly full disk keeps trailing entries only for a large state, whose snapshot might not fit on a follower. */
+  private get maxHeldSegments(): number {
+    const { pace, raft } = this.options;
+    if (this.reclaiming.wantedBytes === 0) return pace.maxHeldSegments ?? limits.maxHeldSegments;
+    return (raft.log.snapshot?.totalBytes ?? 0) > limits.maxTrailingBytes ? TRAILING_SEGMENTS : 1;
+  }
+
+  /**
+   * A quiet group would otherwise keep the segments that the other groups have filled since. It needs two snapshots to
+   * compact, and asks for one with each new segment.
+   */
+  private needsPointForLog(): boolean {
+    return this.holdsLog && this.heldSegments !== this.pointedSegments;
+  }
+
+  private needsPointForSpace(nowMs: number): boolean {
+    const { reclaiming, options } = this;
+    if (reclaiming.wantedBytes === 0) return false;
+    // Every entry counts as one change, even a point.
+    const changes = (options.machine.changes ?? 0) - options.raft.log.appliedIndex;
+    return reclaiming.isDue(changes, this.holdsLog, nowMs);
+  }
+
+  /** Estimates what a snapshot of the present state would write. */
+  private get buildBytes(): number {
+    const { stateBytes, newPageBytes } = this.checkpointSize;
+    return stateBytes + newPageBytes;
+  }
+
+  /**
+   * A retry of the same point would never see the drain or the purge that makes the state fit (rule D12). Only a much
+   * smaller state ends the backoff, because each build that fails takes the disk's last bytes for a moment.
+   */
+  private replaceUnfitPoint(unfitBytes: number, nowMs: number): void {
+    const { scheduler } = this;
+    if (this.reclaiming.wantedBytes === 0 || scheduler.making || !this.canGetPoint) return;
+    if (this.buildBytes < unfitBytes / 2) scheduler.endBackoff();
+    if (!scheduler.isRested(nowMs)) return;
+    this.unfitBytes = undefined;
+    scheduler.forget();
+    this.askForPoint();
+  }
+
+  private countFromHere(): void {
+    this.live.count(this.appliedSoFar.work, this.options.nowMs(), false);
+    this.points.restart(this.options.raft.log.appliedIndex, this.appliedSoFar);
+    this.scheduler.restart();
+  }
+
+  get hasMarks(): boolean {
+    return this.scheduler.hasMarks;
+  }
+
+  /** See {@link SnapshotMark}. */
+  mark(index: number, term: number): SnapshotMark {
+    return this.scheduler.mark(index, term);
+  }
+
+  /** Called after each applied entry. */
+  applied(entry: Entry, appliedBytes: number): void {
+    this.live.applied(entry.leaseTimeMs);
+    if (this.points.isPoint(entry, appliedBytes)) this.reached(entry.index);
+    if (this.scheduler.hasMarks) this.scheduler.noteMarks(entry.index);
+  }
+
+  private reached(index: number): void {
+    this.pointIndex = index;
+    // A build would slow the replay after a start. The work stays counted, so this replica asks for a new point.
+    if (index <= this.startIndex && this.isBudgeted) return this.points.restart(index, this.points.previous);
+    this.points.restart(index, this.appliedSoFar);
+    this.pointedSegments = this.heldSegments;
+    this.scheduler.reached();
+  }
+
+  carryOut({ chunksToStore, install }: Effects): void {
+    if (chunksToStore.length > 0) this.installer.store(chunksToStore);
+    if (install !== undefined) this.installer.begin(install);
+  }
+
+  /** Called when a chunk of the incoming snapshot is durable, or could not be written. */
+  stored(error: Error | undefined, snapshot: Snapshot, bytes: number): void {
+    this.installer.stored(error, snapshot, bytes);
+  }
+
+  /** @returns false when another turn should follow */
+  proceed(share: number): boolean {
+    const isEncoded = this.scheduler.proceed();
+    return this.installer.proceed(share) && isEncoded;
+  }
+
+  /** Reads a chunk for a follower. Returns undefined if the snapshot is gone or unreadable. */
+  read(snapshot: Snapshot, offset: number, length: number): Uint8Array | undefined {
+    const { store, group } = this.options;
+    try {
+      const bytes = store.read(group, snapshot, offset, length);
+      return bytes?.length === length ? bytes : undefined;
+    } catch {
+      return undefined;
+    }
+  }
+
+  private taken(snapshot: Snapshot, durationMs: number, isCaptured: boolean): void {
+    const { statistics, news, wake } = this.options;
+    statistics.snapshotsTaken++;
+    this.unfitBytes = undefined;
+    this.reclaiming.taken(snapshot.totalBytes, this.options.nowMs());
+    this.prune();
+    news({ type: "taken", snapshot, durationMs, isCaptured });
+    wake();
+  }
+
+  private takeFailed(index: number, failure: SnapshotFailure, isUnrecoverable: boolean): void {
+    const { statistics, news, failed, group, raft } = this.options;
+    statistics.snapshotsFailed++;
+    news({ type: "failed", index, failure });
+    this.unfitBytes = failure.reason === "noRoom" ? this.buildBytes : undefined;
+    if (failure.reason === "disk") failed(new Error(failure.message));
+    // Checkpoints share pages, so one bad page can damage both. Stop for a repair then: no further snapshot can be
+    // built, and the log would grow until the disk is full.
+    if (!isUnrecoverable || raft.configuration.voters.length === 1) return;
+    const damage = `Group ${group} has no usable snapshot (${failure.message})`;
+    failed(new LogDamageError(damage, "start the node again, and it repairs itself from the other nodes"));
+  }
+
+  private installed(snapshot: Snapshot): void {
+    const { statistics, news, jumped } = this.options;
+    statistics.snapshotsInstalled++;
+    this.countFromHere();
+    // Checkpoints share pages by id, and the state hash does not prove that the leader's ids mean the same pages.
+    this.options.store.closeTarget(this.options.group);
+    this.prune();
+    jumped();
+    news({ type: "installed", snapshot });
+  }
+
+  private refused(snapshot: Snapshot, error: Error): void {
+    const { statistics, news } = this.options;
+    statistics.snapshotsRefused++;
+    news({ type: "refused", snapshot, error });
+  }
+
+  private prune(): void {
+    const { store, group, raft } = this.options;
+    store.prune(group, ({ index }) => raft.snapshots.isNeeded(index));
+  }
+}

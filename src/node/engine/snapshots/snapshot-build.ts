@@ -1,0 +1,210 @@
+import { assert } from "../../../core/kernel/assert.ts";
+import { DecodeError } from "../../../core/kernel/bytes.ts";
+import {
+  type KeptPages,
+  type PageExtent,
+  type PagePlace,
+  type SnapshotPiece,
+  snapshotBytes,
+} from "../../../core/kernel/snapshot-pages.ts";
+import type { EntryReader } from "../../../core/raft/storage.ts";
+import type { Snapshot } from "../../../core/raft/types.ts";
+import { CheckpointWriter } from "../../../core/wal/checkpoint-writer.ts";
+import { DatabaseDamagedError, isNoRoom, LogCorruptError } from "../../../core/wal/errors.ts";
+import { contentOf, type SnapshotPlaces } from "../../../core/wal/snapshot-content.ts";
+import type { SnapshotFiles } from "../../../core/wal/snapshot-files.ts";
+import { SnapshotWriter, type SnapshotWritten } from "../../../core/wal/snapshot-writer.ts";
+import type { StateMachine } from "../consensus/state-machine.ts";
+import { takePart } from "./restore-newest.ts";
+import type { CapturedState, SnapshotFailure, SnapshotMade, SnapshotOrder } from "./snapshot-maker.ts";
+
+export interface BuildParts extends SnapshotPlaces {
+  /** A second instance of the loop's state machine. Without a base, it must be at the entry before the excerpt. */
+  readonly machine: StateMachine<unknown>;
+  readonly files: SnapshotFiles;
+  /** Reads the order's log excerpt. */
+  readonly entries: EntryReader;
+  /** Reads a captured page from the loop's file. Absent if all pages are in memory. */
+  readonly readExtent?: (extent: PageExtent) => Uint8Array;
+}
+
+/** The size of the entries read and applied in one step. */
+const STEP_BYTES = 256 * 1024;
+
+/** Writes a snapshot to a file or a database. */
+interface Writer<Piece> {
+  readonly error: Error | undefined;
+  /** The CRC-32C of the pieces so far. */
+  readonly crc: number;
+  write(piece: Piece): void;
+  finish(done: SnapshotWritten): void;
+  abandon(): void;
+}
+
+class BuildError extends Error {
+  constructor(
+    readonly reason: SnapshotFailure["reason"],
+    message: string,
+  ) {
+    super(message);
+  }
+}
+
+/**
+ * Builds one snapshot in small steps, on any thread: loads the previous snapshot, applies the entries after it,
+ * compares the state hash with the loop's, and writes the result. A captured state is loaded instead, so that bytes which do
+ * not decode never reach the disk, and is then written as it came.
+ */
+export class SnapshotBuild {
+  private readonly steps: Iterator<undefined>;
+  private writer: Pick<Writer<never>, "abandon"> | undefined;
+  private ended = false;
+  /** The base's pages, once a capture has needed one. */
+  private basePages: KeptPages | undefined;
+
+  constructor(
+    private readonly order: SnapshotOrder,
+    private readonly parts: BuildParts,
+    private readonly done: SnapshotMade,
+  ) {
+    this.steps = this.run();
+  }
+
+  /** @returns false when no steps remain; `done` has then been called, or will be */
+  step(): boolean {
+    if (this.ended) return false;
+    try {
+      this.ended = this.steps.next().done === true;
+    } catch (error) {
+      this.ended = true;
+      this.writer?.abandon();
+      this.end(toSnapshotFailure(error), undefined);
+    }
+    if (this.ended) this.basePages?.close();
+    return !this.ended;
+  }
+
+  private *run(): Generator<undefined, void> {
+    yield* this.load();
+    yield* this.replay();
+    yield* this.write();
+  }
+
+  private *load(): Generator<undefined, void> {
+    const { order, parts } = this;
+    const { base, group, captured } = order;
+    const content =
+      captured === undefined
+        ? base && contentOf(parts, group, base, order.baseDatabase)
+        : { parts: () => captured.pieces.map(toPart), pages: undefined };
+    if (content === undefined) return;
+    const restoration = parts.machine.restore(content.pages);
+    for (const part of content.parts()) {
+      takePart(restoration, part);
+      yield;
+    }
+    restoration.finish();
+  }
+
+  private *replay(): Generator<undefined, void> {
+    const { order, parts } = this;
+    const { from, to } = order.excerpt;
+    const { machine } = parts;
+    const ignore = (): void => {};
+    for (let next = from; next <= to;) {
+      for (const entry of parts.entries.read(order.group, next, to, STEP_BYTES)) {
+        machine.apply(entry, ignore);
+        next = entry.index + 1;
+      }
+      yield;
+    }
+    const hash = machine.stateHash();
+    if (hash === order.stateHash) return;
+    throw new BuildError(
+      "diverged",
+      `the state at entry ${to} hashes to ${hash} in the snapshot but to ${order.stateHash} in the running replica`,
+    );
+  }
+
+  private *write(): Generator<undefined, void> {
+    const { group, point, target, captured } = this.order;
+    const { machine, files, checkpoints } = this.parts;
+    const pieces = captured === undefined ? machine.snapshot() : this.piecesOf(captured);
+    if (target === undefined || checkpoints === undefined) {
+      yield* this.fill(new SnapshotWriter(files, group, point), snapshotBytes(pieces));
+    } else {
+      yield* this.fill(new CheckpointWriter(checkpoints.rows(target.database), group, point, target.kept), pieces);
+    }
+  }
+
+  private *piecesOf({ pieces }: CapturedState): Generator<SnapshotPiece> {
+    for (const piece of pieces) {
+      if (piece instanceof Uint8Array) yield piece;
+      else if (typeof piece === "number") yield { id: piece, load: () => this.loadFromBase(piece) };
+      else yield { id: piece.id, load: () => this.loadFromLoop(piece) };
+    }
+  }
+
+  private loadFromBase(id: number): Uint8Array {
+    const { group, base, baseDatabase } = this.order;
+    this.basePages ??= base && contentOf(this.parts, group, base, baseDatabase).pages;
+    if (this.basePages?.has(id) !== true) throw new BuildError("died", `the previous snapshot has no page ${id}`);
+    return this.basePages.get(id);
+  }
+
+  /** The comparison of the whole content's checksum verifies the page. */
+  private loadFromLoop({ id, source }: PagePlace): Uint8Array {
+    assert(source !== undefined, `page ${id} has no source`);
+    if (source instanceof Uint8Array) return source;
+    assert(this.parts.readExtent !== undefined, "a build must be able to read the pages of its node");
+    return this.parts.readExtent(source);
+  }
+
+  private *fill<Piece>(writer: Writer<Piece>, pieces: Iterable<Piece>): Generator<undefined, void> {
+    this.writer = writer;
+    for (const piece of pieces) {
+      writer.write(piece);
+      if (writer.error !== undefined) throw writer.error;
+      yield;
+    }
+    const { captured } = this.order;
+    if (captured !== undefined && writer.crc !== captured.checksum) {
+      throw new BuildError("diverged", "the written state differs from the one that a majority has confirmed");
+    }
+    writer.finish((error, snapshot) => this.end(error && writeFailure(error), snapshot));
+  }
+
+  /** The database also shrinks after a build that found no room, because that build has taken the last free bytes. */
+  private end(failure: SnapshotFailure | undefined, snapshot: Snapshot | undefined): void {
+    const { target, wantedBytes = 0 } = this.order;
+    try {
+      const isSound = failure === undefined || failure.reason === "noRoom";
+      if (target && wantedBytes > 0 && isSound) this.parts.checkpoints?.rows(target.database).shrink?.(wantedBytes);
+    } catch (error) {
+      const found = toSnapshotFailure(error);
+      if (found.reason !== "noRoom") return this.done(found, undefined);
+    }
+    this.done(failure, snapshot);
+  }
+}
+
+function toPart(piece: CapturedState["pieces"][number]): Uint8Array | number {
+  return typeof piece === "number" || piece instanceof Uint8Array ? piece : piece.id;
+}
+
+function toSnapshotFailure(error: unknown): SnapshotFailure {
+  if (error instanceof BuildError) return { reason: error.reason, message: error.message };
+  if (error instanceof DecodeError || error instanceof LogCorruptError || error instanceof DatabaseDamagedError) {
+    return { reason: "damaged", message: error.message };
+  }
+  // An error with a `code` comes from the file system. Any other comes from the state machine.
+  if (error instanceof Error && "code" in error) return writeFailure(error);
+  return { reason: "died", message: String(error) };
+}
+
+function writeFailure(error: Error): SnapshotFailure {
+  const { message } = error;
+  if (error instanceof BuildError) return { reason: error.reason, message };
+  if (error instanceof DatabaseDamagedError) return { reason: "damaged", message };
+  return { reason: isNoRoom(error) ? "noRoom" : "disk", message };
+}

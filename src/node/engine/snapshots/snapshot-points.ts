@@ -1,0 +1,85 @@
+import { LEVEL_0_5 } from "../../../core/kernel/feature-level.ts";
+import { limits } from "../../../core/kernel/limits.ts";
+import type { Entry } from "../../../core/raft/types.ts";
+import type { StateMachine } from "../consensus/state-machine.ts";
+
+/** When and how snapshots are taken. `limits` explains the fields and supplies the defaults; tests use smaller ones. */
+export interface SnapshotPace {
+  readonly snapshotEveryEntries: number;
+  readonly snapshotEveryBytes: number;
+  readonly largeStateRecords?: number;
+  readonly maxCaptureRecords?: number;
+  readonly maxSnapshotSlotMs?: number;
+  readonly maxTrailingBytes?: number;
+  readonly maxReplayWork?: number;
+  readonly maxHeldSegments?: number;
+}
+
+/** What a replica has applied since its start. */
+export interface Applied {
+  readonly bytes: number;
+  /** Measures the time that a replay takes: see {@link workOf}. */
+  readonly work: number;
+  /** The part of it that `LiveWork` has counted. */
+  readonly liveWork: number;
+  /** `PageFile.writtenBytes`. */
+  readonly pageBytes?: number | undefined;
+}
+
+/** Copying and checksumming this many bytes takes about as long as one change of the state. */
+const BYTES_PER_CHANGE = 128;
+
+export function workOf(changes: number, bytes: number): number {
+  return changes + Math.floor(bytes / BYTES_PER_CHANGE);
+}
+
+/**
+ * Selects the *points*, the entries of which every replica takes a snapshot. The choice depends on the log and the state,
+ * and not on when this replica's builds end. Otherwise the replicas could not confirm each other's captures, and a change
+ * of leader would make a follower discard the part of a snapshot that it has received.
+ *
+ * A point is a multiple of `snapshotEveryEntries`, or a `point` entry, which a leader proposes when a replica asks for it.
+ * Below `LEVEL_0_5` there are no such entries, and the entry that completes `snapshotEveryBytes` is a point instead.
+ * A replica that starts from a backup's snapshot then counts bytes differently until the next multiple.
+ */
+export class SnapshotPoints {
+  /** What had been applied at the previous point. */
+  previous: Applied = { bytes: 0, work: 0, liveWork: 0 };
+
+  /** @param previousIndex the previous point, or the snapshot from which the replica has started */
+  constructor(
+    private readonly pace: SnapshotPace,
+    private readonly machine: Pick<StateMachine<unknown>, "records" | "featureLevel">,
+    public previousIndex: number,
+  ) {}
+
+  /** Call after each entry. @param appliedBytes the size of the entries applied since the start */
+  isPoint({ index, kind }: Pick<Entry, "index" | "kind">, appliedBytes: number): boolean {
+    if (kind === "point") return true;
+    const { snapshotEveryEntries } = this.pace;
+    // The first test spares most entries the counting of records.
+    if (index % snapshotEveryEntries === 0 && index % (this.stretch() * snapshotEveryEntries) === 0) return true;
+    return this.machine.featureLevel < LEVEL_0_5 && this.hasEnoughBytes(appliedBytes);
+  }
+
+  /** Counts from a point, or from a snapshot that has replaced the state. */
+  restart(index: number, applied: Applied): void {
+    this.previousIndex = index;
+    this.previous = applied;
+  }
+
+  /** The bytes stretch at most twofold, because they bound the size of the log. */
+  hasEnoughBytes(appliedBytes: number): boolean {
+    const { snapshotEveryBytes } = this.pace;
+    const bytes = appliedBytes - this.previous.bytes;
+    return bytes >= snapshotEveryBytes && bytes >= Math.min(this.stretch(), 2) * snapshotEveryBytes;
+  }
+
+  /** A large state costs more to load and write than its entries cost to replay, so its points are further apart. */
+  private stretch(): number {
+    const { largeStateRecords = limits.largeStateRecords } = this.pace;
+    const { records = 0 } = this.machine;
+    if (records < largeStateRecords) return 1;
+    return records < 2 * largeStateRecords ? 2 : 4;
+  }
+}

@@ -1,0 +1,343 @@
+import { assert } from "../../../core/kernel/assert.ts";
+import { limits } from "../../../core/kernel/limits.ts";
+import type { PagePlace } from "../../../core/kernel/snapshot-pages.ts";
+import type { Raft } from "../../../core/raft/raft.ts";
+import type { GroupId, ReplicaId, Snapshot } from "../../../core/raft/types.ts";
+import type { WriteAheadLog } from "../../../core/wal/records.ts";
+import type { SnapshotStore } from "../../../core/wal/snapshot-store.ts";
+import type { Capture } from "./capture.ts";
+import type { CapturedState, SnapshotFailure, SnapshotMaker, SnapshotOrder } from "./snapshot-maker.ts";
+import { type Checkpoint, OVERTAKEN, SnapshotMark } from "./snapshot-marks.ts";
+import type { Applied, SnapshotPace } from "./snapshot-points.ts";
+import type { StateCaptures } from "./state-captures.ts";
+
+/** A point that has no snapshot yet. */
+interface Pending extends Checkpoint {
+  capture: Capture | undefined;
+  /** When this replica starts to replay, unless a capture has been confirmed by then. */
+  replayAtMs: number;
+  /** The wait for the replay, which counts from the end of the encoding. */
+  readonly waitMs: number;
+  /** The encoding postpones the replay no further than this. */
+  readonly latestMs: number;
+}
+
+export interface SchedulerOptions {
+  readonly self: ReplicaId;
+  readonly captures: StateCaptures;
+  readonly group: GroupId;
+  readonly raft: Raft;
+  readonly log: WriteAheadLog;
+  readonly store: SnapshotStore;
+  readonly maker: SnapshotMaker;
+  readonly pace: SnapshotPace;
+  /** The checkpoint at the last applied entry. */
+  readonly present: () => Checkpoint;
+  /** Whether the group's entries keep too many segments of the node's log on disk. */
+  readonly holdsLog: () => boolean;
+  /** How much disk space the node wants back. */
+  readonly wantedBytes: () => number;
+  readonly nowMs: () => number;
+  readonly taken: (snapshot: Snapshot, durationMs: number, isCaptured: boolean) => void;
+  /** @param isUnrecoverable neither of the two kept snapshots is usable, because it or the log after it is unreadable */
+  readonly failed: (index: number, failure: SnapshotFailure, isUnrecoverable: boolean) => void;
+}
+
+/** Bounds of the exponential backoff after a failed build. */
+const FIRST_RETRY_MS = 1_000;
+const LAST_RETRY_MS = 60_000;
+/**
+ * Caps the pause between builds. On a busy machine a build can take a minute. During an equal pause the log would grow
+ * by gigabytes, which a restart has to read.
+ */
+const MAX_REST_MS = 5_000;
+/** A build that takes longer counts as hanging, and writers no longer wait for it. */
+const HANGING_MS = 60_000;
+/** A replay waits this many times `maxSnapshotSlotMs` for an encoding, which is slow in a catch-up but still far quicker. */
+const ENCODING_SLOTS = 10;
+
+/**
+ * Decides when and how to build the snapshot of a point. A confirmed capture is written at once. Otherwise the worker
+ * replays the log, and the replicas do that one after the other, so that a majority keeps its full speed. A replica
+ * that falls behind skips to the newest point.
+ */
+export class SnapshotScheduler {
+  /** Set while the node's writers wait for its snapshots. A build then starts without a rest. */
+  isUrgent = false;
+  /** What had been applied at the newest snapshot. */
+  covered: Applied = { bytes: 0, work: 0, liveWork: 0 };
+  /** The newest point, until a majority has confirmed its capture or a build has begun. */
+  private pending: Pending | undefined;
+  /** The newest point with a confirmed capture. */
+  private confirmed: Pending | undefined;
+  private previousPointMs: number;
+  /** When the running build began. */
+  private makingSinceMs: number | undefined;
+  /** The last checkpoint that was made from a capture. A later capture's pages up to `lastPage` are in it already. */
+  private written: { readonly snapshot: Snapshot; readonly lastPage: number } | undefined;
+  private notBeforeMs = Number.NEGATIVE_INFINITY;
+  private retryMs = FIRST_RETRY_MS;
+  /** The newest snapshot, if it was unreadable. The next build starts from the previous one. */
+  private damaged: Snapshot | undefined;
+  /** The builds that found damage since the last success. */
+  private unreadable = 0;
+  /** The entries of which backups want a snapshot, in ascending order. */
+  private marks: SnapshotMark[] = [];
+
+  constructor(private readonly options: SchedulerOptions) {
+    this.previousPointMs = options.nowMs();
+  }
+
+  get making(): boolean {
+    return this.makingSinceMs !== undefined;
+  }
+
+  /** Whether every point so far has its snapshot, and the rest after the last build is over. */
+  isFree(nowMs: number): boolean {
+    return !this.making && this.pending === undefined && this.confirmed === undefined && this.isRested(nowMs);
+  }
+
+  /** Whether the rest or the backoff after the last build is over. */
+  isRested(nowMs: number): boolean {
+    return nowMs >= this.notBeforeMs;
+  }
+
+  /** Lets the next build start at once, because the cause of the failures may be gone. */
+  endBackoff(): void {
+    this.notBeforeMs = Number.NEGATIVE_INFINITY;
+    this.retryMs = FIRST_RETRY_MS;
+  }
+
+  /** Whether builds fail or hang, or wait for a backup. */
+  isStuck(nowMs: number): boolean {
+    return this.hasFailed || this.hasMarks || nowMs - (this.makingSinceMs ?? nowMs) > HANGING_MS;
+  }
+
+  private get hasFailed(): boolean {
+    return this.retryMs > FIRST_RETRY_MS;
+  }
+
+  /** Called when the entry just applied is a point. */
+  reached(): void {
+    const { raft, self, present, captures, pace } = this.options;
+    const point = present();
+    const { voters } = raft.log.configurations.at(point.index);
+    // A node that joined later does not know the members before the first change in its log. A snapshot of this point
+    // would pass an empty configuration to other replicas.
+    if (voters.length === 0) return;
+    this.noticeConfirmation();
+    this.pending?.capture?.release();
+    // A sole voter has no peer to confirm its capture.
+    const capture = raft.configuration.voters.length > 1 ? captures.take(point.index) : undefined;
+    const nowMs = this.options.nowMs();
+    const { maxSnapshotSlotMs = limits.maxSnapshotSlotMs } = pace;
+    const slotMs = Math.min((nowMs - this.previousPointMs) / voters.length, maxSnapshotSlotMs);
+    // The peers get one slot to confirm a capture, plus `maxSnapshotSlotMs` if its encoding takes several turns.
+    const confirmMs = capture === undefined ? 0 : slotMs + (capture.isComplete ? 0 : maxSnapshotSlotMs);
+    const waitMs = voters.filter((voter) => voter < self).length * slotMs + confirmMs;
+    // Keep an earlier time. Otherwise each new point would postpone the replay, and the log would never be compacted.
+    const replayAtMs = Math.min(nowMs + waitMs, this.pending?.replayAtMs ?? Infinity);
+    const earlierMs = this.isEncoding ? this.pending?.latestMs : this.pending?.replayAtMs;
+    const latestMs = earlierMs ?? nowMs + ENCODING_SLOTS * maxSnapshotSlotMs;
+    this.pending = { ...point, capture, replayAtMs, waitMs, latestMs };
+    this.previousPointMs = nowMs;
+  }
+
+  /** Encodes a turn's share of the newest capture. @returns false if another turn should follow */
+  proceed(): boolean {
+    const { pending } = this;
+    if (pending?.capture?.isComplete !== false) return true;
+    const { captures, nowMs } = this.options;
+    pending.replayAtMs = Math.min(nowMs() + pending.waitMs, pending.latestMs);
+    if (captures.proceed(pending.capture)) return pending.capture.isComplete;
+    dropCapture(pending);
+    return true;
+  }
+
+  get isEncoding(): boolean {
+    return this.pending?.capture?.isComplete === false;
+  }
+
+  private noticeConfirmation(): void {
+    const { pending } = this;
+    // A retry replays, in case the capture was at fault.
+    if (pending?.capture === undefined || this.hasFailed || !this.options.captures.isConfirmed(pending.capture)) return;
+    this.confirmed?.capture?.release();
+    this.confirmed = pending;
+    this.pending = undefined;
+  }
+
+  /** Drops the points up to `index`, and lets their pages go. */
+  forget(index: number = Infinity): void {
+    for (const slot of ["pending", "confirmed"] as const) {
+      const point = this[slot];
+      if (point === undefined || point.index > index) continue;
+      dropCapture(point);
+      this[slot] = undefined;
+    }
+  }
+
+  /** Resets the counters after a snapshot from the leader has replaced the state. */
+  restart(): void {
+    this.forget();
+    this.covered = this.options.present().applied;
+    for (const mark of this.marks) if (mark.index <= this.options.raft.log.appliedIndex) mark.end(OVERTAKEN);
+  }
+
+  get hasMarks(): boolean {
+    return this.marks.length > 0;
+  }
+
+  mark(index: number, term: number): SnapshotMark {
+    const mark = new SnapshotMark(index, term);
+    this.marks = [...this.marks, mark].toSorted((one, other) => one.index - other.index);
+    const { appliedIndex } = this.options.raft.log;
+    if (index < appliedIndex) mark.end(OVERTAKEN);
+    else this.noteMarks(appliedIndex);
+    return mark;
+  }
+
+  /** Records the state for the marks of the entry that was applied last. */
+  noteMarks(appliedIndex: number): void {
+    const { raft, present } = this.options;
+    for (const mark of this.marks) {
+      if (mark.index !== appliedIndex) continue;
+      if (raft.log.term(appliedIndex) === mark.term) mark.checkpoint = present();
+      else mark.end(OVERTAKEN);
+    }
+  }
+
+  /** Fails the marks, because the group has stopped applying. */
+  stop(): void {
+    this.forget();
+    for (const mark of this.marks.splice(0)) mark.end({ reason: "died", message: "the group has stopped" });
+  }
+
+  tick(nowMs: number): void {
+    this.noticeConfirmation();
+    if (this.making || this.options.raft.snapshots.isInstalling) return;
+    if (this.hasMarks && this.serveMarks(nowMs)) return;
+    const { pending, confirmed } = this;
+    const mayHurry = this.isUrgent && !this.hasFailed;
+    if (nowMs < this.notBeforeMs && !mayHurry) return;
+    if (confirmed !== undefined && !this.hasFailed) this.make(confirmed, nowMs, confirmed.capture);
+    else if (pending === undefined) {
+      if (confirmed !== undefined) this.make(confirmed, nowMs);
+    } else if (nowMs >= pending.replayAtMs || (mayHurry && pending.capture === undefined)) this.make(pending, nowMs);
+  }
+
+  /** Answers the marks of the newest snapshot, and builds the next one. @returns whether later snapshots must wait */
+  private serveMarks(nowMs: number): boolean {
+    const newest = this.options.raft.log.snapshot;
+    for (const mark of this.marks) if (mark.isWanted && mark.index === newest?.index) mark.end(undefined, newest);
+    this.marks = this.marks.filter(({ isOpen }) => isOpen);
+    const [first] = this.marks;
+    if (first?.checkpoint === undefined) return false;
+    if (first.isWanted) this.make(first.checkpoint, nowMs);
+    return true;
+  }
+
+  private make(checkpoint: Checkpoint, startMs: number, capture?: Capture): void {
+    const { group, raft, log, store, maker } = this.options;
+    const { index, stateHash, applied } = checkpoint;
+    const base = this.base();
+    const pinned = capture === undefined ? log.pin(group, (base?.index ?? 0) + 1, index) : undefined;
+    const excerpt = pinned?.excerpt ?? { group, from: index + 1, to: index, segments: [], positions: [] };
+    const release = base === undefined ? (): void => {} : store.pin(group, base);
+    const configuration = raft.log.configurations.at(index);
+    assert(configuration.voters.length > 0, "a snapshot's configuration has voters");
+    const point = { ...raft.log.point(index), configuration };
+    const baseDatabase = base && store.database(group, base);
+    const target = store.target(group);
+    const wantedBytes = this.options.wantedBytes();
+    const captured = capture && this.toOrder(capture, base);
+    const order: SnapshotOrder = {
+      group,
+      base,
+      baseDatabase,
+      target,
+      captured,
+      excerpt,
+      point,
+      stateHash,
+      wantedBytes,
+    };
+    const covered = [this.pending, this.confirmed].find((each) => each !== undefined && each.index <= index);
+    // The build has the capture now.
+    if (capture !== undefined) this.confirmed = undefined;
+    this.forget(index);
+    this.makingSinceMs = startMs;
+    maker.make(order, (failure, snapshot) => {
+      this.makingSinceMs = undefined;
+      pinned?.release();
+      release();
+      capture?.release();
+      if (snapshot !== undefined) {
+        const isShared = capture !== undefined && target !== undefined;
+        this.written = isShared ? { snapshot, lastPage: capture.lastPage } : undefined;
+        return this.made(snapshot, order, applied, this.options.nowMs() - startMs);
+      }
+      // Retry the point, unless an installed snapshot has passed it.
+      if (covered !== undefined && covered.index > (raft.log.snapshot?.index ?? 0) && this.confirmed === undefined) {
+        this.pending ??= { ...covered, capture: undefined };
+      }
+      this.failed(order, failure);
+    });
+  }
+
+  /** Names the pages that the base has by their ids alone. Copying all places to the worker would take a long turn. */
+  private toOrder({ pieces, checksum }: Capture, base: Snapshot | undefined): CapturedState {
+    const { written } = this;
+    const lastPage = written !== undefined && written.snapshot === base ? written.lastPage : 0;
+    const isInBase = ({ id, source }: PagePlace): boolean => id <= lastPage || source === undefined;
+    return {
+      pieces: pieces.map((piece) => (piece instanceof Uint8Array || !isInBase(piece) ? piece : piece.id)),
+      checksum,
+    };
+  }
+
+  /** The snapshot from which the next build starts. */
+  private base(): Snapshot | undefined {
+    const { group, raft, store } = this.options;
+    const newest = raft.log.snapshot;
+    if (newest === undefined || newest !== this.damaged) return newest;
+    const previous = store.previous(group, newest);
+    return (previous?.index ?? 0) >= raft.log.compacted.index ? previous : newest;
+  }
+
+  private made(snapshot: Snapshot, order: SnapshotOrder, applied: Applied, durationMs: number): void {
+    const { group, raft, store, nowMs, taken, pace, holdsLog } = this.options;
+    store.adopt(group, snapshot, order.target?.database);
+    // Pause for as long as the build took, so that builds use about half a core under full load.
+    this.notBeforeMs = nowMs() + Math.min(durationMs, MAX_REST_MS);
+    this.retryMs = FIRST_RETRY_MS;
+    this.unreadable = 0;
+    const { maxTrailingBytes = limits.maxTrailingBytes } = pace;
+    // Bound the trailing entries by size. Otherwise thousands of large batches would make a restart read gigabytes.
+    const entryBytes =
+      Math.max(1, applied.bytes - this.covered.bytes) / Math.max(1, snapshot.index - (raft.log.snapshot?.index ?? 0));
+    const trailing = holdsLog() ? 0 : Math.floor(maxTrailingBytes / entryBytes);
+    if (!raft.snapshots.taken(snapshot, store.compactableIndex(group), trailing)) return;
+    this.covered = applied;
+    taken(snapshot, durationMs, order.captured !== undefined);
+  }
+
+  private failed({ base, point, captured }: SnapshotOrder, failure: SnapshotFailure | undefined): void {
+    const { group, store, nowMs, failed } = this.options;
+    this.notBeforeMs = nowMs() + this.retryMs;
+    this.retryMs = Math.min(2 * this.retryMs, LAST_RETRY_MS);
+    const found = failure ?? { reason: "died", message: "the build ended without a result" };
+    if (found.reason === "damaged") store.closeTarget(group);
+    if (found.reason === "damaged" && captured === undefined) {
+      this.damaged = base;
+      this.unreadable += 1;
+    }
+    failed(point.index, found, this.unreadable > 1);
+    for (const mark of this.marks) if (mark.index === point.index) mark.end(found);
+  }
+}
+
+function dropCapture(point: Pending): void {
+  point.capture?.release();
+  point.capture = undefined;
+}

@@ -1,0 +1,78 @@
+import { LEVEL_0_5 } from "../../../core/kernel/feature-level.ts";
+import { limits } from "../../../core/kernel/limits.ts";
+import type { FrozenState } from "../../../core/kernel/snapshot-pages.ts";
+import { type ExchangeOptions, StateExchange } from "../consensus/state-agreement.ts";
+import type { StateMachine } from "../consensus/state-machine.ts";
+import { Capture, encodeSmallState, freezeState } from "./capture.ts";
+import type { SnapshotPace } from "./snapshot-points.ts";
+
+/** Marks a `stateHash` message as the checksum of a capture. Releases without captures ignore this formula. */
+const CAPTURE_FORMULA = 1_000;
+/** Release 0.4.0 captures no larger state, and none with pages, so its nodes would never confirm such a capture. */
+const SMALL_STATE_BYTES = 1024 * 1024;
+
+export interface CaptureOptions extends Pick<ExchangeOptions, "group" | "self" | "send"> {
+  readonly machine: StateMachine<unknown>;
+  readonly pace: SnapshotPace;
+}
+
+/**
+ * Encodes a state on the loop, which saves the worker from applying every entry a second time. The bytes may be
+ * written only if a majority has captured the same ones (rule R8). The state hash cannot show that, because it covers
+ * the changes and not the memory. If a bit flipped in an idle hold, the hashes would still agree, and the snapshot
+ * would carry the damage across a restart and to the next new follower.
+ */
+export class StateCaptures {
+  readonly exchange: StateExchange;
+
+  constructor(private readonly options: CaptureOptions) {
+    // A difference does not stop the group: the replica builds that snapshot by replay instead.
+    this.exchange = new StateExchange({ ...options, formula: CAPTURE_FORMULA, every: 1, onDecided: () => {} });
+  }
+
+  /** Begins a capture, which the caller must release. @returns undefined if too much would take a single turn */
+  take(index: number): Capture | undefined {
+    const state = unlessThrown(() => this.freeze());
+    if (state === undefined) return undefined;
+    const capture = new Capture(index, state);
+    if (unlessThrown(() => capture.encodeLive()) === true && this.proceed(capture)) return capture;
+    capture.release();
+    return undefined;
+  }
+
+  /** Encodes a turn's share, and sends the checksum to the peers after the last. @returns false if that failed */
+  proceed(capture: Capture): boolean {
+    const isEncoded = unlessThrown(() => {
+      capture.encodeFrozen();
+      if (capture.isComplete) this.exchange.checkpoint(capture.index, capture.checksum, capture.index);
+      return true;
+    });
+    return isEncoded === true;
+  }
+
+  /** Whether a majority has confirmed this capture, which must be the newest. */
+  isConfirmed({ index, isComplete }: Capture): boolean {
+    return isComplete && this.exchange.agreement.agreedIndex === index;
+  }
+
+  /** The records are counted first, because the encoder sorts whole tables before it yields (rule D10). */
+  private freeze(): FrozenState | undefined {
+    const { machine, pace } = this.options;
+    const { records = Infinity, frozenRecords = 0, bodyBytes = 0 } = machine;
+    const { maxCaptureRecords = limits.maxCaptureRecords } = pace;
+    if (machine.featureLevel < LEVEL_0_5) {
+      return records > maxCaptureRecords ? undefined : encodeSmallState(machine, SMALL_STATE_BYTES);
+    }
+    if (records - frozenRecords > maxCaptureRecords || bodyBytes > limits.maxCaptureBytes) return undefined;
+    return freezeState(machine);
+  }
+}
+
+function unlessThrown<Value>(encode: () => Value): Value | undefined {
+  try {
+    return encode();
+  } catch {
+    // The applier would blame the next entry (rule R7). The replay reports the error if it recurs.
+    return undefined;
+  }
+}

@@ -1,0 +1,86 @@
+import { limits } from "../../../core/kernel/limits.ts";
+import type { ReplicaId } from "../../../core/raft/types.ts";
+import type { StopPhase } from "./stop-messages.ts";
+
+export interface StopPeer {
+  /** The last phase that this node knows of. Undefined if the peer was not connected at any time during the wait. */
+  readonly phase: StopPhase | undefined;
+  readonly isConnected: boolean;
+  /** The time since its last message. */
+  readonly silentMs: number;
+}
+
+/** A Raft group or a ledger in which this node votes. */
+export interface StopQuorum {
+  readonly name: "control group" | "queues" | "ledger";
+  readonly needed: number;
+  /** The voters besides this node. */
+  readonly others: readonly ReplicaId[];
+  /** Those of `others` that respond and have caught up. */
+  readonly ready: readonly ReplicaId[];
+  /** Whether a group of one or two voters is due to get more, as it is while a node is replaced. */
+  readonly willGrow: boolean;
+  /** How long it has been without a leader or quorum. */
+  readonly stalledMs: number;
+}
+
+export interface StopView {
+  readonly self: ReplicaId;
+  /** All other members of the cluster. */
+  readonly peers: ReadonlyMap<ReplicaId, StopPeer>;
+  readonly quorums: readonly StopQuorum[];
+}
+
+export type StopDecision =
+  | {
+      readonly type: "stop";
+      readonly because: "no majority needs this node" | "all running nodes are stopping" | "waiting cannot help";
+    }
+  | { readonly type: "wait"; readonly awaited: readonly ReplicaId[]; readonly atRisk: readonly StopQuorum["name"][] };
+
+/** Decides whether a node that was told to stop does so now. */
+export function decideStop(view: StopView): StopDecision {
+  const short = view.quorums.filter((quorum) => stayingIn(quorum, view).length < quorum.needed);
+  if (short.length === 0) return { type: "stop", because: "no majority needs this node" };
+  if (areAllStopping([...view.peers.values()])) return { type: "stop", because: "all running nodes are stopping" };
+  const atRisk = short.filter((quorum) => canWaitingHelp(quorum, view));
+  if (atRisk.length === 0) return { type: "stop", because: "waiting cannot help" };
+  return {
+    type: "wait",
+    awaited: [...new Set(atRisk.flatMap((quorum) => awaitedBy(quorum, view)))].toSorted((a, b) => a - b),
+    atRisk: [...new Set(atRisk.map(({ name }) => name))],
+  };
+}
+
+/** Of two waiting nodes, only the one with the higher replica id may count on the other. Otherwise both would stop. */
+function stayingIn({ ready }: StopQuorum, { self, peers }: StopView): ReplicaId[] {
+  return ready.filter((replica) => {
+    const peer = peers.get(replica);
+    if (peer?.isConnected !== true) return false;
+    return peer.phase === "running" || (peer.phase === "waiting" && replica < self);
+  });
+}
+
+/** A peer that fell silent during the wait may only be stalling, so it counts as running until it is gone. */
+function areAllStopping(peers: readonly StopPeer[]): boolean {
+  if (peers.some((peer) => peer.phase === "running" && !isGone(peer))) return false;
+  return peers.some(({ isConnected, phase }) => isConnected && (phase === "waiting" || phase === "leaving"));
+}
+
+function canWaitingHelp({ needed, others, willGrow, stalledMs }: StopQuorum, { peers }: StopView): boolean {
+  if (others.length < needed && !willGrow) return false;
+  const present = others.filter((replica) => !isGone(peers.get(replica)));
+  return present.length + 1 >= needed && stalledMs < limits.stopStallMs;
+}
+
+function isGone(peer: StopPeer | undefined): boolean {
+  if (peer === undefined || peer.phase === "leaving") return true;
+  return !peer.isConnected && peer.silentMs >= limits.stopStallMs;
+}
+
+/** A group that has too few voters waits for any other member to become one. */
+function awaitedBy(quorum: StopQuorum, view: StopView): ReplicaId[] {
+  const staying = stayingIn(quorum, view);
+  const candidates = quorum.others.length < quorum.needed ? [...view.peers.keys()] : quorum.others;
+  return candidates.filter((replica) => !staying.includes(replica));
+}

@@ -1,0 +1,305 @@
+import {
+  close,
+  closeSync,
+  fdatasync,
+  fdatasyncSync,
+  fstatSync,
+  fsync,
+  fsyncSync,
+  openSync,
+  readSync,
+  readdirSync,
+  rename,
+  statfs,
+  unlink,
+  unlinkSync,
+  write,
+  writeSync,
+} from "node:fs";
+import { join } from "node:path";
+import { assert } from "../../../core/kernel/assert.ts";
+import { isNoRoom } from "../../../core/wal/errors.ts";
+import type { Volume } from "../../../core/wal/volume.ts";
+import { copiesOnWrite, overwriteInPlace } from "./copy-on-write.ts";
+import { UNFINISHED } from "./durable-file.ts";
+import { FileDescriptors } from "./file-descriptors.ts";
+import type { SyncPlacement } from "./sync-placement.ts";
+
+/** Zeros are written off the main thread in small chunks, so they do not delay a foreground fdatasync for long. */
+const ZEROS = new Uint8Array(256 * 1024);
+
+/** Free space required on a copy-on-write file system, where filling the rest of a segment allocates it again. */
+const SPARE_BYTES = 32 * 1024 * 1024;
+/** The interval between checks of free space. */
+const SPACE_CHECK_MS = 250;
+/** A sync off the loop counts as hung after this long. */
+const HUNG_SYNC_MS = 500;
+
+export interface FileVolumeOptions {
+  /** Whether overwrites need new space. Detected from the file system by default. */
+  readonly copiesOnWrite?: boolean;
+  /** Without it, every sync runs on the event loop. */
+  readonly placement?: SyncPlacement;
+  /** Called with the duration of each fdatasync. */
+  readonly onSynced?: (durationMs: number) => void;
+}
+
+type Done = (error?: Error) => void;
+/** Receives either an error or the file's descriptor. */
+type Created = (error: Error | undefined, descriptor?: number) => void;
+
+const ABANDONED = new Error("the volume was closed");
+
+/**
+ * A {@link Volume} backed by a directory.
+ *
+ * `write` only reaches the page cache, and runs on the main thread. `sync` runs where its {@link SyncPlacement} says.
+ * `create` is asynchronous.
+ */
+export class FileVolume implements Volume {
+  private readonly descriptors = new FileDescriptors();
+  private readonly directoryDescriptor: number;
+  private readonly inFlight = new Set<Promise<void>>();
+  private failure: Error | undefined;
+  private closed = false;
+  private readonly copiesOnWrite: boolean;
+  private lastShortage: Error | undefined;
+  private checkedAtMs = Number.NEGATIVE_INFINITY;
+
+  /** @param directory must exist and be used only by this process */
+  constructor(
+    private readonly directory: string,
+    private readonly options: FileVolumeOptions = {},
+  ) {
+    // Directory entries created just before a crash may not be durable yet.
+    for (const name of readdirSync(directory)) if (name.endsWith(UNFINISHED)) unlinkSync(join(directory, name));
+    this.directoryDescriptor = openSync(directory, "r");
+    fsyncSync(this.directoryDescriptor);
+    this.copiesOnWrite = options.copiesOnWrite ?? copiesOnWrite(directory);
+  }
+
+  /** A cached result, because this is read in every turn. */
+  get shortage(): Error | undefined {
+    if (!this.copiesOnWrite) return undefined;
+    const nowMs = performance.now();
+    if (nowMs - this.checkedAtMs >= SPACE_CHECK_MS) {
+      this.checkedAtMs = nowMs;
+      requireRoom(this.directory, SPARE_BYTES, (error) => (this.lastShortage = error));
+    }
+    return this.lastShortage;
+  }
+
+  list(): string[] {
+    return readdirSync(this.directory).filter((name) => !name.endsWith(UNFINISHED));
+  }
+
+  size(name: string): number {
+    return fstatSync(this.descriptor(name)).size;
+  }
+
+  read(name: string, offset: number, length: number, into?: Uint8Array): Uint8Array {
+    const size = Math.max(0, Math.min(length, this.size(name) - offset));
+    const bytes = into?.subarray(0, size) ?? new Uint8Array(size);
+    const descriptor = this.descriptor(name);
+    for (let at = 0; at < bytes.length;) {
+      const count = readSync(descriptor, bytes, at, bytes.length - at, offset + at);
+      assert(count > 0, "file shrank while it was being read");
+      at += count;
+    }
+    return bytes;
+  }
+
+  write(name: string, offset: number, bytes: Uint8Array): void {
+    const descriptor = this.descriptor(name);
+    for (let at = 0; at < bytes.length;) at += writeSync(descriptor, bytes, at, bytes.length - at, offset + at);
+  }
+
+  /** Never retries a failed fdatasync: the retry would succeed although the data may be lost (rule D9). */
+  sync(name: string, done: Done): void {
+    const { placement, onSynced } = this.options;
+    const started = performance.now();
+    const finish = (error: Error | null): void => {
+      this.failure ??= error ?? undefined;
+      if (this.failure !== undefined) return done(this.failure);
+      const durationMs = performance.now() - started;
+      const diskMs = placement?.record(durationMs) ?? durationMs;
+      onSynced?.(diskMs);
+      done();
+    };
+    if (this.failure !== undefined) return done(this.failure);
+    try {
+      if (placement?.isOffLoop === true && this.descriptors.busy === undefined) return this.syncOffLoop(name, finish);
+      fdatasyncSync(this.descriptor(name));
+    } catch (error) {
+      return finish(error instanceof Error ? error : new Error(String(error)));
+    }
+    finish(null);
+  }
+
+  private syncOffLoop(name: string, finish: (error: Error | null) => void): void {
+    const descriptor = this.descriptor(name);
+    const { promise, resolve } = Promise.withResolvers<void>();
+    this.inFlight.add(promise);
+    this.descriptors.busy = descriptor;
+    const timer = setTimeout(() => this.blockOnDisk(descriptor), HUNG_SYNC_MS);
+    fdatasync(descriptor, (error) => {
+      clearTimeout(timer);
+      this.descriptors.busy = undefined;
+      this.inFlight.delete(promise);
+      resolve();
+      if (this.closed) closeSync(descriptor);
+      else finish(error);
+    });
+  }
+
+  /**
+   * Makes the loop wait for a hung disk, so that the peers elect another leader. Otherwise the leader would keep
+   * sending heartbeats while it applies nothing, answers no request and proposes no expiry.
+   */
+  private blockOnDisk(descriptor: number): void {
+    if (this.closed) return;
+    try {
+      fdatasyncSync(descriptor);
+    } catch (error) {
+      // The kernel may report the error to only one of the two syncs.
+      this.failure ??= error instanceof Error ? error : new Error(String(error));
+    }
+  }
+
+  create(name: string, size: number, done: Done): void {
+    const { promise, resolve } = Promise.withResolvers<void>();
+    this.inFlight.add(promise);
+    const isAbandoned = (): boolean => this.closed;
+    const path = join(this.directory, name);
+    const open = (unfinished: string): number => {
+      const descriptor = this.descriptors.open(unfinished, "w+");
+      if (this.copiesOnWrite) overwriteInPlace(descriptor);
+      return descriptor;
+    };
+    const finish: Created = (error, descriptor) => {
+      this.inFlight.delete(promise);
+      resolve();
+      if (this.closed) {
+        if (descriptor !== undefined) closeSync(descriptor);
+      } else if (descriptor === undefined) done(error);
+      else this.created(name, descriptor, done);
+    };
+    const failed = (error: Error): void => {
+      this.failure ??= error;
+    };
+    requireRoom(this.directory, size, (error) => {
+      if (error !== undefined || this.closed) finish(error ?? ABANDONED);
+      else createZeroed(path, size, { open, isAbandoned, failed }, finish);
+    });
+  }
+
+  /** Runs on the thread pool, because freeing a large file's blocks is slow. */
+  remove(name: string, done: Done): void {
+    const { promise, resolve } = Promise.withResolvers<void>();
+    this.inFlight.add(promise);
+    this.descriptors.forget(name);
+    unlink(join(this.directory, name), (error) => {
+      this.inFlight.delete(promise);
+      resolve();
+      if (!this.closed) done(error ?? undefined);
+    });
+  }
+
+  /** Keeps the descriptor open, because none may be available when the file is needed. */
+  private created(name: string, descriptor: number, done: Done): void {
+    this.descriptors.set(name, descriptor);
+    try {
+      fsyncSync(this.directoryDescriptor);
+    } catch (error) {
+      const failure = error instanceof Error ? error : new Error(String(error));
+      this.failure ??= failure;
+      done(failure);
+      return;
+    }
+    done();
+  }
+
+  /** Resolves when all operations in flight have finished. Their callbacks are not called. */
+  async close(): Promise<void> {
+    this.closed = true;
+    this.descriptors.close();
+    closeSync(this.directoryDescriptor);
+    await Promise.all(this.inFlight);
+  }
+
+  private descriptor(name: string): number {
+    let descriptor = this.descriptors.get(name);
+    if (descriptor === undefined) {
+      assert(!this.closed, "volume used after close");
+      descriptor = this.descriptors.open(join(this.directory, name), "r+");
+      this.descriptors.set(name, descriptor);
+    }
+    return descriptor;
+  }
+}
+
+/**
+ * Checks free space before writing, so retries do not repeatedly fill a nearly full disk that other programs share.
+ * Limits that statfs does not report, such as quotas, show up as write errors.
+ */
+function requireRoom(directory: string, size: number, done: (error: Error | undefined) => void): void {
+  statfs(directory, (error, found) => {
+    const isShort = error === null && found.blocks > 0 && found.bavail * found.bsize < size;
+    if (!isShort) done(undefined);
+    else done(Object.assign(new Error(`ENOSPC: no space for ${size} bytes in ${directory}`), { code: "ENOSPC" }));
+  });
+}
+
+interface Creation {
+  open(path: string): number;
+  isAbandoned(): boolean;
+  /** Reports an fsync error other than lack of space. The disk can no longer be trusted (rule D9). */
+  failed(error: Error): void;
+}
+
+/**
+ * Creates a file by writing zeros rather than as a sparse file. A later flush then needs no allocation or journaling,
+ * and a full disk fails here instead of during the flush.
+ */
+function createZeroed(path: string, size: number, creation: Creation, done: Created): void {
+  const isAbandoned = (): boolean => creation.isAbandoned();
+  const unfinished = path + UNFINISHED;
+  let descriptor: number;
+  try {
+    descriptor = creation.open(unfinished);
+  } catch (error) {
+    queueMicrotask(() => done(error instanceof Error ? error : new Error(String(error))));
+    return;
+  }
+  const fail = (error: Error): void => close(descriptor, () => unlink(unfinished, () => done(error)));
+  const finish = (error: Error | null): void => {
+    const failure = error ?? (isAbandoned() ? ABANDONED : undefined);
+    if (failure !== undefined) fail(failure);
+    else rename(unfinished, path, (renameError) => (renameError ? fail(renameError) : done(undefined, descriptor)));
+  };
+  writeZeros(descriptor, 0, size, isAbandoned, (error) => {
+    if (error !== null) finish(error);
+    else
+      fsync(descriptor, (failure) => {
+        if (failure !== null && !isNoRoom(failure)) creation.failed(failure);
+        finish(failure);
+      });
+  });
+}
+
+function writeZeros(
+  descriptor: number,
+  at: number,
+  size: number,
+  isAbandoned: () => boolean,
+  done: (error: Error | null) => void,
+): void {
+  if (at === size || isAbandoned()) {
+    done(isAbandoned() ? ABANDONED : null);
+    return;
+  }
+  write(descriptor, ZEROS, 0, Math.min(ZEROS.length, size - at), at, (error, written) => {
+    if (error !== null) done(error);
+    else writeZeros(descriptor, at + written, size, isAbandoned, done);
+  });
+}

@@ -1,0 +1,163 @@
+import {
+  close,
+  closeSync,
+  fdatasync,
+  fsync,
+  fsyncSync,
+  open,
+  openSync,
+  readSync,
+  readdirSync,
+  rename,
+  renameSync,
+  statSync,
+  unlink,
+  unlinkSync,
+  writeSync,
+} from "node:fs";
+import { join } from "node:path";
+import { assert } from "../../../core/kernel/assert.ts";
+import type { SnapshotFiles } from "../../../core/wal/snapshot-files.ts";
+import { FileDescriptors } from "./file-descriptors.ts";
+
+type Done = (error?: Error) => void;
+
+/** The suffix of files that are being deleted. */
+const DELETED_SUFFIX = ".gone";
+
+/**
+ * {@link SnapshotFiles} backed by a directory, for use by one thread. Slow operations (syncing, freeing a large file's
+ * blocks) run on the thread pool.
+ */
+export class SnapshotDirectory implements SnapshotFiles {
+  private readonly descriptors = new FileDescriptors();
+  private readonly directoryDescriptor: number;
+  /** Files created since the last directory sync. */
+  private readonly unnamed = new Set<string>();
+  private readonly inFlight = new Set<Promise<void>>();
+  private removals = 0;
+  private closed = false;
+
+  /** @param directory must exist and be used only by this process */
+  constructor(private readonly directory: string) {
+    // Directory entries created just before a crash may not be durable yet. Sync before relying on them.
+    this.directoryDescriptor = openSync(directory, "r");
+    fsyncSync(this.directoryDescriptor);
+  }
+
+  /** Finishes the previous process's deletions. Call it from one thread at startup. */
+  sweep(): void {
+    for (const name of readdirSync(this.directory))
+      if (name.endsWith(DELETED_SUFFIX)) unlinkSync(join(this.directory, name));
+  }
+
+  list(): string[] {
+    return readdirSync(this.directory).filter((name) => !name.endsWith(DELETED_SUFFIX));
+  }
+
+  size(name: string): number {
+    return statSync(join(this.directory, name)).size;
+  }
+
+  read(name: string, offset: number, length: number): Uint8Array {
+    const bytes = new Uint8Array(length);
+    const descriptor = this.descriptor(name);
+    for (let at = 0; at < length;) {
+      const count = readSync(descriptor, bytes, at, length - at, offset + at);
+      if (count === 0) return bytes.subarray(0, at);
+      at += count;
+    }
+    return bytes;
+  }
+
+  create(name: string): void {
+    assert(!this.closed, "snapshot directory used after close");
+    this.descriptors.forget(name);
+    this.descriptors.set(name, this.descriptors.open(join(this.directory, name), "w+"));
+    this.unnamed.add(name);
+  }
+
+  write(name: string, offset: number, bytes: Uint8Array): void {
+    const descriptor = this.descriptor(name);
+    for (let at = 0; at < bytes.length;) at += writeSync(descriptor, bytes, at, bytes.length - at, offset + at);
+  }
+
+  /** Opens its own descriptor, because the cached one may be closed and its number reused during the sync. */
+  sync(name: string, done: Done): void {
+    const isUnnamed = this.unnamed.has(name);
+    const finish = this.begin(done);
+    open(join(this.directory, name), "r+", (openError, descriptor) => {
+      if (openError !== null) {
+        finish(openError);
+        return;
+      }
+      fdatasync(descriptor, (error) => {
+        close(descriptor);
+        if (error !== null || !isUnnamed) {
+          finish(error);
+          return;
+        }
+        this.unnamed.delete(name);
+        this.syncDirectory(finish);
+      });
+    });
+  }
+
+  rename(from: string, to: string, done: Done): void {
+    const finish = this.begin(done);
+    rename(join(this.directory, from), join(this.directory, to), (error) => {
+      // Both descriptors refer to the files that had these names before the rename.
+      this.descriptors.forget(from);
+      this.descriptors.forget(to);
+      this.unnamed.delete(from);
+      if (error === null) this.syncDirectory(finish);
+      else finish(error);
+    });
+  }
+
+  remove(name: string, done: Done): void {
+    const gone = join(this.directory, `${name}.${++this.removals}${DELETED_SUFFIX}`);
+    this.descriptors.forget(name);
+    this.unnamed.delete(name);
+    const finish = this.begin(done);
+    try {
+      renameSync(join(this.directory, name), gone);
+    } catch (error) {
+      queueMicrotask(() => finish(error instanceof Error ? error : new Error(String(error))));
+      return;
+    }
+    unlink(gone, finish);
+  }
+
+  /** Resolves when all operations in flight have finished. Their callbacks are not called. */
+  async close(): Promise<void> {
+    this.closed = true;
+    this.descriptors.close();
+    await Promise.all(this.inFlight);
+    closeSync(this.directoryDescriptor);
+  }
+
+  private syncDirectory(finish: (error: Error | null) => void): void {
+    fsync(this.directoryDescriptor, finish);
+  }
+
+  private begin(done: Done): (error: Error | null) => void {
+    const { promise, resolve } = Promise.withResolvers<void>();
+    this.inFlight.add(promise);
+    return (error) => {
+      this.inFlight.delete(promise);
+      resolve();
+      if (!this.closed) done(error ?? undefined);
+    };
+  }
+
+  private descriptor(name: string): number {
+    let descriptor = this.descriptors.get(name);
+    if (descriptor === undefined) {
+      assert(!this.closed, "snapshot directory used after close");
+      descriptor = this.descriptors.open(join(this.directory, name), "r+");
+      this.descriptors.set(name, descriptor);
+    }
+    return descriptor;
+  }
+}

@@ -1,0 +1,389 @@
+import type { Members } from "../../engine/consensus/members.ts";
+import type { PeerEvents, PeerNetwork, Random } from "../../engine/ports.ts";
+import { isWildcard } from "../../../api/text/addresses.ts";
+import { assert } from "../../../core/kernel/assert.ts";
+import { limits } from "../../../core/kernel/limits.ts";
+import type { NodeFacts, ReplicaId } from "../../../core/raft/types.ts";
+import { isNoRoom } from "../../../core/wal/errors.ts";
+import { type ConnectionEvents, PeerConnection } from "./connection.ts";
+import { checkGreeting, type Greeting, isRefusal, type Refusal } from "./handshake.ts";
+import { type ListenerEvents, PeerListener } from "./listener.ts";
+import {
+  newPeerStatistics,
+  type PeerAddress,
+  type PeerBounds,
+  peerBounds,
+  type PeerContext,
+  type PeerHost,
+  type PeerIdentity,
+  type PeerLogger,
+  type PeerMember,
+  type PeerStatistics,
+  peerTimings,
+  type PeerTimings,
+  type PeerTls,
+  type RefusalCode,
+  type ResolveName,
+} from "./options.ts";
+import { hasHostName, isSameAddress, systemResolve } from "./addresses.ts";
+import { RefusalLog } from "./refusals.ts";
+import { errorCode } from "./socket.ts";
+import { PeerSources } from "./sources.ts";
+
+export interface TcpPeerNetworkOptions {
+  /** Returns this node's current identity. Called from {@link TcpPeerNetwork.start} onwards. */
+  readonly self: () => PeerIdentity;
+  /** Addresses by node id. They override the cluster configuration. */
+  readonly addresses?: ReadonlyMap<string, PeerAddress>;
+  readonly listen: PeerAddress;
+  /** Without it, all connections are plain. */
+  readonly tls?: PeerTls | undefined;
+  readonly host: PeerHost;
+  readonly random: Random;
+  /** Defaults to the system resolver. */
+  readonly resolve?: ResolveName;
+  readonly logger: PeerLogger;
+  readonly timings?: Partial<PeerTimings> | undefined;
+  readonly bounds?: Partial<PeerBounds> | undefined;
+}
+
+/**
+ * The TCP transport between nodes, shared by all groups. Every node dials every other node. It sends on the connection
+ * it dialed ({@link PeerConnection}) and receives on the one it accepted ({@link PeerListener}), so simultaneous dials
+ * never conflict and each direction fails independently.
+ *
+ * An outgoing connection is dialing, handshaking, established, or backing off before the next dial. In the handshake
+ * both sides check the protocol version, cluster, membership and incarnation, and persist the peer's incarnation before
+ * any frame passes (rule M1). The engine keeps the set of peers current through {@link follow}. With TLS, both
+ * sides first verify the certificate, whose node id must be the one that was dialed and the one in the greeting.
+ *
+ * Delivery is best effort. Frames on one connection arrive in order, but are dropped while the peer is disconnected or
+ * its buffer is full. The protocols above retransmit.
+ */
+export class TcpPeerNetwork implements PeerNetwork {
+  readonly statistics: PeerStatistics = newPeerStatistics();
+  private readonly context: PeerContext;
+  private readonly listener: PeerListener;
+  private readonly members = new Map<ReplicaId, PeerMember>();
+  private readonly connections = new Map<ReplicaId, PeerConnection>();
+  private settledBelow: ReplicaId = 0;
+  private events: PeerEvents | undefined;
+  private address: PeerAddress | undefined;
+  /** The last refusal from each peer, cleared when it connects. */
+  private readonly refusedBy = new Map<string, RefusalCode>();
+  private keepalive: ReturnType<typeof setInterval> | undefined;
+  /** Whether all other voters have left; undefined until the log says so. */
+  private isAlone: boolean | undefined;
+  private hasNoRoom = false;
+
+  constructor(private readonly options: TcpPeerNetworkOptions) {
+    const { self, listen, random, resolve = systemResolve, logger, tls } = options;
+    const timings = { ...peerTimings, ...options.timings };
+    const bounds = { ...peerBounds, ...options.bounds };
+    const { statistics } = this;
+    const [refusals, sources] = [new RefusalLog(logger, statistics), new PeerSources()];
+    this.context = { self, random, resolve, logger, timings, bounds, statistics, tls, refusals, sources };
+    this.listener = new PeerListener(this.context, listen);
+  }
+
+  follow({ replicas, onlyVoter, settledBelow }: Members): void {
+    const { replica: self, nodeId } = this.options.self();
+    // Persist this in the turn that appends the entry. The entry commits, and affects acknowledgements, in a later
+    // turn.
+    if (onlyVoter !== undefined) this.isAlone = onlyVoter === self;
+    this.persistAlone();
+    // Use the latest value, not the maximum. A joining node knows today's members, and then replays old configurations.
+    // With the maximum, every node that joined since would appear removed and be told to stop.
+    this.settledBelow = settledBelow;
+    for (const [replica, node] of replicas) {
+      // A replaced node's log may name its former replica. If it dialed that, it would refuse itself as removed, and
+      // stop.
+      if (replica === self || node === undefined || node.nodeId === nodeId) continue;
+      if (!this.isContradicted(replica, node)) this.add(replica, node);
+    }
+    for (const replica of this.members.keys()) {
+      if (!replicas.has(replica) && !this.mayHaveJoined(replica)) this.remove(replica);
+    }
+  }
+
+  /** Whether the replica may have joined after the newest configuration that this node knows. */
+  private mayHaveJoined(replica: ReplicaId): boolean {
+    return this.settledBelow > 0 && replica >= this.settledBelow;
+  }
+
+  /** Whether the admitted peer differs from the log's record of this replica, which may still be rolled back. */
+  private isContradicted(replica: ReplicaId, { nodeId, incarnation }: NodeFacts): boolean {
+    const known = this.members.get(replica);
+    if (known?.admitted === undefined || !this.mayHaveJoined(replica)) return false;
+    return known.nodeId !== nodeId || (incarnation !== 0 && known.admitted !== String(incarnation));
+  }
+
+  /**
+   * Binds the address without contacting any peer.
+   *
+   * @returns the address with its actual port
+   * @throws {StartError} if the address cannot be bound
+   */
+  listen(): PeerAddress {
+    this.address ??= this.listener.listen();
+    return this.address;
+  }
+
+  /**
+   * Listens, unless {@link listen} was called before, and dials every peer.
+   *
+   * @throws {StartError}
+   */
+  start(events: PeerEvents): void {
+    this.listen();
+    this.events = events;
+    this.listener.start(this.listenerEvents);
+    for (const connection of this.connections.values()) connection.start();
+    this.keepalive = setInterval(() => this.tick(), this.context.timings.keepaliveIntervalMs);
+  }
+
+  /** Closes all connections and emits no further events. Frames already in the kernel are still sent. */
+  stop(): void {
+    this.events = undefined;
+    clearInterval(this.keepalive);
+    for (const connection of this.connections.values()) connection.stop();
+    this.listener.stop();
+  }
+
+  isConnected(peer: ReplicaId): boolean {
+    return this.connections.get(peer)?.connected ?? false;
+  }
+
+  /** The peer's queue store; undefined until the peer reports it. */
+  queueStoreOf(peer: ReplicaId): string | undefined {
+    return this.members.get(peer)?.queueStore;
+  }
+
+  *connectedPeers(): Generator<PeerMember> {
+    for (const [replica, member] of this.members) if (this.isConnected(replica)) yield member;
+  }
+
+  send(peer: ReplicaId, frame: Uint8Array): boolean {
+    assert(frame.length <= this.context.bounds.maxFrameBytes, "frame exceeds maxFrameBytes");
+    if (this.options.host.holdsFrames?.() === true) return false;
+    return this.connections.get(peer)?.send(frame) ?? false;
+  }
+
+  reset(peer: ReplicaId): void {
+    this.connections.get(peer)?.reset();
+  }
+
+  bufferedBytes(peer: ReplicaId): number {
+    return this.connections.get(peer)?.bufferedBytes ?? 0;
+  }
+
+  private add(replica: ReplicaId, { nodeId, peerAddress, incarnation: number }: NodeFacts): void {
+    const address = this.options.addresses?.get(nodeId) ?? peerAddress;
+    const incarnation = number === 0 ? undefined : String(number);
+    const known = this.members.get(replica);
+    if (known !== undefined) {
+      known.address = address;
+      known.logged = peerAddress;
+      known.incarnation = incarnation;
+      const isOther = known.admitted !== undefined && incarnation !== undefined && incarnation !== known.admitted;
+      if (known.nodeId === nodeId && !isOther) return;
+      // Either the entry that added it was truncated, or the peer was admitted before the log named the id's owner.
+      this.remove(replica);
+    }
+    const member: PeerMember = { nodeId, replica, address, logged: peerAddress, incarnation };
+    const persisted = this.options.host.knownAddress?.(replica);
+    // The IP address that a name once had may belong to a stranger by now, so it is only a guess.
+    if (persisted !== undefined && hasHostName(address) && !hasHostName(persisted)) member.remembered = persisted;
+    else member.told = persisted;
+    const connection = new PeerConnection(this.context, member, this.connectionEvents);
+    this.members.set(replica, member);
+    this.connections.set(replica, connection);
+    if (this.events !== undefined) connection.start();
+  }
+
+  /** Stops all events from the replica. If its removal is permanent, its next dial is refused with that reason. */
+  private remove(replica: ReplicaId): void {
+    this.members.delete(replica);
+    this.connections.get(replica)?.stop();
+    this.connections.delete(replica);
+    this.listener.drop(replica, "the node was removed");
+  }
+
+  private tick(): void {
+    for (const [replica, connection] of this.connections) connection.tick(this.listener.hasAccepted(replica));
+    this.listener.tick();
+    this.context.refusals.tick();
+    this.context.sources.tick();
+    this.persistAlone();
+    this.persistAddresses();
+  }
+
+  /** Retried on the next tick if the disk is full. */
+  private persistAlone(): void {
+    const { isAlone } = this;
+    if (isAlone !== undefined) this.tryPersist(() => this.options.host.rememberAlone(isAlone));
+  }
+
+  /** Runs a write of peer state. @returns false if the disk is full */
+  private tryPersist(write: () => void): boolean {
+    try {
+      write();
+      this.hasNoRoom = false;
+      return true;
+    } catch (error) {
+      if (!(error instanceof Error) || !isNoRoom(error)) throw error;
+      if (!this.hasNoRoom)
+        this.options.logger.warn({ reason: errorCode(error) }, "cannot persist peer state: disk is full");
+      this.hasNoRoom = true;
+      return false;
+    }
+  }
+
+  /** Checks a greeting and makes its incarnation durable: no frame passes before that (rule M1). */
+  private admit(greeting: Greeting, dialedNodeId: string | undefined): PeerMember | Refusal | undefined {
+    const overridesLog = dialedNodeId === undefined && this.overridesLog(greeting);
+    const refusal = this.check(greeting, dialedNodeId, overridesLog);
+    if (refusal !== undefined) {
+      this.context.refusals.noteSent(greeting.nodeId, refusal);
+      return refusal;
+    }
+    if (!this.remember(greeting)) return undefined;
+    if (overridesLog) this.add(greeting.replica, { ...nodeFactsOf(greeting), incarnation: 0 });
+    const member = this.members.get(greeting.replica);
+    assert(member !== undefined, "admitted peer is not a member");
+    if (member.admitted !== undefined && member.admitted !== greeting.incarnation) {
+      // Only the new incarnation will be persisted, so no frame may pass on a connection of the old one (rule M1).
+      this.listener.drop(member.replica, "the peer has a new data directory");
+      this.connections.get(member.replica)?.reset();
+    }
+    member.admitted = greeting.incarnation;
+    member.queueStore = greeting.queueStore;
+    member.sqsKey = greeting.sqsKey;
+    this.learnAddress(member, greeting.peerAddress);
+    this.options.host.onSqsKey?.(greeting.nodeId, greeting.sqsKey);
+    this.options.host.onSettingDigests?.(greeting.nodeId, greeting.settingDigests);
+    if (greeting.queueStore !== undefined) this.options.host.onQueueStore?.(greeting.nodeId, greeting.queueStore);
+    return member;
+  }
+
+  /**
+   * Adopts the address that a peer advertises, instead of dialing its old one indefinitely. Otherwise a node that knows
+   * only old addresses would stay cut off, and the next failure would leave the cluster without a leader.
+   */
+  private learnAddress(member: PeerMember, address: PeerAddress): void {
+    if (address.port === 0 || isWildcard(address.host) || isSameAddress(member.advertised, address)) return;
+    member.advertised = address;
+    this.connections.get(member.replica)?.moved();
+  }
+
+  /** The IP address at which a peer with this host name is connected. DNS may still have an earlier one, or none. */
+  linkedIp(host: string): string | undefined {
+    return this.connections.values().find(({ connectedTo }) => connectedTo === host)?.connectedAt?.host;
+  }
+
+  /** Records an address reported by another peer. The replica's own advertised address takes precedence. */
+  told(replica: ReplicaId, address: PeerAddress): void {
+    const member = this.members.get(replica);
+    if (member !== undefined && address.port > 0) member.told = address;
+  }
+
+  /**
+   * Persists, for the next start, each advertised address that differs from the logged or configured one, or else the IP
+   * address behind a name. In a rollout, DNS is stale both for this node and for the peers that restarted just before.
+   */
+  private persistAddresses(): void {
+    const { host } = this.options;
+    for (const [replica, { advertised, address, logged }] of this.members) {
+      if (advertised === undefined) continue;
+      const isKnown = isSameAddress(advertised, address) && isSameAddress(advertised, logged);
+      let persisted = isKnown ? undefined : advertised;
+      if (isKnown && hasHostName(advertised) && host.remembersGuesses?.() === true) {
+        persisted = this.connections.get(replica)?.connectedAt;
+        if (persisted === undefined) continue;
+      }
+      if (!this.tryPersist(() => host.rememberAddress?.(replica, persisted))) return;
+    }
+  }
+
+  /**
+   * Whether a greeting overrides this node's log on which node owns a replica id. A node learns its replica id only
+   * after the assignment commits, whereas log records from `settledBelow` upwards are not known to be committed.
+   *
+   * Two cases need this. If {A, B, C} becomes {C, D, E} while C is down, only nodes unknown to C have the log. And if
+   * an entry that adds X as replica 4 reaches only B, another leader may add Y (or a wiped X) as replica 4. Should that
+   * node lead, B would otherwise refuse the one node that can overwrite the entry.
+   */
+  private overridesLog({ replica, nodeId, incarnation }: Greeting): boolean {
+    if (!this.mayHaveJoined(replica)) return false;
+    const known = this.members.get(replica);
+    if (known === undefined) return this.members.size < limits.maxKnownReplicas;
+    return known.nodeId !== nodeId || (known.incarnation !== undefined && known.incarnation !== incarnation);
+  }
+
+  private check(greeting: Greeting, dialedNodeId: string | undefined, overridesLog: boolean): Refusal | undefined {
+    const { self, host } = this.options;
+    const { members, settledBelow } = this;
+    return checkGreeting(greeting, {
+      self: self(),
+      members,
+      settledBelow,
+      dialedNodeId,
+      overridesLog,
+      knownIncarnation: (replica) => host.knownIncarnation(replica),
+      liveIncarnation: (replica) => this.liveIncarnation(replica),
+    });
+  }
+
+  private onRefused({ nodeId }: PeerMember, { code, sentence }: Refusal): void {
+    if (this.refusedBy.get(nodeId) === code || this.events === undefined) return;
+    this.refusedBy.set(nodeId, code);
+    this.options.logger.warn({ peer: nodeId, code }, `a peer refused this node: ${sentence}`);
+    this.options.host.onRefused(nodeId, code, sentence);
+  }
+
+  private remember(greeting: Greeting): boolean {
+    const { host, logger } = this.options;
+    if (host.knownIncarnation(greeting.replica) === greeting.incarnation) return true;
+    try {
+      return this.tryPersist(() => host.rememberIncarnation(greeting.replica, greeting.incarnation));
+    } catch (error) {
+      logger.error({ peer: greeting.nodeId, reason: errorCode(error) }, "cannot persist a peer's incarnation");
+      return false;
+    }
+  }
+
+  private liveIncarnation(replica: ReplicaId): string | undefined {
+    return this.listener.liveIncarnation(replica) ?? this.connections.get(replica)?.liveIncarnation;
+  }
+
+  private readonly connectionEvents: ConnectionEvents = {
+    admit: (member, greeting) => {
+      const admission = this.admit(greeting, member.nodeId);
+      return admission === undefined || isRefusal(admission) ? admission : true;
+    },
+    onRefused: (member, refusal) => this.onRefused(member, refusal),
+    onConnected: (member, greeting) => {
+      this.refusedBy.delete(member.nodeId);
+      this.events?.onConnected(member.replica, nodeFactsOf(greeting));
+    },
+    onDisconnected: (member) => this.events?.onDisconnected(member.replica),
+    onUnreachable: (member) => this.options.host.onUnreachable?.(member.replica),
+  };
+
+  private readonly listenerEvents: ListenerEvents = {
+    admit: (greeting) => this.admit(greeting, undefined),
+    onAccepted: (member, source) => this.connections.get(member.replica)?.nudge(source),
+    onFrame: (member, frame) => this.events?.onFrame(member.replica, frame) ?? false,
+    onRefused: (member, refusal) => this.onRefused(member, refusal),
+  };
+}
+
+export function nodeFactsOf({ nodeId, incarnation, peerAddress, clientAddress }: PeerIdentity): NodeFacts {
+  return { nodeId, incarnation: incarnationNumber(incarnation), peerAddress, clientAddress };
+}
+
+/** Returns 0 for a malformed incarnation. */
+function incarnationNumber(text: string): number {
+  const value = Number(text);
+  return Number.isSafeInteger(value) && value > 0 ? value : 0;
+}

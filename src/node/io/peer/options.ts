@@ -1,0 +1,231 @@
+import type { X509Certificate } from "node:crypto";
+import type { Random } from "../../engine/ports.ts";
+import { limits } from "../../../core/kernel/limits.ts";
+import type { ReplicaId } from "../../../core/raft/types.ts";
+import type { RefusalLog } from "./refusals.ts";
+import type { PeerSources } from "./sources.ts";
+
+/** A host without brackets, and a port in 0…65535. */
+export interface PeerAddress {
+  readonly host: string;
+  readonly port: number;
+}
+
+/** Formats `HOST:PORT`, with brackets around an IPv6 host. */
+export function formatAddress({ host, port }: PeerAddress): string {
+  return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
+}
+
+/** Resolves a host name to addresses in order of preference. Rejects if there are none. */
+export type ResolveName = (host: string) => Promise<readonly string[]>;
+
+export const REFUSAL_CODES = [
+  "wrong_cluster",
+  "newer_protocol",
+  "unknown_protocol",
+  "wrong_target",
+  "duplicate_node",
+  "unknown_node",
+  "wiped_node",
+  "removed_node",
+] as const;
+
+export type RefusalCode = (typeof REFUSAL_CODES)[number];
+
+/** The labels of the refusal metric. Only {@link REFUSAL_CODES} are sent to the peer. */
+export const REFUSAL_REASONS = [
+  ...REFUSAL_CODES,
+  "plain",
+  "tls_off",
+  "tls_failed",
+  "no_certificate",
+  "self_signed",
+  "foreign_ca",
+  "expired",
+  "not_yet_valid",
+  "bad_certificate",
+  "wrong_certificate",
+  "bad_hello",
+  "timeout",
+  "overloaded",
+] as const;
+
+export type RefusalReason = (typeof REFUSAL_REASONS)[number];
+
+export interface PeerCredentials {
+  readonly pem: { readonly key: string; readonly cert: string; readonly ca: string };
+  /** The certificates of `pem.ca`. */
+  readonly authorities: readonly X509Certificate[];
+}
+
+export interface PeerTls {
+  /** Every step accepts TLS. `accept` still dials plain, and only `require` refuses plain. */
+  readonly step: "accept" | "dial" | "require";
+  /** Returns the same object until the credentials change. */
+  credentials(): PeerCredentials;
+}
+
+/** The identity and addresses that a node announces to its peers. */
+export interface PeerIdentity {
+  readonly clusterId: string;
+  readonly nodeId: string;
+  readonly replica: ReplicaId;
+  /** Random identity of the data directory (rule M1). */
+  readonly incarnation: string;
+  /** The address advertised to peers. */
+  readonly peerAddress: PeerAddress;
+  /** The address advertised to clients. */
+  readonly clientAddress: PeerAddress | undefined;
+  /** Describes the queue store; peers compare this text with their own. Defaults to the embedded store. */
+  readonly queueStore?: string;
+  /** The fingerprint of the node's SQS key, if it has one. */
+  readonly sqsKey?: string | undefined;
+  /** Digests of further settings that must match on all nodes. Releases up to 0.4.0 neither send nor read them. */
+  readonly settingDigests?: string | undefined;
+}
+
+/** Another node of the cluster. Its addresses are read at every dial, and change when the node moves. */
+export interface PeerMember {
+  readonly nodeId: string;
+  readonly replica: ReplicaId;
+  /** The address configured at this node's startup, or else the logged one. */
+  address: PeerAddress;
+  /** The address recorded in the log. */
+  logged?: PeerAddress;
+  /** The address that the peer advertises. Never the source of its connections, which may be a gateway. */
+  advertised?: PeerAddress | undefined;
+  /** The advertised address as relayed by other peers. */
+  told?: PeerAddress | undefined;
+  /** Where this node's previous run reached a peer that has a host name. Cleared once the peer is reached. */
+  remembered?: PeerAddress | undefined;
+  /** The IP address that the peer's latest admitted connection came from. */
+  source?: string | undefined;
+  /** The incarnation recorded in the log, if any. */
+  incarnation?: string | undefined;
+  /** The incarnation of the most recently admitted process. The fields below also come from that process. */
+  admitted?: string | undefined;
+  queueStore?: string | undefined;
+  sqsKey?: string | undefined;
+}
+
+/** The network's interface to the node that hosts it. */
+export interface PeerHost {
+  /** The incarnation under which the replica is known; undefined before the first contact. */
+  knownIncarnation(replica: ReplicaId): string | undefined;
+  /** Durable before a frame passes (rule M1). Throws on failure, which closes the connection. */
+  rememberIncarnation(replica: ReplicaId, incarnation: string): void;
+  /** The address last passed to {@link rememberAddress}, if any. */
+  knownAddress?(replica: ReplicaId): PeerAddress | undefined;
+  /** Persists an address for the next start, best effort; undefined if the log has it. Called often. */
+  rememberAddress?(replica: ReplicaId, address: PeerAddress | undefined): void;
+  /** Whether {@link rememberAddress} may get the IP address behind a name. */
+  remembersGuesses?(): boolean;
+  /** Records whether this node holds the only copy of new entries. Durable on return; throws on failure. */
+  rememberAlone(alone: boolean): void;
+  /**
+   * A peer refused this node. Called once per change of reason; `sentence` is addressed to this node's operator. The
+   * process must stop after `wiped_node`, `removed_node` and `duplicate_node`.
+   */
+  onRefused(nodeId: string, code: RefusalCode, sentence: string): void;
+  /** A round of dials through all addresses of the peer has failed. */
+  onUnreachable?(replica: ReplicaId): void;
+  /** While this returns true, handshakes go on but no frame is sent. */
+  holdsFrames?(): boolean;
+  /** Reports the queue store of an admitted peer. */
+  onQueueStore?(nodeId: string, queueStore: string): void;
+  /** Reports the fingerprint of an admitted peer's SQS key. */
+  onSqsKey?(nodeId: string, fingerprint: string | undefined): void;
+  /** Reports the digests of an admitted peer's settings. */
+  onSettingDigests?(nodeId: string, digests: string | undefined): void;
+}
+
+/** The part of pino's logger that is used here. */
+export interface PeerLogger {
+  debug(fields: object, message: string): void;
+  info(fields: object, message: string): void;
+  warn(fields: object, message: string): void;
+  error(fields: object, message: string): void;
+}
+
+export interface PeerTimings {
+  readonly dialTimeoutMs: number;
+  /** Replaces `dialTimeoutMs` for the first dial of a round if the peer was seen at another address. */
+  readonly doubtedDialTimeoutMs: number;
+  readonly resolveTimeoutMs: number;
+  readonly handshakeTimeoutMs: number;
+  /** The first wait before a redial; it doubles up to `backoffMaxMs`. Each is drawn from [half, whole). */
+  readonly backoffMinMs: number;
+  readonly backoffMaxMs: number;
+  readonly keepaliveIntervalMs: number;
+  /** An outgoing connection with this many unanswered keepalives is dead. */
+  readonly unansweredKeepalives: number;
+  /** An incoming connection that was silent for this many keepalive intervals is dead. */
+  readonly silentKeepalives: number;
+}
+
+export const peerTimings: PeerTimings = {
+  dialTimeoutMs: 2_000,
+  doubtedDialTimeoutMs: 250,
+  resolveTimeoutMs: 1_000,
+  handshakeTimeoutMs: 2_000,
+  backoffMinMs: 20,
+  backoffMaxMs: 1_000,
+  keepaliveIntervalMs: 1_000,
+  unansweredKeepalives: 5,
+  silentKeepalives: 15,
+};
+
+export interface PeerBounds {
+  readonly maxFrameBytes: number;
+  readonly maxPeerBufferBytes: number;
+  readonly maxHandshakeBytes: number;
+  readonly maxPendingHandshakes: number;
+}
+
+export const peerBounds: PeerBounds = limits;
+
+/** Counters exported as metrics. */
+export interface PeerStatistics {
+  framesSent: number;
+  framesReceived: number;
+  /** Frames dropped because the peer was disconnected or its buffer was full. */
+  framesDropped: number;
+  bytesSent: number;
+  bytesReceived: number;
+  /** Outgoing connections established after the first one to each peer. */
+  reconnects: number;
+  /** Connections closed because of an invalid frame. */
+  badFrames: number;
+  /** Handshakes that this node refused, on either side. */
+  refusals: number;
+  readonly refusalsByReason: Partial<Record<RefusalReason, number>>;
+}
+
+export function newPeerStatistics(): PeerStatistics {
+  return {
+    framesSent: 0,
+    framesReceived: 0,
+    framesDropped: 0,
+    bytesSent: 0,
+    bytesReceived: 0,
+    reconnects: 0,
+    badFrames: 0,
+    refusals: 0,
+    refusalsByReason: {},
+  };
+}
+
+/** State shared by all parts of the transport. */
+export interface PeerContext {
+  /** Returns this node's current identity. */
+  readonly self: () => PeerIdentity;
+  readonly random: Random;
+  readonly resolve: ResolveName;
+  readonly logger: PeerLogger;
+  readonly timings: PeerTimings;
+  readonly bounds: PeerBounds;
+  readonly statistics: PeerStatistics;
+  readonly tls: PeerTls | undefined;
+  readonly refusals: RefusalLog;
+  readonly sources: PeerSources;
+}

@@ -1,0 +1,57 @@
+import { limits } from "../../../core/kernel/limits.ts";
+import type { Refusal } from "./handshake.ts";
+import type { PeerLogger, PeerStatistics, RefusalReason } from "./options.ts";
+
+/** Why this node refused a connection. */
+export interface PeerFault {
+  readonly reason: RefusalReason;
+  /** Cause and remedy for this node's operator. "It" is the other end. */
+  readonly text: string;
+}
+
+const FIRST_PAUSE_MS = 10_000;
+const LONGEST_PAUSE_MS = 600_000;
+
+interface Pause {
+  readonly lengthMs: number;
+  readonly untilMs: number;
+  unlogged: number;
+}
+
+/** Counts every refusal, and logs those of one reason and source with a back-off, since a refused peer keeps dialing. */
+export class RefusalLog {
+  private readonly pauses = new Map<string, Pause>();
+
+  constructor(
+    private readonly logger: Pick<PeerLogger, "warn">,
+    private readonly statistics: PeerStatistics,
+    private readonly nowMs: () => number = () => performance.now(),
+  ) {}
+
+  /** @param peer a node id, or the address of a peer that has not identified itself */
+  note(peer: string, { reason, text }: PeerFault): void {
+    this.statistics.refusals++;
+    this.statistics.refusalsByReason[reason] = (this.statistics.refusalsByReason[reason] ?? 0) + 1;
+    const own = `${reason} ${peer}`;
+    const key = this.pauses.has(own) || this.pauses.size < limits.maxLoggedRefusals ? own : reason;
+    const pause = this.pauses.get(key);
+    if (pause !== undefined && this.nowMs() < pause.untilMs) {
+      pause.unlogged++;
+      return;
+    }
+    const lengthMs = pause === undefined ? FIRST_PAUSE_MS : Math.min(2 * pause.lengthMs, LONGEST_PAUSE_MS);
+    this.pauses.set(key, { lengthMs, untilMs: this.nowMs() + lengthMs, unlogged: 0 });
+    this.logger.warn({ peer, code: reason, times: 1 + (pause?.unlogged ?? 0), because: text }, "refused a peer");
+  }
+
+  /** Notes a refusal that the peer receives too. */
+  noteSent(peer: string, { code, sentence }: Refusal): void {
+    this.note(peer, { reason: code, text: `it was told "${sentence}"` });
+  }
+
+  /** Forgets the sources that have stopped. */
+  tick(): void {
+    for (const [key, { untilMs }] of this.pauses)
+      if (this.nowMs() > untilMs + LONGEST_PAUSE_MS) this.pauses.delete(key);
+  }
+}

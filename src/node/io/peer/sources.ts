@@ -1,0 +1,55 @@
+import { limits } from "../../../core/kernel/limits.ts";
+
+interface Handshake {
+  readonly source: string;
+  readonly hasSigned: boolean;
+}
+
+/**
+ * Shares the listener's handshake slots and CPU time among source addresses, so that strangers cannot crowd out peers.
+ * An address is familiar if this node has dialed it or admitted a peer from it. That gives priority, never trust.
+ */
+export class PeerSources {
+  /** Ordered by last use. */
+  private readonly familiar = new Set<string>();
+  /** The TLS handshakes of other addresses in this keepalive interval. */
+  private readonly started = new Map<string, number>();
+  private startedTotal = 0;
+
+  remember(address: string): void {
+    this.familiar.delete(address);
+    this.familiar.add(address);
+    const [oldest = ""] = this.familiar;
+    if (this.familiar.size > limits.maxFamiliarAddresses) this.familiar.delete(oldest);
+  }
+
+  /** Charges a TLS handshake, whose signatures run on the consensus loop's thread. @returns false beyond the budget */
+  mayStartTls(address: string): boolean {
+    if (this.familiar.has(address)) return true;
+    const count = this.started.get(address) ?? 0;
+    if (count >= limits.maxTlsHandshakesPerStranger || this.startedTotal >= limits.maxStrangerTlsHandshakes)
+      return false;
+    this.started.set(address, count + 1);
+    this.startedTotal++;
+    return true;
+  }
+
+  /** Called every keepalive interval. */
+  tick(): void {
+    this.started.clear();
+    this.startedTotal = 0;
+  }
+
+  /**
+   * Picks the handshake to close when there are too many. It prefers, in this order, an unfamiliar address, the address
+   * with the most handshakes, a silent connection, and the oldest.
+   */
+  surplus<Pending extends Handshake>(oldestFirst: readonly Pending[]): Pending | undefined {
+    const strangers = oldestFirst.filter(({ source }) => !this.familiar.has(source));
+    // A lone stranger may be a peer with a new address.
+    const bySource = Map.groupBy(strangers.length > 1 ? strangers : oldestFirst, ({ source }) => source);
+    const [busiest = []] = [...bySource.values()].sort((one, other) => other.length - one.length);
+    // The newest connection has had no time to speak.
+    return busiest.slice(0, -1).find(({ hasSigned }) => !hasSigned) ?? busiest[0];
+  }
+}

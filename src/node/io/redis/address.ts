@@ -1,0 +1,71 @@
+import { isIP } from "node:net";
+import type { HostPort } from "../../../api/text/addresses.ts";
+
+export interface RedisCredentials {
+  readonly username?: string;
+  readonly password?: string;
+}
+
+/** A certificate chain and its private key, as PEM. It must never be logged. */
+export interface ClientCertificate {
+  readonly cert: string;
+  readonly key: string;
+}
+
+/** Connection options for ioredis. */
+export interface ServerOptions extends HostPort, RedisCredentials {
+  readonly db: number;
+  readonly tls?: { readonly servername?: string } & Partial<ClientCertificate>;
+}
+
+/** How the primaries are found. The seeds are the servers in the URL. */
+export type RedisTopology =
+  | { readonly type: "cluster"; readonly seeds: readonly HostPort[] }
+  | {
+      readonly type: "sentinel";
+      readonly seeds: readonly HostPort[];
+      readonly masterName: string;
+      /** The credentials for the sentinels, which may differ from the data servers'. */
+      readonly credentials?: RedisCredentials;
+    };
+
+export interface RedisAddress {
+  /** The connection options for the first server in the URL. */
+  readonly options: ServerOptions;
+  /** The URL without credentials, for messages and logs. */
+  readonly shown: string;
+  /** Absent if the URL names a single server, without Sentinel or Cluster. */
+  readonly topology?: RedisTopology;
+  /** The name in every server's certificate, if it is not the server's host. */
+  readonly tlsName?: string;
+  /** The paths of `--redis-cert` and `--redis-key`. They may name the same file. */
+  readonly certificateFiles?: { readonly cert: string; readonly key: string };
+  /** Returns what those files hold now. */
+  readonly certificate?: () => ClientCertificate;
+  /** How many replicas must confirm a change that a failover would otherwise lose. */
+  readonly wait?: number;
+}
+
+/** The options for one of the address's servers. */
+export function optionsFor({ options, tlsName, certificate }: RedisAddress, { host, port }: HostPort): ServerOptions {
+  if (options.tls === undefined) return { ...options, host, port };
+  const { servername: _first, ...tls } = options.tls;
+  const named = { ...tls, ...serverName(tlsName ?? host) };
+  if (certificate === undefined) return { ...options, host, port, tls: named };
+  // ioredis copies these fields each time it connects, so the getters hand it a renewed certificate.
+  const renewable = {
+    ...named,
+    get cert(): string {
+      return certificate().cert;
+    },
+    get key(): string {
+      return certificate().key;
+    },
+  };
+  return { ...options, host, port, tls: renewable };
+}
+
+/** SNI does not allow IP addresses. They are only checked against the certificate. */
+export function serverName(host: string): { readonly servername?: string } {
+  return isIP(host) === 0 ? { servername: host } : {};
+}

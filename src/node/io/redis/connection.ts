@@ -1,0 +1,359 @@
+import { Redis } from "ioredis";
+import { formatHostPort, type HostPort } from "../../../api/text/addresses.ts";
+import { limits } from "../../../core/kernel/limits.ts";
+import type { PeerLogger } from "../peer/options.ts";
+import { optionsFor, type RedisAddress } from "./address.ts";
+import type { DeploymentMemory } from "./deployment.ts";
+import { isForbidden, RedisError, type RedisFailure, toRedisError, unreachable, withRemedy } from "./failures.ts";
+import { barredBy, certificateRefusal, examine, type Fitness, type RedisDurability } from "./server-checks.ts";
+import { Heartbeat } from "./heartbeat.ts";
+import { messageOf } from "./probe-connections.ts";
+import { permitted, type RedisUse } from "./permissions.ts";
+import { answerHasSubscribers } from "./quiet-tracing.ts";
+import type { Recognizer } from "./recognizer.ts";
+
+export interface RedisOptions {
+  readonly address: RedisAddress;
+  /** The name shown in `CLIENT LIST`. */
+  readonly name: string;
+  readonly log: PeerLogger;
+  readonly timings?: Partial<RedisTimings>;
+  /** What is stored there. It selects the required permissions and appears in messages. */
+  readonly keeps: RedisUse;
+  readonly clusterName: string;
+  /** What the node knows about its deployment. By default it knows nothing at first. */
+  readonly memory?: DeploymentMemory | undefined;
+  /** The class of error to throw in place of {@link RedisError}. */
+  readonly failWith?: new (code: RedisFailure, message: string) => Error;
+}
+
+export interface RedisTimings {
+  /** How long startup waits for Redis before continuing without it. */
+  readonly startMs: number;
+  /** Requests wait during this first part of an outage, in case Redis is only restarting. */
+  readonly patienceMs: number;
+  /** Heartbeat interval. `examineMs` is the interval between configuration checks. */
+  readonly beatMs: number;
+  readonly examineMs: number;
+  /** Heartbeat timeout. */
+  readonly silenceMs: number;
+  /** Maximum reconnect delay. */
+  readonly maxBackOffMs: number;
+  /** Retry delay for a failed configuration check, for example while Redis is loading. */
+  readonly againMs: number;
+  /** How long a write waits for replicas. WAIT blocks its connection, and thus the heartbeat. */
+  readonly waitMs: number;
+  /** How long shutdown waits for calls in flight. */
+  readonly drainMs: number;
+  /** How long a promoted primary must be unreachable before a node follows sentinels that have missed its promotion. */
+  readonly lostPrimaryMs: number;
+}
+
+export const TIMINGS: RedisTimings = {
+  startMs: 2_000,
+  patienceMs: 5_000,
+  beatMs: 1_000,
+  examineMs: 5_000,
+  silenceMs: 5_000,
+  maxBackOffMs: 2_000,
+  againMs: 250,
+  waitMs: 1_000,
+  drainMs: 1_000,
+  lostPrimaryMs: limits.lostPrimaryMs,
+};
+
+export type RedisArgument = string | number | Buffer;
+
+/**
+ * What a command does. `read`: it is safe to repeat, so a lost reply is a definite failure. `change`: a lost reply means
+ * `outcome_unknown`. `kept`: a change that also waits for the replicas of `--redis-wait`.
+ */
+export type Effect = "read" | "change" | "kept";
+
+/** Sends commands for one key. Each goes to a new result of `next`. */
+export type Send<T> = (next: () => Redis) => Promise<T>;
+
+/**
+ * The connection to one primary.
+ *
+ * It is in one of three states. Away: Redis does not answer. Unfit: Redis is reachable, but its settings or permissions
+ * are unsuitable, or it belongs to another deployment. Usable: requests are sent, and the checks are repeated periodically.
+ * A missed heartbeat closes the connection and fails all calls in flight. Commands are never resent.
+ */
+export class RedisConnection {
+  readonly redis: Redis;
+  readonly shown: string;
+  /** Undefined while Redis is away. */
+  fitness: Fitness | undefined;
+  /** The first attempt to connect has ended. */
+  isTried = false;
+  /** Start of the current outage; infinite while Redis is usable. */
+  awaySinceMs = performance.now();
+  private readonly timings: RedisTimings;
+  private readonly heartbeat: Heartbeat;
+  private readonly examining: ReturnType<typeof setInterval>;
+  private again: ReturnType<typeof setTimeout> | undefined;
+  private isExamining = false;
+  /** The permission check has passed on this connection. */
+  private isAllowed = false;
+  /** The last examination on this connection found a primary of this node's deployment. */
+  private isAdmitted = false;
+  /** `SELECT` failed, so this connection is on the wrong database. */
+  private isOnWrongDatabase = false;
+  private hasAnswered = false;
+  private why = "it does not answer";
+  /** Number of calls in flight. */
+  private running = 0;
+  private onDrained: (() => void) | undefined;
+  private isClosed = false;
+  /** Counts the sockets, because WAIT covers only the writes of its own. */
+  private socket = 0;
+  /** The WAIT that has not been sent yet. */
+  private nextWait: Promise<number> | undefined;
+
+  /** Starts to connect. @param onChange runs when the state or its reason changes */
+  constructor(
+    private readonly options: RedisOptions,
+    readonly server: HostPort,
+    private readonly recognizer: Recognizer,
+    private readonly onChange: (isBack: boolean) => void,
+  ) {
+    answerHasSubscribers();
+    const { shown, topology } = options.address;
+    this.shown = topology === undefined ? shown : `Redis at ${formatHostPort(server)}`;
+    this.timings = { ...TIMINGS, ...options.timings };
+    this.redis = new Redis({ ...this.clientOptions(), enableAutoPipelining: true });
+    this.heartbeat = new Heartbeat(this.redis, this.timings);
+    this.redis.on("error", (error: Error & { command?: { name?: string } }) => {
+      this.failed(error);
+      if (error.command?.name !== "select") return;
+      // ioredis would otherwise continue on database 0.
+      this.isOnWrongDatabase = true;
+      this.redis.disconnect(true);
+    });
+    this.redis.on("close", () => this.lost("the connection was closed"));
+    this.redis.on("ready", () => void this.examine());
+    this.redis.connect().catch(() => {});
+    this.heartbeat.start();
+    this.examining = setInterval(() => void this.examine(), this.timings.examineMs);
+  }
+
+  /** The durability of Redis's current settings, or the weakest level while they are unknown. */
+  get durability(): RedisDurability {
+    return this.fitness?.durability ?? "redis_memory";
+  }
+
+  /** Options for opening a connection to the same instance. */
+  clientOptions() {
+    const { address, name } = this.options;
+    const { maxBackOffMs } = this.timings;
+    return {
+      ...optionsFor(address, this.server),
+      connectionName: name,
+      lazyConnect: true,
+      connectTimeout: 2_000,
+      disconnectTimeout: 200,
+      // The ready check reconnects in a loop if INFO is forbidden. `examine` replaces it.
+      enableReadyCheck: false,
+      // A command in flight may have run when the connection breaks. Only its caller knows whether a retry is safe.
+      enableOfflineQueue: false,
+      autoResendUnfulfilledCommands: false,
+      maxRetriesPerRequest: 0,
+      retryStrategy: (attempt: number) =>
+        Math.min(maxBackOffMs, 20 * 2 ** Math.min(attempt, 10)) * (0.5 + Math.random() / 2),
+    };
+  }
+
+  /** The last known reason why Redis is unusable. */
+  get reason(): string {
+    const { options, topology } = this.options.address;
+    const rejection = certificateRefusal(this.why);
+    if (rejection !== undefined) return `it ${rejection}`;
+    const reason = withRemedy(this.why, options.tls !== undefined);
+    if (topology === undefined || this.hasAnswered || !/ECONN|ETIMEDOUT|ENOTFOUND|UNREACH|not answer/.test(reason))
+      return reason;
+    const setting = topology.type === "cluster" ? "cluster-announce-ip" : "replica-announce-ip";
+    return `${reason}; Redis announces this address, so behind NAT check its ${setting}`;
+  }
+
+  /** Why Redis stays unusable until its settings or the node's change, with the remedy. */
+  get misconfiguration(): string | undefined {
+    if (this.fitness?.refusal !== undefined && !this.fitness.isTransient) return this.fitness.refusal;
+    return barredBy(this.why, this.shown);
+  }
+
+  /** Whether requests fail at once. A replica or a foreign server that is named as a primary is about to be promoted or replaced. */
+  get isRefused(): boolean {
+    const { fitness } = this;
+    return fitness?.refusal !== undefined && !(fitness.isTransient && this.options.address.topology !== undefined);
+  }
+
+  /** Why `kept` commands are refused. Their WAITs would time out, and hold up receives and acks. */
+  get shortage(): string | undefined {
+    const { wait = 0 } = this.options.address;
+    const replicas = this.fitness?.replicas ?? wait;
+    if (replicas >= wait) return undefined;
+    return `${this.shown} has ${replicas} of the ${wait} replicas that --redis-wait demands: bring them back, or lower it.`;
+  }
+
+  /** Also checks the client's status, which changes before the `close` event. */
+  get isUsable(): boolean {
+    return this.awaySinceMs === Number.POSITIVE_INFINITY && this.redis.status === "ready";
+  }
+
+  /** The error for a request that cannot be sent. */
+  outage(): RedisError {
+    const refusal = this.fitness?.refusal;
+    return refusal === undefined ? unreachable(this.shown, this.reason) : new RedisError("store_unavailable", refusal);
+  }
+
+  /**
+   * @param isAsking the server is importing the key's slot, and serves it only right after ASKING
+   * @throws an error for {@link explained}
+   */
+  async send<T>(send: Send<T>, effect: Effect, isAsking: boolean): Promise<T> {
+    const { redis, socket } = this;
+    const wait = effect === "kept" ? (this.options.address.wait ?? 0) : 0;
+    if (wait > 0 && this.shortage !== undefined) throw new RedisError("store_unavailable", this.shortage);
+    this.running += 1;
+    try {
+      const reply = await send(() => {
+        if (isAsking) redis.asking().catch(() => {});
+        return redis;
+      });
+      if (wait === 0 || ((await this.confirmations(wait)) >= wait && socket === this.socket)) return reply;
+      void this.examine();
+      throw new RedisError(
+        "outcome_unknown",
+        `${this.shown} has applied the change, but fewer than ${wait} replicas confirmed it, so a failover may undo it.`,
+      );
+    } finally {
+      this.running -= 1;
+      if (this.running === 0) this.onDrained?.();
+    }
+  }
+
+  /** Turns a failure of Redis into a {@link RedisError}. */
+  explained(error: unknown, effect: Effect): unknown {
+    if (error instanceof RedisError) return error;
+    const failure = toRedisError(error, effect !== "read", this.shown);
+    if (failure === undefined) return error;
+    const message = messageOf(error);
+    // Reconnect: after a failover the host name may resolve to the new primary.
+    if (message.startsWith("READONLY")) this.redis.disconnect(true);
+    // The ACL has changed. Recheck it, so that later errors name the missing permission.
+    if (isForbidden(message)) {
+      this.isAllowed = false;
+      void this.examine();
+    }
+    return failure;
+  }
+
+  /** Waits up to `drainMs` for the calls in flight. */
+  async close(drainMs: number): Promise<void> {
+    this.isClosed = true;
+    clearInterval(this.examining);
+    clearTimeout(this.again);
+    this.awaySinceMs = Number.NEGATIVE_INFINITY;
+    this.why = "this node is shutting down";
+    if (this.running > 0 && drainMs > 0) {
+      const { promise, resolve } = Promise.withResolvers<void>();
+      const timer = setTimeout((this.onDrained = resolve), drainMs);
+      await promise;
+      clearTimeout(timer);
+    }
+    this.heartbeat.stop();
+    this.redis.disconnect();
+  }
+
+  /** How many replicas have all writes whose replies have arrived. The replies of one turn share a WAIT. */
+  private confirmations(wanted: number): Promise<number> {
+    return (this.nextWait ??= new Promise((resolve) => setImmediate(resolve)).then(() => {
+      this.nextWait = undefined;
+      return this.redis.wait(wanted, this.timings.waitMs).catch(() => 0);
+    }));
+  }
+
+  private async examine(): Promise<void> {
+    if (this.isExamining || this.isClosed || this.isOnWrongDatabase || this.redis.status !== "ready") return;
+    this.isExamining = true;
+    const { redis, shown, options, socket } = this;
+    let isAgain = true;
+    try {
+      const before = this.fitness;
+      const found = await examine(redis, shown, options.address.topology?.type);
+      const allowed = this.isAllowed ? found : await permitted(redis, found, shown, options);
+      const fitness = await this.admitted(allowed);
+      // The cast undoes type narrowing: the connection may have been closed during the await.
+      if (this.isClosed as boolean) return;
+      if (socket !== this.socket) return;
+      this.isAllowed ||= allowed === found && found.refusal === undefined;
+      this.isAdmitted = fitness.refusal === undefined;
+      this.fitness = fitness;
+      this.isTried = this.hasAnswered = true;
+      if (fitness.refusal !== undefined) this.unfit(fitness.refusal, before?.refusal);
+      else this.back(before);
+      isAgain = this.shortage !== undefined || (fitness.isTransient && !this.isRefused);
+    } catch (error) {
+      this.failed(error instanceof Error ? error : new Error(String(error)));
+    } finally {
+      this.isExamining = false;
+      clearTimeout(this.again);
+      if (isAgain && !this.isClosed) this.again = setTimeout(() => void this.examine(), this.timings.againMs);
+    }
+  }
+
+  private async admitted(fitness: Fitness): Promise<Fitness> {
+    if (fitness.refusal !== undefined) return fitness;
+    const refusal = await this.recognizer.admit(this.redis, this.server, this.shown, this.isAdmitted);
+    // The node starts all the same, because the right server may come back, and locks do not need it.
+    return refusal === undefined ? fitness : { ...fitness, refusal, isTransient: true, isForeign: true };
+  }
+
+  private back(before: Fitness | undefined): void {
+    const { log } = this.options;
+    const { durability } = this;
+    if (before?.durability !== durability && durability === "redis_memory") {
+      log.warn(
+        { redis: this.shown, durability },
+        "this Redis may lose acknowledged writes when it stops: set appendonly yes, appendfsync always or everysec, and no-appendfsync-on-rewrite no",
+      );
+    }
+    for (const notice of this.fitness?.notices ?? [])
+      if (before?.notices.includes(notice) !== true) log.warn({ redis: this.shown }, notice);
+    if (this.shortage !== undefined && before?.replicas !== this.fitness?.replicas)
+      log.warn({ redis: this.shown }, this.shortage);
+    if (this.awaySinceMs === Number.POSITIVE_INFINITY) return;
+    this.awaySinceMs = Number.POSITIVE_INFINITY;
+    log.info({ redis: this.shown, durability }, `${this.options.keeps} are kept in Redis`);
+    this.onChange(true);
+  }
+
+  private unfit(refusal: string, before: string | undefined): void {
+    this.awaySinceMs = Math.min(this.awaySinceMs, performance.now());
+    this.why = refusal;
+    if (refusal !== before)
+      this.options.log.error({ redis: this.shown }, `Redis is unsuitable for ${this.options.keeps}: ${refusal}`);
+    this.onChange(false);
+  }
+
+  private failed(error: Error): void {
+    // That error's message is about ioredis options, which operators cannot set.
+    this.why = error.name === "MaxRetriesPerRequestError" ? "it does not answer" : error.message;
+    this.isTried = true;
+    this.onChange(false);
+  }
+
+  private lost(reason: string): void {
+    this.fitness = undefined;
+    this.isAllowed = false;
+    this.isAdmitted = false;
+    this.isOnWrongDatabase = false;
+    this.socket += 1;
+    if (this.awaySinceMs !== Number.POSITIVE_INFINITY) return;
+    this.awaySinceMs = performance.now();
+    this.why = reason;
+    this.options.log.warn({ redis: this.shown, reason }, `lost the connection to Redis for ${this.options.keeps}`);
+    this.onChange(false);
+  }
+}

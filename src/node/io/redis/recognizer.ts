@@ -1,0 +1,155 @@
+import type { Redis } from "ioredis";
+import { formatHostPort, type HostPort } from "../../../api/text/addresses.ts";
+import { optionsFor } from "./address.ts";
+import { readSlots, slotOf } from "./cluster-slots.ts";
+import type { RedisOptions } from "./connection.ts";
+import {
+  acceptedAmong,
+  type DeploymentMemory,
+  hasKnownNodes,
+  type Inspected,
+  isKnownServer,
+  type KnownDeployment,
+  NO_DEPLOYMENT,
+  serversOf,
+  type Verdict,
+} from "./deployment.ts";
+import { type ProbeConnections, messageOf, type RedisShard } from "./probe-connections.ts";
+import { type FoundMark, markKey, readMark, writeMark } from "./mark.ts";
+import { factsOfPairs, ifAllowed } from "./server-checks.ts";
+
+/**
+ * Tells this node's Redis deployment from others (rule U7). The locators ask it about each layout that a server reports,
+ * and each connection asks it about its own server, because an address can change hands at any time.
+ */
+export class Recognizer {
+  /** Says which permission the user lacks to read the mark, if so. */
+  warning: string | undefined;
+  private readonly memory: DeploymentMemory;
+  private readonly key: string;
+
+  constructor(
+    private readonly options: RedisOptions,
+    private readonly probes: ProbeConnections,
+  ) {
+    this.memory = options.memory ?? { known: NO_DEPLOYMENT, isReadOnly: false };
+    this.key = markKey(options.clusterName);
+  }
+
+  get known(): KnownDeployment {
+    return this.memory.known;
+  }
+
+  /** The servers that the deployment had when this node last saw it. */
+  get knownServers(): readonly HostPort[] {
+    return this.memory.known.shards.flat();
+  }
+
+  /** Finds out whose deployment has these shards. @param source the server that reported them */
+  async inspect(source: HostPort, shards: readonly RedisShard[]): Promise<Inspected> {
+    const { address } = this.options;
+    if (hasKnownNodes(this.memory.known, shards)) return { source, shards, verdict: "own" };
+    try {
+      const holder = this.holderOfMark(shards);
+      if (holder === undefined) throw new Error(`the slot of ${this.key} has no primary`);
+      const [greeting = [], found] = await this.probes.ask(optionsFor(address, holder), (redis) =>
+        Promise.all([ifAllowed(redis.call("HELLO") as Promise<readonly unknown[]>), this.read(redis)]),
+      );
+      const isReplica = factsOfPairs(greeting)["role"] === "replica";
+      return { source, shards, verdict: this.verdictOf(found), markId: found?.id, isReplica };
+    } catch (error) {
+      return { source, shards, verdict: "unreadable", failure: messageOf(error) };
+    }
+  }
+
+  /** Picks the layouts of this node's deployment from those of all servers that answer. */
+  accepted<Layout extends Inspected>(layouts: readonly Layout[]): Layout[] {
+    const { topology } = this.options.address;
+    return topology === undefined ? [] : acceptedAmong(layouts, this.memory.known, topology);
+  }
+
+  /** Records the servers of an accepted layout. */
+  remember({ shards, verdict }: Inspected, epoch?: number): void {
+    // An unchecked address from a sentinel is not recorded, because later checks would trust it as a known server.
+    if (verdict === "unreadable" && this.options.address.topology?.type !== "cluster") return;
+    this.memory.known = { ...this.memory.known, shards: shards.map(serversOf), epoch };
+  }
+
+  /** Why this node does not use a layout, if it has accepted none. */
+  refusalOf({ source, shards, verdict, failure }: Inspected): string {
+    const server = formatHostPort(this.holderOfMark(shards) ?? source);
+    if (verdict === "unreadable") return `this node cannot check that ${server} is its own Redis: ${failure}`;
+    if (verdict !== "new") return this.foreignSentence(server);
+    return "the servers in --redis lead to different Redis deployments, and this node cannot tell which is its own: remove the others from --redis";
+  }
+
+  /**
+   * Checks the server behind a connection, and marks the deployment if it lacks the mark.
+   *
+   * @param wasAdmitted the same connection has passed before, so a missing mark was deleted, as by FLUSHALL
+   * @returns why the server must not be used, or undefined
+   * @throws if Redis is temporarily unable to answer
+   */
+  async admit(redis: Redis, server: HostPort, shown: string, wasAdmitted: boolean): Promise<string | undefined> {
+    const { topology } = this.options.address;
+    if (topology?.type === "cluster") return this.admitToCluster(redis, server, shown);
+    const found = await this.read(redis);
+    if (found === undefined) return undefined;
+    const verdict = this.verdictOf(found);
+    const isFlushed = wasAdmitted && found.id === undefined;
+    const isInPlace = topology === undefined || isKnownServer(this.memory.known, server);
+    const isRefused = verdict === "foreign" || (verdict === "blank" && !isInPlace);
+    if (isRefused && !isFlushed) return `${this.foreignSentence(shown)}.`;
+    await this.mark(redis, found, shown);
+    return undefined;
+  }
+
+  private async admitToCluster(redis: Redis, server: HostPort, shown: string): Promise<string | undefined> {
+    const { shards } = await readSlots(redis, server);
+    const { verdict } = await this.inspect(server, shards);
+    if (verdict !== "own") return `${shown} is not part of the Redis Cluster that this node has used.`;
+    const holder = this.holderOfMark(shards);
+    if (holder === undefined || formatHostPort(holder) !== formatHostPort(server)) return undefined;
+    // The slot may be moving. The next examination tries again.
+    const found = await this.read(redis).catch(() => undefined);
+    if (found !== undefined) await this.mark(redis, found, shown);
+    return undefined;
+  }
+
+  private async read(redis: Redis): Promise<FoundMark | undefined> {
+    const { address } = this.options;
+    const { markId } = this.memory.known;
+    const found = await readMark(redis, this.key, markId);
+    // Another connection may have learned the node's id meanwhile, and this answer says nothing about that id.
+    if (markId !== this.memory.known.markId) return this.read(redis);
+    const remedy = `ACL SETUSER ${address.options.username ?? "default"} '~${this.key}'`;
+    this.warning = found ? undefined : `${address.shown} hides the key by which nodes recognize it: ${remedy}`;
+    return found;
+  }
+
+  private async mark(redis: Redis, found: FoundMark, shown: string): Promise<void> {
+    const { memory, options } = this;
+    if (memory.isReadOnly || (found.isListed && found.id !== undefined)) return;
+    const own = memory.known.markId;
+    const markId = own === undefined && found.id !== undefined ? found.id : await writeMark(redis, this.key, own);
+    if (markId === undefined) return;
+    if (own === undefined) memory.known = { ...memory.known, markId };
+    else if (!found.isListed) options.log.warn({ redis: shown }, "Redis has lost its data, and is used as it is now");
+  }
+
+  private verdictOf(found: FoundMark | undefined): Verdict {
+    if (found === undefined || this.memory.known.markId === undefined) return "new";
+    if (found.isListed) return "own";
+    return found.isBlank ? "blank" : "foreign";
+  }
+
+  private holderOfMark(shards: readonly RedisShard[]): HostPort | undefined {
+    const slot = slotOf(this.key);
+    return shards.find(({ slots }) => slots?.some(([first, last]) => first <= slot && slot <= last) ?? true)?.primary;
+  }
+
+  private foreignSentence(server: string): string {
+    const command = `HSET ${this.key} ${this.memory.known.markId} 1`;
+    return `${server} is not the Redis that this node has used: correct --redis, or accept it as the successor by running ${command} there`;
+  }
+}

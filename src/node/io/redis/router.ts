@@ -1,0 +1,301 @@
+import type { Redis } from "ioredis";
+import { formatHostPort, type HostPort } from "../../../api/text/addresses.ts";
+import type { Sender } from "../../../core/kernel/interrupt.ts";
+import { StartError } from "../../../core/kernel/start-error.ts";
+import { ClusterLocator } from "./cluster-locator.ts";
+import { slotOf, SLOTS } from "./cluster-slots.ts";
+import {
+  type Effect,
+  type RedisArgument,
+  RedisConnection,
+  type RedisOptions,
+  type RedisTimings,
+  type Send,
+  TIMINGS,
+} from "./connection.ts";
+import { detourOf, RedisError, unreachable } from "./failures.ts";
+import { ProbeConnections, type Locator, type RedisShard, type ServerProblem } from "./probe-connections.ts";
+import type { LuaFunction } from "./lua-function.ts";
+import { Recognizer } from "./recognizer.ts";
+import { Sentinels } from "./sentinels.ts";
+import { type RedisDurability, weakest } from "./server-checks.ts";
+
+/** ioredis has these methods, but its type definitions omit them. */
+interface Evaluating {
+  evalshaBuffer(sha1: string, keys: number, ...inputs: RedisArgument[]): Promise<unknown>;
+  evalBuffer(lua: string, keys: number, ...inputs: RedisArgument[]): Promise<unknown>;
+}
+
+/** How often a request tries again while its slot moves or its primary is replaced. */
+const RETRY_MS = 50;
+const LATE = "The change waited too long for Redis, and could have undone a later one. It had no effect.";
+
+/**
+ * Sends each command to the primary of its key: the one server, the primary that the sentinels name, or the owner of
+ * the slot in a Cluster. A request waits up to `patienceMs` into an outage, and then goes to the primary of that time.
+ *
+ * A command is sent again only if Redis has said that it did not run (rule Q2). That rules out the modes of ioredis 6.
+ * Its Cluster resends a command whose reply was lost, and with pipelining it does not follow a moved slot. Its Sentinel
+ * mode keeps writing to a replaced primary, or with `failoverDetector` can stop reconnecting.
+ */
+export class RedisRouter {
+  /** The latest layout. */
+  shards: readonly RedisShard[] = [];
+  /** The connections to the primaries of {@link shards}, in the same order. */
+  primaries: readonly RedisConnection[] = [];
+  /** What went wrong when the layout was last asked for. */
+  serverProblems: readonly ServerProblem[] = [];
+  /** How many primaries have left the layout. */
+  replaced = 0;
+  readonly isCluster: boolean;
+  readonly probes: ProbeConnections;
+  readonly recognizer: Recognizer;
+  readonly timings: RedisTimings;
+  private readonly locator: Locator | undefined;
+  private readonly connections = new Map<string, RedisConnection>();
+  /** The connection to each slot's primary. Without a Cluster, every key has slot 0. */
+  private readonly owners: (RedisConnection | undefined)[];
+  /** The connections that redirections have named since the last layout, which may not list them yet. */
+  private readonly named = new Set<RedisConnection>();
+  private readonly createdAtMs = performance.now();
+  private locateAtMs = 0;
+  private timer: ReturnType<typeof setInterval> | undefined;
+  private isClosed = false;
+  private readonly waiting = new Set<() => void>();
+  private readonly listeners: ((isBack: boolean) => void)[] = [];
+
+  constructor(readonly options: RedisOptions) {
+    const { address, name } = options;
+    const { topology } = address;
+    const follow = (shards: readonly RedisShard[]): void => this.follow(shards);
+    this.timings = { ...TIMINGS, ...options.timings };
+    this.probes = new ProbeConnections(name);
+    this.recognizer = new Recognizer(options, this.probes);
+    this.isCluster = topology?.type === "cluster";
+    this.owners = Array.from({ length: this.isCluster ? SLOTS : 1 }, () => undefined);
+    this.locator =
+      topology?.type === "sentinel"
+        ? new Sentinels(address, topology, this.probes, this.recognizer, this.timings.lostPrimaryMs, follow)
+        : topology && new ClusterLocator(address, topology.seeds, this.probes, this.recognizer, follow);
+  }
+
+  /** The durability of the weakest usable primary, or `redis_memory` if none is usable. */
+  get durability(): RedisDurability {
+    let found: RedisDurability | undefined;
+    for (const each of this.connections.values()) if (each.isUsable) found = weakest(each.durability, found);
+    return found ?? "redis_memory";
+  }
+
+  /** How many replicas have confirmed each successful `kept` command. Undefined if none has to. */
+  get replicas(): number | undefined {
+    return this.options.address.wait || undefined;
+  }
+
+  /** Why there is no layout. */
+  get reason(): string {
+    return this.serverProblems.map(({ text }) => text).join("; ") || "it does not answer";
+  }
+
+  /**
+   * Connects, and waits for the first results. An unreachable Redis does not prevent the node from starting.
+   *
+   * @throws {StartError} if Redis is reachable but misconfigured
+   */
+  async start(): Promise<void> {
+    const { address, log, keeps } = this.options;
+    if (this.locator === undefined) this.follow([{ primary: address.options, replicas: [] }]);
+    else {
+      await this.locate();
+      this.timer = setInterval(() => this.tick(), this.timings.againMs);
+    }
+    const deadlineMs = performance.now() + this.timings.startMs;
+    while (this.primaries.some(({ isTried }) => !isTried) && performance.now() < deadlineMs) await this.changed();
+    const refused =
+      this.primaries.length === 0 ? this.serverProblems.find(({ kind }) => kind === "refusal") : undefined;
+    if (refused !== undefined) throw new StartError(`${address.shown} is unusable, because ${refused.text}.`);
+    for (const { misconfiguration } of this.primaries) if (misconfiguration) throw new StartError(misconfiguration);
+    const away = this.primaries.filter(({ isUsable, fitness }) => !isUsable && fitness?.isForeign !== true);
+    for (const { shown, reason } of this.primaries.length === 0 ? [{ ...address, reason: this.reason }] : away) {
+      log.warn(
+        { redis: shown, reason },
+        `Redis for ${keeps} is unreachable: requests that need it fail until it is back`,
+      );
+    }
+  }
+
+  /**
+   * Registers a listener for changes of the connections. `isBack`: keys are served again, possibly by another server
+   * and in an earlier state. A moved slot is no change, because its keys move with it.
+   */
+  onChange(listener: (isBack: boolean) => void): void {
+    this.listeners.push(listener);
+  }
+
+  /** Whether such a command would be sent at once. */
+  isUsable(key: string, effect: Effect = "read"): boolean {
+    const connection = this.ownerOf(key);
+    return connection?.isUsable === true && (effect !== "kept" || connection.shortage === undefined);
+  }
+
+  /**
+   * Runs a Lua script by its hash, and sends its text if the server has not cached it.
+   *
+   * @param sender the script is not sent once it is late, for example after a wait for the connection (rule Q5)
+   * @throws {RedisError}
+   */
+  run(
+    what: LuaFunction,
+    keys: readonly string[],
+    inputs: readonly RedisArgument[],
+    effect: Effect,
+    sender?: Sender,
+  ): Promise<unknown> {
+    return this.route(keys[0] ?? "", effect, async (connected) => {
+      const next = (): Redis => {
+        if (sender?.isLate === true) throw new RedisError("store_unavailable", LATE);
+        return connected();
+      };
+      try {
+        return await (next() as unknown as Evaluating).evalshaBuffer(what.sha1, keys.length, ...keys, ...inputs);
+      } catch (error) {
+        if (!(error instanceof Error) || !error.message.startsWith("NOSCRIPT")) throw error;
+        return (next() as unknown as Evaluating).evalBuffer(what.lua, keys.length, ...keys, ...inputs);
+      }
+    });
+  }
+
+  /** Runs one plain command on one key. @throws {RedisError} */
+  query<T>(key: string, command: (redis: Redis, key: string) => Promise<T>, effect: Effect = "read"): Promise<T> {
+    return this.route(key, effect, (next) => command(next(), key));
+  }
+
+  /** Rejects new calls and drains those in flight. */
+  async close(): Promise<void> {
+    this.isClosed = true;
+    clearInterval(this.timer);
+    this.probes.close();
+    await Promise.all([...this.connections.values()].map((each) => each.close(this.timings.drainMs)));
+  }
+
+  private ownerOf(key: string): RedisConnection | undefined {
+    return this.owners[this.isCluster ? slotOf(key) : 0];
+  }
+
+  private async route<T>(key: string, effect: Effect, send: Send<T>): Promise<T> {
+    const { patienceMs } = this.timings;
+    const startedAtMs = performance.now();
+    /** The server that is importing the key's slot. */
+    let importer: HostPort | undefined;
+    for (let detours = 0; ;) {
+      const connection = importer === undefined ? this.ownerOf(key) : this.redirectedTo(importer);
+      if (connection?.isUsable !== true) {
+        const sinceMs = Math.min(startedAtMs, connection === undefined ? this.createdAtMs : connection.awaySinceMs);
+        const isOver = performance.now() - sinceMs >= patienceMs || connection?.isRefused === true || this.isClosed;
+        if (isOver) throw this.reported(connection?.outage() ?? this.unowned(key));
+        // After a redirection to a foreign server, only a new layout leads back.
+        if (connection?.fitness?.isForeign === true) this.locateAtMs = 0;
+        await this.changed();
+        continue;
+      }
+      try {
+        return await connection.send(send, effect, importer !== undefined);
+      } catch (error) {
+        const failure = connection.explained(error, effect);
+        const detour = this.locator && !this.isClosed ? detourOf(error, connection.server) : undefined;
+        if (detour === undefined || performance.now() - startedAtMs >= patienceMs) throw this.reported(failure);
+        importer = detour.type === "ask" ? detour.to : undefined;
+        if (detour.type === "moved") this.owners[slotOf(key)] = this.redirectedTo(detour.to);
+        if (detour.type !== "ask") this.locateAtMs = 0;
+        // Two servers can point at each other for a moment.
+        if (detour.type === "later" || ++detours > 2) await this.changed();
+      }
+    }
+  }
+
+  private unowned(key: string): RedisError {
+    const { shown } = this.options.address;
+    if (this.primaries.length === 0) return unreachable(shown, this.reason);
+    return new RedisError("store_unavailable", `${shown} has no primary for slot ${slotOf(key)}: assign all slots.`);
+  }
+
+  private reported(error: unknown): unknown {
+    const { failWith } = this.options;
+    return failWith && error instanceof RedisError ? new failWith(error.code, error.message) : error;
+  }
+
+  private tick(): void {
+    const isWhole = this.primaries.length > 0 && this.primaries.every(({ isUsable }) => isUsable);
+    if (!isWhole || performance.now() >= this.locateAtMs) void this.locate();
+  }
+
+  private async locate(): Promise<void> {
+    // Sentinels are polled more often: a Cluster redirects a misrouted command, but a replaced primary would run it.
+    this.locateAtMs = performance.now() + (this.isCluster ? this.timings.examineMs : this.timings.beatMs);
+    this.serverProblems = (await this.locator?.locate()) ?? [];
+  }
+
+  private follow(shards: readonly RedisShard[]): void {
+    if (this.isClosed) return;
+    const before = this.primaries;
+    const served = this.servedSlots();
+    this.shards = shards;
+    this.owners.fill(undefined);
+    this.primaries = shards.map(({ primary, slots = [[0, 0]] }) => {
+      const connection = this.connectionTo(primary);
+      for (const [first, last] of slots) this.owners.fill(connection, first, last + 1);
+      return connection;
+    });
+    for (const [key, connection] of this.connections) {
+      if (this.primaries.includes(connection) || this.named.has(connection)) continue;
+      this.connections.delete(key);
+      // Under Sentinel, the old primary would confirm writes that are about to be discarded.
+      void connection.close(this.isCluster ? this.timings.drainMs : 0);
+    }
+    this.named.clear();
+    const gone = before.filter((connection) => !this.primaries.includes(connection));
+    if (gone.length === 0) {
+      // A repair gives the slots of a lost primary to those that remain, and no connection changes.
+      if (this.servedSlots() > served) this.tell(true);
+      return;
+    }
+    this.replaced += gone.length;
+    const primaries = shards.map(({ primary }) => formatHostPort(primary));
+    this.options.log.warn({ redis: this.options.address.shown, primaries }, "the primaries of Redis have changed");
+    this.tell(this.isCluster);
+  }
+
+  private servedSlots(): number {
+    const usable = new Set([...this.connections.values()].filter(({ isUsable }) => isUsable));
+    return this.owners.reduce((sum, owner) => sum + Number(owner !== undefined && usable.has(owner)), 0);
+  }
+
+  private redirectedTo(server: HostPort): RedisConnection | undefined {
+    if (this.isClosed) return undefined;
+    const connection = this.connectionTo(server);
+    this.named.add(connection);
+    return connection;
+  }
+
+  private connectionTo(server: HostPort): RedisConnection {
+    const key = formatHostPort(server);
+    const connection =
+      this.connections.get(key) ?? new RedisConnection(this.options, server, this.recognizer, (is) => this.tell(is));
+    this.connections.set(key, connection);
+    return connection;
+  }
+
+  /** Resolves at the next change of a connection, or soon. */
+  private async changed(): Promise<void> {
+    const { promise, resolve } = Promise.withResolvers<void>();
+    this.waiting.add(resolve);
+    const timer = setTimeout(resolve, RETRY_MS);
+    await promise;
+    clearTimeout(timer);
+    this.waiting.delete(resolve);
+  }
+
+  private tell(isBack: boolean): void {
+    for (const resolve of this.waiting) resolve();
+    if (!this.isClosed) for (const listener of this.listeners) listener(isBack);
+  }
+}

@@ -1,0 +1,19 @@
+import { CONTINUITY_LEVEL } from "../../../core/kernel/feature-level.ts";
+import { clusterLevel } from "../cluster/level-gate.ts";
+import type { NodeContext, Subsystem } from "../subsystem.ts";
+import { accessMetrics } from "./metrics.ts";
+import { tokenOperations } from "./operations.ts";
+
+/** Bounds how long a wait or a connection outlives its token. */
+const TICK_MS = 100;
+
+/** Bearer tokens. */
+export function openAccess(context: NodeContext): Subsystem {
+  const { gate } = context;
+  return {
+    handlers: (register) => tokenOperations(register, gate?.store, clusterLevel(context, CONTINUITY_LEVEL)),
+    metrics: gate && accessMetrics(gate),
+    tick: gate && (() => gate.tick()),
+    tickMs: TICK_MS,
+  };
+}

@@ -1,0 +1,295 @@
+import type { EngineEvents } from "../../engine/engine-host.ts";
+import { systemClock } from "../../io/clocks.ts";
+import type { PeerStatistics } from "../../io/peer/options.ts";
+import { EventLoopTurns } from "../../io/turns.ts";
+import { assert } from "../../../core/kernel/assert.ts";
+import { ChurnSet } from "../../../core/kernel/churn.ts";
+import { FIRST_FEATURE_LEVEL } from "../../../core/kernel/feature-level.ts";
+import type { Interrupt } from "../../../core/kernel/interrupt.ts";
+import type { Steps } from "../../../core/kernel/steps.ts";
+import type { ReplicaId } from "../../../core/raft/types.ts";
+import type { SegmentedLog } from "../../../core/wal/log.ts";
+import type { ApplicationOptions, CreateApplication } from "../application.ts";
+import { type AssembledNode, assembleNode, type NodeCore, type NodePorts, type NodeServices } from "./assemble-node.ts";
+import { CatchUp, describeBehind } from "../cluster/catch-up.ts";
+import { warnOfLargeNumbers } from "../cluster/first-numbers.ts";
+import { CONTROL_GROUP } from "../cluster/group-kinds.ts";
+import { logLevelHold } from "../cluster/level-log.ts";
+import { nodeStatistics } from "../cluster/node-report.ts";
+import { StopWait } from "../cluster/stop-wait.ts";
+import type { NodeConfiguration } from "../configuration.ts";
+import { Absences, TICK_MS } from "../dispatch/absences.ts";
+import type { Run } from "../dispatch/handler.ts";
+import { createRun } from "../dispatch/run.ts";
+import { endWaits } from "../dispatch/waits.ts";
+import type { HttpServer } from "../http-server.ts";
+import type { Logger } from "../running-node.ts";
+import { openSqs, type SqsParts } from "../sqs/open.ts";
+import type { StartProgress } from "../startup/start-progress.ts";
+import { runWithPauses } from "../startup/starting.ts";
+import { verifyPages } from "../startup/verify-pages.ts";
+import type { NodeContext } from "../subsystem.ts";
+import { loggedEvents } from "../telemetry/engine-log.ts";
+import { HttpStatistics } from "../telemetry/http-statistics.ts";
+import { LeaderChangeLogger, logInternalError } from "../telemetry/logging.ts";
+import { Metrics } from "../telemetry/metrics.ts";
+import type { OtlpTracer } from "../telemetry/tracing/otlp-tracer.ts";
+
+/** The steps of a start that may wait. */
+export type StartSteps<Result> = Steps<Result, Promise<unknown>>;
+
+type Ports = NodePorts<Promise<unknown>>;
+
+export interface ServingPorts extends Omit<Ports, "configuration" | "clock" | "engine" | "events" | "services"> {
+  readonly configuration: NodeConfiguration;
+  readonly engine: Omit<Ports["engine"], "scheduler"> & { readonly log: SegmentedLog };
+  /** The data directory, for messages. */
+  readonly path: string;
+  readonly peerStatistics: PeerStatistics;
+  readonly http: HttpServer;
+  readonly createApp: CreateApplication;
+  readonly progress: StartProgress;
+  readonly tracer?: OtlpTracer | undefined;
+  /** Aborts loading. */
+  readonly signal: AbortSignal | undefined;
+  services(core: NodeCore): StartSteps<Omit<NodeServices, "counters">>;
+  /** May add subsystems, whose handlers and metrics the application then includes. */
+  application(node: AssembledNode): OwnApplication;
+  /** Called after a fatal error. The node must then be stopped. @param source set if the error lacks advice */
+  fail(error: Error, source?: "disk" | "turn"): void;
+}
+
+/** The part of the HTTP application that depends on the node's files and sockets. */
+export interface OwnApplication extends Pick<
+  ApplicationOptions,
+  "allowedHosts" | "intake" | "backups" | "assets" | "dashboard"
+> {
+  readonly sqs?: Pick<SqsParts, "key" | "keyConflict">;
+  readonly wrapRun?: (run: Run) => Run;
+}
+
+interface Running extends AssembledNode {
+  readonly stopWait: StopWait;
+  readonly catchUp: CatchUp;
+}
+
+const SUBSYSTEM_TICK_MS = 250;
+/** How long a shutdown lets requests in flight finish before it closes their connections. */
+const DRAIN_MS = 2_000;
+/** After this much of that time, it cancels the requests that still wait. The rest is for their replies. */
+const WAIT_MS = 1_500;
+/** A restarted node waits this many election timeouts for a shard's leader before it is ready without that shard. */
+const ELECTIONS_OF_PATIENCE = 4;
+
+/**
+ * Runs an assembled node on the event loop, behind its HTTP application, until it stops gracefully. It opens no file and
+ * no socket itself, so the simulated cluster runs it too.
+ */
+export class ServingNode {
+  private readonly turns = new EventLoopTurns();
+  private readonly waits = new ChurnSet<Interrupt>();
+  private readonly counters: NonNullable<NodeContext["counters"]>;
+  private readonly leaderChanges: LeaderChangeLogger;
+  /** Set once a planned stop turns requests away. */
+  private isStopping = false;
+  private core: NodeCore | undefined;
+  private running: Running | undefined;
+
+  constructor(private readonly ports: ServingPorts) {
+    this.leaderChanges = new LeaderChangeLogger(ports.log, ports.configuration.nodeId);
+    const statistics = (): ReturnType<typeof nodeStatistics> => {
+      assert(this.core !== undefined, "counters are read after the engine is built");
+      return nodeStatistics({ ...this.core, peers: ports.peerStatistics, log: ports.engine.log, loop: this.turns });
+    };
+    this.counters = { http: new HttpStatistics(), statistics };
+  }
+
+  /** Undefined until the node has started. */
+  get context(): NodeContext | undefined {
+    return this.running?.context;
+  }
+
+  /** Loads the groups and opens the subsystems. @throws {SnapshotFormatError} or a system error */
+  load(): Promise<AssembledNode> {
+    const { ports, turns } = this;
+    const steps = assembleNode({
+      ...ports,
+      clock: systemClock,
+      engine: { ...ports.engine, scheduler: turns },
+      events: this.events(),
+      services: (core) => this.services(core),
+      report: (core) => ({
+        ...ports.report(core),
+        levels: core.engine.features,
+        isShortOfMemory: core.engine.memory.isShort,
+        missingDiskBytes: core.engine.disk.reserve.missingBytes,
+        isWaitingToStop: this.running?.stopWait.isWaiting === true,
+        behind: this.running?.catchUp.behind(systemClock.monotonicMs()),
+      }),
+    });
+    return runWithPauses(steps, ports.signal);
+  }
+
+  /** Starts the turns and answers requests. The caller connects the engine to its peers next. */
+  serve(node: AssembledNode): void {
+    const { ports, turns } = this;
+    const { context, subsystems, opened } = node;
+    const stopWait = subsystems.add(new StopWait(context, opened.ledger.service?.host));
+    const app = ports.createApp(this.applicationOptions(node));
+    this.running = { ...node, stopWait, catchUp: this.finishLoading(context) };
+    ports.http.answerWith((request, server) => app.fetch(request, server));
+    for (const { tick, tickMs = SUBSYSTEM_TICK_MS } of subsystems.all) if (tick) turns.every(tickMs, tick);
+    turns.start(() => this.turn(node));
+  }
+
+  /** Keeps serving while a stop would cost a majority, for at most `limitMs`. */
+  async waitToStop(limitMs: number): Promise<void> {
+    await this.running?.stopWait.begin(limitMs);
+  }
+
+  /**
+   * Transfers leadership, drains the requests and ends the turns. The caller then closes what `onClose` has collected.
+   *
+   * @param isBroken whether the node has had a fatal error, after which it hands nothing over
+   */
+  async stop(isBroken: () => boolean): Promise<void> {
+    this.leaderChanges.stop();
+    if (this.running !== undefined) {
+      const { context, subsystems, stopWait } = this.running;
+      const { http, engine } = this.ports;
+      const handOver = async (): Promise<void> => {
+        if (!isBroken()) await context.groups.handOver((replica) => engine.network.isConnected(replica));
+      };
+      await stopWait.end();
+      // Transfer leadership while still accepting requests, so that clients see only a short delay.
+      await handOver();
+      if (!isBroken()) await subsystems.finish();
+      this.isStopping = !isBroken();
+      await subsystems.refuse();
+      const stopTimer = systemClock.after(WAIT_MS, () => endWaits(this.waits));
+      await http.stop(DRAIN_MS);
+      stopTimer();
+      await context.groups.cancelsSent();
+      if (!isBroken()) await subsystems.leave();
+      // Another stopping node may have transferred leadership here in the meantime.
+      await handOver();
+    }
+    this.turns.stop();
+  }
+
+  private events(): EngineEvents {
+    const { configuration, log } = this.ports;
+    const nodeIdOf = (replica: ReplicaId): string | undefined => this.context?.group.nodeIdOf(replica);
+    return {
+      ...loggedEvents(configuration, this.ports.path, log, nodeIdOf),
+      failed: (error) => this.ports.fail(error, "disk"),
+      groupStopped: (group, stop) => {
+        assert(this.core !== undefined, "groups are opened before they run");
+        const { message, reason, index } = this.core.groups.stopped(group, stop);
+        log.error({ group, index, reason }, message);
+        if (group === CONTROL_GROUP) this.context?.group.stopped();
+      },
+      leaderChanged: (group, term, leader, wasHandedOver) => {
+        this.leaderChanges.changed({ group, term, leader: nodeIdOf(leader), wasHandedOver });
+        this.running?.opened.dashboard.monitor?.leaderChanged();
+      },
+    };
+  }
+
+  private *services(core: NodeCore): StartSteps<NodeServices> {
+    this.core = core;
+    const { configuration, log, onClose } = this.ports;
+    const { engine, groups } = core;
+    const machine = core.group.state;
+    const startsAtOne = configuration.numbersFrom === "1";
+    engine.features.policy = {
+      hold: configuration.holdLevel,
+      controlLevel: () => machine.featureLevel,
+      isFirstLevelDue: () =>
+        machine.featureLevel === FIRST_FEATURE_LEVEL &&
+        groups.stopOf(CONTROL_GROUP) === undefined &&
+        engine.features.lagging(groups.control.raft.configuration, engine.self, FIRST_FEATURE_LEVEL + 1) === 0,
+      wallMs: () => (startsAtOne ? 0 : systemClock.wallMs()),
+    };
+    onClose(logLevelHold(engine.features, log));
+    if (startsAtOne) onClose(warnOfLargeNumbers(machine, log));
+    return { ...(yield* this.ports.services(core)), counters: this.counters };
+  }
+
+  private applicationOptions(node: AssembledNode): ApplicationOptions {
+    const { configuration, tracer, log } = this.ports;
+    const { context, subsystems, opened } = node;
+    const { group, gate } = context;
+    const { sqs: keys, wrapRun = (run) => run, ...own } = this.ports.application(node);
+    const sqs = openSqs({
+      ...keys,
+      store: opened.queues.store,
+      clusterId: context.identity.clusterId,
+      gate,
+      publicUrl: configuration.sqsUrl,
+      hasEncryptedDisks: configuration.hasEncryptedDisks,
+    });
+    const unlabelledRequests = (): number => gate?.unlabelledRequests ?? 0;
+    return {
+      ...own,
+      run: wrapRun(createRun([...subsystems.all, sqs])),
+      metrics: new Metrics(
+        { ...this.counters, status: group.status, spans: tracer?.counts, unlabelledRequests },
+        subsystems.all.flatMap(({ metrics }) => metrics ?? []),
+      ),
+      statistics: this.counters.http,
+      absences: watchAbsences(node, log),
+      waits: this.waits,
+      isStopping: () => this.isStopping,
+      cache: opened.cache.api,
+      sqs: sqs.credentials,
+      access: gate,
+      status: group.status,
+      onInternalError: logInternalError(log),
+      onTracedError: (code, route, traceId) => log.debug({ code, route, trace_id: traceId }, "request failed"),
+      tracer,
+    };
+  }
+
+  /** Starts what a node does after its start: the shards' catch-up, and the verification of their old pages. */
+  private finishLoading({ engine, groups }: NodeCore): CatchUp {
+    const { configuration, progress, onClose } = this.ports;
+    const isUp = (replica: ReplicaId): boolean => replica === groups.control.raft.self || engine.isConnected(replica);
+    const catchUp = new CatchUp(() => groups.all, isUp, ELECTIONS_OF_PATIENCE * configuration.electionTimeoutMs);
+    progress.begin(() => {
+      const behind = catchUp.behind(systemClock.monotonicMs());
+      const { control } = groups;
+      if (catchUp.isDone && control.ingress.isRegistered) progress.end();
+      if (control.raft.leader === 0) return undefined;
+      const { appliedIndex, lastIndex } = control.raft.log;
+      if (control.ingress.isRegistered) return behind.length === 0 ? undefined : behind.map(describeBehind).join("; ");
+      return control.isApplying ? `the locks are catching up, at entry ${appliedIndex} of ${lastIndex}` : undefined;
+    });
+    const { checkpoints } = engine.snapshots.store;
+    const isReplaying = (): boolean => catchUp.behind(systemClock.monotonicMs()).length > 0;
+    if (checkpoints !== undefined) onClose(verifyPages(checkpoints, isReplaying, (error) => this.ports.fail(error)));
+    return catchUp;
+  }
+
+  /** Stops the node on a broken invariant, so that it cannot give wrong answers. */
+  private turn({ context, subsystems }: AssembledNode): number {
+    try {
+      return context.engine.pacedTurn();
+    } catch (error) {
+      this.turns.stop();
+      context.group.break();
+      void subsystems.refuse();
+      this.ports.fail(error instanceof Error ? error : new Error(String(error)), "turn");
+      return Number.POSITIVE_INFINITY;
+    }
+  }
+}
+
+function watchAbsences({ context, subsystems, opened }: AssembledNode, log: Logger): Absences {
+  const absences = new Absences(systemClock, (pausedMs) =>
+    log.info({ paused_ms: pausedMs }, "this node did not run for a while, so it refuses the writes that waited"),
+  );
+  subsystems.add({ tick: () => absences.tick(context.groups.control.raft.leader !== 0), tickMs: TICK_MS });
+  opened.cache.host.onAbsence = (event) => absences.missed(event);
+  return absences;
+}

@@ -1,0 +1,99 @@
+import { CacheHost } from "../../engine/cache/cache-host.ts";
+import { EngineCache } from "../../engine/cache/engine-cache.ts";
+import { OriginCache } from "../../engine/cache/origin-cache.ts";
+import { systemRandom } from "../../io/crypto/random.ts";
+import { CLIENT_LEVEL, CORRECTIONS_LEVEL, WORKER_LEVEL } from "../../../core/kernel/feature-level.ts";
+import { sleep } from "../promises.ts";
+import { cacheBacking } from "./backing.ts";
+import { CacheApi } from "./cache-api.ts";
+import { DEFAULT_CACHE } from "../configuration.ts";
+import type { NodeContext, Subsystem } from "../subsystem.ts";
+import { loanOperations } from "./loan-operations.ts";
+import { cacheMetrics } from "./metrics.ts";
+import { cacheOperations } from "./operations.ts";
+import { SlowClients } from "./slow-clients.ts";
+
+/** How long a stopping node waits for the near caches, and then for its write-backs. */
+const LEAVE_MS = 1_000;
+const POLL_MS = 5;
+
+const EXCLUDED =
+  "this node was unresponsive for too long and was excluded from the cache: values held only here are lost, as are its counts of rate limits";
+const SLOW_CLIENT =
+  "a near cache has delayed a write: unblock the client's event loop, or call close() before it exits";
+
+export interface CacheSubsystem extends Subsystem {
+  readonly api: CacheApi;
+  readonly host: CacheHost;
+}
+
+/** Connects a node's cache to its engine, its store or origin, and the API. */
+export function openCache(context: NodeContext): CacheSubsystem {
+  const { configuration, clock, engine, groups, group, cacheStore, loanMark, log } = context;
+  const { maxEntries, maxBytes } = configuration.cache ?? DEFAULT_CACHE;
+  const bounds = { maxEntries, maxBytes };
+  const machine = group.state;
+  const host = new CacheHost(
+    {
+      bounds,
+      clock,
+      leaseMs: context.cacheLeaseMs,
+      random: systemRandom,
+      group: groups.control,
+      roster: () => machine.roster.current,
+      backing: cacheStore && cacheBacking(cacheStore.store, () => machine.featureLevel >= CORRECTIONS_LEVEL),
+      loanMark,
+      onExcluded: (values) => log.warn({ values }, EXCLUDED),
+    },
+    engine,
+  );
+  machine.roster.onChange = (roster) => host.rosterChanged(roster);
+  engine.addComponent(host);
+  const backend =
+    cacheStore?.store.servedBy === "origin"
+      ? new OriginCache(host, { ...bounds, origin: cacheStore.store, nowMs: () => clock.monotonicMs() })
+      : new EngineCache(host, bounds);
+  const api = new CacheApi(backend, cacheStore?.router, {
+    clock,
+    ring: () => host.ring,
+    isReadOnly: backend instanceof OriginCache,
+    mayFill: () => machine.featureLevel >= CLIENT_LEVEL,
+    namesFills: () => machine.featureLevel >= WORKER_LEVEL,
+  });
+  const slowClients = new SlowClients(clock);
+  host.node.loans.onSlow = (client = "unnamed") => {
+    slowClients.add(client);
+    log.warn({ client }, SLOW_CLIENT);
+  };
+  return {
+    api,
+    host,
+    handlers(register) {
+      cacheOperations(register, api, configuration.nodeId);
+      loanOperations(register, api, host, host.node.loans.counts, slowClients);
+    },
+    metrics: cacheMetrics(api, host.node.loans),
+    refuse: () => stopLending(host),
+    leave: () => leave(host),
+  };
+}
+
+/**
+ * Call before the connections close, because clients need them to give up their leases. Otherwise writes would wait for
+ * those leases to expire.
+ */
+async function stopLending(host: CacheHost): Promise<void> {
+  host.stopLending();
+  await waitUntil(() => host.node.loans.clients === 0);
+}
+
+/** Writes lines back and leaves the roster, so that other nodes need not wait for this node's lease to expire. */
+async function leave(host: CacheHost): Promise<void> {
+  host.leave();
+  await waitUntil(() => host.hasLeft);
+}
+
+async function waitUntil(isDone: () => boolean): Promise<void> {
+  const deadlineMs = performance.now() + LEAVE_MS;
+  while (!isDone() && performance.now() < deadlineMs) await sleep(POLL_MS);
+}

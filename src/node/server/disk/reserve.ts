@@ -1,0 +1,50 @@
+import type { CheckpointSize } from "../../engine/snapshots/reclaiming.ts";
+import type { DiskSpace } from "../../io/disk/disk-space.ts";
+import { limits } from "../../../core/kernel/limits.ts";
+
+export interface Reserve {
+  readonly bytes: number;
+  /** How much must become free before the node takes new data again, or 0 while it does. */
+  readonly missingBytes: number;
+  /** How much unused space the node should give back to the file system, or 0 while it has plenty. */
+  readonly wantedBytes: number;
+  /** Whether the queues take so much of the disk that a drain would free it. */
+  readonly isBacklogLarge: boolean;
+}
+
+/** Two checkpoints are kept while the next is written. They share their pages, but each has its own copy of the rest. */
+const STATE_COPIES = 3;
+/** Without this cap, a very small volume would never take any data. */
+const MAX_DRAIN_SHARE = 1 / 4;
+const LARGE_BACKLOG_SHARE = 1 / 4;
+/** A refusal ends only this far above the reserve, so that it does not begin and end with every check. */
+const RESUME_FACTOR = 1.125;
+/** Reclaiming begins early, so that unused space rarely causes a refusal, and aims beyond the point at which it began. */
+const RECLAIM_FROM_FACTOR = 2;
+const RECLAIM_TO_FACTOR = 3;
+
+/** Decides how much of a disk is kept for draining and for the next checkpoints (rule D12). */
+export function reserveOf(
+  { freeBytes, totalBytes }: DiskSpace,
+  groups: readonly CheckpointSize[],
+  wasMissing: boolean,
+): Reserve {
+  const drainBytes = Math.min(limits.drainReserveBytes, MAX_DRAIN_SHARE * totalBytes);
+  const checkpointBytes = groups.reduce((sum, size) => sum + STATE_COPIES * size.stateBytes + size.newPageBytes, 0);
+  // One group is built at a time, and its replay keeps the new pages in a temporary file.
+  const buildBytes = Math.max(0, ...groups.map((size) => size.newPageBytes));
+  const bytes = Math.ceil(drainBytes + checkpointBytes + buildBytes);
+  const missingBytes = wasMissing || freeBytes < bytes ? Math.max(0, Math.ceil(RESUME_FACTOR * bytes) - freeBytes) : 0;
+  const wantedBytes = freeBytes < RECLAIM_FROM_FACTOR * bytes ? RECLAIM_TO_FACTOR * bytes - freeBytes : 0;
+  const backlogBytes = groups.reduce((sum, size) => sum + size.backlogBytes, 0);
+  return { bytes, missingBytes, wantedBytes, isBacklogLarge: backlogBytes >= LARGE_BACKLOG_SHARE * totalBytes };
+}
+
+/**
+ * Whether the new pages fit into the checkpoint and a replay's temporary file. A build that does not would stop the log.
+ * The state in memory is left out: it reuses the space of the checkpoint that the build deletes first. Counting it could
+ * block the only build that frees the disk.
+ */
+export function fitsCheckpoint({ freeBytes }: DiskSpace, { newPageBytes }: CheckpointSize): boolean {
+  return 2 * newPageBytes <= freeBytes;
+}

@@ -1,0 +1,198 @@
+import { ApiError } from "../../../api/errors.ts";
+import { isLongPoll, type Operation } from "../../../api/operation.ts";
+import type { ChurnSet } from "../../../core/kernel/churn.ts";
+import type { Interrupt } from "../../../core/kernel/interrupt.ts";
+import { limits } from "../../../core/kernel/limits.ts";
+import type { AccessGate } from "../access/gate.ts";
+import { overLimit } from "../access/refusals.ts";
+import type { TokenShare } from "../access/token-share.ts";
+import type { Intake } from "../memory/intake.ts";
+import { HttpStatistics } from "../telemetry/http-statistics.ts";
+import { hasSpans, parseTraceparent, type RequestTrace, type Tracer } from "../telemetry/tracing/trace.ts";
+import { type Absences, lateError } from "./absences.ts";
+import type { Requester, Run } from "./handler.ts";
+import type { Endpoint, Exchange } from "./exchange.ts";
+import { validated } from "./validate.ts";
+
+export interface DispatcherOptions {
+  /** Finds and calls the handler of an operation. */
+  readonly run: Run;
+  /** Enables token checks. */
+  readonly access?: AccessGate | undefined;
+  readonly statistics?: HttpStatistics;
+  /** Bounds the bytes of the requests under way. The transports consult it, because they know the sizes. */
+  readonly intake?: Intake | undefined;
+  /** Enables the refusal of late writes. */
+  readonly absences?: Absences | undefined;
+  /** Is kept equal to the HTTP requests that may wait. A connection ends its own requests when the node stops. */
+  readonly waits?: ChurnSet<Interrupt>;
+  /** Whether the node turns requests away because it was told to stop. */
+  readonly isStopping?: () => boolean;
+  /** Enables spans. */
+  readonly tracer?: Tracer | undefined;
+  /** Receives unexpected errors. The client sees only `internal`. */
+  readonly onInternalError?: (error: unknown, route: string, traceId?: string) => void;
+  /** Receives the other errors of requests that are part of a trace. */
+  readonly onTracedError?: ((code: string, route: string, traceId: string) => void) | undefined;
+}
+
+/** The limit on ordinary requests in flight. The remaining tenth is reserved (rule R9). */
+export const UNRESERVED_REQUESTS = limits.maxPendingRequests * 0.9;
+/** The nginx status for a client that disconnected before the reply. It is only counted, never sent. */
+const CLIENT_CLOSED_REQUEST = 499;
+
+type AnyExchange = Exchange<{ readonly status: number }>;
+
+/**
+ * Takes every request of every transport from its arrival to its reply. A transport only translates: see
+ * {@link Exchange}. The first refusal wins, in this order: the token and its role, the token's share of the node, the
+ * node's limit on requests, the input, a late write, and then the token's grants and rate.
+ */
+export class Dispatcher {
+  readonly access: AccessGate | undefined;
+  readonly statistics: HttpStatistics;
+  readonly intake: Intake | undefined;
+  readonly absences: Absences | undefined;
+  readonly waits: ChurnSet<Interrupt> | undefined;
+  private readonly run: Run;
+
+  constructor(private readonly options: DispatcherOptions) {
+    this.access = options.access;
+    this.absences = options.absences;
+    this.waits = options.waits;
+    this.intake = options.intake;
+    this.statistics = options.statistics ?? new HttpStatistics();
+    this.run = this.guard(options.run);
+  }
+
+  get isTracing(): boolean {
+    return this.options.tracer !== undefined;
+  }
+
+  /** Whether only the reserved capacity is left. */
+  get isBusy(): boolean {
+    return this.statistics.inFlight > UNRESERVED_REQUESTS;
+  }
+
+  /** Whether the node has capacity for a request that is already counted as in flight. */
+  hasRoomFor({ reserved }: Operation): boolean {
+    return this.statistics.inFlight <= (reserved === undefined ? UNRESERVED_REQUESTS : limits.maxPendingRequests);
+  }
+
+  /**
+   * Serves one request, and never rejects. It awaits only steps that are asynchronous: that saves time, and the
+   * requests of a connection reach their handlers in the order of their arrival.
+   */
+  async dispatch<Reply extends { readonly status: number }>(exchange: Exchange<Reply>): Promise<Reply> {
+    const { operation, statistics: counters } = exchange.endpoint;
+    let trace = this.startSpan(exchange);
+    let share: TokenShare | undefined;
+    let error: ApiError | undefined;
+    let reply: Reply;
+    this.statistics.inFlight++;
+    try {
+      exchange.screen?.();
+      const requester = this.authenticate(exchange, trace);
+      exchange.requester = requester instanceof Promise ? await requester : requester;
+      share = exchange.requester?.rights?.share;
+      if (share?.begin(operation) === false) throw overLimit("maxTokenRequests");
+      exchange.check();
+      if (!this.hasRoomFor(operation)) throw overLimit("maxPendingRequests");
+      const read = exchange.read();
+      const fields = read instanceof Promise ? await read : read;
+      trace ??= this.startSpan(exchange);
+      const input = exchange.validInput ?? validated(operation.input, fields);
+      exchange.isWaiting = isLongPoll(operation, input);
+      const held = this.hold(exchange, input);
+      if (held !== undefined) {
+        await held;
+        if (exchange.sender !== undefined && (exchange.isAbandoned || exchange.sender.isLate)) throw lateError();
+      }
+      const output = this.execute(exchange, input, trace);
+      reply = exchange.succeed(output instanceof Promise ? await output : output);
+    } catch (thrown) {
+      const traceId = trace?.traceId ?? parseTraceparent(exchange.traceparent)?.traceId;
+      error = this.report(thrown, exchange, traceId);
+      reply = exchange.fail(error, traceId);
+    } finally {
+      this.statistics.inFlight--;
+      share?.end();
+      exchange.end();
+    }
+    const status =
+      reply.status >= 503 && this.isCutShort(exchange, reply.status) ? CLIENT_CLOSED_REQUEST : reply.status;
+    counters.observe(status, performance.now() - exchange.startMs, exchange.isWaiting);
+    trace?.end(status, error?.code);
+    return reply;
+  }
+
+  /** Counts a request that a fast path has answered within one call, so that it was never in flight. */
+  countShortcut({ statistics }: Endpoint, hasToken: boolean, hasTls: boolean, durationMs: number): void {
+    statistics.observe(200, durationMs);
+    this.statistics.insecureRequests.add(hasToken, hasTls);
+  }
+
+  /** Logs and counts a failure. @returns what the client is told */
+  report(thrown: unknown, request: { readonly label: string }, traceId?: string): ApiError {
+    if (!(thrown instanceof ApiError)) {
+      this.options.onInternalError?.(thrown, request.label, traceId);
+      return new ApiError("internal");
+    }
+    if (traceId !== undefined) this.options.onTracedError?.(thrown.code, request.label, traceId);
+    this.statistics.countRefusal(thrown);
+    return thrown;
+  }
+
+  /** Whether a request failed because its client left or the node stops as planned. Neither is a server error. */
+  private isCutShort(exchange: AnyExchange, status: number): boolean {
+    if (status === 504 && exchange.isAbandoned) return true;
+    return (status === 503 || status === 504) && this.options.isStopping?.() === true;
+  }
+
+  /** Gives a write that could undo a later one its `sender` (rule Q5). @throws {ApiError} if it is late already */
+  private hold(exchange: AnyExchange, input: unknown): Promise<void> | undefined {
+    const { absences } = this;
+    if (absences === undefined) return undefined;
+    const { overwrites: declared } = exchange.endpoint.operation;
+    // The cast is safe: the input has passed the operation's schema.
+    const overwrites = declared === true || declared?.(input as never) === true;
+    if (overwrites) {
+      exchange.sender = absences.senderOf(exchange);
+      if (exchange.sender.isLate) throw lateError();
+    }
+    return exchange.hold?.(absences, overwrites);
+  }
+
+  private guard(run: Run): Run {
+    return this.access?.guard(run) ?? run;
+  }
+
+  private startSpan(exchange: AnyExchange): RequestTrace | undefined {
+    const { tracer } = this.options;
+    if (tracer === undefined || exchange.isShortcut === true) return undefined;
+    const { operation, attributes } = exchange.endpoint;
+    if (!hasSpans(operation.name)) return undefined;
+    return tracer.start(operation.name, exchange.traceparent, exchange.tracestate, attributes);
+  }
+
+  private authenticate(exchange: AnyExchange, trace?: RequestTrace): Requester | Promise<Requester> | undefined {
+    if (trace !== undefined) return trace.run(this.authenticate.bind(this, exchange, undefined));
+    const { operation } = exchange.endpoint;
+    const { token, proof } = exchange;
+    // A health check over HTTP needs neither a token nor TLS, so it does not count. Every request of a connection does.
+    if (exchange.address === undefined || operation.access.role !== "none") {
+      this.statistics.insecureRequests.add((token ?? proof) !== undefined, exchange.hasTls);
+    }
+    if (exchange.address === undefined) return exchange.requester;
+    const address = exchange.address.bind(exchange);
+    return proof === undefined
+      ? this.access?.authenticate(operation, token, address)
+      : this.access?.authenticateProof(operation, proof, address);
+  }
+
+  private execute(exchange: AnyExchange, input: unknown, trace?: RequestTrace): unknown {
+    if (trace !== undefined) return trace.run(this.execute.bind(this, exchange, input, undefined));
+    const { handler } = exchange;
+    return exchange.execute(input, handler === undefined ? this.run : this.guard(handler));
+  }
+}

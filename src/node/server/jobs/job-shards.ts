@@ -1,0 +1,147 @@
+import { ApiError } from "../../../api/errors.ts";
+import type { NodeClock } from "../../io/clocks.ts";
+import { type AnswerOf, isEmpty, type JobQuestion } from "../../../core/jobs/questions.ts";
+import { JOBS_LEVEL, LEVEL_0_5 } from "../../../core/kernel/feature-level.ts";
+import type { CancelSignal } from "../../../core/kernel/interrupt.ts";
+import { type JobBatch, runJobs } from "../../../core/queue/jobs.ts";
+import { shardOf } from "../../../core/ring/shard-of.ts";
+import { Observers } from "../cluster/observers.ts";
+import type { ChangeOptions } from "../queues/backend.ts";
+import { hasLevel, query, reachLevel, submit } from "../queues/embedded/shard-client.ts";
+import type { HostedShard } from "../queues/embedded/shard-machines.ts";
+import { IdleWorkers, type WorkSource } from "./idle-workers.ts";
+
+/** A node without a replica applies no entry that could wake a wait, so it asks the leader this often. */
+const POLL_MS = 100;
+/** Nothing wakes a wait if its replica installs a snapshot or leaves the shard, so it also looks this often. */
+const RECHECK_MS = 1_000;
+
+/** The job queues in the shards, as one node reaches them. A prefix decides the shard. */
+export class JobShards {
+  /** The queues that requests wait for, by `PREFIX:QUEUE`. */
+  private readonly watched = new Map<string, { revision: number; readonly listener: () => void }>();
+  private readonly observers: Observers;
+  private readonly idle: IdleWorkers;
+  private isClosed = false;
+
+  constructor(
+    private readonly shards: readonly HostedShard[],
+    private readonly clock: NodeClock,
+  ) {
+    const { watched } = this;
+    const observe = (queue: string, listener: () => void): (() => void) => {
+      watched.set(queue, { revision: 0, listener });
+      return () => void watched.delete(queue);
+    };
+    this.observers = new Observers({ revision: (queue) => this.revisionOf(queue), observe }, clock);
+    this.idle = new IdleWorkers(clock);
+    for (const { machine } of shards) {
+      machine.onJobQueueChanged = (queue) => {
+        const watch = watched.get(queue);
+        if (watch === undefined) return;
+        watch.revision++;
+        watch.listener();
+      };
+    }
+  }
+
+  /** @returns the encoded results @throws {QueueError} */
+  async execute(
+    batch: Omit<JobBatch, "type">,
+    { idempotencyKey, requestId, sender }: ChangeOptions,
+  ): Promise<Uint8Array> {
+    return (await submit(this.shard(batch.prefix), runJobs, batch, { idempotencyKey, sender }, requestId)).bytes;
+  }
+
+  /** @throws {QueueError} */
+  async ask<Asked extends JobQuestion>(
+    prefix: string,
+    question: Asked,
+    shard: HostedShard = this.shard(prefix),
+  ): Promise<AnswerOf<Asked["type"]>> {
+    await reachLevel(shard, JOBS_LEVEL);
+    // A worker concludes from an answer to this question that it may claim shares.
+    if (question.type === "backlog" && !(await hasLevel(shard, LEVEL_0_5))) throw new ApiError("feature_level");
+    return (await query(shard, { type: "jobs", prefix, question }, "jobs")).answer as AnswerOf<Asked["type"]>;
+  }
+
+  /** Puts the question to every shard. */
+  askAll<Asked extends JobQuestion>(question: Asked): Promise<AnswerOf<Asked["type"]>[]> {
+    return Promise.all(this.shards.map((shard) => this.ask("", question, shard)));
+  }
+
+  /** Asks until the answer is not empty. After the first read barrier, the entries that this node applies wake it. */
+  async wait(
+    prefix: string,
+    question: JobQuestion & { readonly queue: string },
+    waitMs: number,
+    signal: CancelSignal | undefined,
+  ): Promise<AnswerOf<JobQuestion["type"]>> {
+    const { clock } = this;
+    const shard = this.shard(prefix);
+    const queue = `${prefix}:${question.queue}`;
+    const untilMs = clock.monotonicMs() + waitMs;
+    let answer = await this.ask(prefix, question);
+    const isOfWorker = question.type === "work" || question.type === "backlog";
+    if (isOfWorker && "isReady" in answer && !this.isClosed) {
+      const watched = this.workSource(prefix, question.queue);
+      const worker = { wallMs: question.wallMs, sinceMs: untilMs - waitMs, untilMs, signal };
+      const jobs = await this.idle.wait(queue, watched, worker, answer);
+      const woken = { isReady: jobs > 0, nextDueMs: 0 };
+      return answer.type === "work" ? { type: "work", ...woken, isSooner: false } : { type: "backlog", ...woken, jobs };
+    }
+    while (isEmpty(answer) && !this.isClosed && clock.monotonicMs() < untilMs) {
+      const restMs = Math.min(untilMs - clock.monotonicMs(), shard.isElsewhere() ? POLL_MS : RECHECK_MS);
+      await this.observers.wait(queue, { after: this.revisionOf(queue), waitMs: Math.ceil(restMs), signal });
+      if (this.isClosed) break;
+      answer = await this.askAgain(prefix, question);
+    }
+    return answer;
+  }
+
+  /** Ends all waits. */
+  close(): void {
+    this.isClosed = true;
+    this.observers.close();
+    this.idle.close();
+  }
+
+  /** Reads the local replica without a barrier, if this node has one. */
+  private async askAgain<Asked extends JobQuestion>(prefix: string, question: Asked): Promise<AnswerOf<Asked["type"]>> {
+    const shard = this.shard(prefix);
+    return shard.isElsewhere()
+      ? this.ask(prefix, question)
+      : shard.machine.askJobs(prefix, question, shard.leaseTimeMs());
+  }
+
+  private workSource(prefix: string, queue: string): WorkSource {
+    const shard = this.shard(prefix);
+    const key = `${prefix}:${queue}`;
+    return {
+      look: (wallMs) => this.askAgain(prefix, { type: "work", queue, wallMs, knownDueMs: 0 }),
+      count: async (wallMs) => {
+        const { counts } = await this.askAgain(prefix, {
+          type: "counts",
+          queue,
+          dueBeforeMs: wallMs + 1,
+          priorities: [],
+        });
+        return counts.waiting + counts.prioritized + counts.delayed;
+      },
+      changed: (withinMs, signal) => {
+        const waitMs = Math.ceil(Math.min(withinMs, shard.isElsewhere() ? POLL_MS : RECHECK_MS));
+        return this.observers.wait(key, { after: this.revisionOf(key), waitMs, signal });
+      },
+    };
+  }
+
+  private revisionOf(queue: string): number {
+    return this.watched.get(queue)?.revision ?? 0;
+  }
+
+  private shard(prefix: string): HostedShard {
+    const shard = this.shards[shardOf(prefix, this.shards.length)];
+    if (shard !== undefined) return shard;
+    throw new ApiError("store_unavailable", { message: "This cluster has no shards: create a new one to use jobs." });
+  }
+}

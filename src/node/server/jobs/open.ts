@@ -1,0 +1,32 @@
+import { ApiError } from "../../../api/errors.ts";
+import { GroupError } from "../cluster/control-group.ts";
+import { DEFAULT_METRICS_QUEUES } from "../configuration.ts";
+import { QueueError } from "../queues/backend.ts";
+import type { QueueSubsystem } from "../queues/open.ts";
+import { queueApiError } from "../queues/operations/store.ts";
+import type { NodeContext, Subsystem } from "../subsystem.ts";
+import { JobShards } from "./job-shards.ts";
+import { jobMetrics } from "./metrics.ts";
+import { jobOperations } from "./operations.ts";
+
+/** BullMQ's job queues, which live in the shards of the queues. */
+export function openJobs(context: NodeContext, hosted: QueueSubsystem["shards"]): Subsystem {
+  const { clock, group, queueStore: redis } = context;
+  const jobs = new JobShards(hosted, clock);
+  const wallMs = (): number => clock.wallMs();
+  const shards = (): JobShards => {
+    if (redis === undefined) return jobs;
+    throw new ApiError("bad_request", {
+      message:
+        "Jobs need the embedded queue store, and this cluster keeps its queues in Redis: use BullMQ directly with Redis.",
+      details: { feature: "jobs" },
+    });
+  };
+  const admit = (): void => group.admit();
+  return {
+    handlers: (register) => jobOperations(register, { shards, admit, wallMs }),
+    apiError: (error) => queueApiError(error instanceof GroupError ? new QueueError(error.code) : error),
+    metrics: jobMetrics(hosted, context.configuration.metricsQueues ?? DEFAULT_METRICS_QUEUES, wallMs),
+    refuse: () => jobs.close(),
+  };
+}

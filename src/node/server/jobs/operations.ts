@@ -1,0 +1,98 @@
+import { ApiError, badField } from "../../../api/errors.ts";
+import { askJobs, executeJobs, listJobFailures, listJobQueues } from "../../../api/jobs.ts";
+import type { OperationOutput } from "../../../api/operation.ts";
+import { splitQueueKey } from "../../../core/jobs/fields.ts";
+import { jobAnswer, jobQuestion, type JobQueueSummary } from "../../../core/jobs/questions.ts";
+import { isDrop } from "../../../core/jobs/transfer-fields.ts";
+import { JOBS_LEVEL } from "../../../core/kernel/feature-level.ts";
+import { encode } from "../../../core/machine/variants.ts";
+import { isReservedBatch, runJobs } from "../../../core/queue/jobs.ts";
+import { base64Of } from "../../../api/text/base64.ts";
+import type { Register } from "../dispatch/handler.ts";
+import { QueueError } from "../queues/backend.ts";
+import { changeOptions } from "../queues/operations/store.ts";
+import type { JobShards } from "./job-shards.ts";
+import { flagMissingWorkers } from "./missing-workers.ts";
+
+export interface JobParts {
+  /** Throws if the cluster keeps no jobs. */
+  readonly shards: () => JobShards;
+  /** Throws if the nodes have no memory or disk space for further jobs. */
+  readonly admit: () => void;
+  readonly wallMs: () => number;
+}
+
+export function jobOperations(register: Register, { shards, admit, wallMs }: JobParts): void {
+  register(executeJobs, async ({ prefix, commands, request_id }, context) => {
+    if (context.isBusy === true && !isReservedBatch({ commands })) throw new QueueError("limit");
+    // A scheduler needs no admission, because an application sets it at startup, before its workers can free memory.
+    if (commands.some((each) => "jobs" in each || (each.type === "transfer" && !isDrop(each.step)))) admit();
+    try {
+      return { results: base64Of(await shards().execute({ prefix, commands }, changeOptions(request_id, context))) };
+    } catch (error) {
+      throw toFinalRefusal(
+        error,
+        prefix === "" ? "key_prefix" : "commands",
+        runJobs.levelOf({ type: "jobs", prefix, commands }),
+      );
+    }
+  });
+
+  register(askJobs, async ({ key_prefix: prefix, question, wait }, context) => {
+    try {
+      const answer =
+        wait > 0 && "queue" in question
+          ? await shards().wait(prefix, question, wait, context.signal)
+          : await shards().ask(prefix, question);
+      return { answer: base64Of(encode(jobAnswer, answer)) };
+    } catch (error) {
+      throw toFinalRefusal(error, "question", jobQuestion.variantOf(question).since);
+    }
+  });
+
+  register(listJobQueues, async ({ prefix, after, limit }) => {
+    const answers = await shards().askAll({ type: "queues", startsWith: prefix, after, limit, wallMs: wallMs() });
+    const found = answers.flatMap((answer) => answer.queues).sort((a, b) => (a.name < b.name ? -1 : 1));
+    const queues = await flagMissingWorkers(shards(), found.slice(0, limit).map(figuresOf));
+    return { queues, next: found[limit - 1]?.name };
+  });
+
+  register(listJobFailures, async ({ queue, limit }) => {
+    const { prefix, queue: name } = splitQueueKey(queue);
+    const answer = await shards().ask(prefix, { type: "failures", queue: name, limit });
+    const failures = answer.failures.map(({ id, name, reason, attemptsMade, finishedOn }) => ({
+      id,
+      name,
+      reason,
+      attempts: attemptsMade,
+      failed_at_ms: finishedOn,
+    }));
+    return { queue, failures };
+  });
+}
+
+/**
+ * Refuses a command or question of a later level as a node of 0.3.0 does. The client would repeat a `feature_level`
+ * until its timeout, instead of falling back at once.
+ */
+function toFinalRefusal(error: unknown, field: string, level: number): unknown {
+  if (level <= JOBS_LEVEL || !(error instanceof ApiError) || error.code !== "feature_level") return error;
+  return badField(field, `needs feature level ${level}: upgrade all nodes, and remove --hold-level`);
+}
+
+export type JobQueueFigures = OperationOutput<typeof listJobQueues>["queues"][number];
+
+export function figuresOf({ name, paused, counts, oldestWaitingMs, totals }: JobQueueSummary): JobQueueFigures {
+  return {
+    queue: name,
+    paused,
+    waiting: counts.waiting + counts.prioritized,
+    delayed: counts.delayed,
+    waiting_children: counts["waiting-children"],
+    active: counts.active,
+    completed: counts.completed,
+    failed: counts.failed,
+    oldest_waiting_ms: oldestWaitingMs,
+    totals,
+  };
+}

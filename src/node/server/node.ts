@@ -1,0 +1,247 @@
+import { join } from "node:path";
+import { systemClock as timers } from "../../library/client/clock.ts";
+import type { Engine } from "../engine/engine.ts";
+import { watchValidators } from "../engine/ledger/announced-validators.ts";
+import { systemClock } from "../io/clocks.ts";
+import { SUSPECTS_FILE } from "../io/disk/apply-journal-file.ts";
+import { type DataDirectory, explainFailure } from "../io/disk/data-directory.ts";
+import type { HostPort } from "../../api/text/addresses.ts";
+import type { CreateApplication } from "./application.ts";
+import type { NodeCore, NodeReport } from "./assembly/assemble-node.ts";
+import { loanMarkIn } from "./cache/loan-mark.ts";
+import type { NodeConfiguration } from "./configuration.ts";
+import { type HttpServer, startHttpServer } from "./http-server.ts";
+import type { Adversaries } from "./ledger/ledger-service.ts";
+import { openPastLedgers } from "./ledger/open-past-ledgers.ts";
+import { openValidator } from "./ledger/open-validator.ts";
+import { succeedLedger } from "./ledger/succession.ts";
+import type { Logger, OnClose, Reloaded, RunningNode } from "./running-node.ts";
+import { ServingNode, type ServingPorts } from "./assembly/serving-node.ts";
+import { ClusterBootstrap } from "./startup/cluster-bootstrap.ts";
+import { NodeFiles } from "./startup/node-files.ts";
+import { NodePeers } from "./startup/node-peers.ts";
+import { openApplication, openGate } from "./startup/open-application.ts";
+import { openEndpoints } from "./startup/open-endpoints.ts";
+import { explainDamage } from "./startup/open-node-log.ts";
+import { openStores, openTracer } from "./startup/open-services.ts";
+import { canRepair, explaining, type Opening, openJournal, openStorage, type Storage } from "./startup/open-storage.ts";
+import { StartProgress } from "./startup/start-progress.ts";
+import { answerStarting } from "./startup/starting.ts";
+import { logInternalError } from "./telemetry/logging.ts";
+
+export interface NodeParts {
+  readonly createApp: CreateApplication;
+  readonly log: Logger;
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** What a node has opened before it builds its engine. */
+interface Opened extends Opening, Pick<ServingPorts, "tracer" | "http"> {
+  readonly peers: NodePeers;
+  readonly storage: Storage;
+  readonly stores: Awaited<ReturnType<typeof openStores>>;
+  readonly chaos: Adversaries | undefined;
+}
+
+/**
+ * Starts a node. The caller handles signals and the exit code.
+ *
+ * Startup opens the data directory, the ports, storage, the engine, the subsystems and finally the HTTP application;
+ * until then only health checks succeed. The node runs until `stop`, which transfers leadership, drains requests and
+ * closes everything in reverse order. A fatal error resolves `failed`, and the caller must then stop the node.
+ *
+ * @throws {StartError} with one sentence that tells the operator what to change
+ */
+export async function startNode(configuration: NodeConfiguration, parts: NodeParts): Promise<RunningNode> {
+  const node = new Node(configuration, parts);
+  try {
+    await node.start();
+    return node;
+  } catch (error) {
+    await node.stop();
+    throw error;
+  }
+}
+
+/** The files and sockets of a node. {@link ServingNode} runs on them. */
+class Node implements RunningNode {
+  private readonly failure = Promise.withResolvers<Error>();
+  readonly failed: Promise<Error> = this.failure.promise;
+  private readonly startedAtMs = systemClock.wallMs();
+  /** Cleanup functions, in the order in which their resources were opened. */
+  private readonly closers: Parameters<OnClose>[0][] = [];
+  private readonly onClose: OnClose = (close) => void this.closers.push(close);
+  private readonly bootstrap: ClusterBootstrap;
+  private readonly files: NodeFiles;
+  private peers: NodePeers | undefined;
+  private http: HttpServer | undefined;
+  private serving: ServingNode | undefined;
+  private stopping: Promise<void> | undefined;
+  /** Set after a fatal error. Shutdown then skips the leadership transfer. */
+  private isBroken = false;
+
+  constructor(
+    private readonly configuration: NodeConfiguration,
+    private readonly parts: NodeParts,
+  ) {
+    this.bootstrap = new ClusterBootstrap(configuration, parts.log, parts.signal);
+    this.files = new NodeFiles(configuration, parts.log);
+    this.onClose(this.files.follow());
+  }
+
+  get address(): HostPort {
+    return this.http?.address ?? this.configuration.listen;
+  }
+
+  get peerAddress(): HostPort {
+    return this.peers?.address ?? this.configuration.peerListen;
+  }
+
+  async start(): Promise<void> {
+    const { configuration, bootstrap, files, onClose } = this;
+    const { log, signal, createApp } = this.parts;
+    // The tracer opens first and so closes last, after the spans of all requests have ended.
+    const tracer = await openTracer(configuration, log, onClose);
+    if (bootstrap.waitsForCluster) this.listenForClients();
+    const directory = await bootstrap.openDirectory();
+    onClose(() => directory.close());
+    // Bind the ports and reach the stores before opening the log, so that a wrong setting changes no data.
+    const peers = this.listenForPeers(directory);
+    const http = this.listenForClients();
+    const self = await bootstrap.settle(directory, peers.facts());
+    const stores = await openStores(configuration, directory.identity.clusterName, log, onClose);
+
+    // The founders stand in until the log or a snapshot provides a membership.
+    const founders = directory.identity.membership ?? bootstrap.first;
+    const progress = new StartProgress(log);
+    onClose(() => progress.stop());
+    const opening = { configuration, directory, founders, log, signal, onClose, progress };
+    const storage = await explaining(directory, () => openStorage(opening));
+    const chaos = configuration.ledger && (await configuration.chaos?.());
+    const opened = { ...opening, tracer, http, peers, storage, stores, chaos };
+    const serving = new ServingNode({
+      ...opening,
+      identity: directory.identity,
+      self,
+      path: directory.path,
+      engine: { ...storage, network: peers.network, node: () => peers.facts() },
+      peerStatistics: peers.network.statistics,
+      http,
+      createApp,
+      tracer,
+      hosting: (engine) => this.hosting(opened, engine),
+      services: (core) => this.services(opened, core),
+      application: (node) => openApplication(node, configuration, files, peers),
+      report: () => this.report(peers),
+      fail: (error, source) => {
+        if (source === "disk") this.fail(explainFailure(directory.path, error));
+        else this.fail(source === "turn" ? explainDamage(error, canRepair(directory, founders)) : error);
+      },
+    });
+    this.serving = serving;
+    const node = await explaining(directory, () => serving.load());
+    serving.serve(node);
+    peers.start(node.context.engine);
+  }
+
+  private *hosting(opened: Opened, engine: Engine): ReturnType<ServingPorts["hosting"]> {
+    const { directory, storage } = opened;
+    const { ledger: keys } = this.configuration;
+    if (keys !== undefined) yield succeedLedger(directory, keys, engine, storage.log);
+    return { journal: openJournal(opened), suspectsFile: join(directory.path, SUSPECTS_FILE) };
+  }
+
+  private *services(opened: Opened, core: NodeCore): ReturnType<ServingPorts["services"]> {
+    const { configuration, files, onClose } = this;
+    const { directory, peers, http, tracer, log } = opened;
+    const { engine, groups, group } = core;
+    const { ledger: keys } = configuration;
+    yield this.bootstrap.confirm(directory, groups.control.followMembers().configuration);
+    const validators = watchValidators(engine);
+    const validatorParts = { ...core, validators, control: group.state, log, onClose };
+    return {
+      ...opened.stores,
+      validators,
+      directory: directory.path,
+      loanMark: loanMarkIn(directory.path, log),
+      openValidator: keys && (() => openValidator(directory, keys, opened.chaos, validatorParts)),
+      openPastLedgers,
+      queueConflict: () => peers.stores.conflict(),
+      gate: openGate(opened, group, files),
+      push: { endpoints: openEndpoints(configuration, groups, [http.address, peers.address]), clock: timers, tracer },
+      dial: files.clientPort.dial,
+    };
+  }
+
+  private report(peers: NodePeers): NodeReport {
+    return {
+      peerAddress: peers.address,
+      advertised: this.advertised,
+      startedAtMs: this.startedAtMs,
+      tls: this.files.tls?.status(),
+      clientPort: this.files.clientPort.status(),
+      security: this.configuration.security,
+      queueStore: peers.stores.own,
+      queueStoreOf: (replica) => peers.network.queueStoreOf(replica),
+    };
+  }
+
+  reload(): Reloaded {
+    return this.files.reload();
+  }
+
+  async waitToStop(limitMs: number): Promise<void> {
+    await this.serving?.waitToStop(limitMs);
+  }
+
+  stop(): Promise<void> {
+    this.stopping ??= this.shutDown();
+    return this.stopping;
+  }
+
+  private async shutDown(): Promise<void> {
+    await this.serving?.stop(() => this.isBroken);
+    for (const close of this.closers.toReversed()) await close();
+  }
+
+  private fail(error: Error): void {
+    this.isBroken = true;
+    this.failure.resolve(error);
+  }
+
+  private listenForPeers(directory: DataDirectory): NodePeers {
+    const peers = new NodePeers(this.configuration, directory, {
+      log: this.parts.log,
+      files: this.files,
+      control: () => this.serving?.context?.groups.control,
+      advertised: () => this.advertised,
+      isStopping: () => this.stopping !== undefined,
+      fail: (error) => this.fail(error),
+    });
+    this.onClose(() => peers.network.stop());
+    peers.listen();
+    this.peers = peers;
+    return peers;
+  }
+
+  /**
+   * Listens before loading data, which may take minutes. A starting node answers `/healthz` and rejects everything
+   * else. Otherwise a supervisor would consider a node with a long backlog dead, and restart it endlessly.
+   */
+  private listenForClients(): HttpServer {
+    if (this.http !== undefined) return this.http;
+    const { listen, idleSeconds } = this.configuration;
+    const onError = logInternalError(this.parts.log);
+    const http = this.files.clientPort.listen((tls) =>
+      startHttpServer(listen, answerStarting, onError, idleSeconds, tls),
+    );
+    this.http = http;
+    this.onClose(() => http.stop(0));
+    return http;
+  }
+
+  /** The advertised address, with the actual port if 0 was requested. */
+  private get advertised(): HostPort {
+    return { host: this.files.clientPort.host, port: this.configuration.advertise.port || this.address.port };
+  }
+}

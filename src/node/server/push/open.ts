@@ -1,0 +1,66 @@
+import { isStalled } from "../../../core/queue/push-fields.ts";
+import { DEFAULT_METRICS_QUEUES } from "../configuration.ts";
+import type { QueueStore } from "../queues/operations/store.ts";
+import type { NodeContext, Subsystem } from "../subsystem.ts";
+import { seriesBy } from "../telemetry/exposition.ts";
+import type { SubsystemMetrics } from "../telemetry/metrics.ts";
+import { pushOperations } from "./operations.ts";
+import type { PushedShard, PusherHost } from "./pusher.ts";
+import { Pushers } from "./pushers.ts";
+
+/** Sends the messages of queues that have a push to their endpoints. */
+export function openPush(context: NodeContext, store: QueueStore, shards: readonly PushedShard[]): Subsystem {
+  const { clock, endpoints, tracer } = context.push;
+  const host: PusherHost = {
+    clock,
+    endpoints,
+    tracer,
+    log: context.log,
+    use: { requests: 0, bytes: 0 },
+    results: { acked: 0, failed: 0, throttled: 0, unanswered: 0, unsent: 0 },
+    isStopping: false,
+  };
+  const pushers = new Pushers(shards, host);
+  return {
+    handlers: (register) => pushOperations(register, store, endpoints),
+    metrics: pushMetrics(host, pushers, shards, context.configuration.metricsQueues ?? DEFAULT_METRICS_QUEUES),
+    tick: () => pushers.tick(),
+    dueAtMs: () => clock.wallMs() + pushers.dueInMs,
+    finish: () => pushers.stop(),
+    close: () => pushers.close(),
+  };
+}
+
+/** Only a shard's leader reports its pushes. */
+function pushMetrics(
+  { clock, use, results }: PusherHost,
+  pushers: Pushers,
+  shards: readonly PushedShard[],
+  maxQueues: number,
+): SubsystemMetrics {
+  return {
+    text(page, mayShow) {
+      const pushes = shards.flatMap((shard) => (shard.leads() ? shard.machine.pushes() : []));
+      // An endpoint that failed is tried again only with a message, so the state of an empty queue may be outdated.
+      const stalled = pushes
+        .filter(
+          ({ queue, health, hasMessages }) => isStalled(health.state) && (hasMessages || pushers.isDelaying(queue)),
+        )
+        .map(({ queue, health }) => [queue, Math.max(0, clock.wallMs() - health.sinceMs) / 1000] as const)
+        .sort((a, b) => b[1] - a[1]);
+      const ends = seriesBy("result", Object.entries(results));
+      const named = seriesBy("queue", stalled.filter(([queue]) => mayShow(queue)).slice(0, maxQueues));
+      page.add("mufakat_pushes", "gauge", "Queues with a push in the shards that this node leads.", pushes.length);
+      page.add(
+        "mufakat_push_open_requests",
+        "gauge",
+        "Requests to endpoints that are open or about to be.",
+        use.requests,
+      );
+      page.add("mufakat_push_requests_total", "counter", "Requests to endpoints, by how they ended.", ends);
+      const stall =
+        "How long the endpoint has been down or throttled. Only such queues have a series, while messages wait.";
+      page.add("mufakat_push_stall_seconds", "gauge", stall, named);
+    },
+  };
+}

@@ -1,0 +1,275 @@
+import type { Clock } from "../../../library/client/clock.ts";
+import { LEVEL_0_5 } from "../../../core/kernel/feature-level.ts";
+import { limits } from "../../../core/kernel/limits.ts";
+import type { DeliveryId } from "../../../core/queue/fields.ts";
+import { isStalled, type PushHealth, type StoredPush } from "../../../core/queue/push-fields.ts";
+import { deferPush, type PushView, reportPush, takePush } from "../../../core/queue/push.ts";
+import type { TakenMessage } from "../../../core/queue/results.ts";
+import { giveBack, settle } from "../../../core/queue/settle.ts";
+import { idOf, submit } from "../queues/embedded/shard-client.ts";
+import type { HostedShard } from "../queues/embedded/shard-machines.ts";
+import { randomNonce } from "../random-id.ts";
+import type { Logger } from "../running-node.ts";
+import type { Tracer } from "../telemetry/tracing/trace.ts";
+import { Blame, type Decision } from "./blame.ts";
+import type { Endpoints } from "./endpoints.ts";
+import { outcomeOf } from "./outcome.ts";
+import { Pace } from "./pace.ts";
+import { RequestBuilder, shownUrl } from "./request.ts";
+import { roomFor, type Use } from "./shares.ts";
+
+export interface PushedShard extends HostedShard {
+  leads(): boolean;
+}
+
+/** What the pushers of one node share. */
+export interface PusherHost {
+  readonly clock: Clock;
+  readonly endpoints: Endpoints;
+  readonly tracer: Tracer | undefined;
+  readonly log: Pick<Logger, "info" | "warn">;
+  readonly use: Use;
+  readonly results: Record<"acked" | "failed" | "throttled" | "unanswered" | "unsent", number>;
+  isStopping: boolean;
+}
+
+/** The pause after a command has failed, or after a take got nothing although the replica showed a message. */
+const RETRY_MS = 50;
+/** The least time between two reports, unless a stall begins, changes or ends. */
+const REPORT_MS = 1_000;
+/** A push is failing after this many failures with no ack between them. Fewer are usual for a healthy endpoint. */
+const FAILURES_IN_A_ROW = 3;
+/** The labels in the metrics. */
+const RESULTS = {
+  ack: "acked",
+  nack: "failed",
+  deadLetter: "failed",
+  unsent: "unsent",
+  throttled: "throttled",
+  refused: "throttled",
+  late: "unanswered",
+  cut: "unanswered",
+} as const;
+
+/**
+ * Pushes the messages of one queue to one version of its target (rule U8). It takes messages only while this node leads
+ * the shard, but finishes the requests that it has begun.
+ */
+export class Pusher {
+  readonly version: number;
+  /** When the pusher has work without a further entry or reply, on the monotonic clock. */
+  wakeAtMs: number = Number.POSITIVE_INFINITY;
+  /** When the last message that it has delayed is ready again. */
+  delaysUntilMs = 0;
+  private readonly builder: RequestBuilder;
+  private readonly pace: Pace;
+  private readonly blame: Blame;
+  private readonly target: string;
+  private readonly use: Use = { requests: 0, bytes: 0 };
+  private health: PushHealth;
+  private reported: PushHealth;
+  /** The messages that the endpoint has failed since its last ack. */
+  private failures: number;
+  private reportAtMs = 0;
+  private takeAtMs = 0;
+  private isTaking = false;
+  private isDeferred = false;
+  /** Counts the settlements and reports whose outcome is still unknown. */
+  private commands = 0;
+  private readonly acks: DeliveryId[] = [];
+  private readonly returns: DeliveryId[] = [];
+  private stopTimer: (() => void) | undefined;
+
+  constructor(
+    private readonly host: PusherHost,
+    readonly shard: PushedShard,
+    readonly queue: string,
+    { target, version, health }: StoredPush,
+  ) {
+    this.version = version;
+    this.target = shownUrl(target.url);
+    this.builder = new RequestBuilder(queue, target);
+    this.pace = new Pace(isStalled(health.state) ? health.state : "working");
+    this.failures = health.state === "failing" ? FAILURES_IN_A_ROW : 0;
+    this.blame = new Blame(this.pace);
+    this.health = this.reported = health;
+  }
+
+  get isBusy(): boolean {
+    return this.use.requests + this.commands + this.acks.length + this.returns.length > 0;
+  }
+
+  /** Whether this node should take the queue's messages for this target. */
+  get isInCharge(): boolean {
+    return !this.host.isStopping && this.shard.leads() && this.view !== undefined;
+  }
+
+  /** Whether it can be dropped, and made again when a message arrives. */
+  get isIdle(): boolean {
+    if (this.isBusy) return false;
+    // On a quiet queue, a new pusher for each message would never count enough failures.
+    const isCounting = this.failures > 0 && this.failures < FAILURES_IN_A_ROW;
+    const isWaiting =
+      isCounting || this.pace.dueAtMs(true) > this.host.clock.monotonicMs() || this.health !== this.reported;
+    const { view } = this;
+    return !this.isInCharge || (!isWaiting && view?.waiting === 0 && (this.blame.isBlank || view.isEmpty));
+  }
+
+  /** Looks for work at the end of this turn, so that the replies of one turn share their entries. */
+  wake(): void {
+    if (this.isDeferred) return;
+    this.isDeferred = true;
+    this.host.clock.defer(() => {
+      this.isDeferred = false;
+      this.step();
+    });
+  }
+
+  close(): void {
+    this.stopTimer?.();
+  }
+
+  /** Undefined once the target has been replaced or removed. */
+  private get view(): PushView | undefined {
+    const view = this.shard.machine.pushView(this.queue);
+    return view?.version === this.version ? view : undefined;
+  }
+
+  private step(): void {
+    const nowMs = this.host.clock.monotonicMs();
+    const freed = this.acks.length;
+    if (freed > 0) void this.settle(this.acks.splice(0), { type: "ack" });
+    if (this.returns.length > 0) void this.settle(this.returns.splice(0), { type: "return", delayMs: 0 });
+    const view = this.isInCharge ? this.view : undefined;
+    const wakeAtMs =
+      view === undefined ? Infinity : Math.min(this.takeIfDue(view, freed, nowMs), this.reportIfDue(nowMs));
+    if (wakeAtMs === Infinity && this.wakeAtMs === Infinity) return;
+    this.stopTimer?.();
+    this.wakeAtMs = wakeAtMs;
+    if (wakeAtMs !== Infinity) this.stopTimer = this.host.clock.after(wakeAtMs - nowMs, () => this.step());
+  }
+
+  /** @param freed the acks that have just been submitted @returns when to look again */
+  private takeIfDue(view: PushView, freed: number, nowMs: number): number {
+    // A take right behind the acks gets their slots and the next messages of their groups, and shares their commit.
+    if (this.isTaking || (view.available <= 0 && (freed === 0 || view.waiting === 0))) return Infinity;
+    const { pace, shard } = this;
+    const isProbing = pace.state !== "working";
+    const hasUntried = isProbing && shard.machine.hasUntried(this.queue, this.blame.tried);
+    const dueAtMs = Math.max(this.takeAtMs, pace.dueAtMs(hasUntried), nowMs + view.dueAtMs - shard.leaseTimeMs());
+    if (dueAtMs > nowMs) return dueAtMs;
+    // A probe waits for the settlements, so that it can choose among their messages.
+    if (isProbing && this.commands > 0) return Infinity;
+    const room = pace.room(view.target.concurrency, this.use.requests, hasUntried);
+    const max = Math.min(room, roomFor(this.use, this.host.use));
+    if (max > 0) void this.take(max, freed === 0);
+    return Infinity;
+  }
+
+  private async take(max: number, expectsSome: boolean): Promise<void> {
+    const { shard, queue, version, host } = this;
+    // The delivery begins later than this, however long this process is paused before it learns of the result.
+    const startByMs = host.clock.monotonicMs() + limits.maxPushStartMs;
+    const fields = { queue, version, max, nonce: randomNonce(), tried: this.blame.tried };
+    this.isTaking = true;
+    this.count(max, 0);
+    // If the outcome is unknown, any deliveries return by themselves, without a failure.
+    const result = await submit(shard, takePush, fields).catch(() => undefined);
+    this.count(-max, 0);
+    this.isTaking = false;
+    const messages = result?.messages ?? [];
+    if (result === undefined || (expectsSome && messages.length === 0))
+      this.takeAtMs = host.clock.monotonicMs() + RETRY_MS;
+    const mayStart = !host.isStopping && this.view !== undefined && host.clock.monotonicMs() < startByMs;
+    if (mayStart) for (const taken of messages) void this.send(taken, startByMs);
+    else this.returns.push(...messages);
+    this.wake();
+  }
+
+  private async send(taken: TakenMessage, startByMs: number): Promise<void> {
+    const { host, builder, blame } = this;
+    const span = host.tracer?.startCall("queues.push");
+    const request = builder.build(idOf(this.shard, taken.message), taken, startByMs, span?.traceparent);
+    const fromMs = host.clock.monotonicMs();
+    const begun = blame.begin(taken.message, fromMs);
+    this.count(1, taken.body.length);
+    const reply = await host.endpoints.post(request);
+    this.count(-1, -taken.body.length);
+    const nowMs = host.clock.monotonicMs();
+    const outcome = outcomeOf(reply, (body) => builder.quote(body, request), host.clock.wallMs());
+    const decision = blame.end(begun, outcome, nowMs, () => host.clock.random());
+    const result = decision.type === "nack" ? "failed" : RESULTS[outcome.type];
+    const mayBeCrash = reply.status !== "late" && reply.status !== 429;
+    if (mayBeCrash && (result === "unanswered" || result === "throttled")) this.pace.brokeOff(fromMs, nowMs);
+    span?.end(result === "acked" ? undefined : result);
+    host.results[result]++;
+    if (result === "failed" && taken.history?.isLastAttempt === true) blame.forget(taken.message);
+    if (decision.type === "ack") this.acks.push(taken);
+    else if (decision.type === "return" && decision.delayMs === 0) this.returns.push(taken);
+    else void this.settle([taken], decision);
+    if (decision.type === "return") this.delaysUntilMs = Math.max(this.delaysUntilMs, nowMs + decision.delayMs);
+    if (outcome.type === "ack") this.failures = 0;
+    else if (RESULTS[outcome.type] === "failed") this.failures++;
+    if (outcome.type !== "ack") this.noteHealth(outcome.reason);
+    else if (this.health.state !== "working") this.noteHealth(undefined);
+    this.wake();
+  }
+
+  /** Repeats the command until it has an outcome, which is safe because a receipt settles only once. */
+  private async settle(receipts: readonly DeliveryId[], decision: Decision): Promise<void> {
+    const { shard, queue, host } = this;
+    const untilMs = host.clock.monotonicMs() + limits.maxRetryMs;
+    this.commands++;
+    for (;;) {
+      try {
+        if (decision.type !== "return") await submit(shard, settle, { queue, receipts, settlement: decision });
+        else if (decision.delayMs === 0) await submit(shard, giveBack, { queue, receipts });
+        else
+          for (const receipt of receipts) await submit(shard, deferPush, { queue, receipt, delayMs: decision.delayMs });
+        break;
+      } catch {
+        if (host.isStopping || host.clock.monotonicMs() > untilMs) break;
+        await new Promise<void>((resolve) => host.clock.after(RETRY_MS, resolve));
+      }
+    }
+    this.commands--;
+    this.wake();
+  }
+
+  private noteHealth(reason: string | undefined): void {
+    const { queue, target, health, host } = this;
+    const isFailing = this.failures >= FAILURES_IN_A_ROW && this.shard.machine.featureLevel >= LEVEL_0_5;
+    const state = this.pace.state === "working" && isFailing ? "failing" : this.pace.state;
+    if (state === health.state && reason === undefined) return;
+    const atMs = Math.floor(host.clock.wallMs());
+    const isSame = state === health.state || (isStalled(state) && isStalled(health.state));
+    const failure = reason === undefined ? health.failure : { atMs, reason };
+    this.health = { state, sinceMs: isSame ? health.sinceMs : atMs, failure };
+    if (host.isStopping || state === health.state) return;
+    if (state === "down") host.log.warn({ queue, target, reason }, "the endpoint of a push is down; its messages wait");
+    else if (health.state === "down") host.log.info({ queue, target }, "the endpoint of a push answers again");
+  }
+
+  /** @returns when to look again */
+  private reportIfDue(nowMs: number): number {
+    const { shard, queue, version, health, reported } = this;
+    if (health === reported) return Infinity;
+    const isUrgent = health.state !== reported.state && (isStalled(health.state) || isStalled(reported.state));
+    if (!isUrgent && nowMs < this.reportAtMs) return this.reportAtMs;
+    this.reported = health;
+    this.reportAtMs = nowMs + REPORT_MS;
+    submit(shard, reportPush, { queue, version, health }).catch(() => {
+      // A copy counts as not reported yet.
+      this.health = { ...this.health };
+      this.wake();
+    });
+    return Infinity;
+  }
+
+  private count(requests: number, bytes: number): void {
+    for (const use of [this.use, this.host.use]) {
+      use.requests += requests;
+      use.bytes += bytes;
+    }
+  }
+}

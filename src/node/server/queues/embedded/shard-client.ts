@@ -1,0 +1,158 @@
+import { ApiError, badField } from "../../../../api/errors.ts";
+import { shownName } from "../../../../api/names.ts";
+import { type QueueFailure, QueueError } from "../backend.ts";
+import { assert } from "../../../../core/kernel/assert.ts";
+import {
+  CLIENT_LEVEL,
+  CORRECTIONS_LEVEL,
+  MEMBERSHIP_LEVEL,
+  WORKER_LEVEL,
+} from "../../../../core/kernel/feature-level.ts";
+import type { Declared } from "../../../../core/queue/command.ts";
+import type { BasicCommand, QueueCommand } from "../../../../core/queue/commands.ts";
+import type { QueueRefusal, QueueResult } from "../../../../core/queue/results.ts";
+import type { QueueAnswer } from "../../../../core/queue/answers.ts";
+import type { QueueQuestion } from "../../../../core/queue/questions.ts";
+import type { Subscribe } from "../../../../core/queue/subscribe.ts";
+import type { Receipt, RequestId, SettlementResult } from "../../../../core/queue/types.ts";
+import type { GroupId } from "../../../../core/raft/types.ts";
+import { GroupError, type SubmitOptions } from "../../cluster/control-group.ts";
+import type { GroupClient } from "../../cluster/group-client.ts";
+import type { JobBatch } from "../../../../core/queue/jobs.ts";
+
+/** A queue shard, which this node may or may not replicate. */
+export interface QueueShard {
+  readonly group: GroupId;
+  readonly client: Pick<GroupClient<QueueCommand, QueueResult>, "submit" | "close">;
+  /**
+   * The answer covers everything that was acknowledged before the call (rule R4).
+   *
+   * @throws {GroupError}
+   * @throws {ApiError} `feature_level`
+   */
+  read(question: QueueQuestion): Promise<QueueAnswer>;
+  /** Whether the shard has reached a feature level. @throws {GroupError} */
+  hasLevel(level: number): Promise<boolean>;
+  /**
+   * Waits until the shard has reached a level from `CLIENT_LEVEL` on. Omitted if it always has.
+   *
+   * @returns undefined if that is already known, so that the caller need not await
+   * @throws {GroupError}
+   * @throws {ApiError} `feature_level`
+   */
+  awaitLevel?(level: number): Promise<void> | undefined;
+}
+
+/** Submits a command once the shard has the level for it. @returns its declared result @throws {QueueError} */
+export async function submit<Command extends BasicCommand | Subscribe | JobBatch, Result>(
+  shard: QueueShard,
+  declared: Declared<Command, Result>,
+  fields: NoInfer<Omit<Command, "type">>,
+  options?: SubmitOptions,
+  id?: RequestId,
+): Promise<Result> {
+  const command = { type: declared.type, ...fields } as unknown as Command;
+  const level = Math.max(declared.levelOf(command), id === undefined ? 0 : CLIENT_LEVEL);
+  let result: QueueResult;
+  try {
+    const waiting = passLevel(shard, level);
+    if (waiting !== undefined) await waiting;
+    const sent: QueueCommand = id === undefined ? command : { type: "numbered", id, command: command as BasicCommand };
+    result = await shard.client.submit(sent, options);
+  } catch (error) {
+    rethrow(error);
+  }
+  if (result.type === "error") throw refusal(result);
+  const fits = declared.results.some(({ type }) => type === result.type);
+  assert(fits, "the result must fit the command");
+  return result as Result;
+}
+
+/** A shard would skip a command of a later level as undecodable, and never answer it (rule R7). */
+function passLevel(shard: QueueShard, level: number): Promise<void> | undefined {
+  if (level <= MEMBERSHIP_LEVEL) return undefined;
+  if (level >= CLIENT_LEVEL) return shard.awaitLevel?.(level);
+  return shard.hasLevel(level).then((isReached) => {
+    if (!isReached) throw new ApiError("feature_level");
+  });
+}
+
+/** @throws {QueueError} */
+export async function query<T extends QueueAnswer["type"]>(
+  shard: QueueShard,
+  question: QueueQuestion,
+  type: T,
+): Promise<Extract<QueueAnswer, { type: T }>> {
+  const answer = await shard.read(question).catch(rethrow);
+  assert(answer.type === type, `expected the answer ${type}, got ${answer.type}`);
+  return answer as Extract<QueueAnswer, { type: T }>;
+}
+
+/** @throws {QueueError} */
+export function hasLevel(shard: QueueShard, level: number): Promise<boolean> {
+  return shard.hasLevel(level).catch(rethrow);
+}
+
+/** Whether the shard can store the reason of a nack. @throws {QueueError} */
+export function storesReasons(shard: QueueShard): Promise<boolean> {
+  return shard.hasLevel(CORRECTIONS_LEVEL).catch(rethrow);
+}
+
+/** Whether the shard can store the report of a worker. @throws {QueueError} */
+export async function storesReports(shard: QueueShard): Promise<boolean> {
+  // A new shard rises to all its levels at once. Without this wait, it would miss a worker's first report.
+  await reachLevel(shard, CLIENT_LEVEL);
+  return shard.hasLevel(WORKER_LEVEL).catch(rethrow);
+}
+
+/** @throws {QueueError} @throws {ApiError} `feature_level` */
+export async function reachLevel(shard: QueueShard, level: number): Promise<void> {
+  await passLevel(shard, level)?.catch(rethrow);
+}
+
+/** One result per receipt. @param ends the results of the receipts that pass `isOwn`; the others are unknown */
+export function endsOf(
+  receipts: readonly Receipt[],
+  isOwn: (receipt: Receipt) => boolean,
+  ends: readonly SettlementResult[],
+): readonly SettlementResult[] {
+  if (ends.length === receipts.length) return ends;
+  let next = 0;
+  return receipts.map((receipt) => (isOwn(receipt) ? ends[next++] : undefined) ?? "unknown_receipt");
+}
+
+/** Message numbers are unique only within a shard. */
+export function idOf({ group }: QueueShard, message: number): string {
+  return `${group}-${message}`;
+}
+
+function rethrow(error: unknown): never {
+  if (error instanceof GroupError) throw new QueueError(error.code satisfies QueueFailure);
+  throw error;
+}
+
+/** Whether a queue's own bound has refused the messages (rule U9). */
+export function isQueueFull(error: unknown): boolean {
+  const limit = error instanceof ApiError ? error.details?.["limit"] : undefined;
+  return limit === "queueMaxMessages" || limit === "queueMaxBytes";
+}
+
+export function refusal(error: QueueRefusal): QueueError | ApiError {
+  switch (error.code) {
+    case "limit":
+      return new ApiError("limit", { details: { limit: error.limit } });
+    case "idempotency_key_reused":
+      return new ApiError("bad_request", {
+        message: `Idempotency-Key: was used for another request: choose a new one for each request.`,
+        details: { header: "Idempotency-Key" },
+      });
+    case "stale_request":
+      return new ApiError("stale_request");
+    case "request_id_reused":
+      return badField("request_id", "was used for another request: give each request its own sequence");
+    // The client has disconnected and will not read the reply.
+    case "cancelled":
+    case "stale_operation":
+      return new QueueError("outcome_unknown", `the request was ended: ${shownName(error.code)}`);
+  }
+}

@@ -1,0 +1,80 @@
+import { LEVEL_0_5, WORKER_LEVEL } from "../../../core/kernel/feature-level.ts";
+import type { Steps } from "../../../core/kernel/steps.ts";
+import { shardDefinitions } from "../cluster/hosted-groups.ts";
+import { clusterLevel } from "../cluster/level-gate.ts";
+import { DEFAULT_METRICS_QUEUES } from "../configuration.ts";
+import type { NodeContext, Subsystem } from "../subsystem.ts";
+import { type HostedShard, QueueShards } from "./embedded/shard-machines.ts";
+import { queueMetrics } from "./metrics/queue-metrics.ts";
+import { redisSource, type ReportedShard } from "./metrics/queue-sources.ts";
+import { QueueSurvey } from "./metrics/queue-survey.ts";
+import { queueOperations } from "./operations.ts";
+import { queueApiError, type QueueStore, queueStore } from "./operations/store.ts";
+
+export interface QueueSubsystem extends Subsystem {
+  readonly store: QueueStore;
+  /** The shards store job queues as well as message queues. */
+  readonly shards: readonly (HostedShard & ReportedShard)[];
+}
+
+/**
+ * Queues and schedules. A node hosts its shards even if its queues are in Redis.
+ *
+ * @throws {SnapshotFormatError} if this version cannot read a shard's snapshot
+ */
+export function* openQueues(context: NodeContext): Steps<QueueSubsystem> {
+  const { engine, groups, queueStore: redis } = context;
+  const { nodeId, metricsQueues = DEFAULT_METRICS_QUEUES } = context.configuration;
+  const shards = yield* loadShards(context);
+  const wallMs = (): number => context.clock.wallMs();
+  const admit = (): void => context.group.admit();
+  const queues = redis ?? shards.queues(engine, groups, wallMs, admit);
+  const firer = shards.firer(engine, context.log);
+  const hasRoom = (): boolean => context.group.refusalOfNewData() === undefined;
+  const mover = queues && shards.mover(engine, { backend: queues, wallMs, hasRoom }, context.log);
+  const source = redis === undefined ? shards.metricsSource(engine, wallMs) : redisSource(redis);
+  const workerLevel = redis && clusterLevel(context, WORKER_LEVEL);
+  const boundsLevel = redis && clusterLevel(context, LEVEL_0_5);
+  const parts = {
+    nodeId,
+    queues,
+    conflict: context.queueConflict,
+    workerLevel,
+    boundsLevel,
+    wallMs,
+    gate: context.gate,
+  };
+  return {
+    store: queueStore(parts),
+    handlers: (register) => queueOperations(register, parts),
+    shards: shards.withLeadership(engine),
+    apiError: queueApiError,
+    metrics: queueMetrics(
+      () => shards.count(),
+      metricsQueues === 0 ? undefined : new QueueSurvey(source, metricsQueues),
+    ),
+    tick() {
+      firer.tick(wallMs());
+      mover?.tick();
+    },
+    dueAtMs: () => firer.dueAtMs,
+    refuse: () => queues?.close(),
+    close: () => shards.close(),
+  };
+}
+
+/** Loads one shard's newest state per step. */
+function* loadShards({ configuration, directory, identity, founders, groups }: NodeContext): Steps<QueueShards> {
+  const shards = new QueueShards(configuration.nodeId, directory);
+  let isLoaded = false;
+  try {
+    for (const shard of shardDefinitions(identity.shards, founders, shards.define)) {
+      yield;
+      groups.add(shard);
+    }
+    isLoaded = true;
+    return shards;
+  } finally {
+    if (!isLoaded) shards.close();
+  }
+}

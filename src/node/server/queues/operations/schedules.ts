@@ -1,0 +1,111 @@
+import { ApiError, badField } from "../../../../api/errors.ts";
+import { isOfSecondRelease } from "../../../../api/first-release.ts";
+import { type JsonBytes, JsonText } from "../../../../api/json-text.ts";
+import { shownName } from "../../../../api/names.ts";
+import { listSchedules, removeSchedule, setSchedule } from "../../../../api/queues/schedules.ts";
+import { WORKER_LEVEL } from "../../../../core/kernel/feature-level.ts";
+import { intervalMsOf, intervalText } from "../../../../core/queue/intervals.ts";
+import { levelOfSchedule } from "../../../../core/queue/schedules.ts";
+import type { ScheduleView } from "../../../../core/queue/types.ts";
+import { nextInstantOf } from "../schedules/next-instant.ts";
+import type { Register } from "../../dispatch/handler.ts";
+import { newMessage } from "./messages.ts";
+import { changeOptions, type QueueStore } from "./store.ts";
+import { attributeFields } from "../../../../api/queues/declared.ts";
+
+/** Handlers for schedules (rule T3). A schedule is validated before it reaches the backend. */
+export function scheduleOperations(register: Register, store: QueueStore): void {
+  register(setSchedule, async ({ queue, schedule: id, zone, missed, overlap, request_id, ...input }, context) => {
+    const cron = expressionOf(input.cron, input.every, zone);
+    const nextAtMs = firstInstant(cron, zone, store.wallMs());
+    const { dedupeId: _none, ...message } = newMessage(input);
+    const schedule = { id, cron, zone, missed, message, ...(overlap === "skip" && { overlap }) };
+    // Otherwise a node of release 0.2.0 would publish in spite of `overlap`, and never fire an interval.
+    if (levelOfSchedule(schedule) >= WORKER_LEVEL) await store.workerLevel?.pass();
+    await store.backend.setSchedule(queue, schedule, changeOptions(request_id, context));
+    return { status: "scheduled" as const, queue, ...store.confirmed(), schedule: id, next_at_ms: nextAtMs };
+  });
+
+  register(removeSchedule, async ({ queue, schedule, request_id }, context) => {
+    if (await store.backend.removeSchedule(queue, schedule, changeOptions(request_id, context))) {
+      return { status: "removed" as const, queue, ...store.confirmed(), schedule };
+    }
+    throw new ApiError("not_found", { message: `The queue has no schedule ${shownName(schedule)}.` });
+  });
+
+  register(listSchedules, async ({ queue }, { signal, request }) => {
+    const schedules = await store.backend.schedules(queue, { signal });
+    const output = isOfSecondRelease(request) ? releasedOutput : scheduleOutput;
+    return { queue, ...store.confirmed(), schedules: schedules.map((view) => output(view, store.wallMs())) };
+  });
+}
+
+/** Checked before parsing, because the parser's own error message offers a seventh field for the year. */
+const cronForm = /^\s*(@\w+|(\S+\s+){4,5}\S+)\s*$/;
+const FIELDS = "it needs 5 or 6 fields (with 6, the first is seconds), or a name such as @daily";
+
+/** The cron expression, or the text of the interval. @throws {ApiError} naming the invalid field and the reason */
+function expressionOf(cron: string | undefined, everyMs: number | undefined, zone: string): string {
+  if (everyMs !== undefined) {
+    if (cron !== undefined) throw badField("every", "cannot be combined with `cron`");
+    if (zone !== "UTC") throw badField("zone", "applies only to `cron`: an interval has no time zone");
+    return intervalText(everyMs);
+  }
+  if (cron === undefined) throw badField("cron", "is required, unless `every` gives an interval");
+  // Check the zone first: the parser would report a bad zone as a bad expression.
+  attempt(
+    "zone",
+    "is not the name of a time zone, such as Asia/Jakarta",
+    () => new Intl.DateTimeFormat("en", { timeZone: zone }),
+  );
+  // The parser would accept a date as a one-off schedule.
+  if (cron.includes(":")) throw badField("cron", "is not a cron expression");
+  if (!cronForm.test(cron)) throw badField("cron", `is not a cron expression: ${FIELDS}`);
+  return cron;
+}
+
+/** @throws {ApiError} */
+function firstInstant(cron: string, zone: string, nowMs: number): number {
+  const next = attempt("cron", "is not a cron expression", () => nextInstantOf(cron, zone)(nowMs), true);
+  if (next === undefined) throw badField("cron", "is never due");
+  return next;
+}
+
+function attempt<T>(field: string, refusal: string, work: () => T, saysWhy = false): T {
+  try {
+    return work();
+  } catch (error) {
+    const reason = error instanceof Error ? error.message.replace(/^Cron\w*: /, "").slice(0, 200) : "";
+    throw badField(field, saysWhy && reason !== "" ? `${refusal}: ${reason}` : refusal);
+  }
+}
+
+function scheduleOutput(view: ScheduleView<JsonBytes>, nowMs: number) {
+  const { cron, overlap, skipped } = view;
+  return { ...releasedOutput(view, nowMs), every_ms: intervalMsOf(cron), overlap, skipped };
+}
+
+function releasedOutput({ id, cron, zone, missed, message, firedAtMs }: ScheduleView<JsonBytes>, nowMs: number) {
+  return {
+    schedule: id,
+    cron,
+    zone,
+    missed,
+    data: new JsonText(message.body),
+    delay_ms: message.delayMs,
+    priority: message.priority,
+    ...attributeFields(message),
+    expires_ms: message.expiresMs,
+    fired_at_ms: firedAtMs ?? null,
+    next_at_ms: nextInstant(cron, zone, nowMs),
+  };
+}
+
+/** Also returns null for an expression that only another version can parse, so that one row cannot fail the list. */
+function nextInstant(cron: string, zone: string, nowMs: number): number | null {
+  try {
+    return nextInstantOf(cron, zone)(nowMs) ?? null;
+  } catch {
+    return null;
+  }
+}

@@ -1,0 +1,93 @@
+import type { BrowseRequest } from "../backend.ts";
+import { decodeRecord } from "./records.ts";
+import type { DeadReason, MessageState, MessageView } from "../../../../core/queue/types.ts";
+import { messageId, messageNumber } from "./message-ids.ts";
+import type { QueueCalls } from "./queue-calls.ts";
+import { publishedAtMs } from "./reception.ts";
+import { left } from "./upkeep.ts";
+
+/** Maximum messages per script call, which blocks Redis while it runs. */
+const PAGE = 100;
+const SCAN_PAGE = 1_000;
+/** Indexed by the codes in lua/views.lua. */
+const STATES: readonly MessageState[] = ["ready", "delayed", "in_flight", "dead"];
+const REASONS: readonly (DeadReason | undefined)[] = [undefined, "deliveries", "expired"];
+const VIEW_FIELDS = 8;
+
+/** Lists messages without receiving them, in publish order or, for dead letters, in dead-letter order. */
+export async function browse(calls: QueueCalls, queue: string, request: BrowseRequest): Promise<MessageView[]> {
+  const after = request.after === undefined ? 0 : messageNumber(queue, request.after);
+  if (request.state === "in_flight") return inFlight(calls, queue, after, request.limit);
+  const found: MessageView[] = [];
+  let [last, isMore] = [after, true];
+  while (isMore && found.length < request.limit) {
+    const inputs = [STATES.indexOf(request.state), last, Math.min(PAGE, request.limit - found.length)];
+    const options = { isRead: true, needs: left.due | left.places };
+    const [more, ...views] = (await calls.call("browse", queue, inputs, options)) as [number, ...ViewField[]];
+    found.push(...viewsOf(queue, views));
+    isMore = more === 1;
+    last = Number(views.at(-VIEW_FIELDS) ?? last);
+  }
+  return found;
+}
+
+/** Looks up one message in any state. */
+export async function lookAt(calls: QueueCalls, queue: string, number: number): Promise<MessageView | undefined> {
+  const [, ...views] = (await calls.call("look", queue, ["", number], { isRead: true })) as [number, ...ViewField[]];
+  return viewsOf(queue, views)[0];
+}
+
+/** Reads the numbers, then the messages. A message that changes state in between is omitted. */
+async function inFlight(calls: QueueCalls, queue: string, after: number, limit: number): Promise<MessageView[]> {
+  // Process due timeouts first.
+  await calls.call("look", queue, [""], { isRead: true, needs: left.due });
+  let numbers = await numbersOut(calls, queue, after);
+  const found: MessageView[] = [];
+  while (numbers.length > 0 && found.length < limit) {
+    const page = numbers.slice(0, Math.min(PAGE, limit - found.length));
+    const inputs = [STATES.indexOf("in_flight"), ...page];
+    const [seen, ...views] = (await calls.call("look", queue, inputs, { isRead: true })) as [number, ...ViewField[]];
+    found.push(...viewsOf(queue, views));
+    numbers = numbers.slice(seen);
+  }
+  return found;
+}
+
+async function numbersOut(calls: QueueCalls, queue: string, after: number): Promise<number[]> {
+  const found = new Set<number>();
+  let cursor = "0";
+  do {
+    const from = cursor;
+    const [next, members] = await calls.router.query(calls.keys.one(queue, "flight"), (redis, key) =>
+      redis.zscan(key, from, "COUNT", SCAN_PAGE),
+    );
+    for (let i = 0; i < members.length; i += 2) if (Number(members[i]) > after) found.add(Number(members[i]));
+    cursor = next;
+  } while (cursor !== "0");
+  return [...found].sort((a, b) => a - b);
+}
+
+type ViewField = number | Buffer;
+
+function viewsOf(queue: string, fields: readonly ViewField[]): MessageView[] {
+  const views: MessageView[] = [];
+  for (let i = 0; i < fields.length; i += VIEW_FIELDS) {
+    const [number = 0, state = 0, dueInMs = 0, attempt = 0, failures = 0, why = 0] = fields.slice(i, i + 6).map(Number);
+    const { priority, groupKey, body } = decodeRecord(fields[i + 7] as Buffer);
+    const reason = String(fields[i + 6]);
+    views.push({
+      id: messageId(queue, number),
+      state: STATES[state] ?? "ready",
+      body,
+      attempt,
+      failures,
+      priority,
+      groupKey,
+      dueInMs,
+      publishedAtMs: publishedAtMs(number),
+      deadReason: REASONS[why],
+      reason: reason === "" ? undefined : reason,
+    });
+  }
+  return views;
+}

@@ -1,0 +1,49 @@
+import type { HostPort } from "../../api/text/addresses.ts";
+import type { NodeConfiguration } from "./configuration.ts";
+
+/** The result of a reload, as names of settings. */
+export interface Reloaded {
+  readonly reloaded: readonly string[];
+  /** These have changed, but take effect only at the next start. */
+  readonly needsRestart: readonly string[];
+  /** The files of these are unusable, and the log has said why. */
+  readonly failed: readonly string[];
+}
+
+/** A node that serves requests. */
+export interface RunningNode {
+  /** The client address, with the actual port if 0 was requested. */
+  readonly address: HostPort;
+  readonly peerAddress: HostPort;
+  /** Reads the certificate files again. */
+  reload(): Reloaded;
+  /** Keeps serving while a stop would cost a majority, for at most `limitMs`. Call {@link stop} next, or to end the wait. */
+  waitToStop(limitMs: number): Promise<void>;
+  /** Rejects new requests, drains, and releases ports and files. Idempotent. */
+  stop(): Promise<void>;
+  /** Resolves with a fatal error: a disk failure, a rejection by a peer or a broken invariant. It never rejects. */
+  readonly failed: Promise<Error>;
+}
+
+/** Registers a cleanup function. A stopping node calls them in reverse order. */
+export type OnClose = (close: () => void | Promise<void>) => void;
+
+/** The subset of pino's logger that a node uses. */
+export interface Logger {
+  debug(fields: object, message: string): void;
+  info(fields: object, message: string): void;
+  warn(fields: object, message: string): void;
+  error(fields: object, message: string): void;
+}
+
+/**
+ * Starts a node. The caller handles signals and the exit code.
+ *
+ * @throws {StartError} with one sentence that tells the operator what to change
+ */
+export type StartNode = (
+  configuration: NodeConfiguration,
+  log: Logger,
+  /** Aborts a start that is loading data or waiting to join. The promise then rejects with the abort reason. */
+  signal?: AbortSignal,
+) => Promise<RunningNode>;

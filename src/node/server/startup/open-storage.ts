@@ -1,0 +1,80 @@
+/** Loads a data directory: its snapshots, its log and its apply journal. */
+import type { SnapshotPorts } from "../../engine/snapshots/group-snapshots.ts";
+import { SyncTimes } from "../../engine/sync-times.ts";
+import { ApplyJournalFile } from "../../io/disk/apply-journal-file.ts";
+import { type DataDirectory, refuseDirectory } from "../../io/disk/data-directory.ts";
+import { StartError } from "../../../core/kernel/start-error.ts";
+import type { Configuration } from "../../../core/raft/types.ts";
+import { SnapshotFormatError } from "../../../core/wal/errors.ts";
+import type { SegmentedLog } from "../../../core/wal/log.ts";
+import { groupsOf } from "../cluster/group-kinds.ts";
+import type { NodeConfiguration } from "../configuration.ts";
+import { budgetBytesOf } from "../memory/limit.ts";
+import type { Logger, OnClose } from "../running-node.ts";
+import { commit, version } from "../version.ts";
+import { openNodeLog } from "./open-node-log.ts";
+import { openSnapshots } from "./open-snapshots.ts";
+import type { StartProgress } from "./start-progress.ts";
+
+/** What each step of a start needs. */
+export interface Opening {
+  readonly configuration: NodeConfiguration;
+  readonly directory: DataDirectory;
+  /** The members that the cluster was created with. */
+  readonly founders: Configuration;
+  readonly log: Logger;
+  /** Aborts loading. */
+  readonly signal: AbortSignal | undefined;
+  readonly onClose: OnClose;
+  readonly progress: StartProgress;
+}
+
+export interface Storage {
+  readonly snapshots: SnapshotPorts;
+  readonly log: SegmentedLog;
+  readonly syncTimes: SyncTimes;
+}
+
+/** Runs `work`, and converts disk and file errors to a {@link StartError}. */
+export async function explaining<T>({ path }: DataDirectory, work: () => T | Promise<T>): Promise<T> {
+  try {
+    return await work();
+  } catch (error) {
+    throw error instanceof SnapshotFormatError ? new StartError(error.message) : refuseDirectory(path, error);
+  }
+}
+
+/** Whether other nodes exist from which a damaged log could be repaired. */
+export function canRepair(directory: DataDirectory, { voters }: Configuration): boolean {
+  return !directory.isAlone && (directory.hasMet || voters.length > 1);
+}
+
+export async function openStorage(opening: Opening): Promise<Storage> {
+  const { configuration, directory, founders, signal, onClose, progress } = opening;
+  const syncTimes = new SyncTimes();
+  progress.begin(() => "verifying the snapshots");
+  const snapshots = await openSnapshots(directory, onClose, opening.log, signal, budgetBytesOf(configuration));
+  progress.begin(() => "reading the log");
+  const log = await openNodeLog(directory, {
+    nodeId: configuration.nodeId,
+    groups: groupsOf(directory.identity.shards),
+    snapshots: snapshots.store,
+    canRepair: canRepair(directory, founders),
+    log: opening.log,
+    opened: onClose,
+    onSynced: (durationMs) => syncTimes.observe(durationMs),
+    signal,
+  });
+  progress.begin(() => "loading the snapshots");
+  return { snapshots, log, syncTimes };
+}
+
+/** Crashes are counted per build, because another build of the same version may be able to apply the entry. */
+export function openJournal({ directory, log, onClose }: Opening): ApplyJournalFile {
+  const program = commit === undefined ? version : `${version}+${commit}`;
+  const onError = (error: unknown): void =>
+    log.warn({ error: String(error) }, "cannot write the apply journal: crashes at an entry are not counted");
+  const journal = new ApplyJournalFile(directory.path, { program, onError });
+  onClose(() => journal.close());
+  return journal;
+}

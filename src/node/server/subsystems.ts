@@ -1,0 +1,75 @@
+import type { Steps } from "../../core/kernel/steps.ts";
+import { openAccess } from "./access/open.ts";
+import { openLastBackup } from "./backup/last-backup.ts";
+import { type CacheSubsystem, openCache } from "./cache/open.ts";
+import { openCluster } from "./cluster/open.ts";
+import { openJobs } from "./jobs/open.ts";
+import { type LedgerSubsystem, openLedger } from "./ledger/open.ts";
+import { openLocks } from "./locks/open.ts";
+import { openPush } from "./push/open.ts";
+import { openQueues } from "./queues/open.ts";
+import type { QueueStore } from "./queues/operations/store.ts";
+import { openRateLimits } from "./rate-limits/open.ts";
+import { openRedisHealth } from "./redis-health.ts";
+import type { NodeContext, Subsystem } from "./subsystem.ts";
+import { type MonitorSubsystem, openMonitor } from "./telemetry/monitor/open.ts";
+
+/** The subsystems that other parts of a node use directly. */
+export interface OpenSubsystems {
+  readonly queues: { readonly store: QueueStore };
+  readonly cache: CacheSubsystem;
+  readonly ledger: LedgerSubsystem;
+  readonly dashboard: MonitorSubsystem;
+}
+
+/** The subsystems of a node, real or in memory. */
+export class Subsystems {
+  /** The subsystems in the order of opening. After a failed start, the list holds those that need closing. */
+  readonly all: Subsystem[] = [];
+
+  /** Pauses while it loads the queues' shards. */
+  *open(context: NodeContext): Steps<OpenSubsystems> {
+    this.add(openCluster(context, (nodeId) => this.beforeRemoval(nodeId)));
+    this.add(openLocks(context));
+    const queues = this.add(yield* openQueues(context));
+    this.add(openJobs(context, queues.shards));
+    this.add(openPush(context, queues.store, queues.shards));
+    const cache = this.add(openCache(context));
+    this.add(openRateLimits(context, cache.host));
+    this.add(openRedisHealth(context));
+    const ledger = this.add(openLedger(context));
+    this.add(openAccess(context));
+    this.add(openLastBackup(context));
+    const dashboard = this.add(openMonitor(context, cache, ledger.service));
+    return { queues, cache, ledger, dashboard };
+  }
+
+  add<Opened extends Subsystem>(subsystem: Opened): Opened {
+    this.all.push(subsystem);
+    return subsystem;
+  }
+
+  tick(): void {
+    for (const subsystem of this.all) subsystem.tick?.();
+  }
+
+  async finish(): Promise<void> {
+    for (const subsystem of this.all) await subsystem.finish?.();
+  }
+
+  async refuse(): Promise<void> {
+    for (const subsystem of this.all) await subsystem.refuse?.();
+  }
+
+  async leave(): Promise<void> {
+    for (const subsystem of this.all) await subsystem.leave?.();
+  }
+
+  private async beforeRemoval(nodeId: string): Promise<void> {
+    for (const subsystem of this.all) await subsystem.beforeRemoval?.(nodeId);
+  }
+
+  close(): void {
+    for (const subsystem of this.all.toReversed()) subsystem.close?.();
+  }
+}

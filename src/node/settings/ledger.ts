@@ -1,0 +1,76 @@
+import { readdirSync } from "node:fs";
+import { join } from "node:path";
+import { type HostPort, isLoopback } from "../../api/text/addresses.ts";
+import { StartError } from "../../core/kernel/start-error.ts";
+import type { NodeConfiguration } from "../server/configuration.ts";
+import { type LedgerGenesis, readGenesis, readLedgerIdentity, secretsFile } from "../server/ledger/genesis.ts";
+import { parseHostPort } from "./addresses.ts";
+import type { NodeSettings } from "./settings.ts";
+
+/** The honest replicas' request timeout. A slow primary stays just below it. */
+const REQUEST_TIMEOUT_MS = 1_000;
+
+interface LedgerSettings extends Pick<NodeConfiguration, "ledger" | "chaos"> {
+  /** Also set on a node that has no key. */
+  readonly genesis: LedgerGenesis | undefined;
+}
+
+/** Resolves `--secrets`, which names the node's key file or a directory that may lack it. */
+export function findSecrets(settings: NodeSettings): { readonly path: string; readonly isAbsent: boolean } | undefined {
+  const given = settings.value("secrets") || undefined;
+  if (given === undefined) return undefined;
+  const name = secretsFile(settings.value("id"));
+  try {
+    return { path: join(given, name), isAbsent: !readdirSync(given).includes(name) };
+  } catch {
+    // It is not a readable directory. Reading it as a file reports any fault.
+    return { path: given, isAbsent: false };
+  }
+}
+
+/**
+ * Reads the node's ledger identity and the --chaos switch.
+ *
+ * @param listens the addresses that the node listens on
+ * @throws {StartError}
+ */
+export function readLedger(settings: NodeSettings, nodeId: string, listens: readonly HostPort[]): LedgerSettings {
+  const genesisPath = settings.value("genesis") || undefined;
+  const secrets = findSecrets(settings);
+  if ((genesisPath === undefined) !== (secrets === undefined)) {
+    const [given, missing] = genesisPath === undefined ? ["secrets", "genesis"] : ["genesis", "secrets"];
+    throw new StartError(`--${given} requires --${missing}: give both files that "mufakat init" wrote, or neither.`);
+  }
+  const ledger =
+    genesisPath && secrets?.isAbsent === false ? readLedgerIdentity(genesisPath, secrets.path, nodeId) : undefined;
+  const genesis = ledger?.genesis ?? (genesisPath === undefined ? undefined : readGenesis(genesisPath));
+  if (!settings.value("chaos")) return { ledger, genesis };
+  if (listens.some(({ host }) => !isLoopback(host))) {
+    throw new StartError(`${settings.source("chaos")} requires loopback addresses: remove it, or listen on 127.0.0.1.`);
+  }
+  return {
+    ledger,
+    genesis,
+    chaos: async () => (await import("../../sim/ledger/adversary/library.ts")).adversaries(REQUEST_TIMEOUT_MS),
+  };
+}
+
+/** Warns if the genesis file names a node that has no key. */
+export function keyNotices(genesis: LedgerGenesis | undefined, nodeId: string, settings: NodeSettings): string[] {
+  const secrets = findSecrets(settings);
+  if (secrets?.isAbsent !== true || genesis?.nodes.includes(nodeId) !== true) return [];
+  return [
+    `The genesis file names ${nodeId}, but ${secrets.path} does not exist, so this node is not a validator: supply its key, unless it was removed from the ledger.`,
+  ];
+}
+
+/** Without `--peers` the genesis file lists the nodes of a new cluster. A validator that was added is not among them. */
+export function genesisMembers(
+  genesis: LedgerGenesis | undefined,
+  nodeId: string,
+  settings: NodeSettings,
+): Map<string, HostPort> | undefined {
+  if (genesis === undefined || settings.find("join") !== undefined || !genesis.nodes.includes(nodeId)) return undefined;
+  const { nodes, addresses } = genesis;
+  return new Map(nodes.map((node, place) => [node, parseHostPort(addresses[place] ?? "", "--genesis")]));
+}

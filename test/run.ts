@@ -2,7 +2,7 @@
  * Runs a suite of tests as jobs side by side, and prints their sum:
  * `bun test/run.ts quick|gate|long|all [--failed] [PART …] [-- FLAGS]`.
  *
- * With parts, such as `unit/raft`, only the suite's files whose paths contain one of them run. Flags go to `bun test`, as
+ * With parts, such as `core/raft`, only the suite's files whose paths contain one of them run. Flags go to `bun test`, as
  * in `-- -t "a name"`. MUFAKAT_TEST_JOBS sets how many jobs run at once. `.ci/full` sets MUFAKAT_TEST_FULL, with which
  * seeds are fresh, nodes have production's timeouts, an unexpected skip fails its job, and the runner remembers what has
  * not passed.

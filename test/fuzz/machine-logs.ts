@@ -22,8 +22,8 @@ import {
   SQS_COMMANDS,
 } from "../support/queues/queue-commands.ts";
 import { JobClient } from "../../src/sim/workloads/job-client.ts";
-import { type RandomEntry, randomLog, encodeEntry } from "../unit/locks/random-log.ts";
-import { Harness, message, small, subscribing } from "../unit/queue/harness.ts";
+import { type RandomEntry, randomLog, encodeEntry } from "../unit/core/locks/random-log.ts";
+import { Harness, message, small, subscribing } from "../unit/core/queue/harness.ts";
 import { type QueueDelivery, queueCommand } from "./random-queue-command.ts";
 
 const LENGTH = 40;

@@ -1,4 +1,5 @@
 /** Splits test files into jobs, and puts the jobs in order. */
+import { dirname } from "node:path";
 import type { Job } from "./job.ts";
 import { tierOf } from "./tiers.ts";
 
@@ -6,7 +7,8 @@ import { tierOf } from "./tiers.ts";
 const MINUTE_MS = 60_000;
 
 /** These jobs take longest. They start first, so that a run does not end with one of them alone. */
-const LONGEST = /^integration\/(torture|python|npm|compose|containers|snapshots|upgrade|runbook|released|backup|bench)/;
+const LONGEST =
+  /^integration\/\w+\/(torture|python|npm|compose|containers|snapshots|upgrade|runbook|released|backup|bench)/;
 
 /**
  * JavaScriptCore's options for processes that live for seconds. By default, they would spend a quarter of their processor
@@ -29,7 +31,7 @@ const MOSTLY_IDLE = {
 };
 
 /** These jobs run nodes with the options that they have in production. */
-const AS_IN_PRODUCTION = /^integration\/(torture|executable|up|demo)$/;
+const AS_IN_PRODUCTION = /^integration\/\w+\/(torture|executable|up|demo)$/;
 
 /**
  * These jobs run alone, after the others, because a share of the machine starves their nodes. `upgrade` restarts them under a
@@ -37,7 +39,7 @@ const AS_IN_PRODUCTION = /^integration\/(torture|executable|up|demo)$/;
  * and all containers together get only one job's share. `torture-soak` needs most of a core to keep its pace.
  */
 export function runsAlone({ name }: Job): boolean {
-  return /^integration\/(upgrade|bench-compare|compose|torture-soak)$/.test(name);
+  return /^integration\/\w+\/(upgrade|bench-compare|compose|torture-soak)$/.test(name);
 }
 
 export interface Conditions {
@@ -76,7 +78,6 @@ function environmentOf(name: string): Job["environment"] {
 
 /** The files of a job share a process, which loads and compiles the sources only once. */
 function jobName(file: string): string {
-  const [, kind = "", first = "", ...rest] = file.replace(/\.test\.tsx?$/, "").split("/");
-  if (kind === "integration" || kind === "simulation") return [kind, first, ...rest].join("/");
-  return rest.length === 0 ? kind : `${kind}/${first}`;
+  const path = file.replace(/^test\/|\.test\.tsx?$/g, "");
+  return /^(integration|simulation)\//.test(path) ? path : dirname(path);
 }

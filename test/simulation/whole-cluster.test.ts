@@ -5,8 +5,8 @@ import { useStage } from "../support/simulated/either.ts";
 
 useStage({ run: (body) => simulate(variedSeed(1), body), launcher: simulatedLauncher });
 
-await import("../integration/elections.test.ts");
-await import("../integration/partitions.test.ts");
-await import("../integration/pauses.test.ts");
-await import("../integration/leases.test.ts");
-await import("../integration/transfers.test.ts");
+await import("../integration/cluster/elections.test.ts");
+await import("../integration/cluster/partitions.test.ts");
+await import("../integration/cluster/pauses.test.ts");
+await import("../integration/locks/leases.test.ts");
+await import("../integration/cluster/transfers.test.ts");

@@ -1,4 +1,4 @@
-/** Ties the runbook to the tests that follow it, test/integration/runbook-*.test.ts. */
+/** Ties the runbook to the tests that follow it, test/integration/manual/runbook-*.test.ts. */
 import { expect, test } from "bun:test";
 import { commandsOf, filledIn, follow, sectionsOf } from "../support/docs/runbook/page.ts";
 import { sourceFiles } from "../support/source-files.ts";

@@ -25,7 +25,7 @@ export interface Collector {
  * that, because every entry stays in the log's cache for long enough to count as old.
  *
  * To see whether a later Bun still needs this class, remove `limit.check()` from test/support/programs/old-garbage.ts.
- * The class can go if test/unit/io/garbage-limit.test.ts then passes.
+ * The class can go if test/unit/node/io/garbage-limit.test.ts then passes.
  */
 export class GarbageLimit {
   private lowestResidentBytes = Number.POSITIVE_INFINITY;
@@ -103,7 +103,7 @@ export class BackgroundCollector implements Collector {
    * Bun 1.4.5 has no call that starts a full collection in the background. So this makes the heap look large enough for
    * the runtime to choose one. A resizable buffer takes only addresses until it is written to.
    *
-   * The buffers can go once test/unit/io/garbage-limit.test.ts passes with only `Bun.gc(false)`, or another call that
+   * The buffers can go once test/unit/node/io/garbage-limit.test.ts passes with only `Bun.gc(false)`, or another call that
    * does not block, in this method.
    */
   collectAll(): void {

@@ -4,7 +4,7 @@ import { eventually } from "../../support/eventually.ts";
 import { has } from "../../support/needs.ts";
 import { openRedisQueues } from "../../support/redis/redis-queues.ts";
 import { RedisCluster, SentinelSet } from "../../support/redis/redis-topologies.ts";
-import { message } from "../../unit/queue/harness.ts";
+import { message } from "../../unit/core/queue/harness.ts";
 import { describeQueues } from "./describe-queues.ts";
 
 const VALKEY = { program: "valkey-server", downAfterMs: 60_000 };

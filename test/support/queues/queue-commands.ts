@@ -1,7 +1,7 @@
 /* Samples of the queue commands. */
 import { limits } from "../../../src/core/kernel/limits.ts";
 import type { QueueCommand } from "../../../src/core/queue/commands.ts";
-import { message } from "../../unit/queue/harness.ts";
+import { message } from "../../unit/core/queue/harness.ts";
 
 const { dedupeId: _, ...scheduled } = message("tick", { priority: 3 });
 export const plain = scheduled;

@@ -6,8 +6,8 @@ import type { QueueCommand } from "../../../src/core/queue/commands.ts";
 import type * as JobWorkload from "../../../src/sim/workloads/job-client.ts";
 import type * as MachineLogs from "../../fuzz/machine-logs.ts";
 import type * as QueueCommands from "../../fuzz/random-queue-command.ts";
-import type * as LockLogs from "../../unit/locks/random-log.ts";
-import type * as QueueHarness from "../../unit/queue/harness.ts";
+import type * as LockLogs from "../../unit/core/locks/random-log.ts";
+import type * as QueueHarness from "../../unit/core/queue/harness.ts";
 import type * as RandomJobs from "../jobs/random-jobs.ts";
 import type * as TestTable from "../jobs/test-table.ts";
 import { type MachineCode, type RecordedLog, replay } from "./recorded-logs.ts";
@@ -18,7 +18,7 @@ const { lockLog, queueRun, QUEUE_LIMITS, SMALL_QUEUES } = await importFrom<typeo
   release,
   "test/fuzz/machine-logs.ts",
 );
-const { Harness } = await importFrom<typeof QueueHarness>(release, "test/unit/queue/harness.ts");
+const { Harness } = await importFrom<typeof QueueHarness>(release, "test/unit/core/queue/harness.ts");
 
 async function machineCode(): Promise<MachineCode> {
   const paths = ["kernel/limits", "kernel/snapshot-pages", "control/control-machine", "queue/queue-machine"];
@@ -28,7 +28,7 @@ async function machineCode(): Promise<MachineCode> {
 
 /** A log of locks that ends with claims of ledger keys, of which the last comes too late. */
 async function claimLog(seed: number, length: number): Promise<MachineEntry[]> {
-  const { encodeEntry } = await importFrom<typeof LockLogs>(release, "test/unit/locks/random-log.ts");
+  const { encodeEntry } = await importFrom<typeof LockLogs>(release, "test/unit/core/locks/random-log.ts");
   const log = lockLog(release.level, seed, length);
   const { leaseTimeMs } = log.at(-1)!;
   const claims = ["a", "b", "a"].map((digit, i) => ({

@@ -9,7 +9,7 @@ import { backupFile } from "../../support/cluster/backup-file.ts";
 import { cli } from "../../support/cli/cli-context.ts";
 import { commandEntries, exclusive, registration, threeNodes, writeNodeData } from "../../support/cluster/node-data.ts";
 import { entries, hardState } from "../../support/storage/wal.ts";
-import { contentOf } from "../locks/snapshots.ts";
+import { contentOf } from "../core/locks/snapshots.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "mufakat-restore-cli-"));
 const data = join(folder, "data");

@@ -2,8 +2,8 @@
 import { describe, expect, test } from "bun:test";
 import { CacheHosts } from "../../support/cache/cache-hosts.ts";
 import { PbftCluster, testBounds } from "../../support/ledger/pbft-cluster.ts";
-import { acquirePermits, Harness, owner } from "../locks/harness.ts";
-import { contentOf, restoreInto } from "../locks/snapshots.ts";
+import { acquirePermits, Harness, owner } from "../core/locks/harness.ts";
+import { contentOf, restoreInto } from "../core/locks/snapshots.ts";
 
 test("a retried permit request gets the same fields in the same order after a restore (rule Q1)", () => {
   const retry = (isRestored: boolean): string => {

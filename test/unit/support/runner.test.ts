@@ -66,14 +66,18 @@ test("a failed test is reported with the start of its message, if it has one", (
 });
 
 test("a job passes its seed and the nodes' patience to its processes", () => {
-  const [job] = jobsOf(["test/integration/kills.test.ts"], { seed: "7", isPatient: true });
+  const [job] = jobsOf(["test/integration/cluster/kills.test.ts"], { seed: "7", isPatient: true });
   expect(job!.environment).toMatchObject({ MUFAKAT_TEST_SEED: "7", MUFAKAT_TEST_PATIENT: "1" });
-  const [plain] = jobsOf(["test/integration/kills.test.ts"], FIXED);
+  const [plain] = jobsOf(["test/integration/cluster/kills.test.ts"], FIXED);
   expect(Object.keys(plain!.environment).filter((name) => name.startsWith("MUFAKAT_"))).toEqual([]);
 });
 
 describe("the runner's arguments", () => {
-  const [raft, wal, sqs] = ["test/unit/raft/a.test.ts", "test/unit/wal/b.test.ts", "test/integration/sqs.test.ts"];
+  const [raft, wal, sqs] = [
+    "test/unit/core/raft/a.test.ts",
+    "test/unit/core/wal/b.test.ts",
+    "test/integration/sqs/sqs.test.ts",
+  ];
   const chosen = (line: string, open: string[] = []) => choose(line.split(" "), [raft, wal, sqs], open);
 
   test("choose a suite's files by parts of their paths", () => {

@@ -8,7 +8,7 @@ const CACHE_SHARE = 0.65;
 const CACHE_YIELDS_SHARE = RECOVERED_SHARE;
 /**
  * Bun 1.4.5 returns freed memory to the system within this time after a collection. After a blocking one it usually does so
- * at once, but not always. Without that wait, "a full cache gives way" in test/integration/memory-budget.test.ts fails often.
+ * at once, but not always. Without that wait, "a full cache gives way" in test/integration/cluster/memory-budget.test.ts fails often.
  */
 const SETTLE_MS = 500;
 /** A collection takes a core, so it is followed by a pause of this length, or of several times its own duration. */

@@ -3,7 +3,7 @@ import type { ControlCommand, ControlResult } from "../../../../src/core/control
 import type { Principal } from "../../../../src/core/locks/types.ts";
 import { ClientHistory, type Asked } from "../../../../src/sim/workloads/client-history.ts";
 import type { ClientOperation } from "../../../../src/sim/checks/linearizability/client-operation.ts";
-import { Harness } from "../../locks/harness.ts";
+import { Harness } from "../../core/locks/harness.ts";
 
 export interface HistoryOptions {
   readonly commands: number;

@@ -1,0 +1,74 @@
+/** Follows the sections of the runbook about versions, from the last release. */
+import { expect, test } from "bun:test";
+import { FEATURE_LEVEL } from "../../../src/core/kernel/feature-level.ts";
+import { defaultProgram, type Program } from "../../support/cluster/process-cluster.ts";
+import { executableOf, releases } from "../../support/releases/releases.ts";
+import { Deployment } from "../../support/docs/runbook/deployment.ts";
+import { HealthCheck, soon } from "../../support/docs/runbook/health-check.ts";
+import { follow } from "../../support/docs/runbook/page.ts";
+import { has } from "../../support/needs.ts";
+
+async function restartEach(deployment: Deployment, program: Program, flags = ""): Promise<void> {
+  for (const node of deployment.nodes) {
+    expect(await node.stop()).toBe(0);
+    node.install(program);
+    await deployment.startNode(node, `mufakat serve ${flags}`);
+  }
+}
+
+test.if(has("history"))(
+  "an operator upgrades with a hold, rolls back, and upgrades for good",
+  async () => {
+    const release = releases.at(-1)!;
+    const [former, current] = [[executableOf(release)], defaultProgram()];
+    await using deployment = new Deployment(former);
+    await deployment.start();
+    const { operator, nodes } = deployment;
+    const check = new HealthCheck(deployment);
+    const expectLevel = async (level: number): Promise<void> => {
+      for (const node of nodes)
+        expect(await check.metric(node, "mufakat_feature_level", { group: "0" })).toEqual([level]);
+    };
+    await check.everything();
+
+    await follow("Upgrade", async (section) => {
+      await operator.run("mufakat backup before-upgrade");
+      await expectLevel(release.level);
+      const hold = section.quote("--hold-level N", { N: String(release.level) });
+      for (const node of nodes) {
+        node.install(current);
+        await node.run(`${section.command("serve --check")} ${hold}`);
+      }
+      await restartEach(deployment, current, hold);
+      await check.everything();
+
+      await follow("Rolling back", async () => {
+        await expectLevel(release.level);
+        await restartEach(deployment, former);
+        await check.everything();
+      });
+
+      await restartEach(deployment, current, hold);
+      await restartEach(deployment, current);
+      expect(section.text).toContain(`has risen to ${FEATURE_LEVEL}`);
+      await soon(() => expectLevel(FEATURE_LEVEL));
+    });
+
+    // After the rise, the former version exits or stops its groups, and leaves the data fit for the new one.
+    operator.install(current);
+    const node = deployment.node("node4");
+    await node.stop();
+    node.install(former);
+    node.start();
+    await soon(async () => {
+      if (!node.isRunning) return;
+      const { error } = (await deployment.client(node).call("GET", "/readyz")).body;
+      expect(error).toMatchObject({ code: "group_stopped", details: { reason: "outdated" } });
+    });
+    await node.stop();
+    node.install(current);
+    await deployment.startNode(node);
+    await check.everything();
+  },
+  600_000,
+);

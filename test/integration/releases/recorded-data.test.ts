@@ -1,0 +1,269 @@
+/** This version opens the files that each release wrote. Nothing here depends on the date. */
+import { describe, expect, test } from "bun:test";
+import { existsSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { connect } from "../../../src/library/client/index.ts";
+import { loadTokens } from "../../../src/node/server/access/saved-tokens.ts";
+import { currentLibrary, sqsAt } from "../../support/releases/clients.ts";
+import { commandsOf, currentCommands } from "../../support/releases/command-tour.ts";
+import { NodeClient, success } from "../../support/cluster/node-client.ts";
+import { defaultProgram } from "../../support/cluster/process-cluster.ts";
+import { adoptKeys, type RecordedNode, type Samples, unpack, withNode } from "../../support/releases/recorded-data.ts";
+import { isAtLeast, type Release, releases } from "../../support/releases/releases.ts";
+import { expectFlows, finishFlows } from "../../support/releases/sample-flows.ts";
+import { expectJobs, finishJobs } from "../../support/releases/sample-jobs.ts";
+import { expectMoves, finishMoves } from "../../support/releases/sample-moves.ts";
+import { Endpoint, expectPush, finishPush } from "../../support/releases/sample-push.ts";
+import { drainSqs, expectSqs, sendAgain } from "../../support/releases/sample-sqs.ts";
+import { eventually } from "../../support/eventually.ts";
+import { runCommand } from "../../support/cli/run-command.ts";
+import { temporaryDirectory } from "../../support/temporary-directory.ts";
+import { has } from "../../support/needs.ts";
+
+const program = defaultProgram();
+
+/** Checks the locks that `record-release.ts` wrote. */
+async function expectLocks(client: NodeClient, path: string): Promise<void> {
+  expect(success(await client.inspect("exclusive"))).toMatchObject({ owners: ["a"], value: "10.0.0.1:80" });
+  expect(success(await client.inspect("shared")).owners).toEqual(["b"]);
+  for (const name of ["account-7", "account-9", "many-0", "many-999", "with-a-key"]) {
+    expect(success(await client.inspect(name)).owners).toEqual(["a"]);
+  }
+  // From 0.3.0 on, the names of sessions start from the clock.
+  const session = Bun.file(join(path, "session.json"));
+  const { owner } = (await session.exists()) ? ((await session.json()) as { owner: string }) : { owner: "session-1" };
+  expect(success(await client.inspect("of-a-session")).owners).toEqual([owner]);
+  expect(success(await client.semaphore("gpu"))).toMatchObject({ limit: 3, available: 1 });
+  expect((await client.fence("table", 6)).status).toBe(409);
+}
+
+async function expectQueues(client: NodeClient): Promise<void> {
+  const get = async <Body>(path: string) => success(await client.call<Body>("GET", `/queue/${path}`));
+  const bodies = async (path: string) => {
+    const { messages } = await get<{ messages: { data: { data: unknown } | "report" }[] }>(path);
+    // The schedule makes up for a missed run once a new year has begun since the recording.
+    return messages.flatMap(({ data }) => (data === "report" ? [] : [data.data]));
+  };
+  expect(await get("orders/settings")).toMatchObject({ max_deliveries: 1, dedupe_window_ms: 86_400_000 });
+  expect(await bodies("orders/browse")).toEqual(["urgent", "one", "two"]);
+  expect(await bodies("orders/browse?state=delayed")).toEqual(["later"]);
+  expect(await bodies("orders/browse?state=in_flight")).toEqual(["out"]);
+  expect(await bodies("orders/dead")).toEqual(["dead"]);
+  expect(await get("orders/schedules")).toMatchObject({ schedules: [{ cron: "0 0 1 1 *", zone: "Asia/Jakarta" }] });
+  expect(await get("backlog/stats")).toMatchObject({ ready: 1_000 });
+  const again = await client.call("POST", "/queue/orders?dedupe_id=d", { body: { data: "urgent" } });
+  expect(success(again)).toMatchObject({ duplicate: true });
+}
+
+/** `early` was written before the backup and is in snapshots. `late` is only in the data directory's log. */
+type Stage = "early" | "late";
+type Issued = { readonly id: string } & Readonly<
+  Record<"valid" | "revoked" | "expired", { id: string; token: string }>
+>;
+
+function issued(path: string, stage: Stage): Issued {
+  return JSON.parse(readFileSync(join(path, `${stage}.json`), "utf8")) as Issued;
+}
+
+/** @param epoch above the subscription's last one */
+async function expectWork(client: NodeClient, path: string, stage: Stage, epoch: number): Promise<void> {
+  const post = async (target: string, body: unknown) =>
+    success(await client.call("POST", `/queue/${stage}${target}`, { body }));
+  const { id } = issued(path, stage);
+  expect(await post(`?request_id=${stage.length}:1:1`, stage)).toMatchObject({ id });
+  const resume = { subscription: stage.length, epoch, credit: 5, held: [], visibility: 600 };
+  expect(await post("/subscribe", resume)).toMatchObject({ messages: [{ id, data: stage }] });
+}
+
+async function expectTokens({ client, ca }: RecordedNode, path: string, stage: Stage): Promise<void> {
+  const { valid, revoked, expired } = issued(path, stage);
+  const acquire = (token: string | undefined, lock: string) =>
+    new NodeClient(client.url, token, ca).acquire(lock, { owner: "a" });
+  expect(success(await acquire(valid.token, `billing.${stage}`)).owner).toBe(`${stage}/a`);
+  expect((await acquire(valid.token, "other")).status).toBe(403);
+  for (const token of [revoked.token, expired.token, undefined])
+    expect((await acquire(token, "billing.x")).status).toBe(401);
+}
+
+async function succeed(variables: RecordedNode["variables"], ...words: readonly string[]): Promise<string> {
+  const { code, stdout, stderr } = await currentCommands(words, variables);
+  expect(code, stdout + stderr).toBe(0);
+  return stdout;
+}
+
+function samplesOf(path: string, stage: Stage): Samples {
+  return JSON.parse(readFileSync(join(path, `${stage}-samples.json`), "utf8")) as Samples;
+}
+
+function clientsOf({ client, ca, variables }: RecordedNode, { keyPair }: Samples) {
+  const admin = connect(client.url, { ca, token: variables["MUFAKAT_TOKEN"] });
+  const clients = { admin, bullmq: currentLibrary.bullmq(admin), sqs: sqsAt(client.url, ca, keyPair) };
+  return { ...clients, [Symbol.asyncDispose]: () => admin.close() };
+}
+
+/** Reads the jobs, the SQS queues and the push, and changes nothing that is stored. */
+async function expectSamples(release: Release, node: RecordedNode, samples: Samples): Promise<void> {
+  await using clients = clientsOf(node, samples);
+  await expectJobs(clients.bullmq, samples.jobs);
+  await expectSqs(clients.sqs, samples.sqs);
+  if (!isAtLeast(release, "0.4.0")) return;
+  await expectFlows(currentLibrary, clients.admin, samples.flows);
+  await expectMoves(clients.admin, clients.sqs, samples.moves);
+  await expectPush(clients.admin, samples.push);
+  await using limited = connect(node.client.url, { ca: node.ca, token: samples.rateToken });
+  const take = (name: string) => limited.rateLimit(name, { limit: 9, windowMs: 1_000 }).take("ani");
+  expect(await take("api")).toMatchObject({ allowed: true });
+  expect(await take("other").catch((error: unknown) => error)).toMatchObject({ code: "forbidden" });
+}
+
+/** Works off the jobs and the messages. @returns the ids of the SQS messages by body */
+async function finishSamples(release: Release, node: RecordedNode, samples: Samples): Promise<Record<string, string>> {
+  await using clients = clientsOf(node, samples);
+  await finishJobs(clients.bullmq, samples.jobs);
+  const repeated = await sendAgain(clients.sqs, samples.sqs);
+  const ids = await drainSqs(clients.sqs, samples.sqs);
+  expect(repeated).toBe(ids["second"]!);
+  if (isAtLeast(release, "0.4.0")) {
+    await using endpoint = new Endpoint();
+    await finishFlows(currentLibrary, clients.admin, samples.flows);
+    await finishMoves(clients.sqs, samples.moves);
+    await finishPush(clients.admin, endpoint, samples.push);
+  }
+  return ids;
+}
+
+async function expectNearCache({ client, ca, variables }: RecordedNode, samples: Samples): Promise<void> {
+  await using admin = connect(client.url, { ca, token: variables["MUFAKAT_TOKEN"] });
+  await using near = connect(client.url, { ca, token: samples.nearToken, nearCache: { maxBytes: 1 << 20 } });
+  await admin.cache("k").set(1);
+  const hits = async () => (await near.cache("k").get()) === 1 && near.nearCacheStats()!.hits > 0;
+  await eventually(hits, { what: "a hit of the near cache" });
+  await admin.cache("k").set(2);
+  expect(await near.cache("k").get()).toBe(2);
+}
+
+/** The hash of the history after each batch of an export, which covers all entries up to it. */
+function historyOf(exported: string): string[] {
+  const hashes = [...exported.matchAll(/"chain_hash":"([0-9a-f]{64})"/g)].map(([, hash]) => hash!);
+  expect(hashes.length).toBeGreaterThan(2);
+  return [...new Set(hashes)];
+}
+
+/** Fetched again, the entry of an old receipt verifies with the present genesis. */
+async function expectKept(variables: RecordedNode["variables"], path: string, receipt: string): Promise<void> {
+  const { sequence, digest } = (await Bun.file(join(path, receipt)).json()) as { sequence: number; digest: string };
+  const entry = await succeed(variables, "ledger", "get", String(sequence), "--json");
+  expect(JSON.parse(entry)).toMatchObject({ sequence, digest });
+  await Bun.write(join(path, "entry.json"), entry);
+  await succeed({}, "ledger", "verify", join(path, "entry.json"), "--genesis", join(path, "genesis.json"));
+}
+
+/** The node serves the entries of every validator set and of the predecessor, and old and new proofs verify. */
+async function expectLedgers({ variables }: RecordedNode, path: string, stage: Stage): Promise<void> {
+  const verify = (proof: string, genesis: string) =>
+    succeed({}, "ledger", "verify", join(path, proof), "--genesis", join(path, genesis));
+  const expectExport = async (recorded: string, genesis: string) => {
+    const exported = await succeed(variables, "ledger", "export", "--genesis", join(path, genesis));
+    expect(historyOf(exported)).toEqual(expect.arrayContaining(historyOf(recorded)));
+    await Bun.write(join(path, "export.jsonl"), exported);
+    await verify("export.jsonl", genesis);
+  };
+  await expectExport(samplesOf(path, stage).ledger, "genesis.json");
+  await expectExport(readFileSync(join(path, "earlier/ledger.jsonl"), "utf8"), "earlier/genesis.json");
+  await expectKept(variables, path, "earlier/second-set.json");
+  for (const proof of ["early-receipt.json", "late-receipt.json"]) await verify(proof, "genesis.json");
+  for (const proof of ["first-set.json", "second-set.json", "ledger.jsonl"]) {
+    await verify(`earlier/${proof}`, "earlier/genesis.json");
+  }
+}
+
+describe.each(releases)("the recording of $version", (release) => {
+  const stages: readonly Stage[] = isAtLeast(release, "0.2.0") ? ["early", "late"] : [];
+  const sampled = isAtLeast(release, "0.3.0") ? stages : [];
+
+  test("has a data directory that opens with all its state", async () => {
+    using data = temporaryDirectory();
+    const file = (name: string) => join(data.path, name);
+    unpack(release.commit, data.path);
+    for (const stage of stages) {
+      const known = loadTokens(file("node1"))!.tokens.map(({ id }) => id);
+      expect(known).toContain(issued(data.path, stage).valid.id);
+      expect(known).not.toContain(issued(data.path, stage).revoked.id);
+    }
+    expect(existsSync(file("node1/has-lent"))).toBe(isAtLeast(release, "0.3.0"));
+    // The second start also reads the data that this version appended.
+    for (const start of [1, 2]) {
+      await withNode(program, data.path, "node1", async (node) => {
+        const { client, variables } = node;
+        await expectLocks(client, data.path);
+        await expectQueues(client);
+        for (const stage of stages) await expectWork(client, data.path, stage, 1 + start);
+        for (const stage of stages) await expectTokens(node, data.path, stage);
+        for (const samples of sampled.map((stage) => samplesOf(data.path, stage))) {
+          await expectSamples(release, node, samples);
+          if (start === 1) await expectNearCache(node, samples);
+          else expect(samples.sqs.ids).toMatchObject(await finishSamples(release, node, samples));
+        }
+        if (isAtLeast(release, "0.3.0")) {
+          await expectLedgers(node, data.path, "late");
+          await succeed(variables, "ledger", "rotate", "node1", "--dir", data.path);
+        }
+        expect(success(await client.acquire(`new-${start}`)).fencing_token).toBeGreaterThan(1_000);
+        await succeed(variables, "ledger", "submit", "{}");
+        const { sequence, digest } = (await Bun.file(file("receipt.json")).json()) as {
+          sequence: number;
+          digest: string;
+        };
+        expect(success(await client.call("GET", `/pbft/log/${sequence}`))).toMatchObject({ digest });
+        await Bun.write(file("ledger.jsonl"), await succeed(variables, "ledger", "export"));
+      });
+    }
+    const genesis = ["--genesis", file("genesis.json")];
+    for (const proof of ["receipt.json", "ledger.jsonl"])
+      await succeed({}, "ledger", "verify", file(proof), ...genesis);
+    if (!isAtLeast(release, "0.2.0")) return;
+    const earlier = isAtLeast(release, "0.3.0") ? ["--earlier-ledger", file("earlier/ledger.jsonl")] : [];
+    const ledgers = ["--ledger", file("ledger.jsonl"), ...earlier];
+    await succeed({}, "audit", "verify", "--data", file("node1"), ...genesis, ...ledgers);
+    expect(await succeed({}, "audit", "tail", "--data", file("node1"), "--lines", "100")).toContain("tokens.revoke");
+    await succeed({}, "certs", "issue", "node2", "--dir", data.path);
+  });
+
+  test("has a backup that restores, into a cluster that the release's commands still understand", async () => {
+    using data = temporaryDirectory();
+    unpack(release.commit, data.path);
+    const restore = ["restore", join(data.path, "backup"), "--data", join(data.path, "new"), "--keep-access-tokens"];
+    const changesIds = release.version === "0.3.0";
+    for (const words of [["restore", join(data.path, "backup"), "--check"], restore]) {
+      const { code, stdout } = await runCommand([...program, ...words]);
+      expect([code, stdout.includes("new MessageIds")], stdout).toEqual([0, changesIds]);
+    }
+    await withNode(program, data.path, "new", async (node) => {
+      await expectLocks(node.client, data.path);
+      await expectQueues(node.client);
+      if (isAtLeast(release, "0.2.0")) {
+        await expectWork(node.client, data.path, "early", 2);
+        await expectTokens(node, data.path, "early");
+      }
+      for (const line of has("history") ? ["status", "ledger status", "queue peek orders"] : []) {
+        const { code, stderr } = await commandsOf(release)(line.split(" "), node.variables);
+        expect(code, `${line}: ${stderr}`).toBe(0);
+      }
+      if (!isAtLeast(release, "0.3.0")) return;
+      const samples = samplesOf(data.path, "early");
+      await expectSamples(release, node, samples);
+      for (const [body, id] of Object.entries(await finishSamples(release, node, samples)))
+        expect(id !== samples.sqs.ids[body], body).toBe(changesIds);
+      await expectNearCache(node, samples);
+      await expectLedgers(node, data.path, "early");
+      await succeed(node.variables, "ledger", "continue", join(data.path, "next"), "--dir", data.path);
+    });
+    if (!isAtLeast(release, "0.3.0")) return;
+    adoptKeys(join(data.path, "next"), data.path);
+    await withNode(program, data.path, "new", async ({ variables }) => {
+      await succeed(variables, "ledger", "submit", "{}");
+      for (const receipt of ["earlier/first-set.json", "early-receipt.json"])
+        await expectKept(variables, data.path, receipt);
+    });
+  });
+});

@@ -1,0 +1,104 @@
+/** Scripts that were written for a release pass unchanged on this version. They come from the git history. */
+import { describe, expect, test } from "bun:test";
+import { readFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import type { ApiDocument, tourOf } from "../../support/http/api-tour.ts";
+import { brokenFields } from "../../support/releases/broken-fields.ts";
+import { pushFlags } from "../../support/releases/command-tour.ts";
+import {
+  defaultProgram,
+  executableProgram,
+  ProcessCluster,
+  type Program,
+} from "../../support/cluster/process-cluster.ts";
+import {
+  executableOf,
+  importFrom,
+  isAtLeast,
+  type Release,
+  releases,
+  sourceOf,
+} from "../../support/releases/releases.ts";
+import { runCommand } from "../../support/cli/run-command.ts";
+import { eventually } from "../../support/eventually.ts";
+import { has } from "../../support/needs.ts";
+
+/** Runs the release's tour of all operations on a new cluster of `program`. */
+async function tour(release: Release, program: Program, hasTokens: boolean) {
+  const source = sourceOf(release);
+  const script = await importFrom<{ tourOf: typeof tourOf }>(release, "test/support/http/api-tour.ts");
+  const document = JSON.parse(readFileSync(join(source, "docs/openapi.json"), "utf8")) as ApiDocument;
+  const access = hasTokens && ({ tokens: "accept" } as const);
+  const flags = ["--chaos", ...pushFlags(release)];
+  await using cluster = await ProcessCluster.start({ size: 3, program, ledger: true, flags, ...access });
+  // The tour reads the ledger's first entry. With tokens, the audit log's anchor would race the tour's own entry for it.
+  const hasEntry = async () => (await cluster.client("node2").call("GET", "/pbft/log/1")).status === 200;
+  if (hasTokens) await eventually(hasEntry, { what: "the first anchor" });
+  const replies = await script.tourOf(cluster.url("node2"), document, cluster.adminToken);
+  const page = await (await fetch(`${cluster.url("node2")}/metrics`)).text();
+  return {
+    replies,
+    statuses: Object.entries(replies).map(([name, { output }]) => [name, (output as { status?: string }).status]),
+    metrics: page.split("\n").filter((line) => line.startsWith("# TYPE ")),
+  };
+}
+
+/**
+ * The releases' own test files: the first release that has each, and a pattern for the names of the tests to run. They
+ * start the nodes that MUFAKAT_PROGRAM names, and use the release's own client.
+ */
+const OWN_TESTS: [what: string, since: string, file: string, names: string][] = [
+  // The excluded test sends a frame that can stall a busy node. The node then refuses the test's lock release as late
+  // (rule Q5), and the test's bare client never retries.
+  ["the connection", "0.2.0", "connection", "^(?! *too many requests under way|.*the short form of a cache read)"],
+  ["exit codes", "0.2.0", "exit-codes", "exits"],
+  ["its client, over HTTP and the connection", "0.2.0", "client-conformance", "."],
+  ["its built client, under Node", "0.2.0", "client-examples", "docs/examples.*Node"],
+  // The test of `status` is excluded, because it expects the release's own feature level.
+  ["its client with TLS and tokens", "0.2.0", "client-tls", "with TLS and tokens required (?!.*the feature level)"],
+  ["its backend for BullMQ", "0.3.0", "bullmq", "three nodes that require tokens"],
+  ["its near cache", "0.3.0", "near-cache", "with TLS and tokens"],
+  // It runs alone, because the other tests of its file can stall the node, and it does not notice a refused write.
+  ["the short cache read", "0.3.0", "connection", "the short form of a cache read"],
+  ["push and rate limits", "0.4.0", "push", "a request verifies|a rate limit is exact"],
+  ["cache tags", "0.4.0", "cache-namespaces", "a near hit needs no request|the grant of its name"],
+];
+
+const withClient = releases.filter((release) => isAtLeast(release, "0.2.0"));
+
+const DATA = process.env["MUFAKAT_TEST_DATA"] ?? tmpdir();
+
+test("the comparison of replies finds missing and changed fields, and allows new ones", () => {
+  const earlier = { kept: 1, gone: null, node1: 1, list: [{ id: "a" }] };
+  expect(brokenFields(earlier, { kept: 2, added: 3, list: [{ id: 1 }] }, "r")).toEqual(["r.gone", "r.list[0].id"]);
+});
+
+describe.if(has("history"))("this version", () => {
+  test.each([
+    ...releases.map((release) => [release.version, "without", release] as const),
+    ...withClient.map((release) => [release.version, "with", release] as const),
+  ])("gives the API tour of %s %s tokens every field, status and metric", async (_version, tokens, release) => {
+    const earlier = await tour(release, [executableOf(release)], tokens === "with");
+    const now = await tour(release, defaultProgram(), tokens === "with");
+    expect(earlier.statuses.length).toBeGreaterThanOrEqual(40);
+    expect(brokenFields(earlier.replies, now.replies, "replies")).toEqual([]);
+    expect(now.statuses).toEqual(earlier.statuses);
+    expect(earlier.metrics.filter((name) => !now.metrics.includes(name))).toEqual([]);
+  });
+
+  describe.each(withClient)("passes the tests of $version", (release) => {
+    test.each(OWN_TESTS.filter(([, since]) => isAtLeast(release, since)))(
+      "for %s",
+      async (_what, _since, file, names) => {
+        const variables = [`MUFAKAT_PROGRAM=${executableProgram[0]}`, `MUFAKAT_TEST_DATA=${DATA}`];
+        const flags = ["--only-failures", "--timeout=120000", "-t", names];
+        const command = [process.execPath, `--cwd=${sourceOf(release)}`, "test", `./test/integration/${file}.test.ts`];
+        const { code, stderr } = await runCommand(["env", ...variables, ...command, ...flags], 290_000);
+        expect(code, stderr).toBe(0);
+        expect(stderr).toMatch(/^ *[1-9]\d* pass$/m);
+      },
+      300_000,
+    );
+  });
+});

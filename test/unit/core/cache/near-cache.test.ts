@@ -1,0 +1,340 @@
+/** Rule C8, with the pure cores of both sides and a manual clock. */
+import { describe, expect, test } from "bun:test";
+import { NEAR_CACHE_LEVEL } from "../../../../src/core/kernel/feature-level.ts";
+import { limits } from "../../../../src/core/kernel/limits.ts";
+import { CacheHosts } from "../../../support/cache/cache-hosts.ts";
+import { NearClient } from "../../../support/cache/near-client.ts";
+
+const valueOf = (text: string) => ({ body: new TextEncoder().encode(text), contentType: "application/json" });
+
+/** Three nodes, and a client of the first with a copy of the key `k`. */
+async function lent(options: ConstructorParameters<typeof CacheHosts>[1] = {}, ttlMs?: number) {
+  const cluster = new CacheHosts(3, options);
+  /** @returns how long the write took */
+  const write = async (at: number, text: string, key = "k", ttl?: number): Promise<number> => {
+    const startMs = cluster.nowMs;
+    await cluster.answer(cluster.caches[at]!.write(key, valueOf(text), { ttlMs: ttl }));
+    return cluster.nowMs - startMs;
+  };
+  const client = new NearClient(cluster);
+  await write(0, "old", "k", ttlMs);
+  expect(await client.borrow("k")).toBe(true);
+  expect(client.served("k")).toBe("old");
+  return { cluster, client, write, loans: cluster.hosts[0]!.node.loans };
+}
+
+describe.each([
+  ["the lending node", 0],
+  ["another node", 1],
+])("a write through %s", (_, at) => {
+  test("recalls the copy, and waits only for the acknowledgement", async () => {
+    const { cluster, client, write } = await lent();
+    cluster.pass(5_000);
+    expect(client.served("k")).toBe("old");
+    expect(await write(at, "new")).toBe(0);
+    expect(client.served("k")).toBeUndefined();
+  });
+
+  test("waits for the lease of a paused client, and only once", async () => {
+    const { cluster, client, write, loans } = await lent();
+    await write(0, "old", "other");
+    await client.borrow("other");
+    client.pause();
+    const waitedMs = await write(at, "new");
+    expect(client.served("k")).toBeUndefined();
+    expect(waitedMs).toBeGreaterThan(500);
+    expect(waitedMs).toBeLessThanOrEqual(1_000);
+    expect(await write(at, "new", "other")).toBe(0);
+    client.resume();
+    expect([client.served("k"), client.served("other"), await client.borrow("k")]).toEqual([
+      undefined,
+      undefined,
+      false,
+    ]);
+    expect(loans.counts.slowClients).toBe(1);
+    cluster.pass(limits.slowClientMs);
+    client.poll("reading");
+    cluster.settle();
+    await client.borrow("k");
+    expect([client.served("k"), client.served("other")]).toEqual(["new", undefined]);
+  });
+
+  test("whose condition fails recalls nothing", async () => {
+    const { cluster, client } = await lent();
+    const written = cluster.answer(cluster.caches[at]!.write("k", valueOf("new"), { condition: "none" }));
+    await expect(written).rejects.toMatchObject({ code: "version_mismatch" });
+    expect(client.served("k")).toBe("old");
+  });
+});
+
+test("no node shows the new value while a client may serve the old one", async () => {
+  const { cluster, client } = await lent();
+  client.pause();
+  const written = cluster.caches[1]!.write("k", valueOf("new"));
+  cluster.pass(300);
+  expect(client.served("k")).toBe("old");
+  expect(cluster.caches.map((cache) => cache.peek("k")?.value)).toEqual([valueOf("old"), undefined, undefined]);
+  await cluster.answer(written);
+});
+
+test("a resting client delays no write, and keeps the copies that did not change", async () => {
+  const { cluster, client, write, loans } = await lent();
+  await write(0, "same", "other");
+  await client.borrow("other");
+  client.poll("resting");
+  expect([client.served("other"), await write(1, "new"), loans.clients]).toEqual([undefined, 0, 0]);
+  cluster.pass(5_000);
+  client.poll("reading");
+  cluster.settle();
+  expect([client.served("k"), client.served("other")]).toEqual([undefined, "same"]);
+});
+
+test("a client that has rested too long drops all copies, and its lines are free again", async () => {
+  const { cluster, client, loans } = await lent();
+  client.poll("resting");
+  for (let passedMs = 0; passedMs < limits.maxBorrowerRestMs + 2_000; passedMs += 90) {
+    cluster.nowMs += 80;
+    cluster.pass(10);
+  }
+  expect(loans.copies).toBe(0);
+  client.poll("reading");
+  cluster.settle();
+  expect([client.served("k"), client.copies.bytes]).toEqual([undefined, 0]);
+});
+
+test("a delayed goodbye does not end a later lease", async () => {
+  const { cluster, client, write } = await lent();
+  const goodbye = client.copies.poll(client.lender, "resting");
+  client.poll("reading");
+  cluster.pass(250);
+  cluster.hosts[0]!.poll(goodbye, () => {});
+  client.pause();
+  expect(client.served("k")).toBe("old");
+  await write(0, "new");
+  expect(client.served("k")).toBeUndefined();
+});
+
+test("a client that polls without acknowledging delays a write by one lease", async () => {
+  const { cluster, client } = await lent();
+  client.pause();
+  let isWritten = false;
+  void Promise.resolve(cluster.caches[0]!.write("k", valueOf("new"))).then(() => (isWritten = true));
+  for (let passedMs = 0; passedMs <= 1_000; passedMs += 50) {
+    client.poll("reading");
+    cluster.pass(50);
+  }
+  await Bun.sleep(0);
+  expect(isWritten).toBe(true);
+});
+
+test("a value whose recall overtakes it is not kept", async () => {
+  const { client, write } = await lent();
+  await write(0, "old", "other");
+  expect(await client.borrow("other", () => write(1, "new", "other"))).toBe(true);
+  expect(client.served("other")).toBeUndefined();
+});
+
+test("a client's lease ends before its node can be excluded", async () => {
+  const { cluster, write } = await lent();
+  const client = new NearClient(cluster, 2);
+  await client.borrow("k");
+  cluster.silent.add(3);
+  while (cluster.hosts[2]!.hasLease) cluster.pass(10);
+  expect([client.served("k"), cluster.members]).toEqual([undefined, [1, 2, 3]]);
+  await write(0, "new");
+  cluster.silent.clear();
+  cluster.pass(2_000);
+  expect([client.served("k"), cluster.members]).toEqual([undefined, [1, 2, 3]]);
+});
+
+test("a copy is not served after the machine has slept", async () => {
+  const { cluster, client } = await lent();
+  cluster.sleptMs += 1_000;
+  expect(client.served("k")).toBeUndefined();
+});
+
+test("a pause of the node does not make its clients slow", async () => {
+  const { cluster, client, loans } = await lent();
+  client.pause();
+  const written = cluster.caches[0]!.write("k", valueOf("new"));
+  cluster.settle();
+  cluster.nowMs += 400;
+  cluster.pass(10);
+  client.resume();
+  await cluster.answer(written);
+  expect(loans.counts.slowClients).toBe(0);
+});
+
+test("a copy ends with its TTL, and no node serves the value afterwards", async () => {
+  const { cluster, client } = await lent({}, 500);
+  cluster.pass(360);
+  expect(client.served("k")).toBe("old");
+  cluster.pass(140);
+  expect(client.served("k")).toBeUndefined();
+  for (const at of [1, 0]) expect(await cluster.answer(cluster.caches[at]!.read("k"))).toBe("absent");
+});
+
+describe.each([300, 1_200, 1_300, 30_000])("a value with a TTL of %d ms, whose near cache is paused", (ttlMs) => {
+  /** The client keeps its copy fresh until 150 ms before the expiry. */
+  async function expired() {
+    const all = await lent({}, ttlMs);
+    const { cluster, client } = all;
+    const expiresAtMs = cluster.nowMs + ttlMs;
+    for (; cluster.nowMs < expiresAtMs - 150; cluster.pass(10)) {
+      if (client.served("k") === undefined) await client.borrow("k");
+      expect(client.served("k")).toBe("old");
+    }
+    client.pause();
+    cluster.pass(150);
+    expect(client.served("k")).toBeUndefined();
+    return { ...all, expiresAtMs };
+  }
+
+  test.each([0, 1])("is a miss at once on node %d", async (at) => {
+    const { cluster, expiresAtMs } = await expired();
+    expect(await cluster.answer(cluster.caches[at]!.read("k"))).toBe("absent");
+    expect(cluster.nowMs).toBe(expiresAtMs);
+  });
+
+  test.each([0, 1])("can be replaced at once through node %d", async (at) => {
+    const { write } = await expired();
+    expect(await write(at, "new")).toBe(0);
+  });
+});
+
+test("a write that waits for a paused client waits no longer than the copy lives", async () => {
+  const { client, write } = await lent({}, 300);
+  client.pause();
+  expect(await write(1, "new")).toBeLessThanOrEqual(300);
+  expect(client.served("k")).toBeUndefined();
+});
+
+test("a jump of the node's clock expires a value, but a write still waits for its copy", async () => {
+  const { cluster, client, write } = await lent({}, 600);
+  client.pause();
+  cluster.nowMs += 700;
+  expect(await write(0, "new")).toBeGreaterThanOrEqual(400);
+});
+
+test("a full node keeps its lent lines, and lends at most half of its cache", async () => {
+  const { cluster, client, write, loans } = await lent({ bounds: { maxEntries: 8, maxBytes: 100_000 } });
+  for (let n = 0; n < 50; n++) await write(0, "x", `cold${n}`);
+  expect(cluster.caches[0]!.peek("k")?.value).toEqual(valueOf("old"));
+  for (let n = 0; n < 20; n++) {
+    await write(0, "x", `hot${n}`);
+    await client.borrow(`hot${n}`);
+    cluster.settle();
+    expect(loans.copies).toBeLessThanOrEqual(4);
+  }
+  expect([client.served("k"), client.served("hot18") ?? client.served("hot19")]).toEqual([undefined, "x"]);
+});
+
+test("a node leaves only after its copies are recalled, and hands their values on", async () => {
+  const { cluster } = await lent();
+  const client = new NearClient(cluster, 2);
+  await cluster.answer(cluster.caches[2]!.write("own", valueOf("kept")));
+  await client.borrow("own");
+  client.pause();
+  cluster.hosts[2]!.leave();
+  while (!cluster.hosts[2]!.hasLeft) cluster.pass(10);
+  expect(client.served("own")).toBeUndefined();
+  expect(await cluster.answer(cluster.caches[0]!.read("own"))).toMatchObject({ value: valueOf("kept") });
+});
+
+test("a stopping node asks its clients to rest", async () => {
+  const { cluster, client, loans } = await lent();
+  cluster.hosts[0]!.stopLending();
+  cluster.settle();
+  expect([client.served("k"), loans.clients, loans.counts.slowClients]).toEqual([undefined, 0, 0]);
+});
+
+test("an invalidation of a lent value makes the next read ask the origin", async () => {
+  let loads = 0;
+  const load = async () => ({ value: valueOf(`load ${++loads}`), expiresInMs: undefined });
+  const cluster = new CacheHosts(3, { origin: { servedBy: "origin", load } as never });
+  const client = new NearClient(cluster);
+  await client.borrow("k");
+  expect([client.served("k"), await cluster.caches[0]!.invalidate("k")]).toEqual(["load 1", true]);
+  expect(await cluster.answer(cluster.caches[0]!.read("k"))).toMatchObject({ value: valueOf("load 2") });
+  expect(client.served("k")).toBeUndefined();
+});
+
+test("a node lends nothing below the feature level", async () => {
+  const cluster = new CacheHosts(3);
+  cluster.machine.featureLevel = NEAR_CACHE_LEVEL - 1;
+  expect(new NearClient(cluster).replies[0]).toMatchObject({ borrower: 0, leaseMs: 0, barredMs: 1_000 });
+});
+
+test("a client stops borrowing a key whose copies are recalled unread, and begins again when they pay", async () => {
+  const { client, write } = await lent();
+  let loans = 0;
+  for (let n = 0; n < 200; n++) {
+    await write(0, `v${n}`);
+    if (await client.borrow("k")) loans++;
+  }
+  expect(loans).toBeLessThan(10);
+  while (!(await client.borrow("k")));
+  expect(client.served("k")).toBe("v199");
+  await write(0, "next");
+  expect(await client.borrow("k")).toBe(true);
+});
+
+test("a near cache stays within maxBytes, and keeps the keys that are read", async () => {
+  const { cluster, write } = await lent();
+  const client = new NearClient(cluster, 0, 3_000);
+  await client.borrow("k");
+  for (let n = 0; n < 40; n++) {
+    await write(0, "x".repeat(n === 20 ? 2_000 : 10 * n), `key${n}`);
+    await client.borrow(`key${n}`);
+    expect(client.copies.bytes).toBeLessThanOrEqual(3_000);
+    expect(client.served("k")).toBe("old");
+  }
+  expect(client.copies.counts.evictions).toBeGreaterThan(30);
+});
+
+test("a lease that ends in the tick of a sweep leaves the lines in order", async () => {
+  const cluster = new CacheHosts(1, { bounds: { maxEntries: 100, maxBytes: 10_000 } });
+  const [host, cache, client] = [cluster.hosts[0]!, cluster.caches[0]!, new NearClient(cluster)];
+  for (const key of ["a", "b"]) {
+    await cache.write(key, valueOf("old"));
+    await client.borrow(key);
+  }
+  client.pause();
+  const writes = [cache.remove("a"), cache.write("b", valueOf("x".repeat(7_800)))];
+  while (host.node.lines.oldestLent !== undefined) {
+    Object.assign(host.node.loans, { tidyAtMs: 0, needsSweep: true });
+    cluster.pass(10);
+  }
+  await cluster.answer(Promise.all(writes));
+  expect(cache.lines(10)).toEqual([{ key: "b", state: "M" }]);
+});
+
+describe("a node that crashes and restarts at once", () => {
+  const newMark = (isWritable = true) => ({
+    isSet: false,
+    set() {
+      this.isSet = isWritable;
+    },
+  });
+
+  test.each([1, 2])("serves without waiting for its old lease, if it has never lent (node %d)", (node) => {
+    const cluster = new CacheHosts(3, { loanMark: newMark() });
+    cluster.restart(node);
+    cluster.pass(500);
+    expect(cluster.hosts.map(({ hasLease }) => hasLease)).toEqual([true, true, true]);
+  });
+
+  test("lets no write pass a copy that it has lent", async () => {
+    const { cluster, client, write } = await lent({ loanMark: newMark() });
+    client.pause();
+    cluster.restart(1);
+    expect(await write(0, "new")).toBeGreaterThan(1_000);
+    expect(client.served("k")).toBeUndefined();
+  });
+
+  test("has lent nothing if it could not record that", async () => {
+    const cluster = new CacheHosts(1, { loanMark: newMark(false) });
+    await cluster.caches[0]!.write("k", valueOf("old"));
+    expect(await new NearClient(cluster).borrow("k")).toBe(false);
+  });
+});

@@ -1,0 +1,60 @@
+import { describe, expect, test } from "bun:test";
+import { combineCrc32c, crc32c } from "../../../../src/core/kernel/crc32c.ts";
+import { utf8 } from "../../../support/storage/wal.ts";
+
+function bitwise(bytes: Uint8Array): number {
+  let crc = 0xffffffff;
+  for (const byte of bytes) {
+    crc ^= byte;
+    for (let bit = 0; bit < 8; bit++) crc = crc & 1 ? (crc >>> 1) ^ 0x82f63b78 : crc >>> 1;
+  }
+  return ~crc >>> 0;
+}
+
+describe("crc32c", () => {
+  test("matches the standard check value and the RFC 3720 vectors", () => {
+    expect(crc32c(utf8("123456789"))).toBe(0xe3069283);
+    expect(crc32c(new Uint8Array(32))).toBe(0x8a9136aa);
+    expect(crc32c(new Uint8Array(32).fill(0xff))).toBe(0x62a8ab43);
+    expect(crc32c(Uint8Array.from({ length: 32 }, (_, i) => i))).toBe(0x46dd794e);
+    expect(crc32c(new Uint8Array(0))).toBe(0);
+  });
+
+  test("agrees with the definition for every length, start and alignment", () => {
+    const bytes = Uint8Array.from({ length: 64 }, (_, i) => (i * 37 + 11) & 0xff);
+    for (let start = 0; start < 16; start++) {
+      for (let end = start; end <= 64; end++) {
+        expect(crc32c(bytes, start, end)).toBe(bitwise(bytes.subarray(start, end)));
+        expect(crc32c(bytes.subarray(start), 0, end - start)).toBe(crc32c(bytes, start, end));
+      }
+    }
+  });
+
+  test("continues from the CRC of the preceding bytes", () => {
+    const bytes = Uint8Array.from({ length: 50 }, (_, i) => i * 5);
+    for (let cut = 0; cut <= 50; cut++) {
+      expect(crc32c(bytes, cut, 50, crc32c(bytes, 0, cut))).toBe(crc32c(bytes));
+    }
+  });
+});
+
+import fc from "fast-check";
+
+describe("combineCrc32c", () => {
+  test("equals the CRC of the concatenation for any split", () => {
+    fc.assert(
+      fc.property(fc.uint8Array({ maxLength: 3_000 }), fc.nat(), (bytes, at) => {
+        const cut = at % (bytes.length + 1);
+        const [first, second] = [crc32c(bytes, 0, cut), crc32c(bytes, cut)];
+        expect(combineCrc32c(first, second, bytes.length - cut)).toBe(crc32c(bytes));
+      }),
+    );
+  });
+
+  test("is associative for very long inputs", () => {
+    const length = 2 ** 40 + 12_345;
+    const [a, b, c] = [0x12345678, 0x9abcdef0, 0x0fedcba9];
+    const left = combineCrc32c(combineCrc32c(a, b, length), c, length);
+    expect(combineCrc32c(a, combineCrc32c(b, c, length), 2 * length)).toBe(left);
+  });
+});

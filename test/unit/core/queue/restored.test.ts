@@ -1,0 +1,42 @@
+import { describe, expect, test } from "bun:test";
+import { encodeCommand } from "../../../../src/core/queue/commands.ts";
+import type { QueueOutcome } from "../../../../src/core/queue/state.ts";
+import { Harness, message } from "./harness.ts";
+
+describe("a replica that was restored from a snapshot", () => {
+  // Rule L7.
+  test("cancels a retired ingress's receivers in the same order as the original replica", () => {
+    const harness = new Harness();
+    // The order of the queues differs from the arrival order of the receivers.
+    harness.publish("a", "first");
+    harness.take("a");
+    harness.publish("b", "first");
+    harness.take("b");
+    for (const queue of ["b", "a", "b"]) harness.receive(queue, { waitMs: 1_000 });
+    const restored = harness.restored();
+    const command = { type: "registerIngress", node: "node1" } as const;
+    const payload = encodeCommand({ ingress: 2, sequence: 1, floor: 1, idempotencyKey: undefined, command });
+    const entry = { index: harness.index + 1, kind: "command", leaseTimeMs: harness.nowMs, payload } as const;
+    const [seen, told]: QueueOutcome[][] = [[], []];
+    harness.machine.apply(entry, (outcome) => seen!.push(outcome));
+    restored.apply(entry, (outcome) => told!.push(outcome));
+    expect(seen!.map(({ result }) => result?.type)).toEqual(["error", "error", "error", "registered"]);
+    expect(told).toEqual(seen!);
+    expect(restored.stateHash()).toBe(harness.machine.stateHash());
+  });
+});
+
+// Rule M2.
+test.each([
+  [7, true],
+  [8, false],
+])("at feature level %d, a shard that lost its newest message repeats the number: %p", (level, repeats) => {
+  const numberOf = (wallMs: number): number => {
+    const harness = new Harness(undefined, 1, level);
+    harness.ask({ type: "publish", queue: "q", wallMs, messages: [message("x")] });
+    return harness.restored().lastNumber;
+  };
+  const nowMs = Date.UTC(2027, 0, 1);
+  expect(numberOf(nowMs + 1) <= numberOf(nowMs)).toBe(repeats);
+  expect(Number.isSafeInteger(numberOf(Date.UTC(9999, 0, 1)))).toBe(true);
+});

@@ -1,0 +1,161 @@
+/** What a real application reaches in `mufakat/next` only by chance. See also integration/cache/next.test.ts. */
+import { afterEach, beforeEach, expect, mock, test } from "bun:test";
+import { ageTag, RenderAges, splitTags } from "../../../../src/library/next/ages.ts";
+import { ClusterStore } from "../../../../src/library/next/cluster-store.ts";
+import { Marks } from "../../../../src/library/next/marks.ts";
+import { pack, unpack } from "../../../../src/library/next/packing.ts";
+import { nowMs } from "../../../../src/library/next/store.ts";
+import { type MemoryCluster, memoryCluster } from "../../../../src/testing/index.ts";
+import { eventually } from "../../../support/eventually.ts";
+
+let cluster: MemoryCluster;
+beforeEach(() => void (cluster = memoryCluster()));
+afterEach(() => cluster.close());
+
+const newStore = (): ClusterStore => new ClusterStore(cluster.connect().cacheNamespace("next"));
+const read = (store: ClusterStore, key: string, tags: string[] = []) => store.read(key, { tags, isDue: () => false });
+
+/** Misses, as Next.js does before a load. @returns a function that ends the load */
+async function begin(store: ClusterStore, key: string, isStale = false) {
+  await read(store, key);
+  const began = nowMs();
+  return async (value: unknown, tags: string[]) => store.write(key, { value, tags, expire: undefined, began, isStale });
+}
+
+test("packing keeps what JSON would lose, and mistakes no data for its own", () => {
+  const value = { map: new Map([["a", Buffer.from([0, 255])]]), list: ["bytes", "AA=="], expire: Infinity, none: null };
+  expect(unpack(pack(value))).toEqual(value);
+  expect(unpack(pack({ at: new Date(0) }))).toEqual({ at: "1970-01-01T00:00:00.000Z" });
+});
+
+test("a load gets the latest mark from before it began", () => {
+  const marks = new Marks();
+  marks.add("a", 10);
+  marks.add("a", 15);
+  marks.add("b", 20);
+  expect([5, 10, 19, 25].map((beganMs) => marks.before(beganMs))).toEqual([undefined, "a", "a", "b"]);
+});
+
+const age = (sinceMs: number, isStale = false) => ({ sinceMs, isStale });
+
+test("an entry is as old as its oldest part, and a stale part makes it a miss", async () => {
+  const tags = ["x", ageTag(age(10.5)), ageTag(age(30, true)), "y"];
+  expect(splitTags(tags, 20)).toEqual({ tags: ["x", "y"], age: age(10.5, true) });
+  const store = newStore();
+  for (const isStale of [false, true]) {
+    const end = await begin(store, "page", isStale);
+    await end("old", ["x"]);
+    expect((await read(store, "page"))?.value).toBe(isStale ? undefined : "old");
+  }
+});
+
+test("the loads of a render count from its first miss, or from its start if it reads nothing", () => {
+  const render = { buildId: "", requestStartTime: 1 };
+  const ages = new RenderAges(render);
+  ages.addMiss(10);
+  ages.addMiss(20);
+  expect([ages, new RenderAges(render)].map((each) => each.startOfLoad(21))).toEqual([10, 1]);
+});
+
+test("a write returns at once, and a slow read checks its entry again", async () => {
+  const namespace = cluster.cacheNamespace("next");
+  let delay: Promise<unknown> | undefined;
+  const delayed = <Result>(result: Result): Promise<Result> => Promise.resolve(delay).then(() => result);
+  const store = new ClusterStore({
+    ...namespace,
+    get: (...inputs) => namespace.get(...inputs).then(delayed),
+    set: (...inputs) => delayed(inputs).then(() => namespace.set(...inputs)),
+  });
+  const end = await begin(store, "page");
+  const stalled = Promise.withResolvers<void>();
+  delay = stalled.promise;
+  await end("old", ["x"]);
+  stalled.resolve();
+  expect((await read(store, "page"))?.value).toBe("old");
+
+  const startMs = nowMs();
+  delay = eventually(() => nowMs() > startMs + 60, { what: "a slow read" }).then(() => namespace.invalidate("x"));
+  expect(await read(store, "page")).toBeUndefined();
+});
+
+test("the writes of one key keep their order, and only the last one waits", async () => {
+  const namespace = cluster.cacheNamespace("next");
+  const stalled = Promise.withResolvers<void>();
+  const set = mock((...inputs: Parameters<typeof namespace.set>) =>
+    stalled.promise.then(() => namespace.set(...inputs)),
+  );
+  const store = new ClusterStore({ ...namespace, set });
+  const end = await begin(store, "page");
+  await end("x".repeat(300_000), []);
+  for (let version = 1; version <= 10; version++) await end(version, []);
+  stalled.resolve();
+  expect([(await read(store, "page"))?.value, set.mock.calls.length]).toEqual([10, 4]);
+});
+
+test("a lost stamp makes an entry stale only in an application that revalidates lazily", async () => {
+  const store = newStore();
+  for (const isStale of [undefined, true]) {
+    const end = await begin(store, "page");
+    await end(1, ["x"]);
+    expect(await read(store, "page")).toMatchObject({ isStale: false });
+    await cluster.cache("next:~tag:_lazy_:x").delete();
+    expect((await read(store, "page"))?.isStale).toBe(isStale);
+    await store.invalidate(["other"], true);
+    await store.invalidate(["x"], true);
+  }
+});
+
+test("a value that is written again with its old mark does not come back", async () => {
+  const store = newStore();
+  await (
+    await begin(store, "page")
+  )("old", ["x"]);
+  const { mark } = (await read(store, "page"))!;
+  await newStore().invalidate(["x"], false);
+  store.write("page", { value: "old", tags: ["x"], expire: undefined, began: mark, isStale: false });
+  expect(await read(store, "page")).toBeUndefined();
+});
+
+test("an entry counts for a new path, until that path is revalidated", async () => {
+  const store = newStore();
+  await read(store, "fetch", ["_N_T_/first"]);
+  const end = await begin(store, "fetch");
+  await end(1, []);
+  await store.invalidate(["unrelated"], false);
+  expect(await read(store, "fetch", ["_N_T_/a"])).toMatchObject({ value: 1, isStale: false });
+  await store.invalidate(["_N_T_/a"], false);
+  expect(await read(store, "fetch", ["_N_T_/a"])).toBeUndefined();
+});
+
+test("a read waits for the write of its key, and misses if a part is lost", async () => {
+  const store = newStore();
+  const text = '"😀\\'.repeat(400_000);
+  const end = await begin(store, "page");
+  await end(text, []);
+  expect((await read(store, "page"))?.value === text).toBe(true);
+  const namespace = cluster.cacheNamespace<{ id: number }>("next");
+  expect(await namespace.delete(`part:${(await namespace.get("page"))?.id}:1`)).toBe(true);
+  expect(await read(store, "page")).toBeUndefined();
+});
+
+test("a large entry stays whole while it is replaced, and its old parts are deleted", async () => {
+  const namespace = cluster.cacheNamespace<{ id: number }>("next");
+  const other = newStore();
+  const seen: unknown[] = [];
+  const set: typeof namespace.set = async (...inputs) => {
+    const isStored = await namespace.set(...inputs);
+    if (ids.length > 0) seen.push(typeof (await read(other, "page"))?.value);
+    return isStored;
+  };
+  const store = new ClusterStore({ ...namespace, set } as never);
+  const ids: number[] = [];
+  for (const letter of "abcd") {
+    const end = await begin(store, "page");
+    await end(letter.repeat(500_000), []);
+    await read(store, "page");
+    ids.push((await namespace.get("page"))!.id);
+  }
+  expect(new Set(seen)).toEqual(new Set(["string"]));
+  const left = await Promise.all(ids.map(async (id) => (await namespace.get(`part:${id}:0`)) !== undefined));
+  expect(left).toEqual([false, false, true, true]);
+});

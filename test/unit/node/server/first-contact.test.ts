@@ -1,0 +1,48 @@
+/** Tests rule M1 for a founder with a new data directory. */
+import { expect, test } from "bun:test";
+import { limits } from "../../../../src/core/kernel/limits.ts";
+import { FirstContact } from "../../../../src/node/server/startup/first-contact.ts";
+
+const NODE = { nodeId: "peer", incarnation: 7, peerAddress: { host: "h", port: 1 }, clientAddress: undefined };
+
+/** A founder that peer 2 has accepted, and that has not heard from peer 3. */
+function begun(awaitsAll: boolean): { contact: FirstContact; events: string[] } {
+  const events: string[] = [];
+  const contact = new FirstContact({
+    founders: [2, 3],
+    awaitsAll,
+    persist: () => events.push("persisted") > 0,
+    engine: {
+      onFrame: (_peer, frame) => events.push(`frame ${frame[0]}`) > 0,
+      onConnected: (peer) => void events.push(`connected ${peer}`),
+      onDisconnected: (peer) => void events.push(`lost ${peer}`),
+    },
+  });
+  contact.onConnected(2, NODE);
+  const reused = Uint8Array.of(1);
+  contact.onFrame(2, reused);
+  reused.fill(0);
+  return { contact, events };
+}
+
+test("frames wait until the last founder is unreachable and the incarnations are durable", () => {
+  const { contact, events } = begun(false);
+  expect(events).toEqual([]);
+  contact.onUnreachable(3);
+  expect(events).toEqual(["persisted", "connected 2", "frame 1"]);
+});
+
+test("no frame passes after a refusal", () => {
+  const { contact, events } = begun(false);
+  contact.onRefused();
+  contact.onUnreachable(3);
+  expect(events).toEqual([]);
+});
+
+test("--await-founders waits for an unreachable founder, and bounds the frames that it holds", () => {
+  const { contact, events } = begun(true);
+  contact.onUnreachable(3);
+  expect(contact.onFrame(2, new Uint8Array(limits.maxFrameBytes))).toBe(false);
+  contact.onConnected(3, NODE);
+  expect(events).toEqual(["persisted", "connected 2", "connected 3"]);
+});

@@ -1,10 +1,10 @@
 /* Valid logs for both state machines, at each feature level. */
 import {
-  CLIENT_LEVEL,
   CORRECTIONS_LEVEL,
   FEATURE_LEVEL,
+  LEVEL_0_2,
+  LEVEL_0_4,
   LEVEL_0_5,
-  MOMENT_LEVEL,
   SQS_LEVEL,
   WORKER_LEVEL,
 } from "../../src/core/kernel/feature-level.ts";
@@ -59,7 +59,7 @@ export function lockLog(level: number, seed: number, length: number = LENGTH): M
   const commands: ControlCommand[] = [
     { type: "registerIngress", node: "node3" },
     ...["s0", "s1"].map((session) => ({ type: "openSession" as const, session, ttlMs: 5_000 })),
-    ...(level >= CLIENT_LEVEL ? ACCESS_CHANGES : []).map((change) => ({ type: "access" as const, change })),
+    ...(level >= LEVEL_0_2 ? ACCESS_CHANGES : []).map((change) => ({ type: "access" as const, change })),
   ];
   const log: RandomEntry[] = [
     { kind: "feature", leaseTimeMs, level },
@@ -91,7 +91,7 @@ export function queueRun(level: number, seed: number, length: number = LENGTH): 
   const fixed = [
     ...COMMANDS.slice(1),
     ...(level >= SQS_LEVEL ? SQS_COMMANDS : []),
-    ...(level >= MOMENT_LEVEL ? MOVE_COMMANDS : []),
+    ...(level >= LEVEL_0_4 ? MOVE_COMMANDS : []),
     ...(level >= LEVEL_0_5 ? [...BOUNDS_COMMANDS, RECEIVE_SQS] : []),
   ];
   while (harness.index < length) {
@@ -100,7 +100,7 @@ export function queueRun(level: number, seed: number, length: number = LENGTH): 
       ? { ...random.pick(fixed), queue: "a" }
       : queueCommand(random, harness.sequence, harness.nowMs, receipts, level);
     const queue = "queue" in command ? command.queue : "a";
-    const dice = level >= CLIENT_LEVEL ? random.int(5) : -1;
+    const dice = level >= LEVEL_0_2 ? random.int(5) : -1;
     if (dice === 0) {
       const held = random.chance(0.3) ? receipts.slice(-2) : undefined;
       const report =

@@ -1,9 +1,9 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { releaseVersions } from "../../src/cli/commands/sim/flags.ts";
 import {
-  CLIENT_LEVEL,
   FEATURE_LEVEL,
   JOBS_LEVEL,
+  LEVEL_0_2,
   NEAR_CACHE_LEVEL,
   SQS_LEVEL,
 } from "../../src/core/kernel/feature-level.ts";
@@ -24,7 +24,7 @@ const workloads: readonly { name: string; since: number; count: (run: Simulation
   { name: "locks", since: 0, count: (run) => run.judge.grants },
   { name: "queues", since: 0, count: (run) => run.shardJudge.deliveries },
   { name: "cache", since: 0, count: (run) => run.caches!.judge.hits },
-  { name: "workers", since: CLIENT_LEVEL, count: (run) => sum(run.shardJudge.subscriptions.counts) },
+  { name: "workers", since: LEVEL_0_2, count: (run) => sum(run.shardJudge.subscriptions.counts) },
   { name: "jobs", since: JOBS_LEVEL, count: (run) => run.shardJudge.jobs.counts.finished },
   { name: "SQS", since: SQS_LEVEL, count: (run) => sum(run.shardJudge.sqs) },
   { name: "near cache", since: NEAR_CACHE_LEVEL, count: (run) => run.caches!.judge.nearHits },

@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { CLIENT_LEVEL } from "../../core/kernel/feature-level.ts";
+import { LEVEL_0_2 } from "../../core/kernel/feature-level.ts";
 import { limits } from "../../core/kernel/limits.ts";
 import { AckToken } from "../ack-token.ts";
 import { integer, Switch, text } from "../names.ts";
@@ -205,7 +205,7 @@ export const subscribe = operation({
   },
   retry: { insteadOfKey: "`epoch` and `held`" },
   audit: false,
-  since: CLIENT_LEVEL,
+  since: LEVEL_0_2,
   reserved: "renewals",
   returnsPayload: true,
 });

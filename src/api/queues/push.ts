@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { MOMENT_LEVEL } from "../../core/kernel/feature-level.ts";
+import { LEVEL_0_4 } from "../../core/kernel/feature-level.ts";
 import { limits } from "../../core/kernel/limits.ts";
 import { decodeSecret, SECRET_FORM } from "../text/webhook-secret.ts";
 import { duration, integer } from "../names.ts";
@@ -90,7 +90,7 @@ export const setPush = operation({
   retry: "request_id",
   overwrites: true,
   audit: ["queue", "status", "target"],
-  since: MOMENT_LEVEL,
+  since: LEVEL_0_4,
 });
 
 export const readPush = operation({
@@ -114,7 +114,7 @@ export const readPush = operation({
   access: { role: "reader", ...access },
   retry: "read",
   audit: false,
-  since: MOMENT_LEVEL,
+  since: LEVEL_0_4,
 });
 
 export const stopPush = operation({
@@ -127,5 +127,5 @@ export const stopPush = operation({
   retry: "request_id",
   overwrites: true,
   audit: ["queue", "status"],
-  since: MOMENT_LEVEL,
+  since: LEVEL_0_4,
 });

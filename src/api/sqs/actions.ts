@@ -1,6 +1,6 @@
 /** The actions of the SQS protocol. Their inputs ignore unknown fields, as those of SQS do. */
 import { z } from "zod";
-import { MOMENT_LEVEL, SQS_LEVEL } from "../../core/kernel/feature-level.ts";
+import { LEVEL_0_4, SQS_LEVEL } from "../../core/kernel/feature-level.ts";
 import { limits } from "../../core/kernel/limits.ts";
 import type { RankedRole } from "../../core/control/roles.ts";
 import { NamePart } from "../names.ts";
@@ -161,9 +161,9 @@ export const actions = {
   DeleteMessageBatch: action("DeleteMessageBatch", "writer", batch, true),
   ChangeMessageVisibility: action("ChangeMessageVisibility", "writer", onQueue(VisibilityChange.shape), true),
   ChangeMessageVisibilityBatch: action("ChangeMessageVisibilityBatch", "writer", batch, true),
-  StartMessageMoveTask: { ...action("StartMessageMoveTask", "writer", TaskStart), since: MOMENT_LEVEL },
-  ListMessageMoveTasks: { ...action("ListMessageMoveTasks", "reader", TaskListing), since: MOMENT_LEVEL },
-  CancelMessageMoveTask: { ...action("CancelMessageMoveTask", "writer", TaskCancellation), since: MOMENT_LEVEL },
+  StartMessageMoveTask: { ...action("StartMessageMoveTask", "writer", TaskStart), since: LEVEL_0_4 },
+  ListMessageMoveTasks: { ...action("ListMessageMoveTasks", "reader", TaskListing), since: LEVEL_0_4 },
+  CancelMessageMoveTask: { ...action("CancelMessageMoveTask", "writer", TaskCancellation), since: LEVEL_0_4 },
 };
 
 /** A step of StartMessageMoveTask, which has already counted towards the token's rate. */

@@ -1,5 +1,5 @@
 import type { SnapshotFormat } from "../kernel/block-restoration.ts";
-import { CONTINUITY_LEVEL, MOMENT_LEVEL, RESTORE_LEVEL } from "../kernel/feature-level.ts";
+import { CONTINUITY_LEVEL, LEVEL_0_4, RESTORE_LEVEL } from "../kernel/feature-level.ts";
 import { readRoster, writeRoster } from "./roster.ts";
 import { id } from "../locks/fields.ts";
 import { readCounters, writeCounters } from "../locks/snapshot/counters.ts";
@@ -21,7 +21,7 @@ export const CONTROL_SNAPSHOT: SnapshotFormat = { magic: "MUFLOCKS", format: 5, 
 export const controlSnapshot: SnapshotCodec<ControlTypes, ControlState> = {
   format: CONTROL_SNAPSHOT,
   formatOf({ access, featureLevel }) {
-    if (featureLevel >= MOMENT_LEVEL) return 5;
+    if (featureLevel >= LEVEL_0_4) return 5;
     return featureLevel >= CONTINUITY_LEVEL ? 4 : featureLevel >= RESTORE_LEVEL ? 3 : access.revision > 0 ? 2 : 1;
   },
   writeCounters,
@@ -33,7 +33,7 @@ export const controlSnapshot: SnapshotCodec<ControlTypes, ControlState> = {
   *writeTables(out, state, ingresses) {
     yield* writeLockTables(out, state, ingresses, storedResult);
     if (state.featureLevel >= CONTINUITY_LEVEL) wallMs.write(out.bytes, state.lastBackupAtMs);
-    if (state.featureLevel >= MOMENT_LEVEL) keyClaims.write(out.bytes, state.keyClaims);
+    if (state.featureLevel >= LEVEL_0_4) keyClaims.write(out.bytes, state.keyClaims);
     if (state.featureLevel >= RESTORE_LEVEL) flag.write(out.bytes, state.access.revision > 0);
     if (state.access.revision > 0) yield* writeAccessTable(out, state.access);
     // The roster fits into the last block. It is optional, so that releases without a cache can read the snapshot.

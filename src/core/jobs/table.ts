@@ -1,5 +1,5 @@
 import { assert } from "../kernel/assert.ts";
-import { LEVEL_0_5, MOMENT_LEVEL } from "../kernel/feature-level.ts";
+import { LEVEL_0_4, LEVEL_0_5 } from "../kernel/feature-level.ts";
 import type { limits } from "../kernel/limits.ts";
 import { string, struct, varint } from "../machine/fields.ts";
 import { jobEvent } from "./events.ts";
@@ -65,11 +65,11 @@ function declareTables(store: JobStore) {
     clients: store.table(string, ["all"]),
     events: store.events(jobEvent),
     /** In scope 0. An urgent chore comes before every command. The score is the lease time at which it is due. */
-    chores: store.table(chore, ["urgent", "timed"], MOMENT_LEVEL),
+    chores: store.table(chore, ["urgent", "timed"], LEVEL_0_4),
     /** In the scope of a flow, by index. The body has the part's jobs, and then the result of adding them. */
-    flowParts: store.table(noHead, ["jobs", "result"], MOMENT_LEVEL),
+    flowParts: store.table(noHead, ["jobs", "result"], LEVEL_0_4),
     /** In the scope of a flow: the queues that it creates, and by `QUEUE:ID` how many children it gives a parent. */
-    flowNotes: store.table(varint, ["queue", "parent"], MOMENT_LEVEL),
+    flowNotes: store.table(varint, ["queue", "parent"], LEVEL_0_4),
   };
 }
 
@@ -94,7 +94,7 @@ export class JobTable {
 
   /** Below this level, every command must do exactly what it did in 0.3.0 (rule R7). */
   get hasMomentLevel(): boolean {
-    return this.host.featureLevel >= MOMENT_LEVEL;
+    return this.host.featureLevel >= LEVEL_0_4;
   }
 
   /** Below this level, every command must do exactly what it did in 0.4.0. */

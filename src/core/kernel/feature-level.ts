@@ -11,6 +11,9 @@ import { ByteReader, ByteWriter, DecodeError } from "./bytes.ts";
  * 12: what the SQS protocol needs of a queue. 13: the near cache. 14: all that release 0.4.0 adds.
  * 15: all that release 0.5.0 adds.
  *
+ * A new level is named for its release. Releases 0.1.0 to 0.3.0 each added several levels, so most of those are named
+ * for their main subject instead.
+ *
  * The control group begins at level 1 and shards at level 2. Every release supports at least level 5, so groups rise
  * straight to 5 or higher, and the control group never runs at levels 2–4.
  */
@@ -37,8 +40,11 @@ export const LEDGER_LEVEL = 5;
  */
 export const CORRECTIONS_LEVEL = 6;
 
-/** From this level on, shards deduplicate request ids and track subscriptions, and the cache issues fill tokens. */
-export const CLIENT_LEVEL = 7;
+/**
+ * The level of release 0.2.0. From this level on, shards deduplicate request ids and track subscriptions, the cache
+ * issues fill tokens, and the control group keeps access tokens.
+ */
+export const LEVEL_0_2 = 7;
 
 /**
  * From this level on, message numbers follow the clock, a new cluster's other numbers start from it, and the control
@@ -68,7 +74,7 @@ export const SQS_LEVEL = 12;
 export const NEAR_CACHE_LEVEL = 13;
 
 /** The level of release 0.4.0. From this level on, a backup is one moment of the cluster (rule M2). */
-export const MOMENT_LEVEL = 14;
+export const LEVEL_0_4 = 14;
 
 /** The level of release 0.5.0. From this level on, restarts are bounded (rule D11) and queues can be (rule U9). */
 export const LEVEL_0_5 = 15;

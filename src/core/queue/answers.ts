@@ -45,7 +45,7 @@ const viewFields = {
 };
 const queueView: Field<QueueView> = struct(viewFields);
 const sqsFigures = optional(struct({ retentionMs: varint, deadLetterQueue: optional(string), moved: varint }));
-/** Only a shard at `MOMENT_LEVEL` has these figures, so no earlier release gets them. */
+/** Only a shard at `LEVEL_0_4` has these figures, so no earlier release gets them. */
 const viewWithSqs: Field<QueueView> = struct({ ...viewFields, sqs: sqsFigures });
 /** Only a shard at `LEVEL_0_5` has bounds, and shows the state of a push here. */
 const fullView: Field<QueueView> = struct({

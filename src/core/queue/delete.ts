@@ -15,7 +15,7 @@ import type { QueueState } from "./state.ts";
 import { changes } from "./transitions.ts";
 import { inFlightOf } from "./views.ts";
 
-/** Drops the messages that are ready, delayed or in flight, and from `MOMENT_LEVEL` on the dead letters. */
+/** Drops the messages that are ready, delayed or in flight, and from `LEVEL_0_4` on the dead letters. */
 export const purgeAll = command({
   type: "purgeAll",
   code: 20,

@@ -1,7 +1,7 @@
 import { assert } from "../kernel/assert.ts";
 import { demand } from "../kernel/bytes.ts";
 import { crc32c } from "../kernel/crc32c.ts";
-import { MOMENT_LEVEL, WORKER_LEVEL } from "../kernel/feature-level.ts";
+import { LEVEL_0_4, WORKER_LEVEL } from "../kernel/feature-level.ts";
 import type { Hash } from "../kernel/hash.ts";
 import { limits } from "../kernel/limits.ts";
 import { withAttributes } from "./message-attributes.ts";
@@ -67,7 +67,7 @@ export const newMessage: Field<NewMessage> = {
   },
   read(reader, level) {
     const body = reader.blob();
-    const maxBytes = (level ?? MOMENT_LEVEL) >= MOMENT_LEVEL ? limits.maxStoredBodyBytes : limits.maxBodyBytes;
+    const maxBytes = (level ?? LEVEL_0_4) >= LEVEL_0_4 ? limits.maxStoredBodyBytes : limits.maxBodyBytes;
     demand(body.length <= maxBytes, "message body is too large");
     const delayMs = readUpTo(reader, limits.maxDelayMs);
     const priority = readUpTo(reader, limits.maxPriority);

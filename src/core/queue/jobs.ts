@@ -3,7 +3,7 @@ import { jobCommand, usesReserve } from "../jobs/commands.ts";
 import { execute } from "../jobs/execute.ts";
 import { jobResult } from "../jobs/results.ts";
 import { ByteWriter } from "../kernel/bytes.ts";
-import { JOBS_LEVEL, MOMENT_LEVEL } from "../kernel/feature-level.ts";
+import { JOBS_LEVEL, LEVEL_0_4 } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import { text } from "../machine/fields.ts";
 import type { VariantValue } from "../machine/variants.ts";
@@ -21,10 +21,7 @@ export const runJobs = command({
   fields: { prefix: text(0, limits.maxNameBytes), commands: jobCommands },
   // A node of 0.3.0 cannot decode an empty prefix.
   levelOf: ({ prefix, commands }) =>
-    commands.reduce(
-      (level, each) => Math.max(level, jobCommand.variantOf(each).since),
-      prefix === "" ? MOMENT_LEVEL : 0,
-    ),
+    commands.reduce((level, each) => Math.max(level, jobCommand.variantOf(each).since), prefix === "" ? LEVEL_0_4 : 0),
   result: jobResults,
   execute({ jobs }, { prefix, commands }) {
     const lastWork = jobs.work + limits.maxJobsPerStep;

@@ -1,5 +1,5 @@
 import { numberAt } from "../machine/clock-numbers.ts";
-import { MOMENT_LEVEL, RESTORE_LEVEL } from "../kernel/feature-level.ts";
+import { LEVEL_0_4, RESTORE_LEVEL } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import { list, name, varint } from "../machine/fields.ts";
 import { limitReached } from "../machine/types.ts";
@@ -46,7 +46,7 @@ export const publish = command({
 export const send = command({
   type: "send",
   code: 25,
-  since: MOMENT_LEVEL,
+  since: LEVEL_0_4,
   keyed: false,
   fields,
   result: published,

@@ -1,4 +1,4 @@
-import { LEVEL_0_5, MOMENT_LEVEL } from "../kernel/feature-level.ts";
+import { LEVEL_0_4, LEVEL_0_5 } from "../kernel/feature-level.ts";
 import { Hash } from "../kernel/hash.ts";
 import { limits } from "../kernel/limits.ts";
 import { between, list, name, positive, varint } from "../machine/fields.ts";
@@ -21,7 +21,7 @@ import { changes } from "./transitions.ts";
 export const setPush = command({
   type: "setPush",
   code: 31,
-  since: MOMENT_LEVEL,
+  since: LEVEL_0_4,
   keyed: true,
   fields: { queue: name, wallMs: varint, target: pushTarget },
   result: counted,
@@ -42,7 +42,7 @@ export const setPush = command({
 export const stopPush = command({
   type: "stopPush",
   code: 32,
-  since: MOMENT_LEVEL,
+  since: LEVEL_0_4,
   keyed: true,
   fields: { queue: name },
   result: counted,
@@ -59,7 +59,7 @@ export const stopPush = command({
 export const takePush = command({
   type: "takePush",
   code: 33,
-  since: MOMENT_LEVEL,
+  since: LEVEL_0_4,
   keyed: false,
   fields: {
     queue: name,
@@ -98,7 +98,7 @@ export const takePush = command({
 export const reportPush = command({
   type: "reportPush",
   code: 34,
-  since: MOMENT_LEVEL,
+  since: LEVEL_0_4,
   keyed: false,
   fields: { queue: name, version: positive, health: pushHealth },
   levelOf: ({ health }) => (health.state === "failing" ? LEVEL_0_5 : 0),
@@ -114,7 +114,7 @@ export const reportPush = command({
 export const deferPush = command({
   type: "deferPush",
   code: 35,
-  since: MOMENT_LEVEL,
+  since: LEVEL_0_4,
   keyed: false,
   reserved: true,
   fields: { queue: name, receipt: deliveryId, delayMs: between(1, limits.maxPushPauseMs) },

@@ -1,8 +1,8 @@
 import {
   CORRECTIONS_LEVEL,
   JOBS_LEVEL,
+  LEVEL_0_4,
   LEVEL_0_5,
-  MOMENT_LEVEL,
   SQS_LEVEL,
   WORKER_LEVEL,
 } from "../kernel/feature-level.ts";
@@ -48,8 +48,8 @@ const questions = union([
     since: SQS_LEVEL,
     fields: { prefix: string, after: string, limit: varint, deadLetterQueue: optional(string) },
   }),
-  variant({ type: "moveTasks", code: 34, since: MOMENT_LEVEL, fields: { queue: string } }),
-  variant({ type: "push", code: 35, since: MOMENT_LEVEL, fields: { queue: string } }),
+  variant({ type: "moveTasks", code: 34, since: LEVEL_0_4, fields: { queue: string } }),
+  variant({ type: "push", code: 35, since: LEVEL_0_4, fields: { queue: string } }),
   variant({ type: "defaultBounds", code: 36, since: LEVEL_0_5, fields: {} }),
   variant({ type: "jobs", code: 64, since: JOBS_LEVEL, fields: { prefix: string, question: jobQuestion } }),
 ]);

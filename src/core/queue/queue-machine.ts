@@ -3,7 +3,7 @@ import { doChores } from "../jobs/chores.ts";
 import type { AnswerOf, JobQuestion } from "../jobs/questions.ts";
 import type { BlockRestoration } from "../kernel/block-restoration.ts";
 import { crc32c } from "../kernel/crc32c.ts";
-import { CORRECTIONS_LEVEL, MOMENT_LEVEL } from "../kernel/feature-level.ts";
+import { CORRECTIONS_LEVEL, LEVEL_0_4 } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import { type FrozenState, type KeptPages, type PageFile, snapshotBytes } from "../kernel/snapshot-pages.ts";
 import { type MachineRules, ReplicatedMachine } from "../machine/replicated-machine.ts";
@@ -141,7 +141,7 @@ export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
   /** See `StateMachine.countsTime`. Rate limits, and the ages, locks and deduplication ids of jobs, set no deadline. */
   get countsTime(): boolean {
     const { queues, jobs } = this.state;
-    return this.featureLevel >= MOMENT_LEVEL && (queues.size > 0 || jobs.tables.queues.size > 0);
+    return this.featureLevel >= LEVEL_0_4 && (queues.size > 0 || jobs.tables.queues.size > 0);
   }
 
   /** See `StateMachine.pageFile`. */

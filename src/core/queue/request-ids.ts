@@ -1,5 +1,5 @@
 import { assert } from "../kernel/assert.ts";
-import { CLIENT_LEVEL } from "../kernel/feature-level.ts";
+import { LEVEL_0_2 } from "../kernel/feature-level.ts";
 import { hashText } from "../kernel/hash-table.ts";
 import { readPositive, readUpTo, writePositive, writeUpTo } from "../machine/codec.ts";
 import type { Field } from "../machine/fields.ts";
@@ -51,7 +51,7 @@ export function numbered(commands: readonly Basic[]): Declared<NumberedCommand, 
   return declareCommand<"numbered", typeof fields, Variant<QueueResult>>({
     type: "numbered",
     code: 17,
-    since: CLIENT_LEVEL,
+    since: LEVEL_0_2,
     keyed: false,
     fields,
     execute: (state, request, operation) => executeOnce(state, operation, request, keyed.variantOf(request.command)),

@@ -1,5 +1,5 @@
 import { unreachable } from "../kernel/assert.ts";
-import { JOBS_LEVEL, MOMENT_LEVEL, WORKER_LEVEL } from "../kernel/feature-level.ts";
+import { JOBS_LEVEL, LEVEL_0_4, WORKER_LEVEL } from "../kernel/feature-level.ts";
 import { hashText } from "../kernel/hash-table.ts";
 import { limits } from "../kernel/limits.ts";
 import { readBytes, writeBytes } from "../kernel/snapshot-blocks.ts";
@@ -115,7 +115,7 @@ export const partlyAcked = variant({
   when: lacksHistory,
 });
 
-export const verdict = variant({ type: "verdict", code: 13, since: MOMENT_LEVEL, fields: verdictFields });
+export const verdict = variant({ type: "verdict", code: 13, since: LEVEL_0_4, fields: verdictFields });
 
 /** The encoded results of the job commands that ran. */
 export const jobResults = variant({

@@ -91,7 +91,7 @@ export function timeOut(state: QueueState, message: Message): void {
   if (becomesSuspect(state, message)) {
     state.transitions.note(changes.suspected, message.number);
     message.isSuspect = true;
-    // Only below `MOMENT_LEVEL` does a last attempt make a suspect. That timeout does not count.
+    // Only below `LEVEL_0_4` does a last attempt make a suspect. That timeout does not count.
     if (isLastAttempt(queue.settings, message.failures)) return requeue(state, message, 0);
   }
   fail(state, message, 0);

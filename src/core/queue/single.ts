@@ -52,7 +52,7 @@ export const ackLate = command({
   }),
 });
 
-/** Drops the oldest dead letters, for as long as they are among those that a leader below `MOMENT_LEVEL` has moved. */
+/** Drops the oldest dead letters, for as long as they are among those that a leader below `LEVEL_0_4` has moved. */
 export const dropMoved = command({
   type: "dropMoved",
   code: 24,

@@ -1,13 +1,13 @@
 import { type JobHost, JobTable } from "../jobs/table.ts";
 import { ChurnMap } from "../kernel/churn.ts";
 import {
-  CLIENT_LEVEL,
   CONTINUITY_LEVEL,
   CORRECTIONS_LEVEL,
   JOBS_LEVEL,
-  MEMBERSHIP_LEVEL,
+  LEVEL_0_2,
+  LEVEL_0_4,
   LEVEL_0_5,
-  MOMENT_LEVEL,
+  MEMBERSHIP_LEVEL,
   SQS_LEVEL,
   WORKER_LEVEL,
 } from "../kernel/feature-level.ts";
@@ -157,9 +157,9 @@ export class QueueState extends MachineState<QueueTypes> implements PageHost, Jo
     return this.featureLevel >= CORRECTIONS_LEVEL;
   }
 
-  /** Whether the shard has reached {@link CLIENT_LEVEL}. */
+  /** Whether the shard has reached {@link LEVEL_0_2}. */
   get tracksClients(): boolean {
-    return this.featureLevel >= CLIENT_LEVEL;
+    return this.featureLevel >= LEVEL_0_2;
   }
 
   /** Whether the shard has reached {@link WORKER_LEVEL}. */
@@ -184,7 +184,7 @@ export class QueueState extends MachineState<QueueTypes> implements PageHost, Jo
 
   /** Whether a timeout on the last attempt makes a dead letter even if the worker held other messages (rule U5). */
   get countsEveryTimeout(): boolean {
-    return this.featureLevel >= MOMENT_LEVEL;
+    return this.featureLevel >= LEVEL_0_4;
   }
 
   /** A restored cluster cannot know the queues that were made after its backup, but this counter has passed their ids. */
@@ -192,14 +192,14 @@ export class QueueState extends MachineState<QueueTypes> implements PageHost, Jo
     return this.firstClusterId === undefined ? 0 : this.messageCounter;
   }
 
-  /** Whether the shard has reached {@link MOMENT_LEVEL}, from which it keeps track of moves between queues. */
+  /** Whether the shard has reached {@link LEVEL_0_4}, from which it keeps track of moves between queues. */
   get keepsMoves(): boolean {
-    return this.featureLevel >= MOMENT_LEVEL;
+    return this.featureLevel >= LEVEL_0_4;
   }
 
   /** Whether the oldest message of a run can be delivered again while later ones are in flight. */
   get redeliversWithinRuns(): boolean {
-    return this.featureLevel >= MOMENT_LEVEL;
+    return this.featureLevel >= LEVEL_0_4;
   }
 
   /** Whether the shard has reached {@link LEVEL_0_5}, from which its queues can have bounds. */

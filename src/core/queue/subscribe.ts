@@ -1,4 +1,4 @@
-import { CLIENT_LEVEL, WORKER_LEVEL } from "../kernel/feature-level.ts";
+import { LEVEL_0_2, WORKER_LEVEL } from "../kernel/feature-level.ts";
 import { hashText } from "../kernel/hash-table.ts";
 import { limits } from "../kernel/limits.ts";
 import { list, name, optional, positive, upTo } from "../machine/fields.ts";
@@ -34,7 +34,7 @@ export type Subscribe = Tagged<"subscribe", typeof fields> & { readonly report?:
 export const subscribe = command({
   type: "subscribe",
   code: 16,
-  since: CLIENT_LEVEL,
+  since: LEVEL_0_2,
   keyed: false,
   fields,
   when: (request: Omit<Subscribe, "type">) => request.report === undefined,

@@ -164,7 +164,7 @@ export interface QueueStatistics {
   readonly deadLettered: number;
   readonly redriven: number;
   readonly purged: number;
-  /** Set if the queue has a record, from `MOMENT_LEVEL` on. */
+  /** Set if the queue has a record, from `LEVEL_0_4` on. */
   readonly sqs?: SqsFigures | undefined;
   /** The bounds in force, if it has any. Only `LEVEL_0_5` has them. */
   readonly bounds?: QueueBounds | undefined;

@@ -1,4 +1,4 @@
-import { CONTINUITY_LEVEL, MOMENT_LEVEL } from "../../core/kernel/feature-level.ts";
+import { CONTINUITY_LEVEL, LEVEL_0_4 } from "../../core/kernel/feature-level.ts";
 import type { ReplicaId } from "../../core/raft/types.ts";
 import type { GroupServices } from "./consensus/group-services.ts";
 import type { DiskReport, DiskState } from "./disk-report.ts";
@@ -51,7 +51,7 @@ export class NodeReports {
     disk.tick(nowMs);
     if (!memory.tick(nowMs)) return;
     for (const peer of services.peers()) {
-      if (features.knows(peer, MOMENT_LEVEL)) services.send(peer, { type: "memoryShort", holders: memory.holders });
+      if (features.knows(peer, LEVEL_0_4)) services.send(peer, { type: "memoryShort", holders: memory.holders });
       else if (features.knows(peer, CONTINUITY_LEVEL)) services.send(peer, { type: "memoryShort" });
     }
   }

@@ -74,7 +74,7 @@ export type PeerMessage =
   | StopMessage
   /** The sender can parse a `stop`, although it holds a lower level. Any release may receive this: see `KNOWS_STOP`. */
   | { readonly type: "knowsStop" }
-  /** Asks or tells what a node could add to a backup besides the groups. The receiver must support `MOMENT_LEVEL`. */
+  /** Asks or tells what a node could add to a backup besides the groups. The receiver must support `LEVEL_0_4`. */
   | { readonly type: "holdings"; readonly payload: Uint8Array }
   /** PBFT traffic (`src/core/pbft/frames.ts`). The receiver must support `LEDGER_LEVEL`. */
   | { readonly type: "ledger"; readonly payload: Uint8Array }
@@ -84,7 +84,7 @@ export type PeerMessage =
   | { readonly type: "validator"; readonly signs: boolean }
   /** The state of the sender's disk, which all its groups share. */
   | ({ readonly type: "disk" } & DiskReport)
-  /** The sender is short of memory. The receiver must support `CONTINUITY_LEVEL`, and `MOMENT_LEVEL` for `holders`. */
+  /** The sender is short of memory. The receiver must support `CONTINUITY_LEVEL`, and `LEVEL_0_4` for `holders`. */
   | { readonly type: "memoryShort"; readonly holders?: string }
   | ReplayMessage
   /** The sender's state hash at `index` (rule R8). Only hashes with the same `formula` are comparable. */

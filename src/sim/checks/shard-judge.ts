@@ -1,5 +1,5 @@
 import type { Outcome } from "../../node/engine/consensus/state-machine.ts";
-import { CORRECTIONS_LEVEL, MOMENT_LEVEL } from "../../core/kernel/feature-level.ts";
+import { CORRECTIONS_LEVEL, LEVEL_0_4 } from "../../core/kernel/feature-level.ts";
 import { decodeCommand, type QueueCommand, type QueueEnvelope } from "../../core/queue/commands.ts";
 import type { DeliveryId } from "../../core/queue/fields.ts";
 import type { QueueResult, TakenMessage } from "../../core/queue/results.ts";
@@ -36,7 +36,7 @@ interface LiveMessage {
   hasTimedOut: boolean;
   /** The deliveries that ended in a nack or a timeout. */
   failures: number;
-  /** The latest delivery began below `MOMENT_LEVEL`, where the judge cannot count the failures. */
+  /** The latest delivery began below `LEVEL_0_4`, where the judge cannot count the failures. */
   isUncounted: boolean;
   /** Its next delivery to a worker must be the only one there (rule U5). */
   isSuspect: boolean;
@@ -235,11 +235,7 @@ export class ShardJudge {
     } else if (command.type === "purgeAll" || command.type === "deleteQueue") {
       const { queue } = command;
       const dead = new Set(machine.messages(queue, "dead", 0, ALL).map(({ message }) => message));
-      check(
-        dead.size === 0 || machine.featureLevel < MOMENT_LEVEL,
-        "a purge of SQS leaves no dead letter",
-        () => queue,
-      );
+      check(dead.size === 0 || machine.featureLevel < LEVEL_0_4, "a purge of SQS leaves no dead letter", () => queue);
       const gone = [...this.live.values()].filter((message) => message.queue === queue && !dead.has(message.number));
       check(gone.length === count, "a purge reports the right count", () => `${count} of ${gone.length} of ${queue}`);
       this.dropped(gone);
@@ -340,7 +336,7 @@ export class ShardJudge {
     message.releasedBehind = undefined;
     // A redrive resets the count, and lower levels do not count every timeout.
     if (message.redriven || message.isUncounted) message.failures = taken.history?.failures ?? 0;
-    message.isUncounted = machine.featureLevel < MOMENT_LEVEL;
+    message.isUncounted = machine.featureLevel < LEVEL_0_4;
     message.attempt = taken.attempt;
     message.nonce = taken.nonce;
     message.inFlight = { operation, untilMs };
@@ -372,7 +368,7 @@ export class ShardJudge {
       }
       // The oldest message of a run returns while the later ones are still in flight.
       const isFollower = other.number > number && this.takesRuns(other.inFlight?.operation ?? 0);
-      if (isFollower && attempt > 0 && machine.featureLevel >= MOMENT_LEVEL) continue;
+      if (isFollower && attempt > 0 && machine.featureLevel >= LEVEL_0_4) continue;
       check(other.inFlight === undefined, "U1 one message per group is in flight", () => {
         return `message ${number} of ${queue} is delivered while ${other.number} of group ${group} is in flight`;
       });

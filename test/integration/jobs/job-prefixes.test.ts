@@ -1,7 +1,7 @@
 /** BullMQ's `prefix: ""` on a real node. */
 import { expect, test } from "bun:test";
 import { connect } from "../../../src/library/client/index.ts";
-import { MOMENT_LEVEL } from "../../../src/core/kernel/feature-level.ts";
+import { LEVEL_0_4 } from "../../../src/core/kernel/feature-level.ts";
 import { ProcessCluster } from "../../support/cluster/process-cluster.ts";
 import { eventually } from "../../support/eventually.ts";
 import { BullmqApp, failure, jobs } from "../../support/jobs/bullmq-app.ts";
@@ -22,9 +22,9 @@ test("a queue with an empty prefix survives a restart, runs its jobs and is list
 }, 120_000);
 
 test("an empty prefix is refused while a node of 0.3.0 may have to read the log", async () => {
-  await using nodes = await ProcessCluster.start({ size: 1, flags: ["--hold-level", String(MOMENT_LEVEL - 1)] });
+  await using nodes = await ProcessCluster.start({ size: 1, flags: ["--hold-level", String(LEVEL_0_4 - 1)] });
   await using app = new BullmqApp(connect(nodes.url("node1")));
   await app.queue().add("job", {});
   const { message } = await failure(app.queue("mail", "").add("job", {}));
-  expect(message).toContain(`key_prefix: needs feature level ${MOMENT_LEVEL}`);
+  expect(message).toContain(`key_prefix: needs feature level ${LEVEL_0_4}`);
 }, 120_000);

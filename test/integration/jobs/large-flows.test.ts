@@ -2,7 +2,7 @@
 import { expect, test } from "bun:test";
 import type { FlowJob } from "bullmq";
 import { connect } from "../../../src/library/client/index.ts";
-import { MOMENT_LEVEL } from "../../../src/core/kernel/feature-level.ts";
+import { LEVEL_0_4 } from "../../../src/core/kernel/feature-level.ts";
 import { shardOf } from "../../../src/core/ring/shard-of.ts";
 import { ProcessCluster, SLOW_HEARTBEATS } from "../../support/cluster/process-cluster.ts";
 import { eventually } from "../../support/eventually.ts";
@@ -87,7 +87,7 @@ async function checkFallback(nodes: ProcessCluster): Promise<void> {
 }
 
 test("a cluster that holds its level refuses only the large flow, and lists jobs and workers", async () => {
-  await using nodes = await ProcessCluster.start({ size: 1, flags: ["--hold-level", `${MOMENT_LEVEL - 1}`] });
+  await using nodes = await ProcessCluster.start({ size: 1, flags: ["--hold-level", `${LEVEL_0_4 - 1}`] });
   await checkFallback(nodes);
 }, 240_000);
 

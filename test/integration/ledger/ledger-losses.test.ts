@@ -4,7 +4,7 @@
  */
 import { expect, test } from "bun:test";
 import { connect } from "../../../src/library/client/index.ts";
-import { MOMENT_LEVEL } from "../../../src/core/kernel/feature-level.ts";
+import { LEVEL_0_4 } from "../../../src/core/kernel/feature-level.ts";
 import { limits } from "../../../src/core/kernel/limits.ts";
 import { success } from "../../support/cluster/node-client.ts";
 import { LedgerSite } from "../../support/ledger/ledger-site.ts";
@@ -30,7 +30,7 @@ async function restoredLedger(site: LedgerSite): Promise<number> {
   for (const invoice of [1, 2]) await append(site, "node1", invoice);
   await site.until("the feature level", async () => {
     const reply = await site.client("node1").call<{ feature_level: { current: number } }>("GET", "/cluster?detail=all");
-    return reply.body.feature_level.current >= MOMENT_LEVEL;
+    return reply.body.feature_level.current >= LEVEL_0_4;
   });
   await site.run("backup", site.path("backup"), ...site.at("node1"));
   await site.restore(site.path("backup"));
@@ -128,7 +128,7 @@ test(
   "a validator can remove itself while the level is too low to ask what the others have",
   async () => {
     await using site = await LedgerSite.create();
-    for (const id of site.ids) await site.start(id, ...site.keyFlags(id), "--hold-level", String(MOMENT_LEVEL - 1));
+    for (const id of site.ids) await site.start(id, ...site.keyFlags(id), "--hold-level", String(LEVEL_0_4 - 1));
     await site.ready(...site.ids);
     await append(site, "node1", 1);
     await site.until("node1 is removed", async () => {

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { SQS } from "@aws-sdk/client-sqs";
 import { connect, type MufakatError } from "../../../src/library/client/index.ts";
-import { MOMENT_LEVEL } from "../../../src/core/kernel/feature-level.ts";
+import { LEVEL_0_4 } from "../../../src/core/kernel/feature-level.ts";
 import { runCommand } from "../../support/cli/run-command.ts";
 import { ProcessCluster } from "../../support/cluster/process-cluster.ts";
 import { eventually } from "../../support/eventually.ts";
@@ -89,7 +89,7 @@ test.if(has("redis-server"))(
 );
 
 async function checkRefusals(flags: readonly string[]): Promise<void> {
-  await using cluster = await ProcessCluster.start({ size: 1, flags: [...flags, `--hold-level=${MOMENT_LEVEL}`] });
+  await using cluster = await ProcessCluster.start({ size: 1, flags: [...flags, `--hold-level=${LEVEL_0_4}`] });
   await cluster.featureLevelRaised();
   await using client = connect(urlsOf(cluster));
   const node = cluster.client("node1");

@@ -63,7 +63,7 @@ export const SQS_COMMANDS: readonly QueueCommand[] = [
 const sent = { ...plain, dedupeId: undefined };
 const terms = { destination: undefined, sources: ["a", "b"], isSelective: false, perSecond: 2, max: undefined };
 
-/** Those of `MOMENT_LEVEL`. */
+/** Those of `LEVEL_0_4`. */
 export const MOVE_COMMANDS: readonly QueueCommand[] = [
   { type: "send", queue: "q", wallMs: 5, messages: [sent] },
   { type: "startMoveTask", queue: "q", wallMs: 5, terms },

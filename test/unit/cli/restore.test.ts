@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { progressBar } from "../../../src/cli/support/streams/output.ts";
 import { ControlMachine } from "../../../src/core/control/control-machine.ts";
-import { encodeFeatureLevel, MOMENT_LEVEL } from "../../../src/core/kernel/feature-level.ts";
+import { encodeFeatureLevel, LEVEL_0_4 } from "../../../src/core/kernel/feature-level.ts";
 import { backupFile } from "../../support/cluster/backup-file.ts";
 import { cli } from "../../support/cli/cli-context.ts";
 import { commandEntries, exclusive, registration, threeNodes, writeNodeData } from "../../support/cluster/node-data.ts";
@@ -132,9 +132,9 @@ describe("mufakat restore", () => {
 });
 
 test.each([
-  ["no ledger", MOMENT_LEVEL, false, false],
-  ["a ledger on other nodes", MOMENT_LEVEL, true, true],
-  ["a level that does not record ledgers", MOMENT_LEVEL - 1, false, true],
+  ["no ledger", LEVEL_0_4, false, false],
+  ["a ledger on other nodes", LEVEL_0_4, true, true],
+  ["a level that does not record ledgers", LEVEL_0_4 - 1, false, true],
 ])(
   "restore and recover mention a ledger only if there may have been one: %s",
   async (_name, level, isClaimed, isMentioned) => {

@@ -1,5 +1,5 @@
 import { ByteWriter } from "../../kernel/bytes.ts";
-import { MOMENT_LEVEL } from "../../kernel/feature-level.ts";
+import { LEVEL_0_4 } from "../../kernel/feature-level.ts";
 import type { BlockReader, Frozen, Steps } from "../../kernel/snapshot-blocks.ts";
 import type { SnapshotPiece } from "../../kernel/snapshot-pages.ts";
 import type { Field } from "../../machine/fields.ts";
@@ -75,7 +75,7 @@ export class Events<Event> {
     if (extent.count > maxCount * (1 + SLACK)) this.trim(scope, Math.max(1, maxCount), MAX_DROPS);
     const { limits, featureLevel } = this.host;
     const maxScore = number - limits.maxJobEventBytes;
-    if (extent.first <= maxScore && (featureLevel < MOMENT_LEVEL || rows.bytes > limits.maxShardEventBytes)) {
+    if (extent.first <= maxScore && (featureLevel < LEVEL_0_4 || rows.bytes > limits.maxShardEventBytes)) {
       this.drop({ scope, list: "ring", maxScore }, MAX_DROPS);
     }
     return number;

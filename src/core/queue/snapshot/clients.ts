@@ -10,7 +10,7 @@ import { readResult, writeResult } from "../results.ts";
 import type { QueueState } from "../state.ts";
 import { addSubscription } from "../subscribe.ts";
 
-// The snapshot sections for request ids and subscriptions. They exist from `CLIENT_LEVEL` on.
+// The snapshot sections for request ids and subscriptions. They exist from `LEVEL_0_2` on.
 
 /** From `WORKER_LEVEL` on. */
 const latestReport = optional(workerReport);

@@ -6,7 +6,7 @@ import { moveTasks, openMove, verdictFields } from "../move-fields.ts";
 import type { Queue } from "../queue.ts";
 import type { QueueState } from "../state.ts";
 
-// The snapshot sections that exist from `MOMENT_LEVEL` on.
+// The snapshot sections that exist from `LEVEL_0_4` on.
 
 const ofShard = storedForm(
   struct({

@@ -3,7 +3,7 @@ import type { GroupId } from "../../../core/raft/types.ts";
 
 /**
  * The steps of a cut, between the node that takes a backup and the leader of one group (rule M3). The receiver must
- * support `MOMENT_LEVEL`.
+ * support `LEVEL_0_4`.
  */
 export type CutMessage = { readonly type: "cut"; readonly cut: number; readonly group: GroupId } & CutStep;
 

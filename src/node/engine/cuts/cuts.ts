@@ -1,5 +1,5 @@
 import { assert, unreachable } from "../../../core/kernel/assert.ts";
-import { MOMENT_LEVEL } from "../../../core/kernel/feature-level.ts";
+import { LEVEL_0_4 } from "../../../core/kernel/feature-level.ts";
 import type { GroupId, ReplicaId } from "../../../core/raft/types.ts";
 import type { SnapshotStore } from "../../../core/wal/snapshot-store.ts";
 import type { GroupServices } from "../consensus/group-services.ts";
@@ -37,7 +37,7 @@ export class Cuts {
   ) {
     const { self } = services;
     const reaches = (node: ReplicaId): boolean =>
-      node === self || (services.isConnected(node) && services.features.knows(node, MOMENT_LEVEL));
+      node === self || (services.isConnected(node) && services.features.knows(node, LEVEL_0_4));
     this.ports = {
       self,
       group: (group) => services.group(group),

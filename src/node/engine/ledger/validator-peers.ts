@@ -1,4 +1,4 @@
-import { LEDGER_LEVEL, MOMENT_LEVEL, RESTORE_LEVEL } from "../../../core/kernel/feature-level.ts";
+import { LEDGER_LEVEL, LEVEL_0_4, RESTORE_LEVEL } from "../../../core/kernel/feature-level.ts";
 import type { Term } from "../../../core/ledger/term.ts";
 import { keepsKey, type Members } from "../../../core/ledger/validator-sets.ts";
 import type { ReplicaId as Validator } from "../../../core/pbft/types.ts";
@@ -50,7 +50,7 @@ export class ValidatorPeers {
 
   private usesTags(peer: ReplicaId): boolean {
     const { features } = this.ports.engine;
-    return features.announced >= MOMENT_LEVEL && features.knows(peer, MOMENT_LEVEL);
+    return features.announced >= LEVEL_0_4 && features.knows(peer, LEVEL_0_4);
   }
 
   private get others(): Validator[] {

@@ -1,4 +1,4 @@
-import { CORRECTIONS_LEVEL, FIRST_FEATURE_LEVEL, MOMENT_LEVEL } from "../../../core/kernel/feature-level.ts";
+import { CORRECTIONS_LEVEL, FIRST_FEATURE_LEVEL, LEVEL_0_4 } from "../../../core/kernel/feature-level.ts";
 import { majority } from "../../../core/raft/quorum.ts";
 import type { GroupId, ReplicaId } from "../../../core/raft/types.ts";
 import type { AnyGroup } from "../consensus/group-host.ts";
@@ -101,11 +101,11 @@ export class StopWatch implements LoopComponent<"stop" | "knowsStop"> {
 
   /** Otherwise the last two nodes of a cluster with `--hold-level` would not learn that both are stopping. */
   private introduce(peer: ReplicaId): void {
-    if (this.engine.features.announced < MOMENT_LEVEL) this.engine.send(peer, { type: "knowsStop" });
+    if (this.engine.features.announced < LEVEL_0_4) this.engine.send(peer, { type: "knowsStop" });
   }
 
   private understands(peer: ReplicaId): boolean {
-    return this.engine.features.knows(peer, MOMENT_LEVEL) || this.isFresh(this.introducedAtMs.get(peer));
+    return this.engine.features.knows(peer, LEVEL_0_4) || this.isFresh(this.introducedAtMs.get(peer));
   }
 
   private message(isAnswer: boolean): StopMessage {

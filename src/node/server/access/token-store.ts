@@ -1,5 +1,5 @@
 import { ApiError } from "../../../api/errors.ts";
-import { CLIENT_LEVEL } from "../../../core/kernel/feature-level.ts";
+import { LEVEL_0_2 } from "../../../core/kernel/feature-level.ts";
 import { limits } from "../../../core/kernel/limits.ts";
 import {
   type AccessChange,
@@ -137,8 +137,8 @@ export class TokenStore {
   get obstacle(): string | undefined {
     const { machine, clock } = this.options;
     if (!this.isCurrent(clock.monotonicMs())) return "the node has not verified its tokens with a leader";
-    if (machine.featureLevel < CLIENT_LEVEL) {
-      return `tokens need feature level ${CLIENT_LEVEL}: start every node once with this release, and remove --hold-level`;
+    if (machine.featureLevel < LEVEL_0_2) {
+      return `tokens need feature level ${LEVEL_0_2}: start every node once with this release, and remove --hold-level`;
     }
     if (this.unadopted !== undefined) return "the token of the access file is not stored yet";
     return machine.access.table.revision === 0
@@ -270,7 +270,7 @@ export class TokenStore {
   private dueChange(): AccessChange | undefined {
     const { group, machine } = this.options;
     const { unadopted, revision } = this;
-    if (machine.featureLevel < CLIENT_LEVEL) return undefined;
+    if (machine.featureLevel < LEVEL_0_2) return undefined;
     if (unadopted !== undefined) return { kind: "adopt", token: unadopted };
     return confirmedBy(machine.access.table, group.nodeId) < revision ? { kind: "confirm", revision } : undefined;
   }

@@ -3,7 +3,7 @@ import { ApiError } from "../../../api/errors.ts";
 import type { Cuts } from "../../engine/cuts/cuts.ts";
 import type { CutGroup } from "../../engine/cuts/cut.ts";
 import type { SnapshotFailure, SnapshotMade } from "../../engine/snapshots/snapshot-maker.ts";
-import { MOMENT_LEVEL } from "../../../core/kernel/feature-level.ts";
+import { LEVEL_0_4 } from "../../../core/kernel/feature-level.ts";
 import { limits } from "../../../core/kernel/limits.ts";
 import type { GroupId, ReplicaId, Snapshot } from "../../../core/raft/types.ts";
 import type { SnapshotStore } from "../../../core/wal/snapshot-store.ts";
@@ -72,7 +72,7 @@ export class HeldGroups {
    */
   async fix(): Promise<() => Promise<HeldGroup[]>> {
     const { group } = this.ports;
-    const hasMoments = (): boolean => group.state.featureLevel >= MOMENT_LEVEL;
+    const hasMoments = (): boolean => group.state.featureLevel >= LEVEL_0_4;
     // A node that has just started may not have applied the cluster's level yet.
     await group.readBarrier();
     if (!hasMoments()) {

@@ -1,6 +1,6 @@
 /** Finds the nodes from which a backup takes the ledger and the audit logs. */
 import { messageOf } from "../../../library/client/errors.ts";
-import { MOMENT_LEVEL } from "../../../core/kernel/feature-level.ts";
+import { LEVEL_0_4 } from "../../../core/kernel/feature-level.ts";
 import { limits } from "../../../core/kernel/limits.ts";
 import type { ReplicaId } from "../../../core/raft/types.ts";
 import type { BackupPart } from "../../../core/wal/backup-format.ts";
@@ -32,7 +32,7 @@ export async function holdParts(sources: PartSources, group: ControlGroup, reach
   const { members, nodeId } = group.status();
   const others = members.filter((member) => member.nodeId !== nodeId);
   const ask = (): Promise<Answers> => sources.ask(others.map(({ replica }) => replica));
-  const answers = group.state.featureLevel >= MOMENT_LEVEL ? await ask() : undefined;
+  const answers = group.state.featureLevel >= LEVEL_0_4 ? await ask() : undefined;
   const from =
     answers === undefined
       ? announcedLedger(sources, others)
@@ -91,7 +91,7 @@ export function reportsOf(sources: PartSources, others: readonly Member[], answe
   }));
 }
 
-/** Below `MOMENT_LEVEL` the peers cannot be asked, so any connected validator serves, preferably one that signs. */
+/** Below `LEVEL_0_4` the peers cannot be asked, so any connected validator serves, preferably one that signs. */
 function announcedLedger(sources: PartSources, others: readonly Member[]): Member | "here" | undefined {
   if (sources.ledger !== undefined) return "here";
   const validators = others.filter(({ replica, connected }) => connected && sources.validators.has(replica));

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import type { ControlMachine } from "../../../core/control/control-machine.ts";
 import { LEDGER_GROUP } from "../../engine/ledger/ledger-host.ts";
 import { RecordLog } from "../../engine/ledger/record-log.ts";
-import { MOMENT_LEVEL } from "../../../core/kernel/feature-level.ts";
+import { LEVEL_0_4 } from "../../../core/kernel/feature-level.ts";
 import type { LedgerRecord } from "../../../core/pbft/records.ts";
 import type { SegmentedLog } from "../../../core/wal/log.ts";
 import type { LogRecord } from "../../../core/wal/records.ts";
@@ -31,9 +31,9 @@ export interface SurvivingLedger extends KeptLedger {
   readonly changedAtMs: number;
 }
 
-/** From `MOMENT_LEVEL` on, validators claim their keys in the control group. An earlier state cannot rule a ledger out. */
+/** From `LEVEL_0_4` on, validators claim their keys in the control group. An earlier state cannot rule a ledger out. */
 export function mayHaveHadLedger({ featureLevel, keyClaims }: ControlMachine): boolean {
-  return featureLevel < MOMENT_LEVEL || keyClaims.length > 0;
+  return featureLevel < LEVEL_0_4 || keyClaims.length > 0;
 }
 
 /** @returns undefined if the node was no validator */

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { LEDGER_GROUP } from "../../engine/ledger/ledger-host.ts";
 import { RecordLog } from "../../engine/ledger/record-log.ts";
 import { LEDGER_FILE } from "../../io/disk/data-directory.ts";
-import { CONTINUITY_LEVEL, MOMENT_LEVEL } from "../../../core/kernel/feature-level.ts";
+import { CONTINUITY_LEVEL, LEVEL_0_4 } from "../../../core/kernel/feature-level.ts";
 import type { ReplicaId } from "../../../core/raft/types.ts";
 import type { BackupPart } from "../../../core/wal/backup-format.ts";
 import { AUDIT_FOLDER } from "../audit/files.ts";
@@ -82,7 +82,7 @@ export function openPartSources(context: NodeContext, { service, past }: LedgerS
     tick() {
       const nowMs = engine.nowMs();
       for (const peer of engine.peers()) {
-        if (!engine.features.knows(peer, MOMENT_LEVEL)) {
+        if (!engine.features.knows(peer, LEVEL_0_4)) {
           surveyAtMs.delete(peer);
           if (engine.isConnected(peer) && validators.has(peer) && service?.isClosed !== true) peers.all.add(peer);
         } else if (nowMs >= (surveyAtMs.get(peer) ?? 0)) {
@@ -90,7 +90,7 @@ export function openPartSources(context: NodeContext, { service, past }: LedgerS
           void ask([peer]);
         }
       }
-      if (group.state.featureLevel >= MOMENT_LEVEL) peers.save();
+      if (group.state.featureLevel >= LEVEL_0_4) peers.save();
     },
     close: detach,
   };

@@ -7,7 +7,7 @@ import { NewDataDirectory, requireFree } from "../../io/disk/new-data-directory.
 import { assert } from "../../../core/kernel/assert.ts";
 import { BackupError } from "../../../core/wal/backup-error.ts";
 import { DecodeError } from "../../../core/kernel/bytes.ts";
-import { MOMENT_LEVEL } from "../../../core/kernel/feature-level.ts";
+import { LEVEL_0_4 } from "../../../core/kernel/feature-level.ts";
 import { QueueMachine } from "../../../core/queue/queue-machine.ts";
 import { ControlMachine } from "../../../core/control/control-machine.ts";
 import type { GroupId, Snapshot } from "../../../core/raft/types.ts";
@@ -217,7 +217,7 @@ function warningsOf(
   const caveats = [
     whyPartial(head),
     whyLedgerHasGaps(ledgers),
-    machine.featureLevel < MOMENT_LEVEL ? NO_MOMENT : undefined,
+    machine.featureLevel < LEVEL_0_4 ? NO_MOMENT : undefined,
   ];
   const ofBackup = caveats.flatMap((caveat) => (caveat === undefined ? [] : `the backup ${caveat}`));
   return [...ofBackup, ...messageIdWarnings({ machine, shards })];

@@ -2,7 +2,7 @@ import { CacheHost } from "../../engine/cache/cache-host.ts";
 import { EngineCache } from "../../engine/cache/engine-cache.ts";
 import { OriginCache } from "../../engine/cache/origin-cache.ts";
 import { systemRandom } from "../../io/crypto/random.ts";
-import { CLIENT_LEVEL, CORRECTIONS_LEVEL, WORKER_LEVEL } from "../../../core/kernel/feature-level.ts";
+import { CORRECTIONS_LEVEL, LEVEL_0_2, WORKER_LEVEL } from "../../../core/kernel/feature-level.ts";
 import { sleep } from "../promises.ts";
 import { cacheBacking } from "./backing.ts";
 import { CacheApi } from "./cache-api.ts";
@@ -57,7 +57,7 @@ export function openCache(context: NodeContext): CacheSubsystem {
     clock,
     ring: () => host.ring,
     isReadOnly: backend instanceof OriginCache,
-    mayFill: () => machine.featureLevel >= CLIENT_LEVEL,
+    mayFill: () => machine.featureLevel >= LEVEL_0_2,
     namesFills: () => machine.featureLevel >= WORKER_LEVEL,
   });
   const slowClients = new SlowClients(clock);

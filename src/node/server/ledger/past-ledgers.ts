@@ -7,7 +7,7 @@ import { replayStored } from "../../engine/ledger/replay.ts";
 import { SqliteLedger } from "../../io/sqlite/ledger.ts";
 import { ByteReader, ByteWriter, DecodeError } from "../../../core/kernel/bytes.ts";
 import { readDigest, writeDigest } from "../../../core/kernel/digest.ts";
-import { CONTINUITY_LEVEL, MOMENT_LEVEL } from "../../../core/kernel/feature-level.ts";
+import { CONTINUITY_LEVEL, LEVEL_0_4 } from "../../../core/kernel/feature-level.ts";
 import { limits } from "../../../core/kernel/limits.ts";
 import { appendProgram } from "../../../core/ledger/appending.ts";
 import { Ledger } from "../../../core/ledger/ledger.ts";
@@ -113,13 +113,13 @@ export class PastLedgers {
 
   /** From feature level 14 on, a backup can take the ledger from another node, or learn that it is lost. */
   get delaysBackups(): boolean {
-    return (this.ports.level?.() ?? 0) < MOMENT_LEVEL ? this.fetch !== undefined : this.isFetching;
+    return (this.ports.level?.() ?? 0) < LEVEL_0_4 ? this.fetch !== undefined : this.isFetching;
   }
 
   /** A ledger that this node lacks and can still expect. Without it, the node could take a retry for a new request. */
   get awaited(): PastLedger | undefined {
     // Below this level no peer says that it lacks a ledger, so a node would wait indefinitely for one that is lost.
-    if ((this.ports.level?.() ?? 0) < MOMENT_LEVEL) return this.isFetching ? this.fetch?.past : undefined;
+    if ((this.ports.level?.() ?? 0) < LEVEL_0_4) return this.isFetching ? this.fetch?.past : undefined;
     return this.all.findLast(({ archive, isLost }) => archive === undefined && !isLost);
   }
 

@@ -154,15 +154,15 @@ export interface QueueRecords {
     limit: number;
     deadLetterQueue?: string | undefined;
   }): Promise<string[]>;
-  /** A publish that keeps each group's order. Needs `MOMENT_LEVEL`. @returns nothing if the queue has no record */
+  /** A publish that keeps each group's order. Needs `LEVEL_0_4`. @returns nothing if the queue has no record */
   send(queue: string, messages: readonly NewMessage[]): Promise<readonly Published[]>;
-  /** Needs `MOMENT_LEVEL`. @returns the task's id, or undefined if the queue has no record or already runs a task */
+  /** Needs `LEVEL_0_4`. @returns the task's id, or undefined if the queue has no record or already runs a task */
   startMoveTask(queue: string, terms: MoveTerms, options?: ChangeOptions): Promise<number | undefined>;
   /** @returns whether the task was running */
   cancelMoveTask(queue: string, task: number): Promise<boolean>;
   /** The latest tasks, newest first. */
   moveTasks(queue: string): Promise<readonly MoveTask[]>;
-  /** Drops all messages. Below `MOMENT_LEVEL` the dead letters stay. @returns how many */
+  /** Drops all messages. Below `LEVEL_0_4` the dead letters stay. @returns how many */
   purgeAll(queue: string, options?: ChangeOptions): Promise<number>;
   /** Drops the queue's messages, dedupe ids, settings, schedules and record. @returns the number of messages */
   delete(queue: string, options?: ChangeOptions): Promise<number>;

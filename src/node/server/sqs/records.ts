@@ -4,7 +4,7 @@ import type { JsonBytes } from "../../../api/json-text.ts";
 import { invalidValue } from "../../../api/sqs/errors.ts";
 import { isFifo, noSuchQueue } from "../../../api/sqs/fields.ts";
 import type { GivenPolicies, QueueAttributes } from "../../../api/sqs/queue-attributes.ts";
-import { LEVEL_0_5, MOMENT_LEVEL } from "../../../core/kernel/feature-level.ts";
+import { LEVEL_0_4, LEVEL_0_5 } from "../../../core/kernel/feature-level.ts";
 import { limits } from "../../../core/kernel/limits.ts";
 import type { QueueSettings } from "../../../core/queue/queue-settings.ts";
 import { utf8Length } from "../../../core/kernel/utf8.ts";
@@ -29,7 +29,7 @@ export interface SqsQueue extends Content {
   readonly version: number;
   /** Whether it has been used, through either protocol. */
   readonly isUsed: boolean;
-  /** Whether its shard has `MOMENT_LEVEL`. */
+  /** Whether its shard has `LEVEL_0_4`. */
   readonly isUpgraded: boolean;
   /** Whether its shard has `LEVEL_0_5`. */
   readonly reordersReleased: boolean;
@@ -81,7 +81,7 @@ export class SqsQueues {
   async read(name: string): Promise<SqsQueue> {
     const { record, isUsed, settings, statistics, firstClusterId } = await this.records.describe(name);
     const reordersReleased = await this.records.hasLevel(name, LEVEL_0_5);
-    const isUpgraded = reordersReleased || (await this.records.hasLevel(name, MOMENT_LEVEL));
+    const isUpgraded = reordersReleased || (await this.records.hasLevel(name, LEVEL_0_4));
     const nowMs = this.store.wallMs();
     const content: Content =
       record === undefined

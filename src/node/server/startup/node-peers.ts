@@ -5,7 +5,7 @@ import { EMBEDDED } from "../../io/peer/handshake.ts";
 import { nodeFactsOf, TcpPeerNetwork } from "../../io/peer/network.ts";
 import type { PeerIdentity } from "../../io/peer/options.ts";
 import type { HostPort } from "../../../api/text/addresses.ts";
-import { CORRECTIONS_LEVEL, MOMENT_LEVEL } from "../../../core/kernel/feature-level.ts";
+import { CORRECTIONS_LEVEL, LEVEL_0_4 } from "../../../core/kernel/feature-level.ts";
 import { StartError } from "../../../core/kernel/start-error.ts";
 import type { NodeFacts, ReplicaId } from "../../../core/raft/types.ts";
 import type { HostedGroups } from "../cluster/hosted-groups.ts";
@@ -66,7 +66,7 @@ export class NodePeers {
         knownAddress: (peer) => directory.knownAddress(peer),
         rememberAddress: (peer, address) => this.rememberAddress(peer, address),
         // After a rollback, release 0.3.0 would trust a guess like an advertised address.
-        remembersGuesses: () => (owner.control()?.machine.featureLevel ?? 0) >= MOMENT_LEVEL,
+        remembersGuesses: () => (owner.control()?.machine.featureLevel ?? 0) >= LEVEL_0_4,
         onQueueStore: (peer, store) => this.stores.heard(peer, store),
         onSqsKey: (peer, fingerprint) => this.sqsKeys.heard(peer, fingerprint),
         onSettingDigests: (peer, digests) => this.settings.heard(peer, digests),

@@ -5,7 +5,7 @@ import { type CommandOf, queuesOf } from "../../../../src/core/jobs/commands.ts"
 import { JOB_STATES, type NewJob } from "../../../../src/core/jobs/fields.ts";
 import { beyond, type JobResult, refuse, type ResultOf } from "../../../../src/core/jobs/results.ts";
 import { ByteReader, DecodeError } from "../../../../src/core/kernel/bytes.ts";
-import { MOMENT_LEVEL } from "../../../../src/core/kernel/feature-level.ts";
+import { LEVEL_0_4 } from "../../../../src/core/kernel/feature-level.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import { encode } from "../../../../src/core/machine/variants.ts";
 import { claimOf, finishOf, many, newJob, TestTable, under, WALL_MS } from "../../../support/jobs/test-table.ts";
@@ -90,7 +90,7 @@ test.each([
 test("a part needs a grant for each of its queues, and the level of 0.4.0", () => {
   const parts = partsOf([newJob("c", { queue: "r", parent: { queue: "s", id: "p", onFailure: "wait" } })]);
   expect(parts.flatMap(queuesOf)).toEqual(["q", "r", "s"]);
-  expect(() => jobCommands.read(new ByteReader(encode(jobCommands, parts)), MOMENT_LEVEL - 1)).toThrow(DecodeError);
+  expect(() => jobCommands.read(new ByteReader(encode(jobCommands, parts)), LEVEL_0_4 - 1)).toThrow(DecodeError);
 });
 
 /** Sends a flow, whose five entries then take a second each. */

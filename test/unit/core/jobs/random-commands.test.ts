@@ -6,7 +6,7 @@ import { UNGROUPED } from "../../../../src/core/jobs/groups.ts";
 import { GROUPED } from "../../../../src/core/jobs/moves.ts";
 import type { Job } from "../../../../src/core/jobs/records.ts";
 import type { JobHost } from "../../../../src/core/jobs/table.ts";
-import { FEATURE_LEVEL, MOMENT_LEVEL } from "../../../../src/core/kernel/feature-level.ts";
+import { FEATURE_LEVEL, LEVEL_0_4 } from "../../../../src/core/kernel/feature-level.ts";
 import { Prng } from "../../../../src/core/kernel/prng.ts";
 import { RandomJobs } from "../../../support/jobs/random-jobs.ts";
 import { TestTable } from "../../../support/jobs/test-table.ts";
@@ -15,9 +15,9 @@ import { variedSeeds } from "../../../support/seed.ts";
 const SEEDS = Number(process.env["MUFAKAT_JOBS_RUNS"] ?? 9);
 /** The feature levels in the first and second half of a run: 0.3.0 throughout, an upgrade, or the current level. */
 const LEVELS = [
-  [MOMENT_LEVEL - 1, MOMENT_LEVEL - 1],
-  [MOMENT_LEVEL - 1, FEATURE_LEVEL],
-  [MOMENT_LEVEL, FEATURE_LEVEL],
+  [LEVEL_0_4 - 1, LEVEL_0_4 - 1],
+  [LEVEL_0_4 - 1, FEATURE_LEVEL],
+  [LEVEL_0_4, FEATURE_LEVEL],
   [FEATURE_LEVEL, FEATURE_LEVEL],
 ] as const;
 const RUNS = variedSeeds(0, SEEDS).map((seed): [number, number, number] => [seed, ...LEVELS[seed % LEVELS.length]!]);

@@ -2,7 +2,7 @@
 import { expect, test } from "bun:test";
 import type { ClaimTerms, NewJob } from "../../../../src/core/jobs/fields.ts";
 import type { ResultOf } from "../../../../src/core/jobs/results.ts";
-import { LEVEL_0_5, MOMENT_LEVEL } from "../../../../src/core/kernel/feature-level.ts";
+import { LEVEL_0_4, LEVEL_0_5 } from "../../../../src/core/kernel/feature-level.ts";
 import { Prng } from "../../../../src/core/kernel/prng.ts";
 import { claimOf, many, newJob, TestTable, WALL_MS } from "../../../support/jobs/test-table.ts";
 import { variedSeeds } from "../../../support/seed.ts";
@@ -90,7 +90,7 @@ test("workers divide what is left of a limit", () => {
 
 test.each([
   [LEVEL_0_5, ["j0"]],
-  [MOMENT_LEVEL, []],
+  [LEVEL_0_4, []],
 ])("at level %d, returning a job after its lock has ended leaves %j waiting", (level, waiting) => {
   const jobs = new TestTable({}, level);
   jobs.add(...many(2));

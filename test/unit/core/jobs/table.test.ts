@@ -4,7 +4,7 @@ import { jobEvent } from "../../../../src/core/jobs/events.ts";
 import type { GroupLimits, NewJob } from "../../../../src/core/jobs/fields.ts";
 import { isEmpty } from "../../../../src/core/jobs/questions.ts";
 import { beyond, counted, type JobResult, refuse } from "../../../../src/core/jobs/results.ts";
-import { LEVEL_0_5, MOMENT_LEVEL } from "../../../../src/core/kernel/feature-level.ts";
+import { LEVEL_0_4, LEVEL_0_5 } from "../../../../src/core/kernel/feature-level.ts";
 import { bytes, claimOf, finishOf, many, newJob, TestTable, under, WALL_MS } from "../../../support/jobs/test-table.ts";
 
 const queue = "q";
@@ -143,8 +143,8 @@ describe("groups (rule J6)", () => {
 
   test.each([
     [LEVEL_0_5, "j0 j1 j2 a0 b0 a1 a2 a3"],
-    [MOMENT_LEVEL, "j0 a0 b0 j1 a1 j2 a2 a3"],
-    [MOMENT_LEVEL - 1, "j0 j1 j2 a0 b0 a1 a2 a3"],
+    [LEVEL_0_4, "j0 a0 b0 j1 a1 j2 a2 a3"],
+    [LEVEL_0_4 - 1, "j0 j1 j2 a0 b0 a1 a2 a3"],
   ])("and the jobs without a group run at level %d as %s", (level, order) => {
     const jobs = new TestTable({}, level);
     jobs.add(...many(3), ...inGroup("a", 4), ...inGroup("b", 1));
@@ -153,7 +153,7 @@ describe("groups (rule J6)", () => {
   });
 
   test("get one start in ten beside a backlog without a group, also after an upgrade from 0.4.0", () => {
-    const jobs = new TestTable({}, MOMENT_LEVEL);
+    const jobs = new TestTable({}, LEVEL_0_4);
     jobs.add(...many(40), ...inGroup("a", 3), ...inGroup("b", 3));
     expect(jobs.claim(1)).toEqual(["j0"]);
     jobs.host.featureLevel = LEVEL_0_5;
@@ -161,7 +161,7 @@ describe("groups (rule J6)", () => {
     expect(places.join(" ")).toBe("a0@10 b0@20 a1@30 b1@40 a2@44 b2@45");
   });
 
-  test.each([MOMENT_LEVEL, LEVEL_0_5])("that are full do not hold up the jobs without a group at level %d", (level) => {
+  test.each([LEVEL_0_4, LEVEL_0_5])("that are full do not hold up the jobs without a group at level %d", (level) => {
     const jobs = new TestTable({}, level);
     jobs.add(...many(30), ...inGroup("a", 2, { concurrency: 1, rate: undefined }));
     expect([jobs.claim(99).length, jobs.ids("waiting")]).toEqual([31, ["a1"]]);
@@ -399,8 +399,8 @@ describe("bounded work (rule J5)", () => {
   });
 
   test.each([
-    [MOMENT_LEVEL, 4],
-    [MOMENT_LEVEL - 1, 3],
+    [LEVEL_0_4, 4],
+    [LEVEL_0_4 - 1, 3],
   ])("at level %d, a wide tree is removed in %d steps, and no parent is released between them", (level, steps) => {
     const jobs = new TestTable({ maxJobsPerStep: STEP }, level);
     jobs.add(newJob("root", { waitsForChildren: true }), ...many(3, { ...under("root"), waitsForChildren: true }, "p"));
@@ -515,8 +515,8 @@ test("the figures of one queue, and the empty page that greets a shard, need no 
 });
 
 test.each([
-  [MOMENT_LEVEL, 0],
-  [MOMENT_LEVEL - 1, 5],
+  [LEVEL_0_4, 0],
+  [LEVEL_0_4 - 1, 5],
 ])("at level %d, a queue's rate limit admits %d more jobs after the worker's own window", (level, more) => {
   const jobs = new TestTable({}, level);
   const limiter = { max: 100, durationMs: 1000 };

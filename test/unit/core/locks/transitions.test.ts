@@ -1,10 +1,10 @@
 import { afterEach, describe, expect, test } from "bun:test";
 import { InvariantError } from "../../../../src/core/kernel/assert.ts";
 import {
-  CLIENT_LEVEL,
   CONTINUITY_LEVEL,
   encodeFeatureLevel,
-  MOMENT_LEVEL,
+  LEVEL_0_2,
+  LEVEL_0_4,
 } from "../../../../src/core/kernel/feature-level.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import { ControlMachine } from "../../../../src/core/control/control-machine.ts";
@@ -247,9 +247,9 @@ const kinds: Readonly<
 describe.each(Object.entries(kinds))("%s", (type, { command, notes, before = [] }) => {
   const prepared = (): Harness => {
     const harness = new Harness();
-    if (type === "access") harness.entry("feature", encodeFeatureLevel(CLIENT_LEVEL));
+    if (type === "access") harness.entry("feature", encodeFeatureLevel(LEVEL_0_2));
     if (type === "recordBackup") harness.entry("feature", encodeFeatureLevel(CONTINUITY_LEVEL));
-    if (type === "claimLedgerKey") harness.entry("feature", encodeFeatureLevel(MOMENT_LEVEL));
+    if (type === "claimLedgerKey") harness.entry("feature", encodeFeatureLevel(LEVEL_0_4));
     for (const earlier of before) harness.run(earlier);
     return harness;
   };

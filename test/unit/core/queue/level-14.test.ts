@@ -1,7 +1,7 @@
 /** A shard at level 14 shares its log, snapshots and answers with nodes of release 0.4.0 (rule R7). */
 import { describe, expect, test } from "bun:test";
 import { crc32c } from "../../../../src/core/kernel/crc32c.ts";
-import { LEVEL_0_5, MOMENT_LEVEL } from "../../../../src/core/kernel/feature-level.ts";
+import { LEVEL_0_4, LEVEL_0_5 } from "../../../../src/core/kernel/feature-level.ts";
 import { decodeAnswer, encodeAnswer } from "../../../../src/core/queue/answers.ts";
 import { answerTo, levelOfQuestion, type QueueQuestion } from "../../../../src/core/queue/questions.ts";
 import { BOUNDS_COMMANDS } from "../../../support/queues/queue-commands.ts";
@@ -35,14 +35,14 @@ const summaryOf = (bytes: Uint8Array) => ({ length: bytes.length, crc: crc32c(by
 // The code of 0.4.0 has computed the expected values. They must never change.
 describe("a shard at level 14", () => {
   test("has the state hash and the snapshot of 0.4.0", () => {
-    const shard = shardAt(MOMENT_LEVEL);
+    const shard = shardAt(LEVEL_0_4);
     expect(formatOf(shard)).toBe(9);
     expect(shard.machine.stateHash()).toBe(5_985_123_334_760_783);
     expect(summaryOf(bytesOf(shard.machine))).toEqual({ length: 1212, crc: 1_525_704_640 });
   });
 
   test("answers with the bytes of 0.4.0", () => {
-    const answers = answersOf(shardAt(MOMENT_LEVEL));
+    const answers = answersOf(shardAt(LEVEL_0_4));
     expect(answers.map(([code]) => code)).toEqual([34, 35]);
     expect(answers.map(summaryOf)).toEqual([
       { length: 105, crc: 3_858_637_823 },
@@ -51,20 +51,20 @@ describe("a shard at level 14", () => {
   });
 
   test("skips the commands that set bounds, because 0.4.0 cannot decode them", () => {
-    const shard = shardAt(MOMENT_LEVEL);
+    const shard = shardAt(LEVEL_0_4);
     expect(BOUNDS_COMMANDS.map((command) => shard.ask(command))).toEqual(BOUNDS_COMMANDS.map(() => undefined));
     expect(shard.machine.undecodable).toBe(BOUNDS_COMMANDS.length);
     expect(shard.machine.stateHash()).toBe(5_158_643_205_062_628);
   });
 
   test("is not asked for its default bounds", () => {
-    expect(levelOfQuestion({ type: "defaultBounds" })).toBeGreaterThan(MOMENT_LEVEL);
+    expect(levelOfQuestion({ type: "defaultBounds" })).toBeGreaterThan(LEVEL_0_4);
   });
 });
 
 describe("a shard that has risen from level 14 to 15", () => {
   function bounded(): Harness {
-    const shard = shardAt(MOMENT_LEVEL);
+    const shard = shardAt(LEVEL_0_4);
     shard.raise(LEVEL_0_5);
     shard.ask({ type: "setDefaultBounds", maxMessages: 30, maxBytes: undefined });
     shard.ask({ type: "configure", queue: "plain", changes: { maxBytes: 100 } });

@@ -3,8 +3,8 @@ import {
   CONTINUITY_LEVEL,
   CORRECTIONS_LEVEL,
   FEATURE_LEVEL,
+  LEVEL_0_4,
   LEVEL_0_5,
-  MOMENT_LEVEL,
   SQS_LEVEL,
   WORKER_LEVEL,
 } from "../../../../src/core/kernel/feature-level.ts";
@@ -119,7 +119,7 @@ class RandomCommands {
     }
     if (draw > 0.85) {
       const messages = [1, 2, 3].map(() => ({ ...this.message(queue), groupKey: "run" }));
-      return { type: this.level >= MOMENT_LEVEL && draw > 0.92 ? "send" : "publish", queue, wallMs: 9_000, messages };
+      return { type: this.level >= LEVEL_0_4 && draw > 0.92 ? "send" : "publish", queue, wallMs: 9_000, messages };
     }
     const receipt = draw < 0.45 ? this.receipts.at(-1 - random.int(12)) : undefined;
     if (receipt !== undefined) return { type: "ackLate", queue: receipt.queue, receipts: [receipt, receipt] };
@@ -263,8 +263,8 @@ describe("the queue machine matches the reference model", () => {
     for (const [name, count] of Object.entries({ isolations, ...effects })) expect(count, name).toBeGreaterThan(1);
   });
 
-  test("below MOMENT_LEVEL, where a suspect gets one more delivery", () => {
-    expect(run(50, 1_500, MOMENT_LEVEL - 1).model.isolations).toBeGreaterThan(1);
+  test("below LEVEL_0_4, where a suspect gets one more delivery", () => {
+    expect(run(50, 1_500, LEVEL_0_4 - 1).model.isolations).toBeGreaterThan(1);
   });
 
   test.each(variedSeeds(0, 5))("below WORKER_LEVEL, with seed %i", (seed) => {
@@ -312,7 +312,7 @@ describe("the queue machine matches the reference model", () => {
   });
 });
 
-describe.each([CORRECTIONS_LEVEL, WORKER_LEVEL, CONTINUITY_LEVEL, SQS_LEVEL, MOMENT_LEVEL])(
+describe.each([CORRECTIONS_LEVEL, WORKER_LEVEL, CONTINUITY_LEVEL, SQS_LEVEL, LEVEL_0_4])(
   "a group that reaches feature level %i",
   (level) => {
     test("has the same state on replicas that were restored before, meanwhile and never", () => {

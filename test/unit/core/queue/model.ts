@@ -1,4 +1,4 @@
-import { CORRECTIONS_LEVEL, MOMENT_LEVEL, WORKER_LEVEL } from "../../../../src/core/kernel/feature-level.ts";
+import { CORRECTIONS_LEVEL, LEVEL_0_4, WORKER_LEVEL } from "../../../../src/core/kernel/feature-level.ts";
 import { backOffMs, deliveryNonce } from "../../../../src/core/queue/back-off.ts";
 import type { QueueCommand } from "../../../../src/core/queue/commands.ts";
 import type { DeliveryId } from "../../../../src/core/queue/fields.ts";
@@ -208,7 +208,7 @@ export class Model {
       case "deleteQueue": {
         const isWhole = command.type === "deleteQueue";
         const gone = this.messages.filter(
-          ({ queue, state }) => queue === command.queue && (isWhole || this.level >= MOMENT_LEVEL || state !== "dead"),
+          ({ queue, state }) => queue === command.queue && (isWhole || this.level >= LEVEL_0_4 || state !== "dead"),
         );
         this.drop(gone);
         if (isWhole) this.queues.delete(command.queue);
@@ -251,7 +251,7 @@ export class Model {
       message.isOverdue = false;
     }
     queue.retentionMs = record.retentionMs;
-    const strands = this.level >= MOMENT_LEVEL && queue.hasTarget === true && record.deadLetterQueue === undefined;
+    const strands = this.level >= LEVEL_0_4 && queue.hasTarget === true && record.deadLetterQueue === undefined;
     if (strands) for (const message of this.where(name, "dead")) this.reinstate(message);
     queue.hasTarget = record.deadLetterQueue !== undefined;
     this.configure(name, changes);
@@ -318,7 +318,7 @@ export class Model {
     const waiting = this.members(message, "ready");
     let place = 0;
     while (place < waiting.length && waiting[place]!.attempt > 0 && waiting[place]!.number < message.number) place++;
-    const isAhead = (other: ModelMessage): boolean => this.level < MOMENT_LEVEL || other.number < message.number;
+    const isAhead = (other: ModelMessage): boolean => this.level < LEVEL_0_4 || other.number < message.number;
     const waits = place > 0 || this.members(message, "in_flight").some(isAhead) || this.hasWaitingHead(message);
     if (waiting.length > 0 || waits) for (const each of waiting.toSpliced(place, 0, message)) each.turn = ++this.turns;
     if (waits) this.effects.returnsToRun += 1;
@@ -417,7 +417,7 @@ export class Model {
   private isTurn({ queue, groupKey, turn, attempt, number }: ModelMessage): boolean {
     if (groupKey === undefined) return true;
     const follows = (other: ModelMessage): boolean =>
-      this.level >= MOMENT_LEVEL && other.leads !== true && attempt > 0 && other.number > number;
+      this.level >= LEVEL_0_4 && other.leads !== true && attempt > 0 && other.number > number;
     return !this.messages.some((other) => {
       return (
         other.queue === queue &&
@@ -584,7 +584,7 @@ export class Model {
 
   private timeOut(message: ModelMessage): void {
     const hadCompany = this.holdsSeveral(message.worker) && !message.isSuspect;
-    if (this.level >= MOMENT_LEVEL) {
+    if (this.level >= LEVEL_0_4) {
       this.fail(message, 0);
       const isAlive = message.state !== "dead";
       if (isAlive && hadCompany && (message.failures > 1 || this.isLast(message))) message.isSuspect = true;

@@ -1,6 +1,6 @@
 /** Rule U8 in the state machine. */
 import { expect, test } from "bun:test";
-import { LEVEL_0_5, MOMENT_LEVEL } from "../../../../src/core/kernel/feature-level.ts";
+import { LEVEL_0_4, LEVEL_0_5 } from "../../../../src/core/kernel/feature-level.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import { decodeAnswer, encodeAnswer } from "../../../../src/core/queue/answers.ts";
 import { pushVisibilityMs } from "../../../../src/core/queue/push-fields.ts";
@@ -69,7 +69,7 @@ test("the leader's look at a push changes nothing", () => {
 });
 
 test.each([
-  [MOMENT_LEVEL, "working", undefined],
+  [LEVEL_0_4, "working", undefined],
   [LEVEL_0_5, "failing", "failing"],
 ] as const)("at level %d, the report of a failing push leaves it %s", (level, stored, shown) => {
   const shard = new Harness(limits, 1, level);

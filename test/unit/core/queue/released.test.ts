@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { MOMENT_LEVEL } from "../../../../src/core/kernel/feature-level.ts";
+import { LEVEL_0_4 } from "../../../../src/core/kernel/feature-level.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import type { TakenMessage } from "../../../../src/core/queue/results.ts";
 import { RECEIVE_SQS } from "../../../support/queues/queue-commands.ts";
@@ -79,7 +79,7 @@ describe("a message that an SQS receiver releases", () => {
 });
 
 test("a shard at level 14 skips the receive of SQS, because 0.4.0 cannot decode it", () => {
-  const harness = new Harness(undefined, 1, MOMENT_LEVEL);
+  const harness = new Harness(undefined, 1, LEVEL_0_4);
   harness.ask(RECEIVE_SQS);
   expect(harness.machine.undecodable).toBe(1);
 });

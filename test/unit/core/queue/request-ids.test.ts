@@ -2,7 +2,7 @@
 import { expect, test } from "bun:test";
 import { queueOperationOptions } from "../../../../src/node/engine/shards/queue-protocol.ts";
 import { DecodeError } from "../../../../src/core/kernel/bytes.ts";
-import { CLIENT_LEVEL } from "../../../../src/core/kernel/feature-level.ts";
+import { LEVEL_0_2 } from "../../../../src/core/kernel/feature-level.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import { Prng } from "../../../../src/core/kernel/prng.ts";
 import { limitReached } from "../../../../src/core/machine/types.ts";
@@ -126,8 +126,8 @@ test("the new commands decode only when they are whole and the level allows them
   const acks = [{ message: 1, attempt: 2, nonce: 3 }];
   for (const command of [numbered(most, most, 5), subscribing({ subscription: most, acks, held: [] })]) {
     const bytes = encodeCommand({ ...ENVELOPE, command });
-    expect(decodeCommand(bytes, CLIENT_LEVEL).command).toEqual(command);
-    expect(() => decodeCommand(bytes, CLIENT_LEVEL - 1)).toThrow(DecodeError);
+    expect(decodeCommand(bytes, LEVEL_0_2).command).toEqual(command);
+    expect(() => decodeCommand(bytes, LEVEL_0_2 - 1)).toThrow(DecodeError);
     for (let end = 0; end < bytes.length; end++)
       expect(() => decodeCommand(bytes.subarray(0, end))).toThrow(DecodeError);
   }

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import type { GroupHost } from "../../../../src/node/engine/consensus/group-host.ts";
 import type { OpenCut } from "../../../../src/node/engine/cuts/cuts.ts";
-import { MOMENT_LEVEL } from "../../../../src/core/kernel/feature-level.ts";
+import { LEVEL_0_4 } from "../../../../src/core/kernel/feature-level.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import { Prng } from "../../../../src/core/kernel/prng.ts";
 import { type EchoMachine, type FakeNode, FakeNodes } from "../../../support/engine/engine-fakes.ts";
@@ -18,7 +18,7 @@ interface Attempt extends OpenCut {
 /** Four nodes and three groups. Node 4 has no replica of group 1, and node 1 none of group 2. */
 class Cluster extends FakeNodes {
   constructor() {
-    super(4, Array(4).fill(MOMENT_LEVEL));
+    super(4, Array(4).fill(LEVEL_0_4));
     // The ids of cuts count from the identities, which are far apart in real nodes.
     for (const { host, self } of this.nodes) Object.assign(host.ingress, { identity: self * 1_000_000 });
     this.addGroup(1, [1, 2, 3]);

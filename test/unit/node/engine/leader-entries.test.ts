@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { LeaderEntries } from "../../../../src/node/engine/consensus/leader-entries.ts";
-import { FIRST_FEATURE_LEVEL, MOMENT_LEVEL } from "../../../../src/core/kernel/feature-level.ts";
+import { FIRST_FEATURE_LEVEL, LEVEL_0_4 } from "../../../../src/core/kernel/feature-level.ts";
 
 /** A leader, and the kinds of the entries that it proposes. Its no-op is entry 9, the first of term 2. */
 function leaderAt(appliedIndex: number, nowMs = () => 0, established = true) {
@@ -8,8 +8,8 @@ function leaderAt(appliedIndex: number, nowMs = () => 0, established = true) {
   const log = { appliedIndex, lastIndex: 9, term: (index: number) => (index < 9 ? 1 : 2) };
   const raft = { role: "leader", established, term: 2, log, propose: (kind: string) => (kinds.push(kind), "accepted") };
   const features = {
-    ceiling: () => MOMENT_LEVEL,
-    common: () => MOMENT_LEVEL,
+    ceiling: () => LEVEL_0_4,
+    common: () => LEVEL_0_4,
     policy: { wallMs: () => 1, isFirstLevelDue: () => false },
   };
   const machine = { featureLevel: FIRST_FEATURE_LEVEL };

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { LEDGER_GROUP, type LedgerTicket } from "../../../../src/node/engine/ledger/ledger-host.ts";
 import { RecordLog } from "../../../../src/node/engine/ledger/record-log.ts";
-import { MOMENT_LEVEL } from "../../../../src/core/kernel/feature-level.ts";
+import { LEVEL_0_4 } from "../../../../src/core/kernel/feature-level.ts";
 import { appendProgram } from "../../../../src/core/ledger/appending.ts";
 import { Ledger } from "../../../../src/core/ledger/ledger.ts";
 import { LogVerifier } from "../../../../src/core/ledger/log-verifier.ts";
@@ -242,7 +242,7 @@ describe("validators that switch to a successor genesis one at a time", () => {
 
   test("still work with peers of a release whose frames do not name their genesis", () => {
     const cluster = new Cluster(4, { bounds });
-    cluster.peerLevel = MOMENT_LEVEL - 1;
+    cluster.peerLevel = LEVEL_0_4 - 1;
     for (let place = 0; place < 4; place++) switchTo(cluster, place, "second");
     cluster.append(0);
     expect(suspicionsIn(cluster)).toEqual([]);

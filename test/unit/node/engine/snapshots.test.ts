@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { LEVEL_0_5, MOMENT_LEVEL } from "../../../../src/core/kernel/feature-level.ts";
+import { LEVEL_0_4, LEVEL_0_5 } from "../../../../src/core/kernel/feature-level.ts";
 import { limits as defaults } from "../../../../src/core/kernel/limits.ts";
 import { FakeNode, FakeNodes, nodeFactsOf } from "../../../support/engine/engine-fakes.ts";
 
@@ -207,7 +207,7 @@ describe("the replicas of a group", () => {
     return nodes.nodes.map(({ news }) => news.some((each) => each.type === "taken" && each.isCaptured));
   }
 
-  test.each([1, MOMENT_LEVEL, LEVEL_0_5])(
+  test.each([1, LEVEL_0_4, LEVEL_0_5])(
     "write a small state as it was at the point, without the log, at level %i",
     (level) => {
       const { nodes, leader } = withRecords(1, level);
@@ -297,7 +297,7 @@ describe("the replicas of a group", () => {
     ["more than 1 MiB", { snapshot: () => [new Uint8Array(1024 * 1024 + 1)] }],
     ["a page", { snapshot: () => [{ id: 1, load: () => new Uint8Array(9) }] }],
   ])("replay a state with %s at level 14, as release 0.4.0 does (rule R7)", (_, traits) => {
-    const { nodes, leader } = withRecords(1, MOMENT_LEVEL);
+    const { nodes, leader } = withRecords(1, LEVEL_0_4);
     for (const { machine } of nodes.nodes) Object.assign(machine, traits);
     runTo(nodes, leader, 15);
     nodes.pass(2_000);

@@ -3,7 +3,7 @@ import { ApiError } from "../../../../src/api/errors.ts";
 import type { SnapshotMade } from "../../../../src/node/engine/snapshots/snapshot-maker.ts";
 import type { Snapshot } from "../../../../src/core/raft/types.ts";
 import type { CutDone, CutGroup } from "../../../../src/node/engine/cuts/cut.ts";
-import { MOMENT_LEVEL } from "../../../../src/core/kernel/feature-level.ts";
+import { LEVEL_0_4 } from "../../../../src/core/kernel/feature-level.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import { type BackupRequest, Backups, type OpenBackup } from "../../../../src/node/server/backup/backups.ts";
 import type { HeldLedger, Holdings } from "../../../../src/node/server/backup/holdings.ts";
@@ -162,7 +162,7 @@ describe("a backup of a node", () => {
     expect(node.pins).toBe(0);
   });
 
-  test.each([MOMENT_LEVEL - 1, MOMENT_LEVEL])(
+  test.each([LEVEL_0_4 - 1, LEVEL_0_4])(
     "that is no validator fails while the validators are away, because it would lack the ledger: level %d",
     async (level) => {
       const parts = partsOf("none", { 2: "none" });
@@ -230,17 +230,17 @@ describe("a backup of a node", () => {
 
   test("below the feature level makes no cut, and says so", async () => {
     const node = new Node(2);
-    node.level = MOMENT_LEVEL - 1;
+    node.level = LEVEL_0_4 - 1;
     const { isOneMoment } = await node.request();
     expect([isOneMoment, node.cuts, node.warnings]).toEqual([false, [], [expect.stringContaining("not one moment")]]);
   });
 
   test("begins again with a cut if the feature level rises during its snapshots", async () => {
     const node = new Node(2);
-    node.level = MOMENT_LEVEL - 1;
+    node.level = LEVEL_0_4 - 1;
     const opened = node.request();
     while (node.pins === 0) await settled();
-    node.level = MOMENT_LEVEL;
+    node.level = LEVEL_0_4;
     expect([(await opened).isOneMoment, node.cuts.length]).toEqual([true, 1]);
   });
 

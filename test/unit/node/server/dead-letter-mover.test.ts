@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { MOMENT_LEVEL } from "../../../../src/core/kernel/feature-level.ts";
+import { LEVEL_0_4 } from "../../../../src/core/kernel/feature-level.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import type { QueueCommand } from "../../../../src/core/queue/commands.ts";
 import type { NewMessage } from "../../../../src/core/queue/types.ts";
@@ -15,7 +15,7 @@ type Submit = LocalShard["client"]["submit"];
 
 /** The queue "work" in one shard, and its dead-letter queue "failed" in another. */
 class TwoShards implements AsyncDisposable {
-  readonly shards = [1, 2].map((group) => new LocalShard(group, undefined, MOMENT_LEVEL - 1));
+  readonly shards = [1, 2].map((group) => new LocalShard(group, undefined, LEVEL_0_4 - 1));
   readonly queues = new EmbeddedQueues({
     shards: this.shards,
     shardOf: (queue) => (queue === "work" ? 0 : 1),

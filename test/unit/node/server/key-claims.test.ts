@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { encodeCommand } from "../../../../src/core/control/commands.ts";
 import { ControlMachine } from "../../../../src/core/control/control-machine.ts";
 import type { ControlCommand, ControlResult } from "../../../../src/core/control/types.ts";
-import { encodeFeatureLevel, MOMENT_LEVEL } from "../../../../src/core/kernel/feature-level.ts";
+import { encodeFeatureLevel, LEVEL_0_4 } from "../../../../src/core/kernel/feature-level.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import { GroupError } from "../../../../src/node/server/cluster/control-group.ts";
 import { OwnKeyClaim } from "../../../../src/node/server/ledger/key-claim.ts";
@@ -60,7 +60,7 @@ async function verdictOf(claim: OwnKeyClaim): Promise<boolean | undefined> {
 }
 
 test("only the first directory that claims a key may sign with it, and only after the cluster has answered (rule P5)", async () => {
-  const cluster = new Cluster(MOMENT_LEVEL);
+  const cluster = new Cluster(LEVEL_0_4);
   const first = cluster.claimOf(7);
   cluster.hasLeader = false;
   first.tick();
@@ -73,8 +73,8 @@ test("only the first directory that claims a key may sign with it, and only afte
 });
 
 test("a node that has just joined does not trust the low level of the entries that it has applied", async () => {
-  const cluster = new Cluster(MOMENT_LEVEL - 1);
-  cluster.committedLevel = MOMENT_LEVEL;
+  const cluster = new Cluster(LEVEL_0_4 - 1);
+  cluster.committedLevel = LEVEL_0_4;
   expect(await verdictOf(cluster.claimOf(7))).toBe(true);
   expect(cluster.control.keyClaims).toEqual([{ key: keyOf(1), incarnation: 7 }]);
 });
@@ -82,10 +82,10 @@ test("a node that has just joined does not trust the low level of the entries th
 test.each([true, false])(
   "a node signs below the level, and claims its key once that is reached (joined: %p)",
   async (joined) => {
-    const cluster = new Cluster(MOMENT_LEVEL - 1);
+    const cluster = new Cluster(LEVEL_0_4 - 1);
     const claim = cluster.claimOf(7, joined);
     expect([await verdictOf(claim), cluster.control.undecodable]).toEqual([true, 0]);
-    cluster.raise(MOMENT_LEVEL);
+    cluster.raise(LEVEL_0_4);
     await eventually(() => (claim.tick(), cluster.control.keyClaims.length === 1), {
       what: "the claim",
       intervalMs: 1,
@@ -95,8 +95,8 @@ test.each([true, false])(
 );
 
 test("claims need the level, survive a snapshot, and keep the newest keys", () => {
-  const held = new Cluster(MOMENT_LEVEL - 1);
-  const raised = new Cluster(MOMENT_LEVEL);
+  const held = new Cluster(LEVEL_0_4 - 1);
+  const raised = new Cluster(LEVEL_0_4);
   held.submit({ type: "claimLedgerKey", key: keyOf(1), incarnation: 1 });
   expect([held.control.undecodable, Buffer.concat([...held.control.snapshot()]).readUInt32LE(8)]).toEqual([1, 4]);
   const all = Array.from({ length: limits.maxClaimedKeys + 1 }, (_, i) => ({ key: keyOf(i), incarnation: i + 1 }));

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { FEATURE_LEVEL, MOMENT_LEVEL } from "../../../../src/core/kernel/feature-level.ts";
+import { FEATURE_LEVEL, LEVEL_0_4 } from "../../../../src/core/kernel/feature-level.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import { Prng } from "../../../../src/core/kernel/prng.ts";
 import { encodeCommand, type QueueCommand } from "../../../../src/core/queue/commands.ts";
@@ -334,11 +334,11 @@ describe("a move task", () => {
 // Rule U6.
 describe("a move between queues", () => {
   test("that began below feature level 14 is not repeated", async () => {
-    const world = new World(MOMENT_LEVEL - 1);
+    const world = new World(LEVEL_0_4 - 1);
     world.fail("far", "1");
     world.fateOf = ({ type }) => (type === "dropMoved" ? "held" : "applied");
     await world.move();
-    for (const shard of world.shards) shard.raise(MOMENT_LEVEL);
+    for (const shard of world.shards) shard.raise(LEVEL_0_4);
     await world.move();
     expect([world.bodies("far", "dead"), world.bodies("dead")]).toEqual([[], ["1"]]);
   });

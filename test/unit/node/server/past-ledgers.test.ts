@@ -3,7 +3,7 @@ import { afterAll, expect, test } from "bun:test";
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import type { PeerMessage } from "../../../../src/node/engine/peer-messages.ts";
-import { MOMENT_LEVEL } from "../../../../src/core/kernel/feature-level.ts";
+import { LEVEL_0_4 } from "../../../../src/core/kernel/feature-level.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import { Prng } from "../../../../src/core/kernel/prng.ts";
 import { Clients } from "../../../../src/core/ledger/clients.ts";
@@ -55,7 +55,7 @@ function directoryWith(...ledgers: WrittenLedger[]): string {
 class Nodes implements Disposable {
   readonly all: PastLedgers[];
   readonly down = new Set<number>();
-  level = MOMENT_LEVEL;
+  level = LEVEL_0_4;
   private readonly inFlight: { readonly from: number; readonly to: number; readonly payload: Uint8Array }[] = [];
   private nowMs = 0;
 
@@ -139,13 +139,13 @@ test("a ledger that every validator lacks stops no request, also after a restart
 
 test("a node does not wait for a ledger while its peers may be too old to say that they lack it", async () => {
   using nodes = new Nodes([directoryWith(), directoryWith(), directoryWith()]);
-  nodes.level = MOMENT_LEVEL - 1;
+  nodes.level = LEVEL_0_4 - 1;
   expect(await nodes.entryOf(1)).toBeUndefined();
 });
 
 test.each([
-  [MOMENT_LEVEL - 1, false],
-  [MOMENT_LEVEL, true],
+  [LEVEL_0_4 - 1, false],
+  [LEVEL_0_4, true],
 ])(
   "at level %d, a fetch whose sender falls silent stops either requests or backups, and goes on later",
   async (level, isAwaited) => {

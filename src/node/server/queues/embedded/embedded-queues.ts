@@ -15,7 +15,7 @@ import {
 } from "../backend.ts";
 import { ApiError } from "../../../../api/errors.ts";
 import { assert } from "../../../../core/kernel/assert.ts";
-import { LEVEL_0_5, MOMENT_LEVEL, SQS_LEVEL, WORKER_LEVEL } from "../../../../core/kernel/feature-level.ts";
+import { LEVEL_0_4, LEVEL_0_5, SQS_LEVEL, WORKER_LEVEL } from "../../../../core/kernel/feature-level.ts";
 import { NO_BOUNDS, type QueueBounds } from "../../../../core/queue/bounds.ts";
 import { withAttributes } from "../../../../core/queue/message-attributes.ts";
 import { configure, pause, setDefaultBounds } from "../../../../core/queue/configure.ts";
@@ -123,7 +123,7 @@ export class EmbeddedQueues implements QueueBackend {
     cancelMoveTask: async (queue, task) =>
       (await this.commands.execute(endMoveTask, { queue, task, end: "cancelled" })).count > 0,
     moveTasks: async (queue) => {
-      await reachLevel(this.shard(queue), MOMENT_LEVEL);
+      await reachLevel(this.shard(queue), LEVEL_0_4);
       return (await this.commands.query({ type: "moveTasks", queue }, "moveTasks")).tasks;
     },
     purgeAll: async (queue, options) => (await this.commands.execute(purgeAll, { queue }, options)).count,

@@ -1,5 +1,5 @@
 import { assert } from "../../../../core/kernel/assert.ts";
-import { MOMENT_LEVEL } from "../../../../core/kernel/feature-level.ts";
+import { LEVEL_0_4 } from "../../../../core/kernel/feature-level.ts";
 import { limits } from "../../../../core/kernel/limits.ts";
 import { contentsOf, exceededBound, type QueueBounds, type QueueContents } from "../../../../core/queue/bounds.ts";
 import type { MoveTask, OpenMove, TaskEnd } from "../../../../core/queue/move-fields.ts";
@@ -60,7 +60,7 @@ export class MoveSteps {
     if ("move" in due) return this.finish(shard, due.queue, due.move);
     this.underWay.delete(due.queue);
     if ("task" in due) return this.advance(shard, due.queue, due.task);
-    if (shard.machine.featureLevel < MOMENT_LEVEL) return this.publishAndDrop(shard, due.queue, due.target);
+    if (shard.machine.featureLevel < LEVEL_0_4) return this.publishAndDrop(shard, due.queue, due.target);
     if (this.full.has(due.target)) return false;
     const letters = shard.machine.messages(due.queue, "dead", 0, limits.maxMoveMessages);
     return this.begin(shard, due.queue, due.target, 0, letters);
@@ -182,7 +182,7 @@ export class MoveSteps {
     return this.begin(shard, queue, target, task.id, letters);
   }
 
-  /** The move below `MOMENT_LEVEL`. Only the target's dedupe window keeps it from repeating a message. */
+  /** The move below `LEVEL_0_4`. Only the target's dedupe window keeps it from repeating a message. */
   private async publishAndDrop(shard: MovedShard, queue: string, target: string): Promise<boolean> {
     if ((await this.records.describe(target)).record === undefined) return false;
     const letters = shard.machine.messages(queue, "dead", 0, limits.maxMoveMessages);

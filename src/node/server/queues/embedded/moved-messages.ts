@@ -7,7 +7,7 @@ import type { StoredMessageView } from "../../../../core/queue/views.ts";
 import { decodeEnvelope, encodeEnvelope } from "../envelope.ts";
 import { encodeTraced, nativeData } from "../traced-message.ts";
 
-/** @param isUpgraded whether the shards have `MOMENT_LEVEL` */
+/** @param isUpgraded whether the shards have `LEVEL_0_4` */
 export function asDeadLetter(source: string, id: string, letter: StoredMessageView, isUpgraded: boolean): NewMessage {
   const { attempt, publishedAtMs, reason } = letter;
   const envelope = decodeEnvelope(letter.body);
@@ -18,7 +18,7 @@ export function asDeadLetter(source: string, id: string, letter: StoredMessageVi
   const wrapped = encodeEnvelope({ ...envelope, moved: { ...moved, ...more } });
   // A message that has no room for its history moves without it.
   const body = wrapped.length <= (isUpgraded ? limits.maxStoredBodyBytes : limits.maxBodyBytes) ? wrapped : letter.body;
-  // The dedupe id prevents a second copy if the message was already published to the target below `MOMENT_LEVEL`.
+  // The dedupe id prevents a second copy if the message was already published to the target below `LEVEL_0_4`.
   return newMessageOf(letter, body, `moved:${id}:${attempt}`);
 }
 

@@ -1,6 +1,6 @@
 /** Rule U8: scripted endpoints in virtual time. */
 import { expect, test } from "bun:test";
-import { LEVEL_0_5, MOMENT_LEVEL } from "../../../../../src/core/kernel/feature-level.ts";
+import { LEVEL_0_4, LEVEL_0_5 } from "../../../../../src/core/kernel/feature-level.ts";
 import { Prng } from "../../../../../src/core/kernel/prng.ts";
 import { type Ending, named, World } from "./world.ts";
 
@@ -268,7 +268,7 @@ test("the stall of a failing push counts from its own start", async () => {
 
 test("below the level of 0.5.0, a push works and reports only what 0.4.0 can read", async () => {
   const world = new World((data) => ({ ending: data === "good" ? 200 : data === "bad" ? 503 : 401 }), {
-    level: MOMENT_LEVEL,
+    level: LEVEL_0_4,
   });
   world.publish("bad");
   const stop = world.every(1_000, () => world.publish("good"));

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { MOMENT_LEVEL } from "../../../../../src/core/kernel/feature-level.ts";
+import { LEVEL_0_4 } from "../../../../../src/core/kernel/feature-level.ts";
 import { has } from "../../../../support/needs.ts";
 import { releases } from "../../../../support/releases/releases.ts";
 import { localSqs } from "../../../../support/sqs/local-sqs.ts";
@@ -49,7 +49,7 @@ describe.each([...WAYS])("a message that is released by %s", (way) => {
     });
 
     test.if(has("history"))("keeps its place at level 14, as it does in 0.4.0", async () => {
-      for (const version of [{ level: MOMENT_LEVEL }, { release }])
+      for (const version of [{ level: LEVEL_0_4 }, { release }])
         expect(await (await queueWith(name, "a b", version)).fail(way, 3)).toBe("a a a");
     });
   });

@@ -16,6 +16,7 @@ import type {
   StreamReadRaw,
 } from "bullmq";
 import { brand } from "../client/brand.ts";
+import { isOn } from "../client/values.ts";
 import type { FinishedState, JobState } from "../../core/jobs/fields.ts";
 import type { AnswerOf } from "../../core/jobs/questions.ts";
 import type { JobResult } from "../../core/jobs/results.ts";
@@ -26,7 +27,6 @@ import { ClientEntry } from "./client-list.ts";
 import type { NextJob } from "./convert.ts";
 import { EventStream } from "./events.ts";
 import { Fetches } from "./fetches.ts";
-import { isOn } from "./job-options.ts";
 import type { BackendOptions } from "./options.ts";
 import { type Dependencies, Reads } from "./reads.ts";
 import { parseJobKey, RemoteQueue } from "./remote-queue.ts";

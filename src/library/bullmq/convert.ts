@@ -1,6 +1,7 @@
 // Converts between BullMQ's jobs and options and those of the job table.
 import { Buffer } from "node:buffer";
 import type { JobJson, JobsOptions, ParentKeys, RateLimiterOptions } from "bullmq";
+import { isOn } from "../client/values.ts";
 import {
   type GroupLimits,
   type JobKey,
@@ -11,7 +12,7 @@ import {
 } from "../../core/jobs/fields.ts";
 import { limits } from "../../core/kernel/limits.ts";
 import { acrossPrefixes, overLimit, refusal } from "./errors.ts";
-import { isOn, parseOptions, stringifyOptions } from "./job-options.ts";
+import { parseOptions, stringifyOptions } from "./job-options.ts";
 import { toLimit, toNumber, toNonNegativeInteger } from "./numbers.ts";
 import type { GroupOptions } from "./options.ts";
 

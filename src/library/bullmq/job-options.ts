@@ -1,6 +1,5 @@
 // Checks, stores and reads the options of jobs and schedulers.
 import type { JobsOptions, RepeatableOptions } from "bullmq";
-import { readFlag } from "../client/values.ts";
 import { warnOnce } from "../client/warnings.ts";
 import { MAX_MS } from "../../core/jobs/fields.ts";
 import { badValue, toNumber, warnOfNonNumbers } from "./numbers.ts";
@@ -61,11 +60,6 @@ export function checkSchedule({ every, offset, limit, startDate, endDate }: Repe
   if (offset === Infinity) throw badValue("A scheduler's offset", "finite", offset);
   if (Number.isNaN(startDate)) throw badValue("A scheduler's startDate", "a valid date", "Invalid Date");
   if (Number.isNaN(endDate)) throw badValue("A scheduler's endDate", "a valid date", "Invalid Date");
-}
-
-/** Reads a flag as the client does, so that "false" from an environment variable is false. */
-export function isOn(flag: unknown, name: string): boolean {
-  return typeof flag === "string" ? readFlag(flag, name) === true : Boolean(flag);
 }
 
 /** JSON would turn `Infinity` into `null`, so that `attempts: Infinity` would allow one attempt. */

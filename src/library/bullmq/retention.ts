@@ -1,5 +1,5 @@
 import type { KeepJobs } from "bullmq";
-import { meansNo } from "../client/values.ts";
+import { truthOfText } from "../client/values.ts";
 import { warnOnce } from "../client/warnings.ts";
 import type { CommandOf } from "../../core/jobs/commands.ts";
 import { toCount, toNumber, toNonNegativeInteger, warnOfNonNumbers } from "./numbers.ts";
@@ -11,10 +11,10 @@ type Kept = Pick<CommandOf<"finish">, "keepCount" | "keepMs" | "keepLimit">;
 
 /** Whether the value is text such as "false". Numeric text, even "0", removes the job, as on Redis. */
 function saysNo(retention: unknown): boolean {
-  return typeof retention === "string" && toNumber(retention) === undefined && meansNo(retention);
+  return typeof retention === "string" && toNumber(retention) === undefined && truthOfText(retention) === false;
 }
 
-/** Warns of unclear values, and of those whose plain meaning would delete jobs that Redis keeps. */
+/** Warns of a value that may not do what its author expects, such as text in place of a number. */
 export function checkRetention(owner: "job" | "worker", option: string, retention: Retention | string): void {
   if (retention === undefined || retention === null || typeof retention === "boolean" || saysNo(retention)) return;
   if (typeof retention === "object") {
@@ -31,7 +31,7 @@ export function checkRetention(owner: "job" | "worker", option: string, retentio
   }
 }
 
-/** Decides which finished jobs stay. A part that is no number removes nothing. */
+/** Decides which finished jobs stay. It ignores a `count`, `age` or `limit` that is not a number. */
 export function chooseRetention(ofJob: Retention, ofWorker: Retention): Kept {
   const ofAllJobs = ofWorker && typeof ofWorker !== "string" ? ofWorker : false;
   const chosen = saysNo(ofJob) ? false : (ofJob ?? ofAllJobs);

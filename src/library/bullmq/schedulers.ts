@@ -1,10 +1,11 @@
 import type { JobsOptions, RepeatableOptions } from "bullmq";
+import { isOn } from "../client/values.ts";
 import type { CommandOf } from "../../core/jobs/commands.ts";
 import type { AnswerOf } from "../../core/jobs/questions.ts";
 import { limits } from "../../core/kernel/limits.ts";
 import { encodeText, toJobGroup, encodeJson, toPriority, decodeText } from "./convert.ts";
 import { overLimit } from "./errors.ts";
-import { checkJobOptions, checkSchedule, isOn, stringifyOptions } from "./job-options.ts";
+import { checkJobOptions, checkSchedule, stringifyOptions } from "./job-options.ts";
 import { toRanks } from "./listing.ts";
 import { toNonNegativeInteger, toIntegerIfSet } from "./numbers.ts";
 import { expected, type RemoteQueue } from "./remote-queue.ts";

@@ -1,4 +1,5 @@
 import type { JobJson, JobProgress, MinimalJob, ParentKeyOpts, RetryOptions } from "bullmq";
+import { isOn } from "../client/values.ts";
 import { warnOnce } from "../client/warnings.ts";
 import type { CommandOf, JobCommand } from "../../core/jobs/commands.ts";
 import type { FinishedState, NewJob, SweepCursor } from "../../core/jobs/fields.ts";
@@ -6,7 +7,7 @@ import type { JobResult, ResultOf } from "../../core/jobs/results.ts";
 import { limits } from "../../core/kernel/limits.ts";
 import { encodeText, encodeJson, formatJobKey, toNewJob, toPriority, maxEncodedBytes } from "./convert.ts";
 import { acrossPrefixes, refusal } from "./errors.ts";
-import { checkJobOptions, checkPriority, isOn } from "./job-options.ts";
+import { checkJobOptions, checkPriority } from "./job-options.ts";
 import { addInParts } from "./large-flows.ts";
 import { MAX_COMMAND_BYTES } from "./link.ts";
 import { toJobState } from "./listing.ts";

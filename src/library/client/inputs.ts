@@ -1,7 +1,7 @@
 import { inputShapes } from "./api/input-shapes.ts";
 import { toRawJson } from "./json.ts";
 import { withOwnMembers } from "./options.ts";
-import { readList, readNumber, readNumberIfFinite, readObject, readText, wrongValue } from "./values.ts";
+import { readList, readNumber, readNumberIfFinite, readObject, readSwitch, readText } from "./values.ts";
 
 /** The type of a field of an operation's input. A list has the shape of its elements. `json` is the user's own value. */
 export type Shape = "text" | "number" | "switch" | "json" | readonly [Shape] | { readonly [field: string]: Shape };
@@ -57,13 +57,4 @@ function readFields(given: Fields<unknown>, shapes: Fields<Shape>): Fields<unkno
     fields[field] = isAbsent ? undefined : read(value, field, shape);
   }
   return fields;
-}
-
-/**
- * Accepts only the values that the node accepts, because a switch such as `accept_loss` must not be set by accident.
- */
-function readSwitch(value: unknown, name: string): boolean {
-  if (value === true || value === 1 || value === "true" || value === "1") return true;
-  if (value === false || value === 0 || value === "false" || value === "0") return false;
-  throw wrongValue(name, "true or false", value);
 }

@@ -1,5 +1,6 @@
 // JavaScript has no compiler to enforce the client's types. Each public function therefore passes its arguments through
 // these readers, and the code behind them can trust its types.
+import { truthOfWord } from "../../api/text/truth.ts";
 import { limits } from "./api/limits.ts";
 import { inRange, MufakatError } from "./errors.ts";
 import { warnOnce } from "./warnings.ts";
@@ -8,8 +9,7 @@ import { warnOnce } from "./warnings.ts";
 export type Reader<Value = unknown> = (value: unknown, name: string) => Value;
 
 const DECIMAL = /^\s*-?\d+(\.\d+)?\s*$/;
-const NO = /^\s*(false|no|off|0)\s*$/i;
-const YES = /^\s*(true|yes|on|1)\s*$/i;
+const API_SWITCH_VALUES: readonly unknown[] = [true, false, 1, 0, "true", "false", "1", "0"];
 
 /** Reads a name, a key or other text. A number, or an object such as a URL or a database id, stands for its text. */
 export function readText(value: unknown, name: string): string {
@@ -39,20 +39,33 @@ export function readLimit(value: unknown, name: string): number {
 }
 
 /**
- * Reads a switch by its truthiness, except that "false", "no", "off" and "0" are false. Empty text counts as absent,
- * like an unset environment variable.
+ * The library's rule for what counts as true. It is JavaScript's truthiness, except that text such as "false" from an
+ * environment variable is false.
  */
-export function readFlag(value: unknown, name: string): boolean | undefined {
-  if (isPromise(value)) throw wrongValue(name, "true or false", value);
+export function isOn(value: unknown, name: string): boolean {
   if (typeof value !== "string") return Boolean(value);
-  if (value === "") return undefined;
-  if (meansNo(value)) return false;
-  if (!YES.test(value)) warnOnce(`${name} is text with no clear meaning, so it counts as true. Pass true or false.`);
-  return true;
+  const truth = truthOfText(value);
+  if (truth === undefined) warnOnce(`${name} is text with no clear meaning, so it counts as true. Pass true or false.`);
+  return truth ?? true;
 }
 
-export function meansNo(text: string): boolean {
-  return text === "" || NO.test(text);
+export function truthOfText(text: string): boolean | undefined {
+  return text === "" ? false : truthOfWord(text.trim().toLowerCase());
+}
+
+/** Reads an option with {@link isOn}. It refuses a promise, and empty text counts as absent, like an unset variable. */
+export function readFlag(value: unknown, name: string): boolean | undefined {
+  if (isPromise(value)) throw wrongValue(name, "true or false", value);
+  return value === "" ? undefined : isOn(value, name);
+}
+
+/**
+ * Reads a field of an operation with {@link isOn}. It accepts only the values that the node accepts, because a switch
+ * such as `accept_loss` must not be set by accident.
+ */
+export function readSwitch(value: unknown, name: string): boolean {
+  if (!API_SWITCH_VALUES.includes(value)) throw wrongValue(name, "true or false", value);
+  return isOn(value, name);
 }
 
 export function readFunction(value: unknown, name: string): unknown {

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { closestSpelling } from "../../src/node/settings/closest-spelling.ts";
+import { closestSpelling } from "../../src/api/text/spelling.ts";
 import { replyFailure } from "../../src/library/client/http-transport.ts";
 import { decodeRecord, encodeRecord } from "../../src/node/server/queues/redis/records.ts";
 import { ByteWriter, DecodeError } from "../../src/core/kernel/bytes.ts";

@@ -1,3 +1,4 @@
+import { mostSimilarName } from "../../api/text/spelling.ts";
 import { limits } from "./api/limits.ts";
 import { isPromise, keepAsGiven, type Reader, readForHandle, readNumber, readSignal, wrongValue } from "./values.ts";
 import { warnOnce } from "./warnings.ts";
@@ -11,7 +12,7 @@ export const requestOptions = { signal: readSignal, timeoutMs: readNumber } as c
 /**
  * Returns a copy of the options, with the types that their interface declares. The caller may reuse its object at once.
  * `null` counts as absent, and an unknown option gets one warning.
- * Only public methods call it, so a method may pass its options on to an inner function that knows fewer.
+ * Only public methods call it. An inner function would warn of the options that its caller passes on.
  *
  * @throws {MufakatError} `bad_request`
  */
@@ -41,7 +42,10 @@ export function readOptions<Options extends object>(
   return options;
 }
 
-/** For the methods that make a handle. `names.map(cluster.queue)` passes an index and a list, which are no options. */
+/**
+ * Warns if a method that only makes a handle gets options. `names.map(cluster.queue)` passes an index and a list, which
+ * cause no warning.
+ */
 export function warnOfOptions(method: string, given: unknown): void {
   if (typeof given !== "object" || given === null || Symbol.iterator in given) return;
   warnOnce(`${method} takes no options, and ignores them. Pass them to a method of the handle that it returns.`);
@@ -86,17 +90,6 @@ export function withOwnMembers<Given extends object>(given: Given, known: object
 
 function warnOfUnknown(method: string, name: string, known: readonly string[]): void {
   const shown = name.slice(0, limits.maxShownName);
-  const meant = closestSpelling(shown, known);
+  const meant = mostSimilarName(shown, known);
   warnOnce(`${method} ignores the unknown option ${JSON.stringify(shown)}. The nearest known one is "${meant}".`);
-}
-
-/**
- * Finds the known name that shares the most pairs of adjacent letters. Unlike an edit distance, that finds `ttlMs` for
- * `ttl`.
- */
-function closestSpelling(name: string, known: readonly string[]): string | undefined {
-  const pairs = Array.from(name, (_, at) => ` ${name}`.slice(at, at + 2).toLowerCase());
-  const likeness = (other: string): number =>
-    pairs.filter((pair) => ` ${other}`.toLowerCase().includes(pair)).length / (name.length + other.length);
-  return known.toSorted((a, b) => likeness(b) - likeness(a))[0];
 }

@@ -3,7 +3,7 @@ import { StartError } from "../../core/kernel/start-error.ts";
 import { decodeText, TextError } from "../../api/text/decode.ts";
 import { readFileWithin } from "../../api/text/read-file.ts";
 import { kebabCase, type SettingDefinition, type SettingDefinitions } from "./setting.ts";
-import { didYouMean } from "./closest-spelling.ts";
+import { didYouMean } from "../../api/text/spelling.ts";
 import { type ConfigurationFile, type Setting, settingOf } from "./settings.ts";
 
 export interface FileReader {

@@ -1,5 +1,5 @@
 /** Finds the `MUFAKAT_…` variables that a command ignores. */
-import { closestSpelling, didYouMean } from "./closest-spelling.ts";
+import { closestSpelling, didYouMean } from "../../api/text/spelling.ts";
 import { clusterSettings, nodeSettings } from "./definitions.ts";
 import { variableName } from "./setting.ts";
 import { type Environment, isLinkAddress } from "./settings.ts";

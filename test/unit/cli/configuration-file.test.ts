@@ -3,7 +3,7 @@ import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { kebabCase } from "../../../src/node/settings/setting.ts";
 import { nodeSettings } from "../../../src/node/settings/definitions.ts";
-import { closestSpelling } from "../../../src/node/settings/closest-spelling.ts";
+import { closestSpelling } from "../../../src/api/text/spelling.ts";
 import { nodeConfiguration, type NodeFlags } from "../../../src/node/settings/node-configuration.ts";
 import { nodeUrls } from "../../../src/cli/support/cluster/node-url.ts";
 import { StartError } from "../../../src/core/kernel/start-error.ts";

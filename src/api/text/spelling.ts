@@ -1,24 +1,42 @@
+// Suggests the name that a user meant. There are two measures, because a setting gets a suggestion only if one is close,
+// and an option of the library always gets one.
+
 /** Finds the closest candidate within an edit distance of a third of its length, ignoring case, `_` and `-`. */
 export function closestSpelling(text: string, candidates: readonly string[]): string | undefined {
   const plain = plainForm(text);
-  let best: string | undefined;
-  let bestDistance = Number.POSITIVE_INFINITY;
-  for (const candidate of candidates) {
+  return closestBy(candidates, (candidate) => {
     const form = plainForm(candidate);
     const maxDistance = Math.max(1, Math.floor(form.length / 3));
-    if (plain.length - form.length > maxDistance) continue;
+    // Without this check, a huge text would be compared letter by letter with every candidate.
+    if (plain.length - form.length > maxDistance) return Infinity;
     const distance = editDistance(plain, form);
-    if (distance > maxDistance || distance >= bestDistance) continue;
-    best = candidate;
-    bestDistance = distance;
-  }
-  return best;
+    return distance > maxDistance ? Infinity : distance;
+  });
+}
+
+/**
+ * Finds the candidate that shares the most pairs of adjacent letters, however few. Unlike {@link closestSpelling}, it
+ * finds `ttlMs` for `ttl`.
+ */
+export function mostSimilarName(name: string, candidates: readonly string[]): string | undefined {
+  const pairs = Array.from(name, (_, index) => ` ${name}`.slice(index, index + 2).toLowerCase());
+  return closestBy(candidates, (candidate) => {
+    const shared = pairs.filter((pair) => ` ${candidate}`.toLowerCase().includes(pair));
+    return -shared.length / (name.length + candidate.length);
+  });
 }
 
 /** Returns ` (did you mean x?)`, or an empty string. */
 export function didYouMean(text: string, candidates: readonly string[]): string {
   const meant = closestSpelling(text, candidates);
   return meant === undefined ? "" : ` (did you mean ${meant}?)`;
+}
+
+/** Returns the first candidate with the smallest finite distance. */
+function closestBy(candidates: readonly string[], distanceOf: (candidate: string) => number): string | undefined {
+  const distances = candidates.map(distanceOf);
+  const smallest = Math.min(...distances);
+  return smallest === Infinity ? undefined : candidates[distances.indexOf(smallest)];
 }
 
 function plainForm(text: string): string {

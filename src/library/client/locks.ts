@@ -1,6 +1,6 @@
 import type { Caller, RequestOptions } from "./caller.ts";
 import type { MufakatError } from "./errors.ts";
-import { type LockRequest, permitClaim } from "./locks/claims.ts";
+import { type LockRequest, permitTarget } from "./locks/lease-target.ts";
 import { election } from "./locks/election.ts";
 import type { Hold } from "./locks/hold.ts";
 import { Holds } from "./locks/holds.ts";
@@ -143,7 +143,7 @@ export function lockMethods(caller: Caller): LockMethods {
       const name = readForHandle(readText, givenName, "The semaphore's name");
       const limit = readForHandle(readNumber, givenLimit, "The semaphore's limit");
       const acquire = (options: PermitOptions): Promise<Hold> =>
-        holds.acquire(permitClaim(caller, name(), limit(), options.permits), [], options);
+        holds.acquire(permitTarget(caller, name(), limit(), options.permits), [], options);
       return {
         acquire: async (options) => acquire(readOptions("semaphore.acquire", options, permitOptions)),
         with: (handler, options) => holds.run("semaphore.with", acquire, handler, options, withPermitOptions),

@@ -7,7 +7,7 @@ import type { RawJson } from "./json.ts";
 import type { Budget } from "./namespace/cells.ts";
 import { parseEntry, parseMark, printEntry, printMark, valueOf } from "./namespace/entries.ts";
 import { NamespaceKeys, readKey, readTags } from "./namespace/keys.ts";
-import { counts, type Mark, Stamps, VOID_MARK } from "./namespace/stamps.ts";
+import { counts, type NamespaceMark, Stamps, VOID_MARK } from "./namespace/stamps.ts";
 import { type NamespaceParts, TaggedLoad, type TaggedLoader, type Tags } from "./namespace/tagged-load.ts";
 import { type OptionReaders, readOptions, requestOptions } from "./options.ts";
 import { readFlag, readForHandle, readListener, readNumber, readText } from "./values.ts";
@@ -259,12 +259,12 @@ class Namespace {
     return this.change(options, (budget) => this.parts.stamps.clear(budget));
   }
 
-  mark(options: MarkOptions): Promise<Mark> {
+  mark(options: MarkOptions): Promise<NamespaceMark> {
     const marked = this.parts.stamps.mark(tagsOf(options), this.budget(options));
     return marked.catch((error: unknown) => survive(options, error) ?? VOID_MARK);
   }
 
-  isCurrent(mark: Mark, options: MarkOptions): Promise<boolean> {
+  isCurrent(mark: NamespaceMark, options: MarkOptions): Promise<boolean> {
     const checked = this.parts.stamps.isCurrent(mark, tagsOf(options), this.budget(options));
     return checked.catch((error: unknown) => survive(options, error) ?? false);
   }

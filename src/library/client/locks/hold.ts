@@ -1,5 +1,5 @@
 import { asyncDispose } from "../dispose.ts";
-import type { LockRequest } from "./claims.ts";
+import type { LockRequest } from "./lease-target.ts";
 import type { Lease } from "./lease.ts";
 import type { Lock, LockSet, Permits } from "./types.ts";
 

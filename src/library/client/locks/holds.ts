@@ -8,7 +8,7 @@ import { abortError, closedError, inRange, MufakatError } from "../errors.ts";
 import { type OptionReaders, readOptions } from "../options.ts";
 import { warn } from "../warnings.ts";
 import { refuseGenerator } from "../values.ts";
-import { type Claim, lockClaim, type LockRequest } from "./claims.ts";
+import { type LeaseTarget, lockTarget, type LockRequest } from "./lease-target.ts";
 import { Hold, type Owner, type Part } from "./hold.ts";
 import { Lease, type LeaseHost } from "./lease.ts";
 import type { ClaimOptions, HandlerOptions, HoldOptions, LockOptions } from "./types.ts";
@@ -64,10 +64,15 @@ export class Holds implements LeaseHost {
     const sent = parts.map((part: Part) =>
       part.lender ? { name: privateName(part.name, part.lender), shared: part.shared } : part,
     );
-    return await this.acquire(lockClaim(this.caller, sent, options.value), parts, options, isLeadership);
+    return await this.acquire(lockTarget(this.caller, sent, options.value), parts, options, isLeadership);
   }
 
-  async acquire(claim: Claim, parts: readonly Part[], options: HoldOptions = {}, isLeadership = false): Promise<Hold> {
+  async acquire(
+    target: LeaseTarget,
+    parts: readonly Part[],
+    options: HoldOptions = {},
+    isLeadership = false,
+  ): Promise<Hold> {
     const { caller } = this;
     const outer = this.outerOf(options);
     const { signal, waitMs = DEFAULT_WAIT_MS } = options;
@@ -77,27 +82,27 @@ export class Holds implements LeaseHost {
     // The name is for operators, and need not be unique. A slash would look like the end of a token's label.
     // Nodes know this form, and never drop such an owner's release as late (`mayFreeLaterHold`).
     const owner =
-      outer && canShare(outer.principal, claim) ? outer.principal : { id: `${caller.name}~${id}`, names: [] };
+      outer && canShare(outer.principal, target) ? outer.principal : { id: `${caller.name}~${id}`, names: [] };
     const lenders = outer ? parts.flatMap(({ lender }) => lender?.[0].signal ?? []) : [];
     const lenderEnded = (): void => revoke(lease, lenders.find((lender) => lender.aborted)?.reason as MufakatError);
     const onIdle = (isReleased: boolean): void => {
       this.leases.delete(lease);
       for (const stop of stopsFollowing) stop();
       if (!isReleased || lease.unanswered > 0) return;
-      for (const name of claim.names) owner.names.splice(owner.names.indexOf(name), 1);
+      for (const name of target.names) owner.names.splice(owner.names.indexOf(name), 1);
     };
-    const lease: Lease = new Lease(this, claim, owner.id, onIdle, options.ttlMs, options.timeoutMs);
+    const lease: Lease = new Lease(this, target, owner.id, onIdle, options.ttlMs, options.timeoutMs);
     const stopListening = onAbort(signal, () => lease.waiting.abort(signal?.reason));
     const stopsFollowing = lenders.map((lender) => onAbort(lender, lenderEnded));
     const isCutShort = caller.isClosing && waitMs > CLOSING_WAIT_MS;
     lease.isLeadership = isLeadership;
-    owner.names.push(...claim.names);
+    owner.names.push(...target.names);
     this.leases.add(lease);
     try {
       for (const lender of lenders) lender.throwIfAborted();
-      const releases = claim.names.flatMap((name) => this.releases.get(name) ?? []);
+      const releases = target.names.flatMap((name) => this.releases.get(name) ?? []);
       await lease.acquire(isCutShort ? CLOSING_WAIT_MS : inRange("waitMs", waitMs, 0, Infinity), releases);
-      const hold = new Hold(id, parts[0]?.name ?? claim.names.join(), parts, lease, owner, outer);
+      const hold = new Hold(id, parts[0]?.name ?? target.names.join(), parts, lease, owner, outer);
       outer?.assertHeld();
       hold.assertHeld();
       return hold;
@@ -242,8 +247,8 @@ function revoke(lease: Lease, error: MufakatError): void {
  * An owner takes each name only once. Otherwise two nested calls would both get the name, or a delayed copy of the
  * first call's release would free the second call's hold.
  */
-function canShare({ names }: Owner, claim: Claim): boolean {
-  return names.length < MAX_OWNER_NAMES && !claim.names.some((name) => names.includes(name));
+function canShare({ names }: Owner, target: LeaseTarget): boolean {
+  return names.length < MAX_OWNER_NAMES && !target.names.some((name) => names.includes(name));
 }
 
 /** It starts like the name that it stands for, because a token may be limited to a prefix. */

@@ -6,7 +6,7 @@ import { sleep } from "../clock.ts";
 import { bindContext } from "../context.ts";
 import { inRange, MufakatError } from "../errors.ts";
 import { warnOfOutage } from "../warnings.ts";
-import type { Claim, Grant } from "./claims.ts";
+import type { Grant, LeaseTarget } from "./lease-target.ts";
 import { Withdrawal, waitInQueue } from "./waiting.ts";
 
 const DEFAULT_TTL_MS = 30_000;
@@ -74,7 +74,7 @@ export class Lease {
   /** @param onIdle called when the lease is lost, and when its release has finished */
   constructor(
     readonly host: LeaseHost,
-    private readonly claim: Claim,
+    private readonly target: LeaseTarget,
     private readonly owner: string,
     private readonly onIdle: (isReleased: boolean) => void,
     private readonly ttlMs: number = DEFAULT_TTL_MS,
@@ -210,7 +210,7 @@ export class Lease {
     };
     try {
       const terms = { owner: this.owner, ttl: Math.ceil(this.ttlMs) / 1000, timeout: Math.ceil(waitMs) / 1000 };
-      answer.grants = await this.claim.acquire(terms, { signal, timeoutMs, attemptMs, onSend, repeatable: true });
+      answer.grants = await this.target.acquire(terms, { signal, timeoutMs, attemptMs, onSend, repeatable: true });
       this.unanswered--;
       return answer;
     } catch (error) {
@@ -291,7 +291,7 @@ export class Lease {
     await (this.renewal && this.caller.isClosing ? sleep(this.caller.clock, CLOSING_ATTEMPT_MS) : this.renewal);
     if (this.unanswered > 0 && !this.caller.isClosing) this.releaseAgainLater();
     if (this.unanswered > 0 || this.answer.grants.length > 0) {
-      await Promise.all(this.claim.names.map((name, at) => this.releaseOne(name, this.answer.grants[at]?.token)));
+      await Promise.all(this.target.names.map((name, at) => this.releaseOne(name, this.answer.grants[at]?.token)));
     }
     this.onIdle(true);
     return this.loss === undefined;
@@ -299,11 +299,11 @@ export class Lease {
 
   /** An abandoned attempt may be granted after the release. If it comes later still, its hold has to expire. */
   private releaseAgainLater(): void {
-    const { caller, claim } = this;
+    const { caller, target } = this;
     const cancel = async (): Promise<void> => stopTimer();
     const stopTimer = caller.clock.after(limits.waiterGraceMs, () => {
       caller.closers.leases.delete(cancel);
-      for (const name of claim.names) this.sendRelease(name, 0).catch(() => {});
+      for (const name of target.names) this.sendRelease(name, 0).catch(() => {});
     });
     caller.closers.leases.add(cancel);
     // The owner must not be used for these names again.
@@ -331,18 +331,23 @@ export class Lease {
     this.loss ??= this.error("has ended in the cluster");
   }
 
-  private sendRelease(name: string, retryMs: number): ReturnType<Claim["release"]> {
+  private sendRelease(name: string, retryMs: number): ReturnType<LeaseTarget["release"]> {
     const onSend = (): void => {
       if (this.isOrphan) throw this.reason();
       this.unanswered++;
     };
     // A spread here would cost a fifth of the client's time per lock under Node 20.
     const attemptMs = this.caller.isClosing ? CLOSING_ATTEMPT_MS : undefined;
-    return this.claim.release(name, this.owner, { attemptMs, retryMs: attemptMs ?? retryMs, repeatable: true, onSend });
+    return this.target.release(name, this.owner, {
+      attemptMs,
+      retryMs: attemptMs ?? retryMs,
+      repeatable: true,
+      onSend,
+    });
   }
 
   private error(what: string, cause?: unknown): MufakatError {
-    const names = this.claim.names.map((name) => JSON.stringify(name)).join(", ");
+    const names = this.target.names.map((name) => JSON.stringify(name)).join(", ");
     return new MufakatError("lock_lost", `The lease of ${names} ${what}.`, { cause });
   }
 }

@@ -2,17 +2,17 @@ import { memberSlice } from "../../../api/text/json-slices.ts";
 import type { Caller } from "../caller.ts";
 import { encoder, RawJson } from "../json.ts";
 import { readText, wrongValue } from "../values.ts";
-import type { Mark } from "./stamps.ts";
+import type { NamespaceMark } from "./stamps.ts";
 
 /** What a namespace stores under a key. */
-export interface Entry extends Mark {
+export interface Entry extends NamespaceMark {
   readonly tags: readonly string[];
   readonly value: unknown;
 }
 
 const MARK = /^(none|\w+-\d+)\.(\w+)$/;
 
-export function printEntry(mark: Mark, tags: readonly string[], value: RawJson): RawJson {
+export function printEntry(mark: NamespaceMark, tags: readonly string[], value: RawJson): RawJson {
   return new RawJson(`${headOf(mark, tags)}${value.text}}`);
 }
 
@@ -22,7 +22,7 @@ export function valueText(entry: Entry, text: string): string | undefined {
   return text.startsWith(head) && Object.keys(entry).length === 4 ? text.slice(head.length, -1) : undefined;
 }
 
-function headOf({ generation, since }: Mark, tags: readonly string[]): string {
+function headOf({ generation, since }: NamespaceMark, tags: readonly string[]): string {
   return `${JSON.stringify({ generation, since, tags }).slice(0, -1)},"value":`;
 }
 
@@ -38,11 +38,11 @@ export function valueOf(caller: Caller, entry: Entry, text: string): unknown {
   return caller.parse({ text: new TextDecoder().decode(memberSlice(encoder.encode(text), "value")) });
 }
 
-export function printMark({ generation, since }: Mark): string {
+export function printMark({ generation, since }: NamespaceMark): string {
   return `${generation}.${since}`;
 }
 
-export function parseMark(value: unknown): Mark {
+export function parseMark(value: unknown): NamespaceMark {
   const [, generation, since] = MARK.exec(readText(value, "The mark")) ?? [];
   if (generation === undefined || since === undefined) throw wrongValue("The mark", "a result of mark()", value);
   return { generation, since };

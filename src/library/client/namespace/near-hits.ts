@@ -7,8 +7,8 @@ import { parseEntry, valueText } from "./entries.ts";
 import type { NamespaceKeys } from "./keys.ts";
 import { counts, toStanding } from "./stamps.ts";
 
-/** What the check of an entry has found. It holds as long as the near cache serves the same copies. */
-interface Verdict {
+/** An entry that was found to be current. It stays current as long as the near cache serves the same copies. */
+interface CheckedEntry {
   readonly tags: readonly string[];
   /** The JSON of the entry's value. */
   readonly text: string;
@@ -19,29 +19,29 @@ interface Verdict {
 
 /** Serves an entry at once if the near cache has all that it depends on. Otherwise the ordinary read decides. */
 export class NearHits {
-  /** A verdict goes with its value. The record of a recalled copy stays, and would keep the text in memory. */
-  private readonly verdicts = new WeakMap<LentValue, Verdict>();
+  /** The key is the lent value, not its `NearCopy`. A copy outlives its recall, and would keep the text in memory. */
+  private readonly checkedEntries = new WeakMap<LentValue, CheckedEntry>();
 
   constructor(
     private readonly caller: Caller,
     private readonly near: NearCache,
   ) {}
 
-  /** @param tags those that the entry must have */
+  /** @param tags the tags that the entry must have */
   find(namespace: NamespaceKeys, key: string, tags: readonly string[]): Promise<unknown> | undefined {
     const { near, caller } = this;
     const now = momentOf(caller.clock);
     const entry = near.peek(key, now);
     const lent = entry?.value;
     if (entry === undefined || lent === undefined) return undefined;
-    const verdict = this.verdicts.get(lent) ?? this.check(namespace, entry, lent, now);
-    if (verdict === undefined || !tags.every((tag) => verdict.tags.includes(tag))) return undefined;
-    const hit = near.serve(verdict.copies, now, verdict, verdict.counted);
-    if (hit === undefined) this.verdicts.delete(lent);
+    const checked = this.checkedEntries.get(lent) ?? this.check(namespace, entry, lent, now);
+    if (checked === undefined || !tags.every((tag) => checked.tags.includes(tag))) return undefined;
+    const hit = near.serve(checked.copies, now, checked, checked.counted);
+    if (hit === undefined) this.checkedEntries.delete(lent);
     return hit;
   }
 
-  private check(namespace: NamespaceKeys, copy: NearCopy, lent: LentValue, now: Moment): Verdict | undefined {
+  private check(namespace: NamespaceKeys, copy: NearCopy, lent: LentValue, now: Moment): CheckedEntry | undefined {
     const entry = parseEntry(lent.text);
     const text = entry && valueText(entry, lent.text);
     const stamps = entry && namespace.unhashedStamps(entry.tags);
@@ -50,13 +50,13 @@ export class NearHits {
     const [generation, ...values] = others.map((other) => other?.value);
     if (!counts(entry, toStanding(generation, values))) return undefined;
     const counted = kindOfKey(copy.key) === "entry" ? copy : undefined;
-    const verdict = {
+    const checked = {
       tags: entry.tags,
       text,
       counted,
       copies: [copy, ...others.filter((other) => other !== undefined)],
     };
-    this.verdicts.set(lent, verdict);
-    return verdict;
+    this.checkedEntries.set(lent, checked);
+    return checked;
   }
 }

@@ -59,11 +59,11 @@ export class PendingChanges {
     const lane = running ?? { begunAtMs: 0 };
     const { result } = enqueue(lane);
     lane.last = result;
-    if (running === undefined) void this.drain(key, lane);
+    if (running === undefined) void this.runLane(key, lane);
     return result;
   }
 
-  private async drain(key: string, lane: Lane): Promise<void> {
+  private async runLane(key: string, lane: Lane): Promise<void> {
     this.lanes.set(key, lane);
     for (let next = lane.removal ?? lane.write; next !== undefined; next = lane.removal ?? lane.write) {
       lane[next === lane.removal ? "removal" : "write"] = undefined;

@@ -6,7 +6,7 @@ import type { Budget, Cell, Cells, Write } from "./cells.ts";
 import type { NamespaceKeys } from "./keys.ts";
 
 /** A moment in a namespace, before a load began. */
-export interface Mark {
+export interface NamespaceMark {
   /** Changes when the namespace is cleared. */
   readonly generation: string;
   /** A version of the namespace's clock key. Versions sort as text. */
@@ -25,8 +25,8 @@ export interface Standing {
   readonly times: readonly (string | undefined)[];
 }
 
-/** A mark that no entry can count with. */
-export const VOID_MARK: Mark = { generation: "none", since: "0" };
+/** An entry with this mark is never current. */
+export const VOID_MARK: NamespaceMark = { generation: "none", since: "0" };
 
 /** After this many seconds, the half-written stamp of a client that has died counts as missing. */
 const PENDING_TTL = 10;
@@ -48,14 +48,14 @@ export class Stamps {
   ) {}
 
   /** Writes nothing, so a reader's token is enough. */
-  async isCurrent(mark: Mark, tags: readonly string[], budget: Budget): Promise<boolean> {
+  async isCurrent(mark: NamespaceMark, tags: readonly string[], budget: Budget): Promise<boolean> {
     const keys = await this.keys.stamps(tags);
     const [generation, ...stamps] = await this.cells.read([this.keys.generation, ...keys], budget);
     return counts(mark, toStanding(generation, stamps));
   }
 
   /** Stamps the tags before it reads the clock. Otherwise a new stamp could be later than the mark. */
-  async mark(tags: readonly string[], budget: Budget): Promise<Mark> {
+  async mark(tags: readonly string[], budget: Budget): Promise<NamespaceMark> {
     const { generation } = await this.stamp(tags, budget);
     return generation === undefined ? VOID_MARK : { generation, since: await this.now(budget) };
   }
@@ -135,7 +135,7 @@ export class Stamps {
 }
 
 /** Whether a value whose load began at the mark may be served. */
-export function counts({ generation, since }: Mark, standing: Standing): boolean {
+export function counts({ generation, since }: NamespaceMark, standing: Standing): boolean {
   return generation === standing.generation && standing.times.every((at) => at !== undefined && at <= since);
 }
 

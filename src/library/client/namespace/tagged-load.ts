@@ -9,7 +9,7 @@ import type { Budget, Cell, Cells } from "./cells.ts";
 import { type Entry, parseEntry, printEntry, valueOf } from "./entries.ts";
 import { distinctTags, readTags } from "./keys.ts";
 import type { NearHits } from "./near-hits.ts";
-import { type Mark, type Stamps, VOID_MARK } from "./stamps.ts";
+import { type NamespaceMark, type Stamps, VOID_MARK } from "./stamps.ts";
 
 /** One tag, or several. */
 export type Tags = string | readonly string[] | ReadonlySet<string>;
@@ -53,7 +53,7 @@ export class TaggedLoad implements LoadSteps {
   /** The tags of an outdated entry. Its successor probably learns them too, so they are stamped in advance. */
   private expected: readonly string[] = [];
   /** A mark from after the call began. A load that began later is new enough for this call, whatever its stamps say. */
-  private asked: Mark | undefined;
+  private asked: NamespaceMark | undefined;
   /** Stays void for a loader that runs without a fill token. */
   private mark = VOID_MARK;
   /** The tags that the loader has added, and that still need stamps. */

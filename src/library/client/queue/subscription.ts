@@ -21,19 +21,19 @@ interface SubscriptionOptions {
 }
 
 interface SubscribeRequest {
-  /** Emptied when the cluster confirms them. */
+  /** The acks that the request carries. The list is emptied when the cluster confirms them. */
   acks: readonly Delivery[];
   readonly credit: number;
   /** In seconds. */
   readonly wait: number;
-  /** It was sent without acks, so it waits over HTTP too. */
+  /** A poll is a request without acks. Only a poll waits for messages over HTTP. */
   readonly isPoll?: boolean;
   readonly held?: readonly string[];
 }
 
 /** With the default visibility, a message that arrives within this wait can start without an extension. */
 const WAIT_SECONDS = 10;
-/** Requests that may wait, and the polls among them. Each poll occupies a socket over HTTP. */
+/** The most requests that wait at once, and the most polls among them. Each poll occupies a socket over HTTP. */
 const MAX_WAITING = 8;
 const MAX_POLLS = 2;
 /** The worker's description makes a log entry larger, so a busy worker sends it only this often. */
@@ -44,7 +44,10 @@ const OLD_NODE_MS = 60_000;
 const MAX_INTERRUPTIONS = 3;
 /** A stopping worker leaves a silent node after this long. It grows with each failure, in case the cluster is slow. */
 export const STOP_ATTEMPT_MS = 400;
-/** A drain has time for only two attempts, so the first must suffice for a new TLS connection to a distant node. */
+/**
+ * Replaces `STOP_ATTEMPT_MS` at the end of `queue.drain`, which has time for only two attempts. The first must suffice
+ * for a new TLS connection to a distant node.
+ */
 const DRAIN_ATTEMPT_MS = 1_200;
 
 export function backOffMs(clock: Clock, failures: number): number {
@@ -71,7 +74,7 @@ export class Subscription {
   private acks: Delivery[] = [];
   private hasSent = false;
   private isDeferred = false;
-  private isDraining = false;
+  private isStopping = false;
   /** Counts the events that may have made a message ready. `emptyAt` is its value when the last empty request was sent. */
   private changes = 0;
   private emptyAt = -1;
@@ -114,8 +117,8 @@ export class Subscription {
   }
 
   /** Ends the polls and returns every delivery that is not held. Acks are still sent. */
-  drain(): void {
-    this.isDraining = true;
+  stop(): void {
+    this.isStopping = true;
     this.restart();
   }
 
@@ -127,7 +130,7 @@ export class Subscription {
   }
 
   close(): void {
-    this.isDraining = true;
+    this.isStopping = true;
     this.raiseEpoch();
     this.mustResume = false;
     this.mustDescribe = false;
@@ -172,10 +175,10 @@ export class Subscription {
       if (request.wait > 0) waiting++;
       if (request.isPoll === true) polls++;
     }
-    if (this.isDraining) credit = 0;
+    if (this.isStopping) credit = 0;
     const { waits } = this.options;
     const wait = waits && this.isConfirmed && credit > 0 && waiting < MAX_WAITING ? WAIT_SECONDS : 0;
-    if (acks.length > 0 || (!this.isConfirmed && !this.isDraining && this.requests.size === 0)) {
+    if (acks.length > 0 || (!this.isConfirmed && !this.isStopping && this.requests.size === 0)) {
       return { acks, credit, wait };
     }
     if (!waits && credit > 0 && granted === 0 && this.emptyAt !== this.changes) return { acks, credit, wait };
@@ -202,7 +205,7 @@ export class Subscription {
     const options: CallOptions = {
       // A request that only takes messages ends with its epoch. Otherwise it could be sent after the worker has stopped.
       signal: wait > 0 || (credit > 0 && request.acks.length === 0) ? this.epochEnd.signal : this.held.signal,
-      attemptMs: this.isDraining ? (waits ? STOP_ATTEMPT_MS : DRAIN_ATTEMPT_MS) * 1.25 ** this.failures : undefined,
+      attemptMs: this.isStopping ? (waits ? STOP_ATTEMPT_MS : DRAIN_ATTEMPT_MS) * 1.25 ** this.failures : undefined,
       // A long series of retries would hide an outage from the worker's health.
       retryMs: this.isConfirmed && held === undefined ? 0 : undefined,
       onSend: () => {
@@ -263,7 +266,7 @@ export class Subscription {
       this.mustDescribe = true;
       this.flush();
     });
-    return { name: this.caller.name, capacity: this.options.capacity, stopping: this.isDraining };
+    return { name: this.caller.name, capacity: this.options.capacity, stopping: this.isStopping };
   }
 
   private confirm(request: SubscribeRequest, results: readonly string[]): void {
@@ -281,13 +284,13 @@ export class Subscription {
     const { clock } = this.caller;
     // A node's restart or an election interrupts requests, and the resume repairs that without a loss.
     const isInterruption =
-      error.code === "outcome_unknown" && (this.isDraining || this.interruptions++ < MAX_INTERRUPTIONS);
+      error.code === "outcome_unknown" && (this.isStopping || this.interruptions++ < MAX_INTERRUPTIONS);
     const isQuiet = isInterruption || (this.isConfirmed && error.retryable && error.code !== "limit");
     this.isConfirmed = false;
     this.error = error;
     this.raiseEpoch();
     this.stopBackOff = clock.after(
-      backOffMs(clock, this.isDraining && isInterruption ? this.failures / 2 : this.failures),
+      backOffMs(clock, this.isStopping && isInterruption ? this.failures / 2 : this.failures),
       () => {
         this.stopBackOff = undefined;
         this.flush();

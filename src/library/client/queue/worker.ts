@@ -148,7 +148,7 @@ export class QueueWorker<Data> implements Worker {
     if (this.state !== "working") return;
     this.state = "stopping";
     for (const delivery of this.waiting.splice(0)) this.held.all.delete(delivery);
-    this.subscription.drain();
+    this.subscription.stop();
     this.advance();
   }
 

@@ -16,8 +16,8 @@ interface Terms {
   readonly timeout: number;
 }
 
-/** The requests behind a lock, a set of locks or permits. Acquiring again as the same owner renews the lease. */
-export interface Claim {
+/** What a lease is on: a lock, a set of locks, or permits. Acquiring it again as the same owner renews the lease. */
+export interface LeaseTarget {
   readonly names: readonly string[];
   acquire(terms: Terms, options: CallOptions): Promise<readonly Grant[]>;
   release(name: string, owner: string, options: CallOptions): Promise<{ readonly fencing_token?: number }>;
@@ -28,7 +28,7 @@ export interface LockRequest {
   readonly shared?: boolean | undefined;
 }
 
-export function lockClaim(caller: Caller, requests: readonly LockRequest[], value: string | undefined): Claim {
+export function lockTarget(caller: Caller, requests: readonly LockRequest[], value: string | undefined): LeaseTarget {
   const locks = requests.map(({ name, shared }) => ({ name, lock_type: shared ? ("shared" as const) : undefined }));
   const only = locks.length === 1 ? locks[0] : undefined;
   return {
@@ -45,7 +45,12 @@ export function lockClaim(caller: Caller, requests: readonly LockRequest[], valu
   };
 }
 
-export function permitClaim(caller: Caller, semaphore: string, limit: number, permits: number | undefined): Claim {
+export function permitTarget(
+  caller: Caller,
+  semaphore: string,
+  limit: number,
+  permits: number | undefined,
+): LeaseTarget {
   return {
     names: [semaphore],
     async acquire(terms, options) {

@@ -8,7 +8,7 @@ import type { AnswerOf, JobQuestion } from "../../core/jobs/questions.ts";
 import type { JobResult } from "../../core/jobs/results.ts";
 import { closed, forBullmq } from "./errors.ts";
 import { JobLink } from "./link.ts";
-import { OutageWatch } from "./outages.ts";
+import { OutageReports } from "./outage-reports.ts";
 
 /** The module keeps the real timers, because the application's tests may replace the global ones with fakes. */
 const { setTimeout, clearTimeout } = globalThis;
@@ -45,7 +45,7 @@ export class Session {
   private readonly closer = new AbortController();
   /** Aborts when the session has closed, and ends the calls that still repeat. */
   private readonly ender = new AbortController();
-  private readonly outages: OutageWatch;
+  private readonly outageReports: OutageReports;
   private pending = 0;
   private releaseClient: (() => void) | undefined;
 
@@ -58,7 +58,7 @@ export class Session {
     private readonly isPatient: boolean,
     private readonly onOutage: (error: Error) => void = () => {},
   ) {
-    this.outages = new OutageWatch(cluster);
+    this.outageReports = new OutageReports(cluster);
   }
 
   /** Aborts when the session begins to close. */
@@ -122,7 +122,7 @@ export class Session {
     if (prefix !== undefined) this.prefixes.add(prefix);
     try {
       const reply = await task();
-      if (prefix !== undefined) this.outages.answered();
+      if (prefix !== undefined) this.outageReports.answered();
       return reply;
     } catch (error) {
       throw forBullmq(error, this.isPatient);
@@ -141,7 +141,7 @@ export class Session {
 
   private readonly onAttemptFailed = (cause: MufakatError, prefix: string): void => {
     if (this.signal.aborted || this.pending === 0 || !this.prefixes.has(prefix)) return;
-    const error = this.outages.failed(cause, performance.now());
+    const error = this.outageReports.failed(cause, performance.now());
     if (error !== undefined) deferCallback(this.onOutage)(error);
   };
 

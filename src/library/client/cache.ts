@@ -2,7 +2,7 @@ import { cacheRoutes } from "./api/cache.ts";
 import { limits } from "./api/limits.ts";
 import type { Loader } from "./cache/fill.ts";
 import { type LoadOptions, loadOptions, Loads } from "./cache/loads.ts";
-import { Outages } from "./cache/outages.ts";
+import { CacheBreaker } from "./cache/breaker.ts";
 import { requireJsonValue, unlessMiss } from "./cache/replies.ts";
 import type { Caller, RequestOptions } from "./caller.ts";
 import { inRange, type MufakatError } from "./errors.ts";
@@ -145,11 +145,11 @@ const parsedRead = { ...cacheRoutes["cache.read"], returns: undefined, short: "c
 const parsedWrite = { ...cacheRoutes["cache.write"], returns: undefined };
 
 export function cacheMethods(caller: Caller, options?: NearCacheOptions): CacheMethods {
-  const outages = new Outages(caller);
-  const loads = new Loads(caller, outages);
+  const breaker = new CacheBreaker(caller);
+  const loads = new Loads(caller, breaker);
   const plain = (key: string): CacheKey<unknown> => cacheKey(caller, loads, key);
   const near = nearCache(caller, plain, options);
-  const cells = new Cells(caller, outages, near);
+  const cells = new Cells(caller, breaker, near);
   const nearHits = near && new NearHits(caller, near);
   return {
     cacheNamespace(name, extra?: unknown) {

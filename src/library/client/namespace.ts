@@ -1,6 +1,6 @@
 import { limits } from "./api/limits.ts";
 import { type FailOpenOptions, type LoadOptions, loadOptions, readLoader, reportFailOpen } from "./cache/loads.ts";
-import { FAIL_OPEN_MS } from "./cache/outages.ts";
+import { FAIL_OPEN_MS } from "./cache/breaker.ts";
 import type { RequestOptions } from "./caller.ts";
 import { inRange, type MufakatError } from "./errors.ts";
 import type { RawJson } from "./json.ts";

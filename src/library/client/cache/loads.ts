@@ -9,7 +9,7 @@ import { type OptionReaders, requestOptions } from "../options.ts";
 import { readFlag, readLimit, readListener, readNumber, refuseGenerator } from "../values.ts";
 import { warnOfOutage } from "../warnings.ts";
 import { fill, type Load, type Loaded, type Loader, type LoadSteps, runLoader } from "./fill.ts";
-import { FAIL_OPEN_MS, type Outages } from "./outages.ts";
+import { type CacheBreaker, FAIL_OPEN_MS } from "./breaker.ts";
 
 export interface FailOpenOptions {
   /**
@@ -83,7 +83,7 @@ export class Loads {
 
   constructor(
     private readonly caller: Caller,
-    private readonly outages: Outages,
+    private readonly breaker: CacheBreaker,
   ) {}
 
   /** @param ttl in seconds */
@@ -126,7 +126,7 @@ export class Loads {
     let hasWaited = false;
     for (;;) {
       if (signal?.aborted) throw abortError(signal);
-      const outage = failOpen && !caller.isClosing && this.outages.causeFor(call.key);
+      const outage = failOpen && !caller.isClosing && this.breaker.causeFor(call.key);
       if (outage) return this.failOpen(call, outage);
       const { fillId } = call;
       const isWaiting = fillId !== undefined;
@@ -142,7 +142,7 @@ export class Loads {
       if (reply.status === "failed") {
         const { error } = reply;
         if (failOpen && error.retryable) {
-          this.outages.failed(call.key, error, call.stepEndMs);
+          this.breaker.failed(call.key, error, call.stepEndMs);
           return this.failOpen(call, error);
         }
         // Another call's signal or earlier deadline is no reason to fail this one.
@@ -150,7 +150,7 @@ export class Loads {
         if (joined && isAnswered && isForeign) continue;
         throw error;
       }
-      this.outages.answered(nowMs);
+      this.breaker.answered(nowMs);
       const isFresh = number <= round.calls;
       if (reply.status === "found" && isFresh) return reply;
       const isReplaced = reply.status === "loading" && fillId && reply.fill_id !== fillId;
@@ -177,7 +177,7 @@ export class Loads {
   private ask(lane: string, { key, leaseMs, timeoutMs, signal, options, stepEndMs, fillId }: Call): Round {
     const waitMs = stepEndMs - this.caller.clock.monotonicMs();
     const input = { key, lease: leaseMs / 1000, wait: Math.max(0, waitMs) / 1000, fill_id: fillId || undefined };
-    const stopWatching = options.failOpen ? this.outages.watch(Math.max(0, waitMs + timeoutMs / 2)) : undefined;
+    const stopWatching = options.failOpen ? this.breaker.watch(Math.max(0, waitMs + timeoutMs / 2)) : undefined;
     const reply = this.caller
       .call("cache.beginFill", input, {
         signal,

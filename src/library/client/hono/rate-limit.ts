@@ -1,4 +1,4 @@
-import type { Context, MiddlewareHandler } from "hono";
+import type { Context, MiddlewareHandler } from "./types.ts";
 import { RateCounts } from "../../../core/cache/rate-counts.ts";
 import { utf8Length } from "../../../core/kernel/utf8.ts";
 import { limits } from "../api/limits.ts";
@@ -39,7 +39,10 @@ const known: OptionReaders<RateLimitMiddlewareOptions> = {
 const DEFAULT_TIMEOUT_MS = 1_000;
 /** In an outage, only one request in this time waits for the cluster. */
 const PROBE_MS = 1_000;
-/** This many failures in a row are an outage. Fewer may concern only the keys of one node. */
+/**
+ * This many failures in a row are an outage. Fewer may concern only the keys of one node. The middleware counts them
+ * itself, because its decisions can fail while `ConnectionWatch` sees the cluster answer other calls.
+ */
 const OUTAGE_FAILURES = 5;
 const NO_HEADERS = new Headers();
 
@@ -66,7 +69,7 @@ export function rateLimit(cluster: Cluster, given: RateLimitMiddlewareOptions): 
   const ownCounts = new RateCounts(limits.maxOwnRateLimitBytes);
   let failures = 0;
   let probeAtMs = 0;
-  /** Without it, a flood that slows the decisions down would switch the limit off. */
+  /** Counts in this process. Otherwise a flood that slows the cluster's decisions down would switch the limit off. */
   const decideHere = (subject: string, units: number): RateDecision => {
     const { isAllowed, ...figures } = ownCounts.take({ name, key: subject, ...rate }, units, systemClock.monotonicMs());
     return { allowed: isAllowed, ...figures };

@@ -1,6 +1,6 @@
 import { ChurnMap } from "../../../core/kernel/churn.ts";
 import { limits } from "../api/limits.ts";
-import type { Keys, Outages } from "../cache/outages.ts";
+import type { CacheBreaker, Keys } from "../cache/breaker.ts";
 import { requireJsonValue, unlessMiss } from "../cache/replies.ts";
 import type { Caller, CallOptions } from "../caller.ts";
 import { settles } from "../clock.ts";
@@ -52,7 +52,7 @@ export class Cells {
 
   constructor(
     private readonly caller: Caller,
-    private readonly outages: Outages,
+    private readonly breaker: CacheBreaker,
     private readonly near: NearCache | undefined,
   ) {}
 
@@ -187,11 +187,11 @@ export class Cells {
     const timeoutMs = requestMs === undefined ? Math.max(1, dueMs - sinceMs) : requestMs + batchMs;
     if (!failOpen) return request({ signal, timeoutMs, repeatable });
     const attempt = (): Promise<Reply> => request({ signal, timeoutMs, repeatable, retryMs: 0 });
-    if (requestMs === undefined || !repeatable) return this.outages.guard(keys, timeoutMs, attempt);
+    if (requestMs === undefined || !repeatable) return this.breaker.guard(keys, timeoutMs, attempt);
     // If the timer has fired late, this process was busy, for example with a render. The reply may have been waiting.
     const unlessStalled = (error: MufakatError): Promise<Reply> =>
       error.retryable && clock.monotonicMs() > sinceMs + timeoutMs + STALL_MS ? attempt() : Promise.reject(error);
-    return this.outages.guard(keys, timeoutMs, () => attempt().catch(unlessStalled));
+    return this.breaker.guard(keys, timeoutMs, () => attempt().catch(unlessStalled));
   }
 }
 

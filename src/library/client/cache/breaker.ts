@@ -1,7 +1,7 @@
 import type { Caller } from "../caller.ts";
 import type { MufakatError } from "../errors.ts";
 
-/** A key, or the keys of a batch. A batch is slow as a whole, because it does not tell which of its keys is. */
+/** A key, or the keys of a batch. A batch counts as one key, because its failure does not say which key was slow. */
 export type Keys = string | readonly string[];
 
 /** The default `timeoutMs` with `failOpen`, and the time for one attempt of a probe. */
@@ -14,11 +14,13 @@ const SLOW_KEYS_ALONE = 3;
 const SLOW_KEYS = 32;
 
 /**
- * Decides which calls with `failOpen` skip the cache. A key whose call has failed is *slow*, and only its own calls
- * skip the cache. If the cluster does not answer, or several keys are slow, there is an *outage*, and all keys skip the
- * cache. A read in the background decides when each state ends.
+ * A circuit breaker, which decides which calls with `failOpen` skip the cache. A key whose call has failed is *slow*,
+ * and only its own calls skip the cache. If the cluster does not answer, or several keys are slow, there is an
+ * *outage*, and all keys skip the cache. A read in the background decides when each state ends.
+ *
+ * `ConnectionWatch` cannot decide this, because the cache can be down while the cluster answers.
  */
-export class Outages {
+export class CacheBreaker {
   private outage: MufakatError | undefined;
   private readonly slow = new Map<string, MufakatError>();
   private isProbing = false;

@@ -14,7 +14,7 @@ const answeredClients = new WeakSet<object>();
  * Decides which failed attempts become `error` events. BullMQ repeats its calls silently after a connection error, so
  * a worker with a wrong address would otherwise look idle.
  */
-export class OutageWatch {
+export class OutageReports {
   private firstFailureMs = 0;
   private lastFailureMs = Number.NEGATIVE_INFINITY;
   private nextReportMs = Number.NEGATIVE_INFINITY;
@@ -28,7 +28,7 @@ export class OutageWatch {
 
   /** @returns the error to report, if one is due */
   failed(cause: MufakatError, nowMs: number): MufakatError | undefined {
-    // A proxy without a working node answers by itself.
+    // These codes mean that another server has answered, such as a proxy that has no working node behind it.
     const isForeign = cause.retryable && (cause.code === "bad_reply" || cause.code === "wrong_cluster");
     if (!isForeign && !isOutage(forBullmq(cause, false))) return undefined;
     if (nowMs - this.lastFailureMs > MAX_GAP_MS) this.firstFailureMs = nowMs;

@@ -1,17 +1,19 @@
 // `mufakat/bullmq/register` makes the cluster the default backend of every copy of BullMQ in the process. NODE_OPTIONS
 // also reaches npm and other tools, so the client loads only when the application creates one of BullMQ's objects.
 import { createRequire } from "node:module";
+import type { ClientSettings } from "../client/backend-access.ts";
 import type { Cluster } from "../client/cluster.ts";
 import { MufakatError } from "../client/errors.ts";
 import type * as clientEntry from "../client/index.ts";
+import { readVariables } from "../client/node/variables.ts";
 import { warnOnce } from "../client/warnings.ts";
 import type * as backendEntry from "./index.ts";
 import { type BullmqModule, OWN_FACTORY } from "./preload/copies.ts";
 import { makePreloadAbsolute, warnOfNodeOptionsUnderPm2 } from "./preload/flags.ts";
+import { receivedHandover } from "./preload/handover.ts";
 import { libraryFile, registerFile } from "./preload/library-file.ts";
 import { watchRedisConnections, watchRedisUse } from "./preload/redis-guard.ts";
 import { requireWithCopy, watchCopies } from "./preload/require-hook.ts";
-import { readClientSettings } from "./preload/settings.ts";
 import { preloadInBunThreads, warnIfBunThreadsAreMissed } from "./preload/threads.ts";
 import { checkBullmqVersion } from "./version.ts";
 
@@ -41,6 +43,26 @@ function connectClient(): Cluster {
   const { urls, ...options } = readClientSettings();
   const file = libraryFile(import.meta.url, "client/node");
   return (createRequire(file)(file) as typeof clientEntry).connect(urls, options);
+}
+
+/** A sandbox uses its worker's settings. Any other process reads the same variables as the `mufakat` command. */
+function readClientSettings(): ClientSettings {
+  const handover = receivedHandover();
+  if (handover === undefined) return requireVariables();
+  if (handover.settings !== undefined) return handover.settings;
+  throw new MufakatError(
+    "bad_request",
+    "A sandboxed processor cannot reach its worker's cluster, which is in memory or has a custom transport. Give the Worker a function, or call setDefaultBackendFactory in the processor's file.",
+  );
+}
+
+function requireVariables(): ClientSettings {
+  const settings = readVariables();
+  if (settings !== undefined) return settings;
+  throw new MufakatError(
+    "bad_request",
+    "mufakat/bullmq/register needs the cluster's address: set MUFAKAT_URL, for example to localhost:8001.",
+  );
 }
 
 function loadFactory(copy: BullmqModule): Factory {

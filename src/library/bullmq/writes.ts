@@ -1,4 +1,6 @@
+import { randomUUID } from "node:crypto";
 import type { JobJson, JobProgress, MinimalJob, ParentKeyOpts, RetryOptions } from "bullmq";
+import { messageOf, MufakatError } from "../client/errors.ts";
 import { isOn } from "../client/values.ts";
 import { warnOnce } from "../client/warnings.ts";
 import type { CommandOf, JobCommand } from "../../core/jobs/commands.ts";
@@ -6,13 +8,11 @@ import type { FinishedState, NewJob, SweepCursor } from "../../core/jobs/fields.
 import type { JobResult, ResultOf } from "../../core/jobs/results.ts";
 import { limits } from "../../core/kernel/limits.ts";
 import { encodeText, encodeJson, formatJobKey, toNewJob, toPriority, maxEncodedBytes } from "./convert.ts";
-import { acrossPrefixes, refusal } from "./errors.ts";
+import { acrossPrefixes, forBullmq, isUnsupported, overLimit, refusal } from "./errors.ts";
 import { checkJobOptions, checkPriority } from "./job-options.ts";
-import { addInParts } from "./large-flows.ts";
 import { MAX_COMMAND_BYTES } from "./link.ts";
 import { toJobState } from "./listing.ts";
-import { requireAtLeast, toNonNegativeInteger, warnOfNonNumbers } from "./numbers.ts";
-import { toMetaFields } from "./queue-meta.ts";
+import { requireAtLeast, toNonNegativeInteger, toNumber, warnOfNonNumbers } from "./numbers.ts";
 import { expected, type RemoteQueue } from "./remote-queue.ts";
 
 export interface FlowEntry {
@@ -296,4 +296,61 @@ function splitIntoBatches(jobs: readonly NewJob[], maxBytes = MAX_ADDED_BYTES): 
     bytes += size;
   }
   return batches;
+}
+
+/**
+ * Sends a flow that exceeds one command (rule J9).
+ *
+ * All commands join the link at once, so the flow keeps its place among the producer's calls. After a failed part, the
+ * shard refuses the later ones, and the first `collect` drops the earlier ones.
+ */
+async function addInParts(
+  execute: (command: JobCommand) => Promise<JobResult>,
+  parts: readonly (readonly NewJob[])[],
+): Promise<ResultOf<"added">["jobs"]> {
+  const all = parts.flat();
+  if (all.length > limits.maxLargeFlowJobs) throw overLimit("maxLargeFlowJobs");
+  const bytes = all.reduce((sum, { name, data, options }) => sum + name.length + data.length + options.length, 0);
+  if (bytes > limits.maxLargeFlowBytes) throw overLimit("maxLargeFlowBytes");
+
+  const key = { queue: all[0]?.queue ?? "", flow: randomUUID() };
+  const wallMs = Date.now();
+  const attempt = { command: "addJob" };
+  const staging = Promise.allSettled(
+    parts.map(async (jobs, index) => {
+      const isLast = index === parts.length - 1;
+      expected("count", await execute({ type: "stage", ...key, index, isLast, wallMs, jobs }), attempt);
+    }),
+  );
+  const results = parts.map(async (_, index) =>
+    expected("added", await execute({ type: "collect", ...key, index }), attempt),
+  );
+  try {
+    return (await Promise.all(results)).flatMap(({ jobs }) => jobs);
+  } catch (cause) {
+    const errors = (await staging).flatMap((part) => (part.status === "rejected" ? [part.reason as MufakatError] : []));
+    const error = errors.find(({ outcome }) => outcome === "unknown") ?? errors[0];
+    if (isUnsupported(error)) throw overLimit(all.length > limits.maxFlowJobs ? "maxFlowJobs" : "maxJobRequestBytes");
+    const message = `The cluster has accepted the flow, but its results did not arrive. ${messageOf(cause)}`;
+    throw error ?? forBullmq(new MufakatError("outcome_unknown", message, { cause, outcome: "unknown" }), false);
+  }
+}
+
+/** Converts a queue's metadata. A global limit whose new value is not a number is removed. */
+function toMetaFields(values: Record<string, string | number>): CommandOf<"setMeta">["fields"] {
+  const { concurrency, max, duration } = values;
+  warnOfNonNumbers("A queue's", {
+    "global concurrency": concurrency,
+    "streams.events.maxLen": values["opts.maxLenEvents"],
+  });
+  warnOfNonNumbers("A global rate limit's", { max, duration: max && (duration ?? NaN) });
+  return Object.entries(values).flatMap(([name, value]): CommandOf<"setMeta">["fields"] => {
+    const number = toNumber(value);
+    if (name !== "concurrency" && name !== "max" && name !== "duration") return [{ name, value: String(value) }];
+    // Without its stored duration, a rate limit would limit nothing.
+    if (number === undefined)
+      return name === "duration" && toNumber(max) !== undefined ? [] : [{ name, value: undefined }];
+    // Redis ignores the sign of a duration. A fraction must not become 0, which would stop the queue.
+    return [{ name, value: String(name === "duration" ? Math.abs(number) : Math.floor(number) || Math.ceil(number)) }];
+  });
 }

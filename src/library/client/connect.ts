@@ -1,4 +1,3 @@
-import { warnOfAccess } from "./access-warnings.ts";
 import { limits } from "./api/limits.ts";
 import { type ClientSettings, withBackendAccess } from "./backend-access.ts";
 import { Caller, type TraceHook } from "./caller.ts";
@@ -65,6 +64,7 @@ const FIRST_SOCKET_TRIES = 2;
  */
 const KNOWN_SOCKET_TRIES = 8;
 const DEFAULT_URL = "http://127.0.0.1:8001";
+const LOOPBACK = /^(localhost|127[.\d]+|\[::1])$/;
 export const connectOptions: OptionReaders<ConnectOptions> = {
   name: readText,
   token: readFileText,
@@ -254,6 +254,35 @@ function parseUrl(text: string): string {
     throw badOption(`${JSON.stringify(text)} is not a node's address, such as ${DEFAULT_URL}.`);
   }
   return new URL(full).href.replace(/\/(connect)?$/, "");
+}
+
+interface Globals {
+  readonly Deno?: { readonly permissions?: { querySync?(what: object): { readonly state: string } } };
+}
+
+/** Warns if a client reaches its cluster with less protection than its user seems to expect. */
+function warnOfAccess({ urls, token }: ClientSettings): void {
+  // A shell may have the variables for one cluster while it also uses a local one.
+  const remote = urls.filter((url) => !LOOPBACK.test(new URL(url).hostname));
+  const plain = remote.find((url) => url.startsWith("http:"));
+  if (plain && urls.some((url) => url.startsWith("https:"))) {
+    warnOnce(`requests go to ${plain} without TLS, although another address has it. Begin the address with https://.`);
+  } else if (plain && isSet("MUFAKAT_CA")) {
+    warnOnce(
+      `requests go to ${plain} without TLS: connect() does not read MUFAKAT_CA. Begin the address with https://, and pass the file's contents as \`ca\`.`,
+    );
+  }
+  if (remote.length > 0 && token === undefined && isSet("MUFAKAT_TOKEN_FILE")) {
+    warnOnce(
+      "the client sends no token: connect() does not read MUFAKAT_TOKEN_FILE. Pass the file's contents as `token`.",
+    );
+  }
+}
+
+/** Skips a variable that Deno may not read yet, because Deno would stop the program to ask for the permission. */
+function isSet(name: string): boolean {
+  const permission = (globalThis as Globals).Deno?.permissions?.querySync?.({ name: "env", variable: name });
+  return permission?.state !== "prompt" && variable(name) !== undefined;
 }
 
 function badOption(message: string): MufakatError {

@@ -4,7 +4,6 @@ import { failureWarning } from "../client/warnings.ts";
 import { limits } from "../../core/kernel/limits.ts";
 import { PATH_TAG } from "./internals.ts";
 import { Invalidations } from "./invalidations.ts";
-import { Marks } from "./marks.ts";
 import { pack, unpack } from "./packing.ts";
 import { PART_LENGTH, type Parts, PartStore } from "./parts.ts";
 import { type Hit, type NewEntry, nowMs, PAGE_TAG, type ReadRequest, type Store } from "./store.ts";
@@ -29,12 +28,31 @@ const WRITE_MS = 10_000;
  */
 export const ANY_PATH: string = `${PATH_TAG}any`;
 
-/** The key of an entry that says that some tag was invalidated lazily within the life of the other entries. */
+/** Each lazy invalidation writes this key, with the longest TTL of an entry. Without it, no entry is served stale. */
 const USES_LAZY = "uses-lazy";
+
+/**
+ * Finds the mark for a load from the time at which it began. Next.js passes nothing from `get` to `set`, but a
+ * handler can learn or estimate that time. All times are from one process's clock.
+ */
+export class MarkHistory {
+  /** Each change of the mark, with the time at which this process learned of it. */
+  private readonly changes: { readonly atMs: number; readonly mark: string }[] = [];
+
+  add(mark: string, atMs: number): void {
+    if (this.changes.at(-1)?.mark === mark) return;
+    if (this.changes.push({ atMs, mark }) > limits.maxRememberedMarks) this.changes.shift();
+  }
+
+  /** @returns undefined if no mark is known from before the load */
+  before(beganMs: number): string | undefined {
+    return this.changes.findLast(({ atMs }) => atMs <= beganMs)?.mark;
+  }
+}
 
 /** Keeps the entries of Next.js in a cache namespace. */
 export class ClusterStore implements Store {
-  private readonly marks = new Marks();
+  private readonly marks = new MarkHistory();
   private readonly pending = new PendingChanges();
   private readonly invalidations: Invalidations;
   private readonly parts: PartStore;

@@ -1,8 +1,7 @@
 /** What a real application reaches in `mufakat/next` only by chance. See also integration/cache/next.test.ts. */
 import { afterEach, beforeEach, expect, mock, test } from "bun:test";
 import { ageTag, RenderAges, splitTags } from "../../../../src/library/next/ages.ts";
-import { ClusterStore } from "../../../../src/library/next/cluster-store.ts";
-import { Marks } from "../../../../src/library/next/marks.ts";
+import { ClusterStore, MarkHistory } from "../../../../src/library/next/cluster-store.ts";
 import { pack, unpack } from "../../../../src/library/next/packing.ts";
 import { nowMs } from "../../../../src/library/next/store.ts";
 import { type MemoryCluster, memoryCluster } from "../../../../src/testing/index.ts";
@@ -29,7 +28,7 @@ test("packing keeps what JSON would lose, and mistakes no data for its own", () 
 });
 
 test("a load gets the latest mark from before it began", () => {
-  const marks = new Marks();
+  const marks = new MarkHistory();
   marks.add("a", 10);
   marks.add("a", 15);
   marks.add("b", 20);

@@ -4,6 +4,8 @@ import { limits } from "../../core/kernel/limits.ts";
 /**
  * Removes the values that failed writes have left in a namespace. The application has replaced them, so they must not
  * be served once the cache answers again.
+ *
+ * Unlike the `Invalidations` of Next.js, it starts each delete at once, and gives up at the client's time limit.
  */
 export class OldValues {
   /** For each key that is being deleted, whether another write has failed since that delete began. */
@@ -22,7 +24,10 @@ export class OldValues {
     return this.isClearing || this.deleting.has(key);
   }
 
-  /** In an outage every write fails. So many deletes, each with its retries, would keep the process busy. */
+  /**
+   * Deletes the key, or clears the namespace if too many deletes are under way. In an outage every write fails, and a
+   * delete for each of them would keep the process busy with retries.
+   */
   drop(key: string): void {
     const { deleting } = this;
     if (deleting.has(key)) return void deleting.set(key, true);

@@ -19,7 +19,8 @@ type Environment = Record<string, string>;
 
 const TASKS = 1_000;
 const page = readPage(SQS_PAGE);
-const [boto, celery] = codeBlocks(page, "python");
+const [boto, fifo, celery] = codeBlocks(page, "python");
+const [haproxyExample] = codeBlocks(readPage("docs/guides/sqs-production.md"), "haproxy");
 const folder = temporaryDirectory();
 writeFileSync(join(folder.path, "tasks.py"), celery!.code);
 afterAll(() => folder[Symbol.dispose]());
@@ -69,6 +70,11 @@ describe.if(has("python clients", "haproxy"))("a cluster of three nodes", () => 
     await terminal.paste(codeBlocks(page, "sh")[0]!);
   });
 
+  test("orders and deduplicates in a FIFO queue, as the guide shows", async () => {
+    await using run = python(fifo!.code, awsEnvironment(nodes.url("node2")));
+    expect(await run.ended()).toEqual({ code: 0, output: `${fifo!.shown.join()}\n` });
+  });
+
   test("moves a dead letter back, as the guide shows", async () => {
     const guide = readPage(SQS_DEAD_LETTERS_PAGE);
     const example = codeBlocks(guide, "python")[0]!;
@@ -83,7 +89,7 @@ describe.if(has("python clients", "haproxy"))("a cluster of three nodes", () => 
 
   test(`runs ${TASKS} tasks of Celery through HAProxy while the leader is killed, and loses none`, async () => {
     const address = `127.0.0.1:${freePorts(1)[0]}`;
-    const balancing = codeBlocks(page, "haproxy")[0]!.code.replace("127.0.0.1:8000", address);
+    const balancing = haproxyExample!.code.replace("127.0.0.1:8000", address);
     writeFileSync(join(folder.path, "haproxy.cfg"), `${withPorts(balancing, ports)}\n`);
     const env = awsEnvironment(`http://${address}`);
     await using haproxy = start([Bun.which("haproxy")!, "-db", "-f", "haproxy.cfg"], env);

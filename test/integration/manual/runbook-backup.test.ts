@@ -73,9 +73,8 @@ async function lastSuccess(): Promise<number> {
 }
 
 test("a stream counts only when its stored copy is confirmed", async () => {
-  const [status = [], confirming = []] = await follow("Knowing that it works", async (section) =>
-    ["mufakat status", "--confirm"].map((part) => argsOf(section.command(part))),
-  );
+  const status = await follow("Knowing that it works", async (section) => argsOf(section.command("mufakat status")));
+  const confirming = await follow("Through a pipe", async (section) => argsOf(section.command("--confirm")));
   expect((await cli([...status, ...admin()])).stdout).toContain("last backup: none recorded");
   const chunks: Uint8Array[] = [];
   const piped = await cli(["backup", "-", "--json", ...target()], {

@@ -39,7 +39,7 @@ import { isDrop, relatedQueues, transferStep } from "./transfer-fields.ts";
 // time of day. Each comment names the command's result; any command may return `refused` or `limit` instead.
 
 /** The commands and questions from this code on need `LEVEL_0_4`. */
-const FIRST_MOMENT_CODE = 32;
+const FIRST_CODE_OF_0_4 = 32;
 /** Those from this code on need `LEVEL_0_5`. */
 const FIRST_CODE_OF_0_5 = 64;
 
@@ -49,7 +49,7 @@ export function onQueue<const Type extends string, Named extends Fields>(
   type: Type,
   fields: Named,
 ): Variant<Tagged<Type, { queue: typeof queueName } & Named>> {
-  const since = code < FIRST_MOMENT_CODE ? 0 : code < FIRST_CODE_OF_0_5 ? LEVEL_0_4 : LEVEL_0_5;
+  const since = code < FIRST_CODE_OF_0_4 ? 0 : code < FIRST_CODE_OF_0_5 ? LEVEL_0_4 : LEVEL_0_5;
   return variant({ type, code, since, fields: { queue: queueName, ...fields } });
 }
 

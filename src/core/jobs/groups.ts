@@ -60,7 +60,7 @@ export function nextInTurn(
   const { scope, nowMs, table } = queue;
   const { groups } = queue.tables;
   if (groups.size === 0) return ungrouped;
-  if (!table.hasMomentLevel) return ungrouped ?? nextInGroups(queue, defaults, isSpent);
+  if (!table.hasLevelOf04) return ungrouped ?? nextInGroups(queue, defaults, isSpent);
   if (table.hasLevelOf05) {
     if (groups.get(scope, UNGROUPED.id)?.list === "ready") groups.delete(scope, UNGROUPED.id);
     if (ungrouped !== undefined && streakOf(queue) < MAX_STREAK) return ungrouped;

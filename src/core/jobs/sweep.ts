@@ -84,7 +84,7 @@ function deleteSome(queue: Queue): boolean {
     successors,
     groups,
     metrics,
-    ...(table.hasMomentLevel ? [] : [clients]),
+    ...(table.hasLevelOf04 ? [] : [clients]),
   ]) {
     table.work += rows.deleteFirst({ scope }, limit);
     if (isSpent()) return false;

@@ -93,7 +93,7 @@ export class JobTable {
   }
 
   /** Below this level, every command must do exactly what it did in 0.3.0 (rule R7). */
-  get hasMomentLevel(): boolean {
+  get hasLevelOf04(): boolean {
     return this.host.featureLevel >= LEVEL_0_4;
   }
 
@@ -114,7 +114,7 @@ export class JobTable {
   }
 
   putChore(id: string, head: Chore, afterMs: number): void {
-    assert(this.hasMomentLevel, "a snapshot of this level has no chores");
+    assert(this.hasLevelOf04, "a snapshot of this level has no chores");
     this.tables.chores.put({ scope: 0, id, list: "timed", score: this.host.nowMs + afterMs, head });
   }
 

@@ -54,8 +54,8 @@ const fullView: Field<QueueView> = struct({
   bounds: optional(queueBounds),
   push: optional(pushState),
 });
-const fitsMomentLevel = ({ bounds, push }: QueueView): boolean => bounds === undefined && push === undefined;
-const isPlain = (view: QueueView): boolean => view.sqs === undefined && fitsMomentLevel(view);
+const fitsLevelOf04 = ({ bounds, push }: QueueView): boolean => bounds === undefined && push === undefined;
+const isPlain = (view: QueueView): boolean => view.sqs === undefined && fitsLevelOf04(view);
 const described = { record: optional(storedRecord), isUsed: flag };
 
 const scheduleTimes = struct({ schedule, setAtMs: varint, firedAtMs: varint });
@@ -132,13 +132,13 @@ const answers = union([
     type: "queues",
     code: 34,
     fields: { queues: list(viewWithSqs) },
-    when: ({ queues }) => queues.every(fitsMomentLevel),
+    when: ({ queues }) => queues.every(fitsLevelOf04),
   }),
   variant({
     type: "record",
     code: 35,
     fields: { ...described, view: viewWithSqs, firstClusterId: optional(string) },
-    when: ({ view }) => fitsMomentLevel(view),
+    when: ({ view }) => fitsLevelOf04(view),
   }),
   variant({ type: "moveTasks", code: 36, fields: { tasks: moveTasks } }),
   variant({ type: "push", code: 37, fields: { found: optional(foundPush) } }),

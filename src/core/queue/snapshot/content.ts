@@ -15,7 +15,7 @@ import { readShardMoves, writeShardMoves } from "./moves.ts";
 import { readQueues, writeQueues } from "./queues.ts";
 
 const FORMAT = 10;
-const MOMENT_FORMAT = 9;
+const FORMAT_OF_0_4 = 9;
 const SQS_FORMAT = 8;
 const JOBS_FORMAT = 7;
 const CONTINUITY_FORMAT = 6;
@@ -40,7 +40,7 @@ export const queueSnapshot: SnapshotCodec<QueueTypes, QueueState> = {
 /** A shard writes the format of its feature level, so that every replica's release can read it. */
 function formatOf(state: QueueState): number {
   if (state.keepsBounds) return FORMAT;
-  if (state.keepsMoves) return MOMENT_FORMAT;
+  if (state.keepsMoves) return FORMAT_OF_0_4;
   if (state.keepsRecords) return SQS_FORMAT;
   if (state.keepsJobs) return JOBS_FORMAT;
   if (state.pagesBodies) return CONTINUITY_FORMAT;

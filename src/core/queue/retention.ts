@@ -12,7 +12,7 @@ import type { QueueState } from "./state.ts";
 const MARKS = 256;
 
 /** Every message up to `number` was published by the lease time `atMs`. */
-interface Mark {
+interface RetentionMark {
   readonly atMs: number;
   readonly number: number;
 }
@@ -20,7 +20,7 @@ interface Mark {
 export class Retention {
   constructor(
     /** Oldest first. */
-    readonly marks: Mark[] = [],
+    readonly marks: RetentionMark[] = [],
     /** The messages up to this number are overdue. Each is dropped as soon as it could be delivered. */
     public overdue: number = 0,
   ) {}

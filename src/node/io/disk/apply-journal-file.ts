@@ -36,7 +36,7 @@ const MAGIC = 0x4b52414d;
 /** Delay before retrying to create the mark on a full disk. */
 const RETRY_MS = 10_000;
 
-interface Mark {
+interface ApplyMark {
   readonly group: GroupId;
   readonly from: number;
   readonly to: number;
@@ -176,7 +176,7 @@ function openOrCreate(path: string): number {
 }
 
 /** The entries being applied when the previous process died, if it ran the same version since the same boot. */
-function readMark(path: string, header: string): Mark | undefined {
+function readMark(path: string, header: string): ApplyMark | undefined {
   if (!existsSync(path)) return undefined;
   const found = new Uint8Array(FILE_BYTES);
   found.set(readFileSync(path).subarray(0, FILE_BYTES));

@@ -47,13 +47,13 @@ export class ClusterLocator implements Locator {
     const due = servers[this.turn++ % servers.length];
     const ask = async (server: HostPort): Promise<Answer> => {
       const answer = await this.ask(server);
-      if (answer.layout?.verdict === "own" && (server === due || !this.hasLayout)) this.follow(answer.layout);
+      if (answer.layout?.recognition === "own" && (server === due || !this.hasLayout)) this.follow(answer.layout);
       return answer;
     };
     const isAskedFirst = (server: HostPort): boolean => !hasLayout || server === due || seeds.includes(server);
     const answers = await Promise.all(servers.filter(isAskedFirst).map(ask));
     const layoutsOf = (): Inspected[] => answers.flatMap(({ layout }) => layout ?? []);
-    if (layoutsOf().length > 0 && !layoutsOf().some(({ verdict }) => verdict === "own")) {
+    if (layoutsOf().length > 0 && !layoutsOf().some(({ recognition }) => recognition === "own")) {
       // No other Cluster is accepted while any known server still answers for this one.
       answers.push(
         ...(await Promise.all(servers.filter((server) => !isAskedFirst(server)).map((each) => this.ask(each)))),
@@ -61,7 +61,7 @@ export class ClusterLocator implements Locator {
     }
     const layouts = layoutsOf();
     const accepted = recognizer.accepted(layouts);
-    if (accepted[0] !== undefined && accepted[0].verdict !== "own") this.follow(accepted[0]);
+    if (accepted[0] !== undefined && accepted[0].recognition !== "own") this.follow(accepted[0]);
 
     const refused = layouts.filter((layout) => !accepted.includes(layout) && this.isSeed(layout.source));
     const serverProblems = answers.slice(0, seeds.length).flatMap(({ layout, serverProblem }) =>

@@ -26,14 +26,14 @@ export interface DeploymentMemory {
  * `own`: it has this node's mark, or the known Cluster nodes. `blank`: it has no mark and no earlier data. `foreign`: it has
  * another mark, or only other data. `new`: the node has no mark to compare. `unreadable`: the mark's primary does not answer.
  */
-export type Verdict = "own" | "blank" | "foreign" | "new" | "unreadable";
+export type Recognition = "own" | "blank" | "foreign" | "new" | "unreadable";
 
 /** A layout, with what its primary says about the mark. */
 export interface Inspected {
   /** The sentinel or Cluster node that reported the layout. */
   readonly source: HostPort;
   readonly shards: readonly RedisShard[];
-  readonly verdict: Verdict;
+  readonly recognition: Recognition;
   readonly markId?: string | undefined;
   /** The server that the layout names as the primary says that it is a replica. */
   readonly isReplica?: boolean;
@@ -71,7 +71,8 @@ export function acceptedAmong<Layout extends Inspected>(
   known: KnownDeployment,
   topology: RedisTopology,
 ): Layout[] {
-  const having = (...verdicts: Verdict[]): Layout[] => layouts.filter(({ verdict }) => verdicts.includes(verdict));
+  const having = (...recognitions: Recognition[]): Layout[] =>
+    layouts.filter(({ recognition }) => recognitions.includes(recognition));
   let accepted = having("own");
   if (accepted.length === 0) accepted = having("blank").filter((each) => isSuccessor(each, layouts, known, topology));
   if (accepted.length === 0) {

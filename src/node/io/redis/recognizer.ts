@@ -11,8 +11,8 @@ import {
   isKnownServer,
   type KnownDeployment,
   NO_DEPLOYMENT,
+  type Recognition,
   serversOf,
-  type Verdict,
 } from "./deployment.ts";
 import { type ProbeConnections, messageOf, type RedisShard } from "./probe-connections.ts";
 import { type FoundMark, markKey, readMark, writeMark } from "./mark.ts";
@@ -48,7 +48,7 @@ export class Recognizer {
   /** Finds out whose deployment has these shards. @param source the server that reported them */
   async inspect(source: HostPort, shards: readonly RedisShard[]): Promise<Inspected> {
     const { address } = this.options;
-    if (hasKnownNodes(this.memory.known, shards)) return { source, shards, verdict: "own" };
+    if (hasKnownNodes(this.memory.known, shards)) return { source, shards, recognition: "own" };
     try {
       const holder = this.holderOfMark(shards);
       if (holder === undefined) throw new Error(`the slot of ${this.key} has no primary`);
@@ -56,9 +56,9 @@ export class Recognizer {
         Promise.all([ifAllowed(redis.call("HELLO") as Promise<readonly unknown[]>), this.read(redis)]),
       );
       const isReplica = factsOfPairs(greeting)["role"] === "replica";
-      return { source, shards, verdict: this.verdictOf(found), markId: found?.id, isReplica };
+      return { source, shards, recognition: this.recognitionOf(found), markId: found?.id, isReplica };
     } catch (error) {
-      return { source, shards, verdict: "unreadable", failure: messageOf(error) };
+      return { source, shards, recognition: "unreadable", failure: messageOf(error) };
     }
   }
 
@@ -69,17 +69,17 @@ export class Recognizer {
   }
 
   /** Records the servers of an accepted layout. */
-  remember({ shards, verdict }: Inspected, epoch?: number): void {
+  remember({ shards, recognition }: Inspected, epoch?: number): void {
     // An unchecked address from a sentinel is not recorded, because later checks would trust it as a known server.
-    if (verdict === "unreadable" && this.options.address.topology?.type !== "cluster") return;
+    if (recognition === "unreadable" && this.options.address.topology?.type !== "cluster") return;
     this.memory.known = { ...this.memory.known, shards: shards.map(serversOf), epoch };
   }
 
   /** Why this node does not use a layout, if it has accepted none. */
-  refusalOf({ source, shards, verdict, failure }: Inspected): string {
+  refusalOf({ source, shards, recognition, failure }: Inspected): string {
     const server = formatHostPort(this.holderOfMark(shards) ?? source);
-    if (verdict === "unreadable") return `this node cannot check that ${server} is its own Redis: ${failure}`;
-    if (verdict !== "new") return this.foreignSentence(server);
+    if (recognition === "unreadable") return `this node cannot check that ${server} is its own Redis: ${failure}`;
+    if (recognition !== "new") return this.foreignSentence(server);
     return "the servers in --redis lead to different Redis deployments, and this node cannot tell which is its own: remove the others from --redis";
   }
 
@@ -95,10 +95,10 @@ export class Recognizer {
     if (topology?.type === "cluster") return this.admitToCluster(redis, server, shown);
     const found = await this.read(redis);
     if (found === undefined) return undefined;
-    const verdict = this.verdictOf(found);
+    const recognition = this.recognitionOf(found);
     const isFlushed = wasAdmitted && found.id === undefined;
     const isInPlace = topology === undefined || isKnownServer(this.memory.known, server);
-    const isRefused = verdict === "foreign" || (verdict === "blank" && !isInPlace);
+    const isRefused = recognition === "foreign" || (recognition === "blank" && !isInPlace);
     if (isRefused && !isFlushed) return `${this.foreignSentence(shown)}.`;
     await this.mark(redis, found, shown);
     return undefined;
@@ -106,8 +106,8 @@ export class Recognizer {
 
   private async admitToCluster(redis: Redis, server: HostPort, shown: string): Promise<string | undefined> {
     const { shards } = await readSlots(redis, server);
-    const { verdict } = await this.inspect(server, shards);
-    if (verdict !== "own") return `${shown} is not part of the Redis Cluster that this node has used.`;
+    const { recognition } = await this.inspect(server, shards);
+    if (recognition !== "own") return `${shown} is not part of the Redis Cluster that this node has used.`;
     const holder = this.holderOfMark(shards);
     if (holder === undefined || formatHostPort(holder) !== formatHostPort(server)) return undefined;
     // The slot may be moving. The next examination tries again.
@@ -137,7 +137,7 @@ export class Recognizer {
     else if (!found.isListed) options.log.warn({ redis: shown }, "Redis has lost its data, and is used as it is now");
   }
 
-  private verdictOf(found: FoundMark | undefined): Verdict {
+  private recognitionOf(found: FoundMark | undefined): Recognition {
     if (found === undefined || this.memory.known.markId === undefined) return "new";
     if (found.isListed) return "own";
     return found.isBlank ? "blank" : "foreign";

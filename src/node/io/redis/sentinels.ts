@@ -88,7 +88,7 @@ export class Sentinels implements Locator {
     return {
       source: primary,
       shards: [{ primary, replicas }],
-      verdict: "own",
+      recognition: "own",
       primary: formatHostPort(primary),
       epoch,
     };
@@ -101,17 +101,17 @@ export class Sentinels implements Locator {
   }
 
   private async isWorkingPrimary({ source, shards }: Answer): Promise<boolean> {
-    const { verdict, isReplica } = await this.recognizer.inspect(source, shards);
-    return (verdict === "own" || verdict === "new") && isReplica !== true;
+    const { recognition, isReplica } = await this.recognizer.inspect(source, shards);
+    return (recognition === "own" || recognition === "new") && isReplica !== true;
   }
 
   private async secondPrimary(): Promise<ServerProblem[]> {
     const { abandoned } = this;
     if (abandoned === undefined) return [];
     const { source, shards, primary } = abandoned.answer;
-    const { verdict, isReplica } = await this.recognizer.inspect(source, shards);
-    if (verdict === "unreadable" && performance.now() - abandoned.seenAtMs < limits.abandonedPrimaryMs) return [];
-    if (verdict !== "own" || isReplica === true || primary === this.followed?.primary) {
+    const { recognition, isReplica } = await this.recognizer.inspect(source, shards);
+    if (recognition === "unreadable" && performance.now() - abandoned.seenAtMs < limits.abandonedPrimaryMs) return [];
+    if (recognition !== "own" || isReplica === true || primary === this.followed?.primary) {
       if (this.abandoned === abandoned) this.abandoned = undefined;
       return [];
     }
@@ -123,9 +123,9 @@ export class Sentinels implements Locator {
   }
 
   private isFailover(answer: Answer): boolean {
-    const { epoch, verdict, isReplica } = answer;
+    const { epoch, recognition, isReplica } = answer;
     if (this.followed === undefined || epoch <= this.followed.epoch || isReplica === true) return false;
-    return verdict === "own" || (verdict === "new" && this.namesKnownServer(answer));
+    return recognition === "own" || (recognition === "new" && this.namesKnownServer(answer));
   }
 
   private namesKnownServer({ shards }: Answer): boolean {
@@ -135,11 +135,12 @@ export class Sentinels implements Locator {
   /** No other sentinel can contradict the URL's only one. If it names a new, empty primary, the known servers are asked instead. */
   private async isLoneStray([answer]: readonly Answer[]): Promise<boolean> {
     const { recognizer } = this;
-    if (this.topology.seeds.length > 1 || answer?.verdict !== "blank" || this.namesKnownServer(answer)) return false;
+    if (this.topology.seeds.length > 1 || answer?.recognition !== "blank" || this.namesKnownServer(answer))
+      return false;
     const inspected = await Promise.all(
       recognizer.knownServers.map((primary) => recognizer.inspect(primary, [{ primary, replicas: [] }])),
     );
-    return inspected.some(({ verdict }) => verdict === "own");
+    return inspected.some(({ recognition }) => recognition === "own");
   }
 
   /**
@@ -154,9 +155,9 @@ export class Sentinels implements Locator {
     const isReplaced = best.epoch === followed.epoch || this.isForgotten(followed, accepted);
     // Sentinels that restart from their first files may name a server that is a replica by now, or is down.
     if (isMajority && isReplaced && best.isReplica === false) return true;
-    const { isReplica, verdict } = await this.recognizer.inspect(followed.source, followed.shards);
-    if (isReplica === true || verdict === "foreign") return true;
-    const isGone = isMajority && verdict !== "own" && verdict !== "new";
+    const { isReplica, recognition } = await this.recognizer.inspect(followed.source, followed.shards);
+    if (isReplica === true || recognition === "foreign") return true;
+    const isGone = isMajority && recognition !== "own" && recognition !== "new";
     this.lostSinceMs = isGone ? (this.lostSinceMs ?? performance.now()) : undefined;
     return this.lostSinceMs !== undefined && performance.now() - this.lostSinceMs >= this.lostPrimaryMs;
   }
@@ -181,7 +182,7 @@ export class Sentinels implements Locator {
     const { followed } = this;
     const naming = ({ source, primary }: Answer): string => `${formatHostPort(source)} names ${primary}`;
     const refused = answers.filter((answer) => !accepted.includes(answer));
-    const foreign = refused.filter(({ verdict }) => verdict === "foreign" || verdict === "blank");
+    const foreign = refused.filter(({ recognition }) => recognition === "foreign" || recognition === "blank");
     const texts = (accepted.length > 0 ? foreign : refused).map((answer) =>
       accepted.length > 0
         ? `the sentinel ${naming(answer)}, which belongs to another Redis deployment: remove it from --redis, or correct it`

@@ -3,7 +3,7 @@ import { fenceModel } from "./fence-model.ts";
 import { lockModel } from "./lock-model.ts";
 import type { Model } from "./model.ts";
 import { type Part, Partition } from "./partition.ts";
-import { type Contradiction, linearize, type Verdict } from "./search.ts";
+import { type Contradiction, linearize, type SearchResult } from "./search.ts";
 import { semaphoreModel } from "./semaphore-model.ts";
 import { sessionModel } from "./session-model.ts";
 
@@ -11,7 +11,7 @@ import { sessionModel } from "./session-model.ts";
 export interface Judgement<Source> {
   /** `lock x`, `semaphore p`, `session s`, `fence r` */
   readonly object: string;
-  readonly verdict: Verdict<unknown, unknown>["verdict"];
+  readonly verdict: SearchResult<unknown, unknown>["verdict"];
   readonly operations: number;
   readonly steps: number;
   /** For a violation: the contradiction as lines of text, and the operations involved. */

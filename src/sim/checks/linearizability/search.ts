@@ -2,7 +2,7 @@ import { Heap } from "../../../core/kernel/heap.ts";
 import type { Model, ModelOperation } from "./model.ts";
 import { type Schedule, schedule } from "./schedule.ts";
 
-export type Verdict<State, Op> =
+export type SearchResult<State, Op> =
   | { readonly verdict: "linearizable"; readonly steps: number }
   /** The step budget ran out. */
   | { readonly verdict: "undecided"; readonly steps: number }
@@ -57,7 +57,7 @@ export function linearize<State, Input, Output, Op extends ModelOperation<Input,
   model: Model<State, Input, Output>,
   operations: readonly Op[],
   maxSteps: number,
-): Verdict<State, Op> {
+): SearchResult<State, Op> {
   return new Search<State, Input, Output, Op>(
     model,
     schedule(operations, (operation) => model.observes(operation)),
@@ -89,7 +89,7 @@ class Search<State, Input, Output, Op extends ModelOperation<Input, Output>> {
     this.deepest = configurationOf(0, model.initial, [], [], undefined);
   }
 
-  run(): Verdict<State, Op> {
+  run(): SearchResult<State, Op> {
     this.enter(this.deepest);
     while (this.deepest.event < this.history.answered.length) {
       if (this.steps > this.maxSteps) return { verdict: "undecided", steps: this.steps };
@@ -183,7 +183,7 @@ class Search<State, Input, Output, Op extends ModelOperation<Input, Output>> {
     return false;
   }
 
-  private violation(): Verdict<State, Op> {
+  private violation(): SearchResult<State, Op> {
     const { answered, pending, unknown, unknownBefore } = this.history;
     const { event, state, ahead, used, path } = this.deepest;
     const linearization: Op[] = [];

@@ -65,7 +65,7 @@ interface SocketData {
 const HARD_BODY_LIMIT_BYTES = 16 * limits.maxBodyBytes;
 /** The time allowed for a request that does not ask for more. */
 const REQUEST_SECONDS = 20;
-const DRAIN_POLL_MS = 5;
+const STOP_POLL_MS = 5;
 /**
  * A stopping node closes its port after this long without a request, by when rejected clients have moved to another
  * node. Closing sooner could drop a request in transit, and its client would not know that it had no effect.
@@ -172,7 +172,7 @@ function openListener(
     dismissClients: () => void (isDismissing = true),
     isIdleFor: (ms) => server.pendingRequests === 0 && performance.now() - lastRequestMs >= ms,
     close: () => server.stop(false).then(() => untilEmpty(sockets)),
-    stop: (graceMs) => (stopped ??= drain(server, sockets, graceMs, () => lastRequestMs)),
+    stop: (graceMs) => (stopped ??= stopServer(server, sockets, graceMs, () => lastRequestMs)),
   };
 }
 
@@ -262,7 +262,7 @@ function startError({ host, port, flag }: Port, error: unknown): StartError {
   }
 }
 
-async function drain(
+async function stopServer(
   server: Server<SocketData>,
   sockets: ReadonlySet<SocketHandler>,
   graceMs: number,
@@ -272,7 +272,7 @@ async function drain(
   await Promise.all([...sockets].map((socket) => socket.stop(graceMs)));
   // Keep the port open and reject new requests with a reply. `stop(false)` would drop connections, and those clients
   // would not know that their requests had no effect.
-  while (server.pendingRequests > 0 && performance.now() < deadlineMs) await Bun.sleep(DRAIN_POLL_MS);
+  while (server.pendingRequests > 0 && performance.now() < deadlineMs) await Bun.sleep(STOP_POLL_MS);
   await untilQuiet(lastRequestMs, Math.min(LINGER_MS, graceMs));
   await server.stop(true);
 }
@@ -283,12 +283,12 @@ async function untilQuiet(lastRequestMs: () => number, maxMs: number): Promise<v
   let waitedMs = 0;
   while (quietMs < QUIET_MS && waitedMs < maxMs) {
     const startMs = performance.now();
-    await Bun.sleep(DRAIN_POLL_MS);
+    await Bun.sleep(STOP_POLL_MS);
     const elapsedMs = performance.now() - startMs;
     const hasStalled = elapsedMs >= QUIET_MS;
     // One long stall must not use up the wait, and a node that is slow in every turn must still stop.
     waitedMs += Math.min(elapsedMs, QUIET_MS);
-    quietMs = hasStalled || lastRequestMs() >= startMs ? 0 : quietMs + DRAIN_POLL_MS;
+    quietMs = hasStalled || lastRequestMs() >= startMs ? 0 : quietMs + STOP_POLL_MS;
   }
 }
 

@@ -47,7 +47,7 @@ interface Opened extends Opening, Pick<ServingPorts, "tracer" | "http"> {
  * Starts a node. The caller handles signals and the exit code.
  *
  * Startup opens the data directory, the ports, storage, the engine, the subsystems and finally the HTTP application;
- * until then only health checks succeed. The node runs until `stop`, which transfers leadership, drains requests and
+ * until then only health checks succeed. The node runs until `stop`, which transfers leadership, finishes requests and
  * closes everything in reverse order. A fatal error resolves `failed`, and the caller must then stop the node.
  *
  * @throws {StartError} with one sentence that tells the operator what to change

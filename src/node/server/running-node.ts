@@ -19,7 +19,7 @@ export interface RunningNode {
   reload(): Reloaded;
   /** Keeps serving while a stop would cost a majority, for at most `limitMs`. Call {@link stop} next, or to end the wait. */
   waitToStop(limitMs: number): Promise<void>;
-  /** Rejects new requests, drains, and releases ports and files. Idempotent. */
+  /** Rejects new requests, lets those in flight finish, and releases ports and files. Idempotent. */
   stop(): Promise<void>;
   /** Resolves with a fatal error: a disk failure, a rejection by a peer or a broken invariant. It never rejects. */
   readonly failed: Promise<Error>;

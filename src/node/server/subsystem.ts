@@ -33,7 +33,7 @@ export interface Subsystem extends Partial<Handlers> {
   dueAtMs?(): number;
   /** Finishes the work that the subsystem does by itself, while the others still serve it. */
   finish?(): Promise<void>;
-  /** Ends the requests that wait, so that the connections can drain. */
+  /** Ends the requests that wait, so that the connections can close. */
   refuse?(): void | Promise<void>;
   /** Hands over to the other nodes. The engine still runs, and no request does. A broken node skips this. */
   leave?(): Promise<void>;

@@ -44,7 +44,7 @@ export interface RedisTimings {
   /** How long a write waits for replicas. WAIT blocks its connection, and thus the heartbeat. */
   readonly waitMs: number;
   /** How long shutdown waits for calls in flight. */
-  readonly drainMs: number;
+  readonly closeGraceMs: number;
   /** How long a promoted primary must be unreachable before a node follows sentinels that have missed its promotion. */
   readonly lostPrimaryMs: number;
 }
@@ -58,7 +58,7 @@ export const TIMINGS: RedisTimings = {
   maxBackOffMs: 2_000,
   againMs: 250,
   waitMs: 1_000,
-  drainMs: 1_000,
+  closeGraceMs: 1_000,
   lostPrimaryMs: limits.lostPrimaryMs,
 };
 
@@ -104,7 +104,7 @@ export class RedisConnection {
   private why = "it does not answer";
   /** Number of calls in flight. */
   private running = 0;
-  private onDrained: (() => void) | undefined;
+  private onIdle: (() => void) | undefined;
   private isClosed = false;
   /** Counts the sockets, because WAIT covers only the writes of its own. */
   private socket = 0;
@@ -229,7 +229,7 @@ export class RedisConnection {
       );
     } finally {
       this.running -= 1;
-      if (this.running === 0) this.onDrained?.();
+      if (this.running === 0) this.onIdle?.();
     }
   }
 
@@ -249,16 +249,16 @@ export class RedisConnection {
     return failure;
   }
 
-  /** Waits up to `drainMs` for the calls in flight. */
-  async close(drainMs: number): Promise<void> {
+  /** Waits up to `graceMs` for the calls in flight. */
+  async close(graceMs: number): Promise<void> {
     this.isClosed = true;
     clearInterval(this.examining);
     clearTimeout(this.again);
     this.awaySinceMs = Number.NEGATIVE_INFINITY;
     this.why = "this node is shutting down";
-    if (this.running > 0 && drainMs > 0) {
+    if (this.running > 0 && graceMs > 0) {
       const { promise, resolve } = Promise.withResolvers<void>();
-      const timer = setTimeout((this.onDrained = resolve), drainMs);
+      const timer = setTimeout((this.onIdle = resolve), graceMs);
       await promise;
       clearTimeout(timer);
     }

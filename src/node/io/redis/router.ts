@@ -169,12 +169,12 @@ export class RedisRouter {
     return this.route(key, effect, (next) => command(next(), key));
   }
 
-  /** Rejects new calls and drains those in flight. */
+  /** Rejects new calls and waits for those in flight. */
   async close(): Promise<void> {
     this.isClosed = true;
     clearInterval(this.timer);
     this.probes.close();
-    await Promise.all([...this.connections.values()].map((each) => each.close(this.timings.drainMs)));
+    await Promise.all([...this.connections.values()].map((each) => each.close(this.timings.closeGraceMs)));
   }
 
   private ownerOf(key: string): RedisConnection | undefined {
@@ -249,7 +249,7 @@ export class RedisRouter {
       if (this.primaries.includes(connection) || this.named.has(connection)) continue;
       this.connections.delete(key);
       // Under Sentinel, the old primary would confirm writes that are about to be discarded.
-      void connection.close(this.isCluster ? this.timings.drainMs : 0);
+      void connection.close(this.isCluster ? this.timings.closeGraceMs : 0);
     }
     this.named.clear();
     const gone = before.filter((connection) => !this.primaries.includes(connection));

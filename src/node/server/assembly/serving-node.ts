@@ -75,7 +75,7 @@ interface Running extends AssembledNode {
 
 const SUBSYSTEM_TICK_MS = 250;
 /** How long a shutdown lets requests in flight finish before it closes their connections. */
-const DRAIN_MS = 2_000;
+const STOP_GRACE_MS = 2_000;
 /** After this much of that time, it cancels the requests that still wait. The rest is for their replies. */
 const WAIT_MS = 1_500;
 /** A restarted node waits this many election timeouts for a shard's leader before it is ready without that shard. */
@@ -148,7 +148,7 @@ export class ServingNode {
   }
 
   /**
-   * Transfers leadership, drains the requests and ends the turns. The caller then closes what `onClose` has collected.
+   * Transfers leadership, lets the requests finish and ends the turns. The caller then closes what `onClose` has collected.
    *
    * @param isBroken whether the node has had a fatal error, after which it hands nothing over
    */
@@ -167,7 +167,7 @@ export class ServingNode {
       this.isStopping = !isBroken();
       await subsystems.refuse();
       const stopTimer = systemClock.after(WAIT_MS, () => endWaits(this.waits));
-      await http.stop(DRAIN_MS);
+      await http.stop(STOP_GRACE_MS);
       stopTimer();
       await context.groups.cancelsSent();
       if (!isBroken()) await subsystems.leave();

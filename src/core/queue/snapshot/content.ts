@@ -20,7 +20,7 @@ const SQS_FORMAT = 8;
 const JOBS_FORMAT = 7;
 const CONTINUITY_FORMAT = 6;
 const WORKER_FORMAT = 5;
-const CLIENT_FORMAT = 4;
+const FORMAT_OF_0_2 = 4;
 const CORRECTIONS_FORMAT = 3;
 const LEGACY_FORMAT = 2;
 
@@ -45,7 +45,7 @@ function formatOf(state: QueueState): number {
   if (state.keepsJobs) return JOBS_FORMAT;
   if (state.pagesBodies) return CONTINUITY_FORMAT;
   if (state.knowsWorkers) return WORKER_FORMAT;
-  if (state.tracksClients) return CLIENT_FORMAT;
+  if (state.tracksClients) return FORMAT_OF_0_2;
   return state.featureLevel >= CORRECTIONS_LEVEL ? CORRECTIONS_FORMAT : LEGACY_FORMAT;
 }
 

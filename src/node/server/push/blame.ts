@@ -1,11 +1,6 @@
 import { limits } from "../../../core/kernel/limits.ts";
-import type { Settlement } from "../../../core/queue/types.ts";
-import { Defer } from "./defer.ts";
-import type { Outcome, Trouble } from "./outcome.ts";
 import type { Pace } from "./pace.ts";
-
-/** `return` gives the message back without a failure, after a delay that holds up no other message. */
-export type Decision = Settlement | { readonly type: "return"; readonly delayMs: number };
+import { decideRetry, FREE_STRIKES, type Outcome, type RetryDecision, type Trouble } from "./retry-decision.ts";
 
 export interface Try {
   readonly message: number;
@@ -27,16 +22,15 @@ interface Troubled {
   readonly hasPermit: boolean;
 }
 
-/** A message with this many strikes is a suspect. One outage can give two, if a request is still open at the recovery. */
-const FREE_STRIKES = 2;
-/** Strikes that may have another cause are free for longer. Without a bound, many suspects would excuse each other indefinitely. */
-const FREE_DOUBTFUL_STRIKES = 20;
-/** An endpoint may be shedding load if it has just accepted a message that it had refused, or if many messages are troubled. */
-const SHEDDING = { forMs: 30_000, troubled: 10 };
+/** For this long after it has accepted a message that it had refused, an endpoint may be shedding load. */
+const RELENTED_MS = 30_000;
+/** Longer than any delay. A message that has not come back by then has probably expired or been dropped. */
+const IN_CROWD_MS = 1.5 * limits.maxPushPauseMs;
+const MAX_PERMITS = 100;
 /** The share of messages that go first again. With strict turns, a good message could always meet the restart after a bad one. */
 const KEPT_TURNS = 0.5;
 
-/** Decides whether a trouble is the endpoint's or the message's, and what becomes of the message (rule U8). */
+/** Records the troubles of a push's messages, and gives {@link decideRetry} its facts (rule U8). */
 export class Blame {
   /** By message, in the order of their turns as probes. */
   private readonly troubled = new Map<number, Troubled>();
@@ -44,8 +38,11 @@ export class Blame {
   private readonly suspects = new Set<Try>();
   /** The latest strikes of two suspects, newest first. Until a request after `since` is answered, the endpoint may be restarting. */
   private crashes: readonly { readonly message: number; readonly since: number }[] = [];
-  private readonly defer = new Defer();
-  private sheddingUntilMs = 0;
+  /** The messages that have lately returned and have no answer yet, with the time of their return. Oldest first. */
+  private readonly crowd = new Map<number, number>();
+  /** Each answer permits one more message to wait alone. Otherwise a whole backlog could evade the pause of a rate limit. */
+  private permits = 0;
+  private relentedUntilMs = 0;
 
   constructor(private readonly pace: Pace) {}
 
@@ -70,39 +67,41 @@ export class Blame {
     return tried;
   }
 
-  end(tried: Try, outcome: Outcome, nowMs: number, random: () => number): Decision {
-    const { pace, defer } = this;
+  end(tried: Try, outcome: Outcome, nowMs: number, random: () => number): RetryDecision {
+    const { pace } = this;
     const known = this.troubled.get(tried.message);
     this.suspects.delete(tried);
     if (outcome.type === "ack" || outcome.type === "nack" || outcome.type === "deadLetter") {
-      if (known?.type === "refused") this.sheddingUntilMs = nowMs + SHEDDING.forMs;
+      if (known?.type === "refused") this.relentedUntilMs = nowMs + RELENTED_MS;
       this.forget(tried.message);
-      defer.addPermit();
+      this.permits = Math.min(this.permits + 1, MAX_PERMITS);
       pace.answer(tried.request);
       return outcome;
     }
-    const { type, reason, waitMs = 0 } = outcome;
+    const { type } = outcome;
     const isRepeat = type !== "unsent" && known !== undefined && pace.answered > known.since;
     const waitsAlone =
-      isRepeat && known.type === type && pace.state === "working" && (known.hasPermit || defer.takePermit());
+      isRepeat && known.type === type && pace.state === "working" && (known.hasPermit || this.permits > 0);
     if (!waitsAlone) pace.trouble(tried.request, outcome, nowMs, random);
-    if (type === "unsent") return { type: "return", delayMs: 0 };
-
-    const next = this.remember(tried, type, { isRepeat, waitsAlone, keepsTurn: random() < KEPT_TURNS }, nowMs);
-    const isSuspect = type !== "throttled" && next.strikes >= FREE_STRIKES;
-    const isBlamed = tried.isProven && isSuspect && next.strikes > FREE_STRIKES;
-    if (isBlamed && !this.isExcused(tried, next, nowMs)) return { type: "nack", delayMs: undefined, reason };
-    if (!waitsAlone && !isSuspect) return { type: "return", delayMs: 0 };
-    // An excused message must part from the others, even if it has just caused a pause.
-    const isSpread = isBlamed || pace.state === "working";
-    const delayMs = isSpread ? defer.spreadDelayMs(next.strikes, waitMs, random()) : defer.shortDelayMs(random());
-    return { type: "return", delayMs };
+    else if (!known.hasPermit) this.permits--;
+    if (type !== "unsent")
+      this.remember(tried, type, { isRepeat, waitsAlone, keepsTurn: random() < KEPT_TURNS }, nowMs);
+    const view = {
+      strikes: this.troubled.get(tried.message)?.strikes ?? 0,
+      isProven: tried.isProven,
+      isAlone: tried.isAlone,
+      waitsAlone,
+      isPaused: pace.state !== "working",
+      hasRelented: nowMs < this.relentedUntilMs,
+      crowd: this.crowd.size,
+    };
+    return decideRetry(outcome, view, random);
   }
 
   /** Call it for a message that will not come back. */
   forget(message: number): void {
     this.troubled.delete(message);
-    this.defer.crowd.delete(message);
+    this.crowd.delete(message);
   }
 
   /** Counts the strike, if the trouble is one. */
@@ -111,7 +110,7 @@ export class Blame {
     type: Trouble["type"],
     { isRepeat, waitsAlone, keepsTurn }: Record<"isRepeat" | "waitsAlone" | "keepsTurn", boolean>,
     nowMs: number,
-  ): Troubled {
+  ): void {
     const { troubled } = this;
     const known = troubled.get(message);
     const isStrike = type !== "throttled" && (isRepeat || !known?.strikes);
@@ -128,14 +127,10 @@ export class Blame {
     if (!keepsTurn) troubled.delete(message);
     const [oldest = 0] = troubled.set(message, next).keys();
     if (troubled.size > limits.maxPushTroubled) this.forget(oldest);
-    this.defer.join(message, nowMs);
-    return next;
-  }
-
-  /** Whether the strike may have another cause: a crash by another suspect, or an overload. */
-  private isExcused(tried: Try, troubled: Troubled, nowMs: number): boolean {
-    const isShedding = nowMs < this.sheddingUntilMs || this.defer.crowd.size > SHEDDING.troubled;
-    const isDoubtful = !tried.isAlone || (troubled.type === "refused" && isShedding);
-    return isDoubtful && troubled.strikes <= FREE_DOUBTFUL_STRIKES;
+    this.crowd.delete(message);
+    for (const [returned, atMs] of this.crowd.set(message, nowMs)) {
+      if (nowMs - atMs < IN_CROWD_MS) break;
+      this.crowd.delete(returned);
+    }
   }
 }

@@ -1,5 +1,5 @@
 import { limits } from "../../../core/kernel/limits.ts";
-import type { Trouble } from "./outcome.ts";
+import type { Trouble } from "./retry-decision.ts";
 
 const FIRST_PROBE_MS = 250;
 /** A rate limit that also counts refused requests recovers only if the probes become rarer. */

@@ -11,11 +11,11 @@ import type { HostedShard } from "../queues/embedded/shard-machines.ts";
 import { randomNonce } from "../random-id.ts";
 import type { Logger } from "../running-node.ts";
 import type { Tracer } from "../telemetry/tracing/trace.ts";
-import { Blame, type Decision } from "./blame.ts";
+import { Blame } from "./blame.ts";
 import type { Endpoints } from "./endpoints.ts";
-import { outcomeOf } from "./outcome.ts";
 import { Pace } from "./pace.ts";
 import { RequestBuilder, shownUrl } from "./request.ts";
+import { outcomeOf, type RetryDecision } from "./retry-decision.ts";
 import { roomFor, type Use } from "./shares.ts";
 
 export interface PushedShard extends HostedShard {
@@ -216,7 +216,7 @@ export class Pusher {
   }
 
   /** Repeats the command until it has an outcome, which is safe because a receipt settles only once. */
-  private async settle(receipts: readonly DeliveryId[], decision: Decision): Promise<void> {
+  private async settle(receipts: readonly DeliveryId[], decision: RetryDecision): Promise<void> {
     const { shard, queue, host } = this;
     const untilMs = host.clock.monotonicMs() + limits.maxRetryMs;
     this.commands++;

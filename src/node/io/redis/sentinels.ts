@@ -2,7 +2,8 @@ import type { Redis } from "ioredis";
 import { formatHostPort, type HostPort } from "../../../api/text/addresses.ts";
 import { limits } from "../../../core/kernel/limits.ts";
 import { optionsFor, type RedisAddress, type RedisTopology } from "./address.ts";
-import { type Inspected, isKnownServer, serversOf } from "./deployment.ts";
+import type { Inspected } from "./deployment.ts";
+import { type Answer, decidePrimary, isFailover, namesKnownServer, type PrimaryDecision } from "./primary-decision.ts";
 import {
   type ProbeConnections,
   type Locator,
@@ -13,16 +14,9 @@ import {
 import type { Recognizer } from "./recognizer.ts";
 import { certificateRefusal, factsOfPairs } from "./server-checks.ts";
 
-interface Answer extends Inspected {
-  /** The address of the primary. */
-  readonly primary: string;
-  /** Each failover raises it. Sentinels that restart from fresh files count from 0 again. */
-  readonly epoch: number;
-}
-
 /**
- * Asks all sentinels for the primary, and follows the answer with the highest epoch. A replaced primary accepts writes
- * for some seconds and then discards them, so a sentinel's event makes this ask at once.
+ * Asks all sentinels for the primary, and follows the one that {@link decidePrimary} picks. A replaced primary
+ * accepts writes for some seconds and then discards them, so a sentinel's event makes this ask at once.
  */
 export class Sentinels implements Locator {
   private followed: Answer | undefined;
@@ -49,60 +43,34 @@ export class Sentinels implements Locator {
         const answer = await this.ask(sentinel);
         answers.push(answer);
         // A failover must not wait for a silent sentinel.
-        if (this.isFailover(answer)) this.follow(answer);
+        if (isFailover(answer, this.followed, this.recognizer.known)) this.follow(answer);
       } catch (error) {
         serverProblems.push(this.toServerProblem(formatHostPort(sentinel), messageOf(error)));
       }
     });
     await Promise.all(asked);
     const accepted = (await this.isLoneStray(answers)) ? [] : this.recognizer.accepted(answers);
-    const [best] = ranked(accepted);
-    const before = atStart ?? this.rememberedAfter(best);
-    const isBetter =
-      best !== undefined &&
-      (before === undefined ||
-        (atStart === undefined && this.isUnanimous(best, accepted) && !(await this.isWorkingPrimary(before))) ||
-        (await this.outranks(best, before, accepted)));
+    const decision = await this.decide(atStart, accepted);
     // Calls overlap, so these answers may be older than a failover that has been followed meanwhile.
     const isCurrent = this.followed?.epoch === atStart?.epoch && this.followed?.primary === atStart?.primary;
-    if (isCurrent && isBetter) {
-      const isFailover = before === undefined || best.epoch > before.epoch;
-      if (!isFailover && best.primary !== before.primary)
-        this.abandoned = { answer: before, seenAtMs: performance.now() };
-      this.follow(best);
-    } else if (isCurrent && before !== undefined) {
-      if (best?.primary === before.primary) this.follow({ ...best, epoch: before.epoch });
-      else if (atStart === undefined) this.follow(before);
+    if (decision.type === "stay") this.lostSinceMs = decision.lostSinceMs;
+    else if (isCurrent) {
+      if (decision.abandons !== undefined) this.abandoned = { answer: decision.abandons, seenAtMs: performance.now() };
+      this.follow(decision.answer);
     }
     if (isCurrent) serverProblems.push(...this.conflictsOf(answers, accepted), ...(await this.secondPrimary()));
     return serverProblems.toSorted((a, b) => a.text.localeCompare(b.text));
   }
 
-  /** The primary that this node followed before it restarted, if it was named in a later epoch than that of `best`. */
-  private rememberedAfter(best: Answer | undefined): Answer | undefined {
-    const {
-      epoch,
-      shards: [[primary, ...replicas] = []],
-    } = this.recognizer.known;
-    if (best === undefined || primary === undefined || epoch === undefined || epoch <= best.epoch) return undefined;
-    return {
-      source: primary,
-      shards: [{ primary, replicas }],
-      recognition: "own",
-      primary: formatHostPort(primary),
-      epoch,
-    };
-  }
-
-  /** While a node was down, its sentinels may have been reset and have made a failover with a lower epoch. */
-  private isUnanimous(best: Answer, accepted: readonly Answer[]): boolean {
-    const votes = accepted.filter(({ primary }) => primary === best.primary).length;
-    return votes > 1 && votes === this.topology.seeds.length && best.isReplica === false;
-  }
-
-  private async isWorkingPrimary({ source, shards }: Answer): Promise<boolean> {
-    const { recognition, isReplica } = await this.recognizer.inspect(source, shards);
-    return (recognition === "own" || recognition === "new") && isReplica !== true;
+  /** Inspects the present primary only if the decision depends on it, because a primary that is down answers late. */
+  private async decide(followed: Answer | undefined, accepted: readonly Answer[]): Promise<PrimaryDecision> {
+    const { recognizer, lostPrimaryMs } = this;
+    const view = { followed, accepted, known: recognizer.known, sentinels: this.topology.seeds.length, lostPrimaryMs };
+    for (let inspected: Inspected | undefined; ;) {
+      const next = decidePrimary({ ...view, inspected, lostSinceMs: this.lostSinceMs, nowMs: performance.now() });
+      if (next.type !== "inspect") return next;
+      inspected = await recognizer.inspect(next.present.source, next.present.shards);
+    }
   }
 
   private async secondPrimary(): Promise<ServerProblem[]> {
@@ -122,53 +90,15 @@ export class Sentinels implements Locator {
     return [{ text, kind: "conflict" }];
   }
 
-  private isFailover(answer: Answer): boolean {
-    const { epoch, recognition, isReplica } = answer;
-    if (this.followed === undefined || epoch <= this.followed.epoch || isReplica === true) return false;
-    return recognition === "own" || (recognition === "new" && this.namesKnownServer(answer));
-  }
-
-  private namesKnownServer({ shards }: Answer): boolean {
-    return shards.some(({ primary }) => isKnownServer(this.recognizer.known, primary));
-  }
-
   /** No other sentinel can contradict the URL's only one. If it names a new, empty primary, the known servers are asked instead. */
   private async isLoneStray([answer]: readonly Answer[]): Promise<boolean> {
     const { recognizer } = this;
-    if (this.topology.seeds.length > 1 || answer?.recognition !== "blank" || this.namesKnownServer(answer))
+    if (this.topology.seeds.length > 1 || answer?.recognition !== "blank" || namesKnownServer(answer, recognizer.known))
       return false;
     const inspected = await Promise.all(
       recognizer.knownServers.map((primary) => recognizer.inspect(primary, [{ primary, replicas: [] }])),
     );
     return inspected.some(({ recognition }) => recognition === "own");
-  }
-
-  /**
-   * Without a higher epoch, an answer may come from a sentinel that has missed the last failover. Going back to its
-   * primary would lose confirmed writes, so even a majority cannot take the node off a promoted primary that works,
-   * or that may only be stalled or restarting.
-   */
-  private async outranks(best: Answer, followed: Answer, accepted: readonly Answer[]): Promise<boolean> {
-    if (best.epoch > followed.epoch) return true;
-    const isMajority = 2 * accepted.length > this.topology.seeds.length;
-    if (best.primary === followed.primary) return isMajority;
-    const isReplaced = best.epoch === followed.epoch || this.isForgotten(followed, accepted);
-    // Sentinels that restart from their first files may name a server that is a replica by now, or is down.
-    if (isMajority && isReplaced && best.isReplica === false) return true;
-    const { isReplica, recognition } = await this.recognizer.inspect(followed.source, followed.shards);
-    if (isReplica === true || recognition === "foreign") return true;
-    const isGone = isMajority && recognition !== "own" && recognition !== "new";
-    this.lostSinceMs = isGone ? (this.lostSinceMs ?? performance.now()) : undefined;
-    return this.lostSinceMs !== undefined && performance.now() - this.lostSinceMs >= this.lostPrimaryMs;
-  }
-
-  /**
-   * Whether all sentinels answer, and none knows the followed primary, which they will therefore never demote. A sentinel
-   * that has only missed the failover lists it as a replica.
-   */
-  private isForgotten(followed: Answer, accepted: readonly Answer[]): boolean {
-    const servers = accepted.flatMap(({ shards }) => shards.flatMap(serversOf)).map(formatHostPort);
-    return accepted.length === this.topology.seeds.length && !servers.includes(followed.primary);
   }
 
   private follow(answer: Answer): void {
@@ -246,16 +176,4 @@ export class Sentinels implements Locator {
     }
     return { text: `${sentinel} is not a sentinel: name the sentinels' ports, or use redis://`, kind: "refusal" };
   }
-}
-
-/** The best answer first. The order does not depend on the node, so all nodes that get the same answers use the same primary. */
-function ranked(answers: readonly Answer[]): Answer[] {
-  const votesFor = ({ primary }: Answer): number => answers.filter((answer) => answer.primary === primary).length;
-  return answers.toSorted(
-    (a, b) =>
-      Number(a.isReplica === true) - Number(b.isReplica === true) ||
-      b.epoch - a.epoch ||
-      votesFor(b) - votesFor(a) ||
-      Number(a.primary > b.primary) - Number(a.primary < b.primary),
-  );
 }

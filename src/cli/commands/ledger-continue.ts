@@ -1,9 +1,7 @@
 /** `ledger continue`: writes the successor of a ledger that can never reach a quorum again. */
 import { join } from "node:path";
-import type { Output } from "../../library/client/operations.ts";
 import type { HostPort } from "../../api/text/addresses.ts";
 import { CONTINUITY_LEVEL } from "../../core/kernel/feature-level.ts";
-import { limits } from "../../core/kernel/limits.ts";
 import { ACCESS_FILE, SQS_KEY_FILE, tlsFileName } from "../../node/server/configuration.ts";
 import { carryFiles } from "../../node/server/ledger/carry-files.ts";
 import { type EntryRange, rangesText } from "../../node/server/ledger/entry-range.ts";
@@ -18,20 +16,17 @@ import {
   secretsFile,
   writeGenesis,
 } from "../../node/server/ledger/genesis.ts";
-import { LedgerCopy } from "../../node/server/ledger/ledger-copy.ts";
-import { NotProvenError } from "../../node/server/ledger/verify-text.ts";
-import { nodeCaller } from "../../node/server/outgoing/node-client.ts";
 import { parseHostPort, parsePeers } from "../../node/settings/addresses.ts";
 import { checkWorkingDirectory } from "../../node/settings/working-directory.ts";
 import { shellWord } from "../../api/text/shell-word.ts";
 import { CliError } from "../support/cli-error.ts";
-import { callCluster, type ClusterStatus } from "../support/cluster/cluster-client.ts";
+import type { ClusterStatus } from "../support/cluster/cluster-client.ts";
 import { surveyCluster } from "../support/cluster/survey.ts";
 import { clientCommand } from "../support/definition/client-command.ts";
 import { optionalFlag, textFlag } from "../support/definition/flags.ts";
 import { printable } from "../support/streams/output.ts";
-import { closedLedger, STATUS_MS, type Validator, validatorsOf } from "./ledger/closed-ledger.ts";
-import { missingEntries, missingWarning } from "./ledger/missing-entries.ts";
+import { earlierEntries, STATUS_MS, validatorsOf, verifiedEnd } from "./ledger/ask-validators.ts";
+import { closedLedger, type EarlierEntries, missingEntries, type Validator } from "./ledger/closed-ledger.ts";
 
 export const continueCommand = clientCommand({
   brief: "Continue a closed ledger under a new genesis",
@@ -79,7 +74,7 @@ export const continueCommand = clientCommand({
       throw new CliError("usage", `--nodes must include ${source.status.node_id}, which passes the entries on.`);
     }
     const cut = await verifiedEnd(source, genesis);
-    const missing = await missingEntries(genesis, answers, [...nodes.keys()]);
+    const missing = missingEntries(await earlierEntries(genesis, answers), [...nodes.keys()]);
     const continued = { genesis, cut, runsIn: cluster.cluster_id, operator };
     const successor = writeGenesis(directory, genesis.cluster, nodes, continued);
     const { copied, failed } = carryFiles(dir, directory);
@@ -147,6 +142,19 @@ export function lossWarnings(
   return [...(down.length > 0 ? [startable] : []), ...(outside.length > 0 ? [gone] : []), ...unproven];
 }
 
+/** @param absent the nodes that did not answer for the ledger */
+function missingWarning(missing: EarlierEntries, absent: readonly string[], successors: readonly string[]): string {
+  const entries = rangesText([missing]);
+  const effect = "Without them, the new ledger cannot serve them, and a retry of one of them is appended again.";
+  if (missing.holders.length > 0) {
+    return `No new validator has ${entries}: run this again with ${missing.holders.join(" or ")} in --nodes. ${effect}`;
+  }
+  const elsewhere = absent.length === 0 ? "An earlier backup may" : `${absent.join(", ")} may, and so may a backup`;
+  const awaited = absent.filter((node) => successors.includes(node)).join(", ");
+  const wait = ` Submits that name their client are refused while ${awaited} is in the cluster and does not run with the new keys.`;
+  return `No node that answered has ${entries}. ${elsewhere}. ${effect}${awaited === "" ? "" : wait}`;
+}
+
 /** What to do about nodes that are members but not validators, and the reverse. */
 function memberSteps(validators: readonly string[], answers: readonly Validator[], cluster: ClusterStatus): string[] {
   const outside = validators.filter((node) => !cluster.members.some((member) => member.node_id === node));
@@ -174,28 +182,4 @@ function addressesOf(
       return [node, parseHostPort(address, "peer_address")];
     }),
   );
-}
-
-/** Reads and verifies the whole ledger, as every new validator will. */
-async function verifiedEnd({ target, status }: Validator, genesis: LedgerGenesis): Promise<Cut> {
-  const caller = nodeCaller(target);
-  const copy = new LedgerCopy(genesis, undefined);
-  try {
-    for (let from: number | undefined = 1; from !== undefined;) {
-      const page: Output<"ledger.batches"> = await callCluster(caller, "ledger.batches", {
-        from,
-        limit: limits.maxListedBatches,
-      });
-      for (const batch of page.batches) copy.add(copy.read(batch));
-      from = page.next;
-    }
-    copy.finish();
-    return copy.end;
-  } catch (error) {
-    throw error instanceof NotProvenError
-      ? new CliError("not_proven", `the ledger of ${status.node_id} is not valid: ${error.message}`)
-      : error;
-  } finally {
-    await caller.close();
-  }
 }

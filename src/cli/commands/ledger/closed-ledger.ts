@@ -1,14 +1,11 @@
-/** Finds out whether a ledger can be continued, which node has most of it, and which nodes may have more. */
-import { MufakatError } from "../../../library/client/errors.ts";
+/** Decides whether a ledger can be continued, which node has most of it, and what its successor may lack. */
 import type { Output } from "../../../library/client/operations.ts";
+import type { EntryRange } from "../../../node/server/ledger/entry-range.ts";
 import type { LedgerGenesis } from "../../../node/server/ledger/genesis.ts";
 import { CLOSED } from "../../../node/server/ledger/silence.ts";
-import { callNode, type NodeTarget } from "../../../node/server/outgoing/node-client.ts";
+import type { NodeTarget } from "../../../node/server/outgoing/node-client.ts";
 import { CliError } from "../../support/cli-error.ts";
-import { type ClusterStatus, commandError } from "../../support/cluster/cluster-client.ts";
-import type { Survey } from "../../support/cluster/survey.ts";
-
-export const STATUS_MS = 10_000;
+import type { ClusterStatus } from "../../support/cluster/cluster-client.ts";
 
 /** A node that runs the ledger. It may have left the validators. */
 export interface Validator {
@@ -16,6 +13,12 @@ export interface Validator {
   readonly status: Output<"ledger.status">;
   /** The last batch that the node can prove. It may have executed more. */
   readonly proven: number;
+}
+
+/** The entries of one earlier ledger. */
+export interface EarlierEntries extends EntryRange {
+  /** The nodes that have them. */
+  readonly holders: readonly string[];
 }
 
 export interface ClosedLedger {
@@ -28,26 +31,6 @@ export interface ClosedLedger {
 }
 
 type Membership = Pick<ClusterStatus, "members" | "expected_nodes">;
-
-/** The members that answer as validators. */
-export async function validatorsOf({ answering }: Survey): Promise<Validator[]> {
-  const options = { timeoutMs: STATUS_MS };
-  const answers = await Promise.allSettled(
-    answering.map(async ({ node: target }) => ({
-      target,
-      status: await callNode(target, "ledger.status", {}, options),
-      proven: (await callNode(target, "ledger.batches", { from: Number.MAX_SAFE_INTEGER }, options)).last,
-    })),
-  );
-  // Report a forbidden request instead of counting the node as absent, because every node would refuse this token.
-  const refused = answers.find((answer) => answer.status === "rejected" && isForbidden(answer.reason));
-  if (refused?.status === "rejected") throw commandError(refused.reason as MufakatError);
-  return answers.flatMap((answer) => (answer.status === "fulfilled" ? [answer.value] : []));
-}
-
-function isForbidden(error: unknown): boolean {
-  return error instanceof MufakatError && error.status === 403;
-}
 
 /** @throws {CliError} unless the ledger is closed, or can never reach a quorum again */
 export function closedLedger(answers: readonly Validator[], cluster: Membership, genesis: LedgerGenesis): ClosedLedger {
@@ -64,6 +47,11 @@ export function closedLedger(answers: readonly Validator[], cluster: Membership,
   requireNoQuorum(source, answers, cluster);
   const successors = validators.filter((name) => cluster.members.some((member) => member.node_id === name));
   return { source, successors, absent };
+}
+
+/** The entries that the successor's validators cannot fetch from each other. */
+export function missingEntries(earlier: readonly EarlierEntries[], successors: readonly string[]): EarlierEntries[] {
+  return earlier.filter(({ holders }) => !holders.some((node) => successors.includes(node)));
 }
 
 function longest(answers: readonly Validator[], genesis: LedgerGenesis): Validator {

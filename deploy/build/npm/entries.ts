@@ -1,31 +1,36 @@
 /** The library's entry points. The builds and the manifests derive from this list, and a test compares package.json. */
 
-/** The built files, relative to a package's root. Their layout mirrors src/. */
+/** The built files, relative to a package's root. */
 export const BUNDLE = "dist/npm";
 export const LIBRARY = `${BUNDLE}/library`;
 
 export interface Entry {
   /** The key in `exports`. */
   readonly subpath: string;
-  /** The source, relative to src/ and without its extension. */
+  /** The built file, relative to {@link LIBRARY} and without its extension. */
   readonly module: string;
-  /** Where `node:` modules exist, this source replaces `module`. Both have the same exports. */
+  /** Where `node:` modules exist, this file replaces `module`. Both have the same exports. */
   readonly onNode?: string;
 }
 
-const nextEntry: Entry = { subpath: "./next", module: "library/next/index", onNode: "library/next/node" };
+const nextEntry: Entry = { subpath: "./next", module: "next/index", onNode: "next/node" };
 
 export const clientEntries: readonly Entry[] = [
-  { subpath: ".", module: "library/client/index", onNode: "library/client/node" },
-  { subpath: "./hono", module: "library/client/hono" },
-  { subpath: "./keyv", module: "library/keyv/index" },
+  { subpath: ".", module: "client/index", onNode: "client/node" },
+  { subpath: "./hono", module: "client/hono" },
+  { subpath: "./keyv", module: "keyv/index" },
   nextEntry,
-  { subpath: "./bullmq", module: "library/bullmq/index" },
-  { subpath: "./bullmq/register", module: "library/bullmq/register" },
+  { subpath: "./bullmq", module: "bullmq/index" },
+  { subpath: "./bullmq/register", module: "bullmq/register" },
 ];
 
 /** The in-memory cluster runs the server's code, so only the full package has it. */
 export const allEntries: readonly Entry[] = [...clientEntries, { subpath: "./testing", module: "testing/index" }];
+
+/** @returns the source of a built module, relative to src/ and without its extension */
+export function sourceOf(module: string): string {
+  return module.startsWith("testing/") ? module : `library/${module}`;
+}
 
 const peers = { bullmq: "*", hono: ">=4", keyv: "*", next: "*" };
 
@@ -40,7 +45,7 @@ export function entryFields(entries: readonly Entry[]): object {
     types: `./${LIBRARY}/client/index.d.cts`,
     typesVersions: {
       "*": Object.fromEntries(
-        subpaths.map(({ subpath, module }) => [subpath.slice(2), [`./${BUNDLE}/${module}.d.cts`]]),
+        subpaths.map(({ subpath, module }) => [subpath.slice(2), [`./${LIBRARY}/${module}.d.cts`]]),
       ),
     },
     // The entry for Node completes the client as it loads. Bundlers still drop the functions that a program leaves unused.
@@ -60,10 +65,10 @@ export function entryFields(entries: readonly Entry[]): object {
 
 function conditionsOf({ module, onNode }: Entry): object {
   const format = (code: string, types: string): object => {
-    const portable = `./${BUNDLE}/${module}.${code}`;
+    const portable = `./${LIBRARY}/${module}.${code}`;
     const web = Object.fromEntries(WEB_CONDITIONS.map((condition) => [condition, portable]));
-    const platforms = onNode === undefined ? {} : { ...web, node: `./${BUNDLE}/${onNode}.${code}` };
-    return { types: `./${BUNDLE}/${module}.${types}`, ...platforms, default: portable };
+    const platforms = onNode === undefined ? {} : { ...web, node: `./${LIBRARY}/${onNode}.${code}` };
+    return { types: `./${LIBRARY}/${module}.${types}`, ...platforms, default: portable };
   };
   return { require: format("cjs", "d.cts"), default: format("js", "d.ts") };
 }

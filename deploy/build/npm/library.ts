@@ -1,62 +1,98 @@
 /** Builds the code that the packages export, as ES modules and as CommonJS. */
-import { readFileSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { writeFileSync } from "node:fs";
+import { join, relative, sep } from "node:path";
+import { build, type BuildOptions } from "rolldown";
+import { esmExternalRequirePlugin } from "rolldown/plugins";
 import { libraries } from "../../../src/cli/commands/licenses/libraries.ts";
 import { noticesOf } from "../../../src/cli/commands/licenses/notices.ts";
 import { root } from "../command.ts";
-import { bundledWs } from "./bundled-ws.ts";
-import { allEntries, BUNDLE, type Entry, LIBRARY } from "./entries.ts";
+import { allEntries, type Entry, LIBRARY, sourceOf } from "./entries.ts";
 
-const NUMBERED_CLASS = /\b(MufakatError|DeadLetterError|RetryLaterError|RawJson)2\b/g;
 const PACKAGE_NAME = /(?<=node_modules\/)(?:@[^/]+\/)?[^/]+/;
-/** Jest's jsdom environment hides these globals. A `require` would put a module of Node into bundles for browsers. */
-const TEXT_CODERS =
-  'var { TextEncoder, TextDecoder } = globalThis.TextEncoder ? globalThis : globalThis.process.getBuiltinModule("node:util");\n';
+const TEXT_CODERS = join(import.meta.dir, "text-coders.ts");
+/** The modules of Node that `ws` loads. The build fails if one is missing here. */
+const WS_IMPORTS = [
+  "buffer",
+  "crypto",
+  "events",
+  "http",
+  "https",
+  "net",
+  "querystring",
+  "stream",
+  "tls",
+  "url",
+  "util",
+  "zlib",
+];
 
 /** Next.js loads each of its cache handlers as the default export of a file. */
 const NEXT_HANDLERS = { "page-handler.mjs": "PageCacheHandler", "function-handler.mjs": "functionCacheHandler" };
 
-export function sourcesOf(entries: readonly Entry[]): string[] {
-  return entries
-    .flatMap(({ module, onNode }) => (onNode === undefined ? [module] : [module, onNode]))
-    .map((module) => join(root, "src", `${module}.ts`));
+/** @returns the path of each entry's source, by the name of its built module */
+export function sourcesOf(entries: readonly Entry[]): Record<string, string> {
+  const modules = entries.flatMap(({ module, onNode }) => (onNode === undefined ? [module] : [module, onNode]));
+  return Object.fromEntries(modules.map((module) => [module, join(root, "src", `${sourceOf(module)}.ts`)]));
 }
 
 /** Writes the modules into the package at `folder`. The entries share chunks, so a process loads the client once. */
 export async function buildLibrary(folder: string, entries: readonly Entry[] = allEntries): Promise<void> {
-  const { outputs, metafile } = await Bun.build({
-    root: join(root, "src"),
-    outdir: join(folder, BUNDLE),
-    entrypoints: sourcesOf(entries),
-    naming: { chunk: "library/shared-[hash].js" },
-    splitting: true,
-    metafile: true,
-    // The `node` target would add an import of `node:module` to the client.
-    target: "browser",
-    external: ["node:*", "bullmq"],
-    plugins: [bundledWs],
-  });
-  for (const { path } of outputs) {
-    // Bun 1.4 numbers the exports that a chunk shares, and Node would then report an uncaught "MufakatError2".
-    // This step can go once the pattern finds nothing in Bun's output.
-    writeFileSync(path, readFileSync(path, "utf8").replace(NUMBERED_CLASS, "$1"));
-    writeFileSync(path.replace(/\.js$/, ".cjs"), await asCommonJs(path));
-  }
+  const dir = join(folder, LIBRARY);
+  const [{ output }] = await Promise.all([
+    build(optionsFor("esm", dir, entries)),
+    build(optionsFor("cjs", dir, entries)),
+  ]);
   for (const [file, name] of Object.entries(NEXT_HANDLERS)) {
-    writeFileSync(join(folder, LIBRARY, "next", file), `export { ${name} as default } from "#next";\n`);
+    writeFileSync(join(dir, "next", file), `export { ${name} as default } from "#next";\n`);
   }
-  const bundled = Object.keys(metafile?.inputs ?? {}).flatMap((input) => PACKAGE_NAME.exec(input) ?? []);
-  const notices = noticesOf(libraries(bundled));
-  writeFileSync(join(folder, LIBRARY, "NOTICE"), `These files contain the following libraries.\n\n${notices}`);
+  const inputs = output.flatMap((file) => (file.type === "chunk" ? file.moduleIds : []));
+  const bundled = inputs.flatMap((input) => PACKAGE_NAME.exec(relative(root, input).replaceAll(sep, "/")) ?? []);
+  writeFileSync(
+    join(dir, "NOTICE"),
+    `These files contain the following libraries.\n\n${noticesOf(libraries(bundled))}`,
+  );
 }
 
-/** Bun splits only ES modules into chunks, so each of them is converted by itself. */
-async function asCommonJs(path: string): Promise<string> {
-  // Bun would otherwise replace `import.meta.url` with a path of the build machine.
-  const define = { "import.meta.url": "module.filename" };
-  const { outputs } = await Bun.build({ entrypoints: [path], define, format: "cjs", target: "node", external: ["*"] });
-  const text = (await outputs[0]?.text()) ?? "";
-  const head = `"use strict";\n${/\bText(En|De)coder\b/.test(text) ? TEXT_CODERS : ""}`;
-  // Bun's leading comment is removed, because it holds a path of the build machine.
-  return `${head}${text.replace(/^\/\/ .*\.js\n/gm, "").replace(/(?<=require\("\.[^"]+)\.js(?="\))/g, ".cjs")}`;
+function optionsFor(format: "esm" | "cjs", dir: string, entries: readonly Entry[]): BuildOptions {
+  const extension = format === "esm" ? "js" : "cjs";
+  return {
+    cwd: root,
+    input: sourcesOf(entries),
+    // The platform `node` would add an import of `node:module` to the client.
+    platform: "neutral",
+    resolve: { mainFields: ["module", "main"] },
+    external: [/^node:/, "bullmq"],
+    // `ws` loads Node's modules with `require`, which an ES module lacks.
+    plugins: [esmExternalRequirePlugin({ external: WS_IMPORTS })],
+    // This leaves out the server of `ws`.
+    treeshake: { moduleSideEffects: [{ test: /node_modules.ws./, sideEffects: false }] },
+    transform: {
+      target: "node20",
+      define: {
+        // These leave out the optional native modules of `ws`.
+        "process.env.WS_NO_BUFFER_UTIL": "true",
+        "process.env.WS_NO_UTF_8_VALIDATE": "true",
+        // Unlike `__filename`, this has no value in an application's bundle, which `bullmq/register` must detect.
+        ...(format === "cjs" && { "import.meta.url": "module.filename" }),
+      },
+      inject:
+        format === "cjs"
+          ? { TextEncoder: [TEXT_CODERS, "TextEncoder"], TextDecoder: [TEXT_CODERS, "TextDecoder"] }
+          : {},
+    },
+    // An import that cannot be resolved is only a warning.
+    onLog: (level, log, report) => report(level === "warn" ? "error" : level, log),
+    output: {
+      dir,
+      format,
+      entryFileNames: `[name].${extension}`,
+      chunkFileNames: `shared-[hash].${extension}`,
+      // Deno and the applications' bundlers expect the prefix.
+      paths: Object.fromEntries(WS_IMPORTS.map((name) => [name, `node:${name}`])),
+      strict: format === "cjs",
+      esModule: true,
+      generatedCode: { symbols: false },
+      comments: { jsdoc: false },
+    },
+  };
 }

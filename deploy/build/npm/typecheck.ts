@@ -26,7 +26,7 @@ export async function shippedErrors(project: string, entrypoints: string[]): Pro
 }
 
 if (import.meta.main) {
-  const errors = await shippedErrors("src/tsconfig.library.json", sourcesOf(allEntries));
+  const errors = await shippedErrors("src/tsconfig.library.json", Object.values(sourcesOf(allEntries)));
   if (errors.length > 0) {
     console.error(errors.join("\n"));
     console.error("This code ships in the library, so it must run on Node 20.");

@@ -1,5 +1,5 @@
 // The public interface of `mufakat/hono`. It imports only types from Hono.
-import type { Context, MiddlewareHandler } from "hono";
+import type { Context, MiddlewareHandler } from "./hono/types.ts";
 import { limits } from "./api/limits.ts";
 import { sleep, systemClock } from "./clock.ts";
 import type { Cluster } from "./cluster.ts";

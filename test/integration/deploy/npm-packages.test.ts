@@ -89,6 +89,13 @@ describe("the client package", () => {
     expect(notice).toContain(readFileSync(join(projectRoot, "node_modules/ws/LICENSE"), "utf8").trim());
   });
 
+  test("contains no path of the build machine, and neither the server of ws nor its native modules", () => {
+    const files = [...new Bun.Glob("node_modules/@mufakat/client/dist/**").scanSync({ cwd: project, absolute: true })];
+    for (const text of [join(projectRoot, "src"), join(projectRoot, "node_modules"), "handleUpgrade", "bufferutil"]) {
+      expect([text, files.filter((path) => readFileSync(path, "utf8").includes(text))]).toEqual([text, []]);
+    }
+  });
+
   async function bundled(program: string, options: Partial<Bun.BuildConfig>): Promise<string> {
     const entry = join(project, `${crypto.randomUUID()}.js`);
     writeFileSync(entry, program);

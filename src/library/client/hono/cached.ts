@@ -1,4 +1,4 @@
-import type { Context, MiddlewareHandler, Next } from "hono";
+import type { Context, MiddlewareHandler, Next } from "./types.ts";
 import { limits } from "../api/limits.ts";
 import type { LoadOptions } from "../cache/loads.ts";
 import { systemClock } from "../clock.ts";

@@ -1,4 +1,4 @@
-import type { Context } from "hono";
+import type { Context } from "./types.ts";
 
 /**
  * Lets `work` go on after the visitor has disconnected. Otherwise Cloudflare Workers would cancel the request's code without

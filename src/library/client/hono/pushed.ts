@@ -1,4 +1,4 @@
-import type { Context, Handler } from "hono";
+import type { Context, Handler } from "./types.ts";
 import { readOptions } from "../options.ts";
 import { answerPush, keysOf, type PushedJob, type PushedOptions, pushedOptions } from "../push/handle.ts";
 import { readFunction } from "../values.ts";

@@ -1,3 +1,4 @@
+import { truthOfWord } from "../../api/text/truth.ts";
 import { StartError } from "../../core/kernel/start-error.ts";
 import { kebabCase, type SettingDefinition, type SettingDefinitions, variableName } from "./setting.ts";
 import type { clusterSettings, nodeSettings } from "./definitions.ts";
@@ -108,10 +109,11 @@ function parse(definition: SettingDefinition, setting: Setting | undefined): str
     case "choice":
       if (definition.choices.includes(text)) return text;
       throw invalid(`one of ${definition.choices.join(", ")}`);
-    case "switch":
-      if (["true", "1", "yes", "on"].includes(text)) return true;
-      if (["false", "0", "no", "off"].includes(text)) return false;
-      throw invalid("true or false");
+    case "switch": {
+      const truth = truthOfWord(text);
+      if (truth === undefined) throw invalid("true or false");
+      return truth;
+    }
   }
 }
 

@@ -3,18 +3,20 @@ import { buildRouteMap } from "@stricli/core";
 import type { clusterStatus } from "../../api/cluster.ts";
 import { addNode } from "../../api/members.ts";
 import type { OperationOutput } from "../../api/operation.ts";
+import { isLoopback, readHostPort } from "../../api/text/addresses.ts";
 import { limits } from "../../core/kernel/limits.ts";
 import { StartError } from "../../core/kernel/start-error.ts";
-import { chooseNode, firstNode } from "../support/cluster/choose-node.ts";
+import { memberUrl } from "../../library/client/member-url.ts";
+import type { NodeTarget } from "../../node/server/outgoing/node-client.ts";
+import { ANSWER_MS, chooseNode, firstNode } from "../support/cluster/choose-node.ts";
 import { CliError } from "../support/cli-error.ts";
-import { submitChange } from "../support/cluster/cluster-client.ts";
+import { queryStatus, submitChange } from "../support/cluster/cluster-client.ts";
 import { isSilent, surveyCluster } from "../support/cluster/survey.ts";
 import type { ClusterTarget } from "../support/cluster/target.ts";
 import { exitCode } from "../support/exit-code.ts";
 import { fieldParser, optionalFlag, switchFlag } from "../support/definition/flags.ts";
 import { pause } from "../support/pause.ts";
 import { plain } from "../support/streams/output.ts";
-import { joinUrl } from "./cluster/join-url.ts";
 import { validatorWarning } from "./cluster/validator-warning.ts";
 import { clientCommand } from "../support/definition/client-command.ts";
 
@@ -227,3 +229,15 @@ export const clusterRoutes = buildRouteMap({
   },
   docs: { brief: "Add, remove and replace nodes; transfer leadership" },
 });
+
+/** The node's URL for `--join`. The local end of a port forward would be of no use to a node on another machine. */
+async function joinUrl(node: NodeTarget): Promise<string> {
+  if (!isLocal(new URL(node.url).host)) return node.url;
+  const status = await queryStatus(node, ANSWER_MS).catch(() => undefined);
+  const address = status?.members.find(({ node_id: id }) => id === status.node_id)?.address;
+  return status && address && !isLocal(address) ? memberUrl(address, node.url.startsWith("https:"), status) : node.url;
+}
+
+function isLocal(address: string): boolean {
+  return isLoopback(readHostPort(address)?.host ?? address);
+}

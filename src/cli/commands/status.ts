@@ -9,7 +9,6 @@ import { integerBetween, optionalFlag, secondsBetween } from "../support/definit
 import { usesColour } from "../context.ts";
 import { exitCode } from "../support/exit-code.ts";
 import { jsonText, plain, printable } from "../support/streams/output.ts";
-import { backupText } from "./status/backup.ts";
 import { validatorsText } from "./status/ledger.ts";
 import { featureLevelOf, modesText, type NodeModes } from "./status/modes.ts";
 import { redisText } from "./status/redis.ts";
@@ -17,6 +16,8 @@ import { countSpareNodes, type SpareNodes, spareNodesText } from "./status/spare
 import { type OutsideReport, type TlsReport, tlsText } from "./status/tls.ts";
 import { waitForCluster } from "./status/wait.ts";
 import { clientCommand } from "../support/definition/client-command.ts";
+
+const HOUR_MS = 3_600_000;
 
 /** A row of the status table. Fields are null if they are unknown. */
 interface NodeRow extends NodeModes {
@@ -346,4 +347,13 @@ function joined(one: ShardRow, other: ShardRow): ShardRow {
     commit_index: Math.max(one.commit_index, other.commit_index),
     stopped: [...one.stopped, ...other.stopped],
   };
+}
+
+/** The line of `mufakat status` about backups. @param atMs undefined if the cluster's level records none */
+function backupText(atMs: number | null | undefined, nowMs: number): string {
+  if (atMs === undefined) return "";
+  if (atMs === null) return "last backup: none recorded\n";
+  const hours = Math.max(0, Math.floor((nowMs - atMs) / HOUR_MS));
+  const age = hours < 48 ? `${hours} h` : `${Math.floor(hours / 24)} days`;
+  return `last backup: ${new Date(atMs).toISOString()}, ${age} ago\n`;
 }

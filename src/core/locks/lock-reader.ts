@@ -1,4 +1,3 @@
-import { type ClaimTarget, isClaimedBy } from "./claims.ts";
 import type { LockState } from "./state.ts";
 import type { LockView, SemaphoreView, SessionView, WaitEdge } from "./types.ts";
 import { revisionOf, viewLock, viewOf, viewSemaphore, viewSessions, waitForEdges } from "./views.ts";
@@ -79,4 +78,23 @@ export class LockReader {
   private get state(): LockState {
     return this.currentState();
   }
+}
+
+/** Locks and semaphores have separate fields here, because a lock and a semaphore may have the same name. */
+export interface ClaimTarget {
+  readonly locks: readonly string[];
+  readonly semaphore: string | undefined;
+}
+
+/** Whether the owner holds or waits for the semaphore, or for any of the locks. */
+function isClaimedBy(state: LockState, owner: string, { locks, semaphore }: ClaimTarget): boolean {
+  const claimant = state.claimants.find("owner", owner);
+  if (claimant === undefined) return false;
+  if (locks.some((lock) => claimant.hold(lock) !== undefined)) return true;
+  if (semaphore !== undefined && claimant.permitHold(semaphore) !== undefined) return true;
+  for (const position of claimant.positions()) {
+    if (position.kind === "permitWaiter" ? position.semaphore.name === semaphore : locks.includes(position.lock.name))
+      return true;
+  }
+  return false;
 }

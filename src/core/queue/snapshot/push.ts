@@ -6,7 +6,7 @@ import { storedPush } from "../push-fields.ts";
 import type { Queue } from "../queue.ts";
 import type { QueueState } from "../state.ts";
 
-/** What a queue has from `LEVEL_0_4` on. */
+/** The snapshot section for a queue's push and its messages in flight. */
 const section = storedForm(
   struct({ push: optional(storedPush), pushed: list(positive, 0, limits.maxPushConcurrency) }),
 );

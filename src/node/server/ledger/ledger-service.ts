@@ -1,4 +1,6 @@
+import { unreachable } from "../../../core/kernel/assert.ts";
 import { toHex } from "../../../core/kernel/portable.ts";
+import type { RequestResult } from "../../../core/ledger/ledger.ts";
 import type { MakeAdversary } from "../../../core/pbft/adversary.ts";
 import { ApiError } from "../../../api/errors.ts";
 import type { LedgerHost, LedgerTicket } from "../../engine/ledger/ledger-host.ts";
@@ -22,7 +24,6 @@ import { earlierEntry } from "./earlier-entry.ts";
 import type { OwnKeyClaim } from "./key-claim.ts";
 import type { OwnKeys } from "./own-keys.ts";
 import type { PastLedgers } from "./past-ledgers.ts";
-import { refusalError } from "./refusals.ts";
 import type { SigningPolicy } from "./silence.ts";
 import { LedgerTexts } from "./texts.ts";
 
@@ -263,4 +264,30 @@ export class LedgerService {
     }
     return proof;
   }
+}
+
+/** The error for a request that became no entry. */
+function refusalError(reason: Extract<RequestResult, { type: "refused" }>["reason"]): ApiError {
+  switch (reason) {
+    case "stale_timestamp":
+      return new ApiError("stale_timestamp");
+    case "too_many_clients":
+      return new ApiError("limit", { details: { limit: "maxNodeClients" } });
+    case "too_many_sets":
+      return new ApiError("limit", { details: { limit: "maxValidatorSets" } });
+    case "not_signing":
+      return new ApiError("cannot_sign", { message: "This node has stopped signing. The request had no effect." });
+    case "other_set":
+      return badChange("It does not name the present validator set: it was made before, or another one came first.");
+    case "used_key":
+      return badChange("It gives a node a key that a validator has had before.");
+    case "same_set":
+      return badChange("It lists the present validators and keys.");
+    default:
+      return unreachable(reason);
+  }
+}
+
+function badChange(why: string): ApiError {
+  return new ApiError("bad_request", { message: `The change had no effect. ${why}` });
 }

@@ -1,5 +1,7 @@
 /** Loads a data directory: its snapshots, its log and its apply journal. */
+import { scanStore, SnapshotStore } from "../../../core/wal/snapshot-store.ts";
 import type { SnapshotPorts } from "../../engine/snapshots/group-snapshots.ts";
+import { SnapshotQueue } from "../../engine/snapshots/snapshot-queue.ts";
 import { SyncTimes } from "../../engine/sync-times.ts";
 import { ApplyJournalFile } from "../../io/disk/apply-journal-file.ts";
 import { type DataDirectory, refuseDirectory } from "../../io/disk/data-directory.ts";
@@ -7,14 +9,17 @@ import { StartError } from "../../../core/kernel/start-error.ts";
 import type { Configuration } from "../../../core/raft/types.ts";
 import { SnapshotFormatError } from "../../../core/wal/errors.ts";
 import type { SegmentedLog } from "../../../core/wal/log.ts";
-import { groupsOf } from "../cluster/group-kinds.ts";
+import { SnapshotDirectory } from "../../io/disk/snapshot-directory.ts";
+import { SqliteCheckpoints } from "../../io/sqlite/checkpoints.ts";
+import { groupsOf, openCheckpoints } from "../cluster/group-kinds.ts";
 import type { NodeConfiguration } from "../configuration.ts";
 import { budgetBytesOf } from "../memory/limit.ts";
 import type { Logger, OnClose } from "../running-node.ts";
+import { WorkerSnapshotMaker } from "../snapshots/worker-snapshot-maker.ts";
 import { commit, version } from "../version.ts";
 import { openNodeLog } from "./open-node-log.ts";
-import { openSnapshots } from "./open-snapshots.ts";
 import type { StartProgress } from "./start-progress.ts";
+import { runWithPauses } from "./starting.ts";
 
 /** What each step of a start needs. */
 export interface Opening {
@@ -77,4 +82,38 @@ export function openJournal({ directory, log, onClose }: Opening): ApplyJournalF
   const journal = new ApplyJournalFile(directory.path, { program, onError });
   onClose(() => journal.close());
   return journal;
+}
+
+/**
+ * Opens the snapshot store and verifies the snapshots in use. `verifyPages` later verifies the older pages of large ones.
+ *
+ * @param opened registers a cleanup function
+ * @param log receives a warning for each damaged file
+ * @param signal aborts loading
+ * @param budgetBytes the node's memory budget
+ * @throws {SnapshotFormatError} or a system error
+ */
+async function openSnapshots(
+  { logDirectory, snapshotDirectory }: DataDirectory,
+  opened: (close: () => Promise<void>) => void,
+  log: Logger,
+  signal: AbortSignal | undefined,
+  budgetBytes?: number,
+): Promise<SnapshotPorts> {
+  const files = new SnapshotDirectory(snapshotDirectory);
+  opened(() => files.close());
+  files.sweep();
+  const checkpoints = openCheckpoints(new SqliteCheckpoints(snapshotDirectory));
+  opened(async () => checkpoints.close());
+  const pathOf = (name: string): string => `${snapshotDirectory}/${name}`;
+  const found = await runWithPauses(scanStore(files, pathOf, checkpoints), signal);
+  const store = new SnapshotStore(files, pathOf, checkpoints, found);
+  for (const group of store.recovered.keys()) {
+    for (const file of store.damaged(group)) {
+      log.warn({ group, file }, "a snapshot is damaged: using the previous one, or one from another node");
+    }
+  }
+  const maker = new WorkerSnapshotMaker({ logDirectory, snapshotDirectory, files, budgetBytes });
+  opened(() => maker.close());
+  return { store, maker: new SnapshotQueue(maker) };
 }

@@ -1,7 +1,7 @@
+import { NO_BOUNDS, type QueueBounds } from "../../../../core/queue/bounds.ts";
 import { type ChangeOptions, QueueError } from "../backend.ts";
 import type { Effect, RedisArgument } from "../../../io/redis/connection.ts";
 import type { RedisRouter } from "../../../io/redis/router.ts";
-import { DefaultBounds } from "./default-bounds.ts";
 import { type QueueFunction, queueFunctions } from "./functions.ts";
 import type { RedisKeys } from "./keys.ts";
 import { type BasicCommand, fingerprint } from "../../../../core/queue/commands.ts";
@@ -115,4 +115,40 @@ function explained(error: unknown): unknown {
   if (code === "MISMATCH") return refusal({ type: "error", code: "request_id_reused" });
   if (code === "REUSED") return refusal({ type: "error", code: "idempotency_key_reused" });
   return error;
+}
+
+/**
+ * The bounds of the queues that have none of their own. They lie outside every queue's hash tag, where no script can read
+ * them. So each node keeps a copy and passes it to the scripts.
+ */
+class DefaultBounds {
+  private known: QueueBounds = NO_BOUNDS;
+
+  constructor(
+    private readonly router: RedisRouter,
+    private readonly keys: RedisKeys,
+  ) {}
+
+  /** The last arguments of a script that includes bounds.lua. */
+  get inputs(): readonly number[] {
+    return [this.known.maxMessages, this.known.maxBytes];
+  }
+
+  async read(): Promise<QueueBounds> {
+    const [messages, bytes] = await this.router.query(this.keys.defaultBounds, (redis, key) =>
+      redis.hmget(key, "maxMessages", "maxBytes"),
+    );
+    return (this.known = { maxMessages: Number(messages ?? 0), maxBytes: Number(bytes ?? 0) });
+  }
+
+  /** Never rejects: the copy stays as it is until the next call. */
+  async refresh(): Promise<void> {
+    if (this.router.isUsable(this.keys.defaultBounds)) await this.read().catch(() => {});
+  }
+
+  async write(changes: Partial<QueueBounds>): Promise<void> {
+    if (Object.keys(changes).length === 0) return;
+    await this.router.query(this.keys.defaultBounds, (redis, key) => redis.hset(key, changes), "kept");
+    await this.refresh();
+  }
 }

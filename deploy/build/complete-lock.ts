@@ -13,6 +13,7 @@ interface LockedPackage {
   readonly os?: readonly string[];
   readonly cpu?: readonly string[];
   readonly libc?: readonly string[];
+  engines?: object;
   readonly optional?: boolean;
   readonly dev?: boolean;
   readonly optionalDependencies?: Readonly<Record<string, string>>;
@@ -36,6 +37,10 @@ for (const parent of Object.values(lock.packages)) {
     };
     added += 1;
   }
+}
+// npm leaves out an optional package whose `engines` exclude the running Node. Bun runs the bundler, so any Node will do.
+for (const [key, locked] of Object.entries(lock.packages)) {
+  if (key.startsWith("node_modules/@rolldown/binding-")) delete locked.engines;
 }
 const sorted = Object.entries(lock.packages).sort(([a], [b]) => a.localeCompare(b, "en"));
 writeFileSync(path, `${JSON.stringify({ ...lock, packages: Object.fromEntries(sorted) }, null, 2)}\n`);

@@ -12,6 +12,7 @@ import type { Shape } from "../../src/library/client/inputs.ts";
 import type { JsonPlaces } from "../../src/library/client/json.ts";
 import type { Route } from "../../src/library/client/transport.ts";
 import { limits } from "../../src/core/kernel/limits.ts";
+import { libraryLimits } from "../../src/library/limits.ts";
 import { root } from "./command.ts";
 import { QUEUE_SETTINGS } from "../../src/core/queue/queue-settings.ts";
 
@@ -69,8 +70,11 @@ function shapeOf(schema: Schema): Shape {
 function limitsFile(): string {
   const paths = new Bun.Glob("**/*.ts").scanSync({ cwd: join(root, "src/library/client"), absolute: true });
   const used = new Set([...paths].flatMap((path) => readFileSync(path, "utf8").match(/(?<=\blimits\.)\w+/g) ?? []));
-  const lines = Object.entries(limits).flatMap(([name, value]) => (used.has(name) ? [`  ${name}: ${value},\n`] : []));
-  const head = "// Generated from src/core/kernel/limits.ts by `npm run openapi`. Do not edit.";
+  const lines = Object.entries({ ...limits, ...libraryLimits }).flatMap(([name, value]) =>
+    used.has(name) ? [`  ${name}: ${value},\n`] : [],
+  );
+  const head =
+    "// Generated from src/core/kernel/limits.ts and src/library/limits.ts by `npm run openapi`. Do not edit.";
   const counts = QUEUE_SETTINGS.flatMap(({ name, unit }) => (unit === "count" ? [`  "${name}",\n`] : []));
   const settings = `/** The queue settings that are not durations. */\n// oxfmt-ignore\nexport const countSettings: readonly string[] = [\n${counts.join("")}];\n`;
   return `${head}\nexport const limits = {\n${lines.join("")}};\n\n${settings}`;
@@ -79,11 +83,11 @@ function limitsFile(): string {
 function pythonLimitsFile(): string {
   const paths = new Bun.Glob("*.py").scanSync({ cwd: join(root, "src/python/mufakat"), absolute: true });
   const used = new Set([...paths].flatMap((path) => readFileSync(path, "utf8").match(/(?<=\blimits\.)\w+/g) ?? []));
-  const lines = Object.entries(limits).flatMap(([name, value]) => {
+  const lines = Object.entries({ ...limits, ...libraryLimits }).flatMap(([name, value]) => {
     const constant = name.replaceAll(/[A-Z]/g, "_$&").toUpperCase();
     return used.has(constant) ? [`${constant} = ${value}\n`] : [];
   });
-  return `"""Generated from src/core/kernel/limits.ts by \`npm run openapi\`. Do not edit."""\n\n${lines.join("")}`;
+  return `"""Generated from src/core/kernel/limits.ts and src/library/limits.ts by \`npm run openapi\`. Do not edit."""\n\n${lines.join("")}`;
 }
 
 function operationFiles(): Map<string, string> {

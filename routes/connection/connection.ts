@@ -3,6 +3,7 @@ import { ApiError } from "../../src/api/errors.ts";
 import { shownName } from "../../src/api/names.ts";
 import { limits } from "../../src/core/kernel/limits.ts";
 import { utf8Length } from "../../src/core/kernel/utf8.ts";
+import { nodeLimits } from "../../src/node/limits.ts";
 import type { FairPool } from "../../src/node/server/access/addresses.ts";
 import { overLimit } from "../../src/node/server/access/refusals.ts";
 import type { TokenShare } from "../../src/node/server/access/token-share.ts";
@@ -33,7 +34,7 @@ export interface ConnectionHost {
   leave(outbox: Outbox): void;
 }
 
-const UNRESERVED_CALLS = limits.maxConnectionRequests * 0.9;
+const UNRESERVED_CALLS = nodeLimits.maxConnectionRequests * 0.9;
 /** The close codes of a client that has left on purpose: normal, going away, and no code. */
 const CLEAN: ReadonlySet<number> = new Set([1000, 1001, 1005]);
 /** A stopping node takes a request that is unanswered for this long for a waiting one. */
@@ -84,12 +85,12 @@ export class Connection implements SocketHandler, CallHost, FrameTarget {
       socket,
       {
         written: (call) => this.calls.delete(call),
-        paused: () => this.setTimer(limits.maxStallMs, slowReader),
+        paused: () => this.setTimer(nodeLimits.maxStallMs, slowReader),
         dropped: slowReader,
       },
       host.beforeFlush,
     );
-    this.setTimer(limits.helloTimeoutMs, () =>
+    this.setTimer(nodeLimits.helloTimeoutMs, () =>
       this.reject(
         closeCodes.noHello,
         this.state === "greeting" ? "the client must speak first" : "the token was not verified in time",
@@ -120,7 +121,7 @@ export class Connection implements SocketHandler, CallHost, FrameTarget {
     } catch (error) {
       this.rejectFor(error);
     }
-    if (this.withdrawn.size > limits.maxConnectionRequests) this.throttle?.flush();
+    if (this.withdrawn.size > nodeLimits.maxConnectionRequests) this.throttle?.flush();
   }
 
   wasUnread(ms: number): void {
@@ -242,7 +243,7 @@ export class Connection implements SocketHandler, CallHost, FrameTarget {
 
   /** The gate already refuses new requests and ends waits. Others get their replies, such as the revocation itself. */
   private async expel(refusal: ApiError): Promise<void> {
-    await this.whileCallsRemain(limits.revocationWaitMs + FINISH_MS);
+    await this.whileCallsRemain(nodeLimits.revocationWaitMs + FINISH_MS);
     this.refuse(refusal);
   }
 
@@ -260,10 +261,10 @@ export class Connection implements SocketHandler, CallHost, FrameTarget {
     this.heldBack.push(frame);
     this.dispatcher.intake?.hold(frame.length);
     this.heldBackLength += Math.max(1, utf8Length(frame));
-    if (this.heldBackLength <= limits.maxHelloBytes) return;
+    if (this.heldBackLength <= nodeLimits.maxHelloBytes) return;
     throw new ProtocolError(
       closeCodes.tooLarge,
-      `a client may send ${limits.maxHelloBytes} bytes before the welcome`,
+      `a client may send ${nodeLimits.maxHelloBytes} bytes before the welcome`,
       "maxHelloBytes",
     );
   }
@@ -294,7 +295,8 @@ export class Connection implements SocketHandler, CallHost, FrameTarget {
         "maxTokenHeldBackBytes",
       );
     }
-    if (this.heldBackLength <= limits.maxHeldBackBytes && this.heldBack.length <= limits.maxConnectionRequests) return;
+    if (this.heldBackLength <= nodeLimits.maxHeldBackBytes && this.heldBack.length <= nodeLimits.maxConnectionRequests)
+      return;
     throw new ProtocolError(
       closeCodes.limit,
       "the client keeps sending but does not read its replies",
@@ -341,7 +343,7 @@ export class Connection implements SocketHandler, CallHost, FrameTarget {
     if (refusal !== undefined) throw refusal;
     if (!isCrowded) return;
     const hasReserve =
-      this.calls.size <= limits.maxConnectionRequests && this.dispatcher.hasRoomFor(endpoint.operation);
+      this.calls.size <= nodeLimits.maxConnectionRequests && this.dispatcher.hasRoomFor(endpoint.operation);
     if (hasReserve && endpoint.operation.reserved !== undefined) return;
     const message = `This connection already has ${UNRESERVED_CALLS} requests under way: wait for replies.`;
     throw new ApiError("limit", { message, details: { limit: "maxConnectionRequests" } });

@@ -4,7 +4,7 @@ import { upgradeConnection } from "../../src/api/documents.ts";
 import { ApiError } from "../../src/api/errors.ts";
 import { printJsonText } from "../../src/api/json-text.ts";
 import type { Operation } from "../../src/api/operation.ts";
-import { limits } from "../../src/core/kernel/limits.ts";
+import { nodeLimits } from "../../src/node/limits.ts";
 import { FairPool } from "../../src/node/server/access/addresses.ts";
 import { overLimit } from "../../src/node/server/access/refusals.ts";
 import type { CacheApi } from "../../src/node/server/cache/cache-api.ts";
@@ -27,8 +27,8 @@ const ANNOUNCE_MS = 250;
 /** Serves the upgrade. Like every route, it checks `Host` and `Origin` first (rule Q4). */
 export function connectionRouter(front: Front, connections: Connections): Router {
   const upgrade = documentRoute("/connect", upgradeConnection, async (_, { request, controls }) => {
-    if (front.dispatcher.statistics.connections >= limits.maxConnections) {
-      const message = `This node already has ${limits.maxConnections} connections: use one client per process.`;
+    if (front.dispatcher.statistics.connections >= nodeLimits.maxConnections) {
+      const message = `This node already has ${nodeLimits.maxConnections} connections: use one client per process.`;
       throw new ApiError("limit", { message, details: { limit: "maxConnections" } });
     }
     const offered = (request.headers.get("sec-websocket-protocol") ?? "").split(",").map((name) => name.trim());
@@ -53,7 +53,7 @@ interface ConnectionsOptions extends Partial<Pick<ConnectionHost, "beforeFlush">
 export class Connections implements ConnectionHost {
   readonly endpoints: ReadonlyMap<string, CallEndpoint>;
   readonly unknown: CallEndpoint;
-  readonly greeting: FairPool<Connection> = new FairPool(limits.maxGreetingConnections);
+  readonly greeting: FairPool<Connection> = new FairPool(nodeLimits.maxGreetingConnections);
   readonly beforeFlush: ConnectionHost["beforeFlush"];
   private readonly listeners = new Set<Outbox>();
   private announced = "";

@@ -5,6 +5,7 @@ import { elementsOf, type JsonBytes, memberOf, ParsedString } from "../../src/ap
 import type { Payload } from "../../src/api/operation.ts";
 import { limits } from "../../src/core/kernel/limits.ts";
 import { utf8Length } from "../../src/core/kernel/utf8.ts";
+import { nodeLimits } from "../../src/node/limits.ts";
 import { isObject, type RawInput } from "../../src/node/server/dispatch/validate.ts";
 import type { ClientLimit } from "../../src/node/server/telemetry/http-statistics.ts";
 import { TextError } from "../../src/api/text/decode.ts";
@@ -28,10 +29,10 @@ export type WireRequest = readonly [id: number, name: string, input?: unknown, o
 
 /** @throws {ProtocolError} */
 export function readHello(text: string): z.output<typeof Hello> {
-  if (text.length > limits.maxHelloBytes || utf8Length(text) > limits.maxHelloBytes) {
+  if (text.length > nodeLimits.maxHelloBytes || utf8Length(text) > nodeLimits.maxHelloBytes) {
     throw new ProtocolError(
       closeCodes.tooLarge,
-      `the first frame must be at most ${limits.maxHelloBytes} bytes`,
+      `the first frame must be at most ${nodeLimits.maxHelloBytes} bytes`,
       "maxHelloBytes",
     );
   }
@@ -54,10 +55,10 @@ export class RequestFrame {
     if (!Array.isArray(requests) || !requests.every(isRequest)) {
       throw new ProtocolError(closeCodes.malformed, "a frame must be a list of [id, operation, input, options]");
     }
-    if (requests.length > limits.maxConnectionRequests) {
+    if (requests.length > nodeLimits.maxConnectionRequests) {
       throw new ProtocolError(
         closeCodes.tooLarge,
-        `a frame may have ${limits.maxConnectionRequests} requests`,
+        `a frame may have ${nodeLimits.maxConnectionRequests} requests`,
         "maxConnectionRequests",
       );
     }
@@ -116,8 +117,11 @@ function decodeContent(field: string, value: unknown): unknown {
     throw badField(field, 'must be {"type": …, "base64": …} with padded base64');
   }
   // HTTP readers get the type as a header.
-  if (typeof type !== "string" || !/^[!-~][ -~]*$/.test(type) || type.length > limits.maxContentTypeBytes) {
-    throw badField(`${field}.type`, `must be a content type of 1 to ${limits.maxContentTypeBytes} ASCII characters`);
+  if (typeof type !== "string" || !/^[!-~][ -~]*$/.test(type) || type.length > nodeLimits.maxContentTypeBytes) {
+    throw badField(
+      `${field}.type`,
+      `must be a content type of 1 to ${nodeLimits.maxContentTypeBytes} ASCII characters`,
+    );
   }
   if (bytes.length > limits.maxBodyBytes) throw tooLarge();
   return checkedContent(new Uint8Array(bytes), type);

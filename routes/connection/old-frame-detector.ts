@@ -1,4 +1,4 @@
-import { limits } from "../../src/core/kernel/limits.ts";
+import { nodeLimits } from "../../src/node/limits.ts";
 import { type Absences, WAITED_MS } from "../../src/node/server/dispatch/absences.ts";
 import { type Resolvers, withResolvers } from "../../src/node/server/promises.ts";
 import type { ClientSocket } from "../../src/node/server/request-controls.ts";
@@ -110,7 +110,7 @@ export class OldFrameDetector {
       ...withResolvers<void>(),
       pingedAtMs: [],
       calls: [],
-      timer: setTimeout(giveUp, limits.maxPauseMs),
+      timer: setTimeout(giveUp, nodeLimits.maxPauseMs),
     };
     this.onProbe(true);
     this.pingFor(this.probe);
@@ -128,7 +128,7 @@ export class OldFrameDetector {
   private onProbePong(probe: Probe): void {
     const nowMs = this.absences.look();
     const agesMs = probe.pingedAtMs.map((atMs) => nowMs - atMs);
-    const hasTime = agesMs.length < MAX_PROBE_PINGS && Math.max(...agesMs) < limits.maxPauseMs / 2;
+    const hasTime = agesMs.length < MAX_PROBE_PINGS && Math.max(...agesMs) < nodeLimits.maxPauseMs / 2;
     if (hasTime && Math.min(...agesMs) >= WAITED_MS) this.pingFor(probe);
     else this.endProbe();
   }

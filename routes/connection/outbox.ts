@@ -1,5 +1,5 @@
 import { WAITING } from "../../src/api/connection.ts";
-import { limits } from "../../src/core/kernel/limits.ts";
+import { nodeLimits } from "../../src/node/limits.ts";
 import type { ClientSocket } from "../../src/node/server/request-controls.ts";
 import type { Call } from "./call.ts";
 
@@ -82,7 +82,7 @@ export class Outbox {
       let count = 0;
       for (const reply of this.replies) {
         next ??= printReply(reply);
-        if (count > 0 && frame.length + next.length + 2 > limits.maxReplyFrameLength) break;
+        if (count > 0 && frame.length + next.length + 2 > nodeLimits.maxReplyFrameLength) break;
         frame += (count++ === 0 ? "[" : ",") + next;
         next = undefined;
       }

@@ -1,11 +1,11 @@
-import { limits } from "../../src/core/kernel/limits.ts";
+import { nodeLimits } from "../../src/node/limits.ts";
 import { type Intake, MAX_INSPECTED_BYTES } from "../../src/node/server/memory/intake.ts";
 import type { ClientSocket } from "../../src/node/server/request-controls.ts";
 
 /** The total length of the waiting frames that start in one turn. It is about one read of the socket. */
 const TURN_LENGTH = 512 * 1024;
 /** A connection with fewer bytes than this in progress may send small frames without waiting behind heavy producers. */
-const LIGHT_BYTES = 4 * limits.smallRequestBytes;
+const LIGHT_BYTES = 4 * nodeLimits.smallRequestBytes;
 /** If no frame has had to wait for this long, the socket has no backlog in which a renewal could be stuck. */
 const CAUGHT_UP_MS = 20;
 /**
@@ -103,13 +103,13 @@ export class Throttle {
   }
 
   private mustWait(frame: string): boolean {
-    if (frame.length <= limits.smallRequestBytes && this.workBytes < LIGHT_BYTES) return false;
+    if (frame.length <= nodeLimits.smallRequestBytes && this.workBytes < LIGHT_BYTES) return false;
     return frame.length > MAX_INSPECTED_BYTES || this.target.stores(frame);
   }
 
   private wait(): void {
     const nowMs = performance.now();
-    if (nowMs - this.resumedAtMs >= CAUGHT_UP_MS) this.pauseEndsAtMs = nowMs + limits.maxPauseMs;
+    if (nowMs - this.resumedAtMs >= CAUGHT_UP_MS) this.pauseEndsAtMs = nowMs + nodeLimits.maxPauseMs;
     this.isWaiting = true;
     this.isCatchingUp = nowMs < this.catchesUpUntilMs;
     this.updateSocket();
@@ -136,7 +136,7 @@ export class Throttle {
     this.resumedAtMs = performance.now();
     if (!hasRoom && !this.isCatchingUp) {
       this.catchesUpUntilMs = this.resumedAtMs + CATCH_UP_MS;
-      this.pauseEndsAtMs = this.catchesUpUntilMs + limits.maxPauseMs;
+      this.pauseEndsAtMs = this.catchesUpUntilMs + nodeLimits.maxPauseMs;
     }
     for (const frame of frames) this.intake.free(frame.length);
     this.updateSocket();

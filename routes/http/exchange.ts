@@ -7,6 +7,7 @@ import { assert } from "../../src/core/kernel/assert.ts";
 import { type CancelSignal, Interrupt, type Sender } from "../../src/core/kernel/interrupt.ts";
 import { limits } from "../../src/core/kernel/limits.ts";
 import { utf8Length } from "../../src/core/kernel/utf8.ts";
+import { nodeLimits } from "../../src/node/limits.ts";
 import type { Absences } from "../../src/node/server/dispatch/absences.ts";
 import type { Requester, Run } from "../../src/node/server/dispatch/handler.ts";
 import type { Dispatcher } from "../../src/node/server/dispatch/dispatcher.ts";
@@ -209,7 +210,7 @@ export class HttpExchange implements Exchange<Response> {
   protected countedBody(maxBytes: number, isUnverified: boolean): Promise<Uint8Array> {
     const { request, endpoint } = this;
     const { intake } = endpoint.front.dispatcher;
-    const isSmall = Number(request.headers.get("content-length") ?? Infinity) <= limits.smallRequestBytes;
+    const isSmall = Number(request.headers.get("content-length") ?? Infinity) <= nodeLimits.smallRequestBytes;
     if (isSmall || intake === undefined) return bodyBytes(request, maxBytes);
     this.upload = new Upload(intake, endpoint.operation, isUnverified);
     return this.upload.read(request, maxBytes);

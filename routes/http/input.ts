@@ -2,6 +2,7 @@ import { Content, isJsonType } from "../../src/api/cache/content.ts";
 import { ApiError, badField } from "../../src/api/errors.ts";
 import { elementsOf, type JsonBytes, JsonText, memberOf, type ParsedJson, parseJson } from "../../src/api/json-text.ts";
 import type { Payload } from "../../src/api/operation.ts";
+import { nodeLimits } from "../../src/node/limits.ts";
 import { isObject, type RawInput } from "../../src/node/server/dispatch/validate.ts";
 import { limits } from "../../src/core/kernel/limits.ts";
 import { TextError, withoutMark } from "../../src/api/text/decode.ts";
@@ -133,8 +134,8 @@ export function bodyFields(bytes: Uint8Array, kept?: Member): RawInput {
 async function readContent(source: BodySource): Promise<Content> {
   const { request } = source;
   const type = request.headers.get("content-type") ?? "application/octet-stream";
-  if (type.length > limits.maxContentTypeBytes) {
-    throw badHeader("Content-Type", `must be at most ${limits.maxContentTypeBytes} bytes`);
+  if (type.length > nodeLimits.maxContentTypeBytes) {
+    throw badHeader("Content-Type", `must be at most ${nodeLimits.maxContentTypeBytes} bytes`);
   }
   // The encoding is not stored, so compressed bytes would later be served as if they were uncompressed.
   if (!/^(identity)?$/i.test(request.headers.get("content-encoding") ?? "")) {

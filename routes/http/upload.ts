@@ -1,6 +1,6 @@
 import { ApiError } from "../../src/api/errors.ts";
 import type { Operation } from "../../src/api/operation.ts";
-import { limits } from "../../src/core/kernel/limits.ts";
+import { nodeLimits } from "../../src/node/limits.ts";
 import { type Intake, MAX_INSPECTED_BYTES } from "../../src/node/server/memory/intake.ts";
 import { withResolvers } from "../../src/node/server/promises.ts";
 import { bodyBytes } from "./input.ts";
@@ -34,7 +34,7 @@ export class Upload {
   async read(request: Request, maxBytes: number): Promise<Uint8Array> {
     try {
       const bytes = await this.receiveBody(request, maxBytes);
-      if (this.operation.stores === undefined || bytes.length <= limits.smallRequestBytes) return bytes;
+      if (this.operation.stores === undefined || bytes.length <= nodeLimits.smallRequestBytes) return bytes;
       if (this.intake.hasRoom) this.begin(bytes.length);
       else if (this.stores(bytes)) {
         // The body may have used the reserve for requests that store nothing. It does store data, so it must not wait
@@ -79,7 +79,7 @@ export class Upload {
       reject(intake.refusal());
     };
     const hold = (size: number): void => {
-      if (size <= limits.smallRequestBytes) return;
+      if (size <= nodeLimits.smallRequestBytes) return;
       const share = (this.surelyStores(size) ? 1 : RESERVED_SHARE) * (this.isUnverified ? UNVERIFIED_SHARE : 1);
       const moreBytes = size - this.heldBytes;
       if (isAborted || !intake.tryHold(moreBytes, share)) throw intake.refusal();
@@ -99,7 +99,7 @@ export class Upload {
         if (!hasRoom) return reject(this.intake.refusal());
         this.begin(bytes);
         resolve();
-      }, limits.maxIntakeWaitMs);
+      }, nodeLimits.maxIntakeWaitMs);
     });
   }
 

@@ -8,6 +8,7 @@ import { readOptions, withOwnMembers } from "../library/client/options.ts";
 import { isPromise, readHook, readNumber, wrongValue } from "../library/client/values.ts";
 import { formatHostPort } from "../api/text/addresses.ts";
 import { limits } from "../core/kernel/limits.ts";
+import { libraryLimits } from "../library/limits.ts";
 import { MemoryClock } from "./memory-clock.ts";
 import { memoryEndpoints, type PushFetch } from "./memory-endpoints.ts";
 import { ADDRESS, type MemoryNode, startMemoryNode } from "./memory-node.ts";
@@ -139,7 +140,7 @@ export function memoryCluster(options?: MemoryClusterOptions): MemoryCluster {
       now: () => clock.wallMs(),
       async advance(ms: number) {
         checkOpen();
-        await advance(clock, node, handlers, inRange("ms", readNumber(ms, "ms"), 0, limits.maxAdvanceMs));
+        await advance(clock, node, handlers, inRange("ms", readNumber(ms, "ms"), 0, libraryLimits.maxAdvanceMs));
       },
       async idle(given?: IdleOptions) {
         const { timeoutMs = DEFAULT_IDLE_MS } = readOptions("idle", given, { timeoutMs: readNumber });

@@ -7,6 +7,7 @@ import type { GroupLog } from "../core/raft/storage.ts";
 import type { Entry, GroupId } from "../core/raft/types.ts";
 import type { LogRecord, LogRoom, WriteAheadLog } from "../core/wal/records.ts";
 import { SnapshotStore } from "../core/wal/snapshot-store.ts";
+import { nodeLimits } from "../node/limits.ts";
 
 /** Keeps every entry. A sole voter never truncates its log, and only a restart would read the other records. */
 export class MemoryLog implements WriteAheadLog {
@@ -41,7 +42,12 @@ export class MemoryLog implements WriteAheadLog {
 }
 
 /** With these limits a snapshot is never due. */
-export const snapshotLimits = { ...limits, snapshotEveryEntries: Infinity, snapshotEveryBytes: Infinity };
+export const snapshotLimits = {
+  ...limits,
+  ...nodeLimits,
+  snapshotEveryEntries: Infinity,
+  snapshotEveryBytes: Infinity,
+};
 
 export function emptySnapshots(): SnapshotPorts {
   const reads = { list: () => [], size: noSnapshots, read: noSnapshots };

@@ -11,6 +11,7 @@ import { codeOnly, projectRoot, type SourceFile, sourceFiles } from "../support/
 /** The other parts that each part may import. `sim` hosts the engine as `server` does. */
 const allowed: Readonly<Record<string, readonly string[]>> = {
   kernel: [],
+  limits: [],
   raft: ["kernel"],
   wal: ["kernel", "raft"],
   machine: ["kernel"],
@@ -84,6 +85,8 @@ const shared: Record<string, readonly string[]> = {
   "src/core/queue/queue-settings.ts": ["api", "cli"],
   "src/core/raft/group-generation.ts": ["cli"],
   "src/core/wal/backup-error.ts": ["cli"],
+  "src/library/limits.ts": ["bullmq", "keyv", "next", "testing"],
+  "src/node/limits.ts": ["engine", "io", "server", "settings", "routes", "cli", "sim", "testing"],
 };
 
 /** `src/core/raft/log.ts` → `raft`; `src/main.ts` → `main`; `routes/app.ts` → `routes`. */
@@ -273,5 +276,12 @@ describe("package.json", () => {
     };
     const optional = Object.values(packages).flatMap((locked) => Object.keys(locked.optionalDependencies ?? {}));
     expect(optional.filter((name) => packages[`node_modules/${name}`] === undefined)).toEqual([]);
+  });
+
+  test("has a lock file that installs the bundler under every version of Node, because `npm ci` builds the library", () => {
+    const { packages } = JSON.parse(readFileSync(join(projectRoot, "package-lock.json"), "utf8"));
+    const bindings = Object.keys(packages).filter((path) => path.includes("@rolldown/binding-"));
+    expect(bindings).not.toBeEmpty();
+    expect(bindings.filter((path) => packages[path].engines !== undefined)).toEqual([]);
   });
 });

@@ -1,6 +1,6 @@
 import { type ErrorCode, errorCodes } from "../../../src/api/errors.ts";
 import { ownCodes } from "../../../src/cli/support/cli-error.ts";
-import { limits } from "../../../src/core/kernel/limits.ts";
+import { nodeLimits } from "../../../src/node/limits.ts";
 import { code, generatedFrom, table } from "./markdown.ts";
 
 /** The reference adds these explanations to the errors' default messages. */
@@ -11,7 +11,7 @@ const notes: Partial<Readonly<Record<ErrorCode, string>>> = {
   not_held: "The hold was released or has expired.",
   session_expired: "Open a new session and acquire again.",
   unknown_entry: "This node may not have executed it yet.",
-  deadlock: `Release a lock and retry. \`details.cycle\` lists the waits; above ${limits.maxShownWaits} it has the first and last ${limits.maxShownWaits / 2}, and \`cycle_length\` counts all.`,
+  deadlock: `Release a lock and retry. \`details.cycle\` lists the waits; above ${nodeLimits.maxShownWaits} it has the first and last ${nodeLimits.maxShownWaits / 2}, and \`cycle_length\` counts all.`,
   semaphore_limit: "Use the limit in `details`.",
   stale_token: "A newer grant exists. Stop: the lock was lost. The cache also returns it for a void fill token.",
   timestamp_reused: "For a client without a key, each node detects this separately.",

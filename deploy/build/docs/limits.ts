@@ -1,9 +1,11 @@
+import { libraryLimits } from "../../../src/library/limits.ts";
 import { peerTimings } from "../../../src/node/io/peer/options.ts";
 import { limits } from "../../../src/core/kernel/limits.ts";
+import { nodeLimits } from "../../../src/node/limits.ts";
 import { CLIENT_LIMITS } from "../../../src/node/server/telemetry/http-statistics.ts";
 import { code, generatedFrom, table } from "./markdown.ts";
 
-const values = { ...limits, handshakeTimeoutMs: peerTimings.handshakeTimeoutMs };
+const values = { ...limits, ...nodeLimits, ...libraryLimits, handshakeTimeoutMs: peerTimings.handshakeTimeoutMs };
 type Name = keyof typeof values;
 /** A row says what a limit applies to and what happens beyond it. It names a metric only if the usual one does not apply. */
 type Row = readonly [what: string, beyond: string, metric?: string];
@@ -16,7 +18,7 @@ const THROWS = "the call throws";
 const CUT = "the rest is left out";
 const OVERLOADED = 'mufakat_peer_refusals_total{reason="overloaded"}';
 
-/** The limits that a user can meet. The others in `limits` only shape the work inside a node. */
+/** The limits that a user can meet. The others only shape the work inside a node. */
 export const documentedLimits: Readonly<Record<string, Rows>> = {
   Requests: {
     maxBodyBytes: ["a body, and so a message or a cached value", `${TOO_LARGE}; above 16 MiB without a JSON body`],
@@ -335,7 +337,7 @@ function section([title, rows]: readonly [string, Rows]): string {
 export function limitsPage(): string {
   return `# Limits
 
-${generatedFrom("src/core/kernel/limits.ts and deploy/build/docs/limits.ts")}
+${generatedFrom("the files limits.ts in src, and deploy/build/docs/limits.ts")}
 
 These numbers are fixed. Only the cache's size and the memory budget are [settings](settings.md). A full cache evicts, and a value that
 is larger than the whole cache gets ${REFUSED}. So do publishes, ledger entries and new locks while a node is

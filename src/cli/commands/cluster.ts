@@ -4,9 +4,9 @@ import type { clusterStatus } from "../../api/cluster.ts";
 import { addNode } from "../../api/members.ts";
 import type { OperationOutput } from "../../api/operation.ts";
 import { isLoopback, readHostPort } from "../../api/text/addresses.ts";
-import { limits } from "../../core/kernel/limits.ts";
 import { StartError } from "../../core/kernel/start-error.ts";
 import { memberUrl } from "../../library/client/member-url.ts";
+import { nodeLimits } from "../../node/limits.ts";
 import type { NodeTarget } from "../../node/server/outgoing/node-client.ts";
 import { ANSWER_MS, chooseNode, firstNode } from "../support/cluster/choose-node.ts";
 import { CliError } from "../support/cli-error.ts";
@@ -68,7 +68,7 @@ const clusterRemoveCommand = clientCommand({
     const warning = await validatorWarning(target, node, "remove", (doubt) => doubts.push(doubt));
     const removed = await repeatWhileBusy(
       () => submitChange(target, "cluster.remove", { node_id: node }),
-      context.flags.wait ? limits.maxRemovalWaitMs : 0,
+      context.flags.wait ? nodeLimits.maxRemovalWaitMs : 0,
       (reason) => context.process.stderr.write(plain`mufakat: still trying: ${reason}\n`),
     );
     context.process.stderr.write(warning);

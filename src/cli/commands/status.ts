@@ -1,6 +1,7 @@
 import Table from "cli-table3";
 import { firstTermOf, generationOf } from "../../core/raft/group-generation.ts";
 import { limits } from "../../core/kernel/limits.ts";
+import { nodeLimits } from "../../node/limits.ts";
 import { CliError } from "../support/cli-error.ts";
 import { type ClusterStatus, START_ADVICE } from "../support/cluster/cluster-client.ts";
 import { queryLedgers } from "../support/cluster/find-ledger.ts";
@@ -85,7 +86,7 @@ export const statusCommand = clientCommand({
     timeout: optionalFlag(
       `Time limit of --wait-for (default ${DEFAULT_WAIT_MS / 1000})`,
       "SECONDS",
-      secondsBetween("--timeout", 0, limits.maxStatusWaitMs / 1000),
+      secondsBetween("--timeout", 0, nodeLimits.maxStatusWaitMs / 1000),
     ),
   },
   json:

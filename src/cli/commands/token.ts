@@ -7,6 +7,7 @@ import type { Output } from "../../library/client/operations.ts";
 import { limits } from "../../core/kernel/limits.ts";
 import type { AccessRole } from "../../core/control/roles.ts";
 import { StartError } from "../../core/kernel/start-error.ts";
+import { nodeLimits } from "../../node/limits.ts";
 import { TOKEN_FILE, writeFirstToken } from "../../node/server/access/first-token.ts";
 import { ACCESS_FILE } from "../../node/server/configuration.ts";
 import { writing } from "../../node/server/tls/key-directory.ts";
@@ -153,7 +154,7 @@ function revokedText({ id, unconfirmed }: Output<"tokens.revoke">): string {
   if (unconfirmed.length === 0) return plain`${id} is revoked on all nodes\n`;
   return (
     plain`${id} is revoked, but ${unconfirmed.join(", ")} did not confirm it.\n` +
-    `A node that is cut off accepts the token for at most ${limits.maxTokenStalenessMs / 1000} s, then only for status and metrics until it reconnects.\n`
+    `A node that is cut off accepts the token for at most ${nodeLimits.maxTokenStalenessMs / 1000} s, then only for status and metrics until it reconnects.\n`
   );
 }
 

@@ -3,7 +3,7 @@ import { warnOnce } from "../client/warnings.ts";
 import { JOB_STATES, type JobState, MAX_MS } from "../../core/jobs/fields.ts";
 import type { ListCursor, ListItem, ListSubject } from "../../core/jobs/listing-fields.ts";
 import type { AnswerOf, JobQuestion, QuestionOf } from "../../core/jobs/questions.ts";
-import { limits } from "../../core/kernel/limits.ts";
+import { libraryLimits } from "../limits.ts";
 import { isUnsupported, overLimit } from "./errors.ts";
 
 export type Ask = <Question extends JobQuestion>(question: Question) => Promise<AnswerOf<Question["type"]>>;
@@ -40,7 +40,8 @@ async function readByPlace(ask: Ask, queue: string, of: ListSubject, ranks: Rank
     }
     totals ??= page.totals;
     cursor = page.cursor;
-    if (cursor?.list === totals.length && ++catchUps > limits.maxCatchUpSteps) throw overLimit("maxCatchUpSteps");
+    if (cursor?.list === totals.length && ++catchUps > libraryLimits.maxCatchUpSteps)
+      throw overLimit("maxCatchUpSteps");
   } while (cursor !== undefined);
 
   const { start, end, ascending } = ranks;
@@ -102,7 +103,7 @@ export function toJobState(type: string): JobState | undefined {
   const state = type === "wait" ? "waiting" : JOB_STATES.find((known) => known === type);
   // BullMQ and its dashboards also ask for these two types.
   if (state === undefined && type !== "paused" && type !== "repeat") {
-    const shown = JSON.stringify(String(type).slice(0, limits.maxShownName));
+    const shown = JSON.stringify(String(type).slice(0, libraryLimits.maxShownName));
     warnOnce(`${shown} is not a job state, so it matches no job. Use one of ${JOB_STATES.join(", ")}.`);
   }
   return state;

@@ -1,5 +1,6 @@
 import { warnOnce } from "../client/warnings.ts";
 import { limits } from "../../core/kernel/limits.ts";
+import { libraryLimits } from "../limits.ts";
 
 /** A Worker's loop numbers its fetches: `WORKER_ID:0`, `WORKER_ID:1` and so on. */
 const LOOP_TOKEN = /^([\da-f-]{36}:)(0|[1-9]\d{0,13})$/;
@@ -57,7 +58,7 @@ export class Slots {
   fill(token: string): void {
     if (this.busy.has(token) || !LOOP_TOKEN.test(token)) return;
     // A program that fetches jobs itself may end them through other objects, which this one never hears of.
-    if (this.busy.size < limits.maxWorkerSlots) this.busy.add(token);
+    if (this.busy.size < libraryLimits.maxWorkerSlots) this.busy.add(token);
   }
 
   empty(token: string): void {

@@ -1,5 +1,5 @@
 import type { CacheNamespace } from "../client/namespace.ts";
-import { limits } from "../../core/kernel/limits.ts";
+import { libraryLimits } from "../limits.ts";
 
 /**
  * Removes the values that failed writes have left in a namespace. The application has replaced them, so they must not
@@ -31,7 +31,7 @@ export class OldValues {
   drop(key: string): void {
     const { deleting } = this;
     if (deleting.has(key)) return void deleting.set(key, true);
-    if (this.isClearing || deleting.size >= limits.maxDroppedKeyvValues) return void this.clear();
+    if (this.isClearing || deleting.size >= libraryLimits.maxDroppedKeyvValues) return void this.clear();
     void this.delete(key);
   }
 

@@ -8,6 +8,7 @@ import { PendingChanges } from "../client/namespace/pending-changes.ts";
 import { isWorkerd } from "../client/runtime.ts";
 import { failureWarning, warn, warnOnce } from "../client/warnings.ts";
 import { limits } from "../../core/kernel/limits.ts";
+import { libraryLimits } from "../limits.ts";
 import { OldValues } from "./old-values.ts";
 import type { KeyvStoreOptions } from "./options.ts";
 import { Turns } from "./turns.ts";
@@ -36,7 +37,7 @@ interface Opened {
  */
 const MAX_PAST_MS = 86_400_000;
 /** A call for many keys joins the line piece by piece, so that other calls get their turns in between. */
-const CHUNK = limits.maxRunningKeyvCalls;
+const CHUNK = libraryLimits.maxRunningKeyvCalls;
 /** Writes are slower than reads. And if as many ran at once, one slow moment would fail enough to clear the namespace. */
 const WRITE_TURNS = 4;
 const SHARED_STORE =

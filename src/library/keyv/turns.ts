@@ -1,5 +1,5 @@
 import type { MufakatError } from "../client/errors.ts";
-import { limits } from "../../core/kernel/limits.ts";
+import { libraryLimits } from "../limits.ts";
 
 /** A success cancels this share of a timeout. So rare timeouts never add up, but those of one hung node in seven do. */
 const SUCCESS_WEIGHT = 1 / 16;
@@ -29,8 +29,10 @@ export class Turns {
 
   private get hasRoom(): boolean {
     // One slow moment fails all running calls. More failures mean an outage, in which a line would add up the time limits.
-    const isDown = this.timeouts > limits.maxRunningKeyvCalls;
-    return this.running < limits.maxRunningKeyvCalls || isDown || this.waiting > limits.maxWaitingKeyvCalls;
+    const isDown = this.timeouts > libraryLimits.maxRunningKeyvCalls;
+    return (
+      this.running < libraryLimits.maxRunningKeyvCalls || isDown || this.waiting > libraryLimits.maxWaitingKeyvCalls
+    );
   }
 
   private async wait<Result>(call: () => Promise<Result>): Promise<Result> {
@@ -57,7 +59,7 @@ export class Turns {
 
   private end(turns: number, hasTimedOut: boolean): void {
     this.running -= turns;
-    if (this.running + this.waiting < limits.maxRunningKeyvCalls) this.timeouts = 0;
+    if (this.running + this.waiting < libraryLimits.maxRunningKeyvCalls) this.timeouts = 0;
     else this.timeouts = Math.max(0, this.timeouts + (hasTimedOut ? 1 : -SUCCESS_WEIGHT));
     this.wakeFirst();
   }

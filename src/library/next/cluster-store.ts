@@ -1,7 +1,7 @@
 import type { CacheNamespace, NamespaceReadOptions } from "../client/namespace.ts";
 import { PendingChanges } from "../client/namespace/pending-changes.ts";
 import { failureWarning } from "../client/warnings.ts";
-import { limits } from "../../core/kernel/limits.ts";
+import { libraryLimits } from "../limits.ts";
 import { PATH_TAG } from "./internals.ts";
 import { Invalidations } from "./invalidations.ts";
 import { pack, unpack } from "./packing.ts";
@@ -41,7 +41,7 @@ export class MarkHistory {
 
   add(mark: string, atMs: number): void {
     if (this.changes.at(-1)?.mark === mark) return;
-    if (this.changes.push({ atMs, mark }) > limits.maxRememberedMarks) this.changes.shift();
+    if (this.changes.push({ atMs, mark }) > libraryLimits.maxRememberedMarks) this.changes.shift();
   }
 
   /** @returns undefined if no mark is known from before the load */
@@ -90,7 +90,9 @@ export class ClusterStore implements Store {
 
   async invalidate(tags: readonly string[], isLazy: boolean): Promise<void> {
     if (isLazy)
-      await this.namespace.set(USES_LAZY, true, { ...this.open, ttlMs: limits.maxTaggedTtlMs }).catch(this.report);
+      await this.namespace
+        .set(USES_LAZY, true, { ...this.open, ttlMs: libraryLimits.maxTaggedTtlMs })
+        .catch(this.report);
     return this.invalidations.run(isLazy ? tags.map(lazyTag) : withAnyPath(tags));
   }
 
@@ -136,13 +138,13 @@ export class ClusterStore implements Store {
   private async store(key: string, { value, tags, isStale, expire = Infinity }: NewEntry, mark: string): Promise<void> {
     const { namespace } = this;
     const open = { ...this.open, timeoutMs: WRITE_MS };
-    const ttlMs = Math.min(Math.ceil(expire * 1000), limits.maxTaggedTtlMs);
+    const ttlMs = Math.min(Math.ceil(expire * 1000), libraryLimits.maxTaggedTtlMs);
     if (ttlMs < 1) return;
     // Without the stamps of its lazy tags, the entry would be stale at once. Nothing is packed during an outage.
     if (!(await this.mark(tags))) return;
     const text = pack(isStale ? null : value);
-    if (text.length > limits.maxNextEntryBytes)
-      throw new Error(`An entry has more than ${limits.maxNextEntryBytes} bytes.`);
+    if (text.length > libraryLimits.maxNextEntryBytes)
+      throw new Error(`An entry has more than ${libraryLimits.maxNextEntryBytes} bytes.`);
     // Do not send the parts of an entry that is already outdated.
     if (text.length > PART_LENGTH && !(await namespace.isCurrent(mark, { ...open, tags }))) return;
     await this.parts.write(key, text, { ...open, ttlMs }, (parts) => {

@@ -2,7 +2,7 @@ import { messageOf } from "../client/errors.ts";
 import type { CacheNamespace } from "../client/namespace.ts";
 import { readTags } from "../client/namespace/keys.ts";
 import { warn } from "../client/warnings.ts";
-import { limits } from "../../core/kernel/limits.ts";
+import { libraryLimits } from "../limits.ts";
 
 const RETRY_MS = 1_000;
 /** Covers the five seconds after which a write to a stalled node fails. */
@@ -49,7 +49,7 @@ export class Invalidations {
       await this.namespace.invalidate(tags, { timeoutMs });
     } catch (error) {
       for (const tag of tags) this.failed.add(tag);
-      this.mustClear ||= this.failed.size > limits.maxRetriedTags;
+      this.mustClear ||= this.failed.size > libraryLimits.maxRetriedTags;
       if (this.mustClear) this.failed.clear();
       throw error;
     } finally {

@@ -1,4 +1,4 @@
-import { limits } from "../../core/kernel/limits.ts";
+import { libraryLimits } from "../limits.ts";
 import { pack, unpack } from "./packing.ts";
 import { type Hit, type NewEntry, nowMs, type Store } from "./store.ts";
 
@@ -23,7 +23,7 @@ export class LocalStore implements Store {
     this.entries.set(key, text);
     this.length += text.length;
     for (const oldest of this.entries.keys()) {
-      if (this.length <= limits.maxNextEntryBytes) break;
+      if (this.length <= libraryLimits.maxNextEntryBytes) break;
       this.remove(oldest);
     }
   }

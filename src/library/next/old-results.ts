@@ -1,5 +1,5 @@
 // `unstable_cache` inherits no tags, so no age reaches it. docs/internals/next.md explains how it is dated instead.
-import { limits } from "../../core/kernel/limits.ts";
+import { libraryLimits } from "../limits.ts";
 import { type Age, NO_AGE, oldest } from "./ages.ts";
 import { finishedCalls, PATH_TAG, type Render, tagsOfCall } from "./internals.ts";
 import { sharedStore } from "./shared-store.ts";
@@ -27,7 +27,7 @@ export class OldResults {
   private readonly keys = new WeakMap<readonly string[], string>();
   private forgottenUntilMs = 0;
 
-  constructor(private readonly capacity: number = limits.maxRememberedMarks) {}
+  constructor(private readonly capacity: number = libraryLimits.maxRememberedMarks) {}
 
   /** @param servedMs for how long Next.js may go on giving the result to new requests */
   add({ kind, key, tags, age }: Result, servedMs = 0): void {

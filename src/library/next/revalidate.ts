@@ -1,4 +1,4 @@
-import { limits } from "../../core/kernel/limits.ts";
+import { libraryLimits } from "../limits.ts";
 import { sharedStore } from "./shared-store.ts";
 
 export interface Durations {
@@ -13,7 +13,7 @@ const started = new WeakMap<readonly string[], Promise<void>>();
 export async function revalidate(given: string | readonly string[], durations?: Durations): Promise<void> {
   const tags = typeof given === "string" ? [given] : given;
   // A stamp does not tell when it was made. So old entries are served only if they end before `expire` anyway.
-  const isLazy = durations !== undefined && (durations.expire ?? Infinity) * 1000 >= limits.maxTaggedTtlMs;
+  const isLazy = durations !== undefined && (durations.expire ?? Infinity) * 1000 >= libraryLimits.maxTaggedTtlMs;
   // A page lists its tags with commas between them, so a tag that contains one arrives in pieces.
   const pieces = [...new Set(tags.flatMap((tag) => [tag, ...tag.split(",")]))].filter(Boolean);
   const invalidation = started.get(tags) ?? sharedStore().invalidate(pieces, isLazy);

@@ -4,7 +4,7 @@ import { inRange, messageOf } from "../client/errors.ts";
 import { isServerRuntime } from "../client/runtime.ts";
 import { readNumber } from "../client/values.ts";
 import { failureWarning, warn } from "../client/warnings.ts";
-import { limits } from "../../core/kernel/limits.ts";
+import { libraryLimits } from "../limits.ts";
 import { ClusterStore } from "./cluster-store.ts";
 import { isLocal, variable } from "./internals.ts";
 import { LocalStore } from "./local-store.ts";
@@ -62,7 +62,7 @@ function openStore(): Store {
   if (isLocal()) return new LocalStore();
   const { urls, ...settings } = host.readVariables?.() ?? {};
   const name = "MUFAKAT_NEXT_NEAR_CACHE_MB";
-  const megabytes = inRange(name, readNumber(variable(name) ?? 0, name), 0, limits.maxNearCacheBytes / MIB);
+  const megabytes = inRange(name, readNumber(variable(name) ?? 0, name), 0, libraryLimits.maxNearCacheBytes / MIB);
   const cluster = connect(urls, {
     ...settings,
     // A server's Edge routes share its variables.

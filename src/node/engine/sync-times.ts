@@ -1,4 +1,4 @@
-import { limits } from "../../core/kernel/limits.ts";
+import { nodeLimits } from "../limits.ts";
 
 /** A median of fewer samples is not meaningful. */
 const LEAST_SAMPLES = 16;
@@ -13,11 +13,11 @@ export class SyncTimes {
 
   observe(durationMs: number): void {
     this.samplesUs[this.next] = Math.round(durationMs * 1000);
-    this.next = (this.next + 1) % limits.maxSyncSamples;
+    this.next = (this.next + 1) % nodeLimits.maxSyncSamples;
     this.fresh++;
   }
 
-  /** The median of the last {@link limits.maxSyncSamples} samples, or 0 if there are too few. */
+  /** The median of the last {@link nodeLimits.maxSyncSamples} samples, or 0 if there are too few. */
   get medianUs(): number {
     if (this.fresh > 0 && this.samplesUs.length >= LEAST_SAMPLES) {
       this.fresh = 0;

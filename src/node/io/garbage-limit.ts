@@ -1,5 +1,5 @@
 import { edenGC } from "bun:jsc";
-import { limits } from "../../core/kernel/limits.ts";
+import { nodeLimits } from "../limits.ts";
 
 const MIB = 2 ** 20;
 /** The growth of the process after which new objects are collected. */
@@ -37,7 +37,7 @@ export class GarbageLimit {
     private readonly collector: Collector,
     budgetBytes: number = Number.POSITIVE_INFINITY,
   ) {
-    const bytes = Math.max(budgetBytes, limits.minMemoryBytes);
+    const bytes = Math.max(budgetBytes, nodeLimits.minMemoryBytes);
     this.youngBytes = Math.min(YOUNG_BYTES, YOUNG_BUDGET_SHARE * bytes);
     this.minOldBytes = Math.min(MIN_OLD_BYTES, OLD_BUDGET_SHARE * bytes);
   }

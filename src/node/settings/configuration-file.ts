@@ -1,7 +1,7 @@
-import { limits } from "../../core/kernel/limits.ts";
 import { StartError } from "../../core/kernel/start-error.ts";
 import { decodeText, TextError } from "../../api/text/decode.ts";
 import { readFileWithin } from "../../api/text/read-file.ts";
+import { nodeLimits } from "../limits.ts";
 import { kebabCase, type SettingDefinition, type SettingDefinitions } from "./setting.ts";
 import { didYouMean } from "../../api/text/spelling.ts";
 import { type ConfigurationFile, type Setting, settingOf } from "./settings.ts";
@@ -36,7 +36,7 @@ export function readConfigurationFile({ text: path, source }: Setting, reader: F
 
 function readText(path: string, source: string): string {
   try {
-    return decodeText(readFileWithin(path, limits.maxSettingsFileBytes));
+    return decodeText(readFileWithin(path, nodeLimits.maxSettingsFileBytes));
   } catch (error) {
     if (error instanceof TextError) throw new StartError(`${source} names ${path}, which ${error.message}.`);
     throw error;

@@ -1,6 +1,7 @@
 /** Every setting of `serve` and `up`. After a change, run `npm run docs` for the reference and the example files. */
 import { FEATURE_LEVEL, LEDGER_LEVEL } from "../../core/kernel/feature-level.ts";
 import { limits } from "../../core/kernel/limits.ts";
+import { nodeLimits } from "../limits.ts";
 import {
   DEFAULT_CACHE,
   DEFAULT_CLUSTER_NAME,
@@ -242,7 +243,7 @@ export const nodeSettings = {
   cacheAbsentTtl: {
     type: "integer",
     placeholder: "SECONDS",
-    range: [0, limits.maxAbsentTtlMs / 1000],
+    range: [0, nodeLimits.maxAbsentTtlMs / 1000],
     default: 0,
     up: "flag",
     brief: "Seconds to remember that the origin has no value",
@@ -339,7 +340,7 @@ export const nodeSettings = {
   stopWait: {
     type: "integer",
     placeholder: "SECONDS",
-    range: [0, limits.maxStopWaitMs / 1000],
+    range: [0, nodeLimits.maxStopWaitMs / 1000],
     default: 0,
     brief: "Seconds to keep serving after SIGTERM while a stop would cost a majority",
     note: "SIGINT ends the wait. The supervisor must allow 15 seconds more before it kills the node.",

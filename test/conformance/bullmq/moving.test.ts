@@ -8,6 +8,7 @@ import { RedisStore } from "../../../src/library/bullmq/move/redis-store.ts";
 import type { MoveOptions, MoveReport } from "../../../src/library/bullmq/move/types.ts";
 import { limits } from "../../../src/core/kernel/limits.ts";
 import { Prng } from "../../../src/core/kernel/prng.ts";
+import { libraryLimits } from "../../../src/library/limits.ts";
 import { eventually } from "../../support/eventually.ts";
 import { addBacklog, addStartedFlow, namesIn, pictureOf } from "../../support/jobs/moving/backlog.ts";
 import { moveUntil } from "../../support/jobs/moving/interrupt.ts";
@@ -86,7 +87,7 @@ describeMoves("jobs", DIRECTIONS, () => {
   });
 
   test("keep their order across batches, past more than a page of jobs that stay", async () => {
-    const names = Array.from({ length: 2 * limits.maxMovedJobs + 20 }, (_, at) => `n${at}`);
+    const names = Array.from({ length: 2 * libraryLimits.maxMovedJobs + 20 }, (_, at) => `n${at}`);
     const taken = names.filter((_, at) => at % 2 === 0);
     await source.a.addBulk(names.map((name) => ({ name, data: 1, opts: { jobId: name } })));
     await target.a.addBulk(taken.map((name) => ({ name, data: 2, opts: { jobId: name, delay: HOUR_MS } })));
@@ -169,10 +170,10 @@ describeMoves("jobs that look alike", DIRECTIONS, () => {
   });
 
   test("are known as copies if a whole batch is in both stores", async () => {
-    await source.a.addBulk(Array.from({ length: limits.maxMovedJobs }, () => ({ name: "twin", data: {} })));
-    const copies = target.kind === "redis" ? 1 : limits.maxMovedJobs;
+    await source.a.addBulk(Array.from({ length: libraryLimits.maxMovedJobs }, () => ({ name: "twin", data: {} })));
+    const copies = target.kind === "redis" ? 1 : libraryLimits.maxMovedJobs;
     await moveUntil(source.pairsTo(target), (writes) => writes.filter((write) => COPY.test(write)).length === copies);
-    expect(await move()).toMatchObject({ moved: limits.maxMovedJobs, remaining: 0 });
+    expect(await move()).toMatchObject({ moved: libraryLimits.maxMovedJobs, remaining: 0 });
     expect(JSON.stringify(await target.a.getBackend().getQueueMeta())).not.toContain("copying");
   });
 

@@ -2,6 +2,7 @@ import { expect, test } from "bun:test";
 import { createHash } from "node:crypto";
 import { type CacheNamespace, type NamespaceLoadOptions, RawJson } from "../../../src/library/client/index.ts";
 import { limits } from "../../../src/core/kernel/limits.ts";
+import { libraryLimits } from "../../../src/library/limits.ts";
 import { eventually } from "../../support/eventually.ts";
 import { IS_PATIENT } from "../../support/patience.ts";
 import { type ClientSubject, uniqueName } from "./subject.ts";
@@ -181,7 +182,7 @@ export function describeArea(subject: ClientSubject): void {
     await using pair = shared();
     const { one, cluster } = pair;
     const failOpen = true;
-    const tooMany = Array.from({ length: limits.maxCacheTags + 1 }, (_, at) => String(at));
+    const tooMany = Array.from({ length: libraryLimits.maxCacheTags + 1 }, (_, at) => String(at));
     const refusals: [() => Promise<unknown>, string][] = [
       [() => cluster.cacheNamespace("a:~key").get("k", { failOpen }), '"~"'],
       [() => cluster.cacheNamespace("").clear(), "name"],

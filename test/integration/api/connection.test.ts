@@ -2,6 +2,7 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { connect } from "../../../src/library/client/index.ts";
 import { limits } from "../../../src/core/kernel/limits.ts";
+import { nodeLimits } from "../../../src/node/limits.ts";
 import { answered } from "../../support/answered.ts";
 import { success } from "../../support/cluster/node-client.ts";
 import { readPage } from "../../support/docs/manual.ts";
@@ -246,7 +247,7 @@ test("too many requests under way are refused, but releases are not", async () =
     owner: "a",
     fencing_token: (grant as { fencing_token: number }).fencing_token,
   };
-  const checks = Array.from({ length: limits.maxConnectionRequests * 0.9 }, (_, at) => [100 + at, "node.health"]);
+  const checks = Array.from({ length: nodeLimits.maxConnectionRequests * 0.9 }, (_, at) => [100 + at, "node.health"]);
   client.socket.send(JSON.stringify([...checks, [50, "node.health"], [51, "locks.release", release]]));
   expect(await client.reply(50)).toMatchObject([429, { retry: true, details: { limit: "maxConnectionRequests" } }]);
   expect(await client.reply(51)).toMatchObject([200, { status: "released" }]);

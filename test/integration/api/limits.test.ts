@@ -4,6 +4,8 @@ import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { createConnection } from "node:net";
 import { limits } from "../../../src/core/kernel/limits.ts";
+import { libraryLimits } from "../../../src/library/limits.ts";
+import { nodeLimits } from "../../../src/node/limits.ts";
 import { bearerHeaders } from "../../../src/node/server/access/secret.ts";
 import { eventually } from "../../support/eventually.ts";
 import { call } from "../../support/cluster/node-client.ts";
@@ -13,6 +15,7 @@ import { peerTimings } from "../../../src/node/io/peer/options.ts";
 import { limitAdvice } from "../../../src/api/errors.ts";
 import { sourceFiles } from "../../support/source-files.ts";
 
+const allLimits = { ...limits, ...nodeLimits, ...libraryLimits };
 const page = readFileSync(`${import.meta.dir}/../../../docs/reference/limits.md`, "utf8");
 
 let nodes: ProcessCluster;
@@ -37,8 +40,10 @@ async function sendRaw(stack: DisposableStack, text: string) {
 }
 
 test("the page has every limit that the API checks or an error names", () => {
-  const used = sourceFiles("src/api", "routes").flatMap(({ text }) => text.match(/(?<=\blimits\.)(max|min)\w+/g) ?? []);
-  const named = Object.keys(limits).filter((limit) => limitAdvice({ limit }) !== undefined);
+  const used = sourceFiles("src/api", "routes").flatMap(
+    ({ text }) => text.match(/(?<=\b(?:limits|nodeLimits)\.)(max|min)\w+/g) ?? [],
+  );
+  const named = Object.keys(allLimits).filter((limit) => limitAdvice({ limit }) !== undefined);
   expect([used, named].flat()).toContainValues(["maxPermits", "maxOperationWindow"]);
   expect([...used, ...named].filter((name) => !page.includes(`| \`${name}\``))).toEqual([]);
 });
@@ -49,7 +54,7 @@ test("the page has the numbers of the source", () => {
   const rows = [...page.matchAll(/\| ([\d,]+) ?(\w*) \|.*\| `(\w+)`/g)];
   const documented = rows.map(([, digits, unit, name]) => [name, Number(digits!.replaceAll(",", "")) * units[unit!]!]);
   expect(documented.length).toBeGreaterThan(100);
-  expect({ ...limits, ...peerTimings }).toMatchObject(Object.fromEntries(documented));
+  expect({ ...allLimits, ...peerTimings }).toMatchObject(Object.fromEntries(documented));
 });
 
 test("a node has every metric of the page, and the page has every limit that a node counts", async () => {
@@ -80,7 +85,7 @@ test("a token with its share of requests under way can only renew and release, a
 
 test.each(["maxHelloBytes", "maxRequestFrameBytes"] as const)("a frame over %s is counted", async (name) => {
   using client = await WireClient.open(url);
-  client.socket.send(" ".repeat(limits[name] + 1));
+  client.socket.send(" ".repeat(allLimits[name] + 1));
   await client.closed;
   expect(await scrape()).toContain(`${hits(name)} 1\n`);
 });
@@ -88,7 +93,7 @@ test.each(["maxHelloBytes", "maxRequestFrameBytes"] as const)("a frame over %s i
 test("surplus sockets without a token close after their reply, and those with one stay open", async () => {
   using stack = new DisposableStack();
   const get = (path: string, header = "") => sendRaw(stack, `GET ${path} HTTP/1.1\r\nHost: localhost\r\n${header}\r\n`);
-  for (let count = 0; count < limits.maxAddressSockets; count++) await get("/");
+  for (let count = 0; count < nodeLimits.maxAddressSockets; count++) await get("/");
   for (const [path, status] of Object.entries({ "/": 401, "/healthz": 200, "/nothing": 404 })) {
     const { socket, reply } = await get(path);
     expect(reply).toStartWith(`HTTP/1.1 ${status}`);

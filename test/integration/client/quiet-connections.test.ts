@@ -4,6 +4,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { type Cluster, connect } from "../../../src/library/client/index.ts";
 import { limits } from "../../../src/core/kernel/limits.ts";
+import { nodeLimits } from "../../../src/node/limits.ts";
 import { httpDownload } from "../../../src/node/server/outgoing/http-request.ts";
 import { ProcessCluster } from "../../support/cluster/process-cluster.ts";
 import { eventually } from "../../support/eventually.ts";
@@ -51,7 +52,7 @@ describe.if(has("linux", "openssl"))("TCP keep-alive", () => {
     /** Checks the connection of the request at this index while it waits, and then answers it. */
     const expectKeepAlive = async (index: number): Promise<void> => {
       const request = await eventually(() => requests[index], { what: "a request" });
-      expect(await keepAliveInMs(server.port!)).toBeWithin(AGENT_DEFAULT_MS + 1, limits.tcpKeepAliveMs + 1);
+      expect(await keepAliveInMs(server.port!)).toBeWithin(AGENT_DEFAULT_MS + 1, nodeLimits.tcpKeepAliveMs + 1);
       request.answer();
     };
     return { url: `${scheme}://127.0.0.1:${server.port}/`, requests, expectKeepAlive };

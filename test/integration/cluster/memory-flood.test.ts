@@ -2,7 +2,7 @@
 import { describe, expect, test } from "bun:test";
 import { buildImage } from "../../../deploy/build/build-image.ts";
 import { output } from "../../../deploy/build/command.ts";
-import { limits } from "../../../src/core/kernel/limits.ts";
+import { nodeLimits } from "../../../src/node/limits.ts";
 import { NodeClient, success } from "../../support/cluster/node-client.ts";
 import { ProcessCluster } from "../../support/cluster/process-cluster.ts";
 import { baseImage, removeImage } from "../../support/containers/docker.ts";
@@ -12,7 +12,7 @@ import { flood, peakMib, producers } from "../../support/memory/flood.ts";
 import { has } from "../../support/needs.ts";
 
 const DEADLINE_MS = 180_000;
-const BUDGET_MIB = limits.minMemoryBytes / 2 ** 20;
+const BUDGET_MIB = nodeLimits.minMemoryBytes / 2 ** 20;
 const PRODUCERS = 48;
 const ROUNDS = 2;
 /** The producers share the processors with the nodes, so a busy machine can stop a flooded node for seconds. */
@@ -87,7 +87,7 @@ test.if(has("linux", "docker"))(
     const client = new NodeClient(`http://${address}`);
     const isReady = async () => (await client.call("GET", "/readyz")).status === 200;
     await eventually(isReady, { deadlineMs: 60_000, what: "the node is ready" });
-    expect(await client.metrics()).toContain(`\nmufakat_memory_budget_bytes ${limits.minMemoryBytes}\n`);
+    expect(await client.metrics()).toContain(`\nmufakat_memory_budget_bytes ${nodeLimits.minMemoryBytes}\n`);
     success(await client.call("POST", "/queue/tasks", { body: { data: "kept" } }));
 
     // Each request has about 1 MB, so the node accepts more than its limit. If it is killed, every connection fails.

@@ -5,7 +5,7 @@
 import { expect, test } from "bun:test";
 import { connect } from "../../../src/library/client/index.ts";
 import { LEVEL_0_4 } from "../../../src/core/kernel/feature-level.ts";
-import { limits } from "../../../src/core/kernel/limits.ts";
+import { nodeLimits } from "../../../src/node/limits.ts";
 import { success } from "../../support/cluster/node-client.ts";
 import { LedgerSite } from "../../support/ledger/ledger-site.ts";
 
@@ -111,7 +111,7 @@ test(
       ...site.credentials,
       discover: false,
       followLeaders: false,
-      timeoutMs: limits.pastLedgerWaitMs + 2_000,
+      timeoutMs: nodeLimits.pastLedgerWaitMs + 2_000,
     });
     const submitted = client.ledger.submit({}, { identity: { client: "billing", timestamp: 3 } });
     const failure = await submitted.catch((error: unknown) => error);

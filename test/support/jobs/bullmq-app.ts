@@ -14,7 +14,6 @@ import type { MufakatError } from "../../../src/library/client/errors.ts";
 import { jobCommands } from "../../../src/core/jobs/batch.ts";
 import type { CommandOf, JobCommand } from "../../../src/core/jobs/commands.ts";
 import { type JobQuestion, jobQuestion } from "../../../src/core/jobs/questions.ts";
-import { limits } from "../../../src/core/kernel/limits.ts";
 import { decode } from "../../../src/core/machine/variants.ts";
 
 /** BullMQ's objects on one client, as a process of an application has them. Disposing closes them and the client. */
@@ -95,13 +94,6 @@ export async function idleWorkers(app: BullmqApp, processors: Processor[], concu
   await Promise.all(workers.map((worker) => once(worker, "drained")));
   await app.queue().count();
   return workers;
-}
-
-/** Changes limits for the in-memory cluster and the backend, until the result is disposed. */
-export function withLimits(changes: Partial<Record<keyof typeof limits, number>>): Disposable {
-  const before = { ...limits };
-  Object.assign(limits, changes);
-  return { [Symbol.dispose]: () => void Object.assign(limits, before) };
 }
 
 export function jobs(

@@ -1,7 +1,7 @@
 /** Lowers the bounds that a node reaches only slowly, so that a short soak gets past its warm-up. */
-import { limits } from "../../../src/core/kernel/limits.ts";
+import { changeLimits } from "../../support/engine/change-limits.ts";
 
-const small = {
+changeLimits({
   idempotencyKeyKeepMs: 20_000,
   requestClientKeepMs: 20_000,
   maxBorrowerRestMs: 20_000,
@@ -12,6 +12,4 @@ const small = {
   snapshotEveryBytes: 4 * 1024 * 1024,
   maxTrailingEntries: 50,
   maxHeldSegments: 2,
-} satisfies Partial<Record<keyof typeof limits, number>>;
-
-Object.assign(limits, small);
+});

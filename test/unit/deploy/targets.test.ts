@@ -86,7 +86,7 @@ test("the list of the executable's libraries has each one that the server's sour
   const known = new Set(Object.keys({ ...packageJson.dependencies, ...packageJson.devDependencies }));
   const imported = new Set<string>();
   for (const path of new Bun.Glob("{src,routes}/**/*.{ts,tsx}").scanSync(projectRoot)) {
-    const text = /^src\/library\//.test(path) ? "" : await Bun.file(join(projectRoot, path)).text();
+    const text = path.startsWith("src/library/") ? "" : await Bun.file(join(projectRoot, path)).text();
     for (const [name] of text.matchAll(/(?<=from "|import\(?\s?")(@[\w-]+\/)?[\w-]+(?=["/])/g)) imported.add(name);
   }
   imported.delete("bun");

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import type { Call } from "../../../routes/connection/call.ts";
 import { Outbox } from "../../../routes/connection/outbox.ts";
-import { limits } from "../../../src/core/kernel/limits.ts";
+import { nodeLimits } from "../../../src/node/limits.ts";
 
 /** Sends replies with bodies of these lengths in one turn. @returns the frames */
 function framesOf(lengths: readonly number[], character = "x"): string[] {
@@ -27,6 +27,6 @@ test("a frame ends before the reply that would overflow it, and a larger reply h
 });
 
 test("a frame of several replies stays under 1 MiB in any script", () => {
-  const frames = framesOf([limits.maxReplyFrameLength - 20, 250_000, 5_000, 5_000], "語");
+  const frames = framesOf([nodeLimits.maxReplyFrameLength - 20, 250_000, 5_000, 5_000], "語");
   expect(Math.max(...frames.map((frame) => Buffer.byteLength(frame)))).toBeLessThan(1024 * 1024);
 });

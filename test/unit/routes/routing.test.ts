@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { limits } from "../../../src/core/kernel/limits.ts";
+import { nodeLimits } from "../../../src/node/limits.ts";
 import { appOver } from "../../support/http/app.ts";
 import { ScriptedControlGroup } from "../../support/engine/scripted-control-group.ts";
 
@@ -193,7 +193,7 @@ describe("a node with too many requests in flight", () => {
   test("rejects new work but still serves reserved requests (rule R9)", async () => {
     const group = new ScriptedControlGroup();
     const { app, http } = appOver(group);
-    http.inFlight = limits.maxPendingRequests * 0.9;
+    http.inFlight = nodeLimits.maxPendingRequests * 0.9;
     const status = async (method: string, path: string) => (await app.request(path, { method })).status;
     expect(await status("POST", "/lock/x")).toBe(429);
     expect(await status("POST", "/session")).toBe(429);
@@ -204,7 +204,7 @@ describe("a node with too many requests in flight", () => {
     expect(await status("DELETE", "/session/ses_1")).toBe(200);
     group.isRenewal = (command) => "principal" in command;
     expect(await status("POST", "/lock/x?owner=a")).toBe(200);
-    http.inFlight = limits.maxPendingRequests;
+    http.inFlight = nodeLimits.maxPendingRequests;
     expect(await status("DELETE", "/lock/x")).toBe(429);
     expect(await status("POST", "/lock/x?owner=a")).toBe(429);
     http.inFlight = 0;

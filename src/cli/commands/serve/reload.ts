@@ -1,6 +1,6 @@
 /** What `serve` does on SIGHUP. */
-import { limits } from "../../../core/kernel/limits.ts";
 import { StartError } from "../../../core/kernel/start-error.ts";
+import { nodeLimits } from "../../../node/limits.ts";
 import type { Reloaded, RunningNode } from "../../../node/server/running-node.ts";
 import { stampOf } from "../../../node/server/tls/followed-files.ts";
 import { TextError } from "../../../api/text/decode.ts";
@@ -87,7 +87,7 @@ export class Reloader {
 function digestOf(path: string): string | undefined {
   if (stampOf(path) === undefined) return undefined;
   try {
-    return Bun.SHA256.hash(readFileWithin(path, limits.maxSettingsFileBytes), "hex");
+    return Bun.SHA256.hash(readFileWithin(path, nodeLimits.maxSettingsFileBytes), "hex");
   } catch (error) {
     if (error instanceof TextError) return undefined;
     throw error;

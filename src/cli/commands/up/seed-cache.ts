@@ -2,6 +2,7 @@ import { shownName } from "../../../api/names.ts";
 import { MufakatError } from "../../../library/client/errors.ts";
 import { limits } from "../../../core/kernel/limits.ts";
 import { StartError } from "../../../core/kernel/start-error.ts";
+import { nodeLimits } from "../../../node/limits.ts";
 import { nodeCaller } from "../../../node/server/outgoing/node-client.ts";
 import { TextError } from "../../../api/text/decode.ts";
 import { readMembersFile } from "../../../api/text/read-file.ts";
@@ -18,8 +19,8 @@ const ATTEMPT_MS = 5_000;
 /** @throws {StartError} if the file is not a JSON object, or has an entry that the cache would reject */
 export function readSeed({ text: path, source }: Setting): CacheSeed {
   try {
-    const bounds = { maxDepth: limits.maxJsonDepth, maxFields: limits.maxFileKeys };
-    const seed = readMembersFile(path, limits.maxSeedFileBytes, bounds);
+    const bounds = { maxDepth: limits.maxJsonDepth, maxFields: nodeLimits.maxFileKeys };
+    const seed = readMembersFile(path, nodeLimits.maxSeedFileBytes, bounds);
     for (const [key, value] of seed) checkEntry(key, value);
     return seed;
   } catch (error) {

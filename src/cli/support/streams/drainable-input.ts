@@ -1,4 +1,4 @@
-import { limits } from "../../../core/kernel/limits.ts";
+import { nodeLimits } from "../../../node/limits.ts";
 import { pause } from "../pause.ts";
 
 /**
@@ -19,10 +19,10 @@ export class DrainableInput implements AsyncIterable<Uint8Array> {
 
   /** Discards the rest. It gives up if the input is silent, fails or goes on for too long. */
   async drain(): Promise<void> {
-    const deadlineMs = performance.now() + limits.maxDrainMs;
+    const deadlineMs = performance.now() + nodeLimits.maxDrainMs;
     while (performance.now() < deadlineMs) {
       const arrived = new AbortController();
-      const silence = pause(limits.maxDrainSilenceMs, arrived.signal);
+      const silence = pause(nodeLimits.maxDrainSilenceMs, arrived.signal);
       const next = await Promise.race([this.chunks.next().catch(() => undefined), silence]);
       arrived.abort();
       if (next === undefined || next.done === true) return;

@@ -1,5 +1,6 @@
 import { createHash } from "node:crypto";
 import { limits } from "../../../core/kernel/limits.ts";
+import { libraryLimits } from "../../limits.ts";
 import { WRITE_COUNT } from "./redis-scripts.ts";
 import type { Meta, Store, StoredJob } from "./store.ts";
 
@@ -8,7 +9,7 @@ const MARK_LENGTH = 8;
 const MARKS_PER_FIELD = Math.floor(limits.maxJobIdBytes / (MARK_LENGTH + 1));
 
 const MARK_FIELDS: readonly string[] = Array.from(
-  { length: Math.ceil((limits.maxInterruptedBatches * limits.maxMovedJobs) / MARKS_PER_FIELD) },
+  { length: Math.ceil((libraryLimits.maxInterruptedBatches * libraryLimits.maxMovedJobs) / MARKS_PER_FIELD) },
   (_, at) => `mufakat.copying.${at}`,
 );
 const SOURCE_WRITES = "mufakat.sourceWrites";

@@ -1,6 +1,6 @@
 import { setTimeout } from "node:timers/promises";
 import * as bullmq from "bullmq";
-import { limits } from "../../../core/kernel/limits.ts";
+import { libraryLimits } from "../../limits.ts";
 import { checkBullmqVersion } from "../version.ts";
 import { checkArguments, openRoutes } from "./arguments.ts";
 import { isFinished, moveBatch } from "./copy.ts";
@@ -70,7 +70,7 @@ async function moveAll(routes: readonly Route[], notify: Notify): Promise<void> 
     foundWork = false;
     for (const { route, lists } of backlogs) {
       // Without this bound, a producer that is faster than the move would make each pass longer than the last.
-      const most = lists.reduce((sum, { ids }) => sum + ids.length, 0) + limits.maxLateMovedJobs;
+      const most = lists.reduce((sum, { ids }) => sum + ids.length, 0) + libraryLimits.maxLateMovedJobs;
       for (const list of SCHEDULERS_AND_JOBS) if (await moveList(routes, route, list, most, notify)) foundWork = true;
     }
   }
@@ -102,8 +102,8 @@ async function moveBacklog(
   notify: Notify,
 ): Promise<void> {
   for (const { list, ids } of lists) {
-    for (let start = 0; start < ids.length; start += limits.maxMovedJobs) {
-      await movePage(routes, route, list, ids.slice(start, start + limits.maxMovedJobs), notify);
+    for (let start = 0; start < ids.length; start += libraryLimits.maxMovedJobs) {
+      await movePage(routes, route, list, ids.slice(start, start + libraryLimits.maxMovedJobs), notify);
     }
   }
 }
@@ -118,7 +118,7 @@ async function moveList(
 ): Promise<boolean> {
   let foundWork = false;
   const count = Math.min(await countJobs(route.from, [list]), most);
-  for (let unread = count, start = 0; unread > 0; unread -= limits.maxMovedJobs) {
+  for (let unread = count, start = 0; unread > 0; unread -= libraryLimits.maxMovedJobs) {
     const page = (await listIds(route.from, list, start)).slice(0, unread);
     if (await movePage(routes, route, list, page, notify)) foundWork = true;
     start += page.filter((id) => route.leftOf(list).has(id)).length;
@@ -167,15 +167,15 @@ async function readProgress({ from, moved, schedulers, running }: Route): Promis
 /** Lists what the source has now, so the report also covers jobs that the move never saw. */
 async function buildReport(route: Route): Promise<MoveReport> {
   const progress = await readProgress(route);
-  const wanted = Math.min(progress.remaining, limits.maxListedLeftJobs);
+  const wanted = Math.min(progress.remaining, libraryLimits.maxListedLeftJobs);
   const left: LeftJob[] = [];
   for (const list of SCHEDULERS_AND_JOBS) {
     const type = list === "repeat" ? "scheduler" : "job";
     const obstacles = route.leftOf(list);
-    for (let start = 0; left.length < wanted; start += limits.maxMovedJobs) {
+    for (let start = 0; left.length < wanted; start += libraryLimits.maxMovedJobs) {
       const ids = await listIds(route.from, list, start);
       for (const id of ids) left.push({ type, id, ...(obstacles.get(id) ?? ADDED) });
-      if (ids.length < limits.maxMovedJobs) break;
+      if (ids.length < libraryLimits.maxMovedJobs) break;
     }
   }
   return { ...progress, wasUsed: await route.from.wasUsed(), left: left.slice(0, wanted) };

@@ -1,7 +1,7 @@
 // The scripts with which a move reads and writes BullMQ 6's keys. KEYS[1] is `PREFIX:QUEUE:`, which begins every key of
 // the queue. ARGV[1] is JSON in which times are text, because Lua would round large numbers. ARGV[2] is the latest
 // count of writes that a script has returned.
-import { limits } from "../../../core/kernel/limits.ts";
+import { libraryLimits } from "../../limits.ts";
 
 /** The field of the queue's metadata that counts the writes of all moves. If it falls, Redis has lost some. */
 export const WRITE_COUNT = "mufakat.writes";
@@ -36,8 +36,8 @@ elseif input.isPaused == false then
   redis.call("HDEL", meta, "paused")
   local paused, wait = base .. "paused", base .. "wait"
   while redis.call("EXISTS", paused) == 1 and redis.call("RENAMENX", paused, wait) == 0 do
-    redis.call("RPUSH", wait, unpack(redis.call("LRANGE", paused, 0, ${limits.maxMovedJobs - 1})))
-    redis.call("LTRIM", paused, ${limits.maxMovedJobs}, -1)
+    redis.call("RPUSH", wait, unpack(redis.call("LRANGE", paused, 0, ${libraryLimits.maxMovedJobs - 1})))
+    redis.call("LTRIM", paused, ${libraryLimits.maxMovedJobs}, -1)
   end
   redis.call("ZADD", base .. "marker", 0, "0")
   redis.call("XADD", base .. "events", "*", "event", "resumed")

@@ -1,6 +1,6 @@
 import * as bullmq from "bullmq";
 import type { JobJson, JobsOptions, RedisQueueBackend } from "bullmq";
-import { limits } from "../../../core/kernel/limits.ts";
+import { libraryLimits } from "../../limits.ts";
 import { writesLost } from "./lost-writes.ts";
 import { NOT_PAUSED, SCRIPTS, WRITES_LOST } from "./redis-scripts.ts";
 import {
@@ -49,7 +49,7 @@ export class RedisStore implements Store {
   }
 
   async read(ids: readonly string[]): Promise<(StoredJob | undefined)[]> {
-    const reply = await this.run("read", { ids, maxBytes: String(limits.maxMovedBytes) });
+    const reply = await this.run("read", { ids, maxBytes: String(libraryLimits.maxMovedBytes) });
     const placements = JSON.parse(String(reply)) as Placement[];
     return Promise.all(placements.map((placement, at) => this.readJob(ids[at] ?? "", placement)));
   }

@@ -4,6 +4,7 @@ import type { IQueueBackend, JobJson } from "bullmq";
 import { MufakatError } from "../../client/errors.ts";
 import type { ChildKind, JobState } from "../../../core/jobs/fields.ts";
 import { limits } from "../../../core/kernel/limits.ts";
+import { libraryLimits } from "../../limits.ts";
 
 /** The lists of unfinished jobs, in the order in which their jobs run. BullMQ 5 kept a paused queue's jobs apart. */
 export const LISTS = ["active", "paused", "waiting", "prioritized", "delayed", "waiting-children"] as const;
@@ -96,7 +97,7 @@ export interface Store {
 
 /** Reads a page of ids, in the order in which their jobs run. */
 export async function listIds({ backend }: Store, list: List | "repeat", start: number): Promise<string[]> {
-  const [ids = []] = await backend.getRanges([list as JobState], start, start + limits.maxMovedJobs - 1, true);
+  const [ids = []] = await backend.getRanges([list as JobState], start, start + libraryLimits.maxMovedJobs - 1, true);
   return inRunningOrder(list, ids);
 }
 
@@ -125,7 +126,7 @@ export async function* readJobs(
   ids: readonly string[],
 ): AsyncGenerator<{ jobs: StoredJob[]; missing: string[] }> {
   for (let start = 0; start < ids.length;) {
-    const asked = ids.slice(start, start + limits.maxMovedJobs);
+    const asked = ids.slice(start, start + libraryLimits.maxMovedJobs);
     const found = await store.read(asked);
     start += found.length;
     const missing = asked.filter((_, at) => at < found.length && found[at] === undefined);

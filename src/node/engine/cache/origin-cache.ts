@@ -1,6 +1,6 @@
 import type { SeenLine } from "../../../core/cache/line.ts";
 import type { CancelSignal } from "../../../core/kernel/interrupt.ts";
-import { limits } from "../../../core/kernel/limits.ts";
+import { nodeLimits } from "../../limits.ts";
 import {
   type Absence,
   type CacheBackend,
@@ -159,7 +159,7 @@ export class OriginCache implements CacheBackend {
     this.failed.delete(key);
     this.failed.set(key, this.options.nowMs() + RETRY_MS);
     const [oldest] = this.failed.keys();
-    if (this.failed.size > limits.maxFailingKeys && oldest !== undefined) this.failed.delete(oldest);
+    if (this.failed.size > nodeLimits.maxFailingKeys && oldest !== undefined) this.failed.delete(oldest);
   }
 }
 

@@ -1,7 +1,7 @@
 import { RateCounts, type RateDecision } from "../../../core/cache/rate-counts.ts";
 import { ChurnMap } from "../../../core/kernel/churn.ts";
-import { limits } from "../../../core/kernel/limits.ts";
 import type { ReplicaId } from "../../../core/raft/types.ts";
+import { nodeLimits } from "../../limits.ts";
 import type { LoopComponent } from "../loop-component.ts";
 import type { Clock, Random } from "../ports.ts";
 import type { CacheHost, CacheServices } from "./cache-host.ts";
@@ -24,7 +24,7 @@ const SWEPT_PER_TICK = 1_000;
  */
 export class RateHost implements LoopComponent<RateMessage["type"]> {
   readonly messageTypes = ["rateRequest", "rateReply"] as const;
-  readonly counts = new RateCounts(limits.maxRateLimitBytes);
+  readonly counts = new RateCounts(nodeLimits.maxRateLimitBytes);
   /** Oldest first. */
   private readonly forwarded = new ChurnMap<number, Forwarded>();
   private lastId: number;
@@ -68,7 +68,7 @@ export class RateHost implements LoopComponent<RateMessage["type"]> {
     const nowMs = this.clock.monotonicMs();
     this.counts.sweep(nowMs, SWEPT_PER_TICK);
     for (const [id, { sentAtMs }] of this.forwarded.entries()) {
-      if (nowMs - sentAtMs < limits.maxRateLimitWaitMs) return;
+      if (nowMs - sentAtMs < nodeLimits.maxRateLimitWaitMs) return;
       this.end(id, "unknown");
     }
   }

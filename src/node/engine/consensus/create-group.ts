@@ -4,6 +4,7 @@ import type { SnapshotLimits } from "../../../core/raft/options.ts";
 import { Raft } from "../../../core/raft/raft.ts";
 import type { Configuration, GroupId, HardState } from "../../../core/raft/types.ts";
 import type { WriteAheadLog } from "../../../core/wal/records.ts";
+import { nodeLimits } from "../../limits.ts";
 import type { Random } from "../ports.ts";
 import { restoreNewest } from "../snapshots/restore-newest.ts";
 import type { SnapshotPace } from "../snapshots/snapshot-points.ts";
@@ -52,12 +53,13 @@ export function createGroup<Command, Result>(
   random: Random,
   before?: GroupHost<Command, Result>,
 ): GroupHost<Command, Result> {
-  const { group, machine, journal, stateHashEvery = limits.stateHashEvery, snapshotLimits = limits } = options;
+  const defaults = { ...limits, ...nodeLimits };
+  const { group, machine, journal, stateHashEvery = defaults.stateHashEvery, snapshotLimits = defaults } = options;
   if (before !== undefined) machine.reset?.();
   const recovered = before === undefined ? log.recovered.get(group) : undefined;
   const { newest, incoming } = (before === undefined ? services.snapshots.store.recovered.get(group) : undefined) ?? {};
   if (newest !== undefined) restoreNewest(machine, services.snapshots.store, group, newest);
-  const bounds: GroupBounds = { ...limits, ...options.bounds };
+  const bounds: GroupBounds = { ...defaults, ...options.bounds };
   const raft = new Raft(
     {
       group,

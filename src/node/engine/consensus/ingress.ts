@@ -1,6 +1,7 @@
 import { ChurnMap } from "../../../core/kernel/churn.ts";
 import type { Sender } from "../../../core/kernel/interrupt.ts";
 import { limits } from "../../../core/kernel/limits.ts";
+import { nodeLimits } from "../../limits.ts";
 
 /** One attempt to get an operation into the log. The payload is opaque to the leader; a refusal quotes the ids. */
 export interface Proposal {
@@ -194,7 +195,7 @@ export class Ingress<Command, Result> {
     const { floor, nextSequence: sequence } = this;
     const { idempotencyKey } = options;
     const payload = this.protocol.encode({ ingress: this.identity, sequence, floor, idempotencyKey, command });
-    if (payload.length > limits.maxProposalBytes) {
+    if (payload.length > nodeLimits.maxProposalBytes) {
       settle?.({ failure: "limit" });
       return undefined;
     }
@@ -379,7 +380,7 @@ export class Ingress<Command, Result> {
   }
 
   private hasRoom(share: number): boolean {
-    if (this.outstanding.size >= limits.maxOutstandingOperations * share) return false;
+    if (this.outstanding.size >= nodeLimits.maxOutstandingOperations * share) return false;
     return this.nextSequence - this.floor < limits.maxOperationWindow * share;
   }
 

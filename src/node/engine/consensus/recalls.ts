@@ -1,6 +1,6 @@
 import type { Sender } from "../../../core/kernel/interrupt.ts";
-import { limits } from "../../../core/kernel/limits.ts";
 import type { ReplicaId } from "../../../core/raft/types.ts";
+import { nodeLimits } from "../../limits.ts";
 import type { GroupServices } from "./group-services.ts";
 
 interface Forwarded {
@@ -33,7 +33,7 @@ export class Recalls {
     this.forwarded = this.forwarded.filter(({ sequence }) => this.isOutstanding(sequence));
     const silent = this.forwarded.filter(({ peer, sender, atMs }) => {
       const silenceMs = nowMs - Math.max(atMs, this.services.heardAtMs(peer));
-      return silenceMs >= limits.maxRecallSilenceMs || (silenceMs >= limits.recallSilenceMs && sender.isLate);
+      return silenceMs >= nodeLimits.maxRecallSilenceMs || (silenceMs >= nodeLimits.recallSilenceMs && sender.isLate);
     });
     for (const peer of new Set(silent.map((each) => each.peer))) {
       this.disconnected(peer);

@@ -1,7 +1,7 @@
 import { unreachable } from "../../../core/kernel/assert.ts";
 import { DecodeError } from "../../../core/kernel/bytes.ts";
-import { limits } from "../../../core/kernel/limits.ts";
 import type { ReplicaId } from "../../../core/raft/types.ts";
+import { nodeLimits } from "../../limits.ts";
 import type { PeerMessage } from "../peer-messages.ts";
 import type { RelayedOutcome } from "../shards/shard-messages.ts";
 import type { ShardLeader } from "../shards/shard-reports.ts";
@@ -92,7 +92,7 @@ export class Router<Command, Result> {
   /** Holds this node's writes back while a replica's snapshots catch up (rule D11). @returns false if it is too soon */
   pause(pauseMs: number, nowMs: number): boolean {
     if (nowMs < this.pausedUntilMs + BETWEEN_PAUSES_MS) return false;
-    this.pausedUntilMs = nowMs + Math.min(pauseMs, limits.maxWritePauseMs);
+    this.pausedUntilMs = nowMs + Math.min(pauseMs, nodeLimits.maxWritePauseMs);
     return true;
   }
 

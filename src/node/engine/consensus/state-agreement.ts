@@ -1,5 +1,5 @@
-import { limits } from "../../../core/kernel/limits.ts";
 import type { Configuration, GroupId, ReplicaId } from "../../../core/raft/types.ts";
+import { nodeLimits } from "../../limits.ts";
 import type { PeerMessage } from "../peer-messages.ts";
 import type { GroupStop } from "./group-stop.ts";
 
@@ -117,7 +117,7 @@ export class StateExchange {
   private repeatedMs = Number.NEGATIVE_INFINITY;
 
   constructor(private readonly options: ExchangeOptions) {
-    this.agreement = new StateAgreement(options.self, limits.maxStateHashes);
+    this.agreement = new StateAgreement(options.self, nodeLimits.maxStateHashes);
   }
 
   /** Learners receive and compare hashes, but do not count towards a majority. */
@@ -129,7 +129,7 @@ export class StateExchange {
   /** Records and sends a local hash. During replay, skips indexes for which the peers no longer keep hashes. */
   checkpoint(index: number, hash: number, commitIndex: number): void {
     const { every, self } = this.options;
-    if (index <= commitIndex - every * limits.maxStateHashes) return;
+    if (index <= commitIndex - every * nodeLimits.maxStateHashes) return;
     for (const replica of this.others) this.tell(replica, index, hash);
     this.concluded(index, this.agreement.add(self, index, hash));
   }

@@ -1,5 +1,5 @@
-import { limits } from "../../../core/kernel/limits.ts";
 import type { GroupId, ReplicaId } from "../../../core/raft/types.ts";
+import { nodeLimits } from "../../limits.ts";
 import type { SnapshotMark } from "../snapshots/snapshot-marks.ts";
 import type { CutMessage, CutStep } from "./cut-messages.ts";
 import type { CutPorts } from "./cut-ports.ts";
@@ -23,7 +23,7 @@ interface Part extends CutGroup {
 }
 
 /** How often a cut reminds the other nodes to keep its snapshots. */
-const KEEP_EVERY_MS = limits.backupKeepMs / 10;
+const KEEP_EVERY_MS = nodeLimits.backupKeepMs / 10;
 
 /**
  * One attempt to find a common moment of all groups (rule M3). The moment is when the last leader's `paused` arrives.
@@ -93,7 +93,7 @@ export class Cut {
       this.tellLeaders(({ isHere }) => ({ step: "pause", pauseMs, keeps: !isHere }));
     } else if (this.phase === "pausing") {
       this.phase = "confirming";
-      this.dueMs = nowMs + limits.backupConfirmMs;
+      this.dueMs = nowMs + nodeLimits.backupConfirmMs;
       this.tellLeaders(() => ({ step: "resume" }));
     } else {
       this.phase = "made";

@@ -1,5 +1,5 @@
-import { limits } from "../../../core/kernel/limits.ts";
 import type { ReplicaId } from "../../../core/raft/types.ts";
+import { nodeLimits } from "../../limits.ts";
 import type { AnyGroup } from "../consensus/group-host.ts";
 import type { SnapshotMark } from "../snapshots/snapshot-marks.ts";
 import type { CutMessage } from "./cut-messages.ts";
@@ -43,7 +43,7 @@ export class GroupPauses {
     const { lastIndex: index, lastTerm: term } = host.raft.log;
     const mark = keeps ? host.markSnapshot(index, term) : undefined;
     if (mark !== undefined) this.kept.add(owner, cut, group, mark, nowMs);
-    const untilMs = nowMs + Math.min(pauseMs, limits.maxBackupPauseMs);
+    const untilMs = nowMs + Math.min(pauseMs, nodeLimits.maxBackupPauseMs);
     this.all.add({ owner, cut, host, index, term, mark, phase: "paused", untilMs });
     this.ports.send(owner, cut, group, { step: "paused", index, term });
   }
@@ -56,7 +56,7 @@ export class GroupPauses {
     if (host.raft.log.lastIndex !== pause.index) return this.refuse(pause);
     host.resumeWrites();
     pause.phase = "confirming";
-    pause.untilMs = nowMs + limits.backupConfirmMs;
+    pause.untilMs = nowMs + nodeLimits.backupConfirmMs;
     // Otherwise a deposed leader could confirm, although its successor had already committed later entries.
     host.readBarrier(nowMs, (index) => {
       if (index !== undefined) pause.phase = "led";

@@ -1,6 +1,6 @@
-import { limits } from "../../../core/kernel/limits.ts";
 import type { GroupId, ReplicaId } from "../../../core/raft/types.ts";
 import type { SnapshotStore } from "../../../core/wal/snapshot-store.ts";
+import { nodeLimits } from "../../limits.ts";
 import type { SnapshotMade } from "../snapshots/snapshot-maker.ts";
 import { OVERTAKEN, type SnapshotMark } from "../snapshots/snapshot-marks.ts";
 
@@ -56,7 +56,7 @@ export class KeptSnapshots {
   }
 
   sweep(nowMs: number): void {
-    for (const kept of this.all) if (nowMs - kept.heardAtMs > limits.backupKeepMs) this.remove(kept);
+    for (const kept of this.all) if (nowMs - kept.heardAtMs > nodeLimits.backupKeepMs) this.remove(kept);
   }
 
   private find(cut: number, group: GroupId): Kept | undefined {

@@ -1,6 +1,6 @@
-import { limits } from "../../../core/kernel/limits.ts";
 import type { Claim } from "../../../core/pbft/required-signatures.ts";
 import type { Message, ReplicaId } from "../../../core/pbft/types.ts";
+import { nodeLimits } from "../../limits.ts";
 
 /** The port for verifying signatures. */
 export interface SignatureChecks {
@@ -57,14 +57,14 @@ export class SignatureVerifier {
     // Nodes outside the validator set have the ids after it.
     while (this.lanes.length <= from) this.lanes.push({ from: this.lanes.length, waiting: [], isOffloaded: false });
     const lane = this.lanes[from] as Lane;
-    if (lane.waiting.length >= limits.maxUncheckedMessages) return false;
+    if (lane.waiting.length >= nodeLimits.maxUncheckedMessages) return false;
     lane.waiting.push({ message, claims });
     return true;
   }
 
   /** Verifies as much as the turn's budget allows, and offloads the rest. */
   work(): void {
-    let left: number = limits.maxChecksPerTurn;
+    let left: number = nodeLimits.maxChecksPerTurn;
     for (let idle = 0; idle < this.lanes.length;) {
       const lane = this.lanes[this.turn] as Lane;
       this.turn = (this.turn + 1) % this.lanes.length;

@@ -1,7 +1,7 @@
 import { assert } from "../../../core/kernel/assert.ts";
 import { combineCrc32c, crc32c } from "../../../core/kernel/crc32c.ts";
-import { limits } from "../../../core/kernel/limits.ts";
 import { type FrozenState, type PagePlace, pageSum, type SnapshotPiece } from "../../../core/kernel/snapshot-pages.ts";
+import { nodeLimits } from "../../limits.ts";
 import type { StateMachine } from "../consensus/state-machine.ts";
 
 /** What a turn encodes of a frozen state, which takes about 2 ms (rule D10). A page is only referred to, and counts little. */
@@ -61,7 +61,7 @@ export class Capture {
     let bytes = 0;
     for (const piece of this.state.live) {
       bytes += this.add(piece);
-      if (bytes > limits.maxCaptureBytes) return false;
+      if (bytes > nodeLimits.maxCaptureBytes) return false;
     }
     return true;
   }

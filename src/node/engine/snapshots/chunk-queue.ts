@@ -1,6 +1,6 @@
-import { limits } from "../../../core/kernel/limits.ts";
 import type { ChunkOrder } from "../../../core/raft/outbox.ts";
 import type { GroupId, ReplicaId } from "../../../core/raft/types.ts";
+import { nodeLimits } from "../../limits.ts";
 
 export interface QueuedChunk extends ChunkOrder {
   readonly group: GroupId;
@@ -32,7 +32,7 @@ export class ChunkQueue {
   *next(): Generator<QueuedChunk, void> {
     let bytes = 0;
     for (const [peer, queue] of [...this.queues]) {
-      if (bytes >= limits.maxTurnChunkBytes) return;
+      if (bytes >= nodeLimits.maxTurnChunkBytes) return;
       const chunk = queue.shift();
       // Move the peer to the back of the rotation.
       this.queues.delete(peer);

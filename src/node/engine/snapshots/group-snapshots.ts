@@ -6,6 +6,7 @@ import type { Entry, GroupId, ReplicaId, Snapshot } from "../../../core/raft/typ
 import { LogDamageError } from "../../../core/wal/errors.ts";
 import type { WriteAheadLog } from "../../../core/wal/records.ts";
 import type { SnapshotStore } from "../../../core/wal/snapshot-store.ts";
+import { nodeLimits } from "../../limits.ts";
 import type { StateMachine } from "../consensus/state-machine.ts";
 import type { EngineStatistics } from "../statistics.ts";
 import { type CheckpointSize, Reclaiming } from "./reclaiming.ts";
@@ -88,7 +89,7 @@ export class GroupSnapshots implements BudgetedGroup {
 
   constructor(private readonly options: GroupSnapshotsOptions) {
     const { machine, raft, pace } = options;
-    this.budget = pace.maxReplayWork ?? limits.maxReplayWork;
+    this.budget = pace.maxReplayWork ?? nodeLimits.maxReplayWork;
     this.startIndex = raft.log.lastIndex;
     this.reclaiming = new Reclaiming(raft.log.snapshot?.totalBytes ?? 0);
     this.pacer = new WritePacer(this.budget);
@@ -215,7 +216,7 @@ export class GroupSnapshots implements BudgetedGroup {
   /** A nearly full disk keeps trailing entries only for a large state, whose snapshot might not fit on a follower. */
   private get maxHeldSegments(): number {
     const { pace, raft } = this.options;
-    if (this.reclaiming.wantedBytes === 0) return pace.maxHeldSegments ?? limits.maxHeldSegments;
+    if (this.reclaiming.wantedBytes === 0) return pace.maxHeldSegments ?? nodeLimits.maxHeldSegments;
     return (raft.log.snapshot?.totalBytes ?? 0) > limits.maxTrailingBytes ? TRAILING_SEGMENTS : 1;
   }
 

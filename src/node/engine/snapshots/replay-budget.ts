@@ -1,4 +1,4 @@
-import { limits } from "../../../core/kernel/limits.ts";
+import { nodeLimits } from "../../limits.ts";
 
 /** A group as the budget sees it. `workOf` defines work. The group subtracts a quarter of a unit for each record of its state. */
 export interface BudgetedGroup {
@@ -58,7 +58,7 @@ export class WritePacer {
     this.lastWork = work;
     this.lastMs = nowMs;
     if (done < LIGHT_SHARE * this.budget) return 0;
-    const pauseMs = Math.min((1000 * done) / workPerSecond - elapsedMs, limits.maxWritePauseMs);
+    const pauseMs = Math.min((1000 * done) / workPerSecond - elapsedMs, nodeLimits.maxWritePauseMs);
     return pauseMs >= MIN_PAUSE_MS ? Math.round(pauseMs) : 0;
   }
 }

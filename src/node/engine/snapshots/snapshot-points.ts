@@ -1,6 +1,6 @@
 import { LEVEL_0_5 } from "../../../core/kernel/feature-level.ts";
-import { limits } from "../../../core/kernel/limits.ts";
 import type { Entry } from "../../../core/raft/types.ts";
+import { nodeLimits } from "../../limits.ts";
 import type { StateMachine } from "../consensus/state-machine.ts";
 
 /** When and how snapshots are taken. `limits` explains the fields and supplies the defaults; tests use smaller ones. */
@@ -77,7 +77,7 @@ export class SnapshotPoints {
 
   /** A large state costs more to load and write than its entries cost to replay, so its points are further apart. */
   private stretch(): number {
-    const { largeStateRecords = limits.largeStateRecords } = this.pace;
+    const { largeStateRecords = nodeLimits.largeStateRecords } = this.pace;
     const { records = 0 } = this.machine;
     if (records < largeStateRecords) return 1;
     return records < 2 * largeStateRecords ? 2 : 4;

@@ -5,6 +5,7 @@ import type { Raft } from "../../../core/raft/raft.ts";
 import type { GroupId, ReplicaId, Snapshot } from "../../../core/raft/types.ts";
 import type { WriteAheadLog } from "../../../core/wal/records.ts";
 import type { SnapshotStore } from "../../../core/wal/snapshot-store.ts";
+import { nodeLimits } from "../../limits.ts";
 import type { Capture } from "./capture.ts";
 import type { CapturedState, SnapshotFailure, SnapshotMaker, SnapshotOrder } from "./snapshot-maker.ts";
 import { type Checkpoint, OVERTAKEN, SnapshotMark } from "./snapshot-marks.ts";
@@ -130,7 +131,7 @@ export class SnapshotScheduler {
     // A sole voter has no peer to confirm its capture.
     const capture = raft.configuration.voters.length > 1 ? captures.take(point.index) : undefined;
     const nowMs = this.options.nowMs();
-    const { maxSnapshotSlotMs = limits.maxSnapshotSlotMs } = pace;
+    const { maxSnapshotSlotMs = nodeLimits.maxSnapshotSlotMs } = pace;
     const slotMs = Math.min((nowMs - this.previousPointMs) / voters.length, maxSnapshotSlotMs);
     // The peers get one slot to confirm a capture, plus `maxSnapshotSlotMs` if its encoding takes several turns.
     const confirmMs = capture === undefined ? 0 : slotMs + (capture.isComplete ? 0 : maxSnapshotSlotMs);

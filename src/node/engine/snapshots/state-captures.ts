@@ -1,6 +1,6 @@
 import { LEVEL_0_5 } from "../../../core/kernel/feature-level.ts";
-import { limits } from "../../../core/kernel/limits.ts";
 import type { FrozenState } from "../../../core/kernel/snapshot-pages.ts";
+import { nodeLimits } from "../../limits.ts";
 import { type ExchangeOptions, StateExchange } from "../consensus/state-agreement.ts";
 import type { StateMachine } from "../consensus/state-machine.ts";
 import { Capture, encodeSmallState, freezeState } from "./capture.ts";
@@ -59,11 +59,11 @@ export class StateCaptures {
   private freeze(): FrozenState | undefined {
     const { machine, pace } = this.options;
     const { records = Infinity, frozenRecords = 0, bodyBytes = 0 } = machine;
-    const { maxCaptureRecords = limits.maxCaptureRecords } = pace;
+    const { maxCaptureRecords = nodeLimits.maxCaptureRecords } = pace;
     if (machine.featureLevel < LEVEL_0_5) {
       return records > maxCaptureRecords ? undefined : encodeSmallState(machine, SMALL_STATE_BYTES);
     }
-    if (records - frozenRecords > maxCaptureRecords || bodyBytes > limits.maxCaptureBytes) return undefined;
+    if (records - frozenRecords > maxCaptureRecords || bodyBytes > nodeLimits.maxCaptureBytes) return undefined;
     return freezeState(machine);
   }
 }

@@ -1,5 +1,5 @@
-import { limits } from "../../../core/kernel/limits.ts";
 import type { ReplicaId } from "../../../core/raft/types.ts";
+import { nodeLimits } from "../../limits.ts";
 import type { StopPhase } from "./stop-messages.ts";
 
 export interface StopPeer {
@@ -70,12 +70,12 @@ function areAllStopping(peers: readonly StopPeer[]): boolean {
 function canWaitingHelp({ needed, others, willGrow, stalledMs }: StopQuorum, { peers }: StopView): boolean {
   if (others.length < needed && !willGrow) return false;
   const present = others.filter((replica) => !isGone(peers.get(replica)));
-  return present.length + 1 >= needed && stalledMs < limits.stopStallMs;
+  return present.length + 1 >= needed && stalledMs < nodeLimits.stopStallMs;
 }
 
 function isGone(peer: StopPeer | undefined): boolean {
   if (peer === undefined || peer.phase === "leaving") return true;
-  return !peer.isConnected && peer.silentMs >= limits.stopStallMs;
+  return !peer.isConnected && peer.silentMs >= nodeLimits.stopStallMs;
 }
 
 /** A group that has too few voters waits for any other member to become one. */

@@ -5,6 +5,7 @@ import { limits } from "../../../core/kernel/limits.ts";
 import { StartError } from "../../../core/kernel/start-error.ts";
 import { TextError } from "../../../api/text/decode.ts";
 import { readMembersFile } from "../../../api/text/read-file.ts";
+import { nodeLimits } from "../../limits.ts";
 
 /** A cache origin that serves the members of a JSON object in a file. The file is reloaded when it changes. */
 export class FileOrigin implements CacheStore {
@@ -43,8 +44,8 @@ export class FileOrigin implements CacheStore {
 }
 
 function valuesIn(path: string): Map<string, Uint8Array> {
-  const bounds = { maxDepth: limits.maxJsonDepth, maxFields: limits.maxFileKeys };
-  const values = readMembersFile(path, limits.maxOriginFileBytes, bounds);
+  const bounds = { maxDepth: limits.maxJsonDepth, maxFields: nodeLimits.maxFileKeys };
+  const values = readMembersFile(path, nodeLimits.maxOriginFileBytes, bounds);
   for (const [key, value] of values) {
     if (value.length > limits.maxBodyBytes) {
       throw new TextError(`has ${JSON.stringify(key.slice(0, 64))} with more than ${limits.maxBodyBytes} bytes`);

@@ -5,6 +5,7 @@ import { type CacheStore, type NoValue, RefusedError, type StoredValue } from ".
 import { limits } from "../../../core/kernel/limits.ts";
 import { TextError } from "../../../api/text/decode.ts";
 import { readJson } from "../../../api/text/json.ts";
+import { nodeLimits } from "../../limits.ts";
 import { decoded } from "./content-codings.ts";
 import { type Freshness, freshnessOf, type ReplyHeaders } from "./freshness.ts";
 
@@ -76,7 +77,7 @@ export class UrlOrigin implements CacheStore {
   }
 
   private absence({ lifeMs = this.options.absentMs ?? 0 }: Freshness): NoValue | undefined {
-    return lifeMs === 0 ? undefined : { absentMs: Math.min(lifeMs, limits.maxAbsentTtlMs) };
+    return lifeMs === 0 ? undefined : { absentMs: Math.min(lifeMs, nodeLimits.maxAbsentTtlMs) };
   }
 
   private get(url: string): Promise<Reply> {
@@ -131,7 +132,7 @@ export class UrlOrigin implements CacheStore {
 /** @throws {CacheError} if the body does not match its headers */
 async function valueOf({ headers, body }: Reply): Promise<StoredValue["value"]> {
   const contentType = String(headers["content-type"] ?? "application/octet-stream");
-  if (contentType.length > limits.maxContentTypeBytes) throw unavailable("sent a content type that is too long");
+  if (contentType.length > nodeLimits.maxContentTypeBytes) throw unavailable("sent a content type that is too long");
   const encoding = String(headers["content-encoding"] ?? "");
   const bytes = await decoded(body, encoding, limits.maxBodyBytes).catch((error: unknown) => {
     const isTooLong = error instanceof RangeError || (error as NodeJS.ErrnoException).code === "ERR_BUFFER_TOO_LARGE";

@@ -1,5 +1,5 @@
 import type { Socket } from "bun";
-import { limits } from "../../../core/kernel/limits.ts";
+import { nodeLimits } from "../../limits.ts";
 import type { PeerContext } from "./options.ts";
 import type { PeerFault } from "./refusals.ts";
 import { errorCode, rethrow } from "./socket.ts";
@@ -45,7 +45,7 @@ export class AcceptedSocket {
     if (this.state !== "undecided" && this.state !== "handshaking") return;
     this.openingBytes += chunk.length;
     if (this.state === "undecided") this.decide(this.held === undefined ? chunk : Buffer.concat([this.held, chunk]));
-    else if (this.openingBytes > limits.maxTlsHandshakeBytes) this.events.reject(TOO_LONG);
+    else if (this.openingBytes > nodeLimits.maxTlsHandshakeBytes) this.events.reject(TOO_LONG);
   }
 
   write(bytes: Uint8Array, offset: number, size: number): number {
@@ -77,7 +77,7 @@ export class AcceptedSocket {
     const { context, events } = this;
     const credentials = context.tls?.credentials();
     if (credentials === undefined) return events.reject(TLS_OFF);
-    if (bytes.length > limits.maxTlsHandshakeBytes) return events.reject(TOO_LONG);
+    if (bytes.length > nodeLimits.maxTlsHandshakeBytes) return events.reject(TOO_LONG);
     if (!context.sources.mayStartTls(this.source)) return events.reject(TOO_FREQUENT);
     this.state = "handshaking";
     try {
@@ -115,7 +115,7 @@ const TLS_OFF: PeerFault = {
 };
 const TOO_LONG: PeerFault = {
   reason: "tls_failed",
-  text: `its TLS handshake exceeds ${limits.maxTlsHandshakeBytes} bytes: let only nodes reach the peer port`,
+  text: `its TLS handshake exceeds ${nodeLimits.maxTlsHandshakeBytes} bytes: let only nodes reach the peer port`,
 };
 const TOO_FREQUENT: PeerFault = {
   reason: "overloaded",

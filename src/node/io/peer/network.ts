@@ -2,9 +2,9 @@ import type { Members } from "../../engine/consensus/members.ts";
 import type { PeerEvents, PeerNetwork, Random } from "../../engine/ports.ts";
 import { isWildcard } from "../../../api/text/addresses.ts";
 import { assert } from "../../../core/kernel/assert.ts";
-import { limits } from "../../../core/kernel/limits.ts";
 import type { NodeFacts, ReplicaId } from "../../../core/raft/types.ts";
 import { isNoRoom } from "../../../core/wal/errors.ts";
+import { nodeLimits } from "../../limits.ts";
 import { type ConnectionEvents, PeerConnection } from "./connection.ts";
 import { checkGreeting, type Greeting, isRefusal, type Refusal } from "./handshake.ts";
 import { type ListenerEvents, PeerListener } from "./listener.ts";
@@ -316,7 +316,7 @@ export class TcpPeerNetwork implements PeerNetwork {
   private overridesLog({ replica, nodeId, incarnation }: Greeting): boolean {
     if (!this.mayHaveJoined(replica)) return false;
     const known = this.members.get(replica);
-    if (known === undefined) return this.members.size < limits.maxKnownReplicas;
+    if (known === undefined) return this.members.size < nodeLimits.maxKnownReplicas;
     return known.nodeId !== nodeId || (known.incarnation !== undefined && known.incarnation !== incarnation);
   }
 

@@ -2,6 +2,7 @@ import type { X509Certificate } from "node:crypto";
 import type { Random } from "../../engine/ports.ts";
 import { limits } from "../../../core/kernel/limits.ts";
 import type { ReplicaId } from "../../../core/raft/types.ts";
+import { nodeLimits } from "../../limits.ts";
 import type { RefusalLog } from "./refusals.ts";
 import type { PeerSources } from "./sources.ts";
 
@@ -182,7 +183,7 @@ export interface PeerBounds {
   readonly maxPendingHandshakes: number;
 }
 
-export const peerBounds: PeerBounds = limits;
+export const peerBounds: PeerBounds = { ...limits, ...nodeLimits };
 
 /** Counters exported as metrics. */
 export interface PeerStatistics {

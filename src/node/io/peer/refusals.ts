@@ -1,4 +1,4 @@
-import { limits } from "../../../core/kernel/limits.ts";
+import { nodeLimits } from "../../limits.ts";
 import type { Refusal } from "./handshake.ts";
 import type { PeerLogger, PeerStatistics, RefusalReason } from "./options.ts";
 
@@ -33,7 +33,7 @@ export class RefusalLog {
     this.statistics.refusals++;
     this.statistics.refusalsByReason[reason] = (this.statistics.refusalsByReason[reason] ?? 0) + 1;
     const own = `${reason} ${peer}`;
-    const key = this.pauses.has(own) || this.pauses.size < limits.maxLoggedRefusals ? own : reason;
+    const key = this.pauses.has(own) || this.pauses.size < nodeLimits.maxLoggedRefusals ? own : reason;
     const pause = this.pauses.get(key);
     if (pause !== undefined && this.nowMs() < pause.untilMs) {
       pause.unlogged++;

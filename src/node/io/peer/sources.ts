@@ -1,4 +1,4 @@
-import { limits } from "../../../core/kernel/limits.ts";
+import { nodeLimits } from "../../limits.ts";
 
 interface Handshake {
   readonly source: string;
@@ -20,14 +20,14 @@ export class PeerSources {
     this.familiar.delete(address);
     this.familiar.add(address);
     const [oldest = ""] = this.familiar;
-    if (this.familiar.size > limits.maxFamiliarAddresses) this.familiar.delete(oldest);
+    if (this.familiar.size > nodeLimits.maxFamiliarAddresses) this.familiar.delete(oldest);
   }
 
   /** Charges a TLS handshake, whose signatures run on the consensus loop's thread. @returns false beyond the budget */
   mayStartTls(address: string): boolean {
     if (this.familiar.has(address)) return true;
     const count = this.started.get(address) ?? 0;
-    if (count >= limits.maxTlsHandshakesPerStranger || this.startedTotal >= limits.maxStrangerTlsHandshakes)
+    if (count >= nodeLimits.maxTlsHandshakesPerStranger || this.startedTotal >= nodeLimits.maxStrangerTlsHandshakes)
       return false;
     this.started.set(address, count + 1);
     this.startedTotal++;

@@ -1,6 +1,6 @@
 import { Redis } from "ioredis";
 import { formatHostPort, type HostPort } from "../../../api/text/addresses.ts";
-import { limits } from "../../../core/kernel/limits.ts";
+import { nodeLimits } from "../../limits.ts";
 import type { PeerLogger } from "../peer/options.ts";
 import { optionsFor, type RedisAddress } from "./address.ts";
 import type { DeploymentMemory } from "./deployment.ts";
@@ -59,7 +59,7 @@ export const TIMINGS: RedisTimings = {
   againMs: 250,
   waitMs: 1_000,
   closeGraceMs: 1_000,
-  lostPrimaryMs: limits.lostPrimaryMs,
+  lostPrimaryMs: nodeLimits.lostPrimaryMs,
 };
 
 export type RedisArgument = string | number | Buffer;

@@ -3,7 +3,7 @@
  * field for each id that the deployment has adopted.
  */
 import type { Redis } from "ioredis";
-import { limits } from "../../../core/kernel/limits.ts";
+import { nodeLimits } from "../../limits.ts";
 import { factsOfInfo, ifAllowed } from "./server-checks.ts";
 
 /** What a server says about the mark. */
@@ -67,5 +67,5 @@ async function hasStartedEmpty(redis: Redis): Promise<boolean> {
   const facts = factsOfInfo(info);
   // The count of keys leaves out those that an append-only file holds as commands. Its base size is 0 after a start without it.
   const hasLoadedNothing = ["rdb_last_load_keys_loaded", "aof_base_size"].every((name) => (facts[name] ?? "0") === "0");
-  return hasLoadedNothing && 1_000 * Number(facts["uptime_in_seconds"]) <= limits.redisRestartMs;
+  return hasLoadedNothing && 1_000 * Number(facts["uptime_in_seconds"]) <= nodeLimits.redisRestartMs;
 }

@@ -1,6 +1,6 @@
 import type { Redis } from "ioredis";
 import { formatHostPort, type HostPort } from "../../../api/text/addresses.ts";
-import { limits } from "../../../core/kernel/limits.ts";
+import { nodeLimits } from "../../limits.ts";
 import { optionsFor, type RedisAddress, type RedisTopology } from "./address.ts";
 import type { Inspected } from "./deployment.ts";
 import { type Answer, decidePrimary, isFailover, namesKnownServer, type PrimaryDecision } from "./primary-decision.ts";
@@ -78,7 +78,8 @@ export class Sentinels implements Locator {
     if (abandoned === undefined) return [];
     const { source, shards, primary } = abandoned.answer;
     const { recognition, isReplica } = await this.recognizer.inspect(source, shards);
-    if (recognition === "unreadable" && performance.now() - abandoned.seenAtMs < limits.abandonedPrimaryMs) return [];
+    if (recognition === "unreadable" && performance.now() - abandoned.seenAtMs < nodeLimits.abandonedPrimaryMs)
+      return [];
     if (recognition !== "own" || isReplica === true || primary === this.followed?.primary) {
       if (this.abandoned === abandoned) this.abandoned = undefined;
       return [];

@@ -1,4 +1,4 @@
-import { limits } from "../../../core/kernel/limits.ts";
+import { nodeLimits } from "../../limits.ts";
 
 // What one address may use without a valid token. Many clients may share the address of a proxy, so none of these
 // limits refuses a token that the node knows.
@@ -16,7 +16,7 @@ export class AddressRate {
     const second = Math.floor(nowMs / 1000);
     if (second !== this.second) counts.clear();
     this.second = second;
-    const key = counts.has(address) || counts.size < limits.maxRatedAddresses ? address : "";
+    const key = counts.has(address) || counts.size < nodeLimits.maxRatedAddresses ? address : "";
     const count = (counts.get(key) ?? 0) + 1;
     counts.set(key, count);
     return count <= this.perSecond;
@@ -69,7 +69,7 @@ export class TokenlessSockets {
     const key = `${address} ${port}`;
     if (!kept.delete(key)) {
       const count = counts.get(address) ?? 0;
-      if (count >= limits.maxAddressSockets || kept.size >= limits.maxTokenlessSockets) return false;
+      if (count >= nodeLimits.maxAddressSockets || kept.size >= nodeLimits.maxTokenlessSockets) return false;
       counts.set(address, count + 1);
     }
     kept.set(key, { address, untilMs: nowMs + SOCKET_LIFE_MS });

@@ -1,6 +1,6 @@
 import type { ApiError } from "../../../api/errors.ts";
 import type { Operation } from "../../../api/operation.ts";
-import { limits } from "../../../core/kernel/limits.ts";
+import { nodeLimits } from "../../limits.ts";
 import type { Requester, Run, TokenProof } from "../dispatch/handler.ts";
 import { AddressRate, TokenlessSockets } from "./addresses.ts";
 import { guardedRun, type RunGate } from "./guarded-run.ts";
@@ -38,8 +38,8 @@ export class AccessGate implements RunGate {
   /** Requests with a token that continued work from before it, which a node that requires tokens would not allow. */
   unlabelledRequests = 0;
   private lookups = 0;
-  private readonly lookupRate = new AddressRate(limits.maxAddressLookups);
-  private readonly pageRate = new AddressRate(limits.maxAddressPageRequests);
+  private readonly lookupRate = new AddressRate(nodeLimits.maxAddressLookups);
+  private readonly pageRate = new AddressRate(nodeLimits.maxAddressPageRequests);
   private readonly sockets = new TokenlessSockets();
 
   /** @param isRequired false to serve requests without a token too */
@@ -87,7 +87,7 @@ export class AccessGate implements RunGate {
     const rights = find() ?? (await this.lookUp(operation, unproven, find, () => false));
     const { share } = rights;
     const bytes = Math.max(proof.maxBytes, MIN_UNVERIFIED_BYTES);
-    if (share.unverifiedBytes + bytes > limits.maxUnverifiedBytes) {
+    if (share.unverifiedBytes + bytes > nodeLimits.maxUnverifiedBytes) {
       throw this.denied(operation, unproven, overLimit("maxUnverifiedBytes", "unverified"));
     }
     share.unverifiedBytes += bytes;
@@ -187,7 +187,7 @@ export class AccessGate implements RunGate {
     if (!this.isWithin(this.lookupRate, requester.address)) {
       throw this.denied(operation, requester, overLimit("maxAddressLookups", "unverified"));
     }
-    if (this.lookups >= limits.maxTokenLookups) {
+    if (this.lookups >= nodeLimits.maxTokenLookups) {
       throw this.denied(operation, requester, unverified("too many unknown tokens are being checked: retry shortly"));
     }
     this.lookups++;

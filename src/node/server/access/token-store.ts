@@ -9,6 +9,7 @@ import {
   isVoided,
 } from "../../../core/control/access/table.ts";
 import type { ControlMachine } from "../../../core/control/control-machine.ts";
+import { nodeLimits } from "../../limits.ts";
 import { type ControlGroup, GroupError } from "../cluster/control-group.ts";
 import { expectResult } from "../locks/replies.ts";
 import type { Logger } from "../running-node.ts";
@@ -110,7 +111,7 @@ export class TokenStore {
   }
 
   isCurrent(nowMs: number): boolean {
-    return nowMs - this.verifiedAtMs < limits.maxTokenStalenessMs;
+    return nowMs - this.verifiedAtMs < nodeLimits.maxTokenStalenessMs;
   }
 
   /**
@@ -193,7 +194,7 @@ export class TokenStore {
       throw new ApiError("not_found", { message });
     }
     if (!this.hasAdmin) log.warn({ id }, 'no admin token is left: run "mufakat token bootstrap" to get one');
-    const untilMs = clock.monotonicMs() + limits.revocationWaitMs;
+    const untilMs = clock.monotonicMs() + nodeLimits.revocationWaitMs;
     for (;;) {
       const others = group
         .status()

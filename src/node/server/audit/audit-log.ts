@@ -1,6 +1,6 @@
 import { existsSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { limits } from "../../../core/kernel/limits.ts";
+import { nodeLimits } from "../../limits.ts";
 import type { AccessObserver, AdministrativeAct, Denial } from "../access/observer.ts";
 import type { Logger } from "../running-node.ts";
 import { actEvent, DenialSums } from "./events.ts";
@@ -103,9 +103,9 @@ export class AuditLog implements AccessObserver {
   }
 
   private add(event: AuditEvent): void {
-    if (!this.isFailing && this.pending.length >= limits.maxPendingAuditEvents) this.flush();
+    if (!this.isFailing && this.pending.length >= nodeLimits.maxPendingAuditEvents) this.flush();
     if (this.isFailing || this.isClosed) this.logUnwritten(event);
-    if (this.pending.length < limits.maxPendingAuditEvents) this.pending.push(event);
+    if (this.pending.length < nodeLimits.maxPendingAuditEvents) this.pending.push(event);
     else {
       this.lost++;
       this.lostTotal++;

@@ -1,5 +1,5 @@
 /** Turns acts and denials into audit events. */
-import { limits } from "../../../core/kernel/limits.ts";
+import { nodeLimits } from "../../limits.ts";
 import type { AdministrativeAct, Denial } from "../access/observer.ts";
 import { type AuditEvent, type DenialSum, Detail } from "./line.ts";
 
@@ -38,7 +38,7 @@ export class DenialSums {
     const key = `${tokenId} ${address} ${operation} ${reason}`;
     const sum = this.sums.get(key);
     // Half of the places are reserved, so that requests without a valid token cannot hide the misuse of one.
-    const places = tokenId === undefined ? limits.maxAuditDenialSums / 2 : limits.maxAuditDenialSums;
+    const places = tokenId === undefined ? nodeLimits.maxAuditDenialSums / 2 : nodeLimits.maxAuditDenialSums;
     if (sum !== undefined) sum.count++;
     else if (this.sums.size < places) this.sums.set(key, { token_id: tokenId, address, operation, reason, count: 1 });
   }

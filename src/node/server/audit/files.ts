@@ -2,8 +2,8 @@
 import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { AUDIT } from "../../io/disk/data-directory.ts";
-import { limits } from "../../../core/kernel/limits.ts";
 import { readFileWithin } from "../../../api/text/read-file.ts";
+import { nodeLimits } from "../../limits.ts";
 import { isTorn } from "./line.ts";
 
 export const AUDIT_FOLDER = AUDIT;
@@ -35,7 +35,7 @@ export function fileNumbers(folder: string): number[] {
 /** @throws {TextError} */
 export function readAuditFile(folder: string, number: number): AuditFile {
   // The write that fills a file may exceed the limit.
-  const content = Buffer.from(readFileWithin(join(folder, fileName(number)), 4 * limits.auditFileBytes));
+  const content = Buffer.from(readFileWithin(join(folder, fileName(number)), 4 * nodeLimits.auditFileBytes));
   const end = content.lastIndexOf("\n") + 1;
   const lines = content.toString("utf8", 0, end).split("\n").slice(0, -1);
   const rest = content.toString("utf8", end);

@@ -1,7 +1,7 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { limits } from "../../../core/kernel/limits.ts";
 import { TextError } from "../../../api/text/decode.ts";
+import { nodeLimits } from "../../limits.ts";
 import { fileName, fileNumbers, readAuditFile, UNWRITTEN_MARK } from "./files.ts";
 import { distrust, type SignatureCheck, signatureCheck, type Trust } from "./keys.ts";
 import { type AuditLine, decodeLine, EMPTY_HEAD, hashLine, type Head } from "./line.ts";
@@ -133,6 +133,6 @@ class Verification {
     const { report } = this;
     const isFirstFault = report.valid && kind !== "torn";
     if (isFirstFault) report.valid = false;
-    if (isFirstFault || report.findings.length < limits.maxAuditFindings) report.findings.push({ kind, message });
+    if (isFirstFault || report.findings.length < nodeLimits.maxAuditFindings) report.findings.push({ kind, message });
   }
 }

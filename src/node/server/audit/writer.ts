@@ -11,8 +11,8 @@ import {
 } from "node:fs";
 import { dirname, join } from "node:path";
 import { syncDirectory } from "../../io/disk/durable-file.ts";
-import { limits } from "../../../core/kernel/limits.ts";
 import { TextError } from "../../../api/text/decode.ts";
+import { nodeLimits } from "../../limits.ts";
 import { type AuditFile, fileName, fileNumbers, readAuditFile } from "./files.ts";
 import { type AuditSigner, signatureCheck } from "./keys.ts";
 import { type AuditEvent, type AuditKey, decodeLine, EMPTY_HEAD, encodeLine, hashLine, type Head } from "./line.ts";
@@ -55,7 +55,7 @@ export class AuditWriter {
 
   /** Makes all events durable, or none. @throws a system error, after which the call can be repeated */
   append(events: readonly AuditEvent[], time: string): void {
-    const { folder, nodeId: node, bounds = limits } = this.options;
+    const { folder, nodeId: node, bounds = nodeLimits } = this.options;
     if (mkdirSync(folder, { recursive: true, mode: 0o700 }) !== undefined) syncDirectory(dirname(folder));
     if (this.file === 0) this.resume();
     if (!this.isAsLeft()) this.leaveDamaged();

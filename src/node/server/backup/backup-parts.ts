@@ -9,6 +9,7 @@ import { errorCode } from "../../io/disk/durable-file.ts";
 import { ByteWriter } from "../../../core/kernel/bytes.ts";
 import { limits } from "../../../core/kernel/limits.ts";
 import type { BackupPart } from "../../../core/wal/backup-format.ts";
+import { nodeLimits } from "../../limits.ts";
 import { fileName, fileNumbers } from "../audit/files.ts";
 import type { LedgerGenesis } from "../ledger/genesis.ts";
 import { encodeLoggedBatch } from "../ledger/ledger-copy.ts";
@@ -38,7 +39,7 @@ export async function holdLedger(
     const unproven = executed - host.archive.lastCertified;
     return (checkpoint?.batch ?? 0) > executed || unproven > limits.checkpointEvery || past?.delaysBackups === true;
   };
-  const untilMs = performance.now() + limits.backupLedgerMs;
+  const untilMs = performance.now() + nodeLimits.backupLedgerMs;
   while ((isBehind() || host.archive.lastCertified < proposed) && performance.now() < untilMs) await Bun.sleep(POLL_MS);
   if (isBehind()) {
     const message =

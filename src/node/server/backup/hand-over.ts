@@ -1,7 +1,7 @@
 /** Keeps a running node in the cluster while no other has its ledger entries. A removed node can never pass them on. */
 import { ApiError } from "../../../api/errors.ts";
 import { LEVEL_0_4 } from "../../../core/kernel/feature-level.ts";
-import { limits } from "../../../core/kernel/limits.ts";
+import { nodeLimits } from "../../limits.ts";
 import type { ControlGroup } from "../cluster/control-group.ts";
 import { rangesText } from "../ledger/entry-range.ts";
 import { reportsOf } from "./held-parts.ts";
@@ -22,7 +22,7 @@ export async function awaitHandOver(sources: PartSources, group: ControlGroup, l
       ? sources.ledger !== undefined
       : peers.some((peer) => peer.nodeId === leaving && peer.connected && sources.validators.has(peer.replica));
   if (!isValidator || peers.length === 0) return;
-  const untilMs = performance.now() + limits.ledgerHandOverMs;
+  const untilMs = performance.now() + nodeLimits.ledgerHandOverMs;
   // The others need only reach the leaving node's first report. On a busy ledger they might never reach its latest.
   let held: HeldLedger | undefined;
   for (;;) {

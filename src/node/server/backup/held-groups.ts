@@ -4,9 +4,9 @@ import type { Cuts } from "../../engine/cuts/cuts.ts";
 import type { CutGroup } from "../../engine/cuts/cut.ts";
 import type { SnapshotFailure, SnapshotMade } from "../../engine/snapshots/snapshot-maker.ts";
 import { LEVEL_0_4 } from "../../../core/kernel/feature-level.ts";
-import { limits } from "../../../core/kernel/limits.ts";
 import type { GroupId, ReplicaId, Snapshot } from "../../../core/raft/types.ts";
 import type { SnapshotStore } from "../../../core/wal/snapshot-store.ts";
+import { nodeLimits } from "../../limits.ts";
 import type { ControlGroup } from "../cluster/control-group.ts";
 import { MemberError } from "../cluster/member-requests.ts";
 import type { Peer, Reach } from "./peer-downloads.ts";
@@ -35,7 +35,7 @@ export interface GroupPorts {
   readonly sources: readonly BackupSource[];
   readonly store: Pick<SnapshotStore, "pin" | "read">;
   readonly cuts: Pick<Cuts, "start" | "snapshot">;
-  /** How long to try for a common moment. Defaults to `limits.maxBackupAttemptsMs`. */
+  /** How long to try for a common moment. Defaults to `nodeLimits.maxBackupAttemptsMs`. */
   readonly attemptsMs?: number;
 }
 
@@ -96,7 +96,7 @@ export class HeldGroups {
 
   /** Repeats an attempt that a change of leader may have spoilt. */
   private async withRetries(attempt: () => Promise<Place[] | ApiError>): Promise<Place[]> {
-    const untilMs = performance.now() + (this.ports.attemptsMs ?? limits.maxBackupAttemptsMs);
+    const untilMs = performance.now() + (this.ports.attemptsMs ?? nodeLimits.maxBackupAttemptsMs);
     for (;;) {
       this.signal.throwIfAborted();
       const result = await attempt();
@@ -133,7 +133,7 @@ export class HeldGroups {
     const places = await this.places();
     if (places instanceof ApiError) return places;
     this.signal.throwIfAborted();
-    const pauseMs = this.failedCuts < SHORT_PAUSES ? limits.backupPauseMs : limits.maxBackupPauseMs;
+    const pauseMs = this.failedCuts < SHORT_PAUSES ? nodeLimits.backupPauseMs : nodeLimits.maxBackupPauseMs;
     const failedGroup = await new Promise<GroupId | undefined>((resolve, reject) => {
       const cut = this.ports.cuts.start(places, pauseMs, resolve);
       this.cut = cut.id;

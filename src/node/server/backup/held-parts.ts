@@ -1,9 +1,9 @@
 /** Finds the nodes from which a backup takes the ledger and the audit logs. */
 import { messageOf } from "../../../library/client/errors.ts";
 import { LEVEL_0_4 } from "../../../core/kernel/feature-level.ts";
-import { limits } from "../../../core/kernel/limits.ts";
 import type { ReplicaId } from "../../../core/raft/types.ts";
 import type { BackupPart } from "../../../core/wal/backup-format.ts";
+import { nodeLimits } from "../../limits.ts";
 import type { ControlGroup, NodeStatus } from "../cluster/control-group.ts";
 import type { PartSources } from "./part-sources.ts";
 import type { Holdings } from "./holdings.ts";
@@ -67,7 +67,7 @@ async function chooseLedger(
   const reports = [{ nodeId, ledger: sources.own().ledger }, ...reportsOf(sources, others, answers)];
   const whole = wholeLedger(reports);
   if (whole === undefined) return undefined;
-  const untilMs = performance.now() + limits.backupLedgerMs;
+  const untilMs = performance.now() + nodeLimits.backupLedgerMs;
   for (let { ledger } = sources.own(); typeof ledger !== "string"; { ledger } = sources.own()) {
     if (isWhole(ledger, whole)) return "here";
     if (!follows(ledger, whole) || performance.now() >= untilMs) break;

@@ -2,8 +2,8 @@
 import { z } from "zod";
 import type { Engine } from "../../engine/engine.ts";
 import { LEVEL_0_4 } from "../../../core/kernel/feature-level.ts";
-import { limits } from "../../../core/kernel/limits.ts";
 import type { ReplicaId } from "../../../core/raft/types.ts";
+import { nodeLimits } from "../../limits.ts";
 
 const HeldLedger = z.object({
   /** The genesis ids of the ledger's predecessors, oldest first, and then its own. */
@@ -59,7 +59,7 @@ export class HoldingsExchange {
     const answers = new Map<ReplicaId, Holdings>();
     this.surveys.set(id, answers);
     const asked = peers.filter((peer) => this.send(peer, { id }));
-    const untilMs = performance.now() + limits.backupLedgerMs;
+    const untilMs = performance.now() + nodeLimits.backupLedgerMs;
     const isAwaited = (peer: ReplicaId): boolean => !answers.has(peer) && engine.isConnected(peer);
     while (asked.some(isAwaited) && performance.now() < untilMs) await Bun.sleep(POLL_MS);
     this.surveys.delete(id);

@@ -9,13 +9,13 @@ import { settleSwap, stagingOf, swapIn } from "../../io/disk/directory-swap.ts";
 import { syncDirectory } from "../../io/disk/durable-file.ts";
 import { finishDirectory, isSealed, NewDataDirectory } from "../../io/disk/new-data-directory.ts";
 import { diskSpaceOf } from "../../io/disk/disk-space.ts";
-import { limits } from "../../../core/kernel/limits.ts";
 import { snapshotBytes } from "../../../core/kernel/snapshot-pages.ts";
 import { StartError } from "../../../core/kernel/start-error.ts";
 import { runAtOnce } from "../../../core/kernel/steps.ts";
 import type { ControlMachine } from "../../../core/control/control-machine.ts";
 import { roleIn } from "../../../core/raft/configuration.ts";
 import type { Floor, GroupId, LogPoint, ReplicaId } from "../../../core/raft/types.ts";
+import { nodeLimits } from "../../limits.ts";
 import { CONTROL_GROUP, type MachineFor } from "../cluster/group-kinds.ts";
 import { databaseFiles } from "../ledger/ledger-files.ts";
 import {
@@ -120,7 +120,7 @@ export function surveySurvivor(path: string, progress: Progress, machineFor?: Ma
 
 /** The states are measured by serializing them, because the old snapshots say nothing of what the log has added. */
 function shortageOf(path: string, survivor: Survivor): Survey["shortage"] {
-  let neededBytes: number = limits.recoveryLogBytes;
+  let neededBytes: number = nodeLimits.recoveryLogBytes;
   for (const name of databaseFiles(path)) neededBytes += statSync(join(path, name)).size;
   for (const { machine } of [survivor, ...survivor.shards]) {
     for (const bytes of snapshotBytes(machine.snapshot())) neededBytes += bytes.length;

@@ -16,6 +16,7 @@ import type { ValidatorSet } from "../../../core/ledger/validator-sets.ts";
 import type { LedgerRecord } from "../../../core/pbft/records.ts";
 import type { ExecutedCertificate } from "../../../core/pbft/types.ts";
 import type { BackupPart } from "../../../core/wal/backup-format.ts";
+import { nodeLimits } from "../../limits.ts";
 import { AUDIT_FOLDER, fileName } from "../audit/files.ts";
 import { type Cut, genesisOf, type LedgerGenesis, predecessorsOf } from "../ledger/genesis.ts";
 import { decodeLoggedBatch, LedgerCopy, requireCut } from "../ledger/ledger-copy.ts";
@@ -160,7 +161,7 @@ export class RestoredParts {
     reader.finish();
     // The name becomes a path.
     demand(/^[^/\0]{1,255}$/.test(node) && !/^\.\.?$/.test(node), "an audit log has an invalid node name");
-    demand(this.audited.add(node).size <= limits.maxBackupAuditLogs, "there are too many audit logs");
+    demand(this.audited.add(node).size <= nodeLimits.maxBackupAuditLogs, "there are too many audit logs");
     if (this.directory === undefined) return;
     const folder = join(this.directory(), RESTORED_AUDIT, node, AUDIT_FOLDER);
     makeDirectory(folder);
@@ -177,7 +178,7 @@ export class RestoredParts {
 
 /** @throws {DecodeError} */
 export function readEmbeddedGenesis(bytes: Uint8Array): LedgerGenesis {
-  demand(bytes.length <= limits.maxSettingsFileBytes, "its genesis is too large");
+  demand(bytes.length <= nodeLimits.maxSettingsFileBytes, "its genesis is too large");
   try {
     return genesisOf(JSON.parse(new TextDecoder().decode(bytes)), "in it");
   } catch (error) {

@@ -1,6 +1,6 @@
 import { cacheStateOf } from "../../../api/cache/words.ts";
 import type { Loans } from "../../../core/cache/loans.ts";
-import { limits } from "../../../core/kernel/limits.ts";
+import { nodeLimits } from "../../limits.ts";
 import type { CacheApi } from "./cache-api.ts";
 import { type Exposition, seriesBy } from "../telemetry/exposition.ts";
 import type { SubsystemMetrics } from "../telemetry/metrics.ts";
@@ -96,7 +96,7 @@ function addCache(page: Exposition, cache: CacheApi): void {
 /** The cache's part of the JSON metrics. That format has no state E, which is reported as S. */
 function cacheJson(cache: CacheApi, mayShow: (key: string) => boolean): Record<string, unknown> {
   const { hits, misses, invalidations, evictions, entries, maxEntries, bytes, states } = cache.statistics();
-  const lines = cache.backend.lines(limits.maxShownLines).filter(({ key }) => mayShow(key));
+  const lines = cache.backend.lines(nodeLimits.maxShownLines).filter(({ key }) => mayShow(key));
   return {
     cache_hits: hits,
     cache_misses: misses,

@@ -1,6 +1,6 @@
 import type { CachedValue, CacheStatistics } from "../../engine/cache/cache-backend.ts";
-import { limits } from "../../../core/kernel/limits.ts";
 import { kindOfKey } from "../../../core/kernel/namespace-keys.ts";
+import { nodeLimits } from "../../limits.ts";
 
 const COMMA = 0x2c;
 
@@ -72,7 +72,7 @@ export class ReadCounts {
   }
 
   private setHits(key: string, hits: number): void {
-    if (this.recent.set(key, hits).size < limits.maxRecentEntryReads / 2) return;
+    if (this.recent.set(key, hits).size < nodeLimits.maxRecentEntryReads / 2) return;
     this.older = this.recent;
     this.recent = new Map();
   }

@@ -3,8 +3,8 @@ import type { GroupHost } from "../../engine/consensus/group-host.ts";
 import type { OperationOptions, Settle } from "../../engine/consensus/ingress.ts";
 import type { Engine } from "../../engine/engine.ts";
 import type { CancelSignal } from "../../../core/kernel/interrupt.ts";
-import { limits } from "../../../core/kernel/limits.ts";
 import type { GroupId } from "../../../core/raft/types.ts";
+import { nodeLimits } from "../../limits.ts";
 import { withResolvers } from "../promises.ts";
 import { GroupError, type SubmitOptions } from "./control-group.ts";
 import { CommandTimer } from "../telemetry/tracing/command-timer.ts";
@@ -168,7 +168,8 @@ export class GroupClient<Command, Result> {
     // Otherwise every request would wait for a leader that cannot be elected, and one lost shard would stall the list
     // of all queues.
     if (this.engine.shards.remnantsOf(this.group) !== undefined) return lostShard(this.group);
-    if (this.pending >= limits.maxPendingRequests * (reserved ? 1 : UNRESERVED_SHARE)) return new GroupError("limit");
+    if (this.pending >= nodeLimits.maxPendingRequests * (reserved ? 1 : UNRESERVED_SHARE))
+      return new GroupError("limit");
     return undefined;
   }
 

@@ -1,6 +1,6 @@
 import { ApiError } from "../../../api/errors.ts";
 import { type NodeClock, systemClock } from "../../io/clocks.ts";
-import { limits } from "../../../core/kernel/limits.ts";
+import { nodeLimits } from "../../limits.ts";
 import { withResolvers } from "../promises.ts";
 import { GroupError, type ObserveOptions } from "./control-group.ts";
 
@@ -46,7 +46,7 @@ export class Observers {
     private readonly clock: NodeClock = systemClock,
   ) {}
 
-  /** The number of observers. Invariant: ≤ limits.maxObservers. */
+  /** The number of observers. Invariant: ≤ nodeLimits.maxObservers. */
   get count(): number {
     return this.observerCount;
   }
@@ -62,7 +62,7 @@ export class Observers {
     if (signal?.aborted === true) reject(new GroupError("aborted"));
     else if (this.broken) reject(new GroupError("no_leader"));
     else if (this.closed || waitMs <= 0 || this.observed.revision(name) !== after) resolve();
-    else if (this.observerCount >= limits.maxObservers) reject(tooManyObservers());
+    else if (this.observerCount >= nodeLimits.maxObservers) reject(tooManyObservers());
     else {
       const aborted = (): void => {
         leave();

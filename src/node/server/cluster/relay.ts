@@ -6,8 +6,8 @@ import { Agent } from "node:https";
 import { ApiError, type ErrorBody } from "../../../api/errors.ts";
 import type { OperationOutput } from "../../../api/operation.ts";
 import { messageOf } from "../../../library/client/errors.ts";
-import { limits } from "../../../core/kernel/limits.ts";
 import { readHostPort } from "../../../api/text/addresses.ts";
+import { nodeLimits } from "../../limits.ts";
 import type { Run } from "../dispatch/handler.ts";
 import { type DialMember, httpRequest, RELAY_HEADER } from "../outgoing/http-request.ts";
 import type { ControlGroup } from "./control-group.ts";
@@ -48,14 +48,14 @@ export function withRelay(
           message: "Mufakat-Relay-To names no member that is connected to this node.",
         });
       }
-      if (pending > limits.maxRelayedRequests)
+      if (pending > nodeLimits.maxRelayedRequests)
         throw new ApiError("limit", { details: { limit: "maxRelayedRequests" } });
       const { pathname, search } = new URL(request.url, "http://localhost");
       const method = operation.retry === "read" ? "GET" : "POST";
       const failure = method === "GET" ? "not_ready" : "outcome_unknown";
       const path = method === "GET" ? pathname + search : pathname;
       const content = method === "GET" ? undefined : new TextEncoder().encode(JSON.stringify(input));
-      const timeoutMs = method === "GET" ? limits.maxRelayedReadMs : limits.maxRelayedChangeMs;
+      const timeoutMs = method === "GET" ? nodeLimits.maxRelayedReadMs : nodeLimits.maxRelayedChangeMs;
       const ip = linkedIp(readHostPort(address)?.host ?? "");
       const options = { timeoutMs, ip, token: context.requester?.token, body: content };
       const { status, body, text } = await askMember(dial, { nodeId, url: `http://${address}` }, (url, ca) => {

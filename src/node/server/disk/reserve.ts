@@ -1,6 +1,6 @@
 import type { CheckpointSize } from "../../engine/snapshots/reclaiming.ts";
 import type { DiskSpace } from "../../io/disk/disk-space.ts";
-import { limits } from "../../../core/kernel/limits.ts";
+import { nodeLimits } from "../../limits.ts";
 
 export interface Reserve {
   readonly bytes: number;
@@ -29,7 +29,7 @@ export function reserveOf(
   groups: readonly CheckpointSize[],
   wasMissing: boolean,
 ): Reserve {
-  const drainBytes = Math.min(limits.drainReserveBytes, MAX_DRAIN_SHARE * totalBytes);
+  const drainBytes = Math.min(nodeLimits.drainReserveBytes, MAX_DRAIN_SHARE * totalBytes);
   const checkpointBytes = groups.reduce((sum, size) => sum + STATE_COPIES * size.stateBytes + size.newPageBytes, 0);
   // One group is built at a time, and its replay keeps the new pages in a temporary file.
   const buildBytes = Math.max(0, ...groups.map((size) => size.newPageBytes));

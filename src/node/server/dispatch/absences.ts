@@ -1,7 +1,7 @@
 import { ApiError } from "../../../api/errors.ts";
 import type { NodeClock } from "../../io/clocks.ts";
 import type { Sender } from "../../../core/kernel/interrupt.ts";
-import { limits } from "../../../core/kernel/limits.ts";
+import { nodeLimits } from "../../limits.ts";
 
 /** How often a node that runs must call {@link Absences.tick}. */
 export const TICK_MS = 50;
@@ -113,7 +113,7 @@ export class Absences {
   /** Only a socket's first write after a doubt can be old, because an HTTP client waits for each reply. */
   isFirstOn(socket: string): boolean {
     if (this.checked.has(socket)) return false;
-    if (this.checked.size < limits.maxConnections) this.checked.add(socket);
+    if (this.checked.size < nodeLimits.maxConnections) this.checked.add(socket);
     return true;
   }
 

@@ -2,7 +2,7 @@ import { ApiError } from "../../../api/errors.ts";
 import { isLongPoll, type Operation } from "../../../api/operation.ts";
 import type { ChurnSet } from "../../../core/kernel/churn.ts";
 import type { Interrupt } from "../../../core/kernel/interrupt.ts";
-import { limits } from "../../../core/kernel/limits.ts";
+import { nodeLimits } from "../../limits.ts";
 import type { AccessGate } from "../access/gate.ts";
 import { overLimit } from "../access/refusals.ts";
 import type { TokenShare } from "../access/token-share.ts";
@@ -37,7 +37,7 @@ export interface DispatcherOptions {
 }
 
 /** The limit on ordinary requests in flight. The remaining tenth is reserved (rule R9). */
-export const UNRESERVED_REQUESTS = limits.maxPendingRequests * 0.9;
+export const UNRESERVED_REQUESTS = nodeLimits.maxPendingRequests * 0.9;
 /** The nginx status for a client that disconnected before the reply. It is only counted, never sent. */
 const CLIENT_CLOSED_REQUEST = 499;
 
@@ -76,7 +76,7 @@ export class Dispatcher {
 
   /** Whether the node has capacity for a request that is already counted as in flight. */
   hasRoomFor({ reserved }: Operation): boolean {
-    return this.statistics.inFlight <= (reserved === undefined ? UNRESERVED_REQUESTS : limits.maxPendingRequests);
+    return this.statistics.inFlight <= (reserved === undefined ? UNRESERVED_REQUESTS : nodeLimits.maxPendingRequests);
   }
 
   /**

@@ -6,7 +6,7 @@ import { ApiError } from "../../../api/errors.ts";
 import { toHex } from "../../../core/kernel/portable.ts";
 import type { EntryProof } from "../../../core/ledger/proof.ts";
 import type { Client } from "../../../core/pbft/types.ts";
-import { limits } from "../../../core/kernel/limits.ts";
+import { nodeLimits } from "../../limits.ts";
 import { sleep } from "../promises.ts";
 import type { LedgerService, WantedEntry } from "./ledger-service.ts";
 import type { PastLedgers } from "./past-ledgers.ts";
@@ -50,7 +50,7 @@ export async function earlierEntry(
  * and never see the cause.
  */
 async function awaitPastLedgers(past: PastLedgers): Promise<void> {
-  const untilMs = (past.submitsWaitUntilMs ??= performance.now() + limits.pastLedgerWaitMs);
+  const untilMs = (past.submitsWaitUntilMs ??= performance.now() + nodeLimits.pastLedgerWaitMs);
   for (let awaited = past.awaited; awaited !== undefined; awaited = past.awaited) {
     if (performance.now() >= untilMs) {
       const message =

@@ -9,7 +9,7 @@ import { ApiError, type ErrorBody } from "../../../api/errors.ts";
 import { toJsonText } from "../../../api/json-text.ts";
 import type { submitEntry } from "../../../api/ledger/operations.ts";
 import { errorCode } from "../../io/disk/durable-file.ts";
-import { limits } from "../../../core/kernel/limits.ts";
+import { nodeLimits } from "../../limits.ts";
 import type { MemberStatus } from "../cluster/control-group.ts";
 import { type DialMember, type HttpAnswer, httpRequest } from "../outgoing/http-request.ts";
 import { askMember, type MemberError } from "../cluster/member-requests.ts";
@@ -31,7 +31,7 @@ export class SubmitForwarder {
     { operation, ...fields }: z.output<typeof submitEntry.input>,
     token: string | undefined,
   ): Promise<Submitted> {
-    if (this.pending >= limits.maxLedgerRequests)
+    if (this.pending >= nodeLimits.maxLedgerRequests)
       throw new ApiError("limit", { details: { limit: "maxLedgerRequests" } });
     const given = Object.entries(fields).filter(([, value]) => value !== undefined);
     const query = new URLSearchParams(given.map(([name, value]) => [name, String(value)]));

@@ -19,6 +19,7 @@ import type { Genesis } from "../../../core/ledger/verify.ts";
 import { TextError } from "../../../api/text/decode.ts";
 import { readJson } from "../../../api/text/json.ts";
 import { readFileWithin, STANDARD_STREAM } from "../../../api/text/read-file.ts";
+import { nodeLimits } from "../../limits.ts";
 import { noteCreation } from "./key-use.ts";
 
 /** Format version of the secrets files and of a first genesis file. */
@@ -122,7 +123,7 @@ export function writeGenesis(
   const content = { cluster, validators, operator_key: operator.publicKey.toHex() };
   const file = continued === undefined ? firstFile(content) : successorFile(content, continued);
   const text = `${JSON.stringify(file, undefined, 2)}\n`;
-  if (Buffer.byteLength(text) > limits.maxSettingsFileBytes) {
+  if (Buffer.byteLength(text) > nodeLimits.maxSettingsFileBytes) {
     throw new StartError(
       'The genesis file has no room for another predecessor: begin a new ledger with "mufakat init".',
     );
@@ -299,7 +300,7 @@ const REMEDY = 'Use the file that "mufakat init" wrote.';
 
 function readKeyFile(path: string, what: string): unknown {
   try {
-    return readJson(readFileWithin(path, limits.maxSettingsFileBytes)).value;
+    return readJson(readFileWithin(path, nodeLimits.maxSettingsFileBytes)).value;
   } catch (error) {
     if (!(error instanceof TextError)) throw error;
     if (errorCode(error.cause) !== undefined) throw refused(path, error.cause);

@@ -19,6 +19,7 @@ import {
 import { requestBytes } from "../../../core/pbft/statement.ts";
 import type { Client, PbftRequest } from "../../../core/pbft/types.ts";
 import { Validators } from "../../../core/pbft/validators.ts";
+import { nodeLimits } from "../../limits.ts";
 import { sleep, withResolvers } from "../promises.ts";
 import { earlierEntry } from "./earlier-entry.ts";
 import type { OwnKeyClaim } from "./key-claim.ts";
@@ -125,7 +126,7 @@ export class LedgerService {
    * @throws {ApiError}
    */
   async submit(wanted: WantedEntry): Promise<EntryProof> {
-    if (this.pending >= limits.maxLedgerRequests) {
+    if (this.pending >= nodeLimits.maxLedgerRequests) {
       throw new ApiError("limit", { details: { limit: "maxLedgerRequests" } });
     }
     this.pending++;

@@ -14,6 +14,7 @@ import { Ledger } from "../../../core/ledger/ledger.ts";
 import type { PastIdentities } from "../../../core/ledger/past-identities.ts";
 import type { ReplicaId } from "../../../core/raft/types.ts";
 import { isNoRoom } from "../../../core/wal/errors.ts";
+import { nodeLimits } from "../../limits.ts";
 import type { Logger } from "../running-node.ts";
 import { type Cut, type LedgerGenesis, predecessorsOf } from "./genesis.ts";
 import { decodeLoggedBatch, encodeLoggedBatch, LedgerCopy, reachesCut } from "./ledger-copy.ts";
@@ -108,7 +109,7 @@ export class PastLedgers {
 
   /** Whether another node is sending a ledger. A fetch whose sender has fallen silent keeps its batches, but does not count. */
   get isFetching(): boolean {
-    return this.fetch !== undefined && this.ports.monotonicMs() - this.lastPieceAtMs < limits.pastLedgerSilenceMs;
+    return this.fetch !== undefined && this.ports.monotonicMs() - this.lastPieceAtMs < nodeLimits.pastLedgerSilenceMs;
   }
 
   /** From feature level 14 on, a backup can take the ledger from another node, or learn that it is lost. */

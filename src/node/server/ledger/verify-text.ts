@@ -13,6 +13,7 @@ import { TextError } from "../../../api/text/decode.ts";
 import { isSameJson, parseExactly } from "../../../api/text/exact-json.ts";
 import { jsonDocuments } from "../../../api/text/json-stream.ts";
 import { readJson } from "../../../api/text/json.ts";
+import { nodeLimits } from "../../limits.ts";
 import { type Cut, type LedgerGenesis, predecessorsOf } from "./genesis.ts";
 import { sha256 } from "./sha256.ts";
 import { LedgerTexts } from "./texts.ts";
@@ -219,7 +220,7 @@ function flawOfForm(value: unknown): string {
 export async function* valuesOf(chunks: AsyncIterable<Uint8Array | string>): AsyncGenerator<unknown> {
   const bounds = { maxDepth: limits.maxJsonDepth, maxFields: limits.maxJsonFields };
   try {
-    for await (const { bytes, line } of jsonDocuments(bytesOf(chunks), limits.maxProofBytes)) {
+    for await (const { bytes, line } of jsonDocuments(bytesOf(chunks), nodeLimits.maxProofBytes)) {
       const { text } = readJson(bytes, { firstLine: line, bounds });
       const value = parseExactly(text);
       if (Array.isArray(value)) yield* value as unknown[];

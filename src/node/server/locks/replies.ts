@@ -1,10 +1,10 @@
 import { ApiError } from "../../../api/errors.ts";
 import { shownName } from "../../../api/names.ts";
 import { assert, unreachable } from "../../../core/kernel/assert.ts";
-import { limits } from "../../../core/kernel/limits.ts";
 import type { ControlResult } from "../../../core/control/types.ts";
 import type { LockError, LockGrant, PermitGrant } from "../../../core/locks/results.ts";
 import type { LockView, RefusingHolder, SemaphoreView, WaitEdge } from "../../../core/locks/types.ts";
+import { nodeLimits } from "../../limits.ts";
 import type { Leadership } from "../cluster/control-group.ts";
 
 type Result<Type extends ControlResult["type"]> = Extract<ControlResult, { readonly type: Type }>;
@@ -283,8 +283,8 @@ function permitHolder({ owner, heldForMs, expiresInMs }: RefusingHolder) {
 
 /** Omits the middle of a long cycle. Both ends are adjacent to the rejected request. */
 function shownCycle(cycle: readonly WaitEdge[]): Readonly<Record<string, unknown>> {
-  if (cycle.length <= limits.maxShownWaits) return { cycle: cycle.map(edge) };
-  const half = limits.maxShownWaits / 2;
+  if (cycle.length <= nodeLimits.maxShownWaits) return { cycle: cycle.map(edge) };
+  const half = nodeLimits.maxShownWaits / 2;
   const ends = [...cycle.slice(0, half), ...cycle.slice(-half)];
   return { cycle: ends.map(edge), cycle_length: cycle.length };
 }

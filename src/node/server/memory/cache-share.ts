@@ -1,5 +1,5 @@
 import type { CacheHost } from "../../engine/cache/cache-host.ts";
-import { limits } from "../../../core/kernel/limits.ts";
+import { nodeLimits } from "../../limits.ts";
 import type { YieldingCache } from "./budget.ts";
 
 /** Eviction that has freed nothing for this long waits for something else, such as a near cache that does not answer. */
@@ -17,7 +17,7 @@ export class CacheShare implements YieldingCache {
     private readonly nowMs: () => number,
   ) {
     this.maxBytes = host.node.lines.bounds.maxBytes;
-    this.minBytes = Math.min(limits.minCacheBytes, this.maxBytes);
+    this.minBytes = Math.min(nodeLimits.minCacheBytes, this.maxBytes);
   }
 
   get bytes(): number {

@@ -1,4 +1,4 @@
-import { limits } from "../../../core/kernel/limits.ts";
+import { nodeLimits } from "../../limits.ts";
 
 const MIB = 2 ** 20;
 
@@ -40,10 +40,10 @@ export function describeUse(use: MemoryUse): string {
 
 /** @returns a warning if the budget cannot work */
 export function tooSmallBudget(budgetBytes: number): string | undefined {
-  if (budgetBytes >= limits.minMemoryBytes) return undefined;
+  if (budgetBytes >= nodeLimits.minMemoryBytes) return undefined;
   return (
     `A memory budget of ${Math.floor(budgetBytes / MIB)} MiB is too small, so the node can exceed it and stop ` +
-    `publishes and new locks: raise --memory-mib or the container's limit to at least ${mib(limits.minMemoryBytes)}.`
+    `publishes and new locks: raise --memory-mib or the container's limit to at least ${mib(nodeLimits.minMemoryBytes)}.`
   );
 }
 

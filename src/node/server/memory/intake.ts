@@ -1,5 +1,6 @@
 import { ApiError } from "../../../api/errors.ts";
 import { limits } from "../../../core/kernel/limits.ts";
+import { nodeLimits } from "../../limits.ts";
 import type { Pressure } from "./budget.ts";
 
 /** The shares of the budget for the bytes of held requests, of those at work, and of unsent cached values. */
@@ -137,7 +138,7 @@ export class Intake {
   /** Aborts the oldest upload if it is slow, so that a few stalled clients cannot keep all others out. */
   private abortSlowUpload(): void {
     const [oldest] = this.uploads;
-    if (oldest === undefined || performance.now() - oldest[1] < limits.slowUploadMs) return;
+    if (oldest === undefined || performance.now() - oldest[1] < nodeLimits.slowUploadMs) return;
     this.uploads.delete(oldest[0]);
     oldest[0]();
   }

@@ -1,6 +1,6 @@
 import type { CacheHost } from "../../engine/cache/cache-host.ts";
 import { BackgroundCollector, blockingCollector, GarbageLimit } from "../../io/garbage-limit.ts";
-import { limits } from "../../../core/kernel/limits.ts";
+import { nodeLimits } from "../../limits.ts";
 import { CONTROL_GROUP } from "../cluster/group-kinds.ts";
 import { DEFAULT_CACHE, type NodeConfiguration } from "../configuration.ts";
 import type { NodeContext, Subsystem } from "../subsystem.ts";
@@ -112,7 +112,7 @@ class MemoryWatch {
     this.garbage = new GarbageLimit(this.collector, budgetBytes);
     this.cache = new CacheShare(host, () => context.clock.monotonicMs());
     // A node with too small a budget would otherwise do little but collect.
-    const growthBytes = GROWTH_SHARE * Math.max(budgetBytes, limits.minMemoryBytes);
+    const growthBytes = GROWTH_SHARE * Math.max(budgetBytes, nodeLimits.minMemoryBytes);
     this.budget = new MemoryBudget(budgetBytes, toProcessMemory(this.collector), this.cache, growthBytes);
     this.intake = new Intake(context.configuration.nodeId, budgetBytes, this.received);
     context.engine.memory.received = this.received;

@@ -1,10 +1,10 @@
 /** What this program presents and trusts when it is the client of a node. */
 import { statSync } from "node:fs";
 import { rootCertificates } from "node:tls";
-import { limits } from "../../../core/kernel/limits.ts";
 import { StartError } from "../../../core/kernel/start-error.ts";
 import { decodeText, TextError, withoutMark } from "../../../api/text/decode.ts";
 import { readFileWithin, STANDARD_STREAM } from "../../../api/text/read-file.ts";
+import { nodeLimits } from "../../limits.ts";
 import { NO_SECURITY, type NodeConfiguration, type SecurityConfiguration } from "../configuration.ts";
 import { certificatesPem, checkKeyFileMode, readPemFile } from "../tls/pem-file.ts";
 import { tlsPaths } from "../tls/tls-paths.ts";
@@ -63,7 +63,7 @@ export function readTokenFile(path: string): string {
     throw new StartError("The token file must be a path, not a token: put a token in MUFAKAT_TOKEN.");
   }
   try {
-    const text = decodeText(withoutMark(readFileWithin(path, limits.maxSettingsFileBytes)));
+    const text = decodeText(withoutMark(readFileWithin(path, nodeLimits.maxSettingsFileBytes)));
     const token = checkToken(text, `The token file ${path}`);
     checkKeyFileMode(path, "token");
     return token;

@@ -9,8 +9,8 @@ import {
 import { request as sendSecurely, type RequestOptions } from "node:https";
 import { isIP, type LookupFunction } from "node:net";
 import { concernsTls, openingFailure } from "../../../library/client/fetch-once.ts";
-import { limits } from "../../../core/kernel/limits.ts";
 import { parseExactly } from "../../../api/text/exact-json.ts";
+import { nodeLimits } from "../../limits.ts";
 import { withResolvers } from "../promises.ts";
 import type { Credentials } from "./credentials.ts";
 import { version } from "../version.ts";
@@ -201,7 +201,7 @@ export async function* httpDownload(
 ): AsyncGenerator<Uint8Array, void> {
   const request = startRequest(url, { ...credentials, method: "GET" });
   // A node can take minutes to prepare a backup. Without the probes, a NAT would forget the connection meanwhile.
-  request.setSocketKeepAlive(true, limits.tcpKeepAliveMs);
+  request.setSocketKeepAlive(true, nodeLimits.tcpKeepAliveMs);
   const soon = <Value>(awaited: Promise<Value>): Promise<Value> => {
     const { promise, resolve, reject } = withResolvers<Value>();
     const timer = setTimeout(() => reject(new Error(`no data received for ${silenceMs / 1000} s`)), silenceMs);

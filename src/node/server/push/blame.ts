@@ -1,4 +1,5 @@
 import { limits } from "../../../core/kernel/limits.ts";
+import { nodeLimits } from "../../limits.ts";
 import type { Pace } from "./pace.ts";
 import { decideRetry, FREE_STRIKES, type Outcome, type RetryDecision, type Trouble } from "./retry-decision.ts";
 
@@ -126,7 +127,7 @@ export class Blame {
     }
     if (!keepsTurn) troubled.delete(message);
     const [oldest = 0] = troubled.set(message, next).keys();
-    if (troubled.size > limits.maxPushTroubled) this.forget(oldest);
+    if (troubled.size > nodeLimits.maxPushTroubled) this.forget(oldest);
     this.crowd.delete(message);
     for (const [returned, atMs] of this.crowd.set(message, nowMs)) {
       if (nowMs - atMs < IN_CROWD_MS) break;

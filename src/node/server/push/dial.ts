@@ -1,6 +1,6 @@
 import { connect, isIP, type Socket } from "node:net";
 import { connect as connectSecurely } from "node:tls";
-import { limits } from "../../../core/kernel/limits.ts";
+import { nodeLimits } from "../../limits.ts";
 import { hostOf, portOf } from "./allowed-targets.ts";
 
 /** Opens a connection to exactly this address. With https, the certificate must name the URL's host. */
@@ -26,6 +26,6 @@ export const systemDial: Dial = (url, address, timeoutMs) =>
     socket.on("error", fail).once(isSecure ? "secureConnect" : "connect", () => {
       clearTimeout(timer);
       // A handler may work for an hour. Without the probes, a NAT would forget the connection and drop the answer.
-      resolve(socket.setKeepAlive(true, limits.tcpKeepAliveMs));
+      resolve(socket.setKeepAlive(true, nodeLimits.tcpKeepAliveMs));
     });
   });

@@ -3,6 +3,7 @@ import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { callbackify } from "node:util";
 import { limits } from "../../../core/kernel/limits.ts";
+import { nodeLimits } from "../../limits.ts";
 import { within } from "../promises.ts";
 import { type AddressGuard, TargetRefusal } from "./address-guard.ts";
 import { hostOf, portOf } from "./allowed-targets.ts";
@@ -25,7 +26,7 @@ class GuardedAgent extends Agent {
     private readonly open: (url: URL) => Promise<Socket>,
   ) {
     // The agent sets a connection's TCP keep-alive again before it reuses it, by default to one second.
-    super({ keepAlive: true, keepAliveMsecs: limits.tcpKeepAliveMs, maxFreeSockets: limits.maxPushConcurrency });
+    super({ keepAlive: true, keepAliveMsecs: nodeLimits.tcpKeepAliveMs, maxFreeSockets: limits.maxPushConcurrency });
   }
 
   override createConnection(
@@ -153,6 +154,6 @@ function readReply(request: ClientRequest, response: IncomingMessage, done: (rep
   response.on("data", (chunk: Buffer) => {
     chunks.push(chunk);
     size += chunk.length;
-    if (size > limits.maxPushReplyBytes) cut();
+    if (size > nodeLimits.maxPushReplyBytes) cut();
   });
 }

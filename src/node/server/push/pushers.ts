@@ -1,4 +1,4 @@
-import { limits } from "../../../core/kernel/limits.ts";
+import { nodeLimits } from "../../limits.ts";
 import { type PushedShard, Pusher, type PusherHost } from "./pusher.ts";
 
 const POLL_MS = 5;
@@ -44,7 +44,7 @@ export class Pushers {
   /** Takes no more messages, and gives the open requests a moment to end. The others are delivered again later. */
   async stop(): Promise<void> {
     const { clock } = this.host;
-    const untilMs = clock.monotonicMs() + limits.maxPushStopMs;
+    const untilMs = clock.monotonicMs() + nodeLimits.maxPushStopMs;
     this.host.isStopping = true;
     while (clock.monotonicMs() < untilMs && [...this.all].some(({ isBusy }) => isBusy)) {
       await new Promise<void>((resolve) => clock.after(POLL_MS, resolve));

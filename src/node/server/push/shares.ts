@@ -1,4 +1,4 @@
-import { limits } from "../../../core/kernel/limits.ts";
+import { nodeLimits } from "../../limits.ts";
 
 /** Requests that are open or about to be, and the bytes of their bodies. */
 export interface Use {
@@ -11,6 +11,6 @@ export interface Use {
  * room for the other queues (Choudhury & Hahne, "Dynamic queue length thresholds", 1998).
  */
 export function roomFor(queue: Use, node: Use): number {
-  if (queue.bytes >= limits.maxPushBytes - node.bytes) return 0;
-  return Math.max(0, Math.ceil((limits.maxPushRequests - node.requests - queue.requests) / 2));
+  if (queue.bytes >= nodeLimits.maxPushBytes - node.bytes) return 0;
+  return Math.max(0, Math.ceil((nodeLimits.maxPushRequests - node.requests - queue.requests) / 2));
 }

@@ -2,6 +2,7 @@
 import { ApiError } from "../../../api/errors.ts";
 import { limits } from "../../../core/kernel/limits.ts";
 import type { MoveTerms } from "../../../core/queue/move-fields.ts";
+import { nodeLimits } from "../../limits.ts";
 import { type ChangeOptions, QueueError, type QueueRecords } from "./backend.ts";
 
 const POLL_MS = 50;
@@ -34,7 +35,7 @@ export async function moveBack(
     });
   }
   let moved = 0;
-  for (const endMs = performance.now() + limits.maxMoveWaitMs; performance.now() < endMs;) {
+  for (const endMs = performance.now() + nodeLimits.maxMoveWaitMs; performance.now() < endMs;) {
     // A failed read must not look like a refusal, because the task has started (rule Q2).
     const task = (await records.moveTasks(queue).catch(() => [])).find((each) => each.id === id);
     moved = task?.moved ?? moved;

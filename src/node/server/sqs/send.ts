@@ -6,6 +6,7 @@ import { invalidValue, sqsError } from "../../../api/sqs/errors.ts";
 import { isFifo } from "../../../api/sqs/fields.ts";
 import { limits } from "../../../core/kernel/limits.ts";
 import type { NewMessage } from "../../../core/queue/types.ts";
+import { nodeLimits } from "../../limits.ts";
 import type { Register, RunContext } from "../dispatch/handler.ts";
 import { validated } from "../dispatch/validate.ts";
 import { encodeEnvelope } from "../queues/envelope.ts";
@@ -83,7 +84,7 @@ function maxStoredBytes({ isUpgraded }: SqsQueue): number {
 /** An overlong header is ignored, because a send must not fail for what a proxy has added. */
 function traceHeaderOf({ isUpgraded }: SqsQueue, { request }: RunContext): string | undefined {
   const header = request?.headers.get("x-amzn-trace-id");
-  return isUpgraded && header && header.length <= limits.maxTraceHeaderBytes ? header : undefined;
+  return isUpgraded && header && header.length <= nodeLimits.maxTraceHeaderBytes ? header : undefined;
 }
 
 /** @throws {ApiError} */

@@ -1,6 +1,6 @@
 /** Checks AWS Signature Version 4, as SQS clients compute it. */
 import { createHmac, hash, timingSafeEqual } from "node:crypto";
-import { limits } from "../../../core/kernel/limits.ts";
+import { nodeLimits } from "../../limits.ts";
 
 /** The `Authorization` header of a signed request. */
 export interface Signature {
@@ -47,7 +47,7 @@ export function signatureFault(
   if (!TIME.test(time) || !scope.startsWith(time.slice(0, 8))) {
     return "X-Amz-Date must be a time such as 20270131T120000Z, on the day that the signature names.";
   }
-  if (Math.abs(Date.parse(time.replace(TIME, "$1-$2-$3T$4:$5:$6Z")) - nowMs) <= limits.maxSignatureAgeMs)
+  if (Math.abs(Date.parse(time.replace(TIME, "$1-$2-$3T$4:$5:$6Z")) - nowMs) <= nodeLimits.maxSignatureAgeMs)
     return undefined;
   return `Signature expired: it was made at ${time}, and this node's clock shows ${new Date(nowMs).toISOString()}.`;
 }

@@ -1,6 +1,7 @@
 import type { ApiError } from "../../../api/errors.ts";
 import type { Access, Operation } from "../../../api/operation.ts";
 import type { limits } from "../../../core/kernel/limits.ts";
+import type { nodeLimits } from "../../limits.ts";
 import type { Histogram } from "../cluster/control-group.ts";
 
 /** The limits of docs/reference/limits.md that `mufakat_limit_hits_total` counts. */
@@ -23,7 +24,7 @@ export const CLIENT_LIMITS = [
   "maxUnverifiedBytes",
   "maxConnections",
   "maxPendingRequests",
-] as const satisfies readonly (keyof typeof limits)[];
+] as const satisfies readonly (keyof typeof limits | keyof typeof nodeLimits)[];
 export type ClientLimit = (typeof CLIENT_LIMITS)[number];
 
 /** Bucket bounds in ms, ranging from a local read to the longest wait. */

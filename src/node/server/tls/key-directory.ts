@@ -5,9 +5,9 @@ import { join } from "node:path";
 import { canonicalHost, certifiedHosts, expiryMs, validityFault } from "../../io/crypto/certificates.ts";
 import { makeDirectory } from "../../io/disk/data-directory.ts";
 import { errorCode, writeFileDurably } from "../../io/disk/durable-file.ts";
-import { limits } from "../../../core/kernel/limits.ts";
 import { StartError } from "../../../core/kernel/start-error.ts";
 import { readFault } from "../../../api/text/read-file.ts";
+import { nodeLimits } from "../../limits.ts";
 import { tlsFileName } from "../configuration.ts";
 import { APPLE_MAX_DAYS } from "./client-objections.ts";
 import { DAY_MS } from "./expiry.ts";
@@ -118,7 +118,7 @@ function readAuthority(directory: string): Authority {
   const remedy = `Use the directory that "mufakat init" wrote (--dir), with its ${CA_FILE} and ${CA_KEY_FILE}.`;
   const keyPath = join(directory, CA_KEY_FILE);
   // Every node's file gets these certificates, and nodes trust them as issuers of peers.
-  const { certificates } = readPemFile(join(directory, CA_FILE), remedy, limits.maxSettingsFileBytes);
+  const { certificates } = readPemFile(join(directory, CA_FILE), remedy, nodeLimits.maxSettingsFileBytes);
   const [key] = readPemFile(keyPath, remedy).keys;
   if (key?.asymmetricKeyDetails?.namedCurve !== "prime256v1")
     throw new StartError(`The file ${keyPath} has no P-256 key. ${remedy}`);

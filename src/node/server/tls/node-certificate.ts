@@ -1,8 +1,8 @@
 import type { X509Certificate } from "node:crypto";
 import { certifiedHosts, certifiedNode, issuerAmong, NODE_UNIT, validityFault } from "../../io/crypto/certificates.ts";
 import { PEER_SERVER_NAME } from "../../io/peer/tls.ts";
-import { limits } from "../../../core/kernel/limits.ts";
 import { StartError } from "../../../core/kernel/start-error.ts";
+import { nodeLimits } from "../../limits.ts";
 import { tlsFileName } from "../configuration.ts";
 import { OUTSIDE_RENEWAL } from "./outside-certificate.ts";
 import { certificatesPem, checkKeyFileMode, keyPem, readPemFile } from "./pem-file.ts";
@@ -36,7 +36,7 @@ export function readNodeCertificate(path: string, nodeId: string, nowMs: number 
     : `Use the file ${tlsFileName(nodeId)} that "mufakat init" or "mufakat certs issue ${nodeId}" wrote.`;
   const refusal = (cause: string, advice: string = remedy): StartError =>
     new StartError(`The ${isDirectory ? "directory" : "file"} ${path} ${cause}. ${advice}`);
-  const files = paths.files.map((file) => readPemFile(file, remedy, limits.maxSettingsFileBytes));
+  const files = paths.files.map((file) => readPemFile(file, remedy, nodeLimits.maxSettingsFileBytes));
   const [key, ...otherKeys] = files.flatMap(({ keys }) => keys);
   const [certificate, ...authorities] = files.flatMap(({ certificates }) => certificates);
   if (key === undefined) throw refusal("has no private key");

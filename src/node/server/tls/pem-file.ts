@@ -1,9 +1,9 @@
 import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
 import { statSync } from "node:fs";
-import { limits } from "../../../core/kernel/limits.ts";
 import { StartError } from "../../../core/kernel/start-error.ts";
 import { decodeText, TextError } from "../../../api/text/decode.ts";
 import { readFileWithin } from "../../../api/text/read-file.ts";
+import { nodeLimits } from "../../limits.ts";
 import { binaryFormat, OTHER_LABELS } from "./other-formats.ts";
 
 /** The keys and certificates of a PEM file, in the file's order. */
@@ -19,7 +19,7 @@ export interface PemFile {
  * @param maxBytes by default enough for a bundle of all public CAs
  * @throws {StartError} which never quotes the file
  */
-export function readPemFile(path: string, remedy: string, maxBytes: number = limits.maxCaFileBytes): PemFile {
+export function readPemFile(path: string, remedy: string, maxBytes: number = nodeLimits.maxCaFileBytes): PemFile {
   try {
     return parsePem(pemText(readFileWithin(path, maxBytes)));
   } catch (error) {

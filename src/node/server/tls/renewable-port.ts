@@ -1,5 +1,5 @@
 import { handOverPort } from "../../io/shared-port.ts";
-import { limits } from "../../../core/kernel/limits.ts";
+import { nodeLimits } from "../../limits.ts";
 import type { ClientTls, HttpServer, Listener } from "../http-server.ts";
 
 type Pem = ClientTls["pem"];
@@ -100,7 +100,7 @@ export class RenewablePort implements HttpServer {
       this.onInternalError(error);
     }
     const [oldest] = this.retired;
-    if (oldest === undefined || this.retired.size <= limits.maxRetiredListeners) return;
+    if (oldest === undefined || this.retired.size <= nodeLimits.maxRetiredListeners) return;
     this.retired.delete(oldest);
     const ended: Promise<void> = oldest.stop(EVICTION_GRACE_MS).then(() => void this.evicted.delete(ended));
     this.evicted.add(ended);

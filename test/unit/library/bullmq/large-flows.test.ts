@@ -3,15 +3,16 @@ import { afterEach, beforeEach, expect, test } from "bun:test";
 import type { FlowJob, JobsOptions } from "bullmq";
 import { MufakatError } from "../../../../src/library/client/errors.ts";
 import { memoryCluster } from "../../../../src/testing/index.ts";
+import { changeLimits } from "../../../support/engine/change-limits.ts";
 import { eventually } from "../../../support/eventually.ts";
-import { BullmqApp, failure, withLimits } from "../../../support/jobs/bullmq-app.ts";
+import { BullmqApp, failure } from "../../../support/jobs/bullmq-app.ts";
 
 let stack: AsyncDisposableStack;
 let app: BullmqApp;
 
 beforeEach(() => {
   stack = new AsyncDisposableStack();
-  stack.use(withLimits({ maxFlowJobs: 4, maxJobsPerStep: 4 }));
+  stack.use(changeLimits({ maxFlowJobs: 4, maxJobsPerStep: 4 }));
   app = stack.use(new BullmqApp(memoryCluster()));
 });
 afterEach(() => stack.disposeAsync());
@@ -51,7 +52,7 @@ test("a large flow is deduplicated, and needs its parent, like a small one", asy
 test.each(["maxLargeFlowJobs", "maxLargeFlowBytes", "maxJobs", "maxJobChildren"])(
   "beyond %s, nothing is added",
   async (limit) => {
-    stack.use(withLimits({ [limit]: 20 }));
+    stack.use(changeLimits({ [limit]: 20 }));
     expect((await failure(app.flows().add(family(21)))).details).toEqual({ limit });
     expect(await app.queue().count()).toBe(0);
   },

@@ -3,7 +3,8 @@ import { afterEach, beforeEach, expect, test } from "bun:test";
 import type { Job, Queue, Worker } from "bullmq";
 import { MufakatError } from "../../../../src/library/client/errors.ts";
 import { memoryCluster } from "../../../../src/testing/index.ts";
-import { BullmqApp, failure, jobs, withLimits } from "../../../support/jobs/bullmq-app.ts";
+import { changeLimits } from "../../../support/engine/change-limits.ts";
+import { BullmqApp, failure, jobs } from "../../../support/jobs/bullmq-app.ts";
 
 const COUNT = 14;
 const ALL = Array.from({ length: COUNT }, (_, at) => `${at + 1}`);
@@ -16,7 +17,7 @@ let worker: Worker;
 
 beforeEach(() => {
   stack = new AsyncDisposableStack();
-  stack.use(withLimits({ maxJobsPerStep: 4 }));
+  stack.use(changeLimits({ maxJobsPerStep: 4 }));
   reader = stack.use(new BullmqApp(memoryCluster()));
   other = stack.use(new BullmqApp({ ...reader.cluster, close: async () => {} }));
   queue = other.queue();
@@ -109,7 +110,7 @@ test("the cursor of `getDependencies` passes over no child while others finish",
 });
 
 test("a listing that cannot catch up says so", async () => {
-  stack.use(withLimits({ maxCatchUpSteps: 2 }));
+  stack.use(changeLimits({ maxCatchUpSteps: 2 }));
   await queue.addBulk(jobs(COUNT));
   meanwhile(() => queue.addBulk(jobs(40)), 10);
   expect((await failure(reader.queue().getWaiting())).message).toContain("smaller range");

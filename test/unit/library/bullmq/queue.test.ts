@@ -4,8 +4,9 @@ import { backend } from "../../../../src/library/bullmq/index.ts";
 import { MufakatError } from "../../../../src/library/client/errors.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import { memoryCluster } from "../../../../src/testing/index.ts";
+import { changeLimits } from "../../../support/engine/change-limits.ts";
 import { eventually } from "../../../support/eventually.ts";
-import { BullmqApp, failure, jobs, withLimits } from "../../../support/jobs/bullmq-app.ts";
+import { BullmqApp, failure, jobs } from "../../../support/jobs/bullmq-app.ts";
 import { Session } from "../../../../src/library/bullmq/session.ts";
 
 const oversized = "x".repeat(limits.maxJobBytes);
@@ -184,7 +185,7 @@ test("the methods that repair Redis keys say that they do nothing here", async (
 });
 
 test("a listener that is busy misses no result, however large they are together", async () => {
-  using _ = withLimits({ maxJobEventBytes: 10_000 });
+  using _ = changeLimits({ maxJobEventBytes: 10_000 });
   await using app = new BullmqApp(memoryCluster());
   const queue = app.queue();
   const busy = Promise.withResolvers<void>();
@@ -202,7 +203,7 @@ test("a listener that is busy misses no result, however large they are together"
 });
 
 test("a bulk reports each stored job to BullMQ's metrics, even if another is refused", async () => {
-  using _ = withLimits({ maxFlowJobs: 2 });
+  using _ = changeLimits({ maxFlowJobs: 2 });
   await using app = new BullmqApp(memoryCluster());
   const queue = app.queue();
   const entries = [{}, { parent: { id: "gone", queue: "bull:mail" } }, {}].map((opts) => ({

@@ -14,7 +14,7 @@ import type {
 } from "../../../../src/library/client/index.ts";
 import { connect, RawJson, verifyReceipt } from "../../../../src/library/client/index.ts";
 import { keyvStore } from "../../../../src/library/keyv/index.ts";
-import { limits } from "../../../../src/core/kernel/limits.ts";
+import { libraryLimits } from "../../../../src/library/limits.ts";
 import { scripted } from "../../../support/client/scripted-nodes.ts";
 
 /** `handler` is the application's function, for a method that takes one. */
@@ -226,7 +226,7 @@ describe.each(["silent", "down", "unroutable", "no_leader"] as const)("while all
     test.each(rows.filter(([name]) => !LASTS.test(name)))(`%s keeps its time limit${when}`, async (name, call) => {
       const wait = WAITS.test(name) ? { waitMs: WAIT_MS } : undefined;
       const tookMs = await durationMs(call, { timeoutMs: LIMIT_MS, ...wait }, Infinity, when !== "");
-      const confirmMs = name === "queue.drain" ? limits.drainConfirmMs : 0;
+      const confirmMs = name === "queue.drain" ? libraryLimits.drainConfirmMs : 0;
       expect(tookMs).toBeLessThanOrEqual(LIMIT_MS + (wait?.waitMs ?? 0) + confirmMs);
     });
   }

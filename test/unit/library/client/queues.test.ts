@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import type { MufakatError } from "../../../../src/library/client/index.ts";
 import type { Job } from "../../../../src/library/client/queue/delivery.ts";
-import { limits } from "../../../../src/core/kernel/limits.ts";
+import { libraryLimits } from "../../../../src/library/limits.ts";
 import { type Fate, LossyQueues } from "../../../support/queues/lossy-queues.ts";
 import { fixedAndVariedSeeds } from "../../../support/seed.ts";
 
@@ -158,7 +158,7 @@ describe("publishing", () => {
   test("unconfirmed messages are bounded", async () => {
     const { world, queue } = setUp();
     const controller = new AbortController();
-    void failure(queue.publishBatch(batchOf(limits.maxUnconfirmedMessages), { signal: controller.signal }));
+    void failure(queue.publishBatch(batchOf(libraryLimits.maxUnconfirmedMessages), { signal: controller.signal }));
     expect(await failure(queue.publish(1))).toMatchObject({ code: "limit", outcome: "definite" });
     controller.abort();
     expect(await world.run(queue.publish(1))).toMatchObject({ duplicate: false });

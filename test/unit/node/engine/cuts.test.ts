@@ -2,8 +2,8 @@ import { describe, expect, test } from "bun:test";
 import type { GroupHost } from "../../../../src/node/engine/consensus/group-host.ts";
 import type { OpenCut } from "../../../../src/node/engine/cuts/cuts.ts";
 import { LEVEL_0_4 } from "../../../../src/core/kernel/feature-level.ts";
-import { limits } from "../../../../src/core/kernel/limits.ts";
 import { Prng } from "../../../../src/core/kernel/prng.ts";
+import { nodeLimits } from "../../../../src/node/limits.ts";
 import { type EchoMachine, type FakeNode, FakeNodes } from "../../../support/engine/engine-fakes.ts";
 import { fixedAndVariedSeeds } from "../../../support/seed.ts";
 
@@ -54,7 +54,7 @@ class Cluster extends FakeNodes {
     const ends: Attempt["ends"] = [];
     const isHere = (group: number) => this.host(node, group).raft.configuration.voters.includes(node.self);
     const groups = GROUPS.map((group) => ({ group, leader: leaders[group]!.self, isHere: isHere(group) }));
-    const cut = node.engine.cuts.start(groups, limits.backupPauseMs, (failed) => ends.push(failed ?? "made"));
+    const cut = node.engine.cuts.start(groups, nodeLimits.backupPauseMs, (failed) => ends.push(failed ?? "made"));
     return { ...cut, ends, keepers: GROUPS.map((group) => (isHere(group) ? node : leaders[group]!)) };
   }
 
@@ -128,7 +128,7 @@ describe("a cut", () => {
     const leaseTimeMs = raft.leaseTime.nowMs;
     (machine as EchoMachine).deadlineMs = leaseTimeMs;
     const ends = [cluster.submit(leader, 1, "renew here"), cluster.submit(follower, 1, "renew there")];
-    cluster.passWithout(owner, limits.backupPauseMs - 20);
+    cluster.passWithout(owner, nodeLimits.backupPauseMs - 20);
     expect([ends.flat(), raft.log.lastIndex, raft.leaseTime.nowMs]).toEqual([[], lastIndex, leaseTimeMs]);
     // The owner never resumes the group.
     cluster.passWithout(owner, 30);
@@ -151,7 +151,7 @@ describe("a cut", () => {
     const cluster = new Cluster();
     const owner = cluster.nodes.find((node) => GROUPS.every((group) => cluster.leader(group) !== node))!;
     const attempt = cluster.pauseOnly(owner);
-    cluster.passWithout(owner, limits.backupPauseMs + 20);
+    cluster.passWithout(owner, nodeLimits.backupPauseMs + 20);
     cluster.pass(50);
     expect(attempt.ends).toEqual([expect.any(Number)]);
   });
@@ -171,7 +171,7 @@ describe("a cut", () => {
     cluster.passWithout(deposed, 50);
     expect([ends, cluster.host(deposed, 1).raft.role]).toEqual([["did confirmed"], "leader"]);
     const attempt = cluster.begin(owner, [cluster.leader(0), deposed, cluster.leader(2)]);
-    cluster.pass(limits.backupConfirmMs + 100);
+    cluster.pass(nodeLimits.backupConfirmMs + 100);
     expect(attempt.ends).toEqual([1]);
   });
 
@@ -189,10 +189,10 @@ describe("a cut", () => {
   test("has a peer keep its snapshot for as long as the backup lasts, and not after its node has gone", () => {
     const cluster = new Cluster();
     const attempt = cluster.begin(cluster.node(4));
-    cluster.pass(2 * limits.backupKeepMs);
+    cluster.pass(2 * nodeLimits.backupKeepMs);
     expect(cluster.contents(attempt)[1]).toBeDefined();
     cluster.isolate(4);
-    cluster.pass(limits.backupKeepMs + 100);
+    cluster.pass(nodeLimits.backupKeepMs + 100);
     expect(cluster.contents(attempt)[1]).toBeUndefined();
   });
 

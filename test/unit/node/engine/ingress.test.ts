@@ -1,6 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { LEADER_WAIT_MS } from "../../../../src/node/engine/consensus/ingress.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
+import { nodeLimits } from "../../../../src/node/limits.ts";
 import { IngressHarness, registeredHarness } from "../../../support/engine/ingress-harness.ts";
 
 describe("an ingress", () => {
@@ -421,15 +422,15 @@ describe("an ingress under load", () => {
     const harness = registeredHarness();
     let taken = 0;
     while (harness.submit("a").sequence !== undefined) taken++;
-    expect(taken).toBe(Math.ceil(limits.maxOutstandingOperations * 0.9));
+    expect(taken).toBe(Math.ceil(nodeLimits.maxOutstandingOperations * 0.9));
     while (harness.submit("release", { reserved: true }).sequence !== undefined) taken++;
-    expect(taken).toBe(limits.maxOutstandingOperations);
+    expect(taken).toBe(nodeLimits.maxOutstandingOperations);
     expect(harness.submit("b").ends).toEqual(["limit"]);
   });
 
   test("refuses an operation too large for a frame, and continues", () => {
     const harness = registeredHarness();
-    expect(harness.submit("x".repeat(limits.maxProposalBytes)).ends).toEqual(["limit"]);
+    expect(harness.submit("x".repeat(nodeLimits.maxProposalBytes)).ends).toEqual(["limit"]);
     expect(harness.submit("a").sequence).toBe(2);
     expect(harness.pump()).toEqual(["a"]);
   });

@@ -1,12 +1,14 @@
 import { describe, expect, test } from "bun:test";
 import { LEVEL_0_5 } from "../../../../src/core/kernel/feature-level.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
+import { nodeLimits } from "../../../../src/node/limits.ts";
 import { type FakeNode, FakeNodes } from "../../../support/engine/engine-fakes.ts";
 
 const BUDGET = 10_000;
 const CHANGES_PER_ENTRY = 100;
 const pace = {
   ...limits,
+  ...nodeLimits,
   maxTrailingEntries: 0,
   snapshotEveryEntries: 1_000_000,
   maxSnapshotSlotMs: 20,
@@ -127,7 +129,7 @@ describe("the replay budget", () => {
     const shards = nodes.addGroup(1, [1, 2, 3]);
     nodes.pass(3_000);
     for (const shard of shards) shard.receive = () => {};
-    for (const { machine } of shards) Object.assign(machine, { changes: 3 * limits.maxReplayWork });
+    for (const { machine } of shards) Object.assign(machine, { changes: 3 * nodeLimits.maxReplayWork });
     nodes.pass(3_000);
     expect(write(nodes, [leader], nodes.nodes, 6_000)[0]!.length).toBeGreaterThan(500);
     expect(taken(follower).length).toBeGreaterThan(3);

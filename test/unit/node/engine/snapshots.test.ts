@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { LEVEL_0_4, LEVEL_0_5 } from "../../../../src/core/kernel/feature-level.ts";
-import { limits as defaults } from "../../../../src/core/kernel/limits.ts";
+import { nodeLimits } from "../../../../src/node/limits.ts";
 import { FakeNode, FakeNodes, nodeFactsOf } from "../../../support/engine/engine-fakes.ts";
 
 /** Tiny limits, with a state comparison and a snapshot every ten entries. */
@@ -281,9 +281,9 @@ describe("the replicas of a group", () => {
   });
 
   test.each([
-    ["too many records", { records: defaults.maxCaptureRecords + 1 }],
-    ["too many bytes", { snapshot: () => [new Uint8Array(defaults.maxCaptureBytes + 1)] }],
-    ["too many bytes of messages", { bodyBytes: defaults.maxCaptureBytes + 1 }],
+    ["too many records", { records: nodeLimits.maxCaptureRecords + 1 }],
+    ["too many bytes", { snapshot: () => [new Uint8Array(nodeLimits.maxCaptureBytes + 1)] }],
+    ["too many bytes of messages", { bodyBytes: nodeLimits.maxCaptureBytes + 1 }],
     ["an encoder that throws", { snapshot: () => [new Uint8Array(-1)] }],
   ])("replay a state with %s (rule D10)", (_, traits) => {
     const { nodes, leader } = withRecords(1);

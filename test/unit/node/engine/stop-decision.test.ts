@@ -2,6 +2,7 @@ import { expect, test } from "bun:test";
 import { decideStop, type StopPeer, type StopQuorum } from "../../../../src/node/engine/stopping/stop-decision.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import { majority } from "../../../../src/core/raft/quorum.ts";
+import { nodeLimits } from "../../../../src/node/limits.ts";
 
 const up: StopPeer = { phase: "running", isConnected: true, silentMs: 0 };
 const waiting: StopPeer = { ...up, phase: "waiting" };
@@ -9,7 +10,7 @@ const leaving: StopPeer = { ...up, phase: "leaving" };
 const left: StopPeer = { ...leaving, isConnected: false };
 const stalling: StopPeer = { ...up, isConnected: false, silentMs: 5_000 };
 const justDown: StopPeer = { ...stalling, phase: undefined };
-const down: StopPeer = { ...justDown, silentMs: limits.stopStallMs };
+const down: StopPeer = { ...justDown, silentMs: nodeLimits.stopStallMs };
 
 const SPARE = "no majority needs this node";
 const ALL = "all running nodes are stopping";
@@ -41,7 +42,7 @@ const cases: readonly (readonly [string, string | readonly number[], Nodes, Chan
   ["waits while its last peer stalls", [2, 3], ["self", stalling, left]],
   ["does not take a stalling peer for a stopped one", [3, 4, 5], [waiting, "self", stalling, left, left]],
   ["waits during an election", [2, 3], ["self", up, down], [{ ready: [], stalledMs: 2_000 }]],
-  ["stops if no leader is elected", FUTILE, ["self", up, down], [{ stalledMs: limits.stopStallMs }]],
+  ["stops if no leader is elected", FUTILE, ["self", up, down], [{ stalledMs: nodeLimits.stopStallMs }]],
   ["stops if the majority is gone", FUTILE, ["self", left, down]],
   ["stops if it is the only member", FUTILE, ["self"]],
   ["stops if it is one of two members", FUTILE, ["self", up]],

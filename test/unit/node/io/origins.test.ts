@@ -4,9 +4,9 @@ import { join } from "node:path";
 import { brotliCompressSync, deflateRawSync, deflateSync, gzipSync, zstdCompressSync } from "node:zlib";
 import { CacheError } from "../../../../src/node/engine/cache/cache-backend.ts";
 import { type CacheStore, RefusedError, type StoredValue } from "../../../../src/node/engine/cache/cache-store.ts";
-import { limits } from "../../../../src/core/kernel/limits.ts";
 import { FileOrigin } from "../../../../src/node/io/origins/file-origin.ts";
 import { UrlOrigin } from "../../../../src/node/io/origins/url-origin.ts";
+import { nodeLimits } from "../../../../src/node/limits.ts";
 import { temporaryDirectory } from "../../../support/temporary-directory.ts";
 
 function valueOf(found: Awaited<ReturnType<CacheStore["load"]>>): StoredValue | undefined {
@@ -240,7 +240,7 @@ describe("an origin at a URL", () => {
     );
     await at(
       () => new Response("", { status: 404, headers: { "Cache-Control": "max-age=3600" } }),
-      async (origin) => expect(await origin.load("x")).toEqual({ absentMs: limits.maxAbsentTtlMs }),
+      async (origin) => expect(await origin.load("x")).toEqual({ absentMs: nodeLimits.maxAbsentTtlMs }),
     );
   });
 

@@ -5,8 +5,8 @@ import { newPeerStatistics, type PeerTls, type RefusalReason } from "../../../..
 import { RefusalLog } from "../../../../src/node/io/peer/refusals.ts";
 import { PeerSources } from "../../../../src/node/io/peer/sources.ts";
 import { dialOptions, startsTls } from "../../../../src/node/io/peer/tls.ts";
-import { limits } from "../../../../src/core/kernel/limits.ts";
 import { Prng } from "../../../../src/core/kernel/prng.ts";
+import { nodeLimits } from "../../../../src/node/limits.ts";
 import {
   type CertifiedKey,
   certifyNode,
@@ -204,7 +204,7 @@ describe("a node that requires TLS", () => {
 });
 
 test("no plain hello looks like TLS", () => {
-  const lengths = Array.from({ length: limits.maxHandshakeBytes + 1 }, (_, length) => length);
+  const lengths = Array.from({ length: nodeLimits.maxHandshakeBytes + 1 }, (_, length) => length);
   expect(lengths.filter((length) => startsTls(frameOf(frameTypes.hello, new Uint8Array(length))))).toEqual([]);
   expect([[22], [22, 3], [22, 3, 1]].map((bytes) => startsTls(Uint8Array.from(bytes)))).toEqual([
     undefined,
@@ -218,9 +218,9 @@ test("strangers use up neither the handshake budget nor the slot of a peer's add
   sources.remember("peer");
   const granted = (name: (i: number) => string) =>
     Array.from({ length: 500 }, (_, i) => sources.mayStartTls(name(i))).filter(Boolean).length;
-  expect(granted(() => "stranger")).toBe(limits.maxTlsHandshakesPerStranger);
+  expect(granted(() => "stranger")).toBe(nodeLimits.maxTlsHandshakesPerStranger);
   sources.tick();
-  expect([granted(String), granted(() => "peer")]).toEqual([limits.maxStrangerTlsHandshakes, 500]);
+  expect([granted(String), granted(() => "peer")]).toEqual([nodeLimits.maxStrangerTlsHandshakes, 500]);
   const closed = (...names: string[]) => sources.surplus(names.map((source) => ({ source, hasSigned: true })))?.source;
   expect([closed("peer", "peer", "a", "b"), closed("moved", "a", "a")]).toEqual(["a", "a"]);
 });
@@ -232,5 +232,5 @@ test("refusals are logged with a growing pause, and in few lines for many source
   for (; nowMs <= 70_000; nowMs += 1_000) log.note("a", { reason: "plain", text: "why" });
   expect(lines).toMatchObject([1, 10, 20, 40].map((times) => ({ times, because: "why" })));
   for (let i = 0; i < 1_000; i++) log.note(String(i), { reason: "plain", text: "why" });
-  expect(lines).toHaveLength(4 + limits.maxLoggedRefusals);
+  expect(lines).toHaveLength(4 + nodeLimits.maxLoggedRefusals);
 });

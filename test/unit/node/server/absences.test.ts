@@ -1,7 +1,7 @@
 /** Tests how a node treats writes that a pause or a wait for memory has delayed (rule Q5), with a manual clock. */
 import { describe, expect, test } from "bun:test";
 import { OldFrameDetector } from "../../../../routes/connection/old-frame-detector.ts";
-import { limits } from "../../../../src/core/kernel/limits.ts";
+import { nodeLimits } from "../../../../src/node/limits.ts";
 import { Absences, TICK_MS } from "../../../../src/node/server/dispatch/absences.ts";
 
 function node() {
@@ -161,7 +161,7 @@ test("an election raises no doubt, but a node that was cut off doubts each socke
   expect(pings.length).toBe(4);
   expect([3_500, 5_000].map((ms) => absences.doubtsSocketsAt(time.nowMs + ms))).toEqual([true, false]);
   expect(["a", "a", "b"].map((socket) => absences.isFirstOn(socket))).toEqual([true, false, true]);
-  for (let n = 0; n < limits.maxConnections; n++) absences.isFirstOn(String(n));
+  for (let n = 0; n < nodeLimits.maxConnections; n++) absences.isFirstOn(String(n));
   expect(["c", "c"].map((socket) => absences.isFirstOn(socket))).toEqual([true, true]);
 });
 

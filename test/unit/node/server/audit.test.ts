@@ -1,7 +1,7 @@
 import { afterAll, describe, expect, test } from "bun:test";
 import { appendFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { limits } from "../../../../src/core/kernel/limits.ts";
+import { nodeLimits } from "../../../../src/node/limits.ts";
 import { AuditLog } from "../../../../src/node/server/audit/audit-log.ts";
 import { fileName, fileNumbers } from "../../../../src/node/server/audit/files.ts";
 import { signerOf } from "../../../../src/node/server/audit/keys.ts";
@@ -102,7 +102,9 @@ describe("the audit log", () => {
     node.log.denied({ ...sender, reason: "role" });
     node.log.close();
     expect(node.lines()).toMatchObject([{}, { total: 5_003 }, { total: 1 }]);
-    expect((node.lines()[1]!["sums"] as unknown[]).slice(limits.maxAuditDenialSums / 2)).toMatchObject([{ count: 3 }]);
+    expect((node.lines()[1]!["sums"] as unknown[]).slice(nodeLimits.maxAuditDenialSums / 2)).toMatchObject([
+      { count: 3 },
+    ]);
   });
 
   test("keeps a bounded number of files, and a reader follows the rotation", async () => {
@@ -139,12 +141,12 @@ describe("the audit log", () => {
   test("starts without a usable folder, and catches up later", async () => {
     const data = mkdtempSync(join(root.path, "data"));
     writeFileSync(join(data, "audit"), "");
-    const node = await new Audited({}, data).act(limits.maxPendingAuditEvents + 2);
+    const node = await new Audited({}, data).act(nodeLimits.maxPendingAuditEvents + 2);
     expect(node.log).toMatchObject({ isFailing: true, lostTotal: 2 });
     expect(node.said.at(-1)).toContain("queues.purge");
     rmSync(node.folder);
     node.log.tick();
-    expect(node.lines().at(-1)).toMatchObject({ seq: limits.maxPendingAuditEvents + 2, type: "gap", lost: 2 });
+    expect(node.lines().at(-1)).toMatchObject({ seq: nodeLimits.maxPendingAuditEvents + 2, type: "gap", lost: 2 });
     expect([node.findings(), node.log.isFailing]).toEqual([["unwritten"], false]);
   });
 

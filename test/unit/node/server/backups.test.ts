@@ -4,7 +4,7 @@ import type { SnapshotMade } from "../../../../src/node/engine/snapshots/snapsho
 import type { Snapshot } from "../../../../src/core/raft/types.ts";
 import type { CutDone, CutGroup } from "../../../../src/node/engine/cuts/cut.ts";
 import { LEVEL_0_4 } from "../../../../src/core/kernel/feature-level.ts";
-import { limits } from "../../../../src/core/kernel/limits.ts";
+import { nodeLimits } from "../../../../src/node/limits.ts";
 import { type BackupRequest, Backups, type OpenBackup } from "../../../../src/node/server/backup/backups.ts";
 import type { HeldLedger, Holdings } from "../../../../src/node/server/backup/holdings.ts";
 import type { PartSources } from "../../../../src/node/server/backup/part-sources.ts";
@@ -216,7 +216,7 @@ describe("a backup of a node", () => {
     const node = new Node(2, undefined, 60_000);
     node.failures.push(1, 0, 1, 1);
     const { stream, isOneMoment } = await node.request();
-    const [short, long] = [limits.backupPauseMs, limits.maxBackupPauseMs];
+    const [short, long] = [nodeLimits.backupPauseMs, nodeLimits.maxBackupPauseMs];
     expect([isOneMoment, node.cuts.map(({ pauseMs }) => pauseMs)]).toEqual([true, [short, short, short, short, long]]);
     await stream.cancel();
     expect([node.cuts.some(({ isOpen }) => isOpen), node.warnings]).toEqual([false, []]);

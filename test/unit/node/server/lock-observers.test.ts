@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import type { ApiError } from "../../../../src/api/errors.ts";
-import { limits } from "../../../../src/core/kernel/limits.ts";
+import { nodeLimits } from "../../../../src/node/limits.ts";
 import { Observers } from "../../../../src/node/server/cluster/observers.ts";
 
 const LONG_MS = 60_000;
@@ -158,12 +158,12 @@ describe("very many observers", () => {
     const { observers, change, wait } = observed();
     const gone = new AbortController();
     const all = [wait("first", "x", 0, LONG_MS, gone.signal)];
-    while (all.length < limits.maxObservers) all.push(wait("more", `x${all.length % 7}`, 0));
+    while (all.length < nodeLimits.maxObservers) all.push(wait("more", `x${all.length % 7}`, 0));
     const refusal = await observers.wait("x", { after: 0, waitMs: LONG_MS }).catch((error: ApiError) => error);
     expect(refusal).toMatchObject({ code: "limit", details: { limit: "maxObservers" } });
     gone.abort();
     all.push(wait("another", "x", 0));
-    expect(observers.count).toBe(limits.maxObservers);
+    expect(observers.count).toBe(nodeLimits.maxObservers);
     for (let i = 0; i < 7; i++) change(`x${i}`, 1);
     change("x", 1);
     await Promise.all(all);

@@ -5,7 +5,7 @@ import { runCacheBatch } from "../../../../src/api/cache/batch.ts";
 import { writeEntry } from "../../../../src/api/cache/entries.ts";
 import type { Operation } from "../../../../src/api/operation.ts";
 import { releaseLock } from "../../../../src/api/locks.ts";
-import { limits } from "../../../../src/core/kernel/limits.ts";
+import { nodeLimits } from "../../../../src/node/limits.ts";
 import { Intake } from "../../../../src/node/server/memory/intake.ts";
 import { eventually } from "../../../support/eventually.ts";
 
@@ -58,7 +58,7 @@ describe("large bodies", () => {
   test("that stall give their room to others", async () => {
     const intake = smallIntake();
     const [oldest] = Array.from({ length: 8 }, () => upload(intake, { stalls: true }));
-    passTime(limits.slowUploadMs + 1);
+    passTime(nodeLimits.slowUploadMs + 1);
     expect(await upload(intake).outcome).toBe("read");
     expect(await oldest!.outcome).toMatchObject(REFUSAL);
   });

@@ -8,6 +8,7 @@ import type { MoveTerms } from "../../../../src/core/queue/move-fields.ts";
 import { encodeQuestion } from "../../../../src/core/queue/questions.ts";
 import { QueueMachine } from "../../../../src/core/queue/queue-machine.ts";
 import type { NewMessage } from "../../../../src/core/queue/types.ts";
+import { nodeLimits } from "../../../../src/node/limits.ts";
 import { GroupError } from "../../../../src/node/server/cluster/control-group.ts";
 import { DeadLetterMover } from "../../../../src/node/server/queues/embedded/dead-letter-mover.ts";
 import { EmbeddedQueues } from "../../../../src/node/server/queues/embedded/embedded-queues.ts";
@@ -378,7 +379,7 @@ describe("a move between queues", () => {
     const { bytes } = world.of("far").machine.view("far");
     world.fateOf = (command) => {
       const entry = encodeCommand({ ingress: 1, sequence: 1, floor: 1, idempotencyKey: undefined, command });
-      return entry.length <= limits.maxProposalBytes ? "applied" : "held";
+      return entry.length <= nodeLimits.maxProposalBytes ? "applied" : "held";
     };
     await world.move();
     world.start();

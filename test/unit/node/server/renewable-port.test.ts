@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, mock, spyOn, test } from "bun:test";
 import { join } from "node:path";
-import { limits } from "../../../../src/core/kernel/limits.ts";
+import { nodeLimits } from "../../../../src/node/limits.ts";
 import { type Fetch, startHttpServer } from "../../../../src/node/server/http-server.ts";
 import type { SocketHandler } from "../../../../src/node/server/request-controls.ts";
 import { writeCertificates } from "../../../../src/node/server/tls/key-directory.ts";
@@ -66,7 +66,7 @@ describe.if(process.platform === "linux")("a renewed certificate", () => {
   test("leaves open WebSockets alone, up to a limit of listeners, and a stop ends them all", async () => {
     await using node = start();
     const sockets: WebSocket[] = [];
-    for (let turn = 1; turn <= limits.maxRetiredListeners + 2; turn++) {
+    for (let turn = 1; turn <= nodeLimits.maxRetiredListeners + 2; turn++) {
       sockets.push(await node.open());
       node.skip(5_000);
       expect([node.server.present(pemOf(turn)), node.server.present(pemOf(turn + 1))]).toEqual([true, false]);

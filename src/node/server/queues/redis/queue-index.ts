@@ -1,8 +1,8 @@
 import type { Effect } from "../../../io/redis/connection.ts";
 import type { RedisRouter } from "../../../io/redis/router.ts";
+import { nodeLimits } from "../../../limits.ts";
 import { queueFunctions } from "./functions.ts";
 import type { QueueKey, RedisKeys } from "./keys.ts";
-import { limits } from "../../../../core/kernel/limits.ts";
 
 /** Names checked per sweep. */
 const PAGE = 1_000;
@@ -87,7 +87,7 @@ export class QueueIndex {
   }
 
   /** Deletes a page of empty, unconfigured queues that had no message for `keepMs`. @returns how many */
-  async sweep(keepMs: number = limits.idleQueueKeepMs): Promise<number> {
+  async sweep(keepMs: number = nodeLimits.idleQueueKeepMs): Promise<number> {
     const names = await this.page({ prefix: "", after: this.sweptUntil, limit: PAGE });
     this.sweptUntil = names.length < PAGE ? "" : (names.at(-1) ?? "");
     const ends = await Promise.allSettled(names.map((name) => this.forget(name, keepMs)));

@@ -1,5 +1,6 @@
 import { describe, expect, spyOn, test } from "bun:test";
 import { limits } from "../../../../../src/core/kernel/limits.ts";
+import { nodeLimits } from "../../../../../src/node/limits.ts";
 import { AddressRate, FairPool, TokenlessSockets } from "../../../../../src/node/server/access/addresses.ts";
 import { generateToken } from "../../../../../src/node/server/access/secret.ts";
 import type { AcceptSocket } from "../../../../../src/node/server/request-controls.ts";
@@ -28,8 +29,8 @@ async function open(node: GuardedApp, token?: string, remoteAddress = "127.0.0.7
 describe("the bookkeeping by address", () => {
   test("gives addresses beyond its table one shared rate", () => {
     const rate = new AddressRate(1);
-    const allowed = times(limits.maxRatedAddresses + 10, (at) => rate.spend(`a${at}`, 0));
-    expect(allowed.filter(Boolean)).toHaveLength(limits.maxRatedAddresses + 1);
+    const allowed = times(nodeLimits.maxRatedAddresses + 10, (at) => rate.spend(`a${at}`, 0));
+    expect(allowed.filter(Boolean)).toHaveLength(nodeLimits.maxRatedAddresses + 1);
     expect([rate.spend("a0", 999), rate.spend("a0", 1000)]).toEqual([false, true]);
   });
 
@@ -44,10 +45,10 @@ describe("the bookkeeping by address", () => {
     const sockets = new TokenlessSockets();
     const kept = (address: (at: number) => string, nowMs: number) =>
       times(2000, (at) => sockets.keep(address(at), at + nowMs, nowMs)).filter(Boolean).length;
-    expect(kept(() => "a", 0)).toBe(limits.maxAddressSockets);
-    expect(kept(String, 0)).toBe(limits.maxTokenlessSockets - limits.maxAddressSockets);
+    expect(kept(() => "a", 0)).toBe(nodeLimits.maxAddressSockets);
+    expect(kept(String, 0)).toBe(nodeLimits.maxTokenlessSockets - nodeLimits.maxAddressSockets);
     expect(sockets.keep("a", 0, 200_000)).toBe(true);
-    expect(kept(() => "a", 300_000)).toBe(limits.maxAddressSockets - 1);
+    expect(kept(() => "a", 300_000)).toBe(nodeLimits.maxAddressSockets - 1);
   });
 });
 
@@ -55,7 +56,7 @@ describe("a client without a valid token", () => {
   test("uses up only its address's lookups, and valid tokens from that address still pass", async () => {
     await using node = await GuardedApp.start();
     const [valid, unknown] = [await node.token("reader"), generateToken().text];
-    const statuses = await Promise.all(times(limits.maxAddressLookups, () => node.status(unknown, "GET /")));
+    const statuses = await Promise.all(times(nodeLimits.maxAddressLookups, () => node.status(unknown, "GET /")));
     expect(new Set(statuses)).toEqual(new Set([401]));
     expect(await node.ask(unknown, "GET /")).toMatchObject(refusal("maxAddressLookups"));
     expect(await node.status(valid, "GET /")).toBe(200);
@@ -67,7 +68,7 @@ describe("a client without a valid token", () => {
 
   test("gets the documentation at a limited rate, and health checks at any", async () => {
     await using node = await GuardedApp.start();
-    await Promise.all(times(limits.maxAddressPageRequests, () => node.status(undefined, "GET /docs")));
+    await Promise.all(times(nodeLimits.maxAddressPageRequests, () => node.status(undefined, "GET /docs")));
     expect(await node.ask(undefined, "GET /openapi.json")).toMatchObject(refusal("maxAddressPageRequests"));
     expect(await node.status(undefined, "GET /healthz")).toBe(200);
     expect(await node.status(await node.token("reader"), "GET /docs")).toBe(200);
@@ -85,7 +86,7 @@ describe("a client without a valid token", () => {
     await using node = await GuardedApp.start(isRequired);
     using stack = new DisposableStack();
     const silent = [stack.use(await open(node, undefined, "127.0.0.8"))];
-    while (silent.length <= limits.maxGreetingConnections) silent.push(stack.use(await open(node)));
+    while (silent.length <= nodeLimits.maxGreetingConnections) silent.push(stack.use(await open(node)));
     using valid = await open(node, await node.token("reader"));
     expect(valid.seen).toMatchObject({ code: 0, frame: { type: "welcome" } });
     expect(silent.flatMap(({ seen }, at) => (seen.code === 4429 ? [at] : []))).toEqual([...displaced]);
@@ -144,8 +145,10 @@ describe("one token", () => {
   });
 
   test("cannot fill any of the node's pools of requests", () => {
-    expect(limits.maxTokenRequests).toBeLessThan(Math.min(limits.maxLedgerRequests, limits.maxObservers));
+    expect(limits.maxTokenRequests).toBeLessThan(Math.min(nodeLimits.maxLedgerRequests, nodeLimits.maxObservers));
     expect(limits.maxTokenRequests * limits.maxNodes).toBeLessThan(limits.maxReceivers);
-    expect(limits.maxTokenRequests + limits.reservedTokenRequests).toBeLessThan(limits.maxOutstandingOperations * 0.9);
+    expect(limits.maxTokenRequests + limits.reservedTokenRequests).toBeLessThan(
+      nodeLimits.maxOutstandingOperations * 0.9,
+    );
   });
 });

@@ -1,6 +1,7 @@
 /** The resolver and the dialler are fakes, so no test opens a connection. */
 import { expect, test } from "bun:test";
 import { limits } from "../../../../../src/core/kernel/limits.ts";
+import { nodeLimits } from "../../../../../src/node/limits.ts";
 import { AddressGuard } from "../../../../../src/node/server/push/address-guard.ts";
 import { AllowedTargets } from "../../../../../src/node/server/push/allowed-targets.ts";
 import { NetworkEndpoints } from "../../../../../src/node/server/push/network-endpoints.ts";
@@ -151,6 +152,6 @@ test("slow endpoints leave room for another queue", () => {
   }
   expect(roomFor({ requests: 0, bytes: 0 }, node)).toBeGreaterThan(10);
   expect(
-    roomFor({ requests: 1, bytes: limits.maxPushBytes / 2 }, { requests: 1, bytes: limits.maxPushBytes / 2 }),
+    roomFor({ requests: 1, bytes: nodeLimits.maxPushBytes / 2 }, { requests: 1, bytes: nodeLimits.maxPushBytes / 2 }),
   ).toBe(0);
 });

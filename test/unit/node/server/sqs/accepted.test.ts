@@ -5,6 +5,7 @@ import { FEATURE_LEVEL, NEAR_CACHE_LEVEL } from "../../../../../src/core/kernel/
 import { limits } from "../../../../../src/core/kernel/limits.ts";
 import { snapshotBytes } from "../../../../../src/core/kernel/snapshot-pages.ts";
 import { QueueMachine } from "../../../../../src/core/queue/queue-machine.ts";
+import { nodeLimits } from "../../../../../src/node/limits.ts";
 import { createRun } from "../../../../../src/node/server/dispatch/run.ts";
 import { EmbeddedQueues } from "../../../../../src/node/server/queues/embedded/embedded-queues.ts";
 import { queueOperations } from "../../../../../src/node/server/queues/operations.ts";
@@ -136,7 +137,11 @@ describe("messages", () => {
       { Id: "b", MessageBody: "3", MessageSystemAttributes },
     ];
     await sqs("SendMessageBatch", { Entries }, TRACED);
-    await sqs("SendMessage", { MessageBody: "4" }, { "x-amzn-trace-id": "x".repeat(limits.maxTraceHeaderBytes + 1) });
+    await sqs(
+      "SendMessage",
+      { MessageBody: "4" },
+      { "x-amzn-trace-id": "x".repeat(nodeLimits.maxTraceHeaderBytes + 1) },
+    );
     const traces = (await receive()).map(({ Attributes }) => Attributes?.["AWSTraceHeader"]);
     expect(traces).toEqual([TRACE, TRACE, "own", undefined]);
   });

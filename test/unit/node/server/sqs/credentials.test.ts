@@ -3,6 +3,7 @@ import { chmodSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { actions } from "../../../../../src/api/sqs/actions.ts";
 import { limits } from "../../../../../src/core/kernel/limits.ts";
+import { nodeLimits } from "../../../../../src/node/limits.ts";
 import { NO_SECURITY } from "../../../../../src/node/server/configuration.ts";
 import { sqsKeyOf, writeSqsKey } from "../../../../../src/node/server/sqs/key.ts";
 import { eventually } from "../../../../support/eventually.ts";
@@ -161,7 +162,7 @@ test("bodies that never arrive under one key id are bounded, and block neither i
   const other = await pairOf(await node.token("reader"));
   const headers = signed(headersOf("ListQueues"), "{}", { ...admin, secretAccessKey: "guess" });
   const streams = Array.from(
-    { length: limits.maxUnverifiedBytes / limits.maxSqsRequestBytes },
+    { length: nodeLimits.maxUnverifiedBytes / limits.maxSqsRequestBytes },
     () => new TransformStream(),
   );
   const stalled = streams.map(({ readable }) => postSqs(node.app, headers, readable));

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, spyOn, test } from "bun:test";
-import { limits } from "../../../../../src/core/kernel/limits.ts";
+import { nodeLimits } from "../../../../../src/node/limits.ts";
 import type { QueueRecords } from "../../../../../src/node/server/queues/backend.ts";
 import { moveBack } from "../../../../../src/node/server/queues/move-back.ts";
 import { eventually } from "../../../../support/eventually.ts";
@@ -275,7 +275,7 @@ describe("a native redrive on a dead-letter queue", () => {
 
   test("says how far it has come and what it may wait for, if it outlasts its request", async () => {
     // The wait begins in the past, so it ends after one read.
-    const clock = spyOn(performance, "now").mockReturnValue(-limits.maxMoveWaitMs);
+    const clock = spyOn(performance, "now").mockReturnValue(-nodeLimits.maxMoveWaitMs);
     const moveTasks = async () => (clock.mockRestore(), [{ id: 1, moved: 6 }]);
     const records = { startMoveTask: async () => 1, moveTasks };
     const way = { queue: "dead", sources: ["q"], isSelective: false, max: 9 };

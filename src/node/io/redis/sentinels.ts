@@ -53,8 +53,7 @@ export class Sentinels implements Locator {
     const decision = await this.decide(atStart, accepted);
     // Calls overlap, so these answers may be older than a failover that has been followed meanwhile.
     const isCurrent = this.followed?.epoch === atStart?.epoch && this.followed?.primary === atStart?.primary;
-    if (decision.type === "stay") this.lostSinceMs = decision.lostSinceMs;
-    else if (isCurrent) {
+    if (decision.type === "follow" && isCurrent) {
       if (decision.abandons !== undefined) this.abandoned = { answer: decision.abandons, seenAtMs: performance.now() };
       this.follow(decision.answer);
     }
@@ -68,6 +67,8 @@ export class Sentinels implements Locator {
     const view = { followed, accepted, known: recognizer.known, sentinels: this.topology.seeds.length, lostPrimaryMs };
     for (let inspected: Inspected | undefined; ;) {
       const next = decidePrimary({ ...view, inspected, lostSinceMs: this.lostSinceMs, nowMs: performance.now() });
+      // After an `await`, this could overwrite the reset of an overlapping call.
+      if (next.type === "stay") this.lostSinceMs = next.lostSinceMs;
       if (next.type !== "inspect") return next;
       inspected = await recognizer.inspect(next.present.source, next.present.shards);
     }

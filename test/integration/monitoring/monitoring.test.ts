@@ -122,7 +122,8 @@ test("every metric and label of the alerts, the dashboard and the manual exists"
     }
   }
   const names = new Set(samples.map(({ name }) => name.replace(/_bucket$/, "")));
-  expect(metricsIn(read("docs/operating/monitor.md")).filter((name) => !names.has(name))).toEqual([]);
+  const pages = read("docs/operating/monitor.md") + read("docs/operating/dashboard.md");
+  expect(metricsIn(pages).filter((name) => !names.has(name))).toEqual([]);
 });
 
 test("every alert has a line in the runbook", () => {

@@ -51,18 +51,23 @@ async function tour(release: Release, program: Program, hasTokens: boolean) {
 const OWN_TESTS: [what: string, since: string, file: string, names: string][] = [
   // The excluded test sends a frame that can stall a busy node. The node then refuses the test's lock release as late
   // (rule Q5), and the test's bare client never retries.
-  ["the connection", "0.2.0", "connection", "^(?! *too many requests under way|.*the short form of a cache read)"],
-  ["exit codes", "0.2.0", "exit-codes", "exits"],
-  ["its client, over HTTP and the connection", "0.2.0", "client-conformance", "."],
-  ["its built client, under Node", "0.2.0", "client-examples", "docs/examples.*Node"],
+  ["the connection", "0.2.0", "api/connection", "^(?! *too many requests under way|.*the short form of a cache read)"],
+  ["exit codes", "0.2.0", "cli/exit-codes", "exits"],
+  ["its client, over HTTP and the connection", "0.2.0", "client/client-conformance", "."],
+  ["its built client, under Node", "0.2.0", "client/client-examples", "docs/examples.*Node"],
   // The test of `status` is excluded, because it expects the release's own feature level.
-  ["its client with TLS and tokens", "0.2.0", "client-tls", "with TLS and tokens required (?!.*the feature level)"],
-  ["its backend for BullMQ", "0.3.0", "bullmq", "three nodes that require tokens"],
-  ["its near cache", "0.3.0", "near-cache", "with TLS and tokens"],
+  [
+    "its client with TLS and tokens",
+    "0.2.0",
+    "client/client-tls",
+    "with TLS and tokens required (?!.*the feature level)",
+  ],
+  ["its backend for BullMQ", "0.3.0", "jobs/bullmq", "three nodes that require tokens"],
+  ["its near cache", "0.3.0", "cache/near-cache", "with TLS and tokens"],
   // It runs alone, because the other tests of its file can stall the node, and it does not notice a refused write.
-  ["the short cache read", "0.3.0", "connection", "the short form of a cache read"],
-  ["push and rate limits", "0.4.0", "push", "a request verifies|a rate limit is exact"],
-  ["cache tags", "0.4.0", "cache-namespaces", "a near hit needs no request|the grant of its name"],
+  ["the short cache read", "0.3.0", "api/connection", "the short form of a cache read"],
+  ["push and rate limits", "0.4.0", "serverless/push", "a request verifies|a rate limit is exact"],
+  ["cache tags", "0.4.0", "cache/cache-namespaces", "a near hit needs no request|the grant of its name"],
 ];
 
 const withClient = releases.filter((release) => isAtLeast(release, "0.2.0"));
@@ -93,7 +98,8 @@ describe.if(has("history"))("this version", () => {
       async (_what, _since, file, names) => {
         const variables = [`MUFAKAT_PROGRAM=${executableProgram[0]}`, `MUFAKAT_TEST_DATA=${DATA}`];
         const flags = ["--only-failures", "--timeout=120000", "-t", names];
-        const command = [process.execPath, `--cwd=${sourceOf(release)}`, "test", `./test/integration/${file}.test.ts`];
+        const path = pathIn(release, `test/integration/${file}.test.ts`);
+        const command = [process.execPath, `--cwd=${sourceOf(release)}`, "test", `./${path}`];
         const { code, stderr } = await runCommand(["env", ...variables, ...command, ...flags], 290_000);
         expect(code, stderr).toBe(0);
         expect(stderr).toMatch(/^ *[1-9]\d* pass$/m);

@@ -55,9 +55,13 @@ export function importFrom<Module>(release: Release, path: string): Promise<Modu
   return import(join(sourceOf(release), pathIn(release, path))) as Promise<Module>;
 }
 
-/** Before 0.5.0, src and test/unit had no wings. Before 0.3.0, test/support had no folders. */
-function pathIn(release: Release, path: string): string {
+/**
+ * Turns a path of today into that of the release. Before 0.5.0, src and test/unit had no wings, and test/integration had no
+ * folders. Before 0.3.0, test/support had none either.
+ */
+export function pathIn(release: Release, path: string): string {
   if (isAtLeast(release, "0.5.0")) return path;
+  if (path.startsWith("test/integration/")) return `test/integration/${basename(path)}`;
   if (path.startsWith("test/support/") && !isAtLeast(release, "0.3.0")) return `test/support/${basename(path)}`;
   return path.replace(/^(src|test\/unit)\/(?:core|node|library)\//, "$1/");
 }

@@ -25,8 +25,9 @@ import { UNFINISHED } from "./durable-file.ts";
 import { FileDescriptors } from "./file-descriptors.ts";
 import type { SyncPlacement } from "./sync-placement.ts";
 
-/** Zeros are written off the main thread in small chunks, so they do not delay a foreground fdatasync for long. */
 const ZEROS = new Uint8Array(256 * 1024);
+/** The log's syncs wait while the disk writes these zeros, so a whole segment at once would stall the loop. */
+const MAX_UNSYNCED_ZEROS = 2 * 1024 * 1024;
 
 /** Free space required on a copy-on-write file system, where filling the rest of a segment allocates it again. */
 const SPARE_BYTES = 32 * 1024 * 1024;
@@ -277,29 +278,33 @@ function createZeroed(path: string, size: number, creation: Creation, done: Crea
     if (failure !== undefined) fail(failure);
     else rename(unfinished, path, (renameError) => (renameError ? fail(renameError) : done(undefined, descriptor)));
   };
-  writeZeros(descriptor, 0, size, isAbandoned, (error) => {
-    if (error !== null) finish(error);
-    else
+  const fillFrom = (at: number): void => {
+    const end = Math.min(size, at + MAX_UNSYNCED_ZEROS);
+    writeZeros(descriptor, at, end, isAbandoned, (error) => {
+      if (error !== null) return finish(error);
       fsync(descriptor, (failure) => {
         if (failure !== null && !isNoRoom(failure)) creation.failed(failure);
-        finish(failure);
+        if (failure === null && end < size) fillFrom(end);
+        else finish(failure);
       });
-  });
+    });
+  };
+  fillFrom(0);
 }
 
 function writeZeros(
   descriptor: number,
   at: number,
-  size: number,
+  end: number,
   isAbandoned: () => boolean,
   done: (error: Error | null) => void,
 ): void {
-  if (at === size || isAbandoned()) {
+  if (at === end || isAbandoned()) {
     done(isAbandoned() ? ABANDONED : null);
     return;
   }
-  write(descriptor, ZEROS, 0, Math.min(ZEROS.length, size - at), at, (error, written) => {
+  write(descriptor, ZEROS, 0, Math.min(ZEROS.length, end - at), at, (error, written) => {
     if (error !== null) done(error);
-    else writeZeros(descriptor, at + written, size, isAbandoned, done);
+    else writeZeros(descriptor, at + written, end, isAbandoned, done);
   });
 }

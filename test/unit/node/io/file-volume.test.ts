@@ -269,3 +269,17 @@ describe("FileVolume", () => {
     expect(readdirSync(temporary.path).length).toBeGreaterThan(6);
   });
 });
+
+test("a new segment reaches the disk in small pieces, because the log's syncs wait behind each", async () => {
+  using temporary = temporaryDirectory();
+  const volume = new FileVolume(temporary.path);
+  const { fsync } = fs;
+  const syncedMib: number[] = [];
+  using _ = spyOn(fs, "fsync").mockImplementation(((descriptor: number, done: fs.NoParamCallback) => {
+    syncedMib.push(fs.fstatSync(descriptor).size / 2 ** 20);
+    fsync(descriptor, done);
+  }) as typeof fsync);
+  expect(await created(volume, "a", 7 * 2 ** 20)).toBeUndefined();
+  await volume.close();
+  expect(syncedMib).toEqual([2, 4, 6, 7]);
+});

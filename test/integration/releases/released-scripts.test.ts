@@ -16,6 +16,7 @@ import {
   executableOf,
   importFrom,
   isAtLeast,
+  pathIn,
   type Release,
   releases,
   sourceOf,

@@ -14,6 +14,7 @@ import {
   UnsatisfiedPositionalError,
 } from "@stricli/core";
 import { StartError } from "../core/kernel/start-error.ts";
+import { messageOf } from "../core/kernel/thrown.ts";
 import { version } from "../node/server/version.ts";
 import { auditRoutes } from "./commands/audit.ts";
 import { backupCommand } from "./commands/backup.ts";
@@ -155,7 +156,7 @@ function argumentErrorText(error: unknown): string {
     const flag = flagName(error.externalFlagNameOrPlaceholder);
     return withHelp(`${flag} does not take a value, but got "${error.input}"`);
   }
-  return withHelp(error instanceof Error ? error.message : String(error));
+  return withHelp(messageOf(error));
 }
 
 /** Returns ` (did you mean x or y?)`, or an empty string. */

@@ -1,3 +1,4 @@
+import { asError } from "../core/kernel/thrown.ts";
 import type { Administrator } from "./workloads/administrator.ts";
 import type { SimHistory } from "./workloads/client-records.ts";
 import type { SimHooks } from "./faults/hooks.ts";
@@ -113,7 +114,7 @@ export function runSeed(options: SimOptions, hooks?: SimHooks): SimResult {
 }
 
 function describe(error: unknown, options: SimOptions, simulation: Simulation): SimFailure {
-  const { message, stack, name } = error instanceof Error ? error : new Error(String(error));
+  const { message, stack, name } = asError(error);
   const flags = [`--seed ${options.seed}`];
   if (options.nodes !== undefined) flags.push(`--nodes ${options.nodes}`);
   if (options.events !== undefined) flags.push(`--events ${options.events}`);

@@ -1,5 +1,5 @@
+import { messageOf } from "../core/kernel/thrown.ts";
 import { onAbort } from "../library/client/abort.ts";
-import { messageOf } from "../library/client/errors.ts";
 import { withResolvers } from "../node/server/promises.ts";
 import type { Endpoints, PushReply, PushRequest } from "../node/server/push/endpoints.ts";
 import type { MemoryClock } from "./memory-clock.ts";

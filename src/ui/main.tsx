@@ -1,6 +1,6 @@
 import { render, type VNode } from "preact";
 import { useEffect, useErrorBoundary, useMemo, useState } from "preact/hooks";
-import { messageOf } from "../library/client/errors.ts";
+import { messageOf } from "../core/kernel/thrown.ts";
 import { useEvent, ViewContext } from "./data/hooks.ts";
 import { Live, type View } from "./data/live.ts";
 import { CachePage } from "./pages/cache.tsx";

@@ -1,4 +1,5 @@
 import { closeSync, existsSync, openSync, readSync, statSync } from "node:fs";
+import { messageOf } from "../../core/kernel/thrown.ts";
 import { memberSlices } from "./json-slices.ts";
 import { TextError } from "./decode.ts";
 import { type JsonBounds, readJson } from "./json.ts";
@@ -63,7 +64,7 @@ export function readFault(error: unknown): string {
   if (code === "ENOENT") return "there is no such file";
   if (code === "EACCES" || code === "EPERM") return "permission denied";
   if (code === "EISDIR") return "it is a directory";
-  return error instanceof Error ? error.message : String(error);
+  return messageOf(error);
 }
 
 /**

@@ -2,6 +2,7 @@
 import { buildRouteMap } from "@stricli/core";
 import { isJsonType } from "../../api/cache/content.ts";
 import { deleteEntry, writeContent } from "../../api/cache/entries.ts";
+import { messageOf } from "../../core/kernel/thrown.ts";
 import type { Output } from "../../library/client/operations.ts";
 import { callNode, type NodeTarget } from "../../node/server/outgoing/node-client.ts";
 import { CliError, type CliErrorCode, errorText } from "../support/cli-error.ts";
@@ -15,7 +16,6 @@ import { pause } from "../support/pause.ts";
 import type { CliContext } from "../context.ts";
 import { clientCommand, type ClientContext } from "../support/definition/client-command.ts";
 import type { CommandContext } from "../support/definition/command.ts";
-import { messageOf } from "../../library/client/errors.ts";
 
 const keyParameter = { brief: "Cache key", placeholder: "KEY" } as const;
 

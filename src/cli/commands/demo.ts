@@ -2,6 +2,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { StartError } from "../../core/kernel/start-error.ts";
+import { messageOf } from "../../core/kernel/thrown.ts";
 import { contendedLock, crashingConsumer, deadlock, failover, lyingPrimary, pausedReader } from "./demo/scenarios.ts";
 import { DemoCluster, type Stage } from "./demo/stage.ts";
 import { exitCode } from "../support/exit-code.ts";
@@ -28,7 +29,7 @@ export const demoCommand = command({
       stage = await cluster.start(tell);
       await play(stage, (file) => cluster.verify(file));
     } catch (error) {
-      end = error instanceof Error ? error.message : String(error);
+      end = messageOf(error);
     } finally {
       await cluster.stop();
       unsubscribe();

@@ -1,4 +1,4 @@
-import { messageOf } from "../../library/client/errors.ts";
+import { messageOf } from "../../core/kernel/thrown.ts";
 import { httpRequest, tlsFault } from "../../node/server/outgoing/http-request.ts";
 import type { NodeTarget } from "../../node/server/outgoing/node-client.ts";
 import type { Environment } from "../../node/settings/settings.ts";

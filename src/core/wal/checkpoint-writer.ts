@@ -1,11 +1,11 @@
 import { assert } from "../kernel/assert.ts";
 import { combineCrc32c, crc32c } from "../kernel/crc32c.ts";
 import { pageBlocks, type SnapshotPiece } from "../kernel/snapshot-pages.ts";
+import { asError } from "../kernel/thrown.ts";
 import type { Configuration, GroupId, LogPoint, Snapshot } from "../raft/types.ts";
 import { decodeOutline, encodeOutline, type Piece } from "./checkpoint-outline.ts";
 import type { CheckpointRows } from "./checkpoint-rows.ts";
 import { DatabaseDamagedError } from "./errors.ts";
-import { asError } from "./segment-pool.ts";
 import type { SnapshotWritten } from "./snapshot-writer.ts";
 
 /** The destination of a checkpoint, as plain data that can be sent to a worker. */

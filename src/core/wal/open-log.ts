@@ -1,4 +1,5 @@
 import { runAtOnce, type Steps } from "../kernel/steps.ts";
+import { asError } from "../kernel/thrown.ts";
 import type { GroupLog } from "../raft/storage.ts";
 import type { GroupId, HardState } from "../raft/types.ts";
 import { EntryLog } from "./entry-log.ts";
@@ -10,7 +11,7 @@ import { Recovery } from "./recovery.ts";
 import { type RepairOptions, repairLog } from "./repair.ts";
 import { type Scan, scanLog } from "./scan.ts";
 import { SEGMENT_HEAD_BYTES, type Segment, encodeSegmentHead, segmentName } from "./segment.ts";
-import { SegmentPool, asError } from "./segment-pool.ts";
+import { SegmentPool } from "./segment-pool.ts";
 import type { SnapshotStore } from "./snapshot-store.ts";
 import type { Volume } from "./volume.ts";
 

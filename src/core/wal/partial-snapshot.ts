@@ -1,9 +1,9 @@
 import { assert } from "../kernel/assert.ts";
 import { crc32c } from "../kernel/crc32c.ts";
 import { limits } from "../kernel/limits.ts";
+import { asError } from "../kernel/thrown.ts";
 import type { GroupId, Snapshot } from "../raft/types.ts";
 import { SnapshotDamagedError } from "./errors.ts";
-import { asError } from "./segment-pool.ts";
 import type { SnapshotFiles } from "./snapshot-files.ts";
 import { SNAPSHOT_HEAD_BYTES, encodeSnapshotHead, snapshotName } from "./snapshot-header.ts";
 import { nameDurably } from "./snapshot-writer.ts";

@@ -1,11 +1,12 @@
 import { ByteWriter } from "../kernel/bytes.ts";
+import { asError } from "../kernel/thrown.ts";
 import type { GroupId, HardState } from "../raft/types.ts";
 import { EntryLog } from "./entry-log.ts";
 import { type FlushId, UNIT_HEAD_BYTES, alignUnit, sealUnit } from "./frame.ts";
 import { writeLogHead } from "./log-head.ts";
 import { writeReset } from "./record-codec.ts";
 import { SEGMENT_HEAD_BYTES, type Segment, encodeSegmentHead, segmentName } from "./segment.ts";
-import { SegmentPool, asError } from "./segment-pool.ts";
+import { SegmentPool } from "./segment-pool.ts";
 import type { Volume } from "./volume.ts";
 
 export interface ResetOptions {

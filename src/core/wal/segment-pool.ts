@@ -158,7 +158,3 @@ function writeHead(volume: Volume, segment: Segment, done: (error: Error | undef
   if (failure === undefined) volume.sync(segment.name, done);
   else done(failure);
 }
-
-export function asError(error: unknown): Error {
-  return error instanceof Error ? error : new Error(String(error));
-}

@@ -1,5 +1,6 @@
 import { assert } from "../kernel/assert.ts";
 import { runAtOnce, type Steps } from "../kernel/steps.ts";
+import { asError } from "../kernel/thrown.ts";
 import type { GroupLog } from "../raft/storage.ts";
 import type { GroupId, Snapshot } from "../raft/types.ts";
 import type { CheckpointTarget } from "./checkpoint-writer.ts";
@@ -11,7 +12,6 @@ import { contentOf, readKept, type SnapshotContent } from "./snapshot-content.ts
 import type { SnapshotFiles } from "./snapshot-files.ts";
 import { isSameSnapshot, snapshotName } from "./snapshot-header.ts";
 import { type FoundSnapshots, type ScannedFiles, scanSnapshots } from "./snapshot-scan.ts";
-import { asError } from "./segment-pool.ts";
 
 /** The newest snapshot, and the previous one in case the newest becomes unreadable. */
 const KEPT = 2;

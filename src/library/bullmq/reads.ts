@@ -1,10 +1,10 @@
 import { Buffer } from "node:buffer";
 import type { DependenciesOpts, IQueueBackend, JobJson, JobType } from "bullmq";
-import { messageOf } from "../client/errors.ts";
 import { type ChildKind, CHILD_KINDS, JOB_STATES, type JobState, MAX_MS } from "../../core/jobs/fields.ts";
 import type { ListSubject } from "../../core/jobs/listing-fields.ts";
 import type { AnswerOf } from "../../core/jobs/questions.ts";
 import { limits } from "../../core/kernel/limits.ts";
+import { messageOf } from "../../core/kernel/thrown.ts";
 import { readClientList } from "./client-list.ts";
 import { toJobJson, toPriority, decodeText } from "./convert.ts";
 import { isOutage } from "./errors.ts";

@@ -1,5 +1,6 @@
 import * as bullmq from "bullmq";
-import { messageOf, MufakatError } from "../client/errors.ts";
+import { messageOf } from "../../core/kernel/thrown.ts";
+import { MufakatError } from "../client/errors.ts";
 import { warn } from "../client/warnings.ts";
 import type { CommandOf, JobCommand } from "../../core/jobs/commands.ts";
 import type { ListSubject } from "../../core/jobs/listing-fields.ts";

@@ -1,6 +1,7 @@
 import { randomUUID } from "node:crypto";
 import type { JobJson, JobProgress, MinimalJob, ParentKeyOpts, RetryOptions } from "bullmq";
-import { messageOf, MufakatError } from "../client/errors.ts";
+import { messageOf } from "../../core/kernel/thrown.ts";
+import { MufakatError } from "../client/errors.ts";
 import { isOn } from "../client/values.ts";
 import { warnOnce } from "../client/warnings.ts";
 import type { CommandOf, JobCommand } from "../../core/jobs/commands.ts";

@@ -1,9 +1,10 @@
+import { messageOf } from "../../core/kernel/thrown.ts";
 import { onAbort } from "./abort.ts";
 import { limits } from "./api/limits.ts";
 import type { JobFailureListener } from "./backend-access.ts";
 import { type Clock, type NetworkClock, networkClockOf, sleep } from "./clock.ts";
 import { type ConnectionState, ConnectionWatch, PROBE_MS } from "./connection-watch.ts";
-import { abortError, closedError, connectionError, inRange, messageOf, MufakatError } from "./errors.ts";
+import { abortError, closedError, connectionError, inRange, MufakatError } from "./errors.ts";
 import { type RawJson, toRawJson } from "./json.ts";
 import { type NodeOptions, Nodes } from "./nodes.ts";
 import { type Input, type OperationName, type Output, routes } from "./operations.ts";

@@ -99,12 +99,6 @@ export function closedError(outcome?: MufakatError["outcome"]): MufakatError {
   return new MufakatError("closed", "The client has been closed.", { outcome });
 }
 
-export function messageOf(error: unknown): string {
-  // Under Jest, the errors of Node's own modules are not instances of this realm's `Error`.
-  const { message } = Object(error) as Partial<Error>;
-  return typeof message === "string" ? message : String(error);
-}
-
 /** Checks a numeric option, so that the message has the caller's name and unit instead of the API's. */
 export function inRange(name: string, value: number, min: number, max: number): number {
   if (typeof value === "number" && value >= min && value <= max) return value;

@@ -1,4 +1,5 @@
-import { connectionError, messageOf, type MufakatError } from "./errors.ts";
+import { messageOf } from "../../core/kernel/thrown.ts";
+import { connectionError, type MufakatError } from "./errors.ts";
 import { type Fetch, isWorkerd } from "./runtime.ts";
 import { isBadCertificate, tlsFailure, tlsFaultOf } from "./tls.ts";
 

@@ -1,7 +1,8 @@
 // Decodes file contents that an application passes to the client, as text or bytes. It accepts the same files as the
 // CLI.
 import { decodeText } from "../../api/text/decode.ts";
-import { messageOf, MufakatError } from "./errors.ts";
+import { messageOf } from "../../core/kernel/thrown.ts";
+import { MufakatError } from "./errors.ts";
 import { readText, wrongValue } from "./values.ts";
 
 /** The contents of a file, in UTF-8 if they are bytes. They may begin with a byte order mark. */

@@ -1,6 +1,7 @@
 import { valueSlices } from "../../api/text/json-slices.ts";
+import { messageOf } from "../../core/kernel/thrown.ts";
 import { brand } from "./brand.ts";
-import { messageOf, MufakatError } from "./errors.ts";
+import { MufakatError } from "./errors.ts";
 import { type FileContents, isFileContents, readFileText } from "./file-contents.ts";
 import { describeValue, isPromise, wrongValue } from "./values.ts";
 

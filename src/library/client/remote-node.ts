@@ -1,7 +1,8 @@
+import { messageOf } from "../../core/kernel/thrown.ts";
 import { onAbort } from "./abort.ts";
 import { limits } from "./api/limits.ts";
 import type { Clock } from "./clock.ts";
-import { abortError, connectionError, messageOf, MufakatError } from "./errors.ts";
+import { abortError, connectionError, MufakatError } from "./errors.ts";
 import { routes } from "./operations.ts";
 import { NumberedItems } from "./numbered-items.ts";
 import type { Attempt, ClusterView, Link, Route, Transport } from "./transport.ts";

@@ -1,7 +1,8 @@
 import { valueSlices } from "../../api/text/json-slices.ts";
+import { messageOf } from "../../core/kernel/thrown.ts";
 import { limits } from "./api/limits.ts";
 import type { Clock } from "./clock.ts";
-import { connectionError, messageOf, MufakatError, type Refusal, refusalError } from "./errors.ts";
+import { connectionError, MufakatError, type Refusal, refusalError } from "./errors.ts";
 import { tooLarge } from "./http-transport.ts";
 import { encoder, keepJson, printJson } from "./json.ts";
 import { NumberedItems } from "./numbered-items.ts";

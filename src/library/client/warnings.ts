@@ -1,5 +1,6 @@
+import { messageOf } from "../../core/kernel/thrown.ts";
 import { limits } from "./api/limits.ts";
-import { messageOf, type MufakatError } from "./errors.ts";
+import type { MufakatError } from "./errors.ts";
 
 const REPEAT_MS = 60_000;
 const printed = new Set<string>();

@@ -1,8 +1,9 @@
 import { EventEmitter } from "node:events";
+import { messageOf } from "../../core/kernel/thrown.ts";
 import { backendAccessOf } from "../client/backend-access.ts";
 import type { Cluster } from "../client/cluster.ts";
 import { deferCallback } from "../client/context.ts";
-import { messageOf, MufakatError } from "../client/errors.ts";
+import { MufakatError } from "../client/errors.ts";
 import type { CacheNamespace, NamespaceReadOptions } from "../client/namespace.ts";
 import { PendingChanges } from "../client/namespace/pending-changes.ts";
 import { isWorkerd } from "../client/runtime.ts";

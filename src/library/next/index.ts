@@ -1,5 +1,6 @@
 // The public interface of `mufakat/next`. It imports nothing from Next.js.
-import { messageOf, MufakatError } from "../client/errors.ts";
+import { messageOf } from "../../core/kernel/thrown.ts";
+import { MufakatError } from "../client/errors.ts";
 import { readTags } from "../client/namespace/keys.ts";
 import type { Tags } from "../client/namespace/tagged-load.ts";
 import { readObject } from "../client/values.ts";

@@ -1,5 +1,5 @@
 // Everything that the handlers read of Next.js beyond its documented interfaces. docs/internals/next.md lists the checks.
-import { messageOf } from "../client/errors.ts";
+import { messageOf } from "../../core/kernel/thrown.ts";
 import { warn, warnOnce } from "../client/warnings.ts";
 
 /** The minor versions in test/consumers/packages. */

@@ -1,4 +1,4 @@
-import { messageOf } from "../client/errors.ts";
+import { messageOf } from "../../core/kernel/thrown.ts";
 import type { CacheNamespace } from "../client/namespace.ts";
 import { readTags } from "../client/namespace/keys.ts";
 import { warn } from "../client/warnings.ts";

@@ -1,6 +1,7 @@
+import { messageOf } from "../../core/kernel/thrown.ts";
 import type { ClientSettings } from "../client/backend-access.ts";
 import { connect } from "../client/connect.ts";
-import { inRange, messageOf } from "../client/errors.ts";
+import { inRange } from "../client/errors.ts";
 import { isServerRuntime } from "../client/runtime.ts";
 import { readNumber } from "../client/values.ts";
 import { failureWarning, warn } from "../client/warnings.ts";

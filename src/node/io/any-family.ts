@@ -1,4 +1,4 @@
-import { errorCode } from "./disk/durable-file.ts";
+import { errorCode } from "../../core/kernel/thrown.ts";
 
 /**
  * Listens on `host`. `::` accepts both address families and falls back to `0.0.0.0` on a machine without IPv6, because

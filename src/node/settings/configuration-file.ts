@@ -1,6 +1,7 @@
 import { StartError } from "../../core/kernel/start-error.ts";
 import { decodeText, TextError } from "../../api/text/decode.ts";
 import { readFileWithin } from "../../api/text/read-file.ts";
+import { messageOf } from "../../core/kernel/thrown.ts";
 import { nodeLimits } from "../limits.ts";
 import { kebabCase, type SettingDefinition, type SettingDefinitions } from "./setting.ts";
 import { didYouMean } from "../../api/text/spelling.ts";
@@ -57,7 +58,7 @@ function parseToml(text: string): Readonly<Record<string, unknown>> {
 }
 
 function tomlErrorMessage(error: unknown): string {
-  return (error instanceof Error ? error.message : String(error)).replace(/^TOML Parse error: /, "");
+  return messageOf(error).replace(/^TOML Parse error: /, "");
 }
 
 /**

@@ -1,3 +1,4 @@
+import { asError } from "../../core/kernel/thrown.ts";
 import { lineText } from "../report/trace.ts";
 import { Violation } from "../checks/violation.ts";
 import type { LedgerFault } from "./ledger-nemesis.ts";
@@ -64,7 +65,7 @@ export function runLedgerSeed(options: LedgerRunOptions, hooks?: LedgerHooks): L
 }
 
 function describe(error: unknown, options: LedgerRunOptions, { trace }: LedgerSimulation): LedgerRunFailure {
-  const { message, stack, name } = error instanceof Error ? error : new Error(String(error));
+  const { message, stack, name } = asError(error);
   const { seed, nodes, events, adversary, changes } = options;
   const flags = [`--pbft --seed ${seed}`];
   if (nodes !== undefined) flags.push(`--nodes ${nodes}`);

@@ -1,7 +1,7 @@
 import { createContext } from "preact";
 import { useContext, useEffect, useRef, useState } from "preact/hooks";
-import { messageOf } from "../../library/client/errors.ts";
 import { assert } from "../../core/kernel/assert.ts";
+import { messageOf } from "../../core/kernel/thrown.ts";
 import { TICK_MS, type View } from "./live.ts";
 
 export const ViewContext = createContext<View | undefined>(undefined);

@@ -1,7 +1,7 @@
 import { createContext, type VNode } from "preact";
 import { useContext, useLayoutEffect, useRef, useState } from "preact/hooks";
+import { messageOf } from "../../core/kernel/thrown.ts";
 import type { Caller } from "../../library/client/caller.ts";
-import { messageOf } from "../../library/client/errors.ts";
 import { Attempts } from "../data/attempts.ts";
 import { useEvent, useView } from "../data/hooks.ts";
 import type { View } from "../data/live.ts";

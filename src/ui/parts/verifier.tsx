@@ -1,7 +1,7 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
+import { messageOf } from "../../core/kernel/thrown.ts";
 import type { Caller } from "../../library/client/caller.ts";
-import { messageOf } from "../../library/client/errors.ts";
 import { ledgerMethods } from "../../library/client/ledger.ts";
 import { jsonOf } from "../../library/client/ledger/receipt.ts";
 import { visible } from "../format.ts";

@@ -17,7 +17,7 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { errorCode } from "../../../src/node/io/disk/durable-file.ts";
+import { errorCode } from "../../../src/core/kernel/thrown.ts";
 import type { ProcessCluster } from "./process-cluster.ts";
 
 const MIB = 1024 * 1024;

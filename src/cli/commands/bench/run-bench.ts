@@ -1,6 +1,6 @@
 import { Agent } from "node:http";
 import { Agent as SecureAgent } from "node:https";
-import { messageOf } from "../../../library/client/errors.ts";
+import { messageOf } from "../../../core/kernel/thrown.ts";
 import { type Cluster, connect, MufakatError } from "../../../library/client/index.ts";
 import { directFetch } from "../../../node/server/outgoing/http-request.ts";
 import { CliError } from "../../support/cli-error.ts";

@@ -1,10 +1,10 @@
 /** Tells an operator what replacing or removing a node costs the ledger. */
+import { messageOf } from "../../../core/kernel/thrown.ts";
 import { callNode, type NodeTarget } from "../../../node/server/outgoing/node-client.ts";
 import { queryLedgers } from "../../support/cluster/find-ledger.ts";
 import { isClosed, type LedgerStatus, listSigners } from "../../support/cluster/ledger-signers.ts";
 import { surveyCluster } from "../../support/cluster/survey.ts";
 import { plain } from "../../support/streams/output.ts";
-import { messageOf } from "../../../library/client/errors.ts";
 
 const SHORT_TIMEOUT = { timeoutMs: 4_000 };
 

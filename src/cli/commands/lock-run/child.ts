@@ -1,5 +1,6 @@
 import { existsSync } from "node:fs";
 import { constants } from "node:os";
+import { messageOf } from "../../../core/kernel/thrown.ts";
 import type { CliContext } from "../../context.ts";
 import { exitCode } from "../../support/exit-code.ts";
 import { pause } from "../../support/pause.ts";
@@ -93,7 +94,7 @@ function notStarted(program: string, path: string | undefined, error: unknown): 
     EACCES: "it is not executable",
     E2BIG: "its arguments and the environment are too long",
   };
-  const reason = reasons[code] ?? (error instanceof Error ? error.message : String(error));
+  const reason = reasons[code] ?? messageOf(error);
   return new NotStarted(`${said}: ${reason}.`, exitCode.cannotExecute);
 }
 

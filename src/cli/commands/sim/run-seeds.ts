@@ -1,6 +1,7 @@
 import { writeFileSync } from "node:fs";
 import { Hash } from "../../../core/kernel/hash.ts";
 import { StartError } from "../../../core/kernel/start-error.ts";
+import { messageOf } from "../../../core/kernel/thrown.ts";
 import type { LedgerRunOptions, LedgerRunResult } from "../../../sim/ledger/run-ledger-seed.ts";
 import type { SimFailure, SimOptions, SimResult } from "../../../sim/run-seed.ts";
 import { Totals } from "../../../sim/report/totals.ts";
@@ -62,7 +63,7 @@ function save(path: string, text: string): void {
   try {
     writeFileSync(path, text);
   } catch (error) {
-    throw new StartError(`The history cannot be written: ${error instanceof Error ? error.message : String(error)}`);
+    throw new StartError(`The history cannot be written: ${messageOf(error)}`);
   }
 }
 

@@ -1,4 +1,5 @@
 import { PassingStartError, StartError } from "../../../core/kernel/start-error.ts";
+import { messageOf } from "../../../core/kernel/thrown.ts";
 import { exitCode } from "../../support/exit-code.ts";
 import type { UpConsole } from "./console.ts";
 import type { ClusterPlan, NodePlan } from "./plan.ts";
@@ -186,7 +187,7 @@ class SupervisedNode {
         this.start();
       } catch (error) {
         // Spawning can fail while the executable is being replaced, or at the process limit.
-        this.startAgain(`could not be started (${error instanceof Error ? error.message : String(error)})`, 0);
+        this.startAgain(`could not be started (${messageOf(error)})`, 0);
       }
     }, delayMs);
   }

@@ -1,10 +1,11 @@
 /** Finds the nodes that run the ledger. The others refuse to read it or to change its validators. */
+import { messageOf } from "../../../core/kernel/thrown.ts";
 import { callNode, type NodeTarget } from "../../../node/server/outgoing/node-client.ts";
 import { CliError } from "../cli-error.ts";
 import type { LedgerStatus } from "./ledger-signers.ts";
 import { SLOW_ANSWER_MS, type Survey, surveyCluster } from "./survey.ts";
 import type { ClusterTarget } from "./target.ts";
-import { messageOf, MufakatError } from "../../../library/client/errors.ts";
+import { MufakatError } from "../../../library/client/errors.ts";
 
 export interface LedgerNode {
   readonly node: NodeTarget;

@@ -1,6 +1,7 @@
 import { Buffer } from "node:buffer";
 import type { JobJson, JobsOptions } from "bullmq";
-import { messageOf, MufakatError } from "../../client/errors.ts";
+import { messageOf } from "../../../core/kernel/thrown.ts";
+import { MufakatError } from "../../client/errors.ts";
 import { type JobKey, type JobView, type NewJob, splitQueueKey } from "../../../core/jobs/fields.ts";
 import { type ExportedJob, type TransferStep, transferStep } from "../../../core/jobs/transfer-fields.ts";
 import { limits } from "../../../core/kernel/limits.ts";

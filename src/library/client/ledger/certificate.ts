@@ -1,4 +1,5 @@
-import { messageOf, MufakatError } from "../errors.ts";
+import { messageOf } from "../../../core/kernel/thrown.ts";
+import { MufakatError } from "../errors.ts";
 import { type FileContents, isFileContents, readFileText } from "../file-contents.ts";
 import type { Output } from "../operations.ts";
 import { isPromise, wrongValue } from "../values.ts";

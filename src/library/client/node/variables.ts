@@ -1,6 +1,7 @@
 import { readFileSync } from "node:fs";
+import { messageOf } from "../../../core/kernel/thrown.ts";
 import type { ClientSettings } from "../backend-access.ts";
-import { messageOf, MufakatError } from "../errors.ts";
+import { MufakatError } from "../errors.ts";
 import { warnOnce } from "../warnings.ts";
 
 /** Reads the variables that the `mufakat` command reads too. @returns undefined without MUFAKAT_URL */

@@ -1,8 +1,9 @@
 import { ChurnSet } from "../../../core/kernel/churn.ts";
+import { messageOf } from "../../../core/kernel/thrown.ts";
 import { onAbort } from "../abort.ts";
 import { limits } from "../api/limits.ts";
 import type { Caller, RequestOptions } from "../caller.ts";
-import { abortError, closedError, inRange, messageOf, MufakatError } from "../errors.ts";
+import { abortError, closedError, inRange, MufakatError } from "../errors.ts";
 import { type BatchMessage, fits, type Part, type Published, split } from "./messages.ts";
 
 /** One call of `publish` or `publishBatch`. Its parts are sent one after another. */

@@ -1,3 +1,5 @@
+import { messageOf } from "../../../core/kernel/thrown.ts";
+
 /**
  * Why a replica has stopped applying and serving (rules R7, R8). Its log is still sound, so it keeps voting and storing
  * entries. Other replicas can then serve, and one node with a fixed release is enough to restore service. It leads only
@@ -19,7 +21,7 @@ export class ApplyError extends Error {
   override name = "ApplyError";
 
   constructor(group: number, index: number, deaths: number, cause: unknown) {
-    const why = cause instanceof Error ? cause.message : String(cause);
+    const why = messageOf(cause);
     super(`entry ${index} of group ${group} could not be applied (${deaths} times so far): ${why}`, { cause });
   }
 }

@@ -2,6 +2,7 @@ import { accessSync, constants, existsSync, mkdirSync, readdirSync, rmSync, stat
 import { dirname, join, resolve } from "node:path";
 import type { HostPort } from "../../../api/text/addresses.ts";
 import { PassingStartError, StartError } from "../../../core/kernel/start-error.ts";
+import { errorCode, messageOf } from "../../../core/kernel/thrown.ts";
 import type { Configuration, ReplicaId } from "../../../core/raft/types.ts";
 import {
   checkVersion,
@@ -15,7 +16,7 @@ import {
   type WantedIdentity,
 } from "./directory-identity.ts";
 import { lockDirectory } from "./directory-lock.ts";
-import { UNFINISHED, errorCode, readFileIfThere, syncDirectory, writeFileDurably } from "./durable-file.ts";
+import { UNFINISHED, readFileIfThere, syncDirectory, writeFileDurably } from "./durable-file.ts";
 import { MARK_FILE, SUSPECTS_FILE } from "./apply-journal-file.ts";
 import { PEERS_FILE, PeerIncarnations } from "./peer-incarnations.ts";
 
@@ -289,7 +290,7 @@ export function unwritableDirectory(dataDirectory: string): string | undefined {
     return undefined;
   } catch (error) {
     const refusal = refuseDirectory(path, error);
-    return refusal instanceof Error ? refusal.message : String(refusal);
+    return messageOf(refusal);
   }
 }
 

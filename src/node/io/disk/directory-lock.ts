@@ -2,7 +2,8 @@ import { Database, SQLiteError } from "bun:sqlite";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { PassingStartError } from "../../../core/kernel/start-error.ts";
-import { errorCode, readFileIfThere } from "./durable-file.ts";
+import { errorCode } from "../../../core/kernel/thrown.ts";
+import { readFileIfThere } from "./durable-file.ts";
 import { writeError } from "../sqlite/files.ts";
 
 const LOCK = "lock";

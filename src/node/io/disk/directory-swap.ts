@@ -19,8 +19,9 @@ import {
 } from "node:fs";
 import { dirname, join } from "node:path";
 import type { Steps } from "../../../core/kernel/steps.ts";
+import { errorCode } from "../../../core/kernel/thrown.ts";
 import { makeDirectory, NODE_FOLDERS, RECOVERING, UNFINISHED_MARK } from "./data-directory.ts";
-import { errorCode, syncDirectory } from "./durable-file.ts";
+import { syncDirectory } from "./durable-file.ts";
 
 const VERSION = "VERSION";
 /** The name of the old files' folder once the swap is over. */

@@ -13,6 +13,7 @@ import {
 } from "node:fs";
 import { dirname, resolve } from "node:path";
 import { StartError } from "../../../core/kernel/start-error.ts";
+import { errorCode } from "../../../core/kernel/thrown.ts";
 
 /** The suffix of files that are still being written. */
 export const UNFINISHED = ".tmp";
@@ -77,9 +78,4 @@ export function readFileIfThere(path: string): string | undefined {
     if (errorCode(error) === "ENOENT") return undefined;
     throw error;
   }
-}
-
-/** The operating system's error code, such as `ENOENT`. */
-export function errorCode(error: unknown): string | undefined {
-  return error instanceof Error && "code" in error && typeof error.code === "string" ? error.code : undefined;
 }

@@ -1,5 +1,5 @@
 import { closeSync, openSync } from "node:fs";
-import { errorCode } from "./durable-file.ts";
+import { errorCode } from "../../../core/kernel/thrown.ts";
 
 /**
  * The open file descriptors of one volume, by file name. Client connections can exhaust the process's descriptors, but

@@ -18,6 +18,7 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import { assert } from "../../../core/kernel/assert.ts";
+import { asError } from "../../../core/kernel/thrown.ts";
 import { isNoRoom } from "../../../core/wal/errors.ts";
 import type { Volume } from "../../../core/wal/volume.ts";
 import { copiesOnWrite, overwriteInPlace } from "./copy-on-write.ts";
@@ -132,7 +133,7 @@ export class FileVolume implements Volume {
       if (placement?.isOffLoop === true && this.descriptors.busy === undefined) return this.syncOffLoop(name, finish);
       fdatasyncSync(this.descriptor(name));
     } catch (error) {
-      return finish(error instanceof Error ? error : new Error(String(error)));
+      return finish(asError(error));
     }
     finish(null);
   }
@@ -163,7 +164,7 @@ export class FileVolume implements Volume {
       fdatasyncSync(descriptor);
     } catch (error) {
       // The kernel may report the error to only one of the two syncs.
-      this.failure ??= error instanceof Error ? error : new Error(String(error));
+      this.failure ??= asError(error);
     }
   }
 
@@ -212,7 +213,7 @@ export class FileVolume implements Volume {
     try {
       fsyncSync(this.directoryDescriptor);
     } catch (error) {
-      const failure = error instanceof Error ? error : new Error(String(error));
+      const failure = asError(error);
       this.failure ??= failure;
       done(failure);
       return;
@@ -269,7 +270,7 @@ function createZeroed(path: string, size: number, creation: Creation, done: Crea
   try {
     descriptor = creation.open(unfinished);
   } catch (error) {
-    queueMicrotask(() => done(error instanceof Error ? error : new Error(String(error))));
+    queueMicrotask(() => done(asError(error)));
     return;
   }
   const fail = (error: Error): void => close(descriptor, () => unlink(unfinished, () => done(error)));

@@ -17,6 +17,7 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import { assert } from "../../../core/kernel/assert.ts";
+import { asError } from "../../../core/kernel/thrown.ts";
 import type { SnapshotFiles } from "../../../core/wal/snapshot-files.ts";
 import { FileDescriptors } from "./file-descriptors.ts";
 
@@ -123,7 +124,7 @@ export class SnapshotDirectory implements SnapshotFiles {
     try {
       renameSync(join(this.directory, name), gone);
     } catch (error) {
-      queueMicrotask(() => finish(error instanceof Error ? error : new Error(String(error))));
+      queueMicrotask(() => finish(asError(error)));
       return;
     }
     unlink(gone, finish);

@@ -2,7 +2,7 @@ import type { Socket } from "bun";
 import { nodeLimits } from "../../limits.ts";
 import type { PeerContext } from "./options.ts";
 import type { PeerFault } from "./refusals.ts";
-import { errorCode, rethrow } from "./socket.ts";
+import { codeOrMessage, rethrow } from "./socket.ts";
 import { acceptTls, CertifiedPeer, startsTls, verifyPeer } from "./tls.ts";
 
 export interface SocketEvents {
@@ -94,7 +94,7 @@ export class AcceptedSocket {
         error: (_socket, error) => rethrow(error),
       });
     } catch (error) {
-      events.reject({ reason: "tls_failed", text: `TLS could not start (${errorCode(error)}): check --tls here` });
+      events.reject({ reason: "tls_failed", text: `TLS could not start (${codeOrMessage(error)}): check --tls here` });
     }
   }
 

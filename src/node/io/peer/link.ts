@@ -10,7 +10,7 @@ import {
 } from "./handshake.ts";
 import type { PeerAddress, PeerContext, PeerMember } from "./options.ts";
 import type { PeerFault } from "./refusals.ts";
-import { errorCode, type PeerSocket, rethrow, sinkOf } from "./socket.ts";
+import { codeOrMessage, type PeerSocket, rethrow, sinkOf } from "./socket.ts";
 import { CertifiedPeer, dialOptions, verifyPeer } from "./tls.ts";
 import { FrameWriter } from "./writer.ts";
 
@@ -74,19 +74,19 @@ export class OutgoingLink {
           handshake: (socket, _success, error) => {
             if (credentials === undefined || this.ended) return;
             // A peer that is still starting closes every connection, which is no refusal by this node.
-            if (errorCode(error) === "ECONNRESET") this.end(CLOSED_EARLY);
+            if (codeOrMessage(error) === "ECONNRESET") this.end(CLOSED_EARLY);
             else this.onVerdict(socket, verifyPeer(socket, error, credentials));
           },
           data: (_socket, chunk) => this.onData(chunk),
           drain: () => this.onDrain(),
           close: () => this.end(this.established ? "the peer closed the connection" : CLOSED_EARLY),
-          connectError: (_socket, error) => this.end(errorCode(error)),
+          connectError: (_socket, error) => this.end(codeOrMessage(error)),
           error: (_socket, error) => rethrow(error),
         },
-      }).catch((error: unknown) => this.end(errorCode(error)));
+      }).catch((error: unknown) => this.end(codeOrMessage(error)));
     } catch (error) {
       // Bun throws before dialing if, for example, the port is out of range.
-      this.end(errorCode(error));
+      this.end(codeOrMessage(error));
     }
   }
 

@@ -5,7 +5,7 @@ import { listenOnAnyFamily } from "../any-family.ts";
 import type { Greeting, Refusal } from "./handshake.ts";
 import { IncomingConnection, type IncomingEvents } from "./incoming.ts";
 import { formatAddress, type PeerAddress, type PeerContext, type PeerMember } from "./options.ts";
-import { errorCode, rethrow } from "./socket.ts";
+import { codeOrMessage, rethrow } from "./socket.ts";
 
 export interface ListenerEvents {
   /** Validates and records the dialing peer. A refusal is sent to the peer; undefined just disconnects. */
@@ -57,7 +57,7 @@ export class PeerListener {
         }),
       );
     } catch (error) {
-      const Refusal = errorCode(error) === "EACCES" ? StartError : PassingStartError;
+      const Refusal = codeOrMessage(error) === "EACCES" ? StartError : PassingStartError;
       throw new Refusal(
         `Cannot listen for peers on ${formatAddress(this.address)} because ${explain(error)} with --peer-listen HOST:PORT.`,
       );
@@ -129,7 +129,7 @@ export class PeerListener {
 }
 
 function explain(error: unknown): string {
-  const code = errorCode(error);
+  const code = codeOrMessage(error);
   if (code === "EADDRINUSE") return "that address is in use by another process: choose another one";
   if (code === "EADDRNOTAVAIL") return "this machine has no such address: choose a local one";
   if (code === "EACCES") return "there is no permission for that port: choose one above 1023";

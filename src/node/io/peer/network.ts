@@ -27,7 +27,7 @@ import {
 } from "./options.ts";
 import { hasHostName, isSameAddress, systemResolve } from "./addresses.ts";
 import { RefusalLog } from "./refusals.ts";
-import { errorCode } from "./socket.ts";
+import { codeOrMessage } from "./socket.ts";
 import { PeerSources } from "./sources.ts";
 
 export interface TcpPeerNetworkOptions {
@@ -233,7 +233,7 @@ export class TcpPeerNetwork implements PeerNetwork {
     } catch (error) {
       if (!(error instanceof Error) || !isNoRoom(error)) throw error;
       if (!this.hasNoRoom)
-        this.options.logger.warn({ reason: errorCode(error) }, "cannot persist peer state: disk is full");
+        this.options.logger.warn({ reason: codeOrMessage(error) }, "cannot persist peer state: disk is full");
       this.hasNoRoom = true;
       return false;
     }
@@ -347,7 +347,7 @@ export class TcpPeerNetwork implements PeerNetwork {
     try {
       return this.tryPersist(() => host.rememberIncarnation(greeting.replica, greeting.incarnation));
     } catch (error) {
-      logger.error({ peer: greeting.nodeId, reason: errorCode(error) }, "cannot persist a peer's incarnation");
+      logger.error({ peer: greeting.nodeId, reason: codeOrMessage(error) }, "cannot persist a peer's incarnation");
       return false;
     }
   }

@@ -1,4 +1,5 @@
 import type { Socket } from "bun";
+import { errorCode, messageOf } from "../../../core/kernel/thrown.ts";
 import type { ByteSink } from "./writer.ts";
 
 export type PeerSocket = Socket<undefined>;
@@ -19,7 +20,6 @@ export function rethrow(error: unknown): void {
 }
 
 /** The operating system's error code, or else the error's message. */
-export function errorCode(error: unknown): string {
-  if (!(error instanceof Error)) return String(error);
-  return "code" in error && typeof error.code === "string" ? error.code : error.message;
+export function codeOrMessage(error: unknown): string {
+  return errorCode(error) ?? messageOf(error);
 }

@@ -1,14 +1,9 @@
 import { formatHostPort, type HostPort } from "../../../api/text/addresses.ts";
+import { messageOf } from "../../../core/kernel/thrown.ts";
 import { optionsFor, type RedisAddress } from "./address.ts";
 import { readSlots } from "./cluster-slots.ts";
 import { type Inspected, isSameAddress } from "./deployment.ts";
-import {
-  type ProbeConnections,
-  type Locator,
-  messageOf,
-  type RedisShard,
-  type ServerProblem,
-} from "./probe-connections.ts";
+import type { ProbeConnections, Locator, RedisShard, ServerProblem } from "./probe-connections.ts";
 import type { Recognizer } from "./recognizer.ts";
 import { barredBy } from "./server-checks.ts";
 

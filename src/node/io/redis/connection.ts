@@ -1,5 +1,6 @@
 import { Redis } from "ioredis";
 import { formatHostPort, type HostPort } from "../../../api/text/addresses.ts";
+import { asError, messageOf } from "../../../core/kernel/thrown.ts";
 import { nodeLimits } from "../../limits.ts";
 import type { PeerLogger } from "../peer/options.ts";
 import { optionsFor, type RedisAddress } from "./address.ts";
@@ -7,7 +8,6 @@ import type { DeploymentMemory } from "./deployment.ts";
 import { isForbidden, RedisError, type RedisFailure, toRedisError, unreachable, withRemedy } from "./failures.ts";
 import { barredBy, certificateRefusal, examine, type Fitness, type RedisDurability } from "./server-checks.ts";
 import { Heartbeat } from "./heartbeat.ts";
-import { messageOf } from "./probe-connections.ts";
 import { permitted, type RedisUse } from "./permissions.ts";
 import { answerHasSubscribers } from "./quiet-tracing.ts";
 import type { Recognizer } from "./recognizer.ts";
@@ -295,7 +295,7 @@ export class RedisConnection {
       else this.back(before);
       isAgain = this.shortage !== undefined || (fitness.isTransient && !this.isRefused);
     } catch (error) {
-      this.failed(error instanceof Error ? error : new Error(String(error)));
+      this.failed(asError(error));
     } finally {
       this.isExamining = false;
       clearTimeout(this.again);

@@ -1,9 +1,10 @@
 import { formatHostPort, type HostPort } from "../../../api/text/addresses.ts";
+import { messageOf } from "../../../core/kernel/thrown.ts";
 import { optionsFor } from "./address.ts";
 import { SLOTS } from "./cluster-slots.ts";
 import type { RedisConnection } from "./connection.ts";
 import type { KnownDeployment } from "./deployment.ts";
-import { messageOf, type ServerProblem } from "./probe-connections.ts";
+import type { ServerProblem } from "./probe-connections.ts";
 import { permitted, type RedisUse } from "./permissions.ts";
 import type { RedisRouter } from "./router.ts";
 import { barredBy, examine, type Fitness, type RedisDurability, weakest } from "./server-checks.ts";

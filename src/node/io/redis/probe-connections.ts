@@ -1,5 +1,6 @@
 import { Redis } from "ioredis";
 import { formatHostPort, type HostPort } from "../../../api/text/addresses.ts";
+import { messageOf } from "../../../core/kernel/thrown.ts";
 import type { ServerOptions } from "./address.ts";
 import { withRemedy } from "./failures.ts";
 
@@ -95,8 +96,4 @@ export class ProbeConnections {
     const failed = new Promise<never>((_resolve, reject) => redis.on("error", reject));
     return { redis, ready: Promise.race([failed, redis.connect().then(() => onOpen?.(redis))]) };
   }
-}
-
-export function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }

@@ -1,5 +1,6 @@
 import type { Redis } from "ioredis";
 import { formatHostPort, type HostPort } from "../../../api/text/addresses.ts";
+import { messageOf } from "../../../core/kernel/thrown.ts";
 import { optionsFor } from "./address.ts";
 import { readSlots, slotOf } from "./cluster-slots.ts";
 import type { RedisOptions } from "./connection.ts";
@@ -14,7 +15,7 @@ import {
   type Recognition,
   serversOf,
 } from "./deployment.ts";
-import { type ProbeConnections, messageOf, type RedisShard } from "./probe-connections.ts";
+import type { ProbeConnections, RedisShard } from "./probe-connections.ts";
 import { type FoundMark, markKey, readMark, writeMark } from "./mark.ts";
 import { factsOfPairs, ifAllowed } from "./server-checks.ts";
 

@@ -1,16 +1,11 @@
 import type { Redis } from "ioredis";
 import { formatHostPort, type HostPort } from "../../../api/text/addresses.ts";
+import { messageOf } from "../../../core/kernel/thrown.ts";
 import { nodeLimits } from "../../limits.ts";
 import { optionsFor, type RedisAddress, type RedisTopology } from "./address.ts";
 import type { Inspected } from "./deployment.ts";
 import { type Answer, decidePrimary, isFailover, namesKnownServer, type PrimaryDecision } from "./primary-decision.ts";
-import {
-  type ProbeConnections,
-  type Locator,
-  messageOf,
-  type RedisShard,
-  type ServerProblem,
-} from "./probe-connections.ts";
+import type { ProbeConnections, Locator, RedisShard, ServerProblem } from "./probe-connections.ts";
 import type { Recognizer } from "./recognizer.ts";
 import { certificateRefusal, factsOfPairs } from "./server-checks.ts";
 

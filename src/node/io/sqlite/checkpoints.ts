@@ -1,6 +1,7 @@
 import { type Database, SQLiteError, type Statement } from "bun:sqlite";
 import { existsSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { asError } from "../../../core/kernel/thrown.ts";
 import type { CheckpointDatabases, CheckpointRows, RowTable } from "../../../core/wal/checkpoint-rows.ts";
 import { DatabaseDamagedError, isNoRoom } from "../../../core/wal/errors.ts";
 import { diskSpaceOf } from "../disk/disk-space.ts";
@@ -216,7 +217,7 @@ class SqliteRows extends SqliteReads {
       this.isChanging = false;
       this.sync();
     } catch (error) {
-      done(error instanceof Error ? error : new Error(String(error)));
+      done(asError(error));
       return;
     }
     done();

@@ -11,7 +11,8 @@ import {
 } from "node:fs";
 import { dirname } from "node:path";
 import { pathToFileURL } from "node:url";
-import { errorCode, UNFINISHED } from "../disk/durable-file.ts";
+import { errorCode } from "../../../core/kernel/thrown.ts";
+import { UNFINISHED } from "../disk/durable-file.ts";
 
 /**
  * This VFS keeps the WAL index in process memory. The default VFS keeps it in a file, so a database on a full disk

@@ -1,3 +1,4 @@
+import { asError } from "../../../core/kernel/thrown.ts";
 import type { EngineEvents } from "../../engine/engine-host.ts";
 import { systemClock } from "../../io/clocks.ts";
 import type { PeerStatistics } from "../../io/peer/options.ts";
@@ -279,7 +280,7 @@ export class ServingNode {
       this.turns.stop();
       context.group.break();
       void subsystems.refuse();
-      this.ports.fail(error instanceof Error ? error : new Error(String(error)), "turn");
+      this.ports.fail(asError(error), "turn");
       return Number.POSITIVE_INFINITY;
     }
   }

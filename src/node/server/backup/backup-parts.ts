@@ -2,10 +2,10 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { ApiError } from "../../../api/errors.ts";
+import { errorCode } from "../../../core/kernel/thrown.ts";
 import type { Archive } from "../../engine/ledger/archive.ts";
 import { encodeCertificate } from "../../engine/ledger/batch-record.ts";
 import type { LedgerHost } from "../../engine/ledger/ledger-host.ts";
-import { errorCode } from "../../io/disk/durable-file.ts";
 import { ByteWriter } from "../../../core/kernel/bytes.ts";
 import { limits } from "../../../core/kernel/limits.ts";
 import type { BackupPart } from "../../../core/wal/backup-format.ts";

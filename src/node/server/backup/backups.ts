@@ -1,7 +1,7 @@
 import { ApiError } from "../../../api/errors.ts";
-import { messageOf } from "../../../library/client/errors.ts";
 import { ByteWriter } from "../../../core/kernel/bytes.ts";
 import { limits } from "../../../core/kernel/limits.ts";
+import { messageOf } from "../../../core/kernel/thrown.ts";
 import type { GroupId, ReplicaId, Snapshot } from "../../../core/raft/types.ts";
 import {
   BACKUP_FORMAT,

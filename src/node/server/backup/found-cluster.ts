@@ -1,8 +1,9 @@
 import { randomBytes } from "node:crypto";
+import { errorCode } from "../../../core/kernel/thrown.ts";
 import type { StateMachine } from "../../engine/consensus/state-machine.ts";
 import { refuseDirectory } from "../../io/disk/data-directory.ts";
 import { type DirectoryIdentity, SHARD_REPLICAS } from "../../io/disk/directory-identity.ts";
-import { errorCode, readFileIfThere, writeFileDurably } from "../../io/disk/durable-file.ts";
+import { readFileIfThere, writeFileDurably } from "../../io/disk/durable-file.ts";
 import { FileVolume } from "../../io/disk/file-volume.ts";
 import type { NewDataDirectory } from "../../io/disk/new-data-directory.ts";
 import { systemRandom } from "../../io/crypto/random.ts";

@@ -1,6 +1,6 @@
 /** Finds the nodes from which a backup takes the ledger and the audit logs. */
-import { messageOf } from "../../../library/client/errors.ts";
 import { LEVEL_0_4 } from "../../../core/kernel/feature-level.ts";
+import { messageOf } from "../../../core/kernel/thrown.ts";
 import type { ReplicaId } from "../../../core/raft/types.ts";
 import type { BackupPart } from "../../../core/wal/backup-format.ts";
 import { nodeLimits } from "../../limits.ts";

@@ -1,8 +1,8 @@
 import { join } from "node:path";
+import { errorCode } from "../../../core/kernel/thrown.ts";
 import type { StateMachine, StateRestoration } from "../../engine/consensus/state-machine.ts";
 import { systemClock } from "../../io/clocks.ts";
 import { refuseDirectory, RESTORED_AUDIT } from "../../io/disk/data-directory.ts";
-import { errorCode } from "../../io/disk/durable-file.ts";
 import { NewDataDirectory, requireFree } from "../../io/disk/new-data-directory.ts";
 import { assert } from "../../../core/kernel/assert.ts";
 import { BackupError } from "../../../core/wal/backup-error.ts";

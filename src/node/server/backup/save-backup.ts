@@ -1,8 +1,8 @@
 import { existsSync } from "node:fs";
 import type { IncomingHttpHeaders } from "node:http";
 import { dirname } from "node:path";
-import { messageOf } from "../../../library/client/errors.ts";
-import { errorCode, replaceableFile, syncDirectory } from "../../io/disk/durable-file.ts";
+import { errorCode, messageOf } from "../../../core/kernel/thrown.ts";
+import { replaceableFile, syncDirectory } from "../../io/disk/durable-file.ts";
 import { assert } from "../../../core/kernel/assert.ts";
 import { DecodeError } from "../../../core/kernel/bytes.ts";
 import { StartError } from "../../../core/kernel/start-error.ts";

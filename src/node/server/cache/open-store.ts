@@ -1,3 +1,4 @@
+import { messageOf } from "../../../core/kernel/thrown.ts";
 import type { CacheStore } from "../../engine/cache/cache-store.ts";
 import { FileOrigin } from "../../io/origins/file-origin.ts";
 import { UrlOrigin } from "../../io/origins/url-origin.ts";
@@ -70,10 +71,7 @@ function explained(origin: CacheStore, log: Logger): CacheStore {
         const nowMs = performance.now();
         if (nowMs - warnedMs >= PAUSE_MS) {
           warnedMs = nowMs;
-          log.warn(
-            { key, reason: error instanceof Error ? error.message : String(error) },
-            "cache origin request failed",
-          );
+          log.warn({ key, reason: messageOf(error) }, "cache origin request failed");
         }
         throw error;
       }

@@ -1,7 +1,6 @@
 /** Requests that a node sends to the client port of another member. */
 import type { ErrorBody } from "../../../api/errors.ts";
-import { messageOf } from "../../../library/client/errors.ts";
-import { errorCode } from "../../io/disk/durable-file.ts";
+import { errorCode, messageOf } from "../../../core/kernel/thrown.ts";
 import { BackupError } from "../../../core/wal/backup-error.ts";
 import { type DialMember, type HttpAnswer, RefusedDownload, tlsFault } from "../outgoing/http-request.ts";
 

@@ -5,8 +5,8 @@
 import { Agent } from "node:https";
 import { ApiError, type ErrorBody } from "../../../api/errors.ts";
 import type { OperationOutput } from "../../../api/operation.ts";
-import { messageOf } from "../../../library/client/errors.ts";
 import { readHostPort } from "../../../api/text/addresses.ts";
+import { messageOf } from "../../../core/kernel/thrown.ts";
 import { nodeLimits } from "../../limits.ts";
 import type { Run } from "../dispatch/handler.ts";
 import { type DialMember, httpRequest, RELAY_HEADER } from "../outgoing/http-request.ts";

@@ -1,7 +1,8 @@
 /** Copies the other key files to a successor's directory, because a node looks for them beside its secrets file. */
 import { existsSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
-import { errorCode, writeFileDurably } from "../../io/disk/durable-file.ts";
+import { errorCode } from "../../../core/kernel/thrown.ts";
+import { writeFileDurably } from "../../io/disk/durable-file.ts";
 import { ACCESS_FILE, SQS_KEY_FILE, tlsFileName } from "../configuration.ts";
 import { CA_FILE, CA_KEY_FILE, certifiedNodes } from "../tls/key-directory.ts";
 

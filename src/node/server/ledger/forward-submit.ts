@@ -8,7 +8,7 @@ import type { z } from "zod";
 import { ApiError, type ErrorBody } from "../../../api/errors.ts";
 import { toJsonText } from "../../../api/json-text.ts";
 import type { submitEntry } from "../../../api/ledger/operations.ts";
-import { errorCode } from "../../io/disk/durable-file.ts";
+import { errorCode } from "../../../core/kernel/thrown.ts";
 import { nodeLimits } from "../../limits.ts";
 import type { MemberStatus } from "../cluster/control-group.ts";
 import { type DialMember, type HttpAnswer, httpRequest } from "../outgoing/http-request.ts";

@@ -2,9 +2,10 @@ import { createHash } from "node:crypto";
 import { closeSync, existsSync, fsyncSync, openSync, statSync, writeSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
+import { errorCode } from "../../../core/kernel/thrown.ts";
 import { systemClock } from "../../io/clocks.ts";
 import { makeDirectory } from "../../io/disk/data-directory.ts";
-import { errorCode, replaceableFile, syncDirectory, writeFileDurably } from "../../io/disk/durable-file.ts";
+import { replaceableFile, syncDirectory, writeFileDurably } from "../../io/disk/durable-file.ts";
 import {
   Ed25519Checker,
   type Ed25519KeyPair,

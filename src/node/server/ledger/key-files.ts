@@ -4,8 +4,9 @@
  */
 import { closeSync, existsSync, fsyncSync, openSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { errorCode } from "../../../core/kernel/thrown.ts";
 import { newEd25519KeyPair } from "../../io/crypto/ed25519.ts";
-import { errorCode, replaceableFile, syncDirectory, writeFileDurably } from "../../io/disk/durable-file.ts";
+import { replaceableFile, syncDirectory, writeFileDurably } from "../../io/disk/durable-file.ts";
 import { StartError } from "../../../core/kernel/start-error.ts";
 import { readSecrets, type Secrets, secretsFile, secretsText } from "./genesis.ts";
 

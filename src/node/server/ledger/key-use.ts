@@ -2,7 +2,8 @@
  * Two small files beside the ledger's keys say whether a key may have signed (rule P5). They matter only to a node whose
  * data directory has no ledger yet. The key files themselves stay as earlier releases read them.
  */
-import { errorCode, readFileIfThere, writeFileDurably } from "../../io/disk/durable-file.ts";
+import { errorCode } from "../../../core/kernel/thrown.ts";
+import { readFileIfThere, writeFileDurably } from "../../io/disk/durable-file.ts";
 import { isStoredFile } from "../../../api/text/read-file.ts";
 import type { LedgerIdentity } from "./genesis.ts";
 

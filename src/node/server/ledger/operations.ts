@@ -11,7 +11,7 @@ import {
   submitEntry,
 } from "../../../api/ledger/operations.ts";
 import type { OperationInput, OperationOutput } from "../../../api/operation.ts";
-import { messageOf } from "../../../library/client/errors.ts";
+import { messageOf } from "../../../core/kernel/thrown.ts";
 import type { Archive } from "../../engine/ledger/archive.ts";
 import { limits } from "../../../core/kernel/limits.ts";
 import { fromHex, toHex } from "../../../core/kernel/portable.ts";

@@ -1,5 +1,5 @@
 /** Serves the ledgers that the present genesis continues, and fetches those that this node lacks from the others. */
-import { messageOf } from "../../../library/client/errors.ts";
+import { messageOf } from "../../../core/kernel/thrown.ts";
 import type { Engine } from "../../engine/engine.ts";
 import type { AnnouncedValidators } from "../../engine/ledger/announced-validators.ts";
 import { Archive } from "../../engine/ledger/archive.ts";

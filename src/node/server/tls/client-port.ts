@@ -1,6 +1,5 @@
-import { messageOf } from "../../../library/client/errors.ts";
+import { errorCode, messageOf } from "../../../core/kernel/thrown.ts";
 import { memberUrl } from "../../../library/client/member-url.ts";
-import { errorCode } from "../../io/disk/durable-file.ts";
 import { assert } from "../../../core/kernel/assert.ts";
 import { NO_SECURITY, type NodeConfiguration, type SecurityConfiguration } from "../configuration.ts";
 import { trustedByNode } from "../outgoing/credentials.ts";

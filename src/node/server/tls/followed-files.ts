@@ -1,5 +1,6 @@
 import { statSync } from "node:fs";
 import { STANDARD_STREAM } from "../../../api/text/read-file.ts";
+import { messageOf } from "../../../core/kernel/thrown.ts";
 import type { Logger } from "../running-node.ts";
 
 export interface RefreshOptions {
@@ -40,7 +41,7 @@ export class FollowedFiles<Content> {
     try {
       this.latest = this.read();
     } catch (error) {
-      this.problem = error instanceof Error ? error.message : String(error);
+      this.problem = messageOf(error);
       if (isChanged || isForced) log.warn({}, `keeping the former ${this.what}: ${this.problem}`);
       return false;
     }

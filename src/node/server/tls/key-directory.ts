@@ -2,9 +2,10 @@
 import type { X509Certificate } from "node:crypto";
 import { chmodSync, existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
+import { errorCode } from "../../../core/kernel/thrown.ts";
 import { canonicalHost, certifiedHosts, expiryMs, validityFault } from "../../io/crypto/certificates.ts";
 import { makeDirectory } from "../../io/disk/data-directory.ts";
-import { errorCode, writeFileDurably } from "../../io/disk/durable-file.ts";
+import { writeFileDurably } from "../../io/disk/durable-file.ts";
 import { StartError } from "../../../core/kernel/start-error.ts";
 import { readFault } from "../../../api/text/read-file.ts";
 import { nodeLimits } from "../../limits.ts";

@@ -1,14 +1,17 @@
 import { existsSync, readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import type { SnapshotFiles } from "../../../core/wal/snapshot-files.ts";
-import { FileReads } from "./file-reads.ts";
+import { FileDescriptors } from "./file-descriptors.ts";
 
-/** Read-only access to a directory of segments or snapshots. Even files left by a crash are not deleted. */
+/**
+ * Read-only access to a directory of segments or snapshots. Unlike `FileVolume`, it does not delete the unfinished files
+ * of a crash or of another thread.
+ */
 export class DirectoryReads implements Pick<SnapshotFiles, "list" | "size" | "read" | "remove"> {
-  private readonly reads: FileReads;
+  private readonly descriptors: FileDescriptors;
 
   constructor(private readonly directory: string) {
-    this.reads = new FileReads(directory);
+    this.descriptors = new FileDescriptors(directory, "r");
   }
 
   /** The snapshot directory may not exist. */
@@ -20,8 +23,8 @@ export class DirectoryReads implements Pick<SnapshotFiles, "list" | "size" | "re
     return statSync(join(this.directory, name)).size;
   }
 
-  read(name: string, offset: number, length: number): Uint8Array {
-    return this.reads.read(name, offset, length);
+  read(name: string, offset: number, length: number, into?: Uint8Array): Uint8Array {
+    return this.descriptors.read(name, offset, length, into);
   }
 
   remove(_name: string, done: (error?: Error) => void): void {
@@ -29,6 +32,6 @@ export class DirectoryReads implements Pick<SnapshotFiles, "list" | "size" | "re
   }
 
   close(): void {
-    this.reads.close();
+    this.descriptors.close();
   }
 }

@@ -1,8 +1,10 @@
-import { closeSync, openSync } from "node:fs";
+import { closeSync, openSync, readSync, writeSync } from "node:fs";
+import { join } from "node:path";
+import { assert } from "../../../core/kernel/assert.ts";
 import { errorCode } from "../../../core/kernel/thrown.ts";
 
 /**
- * The open file descriptors of one volume, by file name. Client connections can exhaust the process's descriptors, but
+ * The open file descriptors of one directory, by file name. Client connections can exhaust the process's descriptors, but
  * the log must still be able to open files. One descriptor is kept in reserve. Once that is used, the oldest file is
  * closed and later reopened on demand.
  *
@@ -14,9 +16,39 @@ export class FileDescriptors {
   busy: number | undefined;
   private readonly byName = new Map<string, number>();
   private spare: number | undefined = openSync("/dev/null", "r");
+  private isClosed = false;
 
-  get(name: string): number | undefined {
-    return this.byName.get(name);
+  constructor(
+    private readonly directory: string,
+    private readonly flags: "r" | "r+",
+  ) {}
+
+  /** Opens the file unless it is open. */
+  get(name: string): number {
+    let descriptor = this.byName.get(name);
+    if (descriptor === undefined) {
+      assert(!this.isClosed, "directory used after close");
+      descriptor = this.open(join(this.directory, name), this.flags);
+      this.byName.set(name, descriptor);
+    }
+    return descriptor;
+  }
+
+  /** Up to `length` bytes at `offset`; fewer at the end of the file. */
+  read(name: string, offset: number, length: number, into?: Uint8Array): Uint8Array {
+    const bytes = into?.subarray(0, length) ?? new Uint8Array(length);
+    const descriptor = this.get(name);
+    for (let at = 0; at < bytes.length;) {
+      const count = readSync(descriptor, bytes, at, bytes.length - at, offset + at);
+      if (count === 0) return bytes.subarray(0, at);
+      at += count;
+    }
+    return bytes;
+  }
+
+  write(name: string, offset: number, bytes: Uint8Array): void {
+    const descriptor = this.get(name);
+    for (let at = 0; at < bytes.length;) at += writeSync(descriptor, bytes, at, bytes.length - at, offset + at);
   }
 
   set(name: string, descriptor: number): void {
@@ -42,6 +74,7 @@ export class FileDescriptors {
   }
 
   close(): void {
+    this.isClosed = true;
     for (const descriptor of this.byName.values()) if (descriptor !== this.busy) closeSync(descriptor);
     this.byName.clear();
     if (this.spare !== undefined) closeSync(this.spare);

@@ -7,14 +7,12 @@ import {
   fsync,
   fsyncSync,
   openSync,
-  readSync,
   readdirSync,
   rename,
   statfs,
   unlink,
   unlinkSync,
   write,
-  writeSync,
 } from "node:fs";
 import { join } from "node:path";
 import { assert } from "../../../core/kernel/assert.ts";
@@ -59,7 +57,7 @@ const ABANDONED = new Error("the volume was closed");
  * `create` is asynchronous.
  */
 export class FileVolume implements Volume {
-  private readonly descriptors = new FileDescriptors();
+  private readonly descriptors: FileDescriptors;
   private readonly directoryDescriptor: number;
   private readonly inFlight = new Set<Promise<void>>();
   private failure: Error | undefined;
@@ -73,6 +71,7 @@ export class FileVolume implements Volume {
     private readonly directory: string,
     private readonly options: FileVolumeOptions = {},
   ) {
+    this.descriptors = new FileDescriptors(directory, "r+");
     // Directory entries created just before a crash may not be durable yet.
     for (const name of readdirSync(directory)) if (name.endsWith(UNFINISHED)) unlinkSync(join(directory, name));
     this.directoryDescriptor = openSync(directory, "r");
@@ -96,24 +95,18 @@ export class FileVolume implements Volume {
   }
 
   size(name: string): number {
-    return fstatSync(this.descriptor(name)).size;
+    return fstatSync(this.descriptors.get(name)).size;
   }
 
   read(name: string, offset: number, length: number, into?: Uint8Array): Uint8Array {
     const size = Math.max(0, Math.min(length, this.size(name) - offset));
-    const bytes = into?.subarray(0, size) ?? new Uint8Array(size);
-    const descriptor = this.descriptor(name);
-    for (let at = 0; at < bytes.length;) {
-      const count = readSync(descriptor, bytes, at, bytes.length - at, offset + at);
-      assert(count > 0, "file shrank while it was being read");
-      at += count;
-    }
+    const bytes = this.descriptors.read(name, offset, size, into);
+    assert(bytes.length === size, "file shrank while it was being read");
     return bytes;
   }
 
   write(name: string, offset: number, bytes: Uint8Array): void {
-    const descriptor = this.descriptor(name);
-    for (let at = 0; at < bytes.length;) at += writeSync(descriptor, bytes, at, bytes.length - at, offset + at);
+    this.descriptors.write(name, offset, bytes);
   }
 
   /** Never retries a failed fdatasync: the retry would succeed although the data may be lost (rule D9). */
@@ -131,7 +124,7 @@ export class FileVolume implements Volume {
     if (this.failure !== undefined) return done(this.failure);
     try {
       if (placement?.isOffLoop === true && this.descriptors.busy === undefined) return this.syncOffLoop(name, finish);
-      fdatasyncSync(this.descriptor(name));
+      fdatasyncSync(this.descriptors.get(name));
     } catch (error) {
       return finish(asError(error));
     }
@@ -139,7 +132,7 @@ export class FileVolume implements Volume {
   }
 
   private syncOffLoop(name: string, finish: (error: Error | null) => void): void {
-    const descriptor = this.descriptor(name);
+    const descriptor = this.descriptors.get(name);
     const { promise, resolve } = Promise.withResolvers<void>();
     this.inFlight.add(promise);
     this.descriptors.busy = descriptor;
@@ -227,16 +220,6 @@ export class FileVolume implements Volume {
     this.descriptors.close();
     closeSync(this.directoryDescriptor);
     await Promise.all(this.inFlight);
-  }
-
-  private descriptor(name: string): number {
-    let descriptor = this.descriptors.get(name);
-    if (descriptor === undefined) {
-      assert(!this.closed, "volume used after close");
-      descriptor = this.descriptors.open(join(this.directory, name), "r+");
-      this.descriptors.set(name, descriptor);
-    }
-    return descriptor;
   }
 }
 

@@ -6,14 +6,12 @@ import {
   fsyncSync,
   open,
   openSync,
-  readSync,
   readdirSync,
   rename,
   renameSync,
   statSync,
   unlink,
   unlinkSync,
-  writeSync,
 } from "node:fs";
 import { join } from "node:path";
 import { assert } from "../../../core/kernel/assert.ts";
@@ -31,7 +29,7 @@ const DELETED_SUFFIX = ".gone";
  * blocks) run on the thread pool.
  */
 export class SnapshotDirectory implements SnapshotFiles {
-  private readonly descriptors = new FileDescriptors();
+  private readonly descriptors: FileDescriptors;
   private readonly directoryDescriptor: number;
   /** Files created since the last directory sync. */
   private readonly unnamed = new Set<string>();
@@ -41,6 +39,7 @@ export class SnapshotDirectory implements SnapshotFiles {
 
   /** @param directory must exist and be used only by this process */
   constructor(private readonly directory: string) {
+    this.descriptors = new FileDescriptors(directory, "r+");
     // Directory entries created just before a crash may not be durable yet. Sync before relying on them.
     this.directoryDescriptor = openSync(directory, "r");
     fsyncSync(this.directoryDescriptor);
@@ -61,14 +60,7 @@ export class SnapshotDirectory implements SnapshotFiles {
   }
 
   read(name: string, offset: number, length: number): Uint8Array {
-    const bytes = new Uint8Array(length);
-    const descriptor = this.descriptor(name);
-    for (let at = 0; at < length;) {
-      const count = readSync(descriptor, bytes, at, length - at, offset + at);
-      if (count === 0) return bytes.subarray(0, at);
-      at += count;
-    }
-    return bytes;
+    return this.descriptors.read(name, offset, length);
   }
 
   create(name: string): void {
@@ -79,8 +71,7 @@ export class SnapshotDirectory implements SnapshotFiles {
   }
 
   write(name: string, offset: number, bytes: Uint8Array): void {
-    const descriptor = this.descriptor(name);
-    for (let at = 0; at < bytes.length;) at += writeSync(descriptor, bytes, at, bytes.length - at, offset + at);
+    this.descriptors.write(name, offset, bytes);
   }
 
   /** Opens its own descriptor, because the cached one may be closed and its number reused during the sync. */
@@ -150,15 +141,5 @@ export class SnapshotDirectory implements SnapshotFiles {
       resolve();
       if (!this.closed) done(error ?? undefined);
     };
-  }
-
-  private descriptor(name: string): number {
-    let descriptor = this.descriptors.get(name);
-    if (descriptor === undefined) {
-      assert(!this.closed, "snapshot directory used after close");
-      descriptor = this.descriptors.open(join(this.directory, name), "r+");
-      this.descriptors.set(name, descriptor);
-    }
-    return descriptor;
   }
 }

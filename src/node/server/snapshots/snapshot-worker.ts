@@ -6,7 +6,7 @@ import { getPriority, setPriority } from "node:os";
 import { SnapshotBuild } from "../../engine/snapshots/snapshot-build.ts";
 import type { SnapshotFailure, SnapshotOrder } from "../../engine/snapshots/snapshot-maker.ts";
 import { readExtent } from "../../io/disk/file-pages.ts";
-import { FileReads } from "../../io/disk/file-reads.ts";
+import { DirectoryReads } from "../../io/disk/directory-reads.ts";
 import { SnapshotDirectory } from "../../io/disk/snapshot-directory.ts";
 import { SqliteCheckpoints } from "../../io/sqlite/checkpoints.ts";
 import { blockingCollector, GarbageLimit } from "../../io/garbage-limit.ts";
@@ -65,7 +65,7 @@ self.onmessage = ({ data }: MessageEvent<WorkerOrder>): void => {
   const checkpoints = openCheckpoints(
     new SqliteCheckpoints(snapshotDirectory, () => machine.featureLevel >= LEVEL_0_5),
   );
-  const reads = new FileReads(logDirectory);
+  const reads = new DirectoryReads(logDirectory);
   const entries = new ExcerptReader(reads, order.excerpt, (name) => `${logDirectory}/${name}`);
   const build = new SnapshotBuild(order, { machine, files, checkpoints, entries, readExtent }, (failure, snapshot) => {
     reads.close();

@@ -2,7 +2,7 @@ import { describe, expect, spyOn, test } from "bun:test";
 import * as fs from "node:fs";
 import { existsSync, readdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { FileReads } from "../../../../src/node/io/disk/file-reads.ts";
+import { DirectoryReads } from "../../../../src/node/io/disk/directory-reads.ts";
 import { FileVolume } from "../../../../src/node/io/disk/file-volume.ts";
 import { SyncPlacement } from "../../../../src/node/io/disk/sync-placement.ts";
 import { ExcerptReader } from "../../../../src/core/wal/entry-source.ts";
@@ -226,7 +226,7 @@ describe("FileVolume", () => {
     const pinned = log.pin(0, 3, 25);
     await flushed(log, logStart(0, 29));
     for (let index = 31; index <= 60; index++) await flushed(log, entries(0, entry(index, 1, filler(8000, index))));
-    const elsewhere = new FileReads(temporary.path);
+    const elsewhere = new DirectoryReads(temporary.path);
     const found = new ExcerptReader(elsewhere, structuredClone(pinned.excerpt)).read(0, 3, 25, 1e9);
     expect(found.map(({ index }) => index)).toEqual(Array.from({ length: 23 }, (_, i) => i + 3));
     expect(found[9]).toEqual(entry(12, 1, filler(8000, 12)));

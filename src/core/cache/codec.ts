@@ -1,5 +1,5 @@
 import { unreachable } from "../kernel/assert.ts";
-import { type ByteReader, type ByteWriter, DecodeError, demand } from "../kernel/bytes.ts";
+import { type ByteReader, type ByteWriter, DecodeError, demand, readFlag } from "../kernel/bytes.ts";
 import type { Packet, Parcel } from "./link.ts";
 import type { CacheMessage, Condition, FilledBy, SentCopy } from "./messages.ts";
 import type { Grant } from "./version.ts";
@@ -185,10 +185,4 @@ function writeGrant(writer: ByteWriter, { epoch, number }: Grant): void {
 
 function readGrant(reader: ByteReader): Grant {
   return { epoch: reader.varint(), number: reader.varint() };
-}
-
-function readFlag(reader: ByteReader): boolean {
-  const flag = reader.u8();
-  demand(flag <= 1, "a flag must be 0 or 1");
-  return flag === 1;
 }

@@ -234,3 +234,15 @@ export class ByteReader {
     if (size > this.end - this.offset) throw new DecodeError("unexpected end of input");
   }
 }
+
+export function readFlag(reader: ByteReader): boolean {
+  const value = reader.u8();
+  if (value > 1) throw new DecodeError("flag must be 0 or 1");
+  return value === 1;
+}
+
+export function readPositive(reader: ByteReader): number {
+  const value = reader.varint();
+  if (value === 0) throw new DecodeError("number must be positive");
+  return value;
+}

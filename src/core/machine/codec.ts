@@ -1,5 +1,5 @@
 import { assert, InvariantError } from "../kernel/assert.ts";
-import { ByteReader, ByteWriter, DecodeError } from "../kernel/bytes.ts";
+import { ByteReader, ByteWriter, DecodeError, readFlag, readPositive } from "../kernel/bytes.ts";
 import { limits } from "../kernel/limits.ts";
 import { utf8Length } from "../kernel/utf8.ts";
 import type { Envelope } from "./types.ts";
@@ -79,12 +79,6 @@ export function writePositive(writer: ByteWriter, value: number): void {
   writer.varint(value);
 }
 
-export function readPositive(reader: ByteReader): number {
-  const value = reader.varint();
-  if (value === 0) throw new DecodeError("number must be positive");
-  return value;
-}
-
 export function writeOptional<Value>(
   writer: ByteWriter,
   value: Value | undefined,
@@ -92,10 +86,4 @@ export function writeOptional<Value>(
 ): void {
   writer.u8(value === undefined ? 0 : 1);
   if (value !== undefined) write(value);
-}
-
-export function readFlag(reader: ByteReader): boolean {
-  const value = reader.u8();
-  if (value > 1) throw new DecodeError("flag must be 0 or 1");
-  return value === 1;
 }

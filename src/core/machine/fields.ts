@@ -1,8 +1,8 @@
 import { assert } from "../kernel/assert.ts";
-import { type ByteReader, type ByteWriter, demand } from "../kernel/bytes.ts";
+import { type ByteReader, type ByteWriter, demand, readFlag } from "../kernel/bytes.ts";
 import { limits } from "../kernel/limits.ts";
 import type { BlockReader, BlockWriter, Pieces, Steps } from "../kernel/snapshot-blocks.ts";
-import { readFlag, readText, writeText } from "./codec.ts";
+import { readText, writeText } from "./codec.ts";
 import { unrolled } from "./unrolled.ts";
 
 /** The format of one value. The writer asserts what the reader checks, so an undecodable value is never stored. */

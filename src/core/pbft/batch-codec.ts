@@ -1,4 +1,4 @@
-import { type ByteReader, type ByteWriter, demand } from "../kernel/bytes.ts";
+import { type ByteReader, type ByteWriter, demand, readPositive } from "../kernel/bytes.ts";
 import { type Sha256, readDigest, writeDigest } from "../kernel/digest.ts";
 import { limits } from "../kernel/limits.ts";
 import { makeBatch, makeBundle, writeRequest } from "./content.ts";
@@ -83,12 +83,6 @@ export function readReplica(reader: ByteReader): number {
   const replica = reader.varint();
   demand(replica < limits.maxValidators, "replica id out of range");
   return replica;
-}
-
-export function readPositive(reader: ByteReader): number {
-  const value = reader.varint();
-  demand(value > 0, "expected a positive number");
-  return value;
 }
 
 export function readSignature(reader: ByteReader): Uint8Array {

@@ -1,7 +1,7 @@
-import type { ByteReader, ByteWriter } from "../kernel/bytes.ts";
+import { type ByteReader, type ByteWriter, readPositive } from "../kernel/bytes.ts";
 import { readDigest, writeDigest } from "../kernel/digest.ts";
 import { limits } from "../kernel/limits.ts";
-import { readList, readPositive, readReplica, readSignature } from "./batch-codec.ts";
+import { readList, readReplica, readSignature } from "./batch-codec.ts";
 import type { CommitCertificate, ExecutedCertificate, Outcome, PreparedCertificate, Signature } from "./types.ts";
 
 export function writeSignatures(writer: ByteWriter, signatures: readonly Signature[]): void {

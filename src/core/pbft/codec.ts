@@ -1,5 +1,5 @@
 import { unreachable } from "../kernel/assert.ts";
-import { ByteReader, type ByteWriter, DecodeError, demand } from "../kernel/bytes.ts";
+import { ByteReader, type ByteWriter, DecodeError, demand, readPositive } from "../kernel/bytes.ts";
 import { readDigest, type Sha256, writeDigest } from "../kernel/digest.ts";
 import { limits } from "../kernel/limits.ts";
 import {
@@ -7,7 +7,6 @@ import {
   readBundle,
   readHeader,
   readList,
-  readPositive,
   readReplica,
   readSignature,
   writeBatch,

@@ -1,7 +1,7 @@
 import { unreachable } from "../kernel/assert.ts";
-import { ByteReader, type ByteWriter, DecodeError } from "../kernel/bytes.ts";
+import { ByteReader, type ByteWriter, DecodeError, readPositive } from "../kernel/bytes.ts";
 import { readDigest, type Sha256, writeDigest } from "../kernel/digest.ts";
-import { readBatch, readBundle, readPositive, readSignature, writeBatch, writeBundle } from "./batch-codec.ts";
+import { readBatch, readBundle, readSignature, writeBatch, writeBundle } from "./batch-codec.ts";
 import {
   readCommitted,
   readExecuted,

@@ -1,8 +1,8 @@
-import { type ByteReader, ByteWriter, demand } from "../kernel/bytes.ts";
+import { type ByteReader, ByteWriter, demand, readPositive } from "../kernel/bytes.ts";
 import { type Digest, readDigest, type Sha256, writeDigest } from "../kernel/digest.ts";
 import { limits } from "../kernel/limits.ts";
 import { toHex } from "../kernel/portable.ts";
-import { readList, readPositive, readReplica, readSignature } from "./batch-codec.ts";
+import { readList, readReplica, readSignature } from "./batch-codec.ts";
 import { readExecuted, readPrepared, writeExecuted, writePrepared } from "./certificate-codec.ts";
 import type { Chosen, NewView, ViewChange } from "./types.ts";
 

@@ -1,11 +1,11 @@
 import { assert } from "../kernel/assert.ts";
-import { demand } from "../kernel/bytes.ts";
+import { demand, readPositive } from "../kernel/bytes.ts";
 import { crc32c } from "../kernel/crc32c.ts";
 import { LEVEL_0_4, WORKER_LEVEL } from "../kernel/feature-level.ts";
 import type { Hash } from "../kernel/hash.ts";
 import { limits } from "../kernel/limits.ts";
 import { withAttributes } from "./message-attributes.ts";
-import { readPositive, readUpTo, writePositive, writeUpTo } from "../machine/codec.ts";
+import { readUpTo, writePositive, writeUpTo } from "../machine/codec.ts";
 import { between, type Field, flag, joined, name, optional, positive, struct, text, upTo } from "../machine/fields.ts";
 import { attributes, hashAttributes } from "./attributes.ts";
 import type { NewMessage, QueueRecord, Schedule, StoredRecord, WorkerReport } from "./types.ts";

@@ -1,7 +1,8 @@
 import { assert } from "../kernel/assert.ts";
+import { readPositive } from "../kernel/bytes.ts";
 import { LEVEL_0_2 } from "../kernel/feature-level.ts";
 import { hashText } from "../kernel/hash-table.ts";
-import { readPositive, readUpTo, writePositive, writeUpTo } from "../machine/codec.ts";
+import { readUpTo, writePositive, writeUpTo } from "../machine/codec.ts";
 import type { Field } from "../machine/fields.ts";
 import { limitReached, unreservedShare } from "../machine/types.ts";
 import { union, type Variant } from "../machine/variants.ts";

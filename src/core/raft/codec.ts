@@ -1,5 +1,5 @@
 import { assert, unreachable } from "../kernel/assert.ts";
-import { type ByteReader, type ByteWriter, DecodeError, UnknownKindError } from "../kernel/bytes.ts";
+import { type ByteReader, type ByteWriter, DecodeError, readFlag, UnknownKindError } from "../kernel/bytes.ts";
 import { limits } from "../kernel/limits.ts";
 import { decodeConfiguration, readConfiguration, writeConfiguration } from "./configuration.ts";
 import type { Entry, EntryKind, Message, Snapshot, SnapshotState } from "./types.ts";
@@ -239,10 +239,4 @@ function readEntries(reader: ByteReader, prevIndex: number, prevTerm: number, ma
   }
   if (count >= MIN_RUN) lastRun = { entries: entries.slice(), bytes: reader.since(start) };
   return entries;
-}
-
-function readFlag(reader: ByteReader): boolean {
-  const value = reader.u8();
-  if (value > 1) throw new DecodeError("flag must be 0 or 1");
-  return value === 1;
 }

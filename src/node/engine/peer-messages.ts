@@ -1,7 +1,7 @@
 import { readParcel, writeParcel } from "../../core/cache/codec.ts";
 import type { Parcel } from "../../core/cache/link.ts";
 import { unreachable } from "../../core/kernel/assert.ts";
-import { ByteReader, type ByteWriter, DecodeError } from "../../core/kernel/bytes.ts";
+import { ByteReader, type ByteWriter, DecodeError, readFlag } from "../../core/kernel/bytes.ts";
 import { readMessage, writeMessage } from "../../core/raft/codec.ts";
 import { readAddress, readNode, writeAddress, writeNode } from "../../core/raft/configuration.ts";
 import type { GroupId, Message, NodeAddress, ReplicaId } from "../../core/raft/types.ts";
@@ -555,12 +555,6 @@ function readOneOf<Value>(reader: ByteReader, values: readonly Value[]): Value {
   const value = values[reader.u8()];
   if (value === undefined) throw new DecodeError("unknown code");
   return value;
-}
-
-function readFlag(reader: ByteReader): boolean {
-  const value = reader.u8();
-  if (value > 1) throw new DecodeError("a flag must be 0 or 1");
-  return value === 1;
 }
 
 /** Reads a count of items of at least `size` bytes each, bounded so that a forged count cannot force an allocation. */

@@ -1,4 +1,4 @@
-import { type ByteReader, type ByteWriter, DecodeError, demand } from "../../kernel/bytes.ts";
+import { type ByteReader, type ByteWriter, DecodeError, demand, readFlag } from "../../kernel/bytes.ts";
 import { limits } from "../../kernel/limits.ts";
 import {
   type BlockReader,
@@ -8,7 +8,7 @@ import {
   type Steps,
   writeList,
 } from "../../kernel/snapshot-blocks.ts";
-import { readFlag, readText } from "../../machine/codec.ts";
+import { readText } from "../../machine/codec.ts";
 import type { Timed } from "../../machine/deadlines.ts";
 import { LockKey } from "../idempotency.ts";
 import { isLinkedTo } from "../operations.ts";

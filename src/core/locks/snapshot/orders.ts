@@ -1,5 +1,5 @@
 import { unreachable } from "../../kernel/assert.ts";
-import { demand } from "../../kernel/bytes.ts";
+import { demand, readFlag } from "../../kernel/bytes.ts";
 import {
   type BlockReader,
   type BlockWriter,
@@ -8,7 +8,6 @@ import {
   type Steps,
   writeList,
 } from "../../kernel/snapshot-blocks.ts";
-import { readFlag } from "../../machine/codec.ts";
 import type { Claimant, Wait } from "../records.ts";
 import type { LockState } from "../state.ts";
 import type { Draft, KnownIngresses } from "./draft.ts";

@@ -1,4 +1,4 @@
-import { demand } from "../../kernel/bytes.ts";
+import { demand, readFlag, readPositive } from "../../kernel/bytes.ts";
 import { limits } from "../../kernel/limits.ts";
 import {
   type BlockReader,
@@ -8,7 +8,7 @@ import {
   type Steps,
   writeBytes,
 } from "../../kernel/snapshot-blocks.ts";
-import { readFlag, readPositive, readText, readUpTo, writeOptional } from "../../machine/codec.ts";
+import { readText, readUpTo, writeOptional } from "../../machine/codec.ts";
 import { makePurgeable } from "../dedupe.ts";
 import { MAX_NONCE, schedule as scheduleField, visibility } from "../fields.ts";
 import type { Queue } from "../queue.ts";

@@ -1,6 +1,6 @@
-import { type ByteReader, type ByteWriter, demand } from "../../kernel/bytes.ts";
+import { type ByteReader, type ByteWriter, demand, readPositive } from "../../kernel/bytes.ts";
 import type { BlockReader, BlockWriter, Pieces, Steps } from "../../kernel/snapshot-blocks.ts";
-import { readPositive, readUpTo } from "../../machine/codec.ts";
+import { readUpTo } from "../../machine/codec.ts";
 import { optional } from "../../machine/fields.ts";
 import { workerReport } from "../fields.ts";
 import type { Queue } from "../queue.ts";

@@ -1,4 +1,4 @@
-import { type ByteReader, demand } from "../../kernel/bytes.ts";
+import { type ByteReader, demand, readPositive } from "../../kernel/bytes.ts";
 import { limits } from "../../kernel/limits.ts";
 import {
   type BlockReader,
@@ -9,7 +9,7 @@ import {
   writeBytes,
 } from "../../kernel/snapshot-blocks.ts";
 import type { SnapshotPiece } from "../../kernel/snapshot-pages.ts";
-import { readPositive, readText, readUpTo } from "../../machine/codec.ts";
+import { readText, readUpTo } from "../../machine/codec.ts";
 import { attributes } from "../attributes.ts";
 import { PagedBody } from "../bodies.ts";
 import { MAX_NONCE } from "../fields.ts";

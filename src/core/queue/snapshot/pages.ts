@@ -1,4 +1,4 @@
-import { demand } from "../../kernel/bytes.ts";
+import { demand, readPositive } from "../../kernel/bytes.ts";
 import { limits } from "../../kernel/limits.ts";
 import {
   type BlockReader,
@@ -8,7 +8,7 @@ import {
   type Steps,
 } from "../../kernel/snapshot-blocks.ts";
 import { readPageContent, type SnapshotPiece } from "../../kernel/snapshot-pages.ts";
-import { readPositive, readUpTo } from "../../machine/codec.ts";
+import { readUpTo } from "../../machine/codec.ts";
 import { BodyPage } from "../bodies.ts";
 import type { PagedList } from "../paged-list.ts";
 import { decodePage, type Page } from "../pages.ts";

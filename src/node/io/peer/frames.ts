@@ -1,5 +1,6 @@
 import { assert } from "../../../core/kernel/assert.ts";
 import { crc32c } from "../../../core/kernel/crc32c.ts";
+import { readU32, writeU32 } from "../../../core/wal/integers.ts";
 
 /** The first byte covered by the CRC. Append only, never renumber. */
 export const frameTypes = { hello: 1, welcome: 2, refusal: 3, payload: 4, ping: 5, pong: 6 } as const;
@@ -122,17 +123,4 @@ function deliver(source: Uint8Array, start: number, end: number, receive: FrameR
   if (crc32c(source, start + PREFIX_BYTES, end) !== readU32(source, start + 4)) return "checksum";
   const body = source.subarray(start + FRAME_OVERHEAD_BYTES, end);
   return receive(source[start + PREFIX_BYTES] ?? 0, body) ? undefined : "rejected";
-}
-
-function readU32(bytes: Uint8Array, at: number): number {
-  return (
-    ((bytes[at] ?? 0) | ((bytes[at + 1] ?? 0) << 8) | ((bytes[at + 2] ?? 0) << 16) | ((bytes[at + 3] ?? 0) << 24)) >>> 0
-  );
-}
-
-function writeU32(bytes: Uint8Array, at: number, value: number): void {
-  bytes[at] = value;
-  bytes[at + 1] = value >>> 8;
-  bytes[at + 2] = value >>> 16;
-  bytes[at + 3] = value >>> 24;
 }

@@ -26,3 +26,7 @@ export function isLoopback(host: string): boolean {
 export function isWildcard(host: string): boolean {
   return host === "0.0.0.0" || /^[0:]*:[0:]*$/.test(host);
 }
+
+export function isSameAddress(one: HostPort | undefined, other: HostPort | undefined): boolean {
+  return one?.host === other?.host && one?.port === other?.port;
+}

@@ -1,10 +1,10 @@
 import { afterEach } from "bun:test";
+import type { HostPort } from "../../../src/api/text/addresses.ts";
 import type { PeerEvents } from "../../../src/node/engine/ports.ts";
 import { FrameDecoder, type FrameType, frameTypes, writeFrame } from "../../../src/node/io/peer/frames.ts";
 import { encodeGreeting, type Greeting } from "../../../src/node/io/peer/handshake.ts";
 import { TcpPeerNetwork } from "../../../src/node/io/peer/network.ts";
 import type {
-  PeerAddress,
   PeerBounds,
   PeerIdentity,
   PeerLogger,
@@ -45,7 +45,7 @@ export interface TestNodeOptions {
   readonly known?: Map<string, string>;
   readonly resolve?: ResolveName;
   /** The persisted peer addresses that the node has learned. */
-  readonly places?: Map<ReplicaId, PeerAddress>;
+  readonly places?: Map<ReplicaId, HostPort>;
 }
 
 /** A peer network that records its events in order. Node id `nodeN` is replica N. */
@@ -63,7 +63,7 @@ export class TestNode {
   isFull = false;
   /** The address that this node dials for each peer. Tests may change it at any time. */
   readonly addresses = new Map<ReplicaId, { host: string; port: number }>();
-  address: PeerAddress = { host: "127.0.0.1", port: 0 };
+  address: HostPort = { host: "127.0.0.1", port: 0 };
   readonly logged: string[] = [];
   readonly warnings: object[] = [];
   decodable = true;

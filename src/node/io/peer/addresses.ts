@@ -1,6 +1,7 @@
 import { lookup } from "node:dns/promises";
 import { isIP } from "node:net";
-import type { PeerAddress, PeerMember, ResolveName } from "./options.ts";
+import { type HostPort, isSameAddress } from "../../../api/text/addresses.ts";
+import type { PeerMember, ResolveName } from "./options.ts";
 
 /**
  * Uses the system resolver. Bun's own dialing caches an address for 30 s, even an unresponsive one whose dial was
@@ -12,8 +13,8 @@ export const systemResolve: ResolveName = async (host) => {
 };
 
 /** A peer's candidate addresses, best first: advertised, configured, logged, relayed by other peers. */
-export function candidateAddresses({ advertised, address, logged, told }: PeerMember): PeerAddress[] {
-  const candidates: PeerAddress[] = [];
+export function candidateAddresses({ advertised, address, logged, told }: PeerMember): HostPort[] {
+  const candidates: HostPort[] = [];
   for (const candidate of [advertised, address, logged, told]) {
     if (candidate !== undefined && !candidates.some((known) => isSameAddress(known, candidate)))
       candidates.push(candidate);
@@ -21,18 +22,14 @@ export function candidateAddresses({ advertised, address, logged, told }: PeerMe
   return candidates;
 }
 
-export function isSameAddress(one: PeerAddress | undefined, other: PeerAddress | undefined): boolean {
-  return one?.host === other?.host && one?.port === other?.port;
-}
-
 /** A resolved address, and the candidate address that it came from. */
-export interface PeerEndpoint extends PeerAddress {
-  readonly candidate: PeerAddress;
+export interface PeerEndpoint extends HostPort {
+  readonly candidate: HostPort;
   /** Set by {@link withGuesses}. The failure of such a dial is not reported. */
   readonly tentative?: "doubted" | "guessed";
 }
 
-export function hasHostName({ host }: PeerAddress): boolean {
+export function hasHostName({ host }: HostPort): boolean {
   return isIP(host) === 0;
 }
 
@@ -70,14 +67,14 @@ export class PeerResolver {
   ) {}
 
   /** Returns synchronously if all hosts are IP addresses. */
-  endpoints(candidates: readonly PeerAddress[]): PeerEndpoint[] | Promise<PeerEndpoint[]> {
+  endpoints(candidates: readonly HostPort[]): PeerEndpoint[] | Promise<PeerEndpoint[]> {
     const names = new Set(candidates.filter(hasHostName).map(({ host }) => host));
     for (const host of this.known.keys()) if (!names.has(host)) this.known.delete(host);
     if (names.size === 0) return candidates.map((candidate) => ({ ...candidate, candidate }));
     return this.resolved(candidates);
   }
 
-  private async resolved(candidates: readonly PeerAddress[]): Promise<PeerEndpoint[]> {
+  private async resolved(candidates: readonly HostPort[]): Promise<PeerEndpoint[]> {
     const found = await Promise.all(candidates.map(({ host }) => this.addressesOf(host)));
     return candidates.flatMap((candidate, i) =>
       (found[i] ?? []).map((host) => ({ host, port: candidate.port, candidate })),

@@ -1,8 +1,9 @@
+import { formatHostPort, type HostPort, isSameAddress } from "../../../api/text/addresses.ts";
 import { FRAME_OVERHEAD_BYTES, frameTypes } from "./frames.ts";
 import type { Greeting, Refusal } from "./handshake.ts";
 import { type LinkEvents, OutgoingLink } from "./link.ts";
-import { formatAddress, type PeerAddress, type PeerContext, type PeerMember } from "./options.ts";
-import { isSameAddress, type PeerEndpoint, PeerResolver, candidateAddresses, withGuesses } from "./addresses.ts";
+import type { PeerContext, PeerMember } from "./options.ts";
+import { type PeerEndpoint, PeerResolver, candidateAddresses, withGuesses } from "./addresses.ts";
 import type { PeerFault } from "./refusals.ts";
 
 /** Consecutive failures after which an unreachable peer is logged as a warning. */
@@ -37,7 +38,7 @@ export class PeerConnection {
   private dialed: PeerEndpoint | undefined;
   private dialedAtMs = 0;
   /** The address of the last successful connection. */
-  private reachedAt: PeerAddress | undefined;
+  private reachedAt: HostPort | undefined;
   private timer: ReturnType<typeof setTimeout> | undefined;
   private stopped = false;
   /** Attempts since the last established link. */
@@ -78,7 +79,7 @@ export class PeerConnection {
   }
 
   /** The IP address and port of the established link. */
-  get connectedAt(): PeerAddress | undefined {
+  get connectedAt(): HostPort | undefined {
     return this.connected && this.dialed !== undefined ? { host: this.dialed.host, port: this.dialed.port } : undefined;
   }
 
@@ -143,7 +144,7 @@ export class PeerConnection {
     if (!this.connected) this.downIntervals++;
     this.oneWayIntervals = this.link?.responsive === true && !hasIncoming ? this.oneWayIntervals + 1 : 0;
     if (this.oneWayIntervals === ONE_WAY_INTERVALS_BEFORE_WARNING) {
-      const remedy = `check that it can resolve and reach ${formatAddress(this.context.self().peerAddress)}`;
+      const remedy = `check that it can resolve and reach ${formatHostPort(this.context.self().peerAddress)}`;
       this.context.logger.warn({ peer: this.member.nodeId, remedy }, "peer does not connect back");
     }
     if (this.connected) {
@@ -262,6 +263,6 @@ export class PeerConnection {
 
   private fields(): { peer: string; address: string } {
     const { nodeId, address } = this.member;
-    return { peer: nodeId, address: formatAddress(this.dialed ?? address) };
+    return { peer: nodeId, address: formatHostPort(this.dialed ?? address) };
   }
 }

@@ -1,4 +1,5 @@
-import { type PeerAddress, type PeerIdentity, type PeerMember, REFUSAL_CODES, type RefusalCode } from "./options.ts";
+import type { HostPort } from "../../../api/text/addresses.ts";
+import { type PeerIdentity, type PeerMember, REFUSAL_CODES, type RefusalCode } from "./options.ts";
 import { ByteReader, ByteWriter, DecodeError } from "../../../core/kernel/bytes.ts";
 import type { ReplicaId } from "../../../core/raft/types.ts";
 import { limits } from "../../../core/kernel/limits.ts";
@@ -71,7 +72,7 @@ export function decodeGreeting(body: Uint8Array, self: PeerIdentity): Greeting |
   });
 }
 
-function readAddress(reader: ByteReader): PeerAddress | undefined {
+function readAddress(reader: ByteReader): HostPort | undefined {
   const host = reader.string();
   const port = reader.varint();
   if (host.length > limits.maxHostBytes || port > 65_535) throw new DecodeError("invalid host or port");

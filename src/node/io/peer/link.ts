@@ -1,3 +1,4 @@
+import type { HostPort } from "../../../api/text/addresses.ts";
 import { FrameDecoder, type FrameType, frameTypes } from "./frames.ts";
 import {
   decodeGreeting,
@@ -8,7 +9,7 @@ import {
   isRefusal,
   type Refusal,
 } from "./handshake.ts";
-import type { PeerAddress, PeerContext, PeerMember } from "./options.ts";
+import type { PeerContext, PeerMember } from "./options.ts";
 import type { PeerFault } from "./refusals.ts";
 import { codeOrMessage, type PeerSocket, rethrow, sinkOf } from "./socket.ts";
 import { CertifiedPeer, dialOptions, verifyPeer } from "./tls.ts";
@@ -52,7 +53,7 @@ export class OutgoingLink {
   constructor(
     private readonly context: PeerContext,
     private readonly member: PeerMember,
-    private readonly address: PeerAddress,
+    private readonly address: HostPort,
     private readonly events: LinkEvents,
   ) {
     this.decoder = new FrameDecoder(context.bounds.maxHandshakeBytes);

@@ -1,10 +1,11 @@
 import type { TCPSocketListener } from "bun";
+import { formatHostPort, type HostPort } from "../../../api/text/addresses.ts";
 import { PassingStartError, StartError } from "../../../core/kernel/start-error.ts";
 import type { ReplicaId } from "../../../core/raft/types.ts";
 import { listenOnAnyFamily } from "../any-family.ts";
 import type { Greeting, Refusal } from "./handshake.ts";
 import { IncomingConnection, type IncomingEvents } from "./incoming.ts";
-import { formatAddress, type PeerAddress, type PeerContext, type PeerMember } from "./options.ts";
+import type { PeerContext, PeerMember } from "./options.ts";
 import { codeOrMessage, rethrow } from "./socket.ts";
 
 export interface ListenerEvents {
@@ -27,7 +28,7 @@ export class PeerListener {
 
   constructor(
     private readonly context: PeerContext,
-    private readonly address: PeerAddress,
+    private readonly address: HostPort,
   ) {}
 
   /**
@@ -36,7 +37,7 @@ export class PeerListener {
    * @returns the address with its actual port
    * @throws {StartError}
    */
-  listen(): PeerAddress {
+  listen(): HostPort {
     const { host, port } = this.address;
     try {
       this.server = listenOnAnyFamily(host, (hostname) =>
@@ -59,7 +60,7 @@ export class PeerListener {
     } catch (error) {
       const Refusal = codeOrMessage(error) === "EACCES" ? StartError : PassingStartError;
       throw new Refusal(
-        `Cannot listen for peers on ${formatAddress(this.address)} because ${explain(error)} with --peer-listen HOST:PORT.`,
+        `Cannot listen for peers on ${formatHostPort(this.address)} because ${explain(error)} with --peer-listen HOST:PORT.`,
       );
     }
     return { host, port: this.server.port };

@@ -1,6 +1,6 @@
 import type { Members } from "../../engine/consensus/members.ts";
 import type { PeerEvents, PeerNetwork, Random } from "../../engine/ports.ts";
-import { isWildcard } from "../../../api/text/addresses.ts";
+import { type HostPort, isSameAddress, isWildcard } from "../../../api/text/addresses.ts";
 import { assert } from "../../../core/kernel/assert.ts";
 import type { NodeFacts, ReplicaId } from "../../../core/raft/types.ts";
 import { isNoRoom } from "../../../core/wal/errors.ts";
@@ -10,7 +10,6 @@ import { checkGreeting, type Greeting, isRefusal, type Refusal } from "./handsha
 import { type ListenerEvents, PeerListener } from "./listener.ts";
 import {
   newPeerStatistics,
-  type PeerAddress,
   type PeerBounds,
   peerBounds,
   type PeerContext,
@@ -25,7 +24,7 @@ import {
   type RefusalCode,
   type ResolveName,
 } from "./options.ts";
-import { hasHostName, isSameAddress, systemResolve } from "./addresses.ts";
+import { hasHostName, systemResolve } from "./addresses.ts";
 import { RefusalLog } from "./refusals.ts";
 import { codeOrMessage } from "./socket.ts";
 import { PeerSources } from "./sources.ts";
@@ -34,8 +33,8 @@ export interface TcpPeerNetworkOptions {
   /** Returns this node's current identity. Called from {@link TcpPeerNetwork.start} onwards. */
   readonly self: () => PeerIdentity;
   /** Addresses by node id. They override the cluster configuration. */
-  readonly addresses?: ReadonlyMap<string, PeerAddress>;
-  readonly listen: PeerAddress;
+  readonly addresses?: ReadonlyMap<string, HostPort>;
+  readonly listen: HostPort;
   /** Without it, all connections are plain. */
   readonly tls?: PeerTls | undefined;
   readonly host: PeerHost;
@@ -68,7 +67,7 @@ export class TcpPeerNetwork implements PeerNetwork {
   private readonly connections = new Map<ReplicaId, PeerConnection>();
   private settledBelow: ReplicaId = 0;
   private events: PeerEvents | undefined;
-  private address: PeerAddress | undefined;
+  private address: HostPort | undefined;
   /** The last refusal from each peer, cleared when it connects. */
   private readonly refusedBy = new Map<string, RefusalCode>();
   private keepalive: ReturnType<typeof setInterval> | undefined;
@@ -124,7 +123,7 @@ export class TcpPeerNetwork implements PeerNetwork {
    * @returns the address with its actual port
    * @throws {StartError} if the address cannot be bound
    */
-  listen(): PeerAddress {
+  listen(): HostPort {
     this.address ??= this.listener.listen();
     return this.address;
   }
@@ -270,7 +269,7 @@ export class TcpPeerNetwork implements PeerNetwork {
    * Adopts the address that a peer advertises, instead of dialing its old one indefinitely. Otherwise a node that knows
    * only old addresses would stay cut off, and the next failure would leave the cluster without a leader.
    */
-  private learnAddress(member: PeerMember, address: PeerAddress): void {
+  private learnAddress(member: PeerMember, address: HostPort): void {
     if (address.port === 0 || isWildcard(address.host) || isSameAddress(member.advertised, address)) return;
     member.advertised = address;
     this.connections.get(member.replica)?.moved();
@@ -282,7 +281,7 @@ export class TcpPeerNetwork implements PeerNetwork {
   }
 
   /** Records an address reported by another peer. The replica's own advertised address takes precedence. */
-  told(replica: ReplicaId, address: PeerAddress): void {
+  told(replica: ReplicaId, address: HostPort): void {
     const member = this.members.get(replica);
     if (member !== undefined && address.port > 0) member.told = address;
   }

@@ -1,21 +1,11 @@
 import type { X509Certificate } from "node:crypto";
+import type { HostPort } from "../../../api/text/addresses.ts";
 import type { Random } from "../../engine/ports.ts";
 import { limits } from "../../../core/kernel/limits.ts";
 import type { ReplicaId } from "../../../core/raft/types.ts";
 import { nodeLimits } from "../../limits.ts";
 import type { RefusalLog } from "./refusals.ts";
 import type { PeerSources } from "./sources.ts";
-
-/** A host without brackets, and a port in 0…65535. */
-export interface PeerAddress {
-  readonly host: string;
-  readonly port: number;
-}
-
-/** Formats `HOST:PORT`, with brackets around an IPv6 host. */
-export function formatAddress({ host, port }: PeerAddress): string {
-  return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
-}
 
 /** Resolves a host name to addresses in order of preference. Rejects if there are none. */
 export type ResolveName = (host: string) => Promise<readonly string[]>;
@@ -74,9 +64,9 @@ export interface PeerIdentity {
   /** Random identity of the data directory (rule M1). */
   readonly incarnation: string;
   /** The address advertised to peers. */
-  readonly peerAddress: PeerAddress;
+  readonly peerAddress: HostPort;
   /** The address advertised to clients. */
-  readonly clientAddress: PeerAddress | undefined;
+  readonly clientAddress: HostPort | undefined;
   /** Describes the queue store; peers compare this text with their own. Defaults to the embedded store. */
   readonly queueStore?: string;
   /** The fingerprint of the node's SQS key, if it has one. */
@@ -90,15 +80,15 @@ export interface PeerMember {
   readonly nodeId: string;
   readonly replica: ReplicaId;
   /** The address configured at this node's startup, or else the logged one. */
-  address: PeerAddress;
+  address: HostPort;
   /** The address recorded in the log. */
-  logged?: PeerAddress;
+  logged?: HostPort;
   /** The address that the peer advertises. Never the source of its connections, which may be a gateway. */
-  advertised?: PeerAddress | undefined;
+  advertised?: HostPort | undefined;
   /** The advertised address as relayed by other peers. */
-  told?: PeerAddress | undefined;
+  told?: HostPort | undefined;
   /** Where this node's previous run reached a peer that has a host name. Cleared once the peer is reached. */
-  remembered?: PeerAddress | undefined;
+  remembered?: HostPort | undefined;
   /** The IP address that the peer's latest admitted connection came from. */
   source?: string | undefined;
   /** The incarnation recorded in the log, if any. */
@@ -116,9 +106,9 @@ export interface PeerHost {
   /** Durable before a frame passes (rule M1). Throws on failure, which closes the connection. */
   rememberIncarnation(replica: ReplicaId, incarnation: string): void;
   /** The address last passed to {@link rememberAddress}, if any. */
-  knownAddress?(replica: ReplicaId): PeerAddress | undefined;
+  knownAddress?(replica: ReplicaId): HostPort | undefined;
   /** Persists an address for the next start, best effort; undefined if the log has it. Called often. */
-  rememberAddress?(replica: ReplicaId, address: PeerAddress | undefined): void;
+  rememberAddress?(replica: ReplicaId, address: HostPort | undefined): void;
   /** Whether {@link rememberAddress} may get the IP address behind a name. */
   remembersGuesses?(): boolean;
   /** Records whether this node holds the only copy of new entries. Durable on return; throws on failure. */

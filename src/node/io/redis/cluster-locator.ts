@@ -1,8 +1,8 @@
-import { formatHostPort, type HostPort } from "../../../api/text/addresses.ts";
+import { formatHostPort, type HostPort, isSameAddress } from "../../../api/text/addresses.ts";
 import { messageOf } from "../../../core/kernel/thrown.ts";
 import { optionsFor, type RedisAddress } from "./address.ts";
 import { readSlots } from "./cluster-slots.ts";
-import { type Inspected, isSameAddress } from "./deployment.ts";
+import type { Inspected } from "./deployment.ts";
 import type { ProbeConnections, Locator, RedisShard, ServerProblem } from "./probe-connections.ts";
 import type { Recognizer } from "./recognizer.ts";
 import { barredBy } from "./server-checks.ts";

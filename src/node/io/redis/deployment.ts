@@ -1,5 +1,5 @@
 /** Decides which layouts belong to the Redis deployment that a node has used (rule U7). */
-import { formatHostPort, type HostPort } from "../../../api/text/addresses.ts";
+import { formatHostPort, type HostPort, isSameAddress } from "../../../api/text/addresses.ts";
 import type { RedisTopology } from "./address.ts";
 import type { RedisShard, ServerPlace } from "./probe-connections.ts";
 
@@ -47,10 +47,6 @@ export function serversOf({ primary, replicas }: RedisShard): ServerPlace[] {
 
 export function isKnownServer(known: KnownDeployment, server: HostPort): boolean {
   return known.shards.flat().some((each) => isSameAddress(each, server));
-}
-
-export function isSameAddress(one: HostPort, other: HostPort): boolean {
-  return formatHostPort(one) === formatHostPort(other);
 }
 
 /**

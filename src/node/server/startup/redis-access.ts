@@ -4,13 +4,8 @@ import { z } from "zod";
 import { RedisIdentity } from "../../../api/cluster.ts";
 import { readFileIfThere, writeFileDurably } from "../../io/disk/durable-file.ts";
 import type { ClientCertificate, RedisAddress } from "../../io/redis/address.ts";
-import {
-  type DeploymentMemory,
-  isSameAddress,
-  type KnownDeployment,
-  NO_DEPLOYMENT,
-} from "../../io/redis/deployment.ts";
-import type { HostPort } from "../../../api/text/addresses.ts";
+import { type DeploymentMemory, type KnownDeployment, NO_DEPLOYMENT } from "../../io/redis/deployment.ts";
+import { type HostPort, isSameAddress } from "../../../api/text/addresses.ts";
 import { ExistingCluster } from "../cluster/join-cluster.ts";
 import type { NodeConfiguration } from "../configuration.ts";
 import { joinCredentials } from "../outgoing/credentials.ts";

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import type { PeerAddress } from "../../../../src/node/io/peer/options.ts";
+import type { HostPort } from "../../../../src/api/text/addresses.ts";
 import { connected, eventually, nodesOfThisFile, TestNode } from "../../../support/peers/peer-nodes.ts";
 
 const { stopLater } = nodesOfThisFile();
@@ -40,7 +40,7 @@ describe("a peer that has moved", () => {
   });
 
   test("has its address persisted until the log records it", async () => {
-    const places = new Map<number, PeerAddress>();
+    const places = new Map<number, HostPort>();
     const timings = { keepaliveIntervalMs: 10 };
     const a = listening(1, 2, { places, timings }).start();
     const b = listening(2, 1).advertise().reach(1, a.address.port).start();

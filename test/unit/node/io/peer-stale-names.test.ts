@@ -1,8 +1,9 @@
 import { afterEach, beforeEach, describe, expect, spyOn, test } from "bun:test";
 import { connect } from "node:net";
+import type { HostPort } from "../../../../src/api/text/addresses.ts";
 import { frameTypes } from "../../../../src/node/io/peer/frames.ts";
 import { encodeGreeting } from "../../../../src/node/io/peer/handshake.ts";
-import type { PeerAddress, ResolveName } from "../../../../src/node/io/peer/options.ts";
+import type { ResolveName } from "../../../../src/node/io/peer/options.ts";
 import {
   connected,
   eventually,
@@ -77,7 +78,7 @@ describe("a peer with a new IP address", () => {
   });
 
   test("is found by the next node of a rollout, which it cannot dial", async () => {
-    const options = { places: new Map<number, PeerAddress>(), timings: { keepaliveIntervalMs: 10 } };
+    const options = { places: new Map<number, HostPort>(), timings: { keepaliveIntervalMs: 10 } };
     const b = named();
     const a = seeking(b, stale, options);
     b.reach(1, a.address.port).start();

@@ -1,8 +1,8 @@
 /** Tests what node1 persists and logs about its peers. */
 import { expect, spyOn, test } from "bun:test";
+import type { HostPort } from "../../../../src/api/text/addresses.ts";
 import type { DataDirectory } from "../../../../src/node/io/disk/data-directory.ts";
 import { frameTypes } from "../../../../src/node/io/peer/frames.ts";
-import type { PeerAddress } from "../../../../src/node/io/peer/options.ts";
 import {
   type CacheConfiguration,
   DEFAULT_CACHE,
@@ -21,7 +21,7 @@ const ignore = (): void => {};
 function founding(featureLevel = 0) {
   const warnings: string[] = [];
   const incarnations = new Map<number, number>();
-  const addresses = new Map<number, PeerAddress | undefined>();
+  const addresses = new Map<number, HostPort | undefined>();
   const membership = { voters: [1, 2, 3], learners: [] };
   const own = { host: "127.0.0.1", port: 0 };
   const directory = {

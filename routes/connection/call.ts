@@ -1,11 +1,12 @@
 import { RequestOptions } from "../../src/api/connection.ts";
 import { type ApiError, badField, errorCodes, suggestsRetry } from "../../src/api/errors.ts";
+import { isObject } from "../../src/api/text/json.ts";
 import { type CancelSignal, Interrupt, type Sender } from "../../src/core/kernel/interrupt.ts";
 import type { Absences } from "../../src/node/server/dispatch/absences.ts";
 import type { Requester, Run } from "../../src/node/server/dispatch/handler.ts";
 import type { Dispatcher } from "../../src/node/server/dispatch/dispatcher.ts";
 import type { Endpoint, Exchange } from "../../src/node/server/dispatch/exchange.ts";
-import { isObject, type RawInput, validated } from "../../src/node/server/dispatch/validate.ts";
+import { type RawInput, validated } from "../../src/node/server/dispatch/validate.ts";
 import type { OldFrameDetector } from "./old-frame-detector.ts";
 import type { RequestFrame } from "./frames.ts";
 

@@ -8,6 +8,7 @@ import type { FairPool } from "../../src/node/server/access/addresses.ts";
 import { overLimit } from "../../src/node/server/access/refusals.ts";
 import type { TokenShare } from "../../src/node/server/access/token-share.ts";
 import type { Watch } from "../../src/node/server/access/watches.ts";
+import { sleep } from "../../src/node/server/promises.ts";
 import type { ClientSocket, SocketHandler } from "../../src/node/server/request-controls.ts";
 import type { Requester } from "../../src/node/server/dispatch/handler.ts";
 import type { Dispatcher } from "../../src/node/server/dispatch/dispatcher.ts";
@@ -384,7 +385,7 @@ export class Connection implements SocketHandler, CallHost, FrameTarget {
 
   private async whileCallsRemain(maxMs: number): Promise<void> {
     const untilMs = performance.now() + maxMs;
-    while (this.calls.size > 0 && performance.now() < untilMs) await new Promise((done) => setTimeout(done, POLL_MS));
+    while (this.calls.size > 0 && performance.now() < untilMs) await sleep(POLL_MS);
   }
 }
 

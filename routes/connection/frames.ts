@@ -6,10 +6,10 @@ import type { Payload } from "../../src/api/operation.ts";
 import { limits } from "../../src/core/kernel/limits.ts";
 import { utf8Length } from "../../src/core/kernel/utf8.ts";
 import { nodeLimits } from "../../src/node/limits.ts";
-import { isObject, type RawInput } from "../../src/node/server/dispatch/validate.ts";
+import type { RawInput } from "../../src/node/server/dispatch/validate.ts";
 import type { ClientLimit } from "../../src/node/server/telemetry/http-statistics.ts";
 import { TextError } from "../../src/api/text/decode.ts";
-import { checkBounds } from "../../src/api/text/json.ts";
+import { checkBounds, isObject } from "../../src/api/text/json.ts";
 import { checkedContent, keep, tooLarge } from "../http/input.ts";
 
 /** The client broke the protocol in a way that no reply can report. The connection closes. */

@@ -2,8 +2,9 @@ import { Content, isJsonType } from "../../src/api/cache/content.ts";
 import { ApiError, badField } from "../../src/api/errors.ts";
 import { elementsOf, type JsonBytes, JsonText, memberOf, type ParsedJson, parseJson } from "../../src/api/json-text.ts";
 import type { Payload } from "../../src/api/operation.ts";
+import { isObject } from "../../src/api/text/json.ts";
 import { nodeLimits } from "../../src/node/limits.ts";
-import { isObject, type RawInput } from "../../src/node/server/dispatch/validate.ts";
+import type { RawInput } from "../../src/node/server/dispatch/validate.ts";
 import { limits } from "../../src/core/kernel/limits.ts";
 import { TextError, withoutMark } from "../../src/api/text/decode.ts";
 

@@ -24,7 +24,7 @@ import { cacheRoutes } from "./commands/cache.ts";
 import { certsRoutes } from "./commands/certs.ts";
 import { asCliError, CliError, errorText } from "./support/cli-error.ts";
 import { clusterRoutes } from "./commands/cluster.ts";
-import { kebabCase } from "../node/settings/setting.ts";
+import { flagOf } from "../node/settings/setting.ts";
 import type { CliContext, CliProcess } from "./context.ts";
 import { demoCommand } from "./commands/demo.ts";
 import { exitCode } from "./support/exit-code.ts";
@@ -141,19 +141,19 @@ export async function runCli(
  */
 function argumentErrorText(error: unknown): string {
   if (error instanceof FlagNotFoundError) {
-    return withHelp(`unknown flag --${error.input}${suggestion(error.corrections.map(flagName))}`);
+    return withHelp(`unknown flag --${error.input}${suggestion(error.corrections.map(flagOf))}`);
   }
   if (error instanceof AliasNotFoundError) return withHelp(`unknown flag -${error.input}`);
-  if (error instanceof UnsatisfiedFlagError) return withHelp(`${flagName(error.externalFlagName)} needs a value`);
+  if (error instanceof UnsatisfiedFlagError) return withHelp(`${flagOf(error.externalFlagName)} needs a value`);
   if (error instanceof UnexpectedFlagError) {
-    return withHelp(`${flagName(error.externalFlagName)} is given more than once`);
+    return withHelp(`${flagOf(error.externalFlagName)} is given more than once`);
   }
   if (error instanceof UnexpectedPositionalError) return withHelp(`unexpected argument "${error.input}"`);
   if (error instanceof UnsatisfiedPositionalError) return withHelp(`${error.placeholder} is missing`);
   if (error instanceof ArgumentParseError) {
     // Our parsers throw a complete message. The library only parses boolean flags.
     if (error.exception instanceof StartError) return error.exception.message;
-    const flag = flagName(error.externalFlagNameOrPlaceholder);
+    const flag = flagOf(error.externalFlagNameOrPlaceholder);
     return withHelp(`${flag} does not take a value, but got "${error.input}"`);
   }
   return withHelp(messageOf(error));
@@ -166,8 +166,4 @@ function suggestion(corrections: readonly string[]): string {
 
 function withHelp(text: string): string {
   return `${text}; see --help.`;
-}
-
-function flagName(name: string): string {
-  return `--${kebabCase(name)}`;
 }

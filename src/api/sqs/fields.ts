@@ -1,6 +1,7 @@
 import { z } from "zod";
 import { limits } from "../../core/kernel/limits.ts";
 import { shownName } from "../names.ts";
+import { isObject } from "../text/json.ts";
 import { invalidValue, REQUIRED, sqsError } from "./errors.ts";
 
 // The ranges in these files are those of the SQS API reference.
@@ -24,10 +25,6 @@ export const Texts = z.array(Text, expecting("a list")).max(limits.maxRequestFie
 export function between(min: number, max: number): z.ZodInt {
   const error = expecting(`an integer from ${min} to ${max}`);
   return z.int(error).min(min, error).max(max, error);
-}
-
-export function isObject(value: unknown): value is Record<string, unknown> {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
 }
 
 /** A record of Zod would drop the key `__proto__`, which is a valid name. */

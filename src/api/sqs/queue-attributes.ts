@@ -1,15 +1,9 @@
 import { z } from "zod";
 import { limits } from "../../core/kernel/limits.ts";
 import { shownName } from "../names.ts";
+import { isObject } from "../text/json.ts";
 import { invalidValue, sqsError } from "./errors.ts";
-import {
-  isFifo,
-  isObject,
-  isQueueName,
-  MAX_DELAY_SECONDS,
-  MAX_VISIBILITY_SECONDS,
-  MAX_WAIT_SECONDS,
-} from "./fields.ts";
+import { isFifo, isQueueName, MAX_DELAY_SECONDS, MAX_VISIBILITY_SECONDS, MAX_WAIT_SECONDS } from "./fields.ts";
 
 function integerAttribute(min: number, max: number) {
   const error = `must be an integer from ${min} to ${max}`;

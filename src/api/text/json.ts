@@ -93,3 +93,7 @@ function endOfString(json: Uint8Array, start: number): number {
     if (escapes % 2 === 0) return at;
   }
 }
+
+export function isObject(value: unknown): value is Record<string, unknown> {
+  return typeof value === "object" && value !== null && !Array.isArray(value);
+}

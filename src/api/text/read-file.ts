@@ -2,7 +2,7 @@ import { closeSync, existsSync, openSync, readSync, statSync } from "node:fs";
 import { messageOf } from "../../core/kernel/thrown.ts";
 import { memberSlices } from "./json-slices.ts";
 import { TextError } from "./decode.ts";
-import { type JsonBounds, readJson } from "./json.ts";
+import { isObject, type JsonBounds, readJson } from "./json.ts";
 
 /** The file name that means standard input or output. */
 export const STANDARD_STREAM = "-";
@@ -75,6 +75,6 @@ export function readFault(error: unknown): string {
  */
 export function readMembersFile(path: string, maxBytes: number, bounds: JsonBounds): Map<string, Uint8Array> {
   const { value, bytes } = readJson(readFileWithin(path, maxBytes), { bounds });
-  if (typeof value === "object" && value !== null && !Array.isArray(value)) return memberSlices(bytes);
+  if (isObject(value)) return memberSlices(bytes);
   throw new TextError("is JSON, but not an object with a value for each key");
 }

@@ -67,3 +67,7 @@ export function kebabCase(name: string): string {
 export function variableName(setting: string): string {
   return `MUFAKAT_${kebabCase(setting).replaceAll("-", "_").toUpperCase()}`;
 }
+
+export function flagOf(name: string): string {
+  return `--${kebabCase(name)}`;
+}

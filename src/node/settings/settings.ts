@@ -1,6 +1,6 @@
 import { truthOfWord } from "../../api/text/truth.ts";
 import { StartError } from "../../core/kernel/start-error.ts";
-import { kebabCase, type SettingDefinition, type SettingDefinitions, variableName } from "./setting.ts";
+import { flagOf, type SettingDefinition, type SettingDefinitions, variableName } from "./setting.ts";
 import type { clusterSettings, nodeSettings } from "./definitions.ts";
 
 export type Environment = Readonly<Record<string, string | undefined>>;
@@ -115,10 +115,6 @@ function parse(definition: SettingDefinition, setting: Setting | undefined): str
       return truth;
     }
   }
-}
-
-function flagOf(name: string): string {
-  return `--${kebabCase(name)}`;
 }
 
 /**

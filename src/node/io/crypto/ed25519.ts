@@ -1,4 +1,5 @@
 import { createPrivateKey, createPublicKey, generateKeyPairSync, type KeyObject, sign, verify } from "node:crypto";
+import { base64UrlOf } from "../../../api/text/base64.ts";
 import type { SignatureChecks } from "../../engine/ledger/signature-verifier.ts";
 import { toHex } from "../../../core/kernel/portable.ts";
 import type { Claim } from "../../../core/pbft/required-signatures.ts";
@@ -29,7 +30,7 @@ export function publicKeyOf(seed: Uint8Array): Uint8Array {
 
 /** Returns a function that makes deterministic 64-byte signatures (RFC 8032). */
 export function ed25519Signer({ publicKey, seed }: Ed25519KeyPair): (bytes: Uint8Array) => Uint8Array {
-  const key = createPrivateKey({ format: "jwk", key: { ...CURVE, x: toBase64Url(publicKey), d: toBase64Url(seed) } });
+  const key = createPrivateKey({ format: "jwk", key: { ...CURVE, x: base64UrlOf(publicKey), d: base64UrlOf(seed) } });
   return (bytes) => new Uint8Array(sign(null, bytes, key));
 }
 
@@ -83,14 +84,10 @@ function hasSmallOrder(publicKey: Uint8Array): boolean {
 function importKey(publicKey: Uint8Array): KeyObject | undefined {
   if (hasSmallOrder(publicKey)) return undefined;
   try {
-    return createPublicKey({ format: "jwk", key: { ...CURVE, x: toBase64Url(publicKey) } });
+    return createPublicKey({ format: "jwk", key: { ...CURVE, x: base64UrlOf(publicKey) } });
   } catch {
     return undefined;
   }
-}
-
-function toBase64Url(bytes: Uint8Array): string {
-  return Buffer.from(bytes).toString("base64url");
 }
 
 function fromBase64Url(text: string): Uint8Array {

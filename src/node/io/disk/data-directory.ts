@@ -11,7 +11,7 @@ import {
   type DirectoryIdentity,
   type FreshIdentity,
   IDENTITY_FILE,
-  isIncarnation,
+  isPositive,
   rewriteIdentity,
   type WantedIdentity,
 } from "./directory-identity.ts";
@@ -200,7 +200,7 @@ function openIdentity(path: string, options: DataDirectoryOptions): DirectoryIde
   const fresh = (): DirectoryIdentity => {
     const mark = join(path, UNUSED_MARK);
     const kept = Number(readFileIfThere(mark));
-    const identity = { ...options.fresh(), incarnation: isIncarnation(kept) ? kept : options.identity() };
+    const identity = { ...options.fresh(), incarnation: isPositive(kept) ? kept : options.identity() };
     const needsPeers = (identity.membership?.voters.length ?? 0) > 1;
     if (needsPeers && !names.some(isEarlyFile)) writeFileDurably(mark, `${identity.incarnation}\n`);
     else removeDurably(path, [UNUSED_MARK]);

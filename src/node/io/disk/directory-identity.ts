@@ -1,4 +1,5 @@
 import { join } from "node:path";
+import { isObject } from "../../../api/text/json.ts";
 import { limits } from "../../../core/kernel/limits.ts";
 import { StartError } from "../../../core/kernel/start-error.ts";
 import type { Configuration, NodeAddress, NodeFacts, ReplicaId } from "../../../core/raft/types.ts";
@@ -151,13 +152,13 @@ export function decodeIdentity(text: string): DirectoryIdentity | undefined {
   const { shard_replicas: shardReplicas } = value;
   if (typeof clusterId !== "string" || typeof clusterName !== "string" || typeof nodeId !== "string") return undefined;
   const membership = decodeMembership(value["membership"]);
-  const isSound = isIncarnation(incarnation) && (replica === undefined || isIncarnation(replica)) && isShards(shards);
+  const isSound = isPositive(incarnation) && (replica === undefined || isPositive(replica)) && isShards(shards);
   if (!isSound || membership === "damaged") return undefined;
-  if (shardReplicas !== undefined && !isIncarnation(shardReplicas)) return undefined;
+  if (shardReplicas !== undefined && !isPositive(shardReplicas)) return undefined;
   return { clusterId, clusterName, nodeId, incarnation, replica, membership, shards, shardReplicas };
 }
 
-export function isIncarnation(value: unknown): value is number {
+export function isPositive(value: unknown): value is number {
   return typeof value === "number" && Number.isSafeInteger(value) && value > 0;
 }
 
@@ -173,7 +174,7 @@ export function parseObject(text: string): Readonly<Record<string, unknown>> | u
   } catch {
     return undefined;
   }
-  return typeof value === "object" && value !== null && !Array.isArray(value) ? { ...value } : undefined;
+  return isObject(value) ? value : undefined;
 }
 
 /** Encodes a configuration for `identity.json`. */
@@ -191,7 +192,7 @@ function encodeMembership({ voters, learners, facts }: Configuration): object {
 /** @returns undefined when there is none */
 function decodeMembership(value: unknown): Configuration | undefined | "damaged" {
   if (value === undefined) return undefined;
-  if (!isRecord(value)) return "damaged";
+  if (!isObject(value)) return "damaged";
   const { voters, learners, next_replica: nextReplica, nodes } = value;
   const isSound = isReplicas(voters) && isReplicas(learners) && isPositive(nextReplica) && Array.isArray(nodes);
   if (!isSound || nodes.length > limits.maxReplicas) return "damaged";
@@ -205,7 +206,7 @@ function decodeMembership(value: unknown): Configuration | undefined | "damaged"
 }
 
 function readNode(value: unknown): [ReplicaId, NodeFacts] | undefined {
-  if (!isRecord(value)) return undefined;
+  if (!isObject(value)) return undefined;
   const { replica, node_id: nodeId, incarnation, peer_address: peer, client_address: client } = value;
   const isSound = isPositive(replica) && typeof nodeId === "string" && (incarnation === 0 || isPositive(incarnation));
   if (!isSound || !isAddress(peer) || (client !== undefined && !isAddress(client))) return undefined;
@@ -217,13 +218,5 @@ function isReplicas(value: unknown): value is ReplicaId[] {
 }
 
 function isAddress(value: unknown): value is NodeAddress {
-  return isRecord(value) && typeof value["host"] === "string" && Number.isInteger(value["port"]);
-}
-
-function isPositive(value: unknown): value is number {
-  return typeof value === "number" && Number.isSafeInteger(value) && value > 0;
-}
-
-function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
+  return isObject(value) && typeof value["host"] === "string" && Number.isInteger(value["port"]);
 }

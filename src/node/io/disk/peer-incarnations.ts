@@ -1,7 +1,7 @@
 import { formatHostPort, type HostPort, readHostPort } from "../../../api/text/addresses.ts";
 import { StartError } from "../../../core/kernel/start-error.ts";
 import type { NodeFacts, ReplicaId } from "../../../core/raft/types.ts";
-import { isIncarnation, parseObject } from "./directory-identity.ts";
+import { isPositive, parseObject } from "./directory-identity.ts";
 import { readFileIfThere, writeFileDurably } from "./durable-file.ts";
 
 export const PEERS_FILE = "peers.json";
@@ -103,7 +103,7 @@ function decode(text: string, nodes: ReadonlyMap<ReplicaId, NodeFacts>): Known |
   const known = new Map<ReplicaId, number>();
   for (const [key, incarnation] of Object.entries(isByReplica ? replicas : value)) {
     const replica = isByReplica ? Number(key) : replicaOf(key, nodes);
-    if (!isIncarnation(incarnation) || (replica !== undefined && !isIncarnation(replica))) return undefined;
+    if (!isPositive(incarnation) || (replica !== undefined && !isPositive(replica))) return undefined;
     if (replica !== undefined) known.set(replica, incarnation);
   }
   return { incarnations: known, alone: isByReplica && alone === true, addresses: readAddresses(addresses) };
@@ -114,7 +114,7 @@ function readAddresses(value: unknown): Map<ReplicaId, HostPort> {
   const addresses = new Map<ReplicaId, HostPort>();
   for (const [key, text] of Object.entries(typeof value === "object" && value !== null ? value : {})) {
     const [replica, address] = [Number(key), typeof text === "string" ? readHostPort(text) : undefined];
-    if (isIncarnation(replica) && address !== undefined) addresses.set(replica, address);
+    if (isPositive(replica) && address !== undefined) addresses.set(replica, address);
   }
   return addresses;
 }

@@ -12,6 +12,7 @@ import type { ControlMachine } from "../../../core/control/control-machine.ts";
 import { nodeLimits } from "../../limits.ts";
 import { type ControlGroup, GroupError } from "../cluster/control-group.ts";
 import { expectResult } from "../locks/replies.ts";
+import { sleep } from "../promises.ts";
 import type { Logger } from "../running-node.ts";
 import { Rights } from "./rights.ts";
 import { loadTokens, type SavedTokens, saveTokens } from "./saved-tokens.ts";
@@ -201,7 +202,7 @@ export class TokenStore {
         .members.filter(({ nodeId }) => confirmedBy(machine.access.table, nodeId) < revision);
       const isOver = others.every(({ connected }) => !connected) || clock.monotonicMs() >= untilMs;
       if (isOver) return others.map(({ nodeId }) => nodeId);
-      await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+      await sleep(POLL_MS);
     }
   }
 

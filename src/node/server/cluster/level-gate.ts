@@ -1,4 +1,5 @@
 import { ApiError } from "../../../api/errors.ts";
+import { sleep } from "../promises.ts";
 import type { NodeContext } from "../subsystem.ts";
 
 /** What a node knows about one feature level of a group. */
@@ -46,7 +47,7 @@ export class LevelGate {
           "This feature needs every node to report its version once: start or remove the missing nodes, and remove any --hold-level.";
         throw new ApiError("feature_level", { message });
       }
-      await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+      await sleep(POLL_MS);
     }
   }
 }

@@ -1,5 +1,5 @@
 import { clusterStatus, health, nodeStatus, readiness, transferLeadership } from "../../../api/cluster.ts";
-import { ApiError } from "../../../api/errors.ts";
+import { ApiError, badField } from "../../../api/errors.ts";
 import type { TransferResult } from "../../engine/consensus/transfers.ts";
 import type { RedisHealth } from "../../io/redis/health.ts";
 import { unreachable } from "../../../core/kernel/assert.ts";
@@ -82,8 +82,7 @@ function leads(group: ControlGroup, before: string) {
 
 function unknownNode(members: NodeStatus["members"]): ApiError {
   const known = members.map((member) => member.nodeId);
-  const message = `must be one of the nodes ${known.join(", ")}`;
-  return new ApiError("bad_request", { message: `to: ${message}`, details: { fields: [{ field: "to", message }] } });
+  return badField("to", `must be one of the nodes ${known.join(", ")}`);
 }
 
 function transferError(end: Exclude<TransferResult, "transferred">): ApiError {

@@ -1,5 +1,6 @@
 import { z } from "zod";
 import { ApiError } from "../../../api/errors.ts";
+import { isObject } from "../../../api/text/json.ts";
 
 /** Unvalidated fields: strings from a path or a query, and values from JSON. */
 export type RawInput = Record<string, unknown>;
@@ -48,8 +49,4 @@ function removeNull(input: unknown, path: readonly PropertyKey[]): boolean {
   const parent = path.slice(0, -1).reduce((value, key) => (value as RawInput | undefined)?.[String(key)], input);
   if (field === undefined || !isObject(parent) || parent[String(field)] !== null) return false;
   return delete parent[String(field)];
-}
-
-export function isObject(value: unknown): value is Record<string, unknown> {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
 }

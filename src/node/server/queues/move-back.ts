@@ -3,6 +3,7 @@ import { ApiError } from "../../../api/errors.ts";
 import { limits } from "../../../core/kernel/limits.ts";
 import type { MoveTerms } from "../../../core/queue/move-fields.ts";
 import { nodeLimits } from "../../limits.ts";
+import { sleep } from "../promises.ts";
 import { type ChangeOptions, QueueError, type QueueRecords } from "./backend.ts";
 
 const POLL_MS = 50;
@@ -40,7 +41,7 @@ export async function moveBack(
     const task = (await records.moveTasks(queue).catch(() => [])).find((each) => each.id === id);
     moved = task?.moved ?? moved;
     if (task?.end !== undefined) return moved;
-    await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+    await sleep(POLL_MS);
   }
   throw new QueueError(
     "outcome_unknown",

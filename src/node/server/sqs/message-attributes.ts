@@ -2,7 +2,7 @@
 import { createHash } from "node:crypto";
 import { shownName } from "../../../api/names.ts";
 import { invalidValue } from "../../../api/sqs/errors.ts";
-import { isObject } from "../../../api/sqs/fields.ts";
+import { isObject } from "../../../api/text/json.ts";
 import type { Envelope } from "../queues/envelope.ts";
 
 type Value = NonNullable<Envelope["attributes"]>[string];

@@ -1,3 +1,4 @@
+import { sleep } from "../../promises.ts";
 import { QueueError } from "../backend.ts";
 import type { CancelSignal } from "../../../../core/kernel/interrupt.ts";
 import { limits } from "../../../../core/kernel/limits.ts";
@@ -102,7 +103,7 @@ export class WaitingReceivers {
       if (deliveries.length > 0 || isSuperseded || ends.some((end) => end !== "done")) return deliveries;
       if (taken.isHeldBack === true) {
         subscribing?.onWaiting?.();
-        await new Promise((resolve) => setTimeout(resolve, Math.min(waitMs, HELD_BACK_MS)));
+        await sleep(Math.min(waitMs, HELD_BACK_MS));
         return [];
       }
       if (!this.entering.delete(request) || signal?.aborted === true) {

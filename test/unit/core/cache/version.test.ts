@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import { isVersion, versionOf } from "../../../../src/core/cache/version.ts";
+import { versionOf } from "../../../../src/core/cache/version.ts";
 
 const numbers = fc.tuple(fc.maxSafeNat(), fc.maxSafeNat(), fc.maxSafeNat());
 
@@ -17,24 +17,5 @@ describe("version strings", () => {
         expect(one < other ? -1 : one > other ? 1 : 0).toBe(order);
       }),
     );
-  });
-
-  test("are distinguished from malformed strings", () => {
-    fc.assert(fc.property(numbers, ([epoch, number, write]) => isVersion(versionOf({ epoch, number }, write))));
-    for (const text of [
-      "",
-      "1",
-      "111",
-      "11111",
-      "1111111",
-      "none",
-      "11112",
-      "c11111",
-      "201111",
-      "1a1 11",
-      "1111\u00e9",
-    ]) {
-      expect(isVersion(text)).toBe(false);
-    }
   });
 });

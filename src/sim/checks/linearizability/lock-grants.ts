@@ -1,5 +1,6 @@
+import { holdOf, isDue } from "./holds.ts";
 import type { LockAcquire, LockGranted } from "./lock-operation.ts";
-import { holdOf, isDue, type LockState, withHold, withToken } from "./lock-state.ts";
+import { type LockState, withHold, withToken } from "./lock-state.ts";
 
 /** The states after an answered grant. There may be two if the current token is not known yet. */
 export function grant(state: LockState, input: LockAcquire, output: LockGranted, nowUs: number): readonly LockState[] {

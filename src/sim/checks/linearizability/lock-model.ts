@@ -1,19 +1,10 @@
 import { unreachable } from "../../../core/kernel/assert.ts";
+import { type Held, holdOf, isAnonymousOf, isDue } from "./holds.ts";
 import { grant, grantUnknown } from "./lock-grants.ts";
 import { shownBy } from "./lock-reads.ts";
 import type { LockInput, LockOperation, LockOutput, LockRelease, SessionEnd } from "./lock-operation.ts";
 import { refuse } from "./lock-refusals.ts";
-import {
-  type Held,
-  holdOf,
-  isAnonymousOf,
-  isDue,
-  keepOnly,
-  type LockState,
-  neverHeld,
-  without,
-  withToken,
-} from "./lock-state.ts";
+import { keepOnly, type LockState, neverHeld, without, withToken } from "./lock-state.ts";
 import type { Model } from "./model.ts";
 
 /**

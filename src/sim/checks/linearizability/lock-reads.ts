@@ -1,5 +1,6 @@
 import type { LockShown } from "./client-operation.ts";
-import { type Held, isDue, keepOnly, type LockState, withToken } from "./lock-state.ts";
+import { type Held, isDue } from "./holds.ts";
+import { keepOnly, type LockState, withToken } from "./lock-state.ts";
 
 /** The states after a read that showed exactly these owners. Every other hold has expired. */
 export function shownBy(state: LockState, shown: LockShown, nowUs: number): readonly LockState[] {

@@ -1,7 +1,8 @@
 import { unreachable } from "../../../core/kernel/assert.ts";
 import type { RefusalCode } from "./client-operation.ts";
+import { ownOf, some } from "./holds.ts";
 import type { LockAcquire, LockRelease, SessionEnd } from "./lock-operation.ts";
-import { afterLeases, isAnonymousOf, type LockState, withToken } from "./lock-state.ts";
+import { afterLeases, type LockState, withToken } from "./lock-state.ts";
 
 type IsOwn = (hold: LockState["holds"][number]) => boolean;
 
@@ -56,15 +57,4 @@ function someoneElse(
   const left = afterLeases(state, nowUs, isOwn);
   const mayBeFree = input.type === "acquire" && input.behindJoint;
   return left !== undefined && (mayBeFree || left.holds.length > 0) ? [left] : [];
-}
-
-function ownOf(input: LockAcquire | LockRelease | SessionEnd): IsOwn {
-  const { principal } = input;
-  if (principal !== undefined) return (hold) => hold.principal === principal;
-  const shown = input.type === "release" ? input.shown : undefined;
-  return (hold) => isAnonymousOf(hold, shown);
-}
-
-function some(state: LockState | undefined): readonly LockState[] {
-  return state === undefined ? [] : [state];
 }

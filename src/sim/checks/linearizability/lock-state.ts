@@ -1,12 +1,5 @@
 import type { LockMode } from "../../../core/locks/types.ts";
-
-export interface Held {
-  readonly principal: string;
-  /** The name that reads show. Undefined for a session whose name no answer revealed. */
-  readonly shown: string | undefined;
-  /** The earliest time at which the hold may expire. */
-  readonly untilUs: number;
-}
+import { type Held, holdsWith, isDue } from "./holds.ts";
 
 /** One lock with every hold that may still exist. A hold past its lease stays until an answer shows it is gone. */
 export interface LockState {
@@ -22,10 +15,6 @@ export interface LockState {
 
 export const neverHeld: LockState = { mode: undefined, token: undefined, highest: 0, holds: [] };
 
-export function holdOf(state: LockState, principal: string): Held | undefined {
-  return state.holds.find((hold) => hold.principal === principal);
-}
-
 /** The state with these holds only. */
 export function keepOnly(state: LockState, holds: readonly Held[]): LockState {
   if (holds.length === state.holds.length) return state;
@@ -33,9 +22,7 @@ export function keepOnly(state: LockState, holds: readonly Held[]): LockState {
 }
 
 export function withHold(state: LockState, hold: Held): LockState {
-  const others = state.holds.filter(({ principal }) => principal !== hold.principal);
-  const at = others.findIndex(({ principal }) => principal > hold.principal);
-  return { ...state, holds: others.toSpliced(at === -1 ? others.length : at, 0, hold) };
+  return { ...state, holds: holdsWith(state, hold) };
 }
 
 /** The state without the holds that `ends` selects, or undefined if one of them cannot have expired. */
@@ -47,21 +34,11 @@ export function afterLeases(state: LockState, nowUs: number, ends: (hold: Held) 
   );
 }
 
-/** Whether the hold is anonymous and reads show it as `name`. */
-export function isAnonymousOf({ principal, shown }: Held, name: string | undefined): boolean {
-  return principal.startsWith("once:") && shown === name;
-}
-
 export function without(state: LockState, hold: Held): LockState {
   return keepOnly(
     state,
     state.holds.filter((other) => other !== hold),
   );
-}
-
-/** Whether the lease may have expired. */
-export function isDue({ untilUs }: Held, nowUs: number): boolean {
-  return untilUs <= nowUs;
 }
 
 /** The state in which the holders have `token`, or undefined if that is impossible. */

@@ -1,11 +1,10 @@
 import type { PermitsGranted } from "./client-operation.ts";
-import { isDue } from "./lock-state.ts";
+import { holdOf, isDue } from "./holds.ts";
 import type { PermitAcquire } from "./semaphore-operation.ts";
 import {
   afterLeases,
   areSame,
   areSlots,
-  holdOf,
   rises,
   type PermitHeld,
   type SemaphoreState,

@@ -1,13 +1,13 @@
 import { unreachable } from "../../../core/kernel/assert.ts";
+import { holdOf, isAnonymousOf, isDue } from "./holds.ts";
 import { ms } from "./lock-model.ts";
-import { isAnonymousOf, isDue } from "./lock-state.ts";
 import type { SessionEnd } from "./lock-operation.ts";
 import type { Model } from "./model.ts";
 import { grant, grantUnknown } from "./semaphore-grants.ts";
 import type { PermitRelease, SemaphoreInput, SemaphoreOperation, SemaphoreOutput } from "./semaphore-operation.ts";
 import { shownBy } from "./semaphore-reads.ts";
 import { refuse } from "./semaphore-refusals.ts";
-import { holdOf, neverHeld, type PermitHeld, type SemaphoreState, without } from "./semaphore-state.ts";
+import { neverHeld, type PermitHeld, type SemaphoreState, without } from "./semaphore-state.ts";
 
 /**
  * One semaphore with leases and per-slot tokens (rules L1, L2, L5). Leases expire as in `lockModel`.

@@ -1,6 +1,6 @@
 import type { PermitsShown, ShownHolder } from "./client-operation.ts";
+import { isDue } from "./holds.ts";
 import { isShownAs } from "./lock-reads.ts";
-import { isDue } from "./lock-state.ts";
 import {
   areSame,
   areSlots,

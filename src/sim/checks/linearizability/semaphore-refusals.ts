@@ -1,7 +1,7 @@
 import { unreachable } from "../../../core/kernel/assert.ts";
 import type { Refused } from "./client-operation.ts";
+import { ownOf, some } from "./holds.ts";
 import type { SessionEnd } from "./lock-operation.ts";
-import { isAnonymousOf } from "./lock-state.ts";
 import type { PermitAcquire, PermitRelease } from "./semaphore-operation.ts";
 import { afterLeases, type PermitHeld, type SemaphoreState, sumOf } from "./semaphore-state.ts";
 
@@ -73,15 +73,4 @@ function otherToken(
     if (hold.token !== undefined || hold.permits + passed > (state.limit ?? 0)) return [];
     return [{ ...state, holds: state.holds.map((other) => (other === hold ? { ...hold, token } : other)) }];
   });
-}
-
-function ownOf(input: Refusable): (hold: PermitHeld) => boolean {
-  const { principal } = input;
-  if (principal !== undefined) return (hold) => hold.principal === principal;
-  const shown = input.type === "releasePermits" ? input.shown : undefined;
-  return (hold) => isAnonymousOf(hold, shown);
-}
-
-function some(state: SemaphoreState | undefined): readonly SemaphoreState[] {
-  return state === undefined ? [] : [state];
 }

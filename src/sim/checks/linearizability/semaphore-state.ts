@@ -1,4 +1,4 @@
-import { type Held, isDue } from "./lock-state.ts";
+import { type Held, holdsWith, isDue } from "./holds.ts";
 
 export interface PermitHeld extends Held {
   readonly permits: number;
@@ -20,10 +20,6 @@ export interface SemaphoreState {
 
 export const neverHeld: SemaphoreState = { limit: undefined, highest: [], holds: [] };
 
-export function holdOf(state: SemaphoreState, principal: string): PermitHeld | undefined {
-  return state.holds.find((hold) => hold.principal === principal);
-}
-
 export function sumOf(holds: readonly PermitHeld[]): number {
   return holds.reduce((sum, { permits }) => sum + permits, 0);
 }
@@ -43,10 +39,7 @@ export function without(state: SemaphoreState, hold: PermitHeld): SemaphoreState
 
 /** Adds the hold, replacing the principal's previous one, and raises the tokens of its slots. */
 export function withHold(state: SemaphoreState, limit: number, hold: PermitHeld): SemaphoreState {
-  const others = state.holds.filter(({ principal }) => principal !== hold.principal);
-  const at = others.findIndex(({ principal }) => principal > hold.principal);
-  const holds = others.toSpliced(at === -1 ? others.length : at, 0, hold);
-  return { limit, highest: raised(state.highest, hold), holds };
+  return { limit, highest: raised(state.highest, hold), holds: holdsWith(state, hold) };
 }
 
 /** The state without the holds that `ends` selects, or undefined if one of them cannot have expired. */

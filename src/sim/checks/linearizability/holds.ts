@@ -1,0 +1,47 @@
+/** The holds of a lock or a semaphore, which both models treat alike. */
+
+export interface Held {
+  readonly principal: string;
+  /** The name that reads show. Undefined for a session whose name no answer revealed. */
+  readonly shown: string | undefined;
+  /** The earliest time at which the hold may expire. */
+  readonly untilUs: number;
+}
+
+interface Holding<Hold extends Held = Held> {
+  readonly holds: readonly Hold[];
+}
+
+/** Whether the lease may have expired. */
+export function isDue({ untilUs }: Held, nowUs: number): boolean {
+  return untilUs <= nowUs;
+}
+
+/** Whether the hold is anonymous and reads show it as `name`. */
+export function isAnonymousOf({ principal, shown }: Held, name: string | undefined): boolean {
+  return principal.startsWith("once:") && shown === name;
+}
+
+export function holdOf<Hold extends Held>(state: Holding<Hold>, principal: string): Hold | undefined {
+  return state.holds.find((hold) => hold.principal === principal);
+}
+
+/** Selects the holds of a request's principal. A release without a principal has the anonymous holds of its node. */
+export function ownOf(input: {
+  readonly principal?: string | undefined;
+  readonly shown?: string | undefined;
+}): (hold: Held) => boolean {
+  const { principal, shown } = input;
+  return principal === undefined ? (hold) => isAnonymousOf(hold, shown) : (hold) => hold.principal === principal;
+}
+
+/** The holds with this one in place of its principal's previous one, sorted by principal. */
+export function holdsWith<Hold extends Held>(state: Holding<Hold>, hold: Hold): Hold[] {
+  const others = state.holds.filter(({ principal }) => principal !== hold.principal);
+  const at = others.findIndex(({ principal }) => principal > hold.principal);
+  return others.toSpliced(at === -1 ? others.length : at, 0, hold);
+}
+
+export function some<State>(state: State | undefined): readonly State[] {
+  return state === undefined ? [] : [state];
+}

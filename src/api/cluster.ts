@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { CONTINUITY_LEVEL } from "../core/kernel/feature-level.ts";
 import { Consistency, integer, Name } from "./names.ts";
-import { operation } from "./operation.ts";
+import { controlReadErrors, controlWriteErrors, operation } from "./operation.ts";
 import { Durability } from "./queues/fields.ts";
 
 const Nothing = z.strictObject({});
@@ -243,7 +243,7 @@ export const clusterStatus = operation({
     lease_time_ms: z.int(),
     as_of_index: z.int(),
   }),
-  errors: ["no_leader", "group_stopped", "disk_full"],
+  errors: controlReadErrors,
   // A client reads this before it sends a renewal to another node, so the rate limit spares it. `mufakat backup`
   // chooses a node by it.
   access: { role: "reader", scope: "status", spared: true, forBackups: true },
@@ -273,7 +273,7 @@ export const recordBackup = operation({
   /** Both values are in the backup's head. */
   input: z.strictObject({ cluster_id: Name, taken_at_ms: integer(1, Number.MAX_SAFE_INTEGER) }),
   output: z.strictObject({ last_backup_at_ms: z.int() }),
-  errors: ["feature_level", "no_leader", "group_stopped", "disk_full", "outcome_unknown"],
+  errors: ["feature_level", ...controlWriteErrors],
   access: { role: "operator", scope: "all", spared: true, forBackups: true },
   retry: { insteadOfKey: "`cluster_id` and `taken_at_ms`" },
   audit: ["taken_at_ms"],

@@ -17,7 +17,7 @@ import {
   Value,
   Wait,
 } from "./names.ts";
-import { operation } from "./operation.ts";
+import { controlReadErrors, controlWriteErrors, operation } from "./operation.ts";
 import { forcedRelease, mayFreeLaterHold } from "./sessions.ts";
 
 const Owners = z.array(z.string()).readonly();
@@ -61,10 +61,7 @@ export const acquireLock = operation({
     /** Only for a retry with an `Idempotency-Key` whose original grant has ended. */
     "not_held",
     "cancelled",
-    "no_leader",
-    "group_stopped",
-    "disk_full",
-    "outcome_unknown",
+    ...controlWriteErrors,
   ],
   access: { role: "writer", scope: "locks", names: ({ lock_name }) => [lock_name], spared: "renewals" },
   retry: "key",
@@ -92,16 +89,7 @@ export const releaseLock = operation({
     /** The waiters that were granted the lock in the same step. */
     granted_to: Owners.nullable(),
   }),
-  errors: [
-    "not_owner",
-    "not_held",
-    "session_expired",
-    "stale_token",
-    "no_leader",
-    "group_stopped",
-    "disk_full",
-    "outcome_unknown",
-  ],
+  errors: ["not_owner", "not_held", "session_expired", "stale_token", ...controlWriteErrors],
   access: {
     role: "writer",
     scope: "locks",
@@ -168,7 +156,7 @@ export const inspectLock = operation({
     value: z.string().optional(),
     as_of_index: z.int(),
   }),
-  errors: ["no_leader", "group_stopped", "disk_full"],
+  errors: controlReadErrors,
   access: { role: "reader", scope: "locks", names: ({ lock_name }) => [lock_name] },
   retry: "read",
   audit: false,
@@ -203,7 +191,7 @@ export const listLocks = operation({
     next: z.string().optional(),
     as_of_index: z.int(),
   }),
-  errors: ["no_leader", "group_stopped", "disk_full"],
+  errors: controlReadErrors,
   // The reply is limited to the granted names instead.
   access: { role: "reader", scope: "locks", names: () => [] },
   retry: "read",
@@ -266,10 +254,7 @@ export const acquireLocks = operation({
     /** Only for a retry with an `Idempotency-Key`, if any of the original grants has ended. */
     "not_held",
     "cancelled",
-    "no_leader",
-    "group_stopped",
-    "disk_full",
-    "outcome_unknown",
+    ...controlWriteErrors,
   ],
   access: { role: "writer", scope: "locks", names: ({ locks }) => locks.map(({ name }) => name), spared: "renewals" },
   retry: "key",
@@ -283,7 +268,7 @@ export const checkFence = operation({
   summary: "Accept a fencing token unless the resource has seen a larger one (rule L3).",
   input: z.strictObject({ resource: Name, token: FencingToken }),
   output: z.strictObject({ accepted: z.literal(true), highest: z.int() }),
-  errors: ["stale_token", "no_leader", "group_stopped", "disk_full", "outcome_unknown"],
+  errors: ["stale_token", ...controlWriteErrors],
   access: { role: "writer", scope: "locks", names: ({ resource }) => [resource] },
   retry: "key",
   audit: false,

@@ -139,3 +139,7 @@ export function isLongPoll({ name }: Operation, input: unknown): boolean {
     ((input as { readonly wait?: number }).wait ?? 0) > 0 || name === "cache.poll" || name === "sqs.ReceiveMessage"
   );
 }
+
+/** The errors of every read and of every write that goes through the control group. */
+export const controlReadErrors = ["no_leader", "group_stopped", "disk_full"] as const;
+export const controlWriteErrors = [...controlReadErrors, "outcome_unknown"] as const;

@@ -14,7 +14,7 @@ import {
   Permits,
   Wait,
 } from "./names.ts";
-import { operation } from "./operation.ts";
+import { controlReadErrors, controlWriteErrors, operation } from "./operation.ts";
 import { forcedRelease, mayFreeLaterHold } from "./sessions.ts";
 
 /** Permit slots, numbered from 0. A slot has one holder at a time, and its fencing tokens increase (rule L2). */
@@ -62,10 +62,7 @@ export const acquirePermits = operation({
     /** Only for a retry with an `Idempotency-Key` whose original grant has ended. */
     "not_held",
     "cancelled",
-    "no_leader",
-    "group_stopped",
-    "disk_full",
-    "outcome_unknown",
+    ...controlWriteErrors,
   ],
   access: { role: "writer", scope: "locks", names: ({ semaphore }) => [semaphore], spared: "renewals" },
   retry: "key",
@@ -89,16 +86,7 @@ export const releasePermits = operation({
     /** The waiters that were granted permits in the same step. */
     granted_to: z.array(z.string()).readonly().nullable(),
   }),
-  errors: [
-    "not_owner",
-    "not_held",
-    "session_expired",
-    "stale_token",
-    "no_leader",
-    "group_stopped",
-    "disk_full",
-    "outcome_unknown",
-  ],
+  errors: ["not_owner", "not_held", "session_expired", "stale_token", ...controlWriteErrors],
   access: {
     role: "writer",
     scope: "locks",
@@ -140,7 +128,7 @@ export const inspectSemaphore = operation({
   summary: "Get a semaphore's holders and waiters.",
   input: z.strictObject({ semaphore: Name, consistency: Consistency.default("linearizable") }),
   output: SemaphoreState.extend({ as_of_index: z.int() }),
-  errors: ["no_leader", "group_stopped", "disk_full"],
+  errors: controlReadErrors,
   access: { role: "reader", scope: "locks", names: ({ semaphore }) => [semaphore] },
   retry: "read",
   audit: false,
@@ -161,7 +149,7 @@ export const listSemaphores = operation({
     next: z.string().optional(),
     as_of_index: z.int(),
   }),
-  errors: ["no_leader", "group_stopped", "disk_full"],
+  errors: controlReadErrors,
   // The reply is limited to the granted names instead.
   access: { role: "reader", scope: "locks", names: () => [] },
   retry: "read",

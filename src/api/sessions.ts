@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { limits } from "../core/kernel/limits.ts";
 import { Consistency, defaultTtlMs, PageLimit, SessionId, SessionName, Ttl } from "./names.ts";
-import { EVERY_NAME, operation } from "./operation.ts";
+import { controlReadErrors, controlWriteErrors, EVERY_NAME, operation } from "./operation.ts";
 
 const SessionLease = z.strictObject({ session: z.string(), expires_in_ms: z.int() });
 
@@ -49,7 +49,7 @@ export const openSession = operation({
   }),
   output: SessionLease,
   /** `session_expired` occurs only for a retry with an `Idempotency-Key` whose session has ended. */
-  errors: ["session_expired", "no_leader", "group_stopped", "disk_full", "outcome_unknown"],
+  errors: ["session_expired", ...controlWriteErrors],
   access: { role: "writer", scope: "locks", names: () => [] },
   retry: "key",
   audit: false,
@@ -60,7 +60,7 @@ export const renewSession = operation({
   summary: "Renew a session and all its holds for another TTL.",
   input: z.strictObject({ session: SessionId }),
   output: SessionLease,
-  errors: ["session_expired", "no_leader", "group_stopped", "disk_full", "outcome_unknown"],
+  errors: ["session_expired", ...controlWriteErrors],
   access: { role: "writer", scope: "locks", names: () => [], spared: true },
   retry: "key",
   audit: ["session"],
@@ -79,7 +79,7 @@ export const closeSession = operation({
     /** Names of the semaphores whose permits were released. */
     released_semaphores: z.array(z.string()).readonly(),
   }),
-  errors: ["session_expired", "no_leader", "group_stopped", "disk_full", "outcome_unknown"],
+  errors: ["session_expired", ...controlWriteErrors],
   // Another client's session may hold any lock.
   access: {
     role: "writer",
@@ -121,7 +121,7 @@ export const listSessions = operation({
     next: z.string().optional(),
     as_of_index: z.int(),
   }),
-  errors: ["no_leader", "group_stopped", "disk_full"],
+  errors: controlReadErrors,
   access: { role: "reader", scope: "locks", names: () => [] },
   retry: "read",
   audit: false,

@@ -2,7 +2,7 @@ import { z } from "zod";
 import { limits } from "../core/kernel/limits.ts";
 import { ROLES } from "../core/control/roles.ts";
 import { duration, integer, text } from "./names.ts";
-import { operation } from "./operation.ts";
+import { controlReadErrors, controlWriteErrors, operation } from "./operation.ts";
 
 const Role = z.enum(ROLES, { error: "must be reader, writer, operator, admin or backup" });
 
@@ -61,7 +61,7 @@ export const createToken = operation({
       path: ["allow"],
     }),
   output: TokenFacts.extend({ token: z.string() }),
-  errors: ["feature_level", "no_leader", "group_stopped", "disk_full", "outcome_unknown"],
+  errors: ["feature_level", ...controlWriteErrors],
   access: { role: "admin", scope: "all", alwaysNeedsToken: true },
   retry: "unsafe",
   audit: ["role", "label", "allow", "rate", "id", "expires_at_ms"],
@@ -72,7 +72,7 @@ export const listTokens = operation({
   summary: "List the tokens that are not revoked, oldest first, without their secrets.",
   input: z.strictObject({}),
   output: z.strictObject({ tokens: z.array(TokenFacts.extend({ expired: z.boolean() })).readonly() }),
-  errors: ["no_leader", "group_stopped", "disk_full"],
+  errors: controlReadErrors,
   access: { role: "admin", scope: "all", alwaysNeedsToken: true },
   retry: "read",
   audit: false,
@@ -90,7 +90,7 @@ export const revokeToken = operation({
     /** The nodes that have not confirmed the revocation. */
     unconfirmed: z.array(z.string()).readonly(),
   }),
-  errors: ["not_found", "no_leader", "group_stopped", "disk_full", "outcome_unknown"],
+  errors: ["not_found", ...controlWriteErrors],
   access: { role: "admin", scope: "all", spared: true, alwaysNeedsToken: true },
   retry: "unsafe",
   audit: ["id", "status", "unconfirmed"],

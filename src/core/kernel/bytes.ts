@@ -246,3 +246,13 @@ export function readPositive(reader: ByteReader): number {
   if (value === 0) throw new DecodeError("number must be positive");
   return value;
 }
+
+/** Returns undefined if `decode` throws a {@link DecodeError}. */
+export function unlessMalformed<Value>(decode: () => Value): Value | undefined {
+  try {
+    return decode();
+  } catch (error) {
+    if (error instanceof DecodeError) return undefined;
+    throw error;
+  }
+}

@@ -1,4 +1,4 @@
-import { ByteReader, ByteWriter, DecodeError } from "../kernel/bytes.ts";
+import { ByteReader, ByteWriter, unlessMalformed } from "../kernel/bytes.ts";
 import { crc32c } from "../kernel/crc32c.ts";
 import type { GroupId, Snapshot } from "../raft/types.ts";
 import { readU32, readU64, writeU32, writeU64 } from "./integers.ts";
@@ -125,7 +125,7 @@ export function decodeBackupHead(head: Uint8Array): BackupHead | "newer" | undef
   const crcAt = head.length - CRC_BYTES;
   if (readU32(head, crcAt) !== crc32c(head, 0, crcAt)) return undefined;
   if (readU32(head, 8) > BACKUP_FORMAT) return "newer";
-  try {
+  return unlessMalformed(() => {
     const reader = new ByteReader(head, BACKUP_PREFIX_BYTES, crcAt);
     const [groups, wallMs] = [reader.varint(), reader.varint()];
     const [clusterName, clusterId, version] = [reader.string(), reader.string(), reader.string()];
@@ -134,10 +134,7 @@ export function decodeBackupHead(head: Uint8Array): BackupHead | "newer" | undef
     // One node sends another only parts.
     if (readU32(head, 8) === BACKUP_FORMAT) return { format: BACKUP_FORMAT, ...fields };
     return groups === 0 ? undefined : fields;
-  } catch (error) {
-    if (error instanceof DecodeError) return undefined;
-    throw error;
-  }
+  });
 }
 
 /** @param before the count and CRC of the bytes before the trailer */

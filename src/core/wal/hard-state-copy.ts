@@ -1,5 +1,5 @@
 import { assert } from "../kernel/assert.ts";
-import { ByteReader, ByteWriter, DecodeError } from "../kernel/bytes.ts";
+import { ByteReader, ByteWriter, unlessMalformed } from "../kernel/bytes.ts";
 import { crc32c } from "../kernel/crc32c.ts";
 import type { GroupId, HardState } from "../raft/types.ts";
 import { LogFormatError, tryWrite, UnwrittenError } from "./errors.ts";
@@ -162,12 +162,7 @@ function decodeSlot(bytes: Uint8Array, pathOf: (name: string) => string): HardSt
   if (readU32(bytes, CRC_AT) !== crc32c(bytes, 0, CRC_AT)) return undefined;
   const format = readU32(bytes, 4);
   if (format > FORMAT) throw LogFormatError.of(pathOf(HARD_STATE_FILE), format, FORMAT);
-  try {
-    return decodeFacts(new ByteReader(bytes, 8, CRC_AT));
-  } catch (error) {
-    if (error instanceof DecodeError) return undefined;
-    throw error;
-  }
+  return unlessMalformed(() => decodeFacts(new ByteReader(bytes, 8, CRC_AT)));
 }
 
 function decodeFacts(reader: ByteReader): HardStateSlot {

@@ -1,5 +1,5 @@
 import { assert } from "../kernel/assert.ts";
-import { ByteReader, ByteWriter, DecodeError } from "../kernel/bytes.ts";
+import { ByteReader, ByteWriter, unlessMalformed } from "../kernel/bytes.ts";
 import { crc32c } from "../kernel/crc32c.ts";
 import { decodeConfiguration, encodeConfiguration, isSame } from "../raft/configuration.ts";
 import type { GroupId, Snapshot } from "../raft/types.ts";
@@ -53,7 +53,7 @@ export function decodeSnapshotHead(head: Uint8Array): SnapshotHead | "newer" | u
   if (readU32(head, 0) !== MAGIC_LOW || readU32(head, 4) !== MAGIC_HIGH) return undefined;
   if (readU32(head, CRC_AT) !== crc32c(head, 0, CRC_AT)) return undefined;
   if (readU32(head, 8) > SNAPSHOT_FORMAT) return "newer";
-  try {
+  return unlessMalformed(() => {
     const reader = new ByteReader(head, FACTS_AT, CRC_AT);
     const group = reader.varint();
     const heldBytes = reader.varint();
@@ -67,10 +67,7 @@ export function decodeSnapshotHead(head: Uint8Array): SnapshotHead | "newer" | u
     const members = head.subarray(SECTOR_BYTES, SECTOR_BYTES + reader.varint());
     if (reader.u32() !== crc32c(head, SECTOR_BYTES, SNAPSHOT_HEAD_BYTES)) return undefined;
     return { group, snapshot: { ...point, configuration: decodeConfiguration(members) }, heldBytes };
-  } catch (error) {
-    if (error instanceof DecodeError) return undefined;
-    throw error;
-  }
+  });
 }
 
 function facts({ index, term, leaseTimeMs, totalBytes, digest }: Snapshot): number[] {

@@ -1,5 +1,5 @@
 import { unreachable } from "../../../core/kernel/assert.ts";
-import { type ByteReader, type ByteWriter, DecodeError } from "../../../core/kernel/bytes.ts";
+import { type ByteReader, type ByteWriter, DecodeError, readFlag } from "../../../core/kernel/bytes.ts";
 import {
   readConfiguration,
   readReplicas,
@@ -165,9 +165,7 @@ function readOutcomes(reader: ByteReader): RelayedOutcome[] {
   const outcomes: RelayedOutcome[] = [];
   for (let i = 0; i < count; i++) {
     const sequence = reader.varint();
-    const hasResult = reader.u8();
-    if (hasResult > 1) throw new DecodeError("a flag must be 0 or 1");
-    outcomes.push({ sequence, result: hasResult === 1 ? reader.blob() : undefined });
+    outcomes.push({ sequence, result: readFlag(reader) ? reader.blob() : undefined });
   }
   return outcomes;
 }

@@ -1,6 +1,6 @@
 import type { HostPort } from "../../../api/text/addresses.ts";
 import { type PeerIdentity, type PeerMember, REFUSAL_CODES, type RefusalCode } from "./options.ts";
-import { ByteReader, ByteWriter, DecodeError } from "../../../core/kernel/bytes.ts";
+import { ByteReader, ByteWriter, DecodeError, unlessMalformed } from "../../../core/kernel/bytes.ts";
 import type { ReplicaId } from "../../../core/raft/types.ts";
 import { limits } from "../../../core/kernel/limits.ts";
 
@@ -49,7 +49,7 @@ export function encodeGreeting(greeting: Greeting): Uint8Array {
 
 /** @returns undefined for malformed bytes, or a refusal for another protocol version */
 export function decodeGreeting(body: Uint8Array, self: PeerIdentity): Greeting | Refusal | undefined {
-  return guarded(() => {
+  return unlessMalformed(() => {
     const reader = new ByteReader(body);
     if (reader.u32() !== MAGIC) return undefined;
     const version = reader.u32();
@@ -94,7 +94,7 @@ export function encodeRefusal(refusal: Refusal): Uint8Array {
 
 /** Decodes a refusal from any version; its layout never changes. Unknown codes map to `unknown_protocol`. */
 export function decodeRefusal(body: Uint8Array): Refusal | undefined {
-  return guarded(() => {
+  return unlessMalformed(() => {
     const reader = new ByteReader(body);
     if (reader.u32() !== MAGIC) return undefined;
     reader.u32();
@@ -194,13 +194,4 @@ function refuse(code: RefusalCode, sentence: string): Refusal {
 /** Text from a peer reaches the operator's terminal, so limit its length and replace control characters. */
 function printable(text: string, maxCharacters: number): string {
   return text.slice(0, maxCharacters).replace(/[\p{C}\p{Zl}\p{Zp}]/gu, "?");
-}
-
-function guarded<T>(decode: () => T): T | undefined {
-  try {
-    return decode();
-  } catch (error) {
-    if (error instanceof DecodeError) return undefined;
-    throw error;
-  }
 }

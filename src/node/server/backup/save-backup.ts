@@ -4,7 +4,7 @@ import { dirname } from "node:path";
 import { errorCode, messageOf } from "../../../core/kernel/thrown.ts";
 import { replaceableFile, syncDirectory } from "../../io/disk/durable-file.ts";
 import { assert } from "../../../core/kernel/assert.ts";
-import { DecodeError } from "../../../core/kernel/bytes.ts";
+import { unlessMalformed } from "../../../core/kernel/bytes.ts";
 import { StartError } from "../../../core/kernel/start-error.ts";
 import type { Snapshot } from "../../../core/raft/types.ts";
 import type { BackupHead } from "../../../core/wal/backup-format.ts";
@@ -184,12 +184,7 @@ function startReading(): Reading {
 
 /** The genesis of a later release must not keep this command from saving the backup. */
 function readableGenesis(bytes: Uint8Array): LedgerGenesis[] {
-  try {
-    return [readEmbeddedGenesis(bytes)];
-  } catch (error) {
-    if (error instanceof DecodeError) return [];
-    throw error;
-  }
+  return unlessMalformed(() => [readEmbeddedGenesis(bytes)]) ?? [];
 }
 
 async function* download(

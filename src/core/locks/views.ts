@@ -155,7 +155,7 @@ export function waitForEdges(state: LockState, limit: number): WaitEdge[] {
   return edges;
 }
 
-function* allPositions({ locks, semaphores }: LockState): Generator<QueuePosition | PermitWaiter> {
+export function* allPositions({ locks, semaphores }: LockState): Generator<QueuePosition | PermitWaiter> {
   for (let lock = locks.contested.first; lock !== undefined; lock = lock.next) {
     for (let position = lock.queue.first; position !== undefined; position = position.next) yield position;
   }

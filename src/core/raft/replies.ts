@@ -1,12 +1,5 @@
 import type { RaftLog } from "./log.ts";
-import type { AppendReply, GroupId, Message, ReplicaId } from "./types.ts";
-
-interface Envelope {
-  readonly group: GroupId;
-  readonly from: ReplicaId;
-  readonly to: ReplicaId;
-  readonly term: number;
-}
+import type { AppendReply, Envelope, Message } from "./types.ts";
 
 /** @param repairing the replica has lost entries, so its acknowledgement does not count towards a commit (rule D7) */
 export function accepted({ group, from, to, term }: Envelope, index: number, repairing: boolean): AppendReply {

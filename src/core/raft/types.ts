@@ -115,7 +115,7 @@ export interface Snapshot extends LogPoint {
   readonly configuration: Configuration;
 }
 
-interface Envelope {
+export interface Envelope {
   readonly group: GroupId;
   readonly from: ReplicaId;
   readonly to: ReplicaId;

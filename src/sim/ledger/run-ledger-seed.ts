@@ -1,6 +1,7 @@
 import { asError } from "../../core/kernel/thrown.ts";
 import { lineText } from "../report/trace.ts";
 import { Violation } from "../checks/violation.ts";
+import type { SimFailure } from "../run-seed.ts";
 import type { LedgerFault } from "./ledger-nemesis.ts";
 import type { LedgerOverrides } from "./ledger-profile.ts";
 import { LedgerSimulation } from "./ledger-simulation.ts";
@@ -31,16 +32,8 @@ export interface LedgerFigures {
   readonly faults: Readonly<Record<LedgerFault, number>>;
 }
 
-export interface LedgerRunFailure {
-  /** The failed check, or the kind of error that stopped a replica. */
-  readonly rule: string;
-  readonly message: string;
-  readonly stack: string;
-  /** The last trace lines, oldest first. */
-  readonly events: readonly string[];
-  /** The arguments of `sim` that replay the run. */
-  readonly replay: string;
-}
+/** Its `events` are the last trace lines, unfiltered. */
+export type LedgerRunFailure = Omit<SimFailure, "trace">;
 
 export interface LedgerRunResult {
   readonly options: LedgerRunOptions;

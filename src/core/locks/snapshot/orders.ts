@@ -10,6 +10,7 @@ import {
 } from "../../kernel/snapshot-blocks.ts";
 import type { Claimant, Wait } from "../records.ts";
 import type { LockState } from "../state.ts";
+import { allPositions } from "../views.ts";
 import type { Draft, KnownIngresses } from "./draft.ts";
 import { readClaimant, writeClaimant } from "./sessions.ts";
 
@@ -57,18 +58,9 @@ export function* readOrders(input: BlockReader, { state, known, sessions }: Draf
 }
 
 /** Yields each claimant with several waits once, at its first position. */
-function* claimantsWithSeveral({ locks, semaphores }: LockState): Generator<Claimant> {
+function* claimantsWithSeveral(state: LockState): Generator<Claimant> {
   const seen = new Set<Claimant>();
-  for (let lock = locks.contested.first; lock !== undefined; lock = lock.next) {
-    for (let position = lock.queue.first; position !== undefined; position = position.next) {
-      if (isNewWithSeveral(position.claimant, seen)) yield position.claimant;
-    }
-  }
-  for (let semaphore = semaphores.contested.first; semaphore !== undefined; semaphore = semaphore.next) {
-    for (let waiter = semaphore.queue.first; waiter !== undefined; waiter = waiter.next) {
-      if (isNewWithSeveral(waiter.claimant, seen)) yield waiter.claimant;
-    }
-  }
+  for (const { claimant } of allPositions(state)) if (isNewWithSeveral(claimant, seen)) yield claimant;
 }
 
 function isNewWithSeveral(claimant: Claimant, seen: Set<Claimant>): boolean {

@@ -1,13 +1,6 @@
 import type { FrozenState, KeptPages, PageFile, SnapshotPiece } from "../../../core/kernel/snapshot-pages.ts";
+import type { OperationId } from "../../../core/machine/types.ts";
 import type { Entry } from "../../../core/raft/types.ts";
-
-/** Identifies an operation across retries (rule Q1). */
-interface OperationId {
-  /** The process that received the request. Drawn at random from 1…2⁵³−1 at each start. */
-  readonly ingress: number;
-  /** 1, 2, 3, … within the ingress. */
-  readonly sequence: number;
-}
 
 /** The effect of an applied entry on one operation. */
 export interface Outcome<Result> extends OperationId {

@@ -1,8 +1,8 @@
 import type { HostPort } from "../../../api/text/addresses.ts";
+import { readAddress } from "../../../core/raft/configuration.ts";
 import { type PeerIdentity, type PeerMember, REFUSAL_CODES, type RefusalCode } from "./options.ts";
-import { ByteReader, ByteWriter, DecodeError, unlessMalformed } from "../../../core/kernel/bytes.ts";
+import { ByteReader, ByteWriter, unlessMalformed } from "../../../core/kernel/bytes.ts";
 import type { ReplicaId } from "../../../core/raft/types.ts";
-import { limits } from "../../../core/kernel/limits.ts";
 
 /**
  * Increment this for any change that another version would misread. Additions are gated by feature level and need no
@@ -59,8 +59,8 @@ export function decodeGreeting(body: Uint8Array, self: PeerIdentity): Greeting |
     const replica = reader.varint();
     const incarnation = reader.string();
     const targetNodeId = reader.string();
-    const peerAddress = readAddress(reader);
-    const clientAddress = readAddress(reader);
+    const peerAddress = readOptionalAddress(reader);
+    const clientAddress = readOptionalAddress(reader);
     if (peerAddress === undefined) return undefined;
     // The field is optional and defaults to the embedded store.
     const queueStore = reader.remaining > 0 ? printable(reader.string(), MAX_SENTENCE_CHARACTERS) : EMBEDDED;
@@ -72,11 +72,9 @@ export function decodeGreeting(body: Uint8Array, self: PeerIdentity): Greeting |
   });
 }
 
-function readAddress(reader: ByteReader): HostPort | undefined {
-  const host = reader.string();
-  const port = reader.varint();
-  if (host.length > limits.maxHostBytes || port > 65_535) throw new DecodeError("invalid host or port");
-  return host === "" ? undefined : { host, port };
+function readOptionalAddress(reader: ByteReader): HostPort | undefined {
+  const address = readAddress(reader);
+  return address.host === "" ? undefined : address;
 }
 
 export function isRefusal(outcome: object): outcome is Refusal {

@@ -19,10 +19,9 @@ export const USAGE = `npm run bench:load -- COMMAND [FLAGS]
   --warm S      unmeasured load before the first turn
   --disk-ms MS  delay added to every server's syncs, like a cloud volume
   --mb MB       the size of the backlogs of 10 kB messages (only for sizing; default 5000)
-  --busy        leave out the restart times, because the machine has other work (only for sizing)
   --quick       a smoke test, whose figures mean nothing
   --json FILE   also save the results
-  --write       update the tables and pictures in docs/; sizing keeps the rows that --only leaves out`;
+  --write       update the tables and pictures in docs/`;
 
 /** A mistake on the command line, which is printed without a stack trace. */
 export class UsageError extends Error {}
@@ -31,7 +30,6 @@ export interface Options extends Effort {
   readonly only: readonly string[];
   readonly diskMs: number;
   readonly megabytes: number;
-  readonly isBusy: boolean;
   readonly isQuick: boolean;
   readonly json: string | undefined;
   readonly write: boolean;
@@ -40,7 +38,7 @@ export interface Options extends Effort {
 }
 
 /** The flags that only some commands have. */
-const OWN_FLAGS = ["rounds", "write", "before", "against", "mb", "busy"] as const;
+const OWN_FLAGS = ["rounds", "write", "before", "against", "mb"] as const;
 
 interface Defaults extends Effort {
   /** Every name that `--only` accepts. */
@@ -48,8 +46,6 @@ interface Defaults extends Effort {
   readonly only: readonly string[];
   /** The command's own flags, besides the common ones. */
   readonly flags: readonly (typeof OWN_FLAGS)[number][];
-  /** Whether `--write` can replace single rows. */
-  readonly writesRows?: boolean;
 }
 
 const QUICK: Effort = { warmSeconds: 0, rounds: 1, seconds: 0.1 };
@@ -61,7 +57,7 @@ export function readOptions(args: readonly string[], defaults: Defaults): Option
   }
   const { quick = false, write = false } = values;
   if (write && quick) throw new UsageError("--write cannot be used with --quick, whose figures mean nothing.");
-  if (write && values.only !== undefined && defaults.writesRows !== true) {
+  if (write && values.only !== undefined) {
     throw new UsageError("--write replaces the whole table, so it cannot be used with --only.");
   }
   if (Number(values.rounds) % 1 > 0) throw new UsageError(`--rounds: "${values.rounds}" is not a whole number`);
@@ -73,7 +69,6 @@ export function readOptions(args: readonly string[], defaults: Defaults): Option
     warmSeconds: parseNumberFlag("warm", values.warm, 0) ?? effort.warmSeconds,
     diskMs: parseNumberFlag("disk-ms", values["disk-ms"], 0) ?? 0,
     megabytes: parseNumberFlag("mb", values.mb, 1) ?? (quick ? 100 : 5_000),
-    isBusy: values.busy === true,
     isQuick: quick,
     json: values.json,
     write,
@@ -89,7 +84,6 @@ const FLAGS = {
   warm: { type: "string" },
   "disk-ms": { type: "string" },
   mb: { type: "string" },
-  busy: { type: "boolean" },
   quick: { type: "boolean" },
   json: { type: "string" },
   write: { type: "boolean" },

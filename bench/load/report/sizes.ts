@@ -15,12 +15,6 @@ export interface Sizes extends Circumstances {
   readonly sizes: readonly Size[];
 }
 
-/** The rows of several runs on one machine, with every version that took part. @param runs at least one */
-export function joinedSizes(runs: readonly Sizes[]): Sizes {
-  const mufakat = [...new Set(runs.map(({ versions }) => versions["mufakat"]))].join(" and ");
-  return { ...(runs[0] as Sizes), versions: { mufakat }, sizes: runs.flatMap(({ sizes }) => sizes) };
-}
-
 export function sizesText(results: Sizes): string {
   const head = [
     "state (3 nodes unless noted)",

@@ -13,7 +13,7 @@ import {
 } from "../../../bench/load/report/comparison.ts";
 import { withMeasured } from "../../../bench/load/report/files.ts";
 import { type Growth, growthText } from "../../../bench/load/report/growth.ts";
-import { joinedSizes, type Sizes, sizesText } from "../../../bench/load/report/sizes.ts";
+import { type Sizes, sizesText } from "../../../bench/load/report/sizes.ts";
 import { runTogether, takeTurns, type Turn } from "../../../bench/load/rounds/rounds.ts";
 import { Stage } from "../../../bench/load/rounds/stage.ts";
 import { type Load, ours, peer, type Workload } from "../../../bench/load/rounds/workload.ts";
@@ -194,8 +194,8 @@ describe("the report", () => {
 
   test("of sizes matches the stored rows", async () => {
     const page = await read("docs/operating/checklist.md").text();
-    const stored = (await read("bench/results/sizing.json").json()) as Record<string, Sizes>;
-    expect(page).toBe(withMeasured(page, "sizing", sizesText(joinedSizes(Object.values(stored)))));
+    const stored = (await read("bench/results/sizing.json").json()) as Sizes;
+    expect(page).toBe(withMeasured(page, "sizing", sizesText(stored)));
   });
 
   test("replaces only the text between the page's markers", () => {

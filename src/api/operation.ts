@@ -140,6 +140,6 @@ export function isLongPoll({ name }: Operation, input: unknown): boolean {
   );
 }
 
-/** The errors of every read and of every write that goes through the control group. */
+/** The errors of every read that goes through the control group. */
 export const controlReadErrors = ["no_leader", "group_stopped", "disk_full"] as const;
 export const controlWriteErrors = [...controlReadErrors, "outcome_unknown"] as const;

@@ -1,5 +1,5 @@
 import { unreachable } from "../kernel/assert.ts";
-import { ByteReader, type ByteWriter, DecodeError, demand, readPositive } from "../kernel/bytes.ts";
+import { ByteReader, type ByteWriter, DecodeError, demand, readFlag, readPositive } from "../kernel/bytes.ts";
 import { readDigest, type Sha256, writeDigest } from "../kernel/digest.ts";
 import { limits } from "../kernel/limits.ts";
 import {
@@ -141,10 +141,9 @@ export function readMessage(reader: ByteReader, sha256: Sha256): Message {
       return readNewView(reader);
     case "status": {
       const view = reader.varint();
-      const changing = reader.u8();
-      demand(changing <= 1, "a flag must be 0 or 1");
+      const changing = readFlag(reader);
       const reached = { stable: reader.varint(), executed: reader.varint(), certified: reader.varint() };
-      return { type, view, changing: changing === 1, ...reached };
+      return { type, view, changing, ...reached };
     }
     case "fetch":
       return { type, batch: readPositive(reader), digest: readDigest(reader) };

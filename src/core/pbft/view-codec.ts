@@ -1,4 +1,4 @@
-import { type ByteReader, ByteWriter, demand, readPositive } from "../kernel/bytes.ts";
+import { type ByteReader, ByteWriter, readFlag, readPositive } from "../kernel/bytes.ts";
 import { type Digest, readDigest, type Sha256, writeDigest } from "../kernel/digest.ts";
 import { limits } from "../kernel/limits.ts";
 import { toHex } from "../kernel/portable.ts";
@@ -33,9 +33,7 @@ export function writeViewChange(writer: ByteWriter, viewChange: ViewChange): voi
 export function readViewChange(reader: ByteReader): ViewChange {
   const replica = readReplica(reader);
   const view = readPositive(reader);
-  const hasStable = reader.u8();
-  demand(hasStable <= 1, "a flag must be 0 or 1");
-  const stable = hasStable === 1 ? readExecuted(reader) : undefined;
+  const stable = readFlag(reader) ? readExecuted(reader) : undefined;
   const prepared = readList(reader, limits.maxBatchesAhead, readPrepared);
   return { type: "viewChange", replica, view, stable, prepared, signature: readSignature(reader) };
 }

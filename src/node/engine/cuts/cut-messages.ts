@@ -1,4 +1,4 @@
-import { type ByteReader, type ByteWriter, DecodeError } from "../../../core/kernel/bytes.ts";
+import { type ByteReader, type ByteWriter, DecodeError, readFlag } from "../../../core/kernel/bytes.ts";
 import type { GroupId } from "../../../core/raft/types.ts";
 
 /**
@@ -45,7 +45,5 @@ export function readCutMessage(reader: ByteReader): CutMessage {
   if (step === "paused") return { ...head, step, index: reader.varint(), term: reader.varint() };
   if (step !== "pause") return { ...head, step };
   const pauseMs = reader.varint();
-  const keeps = reader.u8();
-  if (keeps > 1) throw new DecodeError("a flag must be 0 or 1");
-  return { ...head, step, pauseMs, keeps: keeps === 1 };
+  return { ...head, step, pauseMs, keeps: readFlag(reader) };
 }

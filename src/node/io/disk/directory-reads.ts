@@ -23,8 +23,8 @@ export class DirectoryReads implements Pick<SnapshotFiles, "list" | "size" | "re
     return statSync(join(this.directory, name)).size;
   }
 
-  read(name: string, offset: number, length: number, into?: Uint8Array): Uint8Array {
-    return this.descriptors.read(name, offset, length, into);
+  read(name: string, offset: number, length: number): Uint8Array {
+    return this.descriptors.read(name, offset, length);
   }
 
   remove(_name: string, done: (error?: Error) => void): void {

@@ -1,8 +1,8 @@
 import type { HostPort } from "../../../api/text/addresses.ts";
-import { readAddress } from "../../../core/raft/configuration.ts";
-import { type PeerIdentity, type PeerMember, REFUSAL_CODES, type RefusalCode } from "./options.ts";
 import { ByteReader, ByteWriter, unlessMalformed } from "../../../core/kernel/bytes.ts";
+import { readAddress } from "../../../core/raft/configuration.ts";
 import type { ReplicaId } from "../../../core/raft/types.ts";
+import { type PeerIdentity, type PeerMember, REFUSAL_CODES, type RefusalCode } from "./options.ts";
 
 /**
  * Increment this for any change that another version would misread. Additions are gated by feature level and need no

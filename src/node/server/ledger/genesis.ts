@@ -1,5 +1,5 @@
 import { createHash } from "node:crypto";
-import { closeSync, existsSync, fsyncSync, openSync, statSync, writeSync } from "node:fs";
+import { closeSync, existsSync, fsyncSync, openSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
 import { errorCode } from "../../../core/kernel/thrown.ts";
@@ -198,8 +198,12 @@ const OPERATOR = "operator";
 function writeDurably(path: string, text: string, { flag, mode }: { flag: "w" | "wx"; mode: number }): void {
   const file = openSync(path, flag, mode);
   try {
-    writeSync(file, text);
+    writeFileSync(file, text);
     fsyncSync(file);
+  } catch (error) {
+    // A partial genesis file would make the next attempt refuse the directory.
+    rmSync(path, { force: true });
+    throw error;
   } finally {
     closeSync(file);
   }

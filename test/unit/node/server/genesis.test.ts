@@ -3,6 +3,7 @@ import { chmodSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { readGenesis, readLedgerIdentity, writeGenesis } from "../../../../src/node/server/ledger/genesis.ts";
 import { cli } from "../../../support/cli/cli-context.ts";
+import { projectRoot } from "../../../support/source-files.ts";
 import { temporaryDirectory } from "../../../support/temporary-directory.ts";
 
 const nodes = "node1=127.0.0.1:9001,node2=127.0.0.1:9002,node3=127.0.0.1:9003,node4=127.0.0.1:9004";
@@ -37,6 +38,17 @@ describe("mufakat init", () => {
     expect(readGenesis(join(keys, "genesis.json"))).toEqual(genesis);
     const others = await init("node1=127.0.0.1:9001");
     expect(others).toMatchObject({ code: 78, stderr: expect.stringContaining("belong to node1, node2, ") });
+  });
+
+  test("can be rerun after the disk took only a part of the genesis file", async () => {
+    using directory = temporaryDirectory();
+    const seven = [1, 2, 3, 4, 5, 6, 7].map((number) => `node${number}=127.0.0.1:900${number}`).join();
+    const init = ["init", "--nodes", seven, directory.path];
+    // One block, of 512 or 1,024 bytes by the shell, holds each key, but not the genesis file.
+    const limited = ["sh", "-c", 'trap "" XFSZ; ulimit -f 1; exec "$@"', "sh", process.execPath, "src/main.ts"];
+    const { exitCode, stderr } = Bun.spawnSync([...limited, ...init], { cwd: projectRoot });
+    expect([exitCode, stderr.toString()]).toEqual([78, expect.stringContaining("EFBIG")]);
+    expect(await cli(init)).toMatchObject({ code: 0 });
   });
 
   test("can be rerun after being killed before it wrote the genesis file", async () => {

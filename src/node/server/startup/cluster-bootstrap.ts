@@ -1,6 +1,8 @@
+import { resolve } from "node:path";
 import { replicaOf } from "../../engine/consensus/members.ts";
 import {
   type DataDirectory,
+  hasIdentity,
   inspectDataDirectory,
   type InspectedDirectory,
   openDataDirectory,
@@ -73,6 +75,14 @@ export class ClusterBootstrap {
     this.first = firstConfiguration(members ?? new Map([[nodeId, peerAddress]]));
     if (url === undefined && replicaOf(this.first, nodeId) === undefined && !hasNodeData(dataDirectory)) {
       throw new StartError(`The node ${nodeId} is not among the peers: add it to --peers.`);
+    }
+    // A restore into the parent of the node's directory would otherwise leave the node empty without a word.
+    const outer = resolve(dataDirectory, "..");
+    if (hasIdentity(outer)) {
+      log.warn(
+        {},
+        `${dataDirectory} is inside another data directory, ${outer}, whose data this node does not use. If you restored a backup there, restore it into the node's own directory instead.`,
+      );
     }
   }
 

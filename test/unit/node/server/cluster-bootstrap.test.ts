@@ -234,3 +234,12 @@ test("--join ignores reply fields that a later release has added", async () => {
   directory.close();
   expect(directory.identity.clusterName).toBe("test");
 });
+
+test("a start and its check warn of a data directory inside another, as after a restore into the parent", async () => {
+  const outer = await begun();
+  const data = join(outer, "node1");
+  const warning = `${data} is inside another data directory, ${outer},`;
+  expect(await checkOn(data, {})).toContain(warning);
+  expect(await startOn(data, {})).toContain(warning);
+  expect(await startOn(outer, {})).toBe("");
+});

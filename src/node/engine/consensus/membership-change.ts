@@ -136,11 +136,11 @@ export function promoted(configuration: Configuration, learner: ReplicaId): Conf
   };
 }
 
-/** Marks the replica as leaving. Returns undefined if there is nothing to change. */
+/** Marks the replica as the one that is leaving. Returns undefined if there is nothing to change. */
 export function withLeaver(configuration: Configuration, replica: ReplicaId): Configuration | undefined {
   const { facts } = configuration;
   if (facts === undefined || facts.leaving?.includes(replica) === true) return undefined;
-  return { ...configuration, facts: withLeaving(facts, [...(facts.leaving ?? []), replica]) };
+  return { ...configuration, facts: withLeaving(facts, [replica]) };
 }
 
 /** Updates the configuration with the facts that its nodes announce. Returns undefined if it is up to date. */

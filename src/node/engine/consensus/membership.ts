@@ -247,10 +247,7 @@ export class Membership {
     if (nextStep(change, raft.configuration, isInSync).type === "end") return undefined;
     if (change.type === "remove" && this.isNeeded(change.replica)) return undefined;
     if (change.type === "remove" && services.announcesLeaving()) {
-      const { leaving } = raft.configuration.facts ?? {};
-      // One node leaves at a time. Otherwise the last two nodes could both be leaving, and pass leadership back and
-      // forth indefinitely.
-      if (leaving !== undefined && !leaving.includes(change.replica)) return undefined;
+      if (this.waitsForLeaver(change.replica)) return undefined;
       const announced = withLeaver(raft.configuration, change.replica);
       if (announced !== undefined) {
         raft.proposeConfiguration(announced);
@@ -262,6 +259,20 @@ export class Membership {
     if (change.type === "remove" && change.replica === self && this.givesWay(work)) return undefined;
     if (raft.proposeConfiguration(next.configuration) === "accepted") work.proposed = true;
     return undefined;
+  }
+
+  /**
+   * One node leaves at a time. Otherwise the last two nodes could both be leaving, and pass leadership back and forth
+   * indefinitely. A node that is down takes the turn of a running one, whose shards may be waiting for that very node.
+   */
+  private waitsForLeaver(replica: ReplicaId): boolean {
+    const { leaving } = this.raft.configuration.facts ?? {};
+    if (leaving === undefined || leaving.includes(replica)) return false;
+    return this.isThere(replica) || !leaving.every((other) => this.isThere(other));
+  }
+
+  private isThere(replica: ReplicaId): boolean {
+    return replica === this.services.self || this.services.isConnected(replica);
   }
 
   /** Tries one leadership transfer per request. If no other node takes over, the leader removes itself. */
@@ -300,14 +311,13 @@ export class Membership {
    * replaced disk. If B left, A would hold the only full copy. A voter that is down protects nothing and need not stay.
    */
   private isNeeded(replica: ReplicaId): boolean {
-    const { raft, services } = this;
+    const { raft } = this;
     const { voters, learners } = raft.configuration;
-    const isThere = (other: ReplicaId): boolean => other === services.self || services.isConnected(other);
-    if (!voters.includes(replica) || !isThere(replica)) return false;
+    if (!voters.includes(replica) || !this.isThere(replica)) return false;
     const others = voters.filter((other) => other !== replica);
     if (others.some((other) => raft.follower(other)?.repairing === true)) return true;
     // A place reserved for a future node does not delay the removal if enough voters remain.
-    return learners.some((learner) => isThere(learner) || others.length < SAFE_VOTERS);
+    return learners.some((learner) => this.isThere(learner) || others.length < SAFE_VOTERS);
   }
 
   /**

@@ -128,6 +128,25 @@ describe("a node that is being removed", () => {
   });
 
   // Rule R6.
+  test("lets the removal of a node that is down go first, because its shards wait for that node", () => {
+    const nodes = cluster(4, 1, 12_000);
+    const leaders = [leaderOf(nodes, 0), leaderOf(nodes, 1)];
+    const down = [1, 2, 3, 4].find((id) => !leaders.includes(id)) ?? 0;
+    const running = configurationOf(nodes, 1).voters.find((id) => id !== down && id !== leaders[0]) ?? 0;
+    nodes.isolate(down);
+    remove(nodes, running);
+    nodes.pass(3_000);
+    expect(configurationOf(nodes, 0).facts?.leaving).toEqual([running]);
+    // Both operators repeat their requests, as `cluster remove --wait` does.
+    for (let round = 0; round < 10; round++) {
+      for (const replica of [running, down]) remove(nodes, replica);
+      nodes.pass(3_000);
+    }
+    const staying = [1, 2, 3, 4].filter((id) => id !== running && id !== down);
+    expect([0, 1].map((group) => configurationOf(nodes, group).voters)).toEqual([staying, staying]);
+  });
+
+  // Rule R6.
   test("rejoins the shards if its removal times out", () => {
     const nodes = cluster(3, 1);
     const [first = 0, second = 0] = [1, 2, 3].filter((id) => id !== leaderOf(nodes, 0));

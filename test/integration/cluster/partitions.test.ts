@@ -1,4 +1,5 @@
 import { describe, expect } from "bun:test";
+import { SLOW_HEARTBEATS } from "../../support/cluster/process-cluster.ts";
 import { eventually } from "../../support/eventually.ts";
 import { type NodeClient, type Reply, success } from "../../support/cluster/node-client.ts";
 import { startCluster, test } from "../../support/simulated/either.ts";
@@ -19,7 +20,8 @@ async function tableWithoutAges(client: NodeClient): Promise<Record<string, obje
 describe("a partitioned cluster of five", () => {
   // Rule Q3.
   test("serves in the majority, refuses in the minority and converges after healing", async () => {
-    await using cluster = await startCluster({ size: 5, proxied: true });
+    // The majority has no node to spare, so a stall of any of them could change its leader.
+    await using cluster = await startCluster({ size: 5, proxied: true, flags: SLOW_HEARTBEATS });
     const old = await cluster.leader();
     const [follower = "", ...majority] = cluster.others(old);
     const minority = [old, follower];

@@ -9,6 +9,8 @@ import { has } from "../../support/needs.ts";
 
 /** Fits the three 16 MiB segments that a node allocates at startup, and a few more. */
 const SIZE_MIB = 120;
+/** The deadline for filling the log, which takes about 21,000 writes. */
+const FILL_MS = 300_000;
 const report = (line: string): void => console.log(`    ${line}`);
 
 async function started(cluster: ProcessCluster): Promise<void> {
@@ -32,7 +34,7 @@ describe.if(has("tmpfs"))("a full disk", () => {
     const client = cluster.client("node1");
     const held = success(await client.acquire("held", { owner: "a", ttl: 3_600 }));
     success(await client.acquire("released", { owner: "a", ttl: 3_600 }));
-    const { session } = success(await client.openSession(60));
+    const { session } = success(await client.openSession(3_600));
     const permits = success(await client.acquirePermits("pool", { limit: 3, owner: "a", ttl: 3_600 }));
     success(await client.call("POST", "/queue/backlog", { body: {} }));
     for (const id of cluster.ids) disks.of(id).fill();
@@ -41,7 +43,7 @@ describe.if(has("tmpfs"))("a full disk", () => {
       cluster.ids.map((id) => cluster.url(id)),
       48,
     );
-    await eventually(() => writers.refusals.length > 0, { deadlineMs: 90_000, what: () => cluster.outputs() });
+    await eventually(() => writers.refusals.length > 0, { deadlineMs: FILL_MS, what: () => cluster.outputs() });
     report(`${writers.acknowledged} writes until the disks were full, ${(performance.now() - startMs).toFixed(0)} ms`);
     // The nodes notice the full disk one by one. After that they all refuse immediately.
     await eventually(async () => (await client.acquire("x", { owner: "b" })).status === 507, { what: "a refusal" });
@@ -93,11 +95,13 @@ describe.if(has("tmpfs"))("a full disk", () => {
       await eventually(async () => (await diskOf(cluster, id)) === "ok", { what: `${id} reports free space` });
     }
     success(await client.keepalive(session));
-  }, 240_000);
+  }, 600_000);
 
   // Rule D9.
   test("on the leader alone moves leadership to a node with free space, and no write fails", async () => {
-    await using cluster = await ProcessCluster.start({ size: 3, startOnly: [] });
+    // An election after a stall would move the leadership before the disk does.
+    const flags = ["--election-timeout-ms", "3000"];
+    await using cluster = await ProcessCluster.start({ size: 3, startOnly: [], flags });
     using disks = new SmallDisks(cluster, SIZE_MIB);
     await started(cluster);
     const first = await cluster.leader();
@@ -113,7 +117,7 @@ describe.if(has("tmpfs"))("a full disk", () => {
         const { leader } = (await cluster.root(others[0] ?? "")) ?? {};
         return leader !== first && leader !== null ? leader : undefined;
       },
-      { deadlineMs: 90_000, what: () => `another leader\n${cluster.outputs()}` },
+      { deadlineMs: FILL_MS, what: () => `another leader\n${cluster.outputs()}` },
     );
     expect(others).toContain(second ?? "");
     const before = writers.acknowledged;
@@ -134,7 +138,7 @@ describe.if(has("tmpfs"))("a full disk", () => {
       { what: () => `writes through ${first}\n${cluster.outputs()}` },
     );
     for (const id of cluster.ids) expect(await writers.lost(cluster.url(id))).toEqual([]);
-  }, 240_000);
+  }, 600_000);
 
   test("shows in `mufakat status`, and prevents startup if the log does not fit", async () => {
     await using cluster = await ProcessCluster.start({ size: 1, startOnly: [] });

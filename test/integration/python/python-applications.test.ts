@@ -64,7 +64,7 @@ describe.if(has("python tools", "git"))("the Python client", () => {
       for (const [at, source] of [wheel, `git+file://${projectRoot}#subdirectory=src/python`].entries()) {
         await python("-m", "pip", "install", source);
         expect(await python("-m", "pip", "show", "--files", "mufakat")).toMatch(/LICENSE[^]*mufakat\/py\.typed/);
-        const code = withPorts(example!.code, [port, port]).replace("nightly", `nightly-${at}`);
+        const code = withPorts(example!.code, [port, port]).replace("daily", `daily-${at}`);
         expect(missing(await python("-W", "error", "-c", code), example!.shown)).toBeUndefined();
         await python("-m", "pip", "uninstall", "--yes", "mufakat");
       }

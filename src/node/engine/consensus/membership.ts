@@ -75,6 +75,8 @@ const WORK_MS = 6_000;
 const ASK_AGAIN_MS = 500;
 /** How long the requester of a removal may still retry with a new leader. */
 const ABANDONED_MS = MEMBERSHIP_WAIT_MS + 2 * ASK_AGAIN_MS;
+/** Ample time between the two requests of a replacement: the removal of a lost node, and its addition. */
+const REPLACEMENT_GAP_MS = 2_000;
 /** The fewest voters that tolerate the loss of one. */
 const SAFE_VOTERS = 3;
 /** Requests come only from operators and joining nodes, so they are few. */
@@ -95,6 +97,8 @@ export class Membership {
   private endedTerm = 0;
   /** Since when a replica has been marked as leaving without a pending request to remove it. */
   private abandonedSinceMs: number | undefined;
+  /** Until then, no other node begins to leave: the shards may need it until a lost node's replacement has joined. */
+  private replacingUntilMs = 0;
   private nextId: number;
 
   /** @param seed unique to this process, so that a late reply to an earlier process matches no request */
@@ -224,6 +228,8 @@ export class Membership {
     const { self } = services;
     const { change, term } = work.question;
     if (raft.role !== "leader" || raft.term !== term) return { type: "notLeader", replica: 0 };
+    const isLost = change.type === "remove" && change.isLost === true;
+    if (isLost) this.replacingUntilMs = nowMs + REPLACEMENT_GAP_MS;
     const isLate = nowMs - work.createdAtMs >= WORK_MS;
     // The pending entry may be this change's own and still commit, so a definite refusal would be wrong (rule Q2).
     if (!this.isIdle) return isLate ? unfinished(work.question, work.proposed) : undefined;
@@ -250,12 +256,12 @@ export class Membership {
       if (this.waitsForLeaver(change.replica)) return undefined;
       const announced = withLeaver(raft.configuration, change.replica);
       if (announced !== undefined) {
-        raft.proposeConfiguration(announced);
+        if (isLost || nowMs >= this.replacingUntilMs) raft.proposeConfiguration(announced);
         return undefined;
       }
     }
     // Wait for the shards to release the node. One in which it is one of two voters would never commit again (rule R6).
-    if (change.type === "remove" && !services.mayLeave(change.replica, change.isLost === true)) return undefined;
+    if (change.type === "remove" && !services.mayLeave(change.replica, isLost)) return undefined;
     if (change.type === "remove" && change.replica === self && this.givesWay(work)) return undefined;
     if (raft.proposeConfiguration(next.configuration) === "accepted") work.proposed = true;
     return undefined;

@@ -34,6 +34,19 @@ function remove(nodes: FakeNodes, replica: number): MembershipResult[] {
   return ends;
 }
 
+/** The removal of a running node, whose shard waits for a node that is down. */
+function stuckRemoval() {
+  const nodes = cluster(4, 1, 12_000);
+  const leaders = [leaderOf(nodes, 0), leaderOf(nodes, 1)];
+  const down = [1, 2, 3, 4].find((id) => !leaders.includes(id)) ?? 0;
+  const running = configurationOf(nodes, 1).voters.find((id) => id !== down && id !== leaders[0]) ?? 0;
+  nodes.isolate(down);
+  remove(nodes, running);
+  nodes.pass(3_000);
+  expect(configurationOf(nodes, 0).facts?.leaving).toEqual([running]);
+  return { nodes, running, down };
+}
+
 describe("a node that is being removed", () => {
   // Rule R6.
   test("is marked as leaving, then leaves every shard, and then the cluster (R6)", () => {
@@ -129,14 +142,7 @@ describe("a node that is being removed", () => {
 
   // Rule R6.
   test("lets the removal of a node that is down go first, because its shards wait for that node", () => {
-    const nodes = cluster(4, 1, 12_000);
-    const leaders = [leaderOf(nodes, 0), leaderOf(nodes, 1)];
-    const down = [1, 2, 3, 4].find((id) => !leaders.includes(id)) ?? 0;
-    const running = configurationOf(nodes, 1).voters.find((id) => id !== down && id !== leaders[0]) ?? 0;
-    nodes.isolate(down);
-    remove(nodes, running);
-    nodes.pass(3_000);
-    expect(configurationOf(nodes, 0).facts?.leaving).toEqual([running]);
+    const { nodes, running, down } = stuckRemoval();
     // Both operators repeat their requests, as `cluster remove --wait` does.
     for (let round = 0; round < 10; round++) {
       for (const replica of [running, down]) remove(nodes, replica);
@@ -144,6 +150,25 @@ describe("a node that is being removed", () => {
     }
     const staying = [1, 2, 3, 4].filter((id) => id !== running && id !== down);
     expect([0, 1].map((group) => configurationOf(nodes, group).voters)).toEqual([staying, staying]);
+  });
+
+  // Rule R6.
+  test("keeps its shards until the replacement of a node that is down has joined", () => {
+    const { nodes, running, down } = stuckRemoval();
+    const leader = nodes.node(leaderOf(nodes, 0));
+    const ends: MembershipResult[] = [];
+    leader.host.changeMembers({ type: "remove", replica: down, isLost: true }, leader.nowMs, (end) => ends.push(end));
+    while (ends.length === 0) nodes.pass(10);
+    // The replacement becomes replica 5, and is not running yet.
+    for (const { network } of nodes.nodes) network.disconnected.add(5);
+    const node = { ...nodeFactsOf(down), incarnation: 0 };
+    leader.host.changeMembers({ type: "add", node }, leader.nowMs, (end) => ends.push(end));
+    for (let round = 0; round < 10; round++) {
+      remove(nodes, running);
+      nodes.pass(1_000);
+      expect(configurationOf(nodes, 1).voters).toContain(running);
+    }
+    expect(ends.map(({ type }) => type)).toEqual(["done", "done"]);
   });
 
   // Rule R6.

@@ -1,5 +1,6 @@
 import { ByteReader, ByteWriter, DecodeError, demand } from "./bytes.ts";
-import { BlockReader, readBlock, type Steps } from "./snapshot-blocks.ts";
+import { BlockReader, readBlock } from "./snapshot-blocks.ts";
+import type { Steps } from "./steps.ts";
 
 /** The header of snapshot content: an 8-byte magic followed by the format version as a little-endian u32. */
 export interface SnapshotFormat {

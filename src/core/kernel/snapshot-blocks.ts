@@ -1,5 +1,6 @@
 import { ByteReader, ByteWriter, demand } from "./bytes.ts";
 import { limits } from "./limits.ts";
+import type { Steps } from "./steps.ts";
 
 /**
  * Snapshot content is a sequence of blocks. Each has a 4-byte length and whole *elements*, such as a session, a hold or
@@ -13,8 +14,6 @@ const FULL_BYTES = limits.maxSnapshotChunkBytes / 4;
 export type Pieces<Piece = Uint8Array> = Generator<Piece, void>;
 /** Writes a part of a state once, as it was when this function was made. Entries may be applied meanwhile. */
 export type Frozen<Piece = Uint8Array> = (out: BlockWriter) => Pieces<Piece>;
-/** A decoder that yields when it needs the next block. */
-export type Steps<Value = void> = Generator<undefined, Value>;
 
 /** Collects elements into blocks. Before each element: `if (out.isFull) yield out.take();` */
 export class BlockWriter {

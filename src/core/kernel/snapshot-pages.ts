@@ -2,7 +2,8 @@ import { assert } from "./assert.ts";
 import { demand } from "./bytes.ts";
 import { crc32c } from "./crc32c.ts";
 import { limits } from "./limits.ts";
-import { BLOCK_LENGTH_BYTES, type BlockReader, type Pieces, type Steps } from "./snapshot-blocks.ts";
+import { BLOCK_LENGTH_BYTES, type BlockReader, type Pieces } from "./snapshot-blocks.ts";
+import type { Steps } from "./steps.ts";
 
 /**
  * An immutable part of a state. Its id is never reused and is equal on all replicas. A page is encoded in its own

@@ -1,5 +1,8 @@
-/** Work that can pause between steps to let other work on the thread run. A step may yield a `Pause` to wait for. */
-export type Steps<Result, Pause = undefined> = Generator<Pause, Result>;
+/**
+ * Work that can pause between steps to let other work on the thread run. A step may yield a `Pause` to wait for.
+ * A snapshot's decoder pauses when it needs the next block.
+ */
+export type Steps<Result = void, Pause = undefined> = Generator<Pause, Result>;
 
 /** Runs all steps without pausing. */
 export function runAtOnce<Result>(steps: Steps<Result>): Result {

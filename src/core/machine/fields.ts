@@ -1,7 +1,8 @@
 import { assert } from "../kernel/assert.ts";
 import { type ByteReader, type ByteWriter, demand, readFlag } from "../kernel/bytes.ts";
 import { limits } from "../kernel/limits.ts";
-import type { BlockReader, BlockWriter, Pieces, Steps } from "../kernel/snapshot-blocks.ts";
+import type { BlockReader, BlockWriter, Pieces } from "../kernel/snapshot-blocks.ts";
+import type { Steps } from "../kernel/steps.ts";
 import { readText, writeText } from "./codec.ts";
 import { unrolled } from "./unrolled.ts";
 

@@ -1,6 +1,7 @@
 import { encodeHead, type SnapshotFormat } from "../kernel/block-restoration.ts";
 import { type ByteReader, demand } from "../kernel/bytes.ts";
-import { type BlockReader, BlockWriter, type Frozen, type Pieces, type Steps } from "../kernel/snapshot-blocks.ts";
+import { type BlockReader, BlockWriter, type Frozen, type Pieces } from "../kernel/snapshot-blocks.ts";
+import type { Steps } from "../kernel/steps.ts";
 import { IngressRecord } from "./deduplication.ts";
 import type { IngressOf, MachineState, MachineTypes, ResultOf } from "./state.ts";
 

@@ -1,4 +1,5 @@
 import { join } from "node:path";
+import type { Logger } from "../../core/kernel/logger.ts";
 import { systemClock as timers } from "../../library/client/clock.ts";
 import type { Engine } from "../engine/engine.ts";
 import { watchValidators } from "../engine/ledger/announced-validators.ts";
@@ -15,7 +16,7 @@ import type { Adversaries } from "./ledger/ledger-service.ts";
 import { openPastLedgers } from "./ledger/open-past-ledgers.ts";
 import { openValidator } from "./ledger/open-validator.ts";
 import { succeedLedger } from "./ledger/succession.ts";
-import type { Logger, OnClose, Reloaded, RunningNode } from "./running-node.ts";
+import type { OnClose, Reloaded, RunningNode } from "./running-node.ts";
 import { ServingNode, type ServingPorts } from "./assembly/serving-node.ts";
 import { ClusterBootstrap } from "./startup/cluster-bootstrap.ts";
 import { NodeFiles } from "./startup/node-files.ts";

@@ -1,4 +1,5 @@
 import type { HostPort } from "../../api/text/addresses.ts";
+import type { Logger } from "../../core/kernel/logger.ts";
 import type { NodeConfiguration } from "./configuration.ts";
 
 /** The result of a reload, as names of settings. */
@@ -27,14 +28,6 @@ export interface RunningNode {
 
 /** Registers a cleanup function. A stopping node calls them in reverse order. */
 export type OnClose = (close: () => void | Promise<void>) => void;
-
-/** The subset of pino's logger that a node uses. */
-export interface Logger {
-  debug(fields: object, message: string): void;
-  info(fields: object, message: string): void;
-  warn(fields: object, message: string): void;
-  error(fields: object, message: string): void;
-}
 
 /**
  * Starts a node. The caller handles signals and the exit code.

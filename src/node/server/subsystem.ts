@@ -1,3 +1,4 @@
+import type { Logger } from "../../core/kernel/logger.ts";
 import type { Clock } from "../../library/client/clock.ts";
 import type { LoanMark } from "../engine/cache/cache-host.ts";
 import type { Engine } from "../engine/engine.ts";
@@ -18,7 +19,6 @@ import type { PastLedgers } from "./ledger/past-ledgers.ts";
 import type { DialMember } from "./outgoing/http-request.ts";
 import type { Endpoints } from "./push/endpoints.ts";
 import type { QueueBackend } from "./queues/backend.ts";
-import type { Logger } from "./running-node.ts";
 import type { HttpStatistics } from "./telemetry/http-statistics.ts";
 import type { SubsystemMetrics } from "./telemetry/metrics.ts";
 import type { Tracer } from "./telemetry/tracing/trace.ts";

@@ -1,5 +1,6 @@
 import { afterEach } from "bun:test";
 import type { HostPort } from "../../../src/api/text/addresses.ts";
+import type { Logger } from "../../../src/core/kernel/logger.ts";
 import type { PeerEvents } from "../../../src/node/engine/ports.ts";
 import { FrameDecoder, type FrameType, frameTypes, writeFrame } from "../../../src/node/io/peer/frames.ts";
 import { encodeGreeting, type Greeting } from "../../../src/node/io/peer/handshake.ts";
@@ -7,7 +8,6 @@ import { TcpPeerNetwork } from "../../../src/node/io/peer/network.ts";
 import type {
   PeerBounds,
   PeerIdentity,
-  PeerLogger,
   PeerTimings,
   PeerTls,
   RefusalCode,
@@ -149,7 +149,7 @@ export class TestNode {
     return this;
   }
 
-  private get logger(): PeerLogger {
+  private get logger(): Logger {
     const log = (_fields: object, message: string): number => this.logged.push(message);
     const warn = (fields: object, message: string): void => {
       log(fields, message);

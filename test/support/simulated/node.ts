@@ -1,4 +1,5 @@
 import { createApp } from "../../../routes/app.ts";
+import type { Logger } from "../../../src/core/kernel/logger.ts";
 import { systemClock as timers } from "../../../src/library/client/clock.ts";
 import { SnapshotQueue } from "../../../src/node/engine/snapshots/snapshot-queue.ts";
 import { SyncTimes } from "../../../src/node/engine/sync-times.ts";
@@ -19,7 +20,7 @@ import {
 } from "../../../src/node/server/configuration.ts";
 import { startHttpServer } from "../../../src/node/server/http-server.ts";
 import { AllowedTargets } from "../../../src/node/server/push/allowed-targets.ts";
-import type { Logger, OnClose, RunningNode } from "../../../src/node/server/running-node.ts";
+import type { OnClose, RunningNode } from "../../../src/node/server/running-node.ts";
 import { ServingNode, type ServingPorts } from "../../../src/node/server/assembly/serving-node.ts";
 import { NEW_CLUSTER_SHARDS } from "../../../src/node/server/startup/cluster-bootstrap.ts";
 import { StartProgress } from "../../../src/node/server/startup/start-progress.ts";

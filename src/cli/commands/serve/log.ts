@@ -1,5 +1,5 @@
 import { pino } from "pino";
-import type { Logger } from "../../../node/server/running-node.ts";
+import type { Logger } from "../../../core/kernel/logger.ts";
 import type { LogFormat, LogLevel } from "../../../node/settings/definitions.ts";
 
 export interface AdjustableLogger extends Logger {

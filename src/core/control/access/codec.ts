@@ -1,15 +1,9 @@
 import { demand } from "../../kernel/bytes.ts";
 import { CONTINUITY_LEVEL } from "../../kernel/feature-level.ts";
 import { limits } from "../../kernel/limits.ts";
+import type { Steps } from "../../kernel/steps.ts";
 import { ROLES } from "../roles.ts";
-import {
-  type BlockReader,
-  type BlockWriter,
-  type Pieces,
-  readList,
-  type Steps,
-  writeList,
-} from "../../kernel/snapshot-blocks.ts";
+import { type BlockReader, type BlockWriter, type Pieces, readList, writeList } from "../../kernel/snapshot-blocks.ts";
 import { checked, type Field, list, oneOf, positive, struct, text, upTo, varint } from "../../machine/fields.ts";
 import { union, variant } from "../../machine/variants.ts";
 import type { AccessChange, AccessTable, AccessToken } from "./table.ts";

@@ -1,7 +1,8 @@
 import { ByteWriter } from "../../kernel/bytes.ts";
 import { LEVEL_0_4 } from "../../kernel/feature-level.ts";
-import type { BlockReader, Frozen, Steps } from "../../kernel/snapshot-blocks.ts";
+import type { BlockReader, Frozen } from "../../kernel/snapshot-blocks.ts";
 import type { SnapshotPiece } from "../../kernel/snapshot-pages.ts";
+import type { Steps } from "../../kernel/steps.ts";
 import type { Field } from "../../machine/fields.ts";
 import { readCounter } from "../../machine/snapshot.ts";
 import type { StoreHost } from "./host.ts";

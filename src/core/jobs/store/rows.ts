@@ -1,8 +1,9 @@
 import { assert } from "../../kernel/assert.ts";
 import { ByteReader, ByteWriter, demand } from "../../kernel/bytes.ts";
 import { hashNumber, hashText } from "../../kernel/hash-table.ts";
-import type { BlockReader, Frozen, Steps } from "../../kernel/snapshot-blocks.ts";
+import type { BlockReader, Frozen } from "../../kernel/snapshot-blocks.ts";
 import type { SnapshotPiece } from "../../kernel/snapshot-pages.ts";
+import type { Steps } from "../../kernel/steps.ts";
 import type { Field } from "../../machine/fields.ts";
 import { readCounter } from "../../machine/snapshot.ts";
 import type { StoreHost } from "./host.ts";

@@ -1,5 +1,6 @@
-import type { BlockReader, Frozen, Steps } from "../../kernel/snapshot-blocks.ts";
+import type { BlockReader, Frozen } from "../../kernel/snapshot-blocks.ts";
 import type { SnapshotPiece } from "../../kernel/snapshot-pages.ts";
+import type { Steps } from "../../kernel/steps.ts";
 import { readUpTo } from "../../machine/codec.ts";
 import type { Field } from "../../machine/fields.ts";
 import { Events } from "./events.ts";

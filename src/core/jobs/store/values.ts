@@ -7,10 +7,10 @@ import {
   type BlockWriter,
   type Pieces,
   readBytes,
-  type Steps,
   writeBytes,
 } from "../../kernel/snapshot-blocks.ts";
 import { readPageContent, type SnapshotPiece } from "../../kernel/snapshot-pages.ts";
+import type { Steps } from "../../kernel/steps.ts";
 import { FloatColumn, IntColumn } from "./columns.ts";
 import type { StoreHost } from "./host.ts";
 import type { Slot, RowSlots } from "./slots.ts";

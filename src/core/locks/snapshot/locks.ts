@@ -1,6 +1,7 @@
 import { type ByteReader, type ByteWriter, DecodeError, demand } from "../../kernel/bytes.ts";
 import { limits } from "../../kernel/limits.ts";
-import type { BlockReader, BlockWriter, Pieces, Steps } from "../../kernel/snapshot-blocks.ts";
+import type { BlockReader, BlockWriter, Pieces } from "../../kernel/snapshot-blocks.ts";
+import type { Steps } from "../../kernel/steps.ts";
 import { readName, readText } from "../../machine/codec.ts";
 import { Hold, type Lock } from "../records.ts";
 import type { LockState } from "../state.ts";

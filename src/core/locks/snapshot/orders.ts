@@ -1,13 +1,7 @@
 import { unreachable } from "../../kernel/assert.ts";
 import { demand, readFlag } from "../../kernel/bytes.ts";
-import {
-  type BlockReader,
-  type BlockWriter,
-  type Pieces,
-  readList,
-  type Steps,
-  writeList,
-} from "../../kernel/snapshot-blocks.ts";
+import { type BlockReader, type BlockWriter, type Pieces, readList, writeList } from "../../kernel/snapshot-blocks.ts";
+import type { Steps } from "../../kernel/steps.ts";
 import type { Claimant, Wait } from "../records.ts";
 import type { LockState } from "../state.ts";
 import { allPositions } from "../views.ts";

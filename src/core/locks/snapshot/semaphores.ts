@@ -1,6 +1,7 @@
 import { type ByteReader, type ByteWriter, demand } from "../../kernel/bytes.ts";
 import { limits } from "../../kernel/limits.ts";
-import type { BlockReader, BlockWriter, Pieces, Steps } from "../../kernel/snapshot-blocks.ts";
+import type { BlockReader, BlockWriter, Pieces } from "../../kernel/snapshot-blocks.ts";
+import type { Steps } from "../../kernel/steps.ts";
 import { readName } from "../../machine/codec.ts";
 import { PermitHold, type Semaphore } from "../semaphores.ts";
 import type { LockState } from "../state.ts";

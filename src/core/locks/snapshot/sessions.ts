@@ -1,5 +1,6 @@
 import { type ByteReader, type ByteWriter, DecodeError, demand } from "../../kernel/bytes.ts";
-import type { BlockReader, BlockWriter, Pieces, Steps } from "../../kernel/snapshot-blocks.ts";
+import type { BlockReader, BlockWriter, Pieces } from "../../kernel/snapshot-blocks.ts";
+import type { Steps } from "../../kernel/steps.ts";
 import { readCounter } from "../../machine/snapshot.ts";
 import { id as idField } from "../fields.ts";
 import type { Claimant } from "../records.ts";

@@ -1,5 +1,6 @@
 import { demand } from "../../kernel/bytes.ts";
-import type { BlockReader, BlockWriter, Pieces, Steps } from "../../kernel/snapshot-blocks.ts";
+import type { BlockReader, BlockWriter, Pieces } from "../../kernel/snapshot-blocks.ts";
+import type { Steps } from "../../kernel/steps.ts";
 import { readName } from "../../machine/codec.ts";
 import type { StoredForm } from "../../machine/fields.ts";
 import type { LockIngress } from "../records.ts";

@@ -1,13 +1,7 @@
 import { type ByteReader, type ByteWriter, DecodeError, demand, readFlag } from "../../kernel/bytes.ts";
 import { limits } from "../../kernel/limits.ts";
-import {
-  type BlockReader,
-  type BlockWriter,
-  type Pieces,
-  readList,
-  type Steps,
-  writeList,
-} from "../../kernel/snapshot-blocks.ts";
+import { type BlockReader, type BlockWriter, type Pieces, readList, writeList } from "../../kernel/snapshot-blocks.ts";
+import type { Steps } from "../../kernel/steps.ts";
 import { readName, readText } from "../../machine/codec.ts";
 import { enterQueue, enterSemaphore } from "../operations.ts";
 import {

@@ -5,9 +5,9 @@ import {
   type BlockWriter,
   type Pieces,
   readBytes,
-  type Steps,
   writeBytes,
 } from "../../kernel/snapshot-blocks.ts";
+import type { Steps } from "../../kernel/steps.ts";
 import { readText, readUpTo, writeOptional } from "../../machine/codec.ts";
 import { makePurgeable } from "../dedupe.ts";
 import { MAX_NONCE, schedule as scheduleField, visibility } from "../fields.ts";

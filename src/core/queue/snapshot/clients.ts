@@ -1,5 +1,6 @@
 import { type ByteReader, type ByteWriter, demand, readPositive } from "../../kernel/bytes.ts";
-import type { BlockReader, BlockWriter, Pieces, Steps } from "../../kernel/snapshot-blocks.ts";
+import type { BlockReader, BlockWriter, Pieces } from "../../kernel/snapshot-blocks.ts";
+import type { Steps } from "../../kernel/steps.ts";
 import { readUpTo } from "../../machine/codec.ts";
 import { optional } from "../../machine/fields.ts";
 import { workerReport } from "../fields.ts";

@@ -1,8 +1,9 @@
 import { demand } from "../../kernel/bytes.ts";
 import { CORRECTIONS_LEVEL } from "../../kernel/feature-level.ts";
 import { limits } from "../../kernel/limits.ts";
-import type { BlockReader, BlockWriter, Pieces, Steps } from "../../kernel/snapshot-blocks.ts";
+import type { BlockReader, BlockWriter, Pieces } from "../../kernel/snapshot-blocks.ts";
 import type { SnapshotPiece } from "../../kernel/snapshot-pages.ts";
+import type { Steps } from "../../kernel/steps.ts";
 import { readText, readUpTo } from "../../machine/codec.ts";
 import type { SnapshotCodec } from "../../machine/snapshot.ts";
 import { queueBounds } from "../bounds.ts";

@@ -5,10 +5,10 @@ import {
   type BlockWriter,
   type Pieces,
   readBytes,
-  type Steps,
   writeBytes,
 } from "../../kernel/snapshot-blocks.ts";
 import type { SnapshotPiece } from "../../kernel/snapshot-pages.ts";
+import type { Steps } from "../../kernel/steps.ts";
 import { readText, readUpTo } from "../../machine/codec.ts";
 import { attributes } from "../attributes.ts";
 import { PagedBody } from "../bodies.ts";

@@ -1,13 +1,8 @@
 import { demand, readPositive } from "../../kernel/bytes.ts";
 import { limits } from "../../kernel/limits.ts";
-import {
-  type BlockReader,
-  type BlockWriter,
-  type Pieces,
-  readBytes,
-  type Steps,
-} from "../../kernel/snapshot-blocks.ts";
+import { type BlockReader, type BlockWriter, type Pieces, readBytes } from "../../kernel/snapshot-blocks.ts";
 import { readPageContent, type SnapshotPiece } from "../../kernel/snapshot-pages.ts";
+import type { Steps } from "../../kernel/steps.ts";
 import { readUpTo } from "../../machine/codec.ts";
 import { BodyPage } from "../bodies.ts";
 import type { PagedList } from "../paged-list.ts";

@@ -1,6 +1,7 @@
 import { demand } from "../../kernel/bytes.ts";
 import { limits } from "../../kernel/limits.ts";
-import type { BlockReader, BlockWriter, Pieces, Steps } from "../../kernel/snapshot-blocks.ts";
+import type { BlockReader, BlockWriter, Pieces } from "../../kernel/snapshot-blocks.ts";
+import type { Steps } from "../../kernel/steps.ts";
 import { list, optional, positive, storedForm, struct } from "../../machine/fields.ts";
 import { storedPush } from "../push-fields.ts";
 import type { Queue } from "../queue.ts";

@@ -1,5 +1,6 @@
 import { demand } from "../../kernel/bytes.ts";
-import type { BlockReader, BlockWriter, Pieces, Steps } from "../../kernel/snapshot-blocks.ts";
+import type { BlockReader, BlockWriter, Pieces } from "../../kernel/snapshot-blocks.ts";
+import type { Steps } from "../../kernel/steps.ts";
 import { list, optional, storedForm, struct, varint } from "../../machine/fields.ts";
 import { storedRecord } from "../fields.ts";
 import type { Queue } from "../queue.ts";

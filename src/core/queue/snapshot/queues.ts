@@ -1,7 +1,8 @@
 import { type ByteReader, type ByteWriter, demand, readFlag, readPositive } from "../../kernel/bytes.ts";
 import { limits } from "../../kernel/limits.ts";
-import type { BlockReader, BlockWriter, Pieces, Steps } from "../../kernel/snapshot-blocks.ts";
+import type { BlockReader, BlockWriter, Pieces } from "../../kernel/snapshot-blocks.ts";
 import type { SnapshotPiece } from "../../kernel/snapshot-pages.ts";
+import type { Steps } from "../../kernel/steps.ts";
 import { readName, readText, readUpTo, writeOptional } from "../../machine/codec.ts";
 import { assignDelivery, isMoving } from "../messages.ts";
 import { COUNTERS, Queue } from "../queue.ts";

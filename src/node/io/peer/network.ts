@@ -1,3 +1,4 @@
+import type { Logger } from "../../../core/kernel/logger.ts";
 import type { Members } from "../../engine/consensus/members.ts";
 import type { PeerEvents, PeerNetwork, Random } from "../../engine/ports.ts";
 import { type HostPort, isSameAddress, isWildcard } from "../../../api/text/addresses.ts";
@@ -15,7 +16,6 @@ import {
   type PeerContext,
   type PeerHost,
   type PeerIdentity,
-  type PeerLogger,
   type PeerMember,
   type PeerStatistics,
   peerTimings,
@@ -41,7 +41,7 @@ export interface TcpPeerNetworkOptions {
   readonly random: Random;
   /** Defaults to the system resolver. */
   readonly resolve?: ResolveName;
-  readonly logger: PeerLogger;
+  readonly logger: Logger;
   readonly timings?: Partial<PeerTimings> | undefined;
   readonly bounds?: Partial<PeerBounds> | undefined;
 }

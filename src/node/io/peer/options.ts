@@ -1,5 +1,6 @@
 import type { X509Certificate } from "node:crypto";
 import type { HostPort } from "../../../api/text/addresses.ts";
+import type { Logger } from "../../../core/kernel/logger.ts";
 import type { Random } from "../../engine/ports.ts";
 import { limits } from "../../../core/kernel/limits.ts";
 import type { ReplicaId } from "../../../core/raft/types.ts";
@@ -130,14 +131,6 @@ export interface PeerHost {
   onSettingDigests?(nodeId: string, digests: string | undefined): void;
 }
 
-/** The part of pino's logger that is used here. */
-export interface PeerLogger {
-  debug(fields: object, message: string): void;
-  info(fields: object, message: string): void;
-  warn(fields: object, message: string): void;
-  error(fields: object, message: string): void;
-}
-
 export interface PeerTimings {
   readonly dialTimeoutMs: number;
   /** Replaces `dialTimeoutMs` for the first dial of a round if the peer was seen at another address. */
@@ -212,7 +205,7 @@ export interface PeerContext {
   readonly self: () => PeerIdentity;
   readonly random: Random;
   readonly resolve: ResolveName;
-  readonly logger: PeerLogger;
+  readonly logger: Logger;
   readonly timings: PeerTimings;
   readonly bounds: PeerBounds;
   readonly statistics: PeerStatistics;

@@ -1,6 +1,7 @@
+import type { Logger } from "../../../core/kernel/logger.ts";
 import { nodeLimits } from "../../limits.ts";
 import type { Refusal } from "./handshake.ts";
-import type { PeerLogger, PeerStatistics, RefusalReason } from "./options.ts";
+import type { PeerStatistics, RefusalReason } from "./options.ts";
 
 /** Why this node refused a connection. */
 export interface PeerFault {
@@ -23,7 +24,7 @@ export class RefusalLog {
   private readonly pauses = new Map<string, Pause>();
 
   constructor(
-    private readonly logger: Pick<PeerLogger, "warn">,
+    private readonly logger: Pick<Logger, "warn">,
     private readonly statistics: PeerStatistics,
     private readonly nowMs: () => number = () => performance.now(),
   ) {}

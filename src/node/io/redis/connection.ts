@@ -1,8 +1,8 @@
 import { Redis } from "ioredis";
 import { formatHostPort, type HostPort } from "../../../api/text/addresses.ts";
+import type { Logger } from "../../../core/kernel/logger.ts";
 import { asError, messageOf } from "../../../core/kernel/thrown.ts";
 import { nodeLimits } from "../../limits.ts";
-import type { PeerLogger } from "../peer/options.ts";
 import { optionsFor, type RedisAddress } from "./address.ts";
 import type { DeploymentMemory } from "./deployment.ts";
 import { isForbidden, RedisError, type RedisFailure, toRedisError, unreachable, withRemedy } from "./failures.ts";
@@ -16,7 +16,7 @@ export interface RedisOptions {
   readonly address: RedisAddress;
   /** The name shown in `CLIENT LIST`. */
   readonly name: string;
-  readonly log: PeerLogger;
+  readonly log: Logger;
   readonly timings?: Partial<RedisTimings>;
   /** What is stored there. It selects the required permissions and appears in messages. */
   readonly keeps: RedisUse;

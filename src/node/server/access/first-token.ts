@@ -2,13 +2,13 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
 import { TokenId } from "../../../api/tokens.ts";
+import type { Logger } from "../../../core/kernel/logger.ts";
 import { StartError } from "../../../core/kernel/start-error.ts";
 import { MAX_TIME_MS } from "../../../core/control/access/codec.ts";
 import type { AccessToken } from "../../../core/control/access/table.ts";
 import { TextError } from "../../../api/text/decode.ts";
 import { isPresent, readFileWithin } from "../../../api/text/read-file.ts";
 import { ACCESS_FILE, MAX_KEY_FILE_BYTES, type SecurityConfiguration } from "../configuration.ts";
-import type { Logger } from "../running-node.ts";
 import { adminToken, generateToken } from "./secret.ts";
 
 export const TOKEN_FILE = "admin.token";

@@ -9,11 +9,11 @@ import {
   isVoided,
 } from "../../../core/control/access/table.ts";
 import type { ControlMachine } from "../../../core/control/control-machine.ts";
+import type { Logger } from "../../../core/kernel/logger.ts";
 import { nodeLimits } from "../../limits.ts";
 import { type ControlGroup, GroupError } from "../cluster/control-group.ts";
 import { expectResult } from "../locks/replies.ts";
 import { sleep } from "../promises.ts";
-import type { Logger } from "../running-node.ts";
 import { Rights } from "./rights.ts";
 import { loadTokens, type SavedTokens, saveTokens } from "./saved-tokens.ts";
 import { generateToken } from "./secret.ts";

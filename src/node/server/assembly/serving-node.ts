@@ -1,3 +1,4 @@
+import type { Logger } from "../../../core/kernel/logger.ts";
 import { asError } from "../../../core/kernel/thrown.ts";
 import type { EngineEvents } from "../../engine/engine-host.ts";
 import { systemClock } from "../../io/clocks.ts";
@@ -24,7 +25,6 @@ import type { Run } from "../dispatch/handler.ts";
 import { createRun } from "../dispatch/run.ts";
 import { endWaits } from "../dispatch/waits.ts";
 import type { HttpServer } from "../http-server.ts";
-import type { Logger } from "../running-node.ts";
 import { openSqs, type SqsParts } from "../sqs/open.ts";
 import type { StartProgress } from "../startup/start-progress.ts";
 import { runWithPauses } from "../startup/starting.ts";

@@ -3,13 +3,13 @@
  * is its validator key, so no other client or node can forge one.
  */
 import { z } from "zod";
+import type { Logger } from "../../../core/kernel/logger.ts";
 import { ed25519Signer } from "../../io/crypto/ed25519.ts";
 import { keyOf, setOfBatch } from "../../../core/ledger/validator-sets.ts";
 import { requestBytes } from "../../../core/pbft/statement.ts";
 import type { LedgerGenesis } from "../ledger/genesis.ts";
 import type { LedgerService } from "../ledger/ledger-service.ts";
 import { type LogSource, NotProvenError, TextVerifier } from "../ledger/verify-text.ts";
-import type { Logger } from "../running-node.ts";
 import { Head } from "./line.ts";
 
 const Anchor = z.object({ audit: Head });

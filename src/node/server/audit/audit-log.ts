@@ -1,8 +1,8 @@
 import { existsSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import type { Logger } from "../../../core/kernel/logger.ts";
 import { nodeLimits } from "../../limits.ts";
 import type { AccessObserver, AdministrativeAct, Denial } from "../access/observer.ts";
-import type { Logger } from "../running-node.ts";
 import { actEvent, DenialSums } from "./events.ts";
 import { UNWRITTEN_MARK } from "./files.ts";
 import type { AuditSigner } from "./keys.ts";

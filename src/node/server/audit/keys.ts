@@ -1,12 +1,12 @@
 /** The keys that sign an audit log, and the files outside the data directory that vouch for them. */
 import { createPrivateKey, sign, verify, X509Certificate } from "node:crypto";
+import type { Logger } from "../../../core/kernel/logger.ts";
 import { certifiedNode, issuerAmong } from "../../io/crypto/certificates.ts";
 import { Ed25519Checker, type Ed25519KeyPair, ed25519Signer } from "../../io/crypto/ed25519.ts";
 import { StartError } from "../../../core/kernel/start-error.ts";
 import { keyOf } from "../../../core/ledger/validator-sets.ts";
 import type { NodeConfiguration } from "../configuration.ts";
 import { type LedgerGenesis, predecessorsOf } from "../ledger/genesis.ts";
-import type { Logger } from "../running-node.ts";
 import { readNodeCertificate } from "../tls/node-certificate.ts";
 import { type AuditKey, type AuditLine, signedBytes } from "./line.ts";
 

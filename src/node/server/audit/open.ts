@@ -1,9 +1,9 @@
 import { join } from "node:path";
+import type { Logger } from "../../../core/kernel/logger.ts";
 import { systemClock } from "../../io/clocks.ts";
 import type { AccessGate } from "../access/gate.ts";
 import type { NodeConfiguration } from "../configuration.ts";
 import type { LedgerService } from "../ledger/ledger-service.ts";
-import type { Logger } from "../running-node.ts";
 import { Anchors } from "./anchors.ts";
 import { AuditLog } from "./audit-log.ts";
 import { AUDIT_FOLDER } from "./files.ts";

@@ -2,6 +2,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { ApiError } from "../../../api/errors.ts";
+import type { Logger } from "../../../core/kernel/logger.ts";
 import { errorCode } from "../../../core/kernel/thrown.ts";
 import type { Archive } from "../../engine/ledger/archive.ts";
 import { encodeCertificate } from "../../engine/ledger/batch-record.ts";
@@ -14,7 +15,6 @@ import { fileName, fileNumbers } from "../audit/files.ts";
 import type { LedgerGenesis } from "../ledger/genesis.ts";
 import { encodeLoggedBatch } from "../ledger/ledger-copy.ts";
 import type { PastLedgers } from "../ledger/past-ledgers.ts";
-import type { Logger } from "../running-node.ts";
 
 const POLL_MS = 10;
 

@@ -1,6 +1,7 @@
 import { ApiError } from "../../../api/errors.ts";
 import { ByteWriter } from "../../../core/kernel/bytes.ts";
 import { limits } from "../../../core/kernel/limits.ts";
+import type { Logger } from "../../../core/kernel/logger.ts";
 import { messageOf } from "../../../core/kernel/thrown.ts";
 import type { GroupId, ReplicaId, Snapshot } from "../../../core/raft/types.ts";
 import {
@@ -13,7 +14,6 @@ import {
 import { apiErrorOf, GroupError } from "../cluster/control-group.ts";
 import { MemberError } from "../cluster/member-requests.ts";
 import { type DialMember, dialPlainly } from "../outgoing/http-request.ts";
-import type { Logger } from "../running-node.ts";
 import { version } from "../version.ts";
 import { NO_MOMENT } from "./backup-caveats.ts";
 import type { PartSources } from "./part-sources.ts";

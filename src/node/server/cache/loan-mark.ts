@@ -1,8 +1,8 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
+import type { Logger } from "../../../core/kernel/logger.ts";
 import type { LoanMark } from "../../engine/cache/cache-host.ts";
 import { writeFileDurably } from "../../io/disk/durable-file.ts";
-import type { Logger } from "../running-node.ts";
 
 const FILE = "has-lent";
 

@@ -1,3 +1,4 @@
+import type { Logger } from "../../../core/kernel/logger.ts";
 import { messageOf } from "../../../core/kernel/thrown.ts";
 import type { CacheStore } from "../../engine/cache/cache-store.ts";
 import { FileOrigin } from "../../io/origins/file-origin.ts";
@@ -7,7 +8,6 @@ import { RedisRouter } from "../../io/redis/router.ts";
 import { LOAD_MS } from "./backing.ts";
 import type { CacheConfiguration } from "../configuration.ts";
 import type { RedisAccess } from "../startup/redis-access.ts";
-import type { Logger } from "../running-node.ts";
 
 export interface OpenStore {
   readonly store: CacheStore;

@@ -1,4 +1,4 @@
-import type { Logger } from "../running-node.ts";
+import type { Logger } from "../../../core/kernel/logger.ts";
 
 const CHECK_MS = 1_000;
 

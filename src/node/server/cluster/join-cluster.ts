@@ -2,6 +2,7 @@ import type { z } from "zod";
 import { clusterStatus } from "../../../api/cluster.ts";
 import { addNode } from "../../../api/members.ts";
 import { parseReply } from "../../../api/parse-reply.ts";
+import type { Logger } from "../../../core/kernel/logger.ts";
 import { sleep, systemClock } from "../../../library/client/clock.ts";
 import { MufakatError } from "../../../library/client/errors.ts";
 import type { Input, OperationName } from "../../../library/client/operations.ts";
@@ -10,7 +11,6 @@ import { StartError } from "../../../core/kernel/start-error.ts";
 import type { Configuration, NodeFacts, ReplicaId } from "../../../core/raft/types.ts";
 import type { Credentials } from "../outgoing/credentials.ts";
 import { callNode } from "../outgoing/node-client.ts";
-import type { Logger } from "../running-node.ts";
 
 /** The result of joining a cluster. */
 export interface Joined {

@@ -1,6 +1,6 @@
+import type { Logger } from "../../../core/kernel/logger.ts";
 import type { FeatureLevels } from "../../engine/consensus/feature-levels.ts";
 import { FIRST_FEATURE_LEVEL } from "../../../core/kernel/feature-level.ts";
-import type { Logger } from "../running-node.ts";
 
 const CHECK_MS = 250;
 

@@ -2,8 +2,8 @@
 import { ApiError } from "../../../api/errors.ts";
 import type { KeyClaim } from "../../../core/control/key-claims.ts";
 import { LEVEL_0_4 } from "../../../core/kernel/feature-level.ts";
+import type { Logger } from "../../../core/kernel/logger.ts";
 import { type ControlGroup, GroupError } from "../cluster/control-group.ts";
-import type { Logger } from "../running-node.ts";
 
 export interface ClaimPorts {
   readonly group: Pick<ControlGroup, "submit" | "readBarrier">;

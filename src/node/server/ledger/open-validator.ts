@@ -1,5 +1,6 @@
 import { existsSync, statSync } from "node:fs";
 import { join } from "node:path";
+import type { Logger } from "../../../core/kernel/logger.ts";
 import type { Engine } from "../../engine/engine.ts";
 import type { Archive } from "../../engine/ledger/archive.ts";
 import { LedgerHost } from "../../engine/ledger/ledger-host.ts";
@@ -14,7 +15,7 @@ import { keyOf, type ValidatorSet } from "../../../core/ledger/validator-sets.ts
 import type { ControlMachine } from "../../../core/control/control-machine.ts";
 import { CONTROL_GROUP } from "../cluster/group-kinds.ts";
 import { clusterId as idOfCluster, firstConfiguration } from "../cluster/membership.ts";
-import type { Logger, OnClose } from "../running-node.ts";
+import type { OnClose } from "../running-node.ts";
 import type { LedgerGenesis, LedgerIdentity } from "./genesis.ts";
 import { OwnKeyClaim } from "./key-claim.ts";
 import { isMarkedUsed, markUsed, USED } from "./key-use.ts";

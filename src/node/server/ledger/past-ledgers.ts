@@ -1,4 +1,5 @@
 /** Serves the ledgers that the present genesis continues, and fetches those that this node lacks from the others. */
+import type { Logger } from "../../../core/kernel/logger.ts";
 import { messageOf } from "../../../core/kernel/thrown.ts";
 import type { Engine } from "../../engine/engine.ts";
 import type { AnnouncedValidators } from "../../engine/ledger/announced-validators.ts";
@@ -15,7 +16,6 @@ import type { PastIdentities } from "../../../core/ledger/past-identities.ts";
 import type { ReplicaId } from "../../../core/raft/types.ts";
 import { isNoRoom } from "../../../core/wal/errors.ts";
 import { nodeLimits } from "../../limits.ts";
-import type { Logger } from "../running-node.ts";
 import { type Cut, type LedgerGenesis, predecessorsOf } from "./genesis.ts";
 import { decodeLoggedBatch, encodeLoggedBatch, LedgerCopy, reachesCut } from "./ledger-copy.ts";
 import { ledgerPath, removeDatabase } from "./ledger-files.ts";

@@ -1,3 +1,4 @@
+import type { Logger } from "../../../core/kernel/logger.ts";
 import type { Clock } from "../../../library/client/clock.ts";
 import { LEVEL_0_5 } from "../../../core/kernel/feature-level.ts";
 import { limits } from "../../../core/kernel/limits.ts";
@@ -9,7 +10,6 @@ import { giveBack, settle } from "../../../core/queue/settle.ts";
 import { idOf, submit } from "../queues/embedded/shard-client.ts";
 import type { HostedShard } from "../queues/embedded/shard-machines.ts";
 import { randomNonce } from "../random-id.ts";
-import type { Logger } from "../running-node.ts";
 import type { Tracer } from "../telemetry/tracing/trace.ts";
 import { Blame } from "./blame.ts";
 import type { Endpoints } from "./endpoints.ts";

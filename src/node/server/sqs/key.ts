@@ -1,11 +1,11 @@
 /** The cluster's SQS key. It lies outside the data directory, so no backup contains it. */
 import { createHmac, randomBytes } from "node:crypto";
 import { writeFileSync } from "node:fs";
+import type { Logger } from "../../../core/kernel/logger.ts";
 import { StartError } from "../../../core/kernel/start-error.ts";
 import { TextError } from "../../../api/text/decode.ts";
 import { isPresent, readFileWithin } from "../../../api/text/read-file.ts";
 import { MAX_KEY_FILE_BYTES, type SecurityConfiguration } from "../configuration.ts";
-import type { Logger } from "../running-node.ts";
 import { checkKeyFileMode } from "../tls/pem-file.ts";
 
 const KEY = /^[0-9a-f]{64}$/;

@@ -1,3 +1,4 @@
+import type { Logger } from "../../../core/kernel/logger.ts";
 import { unwritableDirectory } from "../../io/disk/data-directory.ts";
 import { signerOf } from "../audit/keys.ts";
 import { openCacheStore } from "../cache/open-store.ts";
@@ -6,7 +7,6 @@ import type { NodeConfiguration } from "../configuration.ts";
 import { memoryWarnings } from "../memory/open.ts";
 import { NodeFiles } from "./node-files.ts";
 import { probeStores, type RedisProbes } from "../queues/redis/probe.ts";
-import type { Logger } from "../running-node.ts";
 
 export interface StartCheck {
   readonly plan: StartPlan;

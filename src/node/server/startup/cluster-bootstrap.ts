@@ -1,4 +1,5 @@
 import { resolve } from "node:path";
+import type { Logger } from "../../../core/kernel/logger.ts";
 import { replicaOf } from "../../engine/consensus/members.ts";
 import {
   type DataDirectory,
@@ -25,7 +26,6 @@ import { missingKeys } from "../ledger/open-validator.ts";
 import { checkLedger } from "../ledger/succession.ts";
 import { clusterId, firstConfiguration } from "../cluster/membership.ts";
 import { readMembership } from "../backup/survivor.ts";
-import type { Logger } from "../running-node.ts";
 import { hasNodeData } from "./data-survey.ts";
 
 /** The configuration of a node that has not joined yet. */

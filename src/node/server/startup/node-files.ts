@@ -1,7 +1,8 @@
 import type { AccessToken } from "../../../core/control/access/table.ts";
+import type { Logger } from "../../../core/kernel/logger.ts";
 import { firstTokenOf } from "../access/first-token.ts";
 import type { NodeConfiguration } from "../configuration.ts";
-import type { Logger, Reloaded } from "../running-node.ts";
+import type { Reloaded } from "../running-node.ts";
 import { type SqsKey, sqsKeyOf } from "../sqs/key.ts";
 import { ClientPort } from "../tls/client-port.ts";
 import { DAY_MS } from "../tls/expiry.ts";

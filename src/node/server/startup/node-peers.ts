@@ -1,3 +1,4 @@
+import type { Logger } from "../../../core/kernel/logger.ts";
 import type { PeerEvents } from "../../engine/ports.ts";
 import { systemRandom } from "../../io/crypto/random.ts";
 import { type DataDirectory, explainFailure } from "../../io/disk/data-directory.ts";
@@ -11,7 +12,6 @@ import type { NodeFacts, ReplicaId } from "../../../core/raft/types.ts";
 import type { HostedGroups } from "../cluster/hosted-groups.ts";
 import type { NodeConfiguration } from "../configuration.ts";
 import { StoreAgreement } from "../queues/store-agreement.ts";
-import type { Logger } from "../running-node.ts";
 import { KeyAgreement } from "../sqs/key.ts";
 import { whileRunning } from "../telemetry/logging.ts";
 import { FirstContact } from "./first-contact.ts";

@@ -1,3 +1,4 @@
+import type { Logger } from "../../../core/kernel/logger.ts";
 import { LEDGER_GROUP } from "../../engine/ledger/ledger-host.ts";
 import { type DataDirectory, refuseDirectory } from "../../io/disk/data-directory.ts";
 import { FileVolume } from "../../io/disk/file-volume.ts";
@@ -12,7 +13,6 @@ import { HardStateCopy } from "../../../core/wal/hard-state-copy.ts";
 import type { RepairReport, SegmentedLog } from "../../../core/wal/log.ts";
 import { openLog } from "../../../core/wal/open-log.ts";
 import type { SnapshotStore } from "../../../core/wal/snapshot-store.ts";
-import type { Logger } from "../running-node.ts";
 import { runWithPauses } from "./starting.ts";
 
 export interface NodeLogOptions {

@@ -1,4 +1,5 @@
 /** Opens the outside services that a node's settings name. */
+import type { Logger } from "../../../core/kernel/logger.ts";
 import { systemClock } from "../../io/clocks.ts";
 import { RedisHealth } from "../../io/redis/health.ts";
 import { openCacheStore } from "../cache/open-store.ts";
@@ -6,7 +7,7 @@ import type { NodeConfiguration } from "../configuration.ts";
 import { openRedisQueues } from "../queues/redis/redis-queues.ts";
 import { randomNonce } from "../random-id.ts";
 import { openRedisAccess } from "./redis-access.ts";
-import type { Logger, OnClose } from "../running-node.ts";
+import type { OnClose } from "../running-node.ts";
 import type { NodeContext } from "../subsystem.ts";
 import type { OtlpTracer } from "../telemetry/tracing/otlp-tracer.ts";
 

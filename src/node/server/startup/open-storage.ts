@@ -1,4 +1,5 @@
 /** Loads a data directory: its snapshots, its log and its apply journal. */
+import type { Logger } from "../../../core/kernel/logger.ts";
 import { scanStore, SnapshotStore } from "../../../core/wal/snapshot-store.ts";
 import type { SnapshotPorts } from "../../engine/snapshots/group-snapshots.ts";
 import { SnapshotQueue } from "../../engine/snapshots/snapshot-queue.ts";
@@ -14,7 +15,7 @@ import { SqliteCheckpoints } from "../../io/sqlite/checkpoints.ts";
 import { groupsOf, openCheckpoints } from "../cluster/group-kinds.ts";
 import type { NodeConfiguration } from "../configuration.ts";
 import { budgetBytesOf } from "../memory/limit.ts";
-import type { Logger, OnClose } from "../running-node.ts";
+import type { OnClose } from "../running-node.ts";
 import { WorkerSnapshotMaker } from "../snapshots/worker-snapshot-maker.ts";
 import { commit, version } from "../version.ts";
 import { openNodeLog } from "./open-node-log.ts";

@@ -2,6 +2,7 @@
 import { join } from "node:path";
 import { z } from "zod";
 import { RedisIdentity } from "../../../api/cluster.ts";
+import type { Logger } from "../../../core/kernel/logger.ts";
 import { readFileIfThere, writeFileDurably } from "../../io/disk/durable-file.ts";
 import type { ClientCertificate, RedisAddress } from "../../io/redis/address.ts";
 import { type DeploymentMemory, type KnownDeployment, NO_DEPLOYMENT } from "../../io/redis/deployment.ts";
@@ -11,7 +12,6 @@ import type { NodeConfiguration } from "../configuration.ts";
 import { joinCredentials } from "../outgoing/credentials.ts";
 import { parseRedisUrl } from "../queues/redis/redis-url.ts";
 import { identityView } from "../redis-health.ts";
-import type { Logger } from "../running-node.ts";
 import { FollowedFiles } from "../tls/followed-files.ts";
 import { readOutsideCertificate } from "../tls/outside-certificate.ts";
 

@@ -1,4 +1,4 @@
-import type { Logger } from "../running-node.ts";
+import type { Logger } from "../../../core/kernel/logger.ts";
 
 const REPORT_MS = 2_000;
 /** The catch-up is looked at this often, because it times how long a shard makes no progress. */

@@ -1,3 +1,4 @@
+import type { Logger } from "../../../core/kernel/logger.ts";
 import type { DiskState } from "../../engine/disk-report.ts";
 import type { EngineEvents } from "../../engine/engine-host.ts";
 import type { SnapshotEvent } from "../../engine/snapshots/group-snapshots.ts";
@@ -6,7 +7,6 @@ import { unreachable } from "../../../core/kernel/assert.ts";
 import type { ReplicaId } from "../../../core/raft/types.ts";
 import { CONTROL_GROUP } from "../cluster/group-kinds.ts";
 import type { NodeConfiguration } from "../configuration.ts";
-import type { Logger } from "../running-node.ts";
 import { TurnWarnings } from "./logging.ts";
 
 /** Long turns are normal while the JIT compiler warms up. */

@@ -1,6 +1,6 @@
+import type { Logger } from "../../../core/kernel/logger.ts";
 import type { LongTurn } from "../../engine/turn-watch.ts";
 import { CONTROL_GROUP } from "../cluster/group-kinds.ts";
-import type { Logger } from "../running-node.ts";
 
 export interface LeaderChange {
   readonly group: number;

@@ -1,7 +1,7 @@
 import { statSync } from "node:fs";
 import { STANDARD_STREAM } from "../../../api/text/read-file.ts";
+import type { Logger } from "../../../core/kernel/logger.ts";
 import { messageOf } from "../../../core/kernel/thrown.ts";
-import type { Logger } from "../running-node.ts";
 
 export interface RefreshOptions {
   readonly log: Pick<Logger, "info" | "warn">;

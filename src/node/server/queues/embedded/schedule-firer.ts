@@ -1,8 +1,8 @@
 import { CORRECTIONS_LEVEL } from "../../../../core/kernel/feature-level.ts";
+import type { Logger } from "../../../../core/kernel/logger.ts";
 import type { QueueCommand } from "../../../../core/queue/commands.ts";
 import type { QueueMachine } from "../../../../core/queue/queue-machine.ts";
 import type { ScheduleState } from "../../../../core/queue/views.ts";
-import type { Logger } from "../../running-node.ts";
 import type { QueueShard } from "./shard-client.ts";
 import { dueInstant } from "../schedules/due-instant.ts";
 import { type NextInstant, nextInstantOf } from "../schedules/next-instant.ts";

@@ -1,4 +1,5 @@
 import { ApiError } from "../../../../api/errors.ts";
+import type { Logger } from "../../../../core/kernel/logger.ts";
 import type { Engine } from "../../../engine/engine.ts";
 import { queueOperationOptions, queueProtocol } from "../../../engine/shards/queue-protocol.ts";
 import { unreachable } from "../../../../core/kernel/assert.ts";
@@ -22,7 +23,6 @@ import { embeddedSource, type ReportedShard } from "../metrics/queue-sources.ts"
 import type { QueueSource } from "../metrics/queue-survey.ts";
 import type { QueueShard } from "./shard-client.ts";
 import { randomNonce } from "../../random-id.ts";
-import type { Logger } from "../../running-node.ts";
 import { ScheduleFirer } from "./schedule-firer.ts";
 import { stoppedError } from "../../cluster/stopped-group.ts";
 

@@ -1,3 +1,4 @@
+import type { Logger } from "../../../../core/kernel/logger.ts";
 import type { RedisAddress } from "../../../io/redis/address.ts";
 import { type KnownDeployment, NO_DEPLOYMENT } from "../../../io/redis/deployment.ts";
 import { RedisHealth } from "../../../io/redis/health.ts";
@@ -7,7 +8,6 @@ import { StartError } from "../../../../core/kernel/start-error.ts";
 import type { NodeConfiguration } from "../../configuration.ts";
 import { openRedisAccess } from "../../startup/redis-access.ts";
 import { redisView } from "../../redis-health.ts";
-import type { Logger } from "../../running-node.ts";
 
 const silent: Logger = { debug() {}, info() {}, warn() {}, error() {} };
 

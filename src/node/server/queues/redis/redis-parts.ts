@@ -1,3 +1,4 @@
+import type { Logger } from "../../../../core/kernel/logger.ts";
 import type { RedisAddress } from "../../../io/redis/address.ts";
 import type { RedisTimings } from "../../../io/redis/connection.ts";
 import type { DeploymentMemory } from "../../../io/redis/deployment.ts";
@@ -5,7 +6,6 @@ import { RedisRouter } from "../../../io/redis/router.ts";
 import { RedisKeys } from "./keys.ts";
 import { RedisNotifications } from "./notifications.ts";
 import type { Receipt } from "../../../../core/queue/types.ts";
-import type { Logger } from "../../running-node.ts";
 import { QueueError } from "../backend.ts";
 import { ScheduleFirer } from "../embedded/schedule-firer.ts";
 import { AllReceivers } from "./all-receivers.ts";

@@ -11,7 +11,7 @@ import {
 import { OTLPTraceExporter } from "@opentelemetry/exporter-trace-otlp-proto";
 import { defaultResource, detectResources, envDetector, resourceFromAttributes } from "@opentelemetry/resources";
 import { BasicTracerProvider, BatchSpanProcessor, type SpanExporter } from "@opentelemetry/sdk-trace-base";
-import type { Logger } from "../../running-node.ts";
+import type { Logger } from "../../../../core/kernel/logger.ts";
 import { version } from "../../version.ts";
 import { within } from "../../promises.ts";
 import {

@@ -45,3 +45,31 @@ export function holdsWith<Hold extends Held>(state: Holding<Hold>, hold: Hold): 
 export function some<State>(state: State | undefined): readonly State[] {
   return state === undefined ? [] : [state];
 }
+
+interface Endings<Hold, State> {
+  /** The state with these holds only. */
+  readonly keepOnly: (state: State, holds: readonly Hold[]) => State;
+  readonly without: (state: State, hold: Hold) => State;
+  /** The state without the holds that `ends` selects, or undefined if one of them cannot have expired. */
+  readonly afterLeases: (state: State, nowUs: number, ends: (hold: Hold) => boolean) => State | undefined;
+}
+
+/** The ways to end holds. After the last hold, a state is `neverHeld` again, except for its highest tokens. */
+export function endingsOf<Hold extends Held, State extends Holding<Hold> & { readonly highest: unknown }>(
+  neverHeld: State,
+): Endings<Hold, State> {
+  const keepOnly = (state: State, holds: readonly Hold[]): State => {
+    if (holds.length === state.holds.length) return state;
+    return holds.length > 0 ? { ...state, holds } : { ...neverHeld, highest: state.highest };
+  };
+  const end = (state: State, ends: (hold: Hold) => boolean): State => {
+    const kept = state.holds.filter((hold) => !ends(hold));
+    return keepOnly(state, kept);
+  };
+  return {
+    keepOnly,
+    without: (state, hold) => end(state, (other) => other === hold),
+    afterLeases: (state, nowUs, ends) =>
+      state.holds.some((hold) => ends(hold) && !isDue(hold, nowUs)) ? undefined : end(state, ends),
+  };
+}

@@ -1,5 +1,5 @@
 import type { LockMode } from "../../../core/locks/types.ts";
-import { type Held, holdsWith, isDue } from "./holds.ts";
+import { endingsOf, type Held, holdsWith } from "./holds.ts";
 
 /** One lock with every hold that may still exist. A hold past its lease stays until an answer shows it is gone. */
 export interface LockState {
@@ -15,30 +15,10 @@ export interface LockState {
 
 export const neverHeld: LockState = { mode: undefined, token: undefined, highest: 0, holds: [] };
 
-/** The state with these holds only. */
-export function keepOnly(state: LockState, holds: readonly Held[]): LockState {
-  if (holds.length === state.holds.length) return state;
-  return holds.length > 0 ? { ...state, holds } : { ...neverHeld, highest: state.highest };
-}
+export const { keepOnly, without, afterLeases } = endingsOf<Held, LockState>(neverHeld);
 
 export function withHold(state: LockState, hold: Held): LockState {
   return { ...state, holds: holdsWith(state, hold) };
-}
-
-/** The state without the holds that `ends` selects, or undefined if one of them cannot have expired. */
-export function afterLeases(state: LockState, nowUs: number, ends: (hold: Held) => boolean): LockState | undefined {
-  if (state.holds.some((hold) => ends(hold) && !isDue(hold, nowUs))) return undefined;
-  return keepOnly(
-    state,
-    state.holds.filter((hold) => !ends(hold)),
-  );
-}
-
-export function without(state: LockState, hold: Held): LockState {
-  return keepOnly(
-    state,
-    state.holds.filter((other) => other !== hold),
-  );
 }
 
 /** The state in which the holders have `token`, or undefined if that is impossible. */

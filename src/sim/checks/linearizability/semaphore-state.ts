@@ -1,4 +1,4 @@
-import { type Held, holdsWith, isDue } from "./holds.ts";
+import { endingsOf, type Held, holdsWith } from "./holds.ts";
 
 export interface PermitHeld extends Held {
   readonly permits: number;
@@ -20,39 +20,15 @@ export interface SemaphoreState {
 
 export const neverHeld: SemaphoreState = { limit: undefined, highest: [], holds: [] };
 
+export const { keepOnly, without, afterLeases } = endingsOf<PermitHeld, SemaphoreState>(neverHeld);
+
 export function sumOf(holds: readonly PermitHeld[]): number {
   return holds.reduce((sum, { permits }) => sum + permits, 0);
-}
-
-/** The state with these holds only. */
-export function keepOnly(state: SemaphoreState, holds: readonly PermitHeld[]): SemaphoreState {
-  if (holds.length === state.holds.length) return state;
-  return holds.length > 0 ? { ...state, holds } : { ...neverHeld, highest: state.highest };
-}
-
-export function without(state: SemaphoreState, hold: PermitHeld): SemaphoreState {
-  return keepOnly(
-    state,
-    state.holds.filter((other) => other !== hold),
-  );
 }
 
 /** Adds the hold, replacing the principal's previous one, and raises the tokens of its slots. */
 export function withHold(state: SemaphoreState, limit: number, hold: PermitHeld): SemaphoreState {
   return { limit, highest: raised(state.highest, hold), holds: holdsWith(state, hold) };
-}
-
-/** The state without the holds that `ends` selects, or undefined if one of them cannot have expired. */
-export function afterLeases(
-  state: SemaphoreState,
-  nowUs: number,
-  ends: (hold: PermitHeld) => boolean,
-): SemaphoreState | undefined {
-  if (state.holds.some((hold) => ends(hold) && !isDue(hold, nowUs))) return undefined;
-  return keepOnly(
-    state,
-    state.holds.filter((hold) => !ends(hold)),
-  );
 }
 
 /** Whether `token` exceeds every earlier token of these slots (rule L2). */

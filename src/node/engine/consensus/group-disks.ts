@@ -63,10 +63,14 @@ export class GroupDisks {
    * has just connected to its first peer would make the whole cluster refuse.
    */
   needsThisDisk(hasLeader: boolean, nowMs: number): boolean {
-    const reports = this.voters.map((voter) => this.node.peerReport(voter));
-    const unheard = reports.filter((report) => report === undefined).length;
+    let unheard = 0;
+    let withRoom = 0;
+    for (const voter of this.voters) {
+      const report = this.node.peerReport(voter);
+      if (report === undefined) unheard++;
+      else if (report.state === "ok" && report.reserve === undefined) withRoom++;
+    }
     this.unheardSinceMs = hasLeader && unheard > 0 ? Math.min(this.unheardSinceMs, nowMs) : Infinity;
-    let withRoom = reports.filter((report) => report?.state === "ok" && report.reserve === undefined).length;
     if (nowMs - this.unheardSinceMs < UNHEARD_MS) withRoom += unheard;
     return this.selfVotes && withRoom < majority(this.voters.length + 1);
   }

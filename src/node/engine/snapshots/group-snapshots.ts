@@ -78,6 +78,7 @@ export class GroupSnapshots implements BudgetedGroup {
   private readonly installer: SnapshotInstaller;
   private readonly pacer: WritePacer;
   private readonly live = new LiveWork();
+  private counted = { stateHash: Number.NaN, records: 0 };
   /** The last entry to replay: the log's end at the start, lowered if a leader cuts the log. */
   private startIndex: number;
   private asksFromMs = Number.NEGATIVE_INFINITY;
@@ -136,14 +137,14 @@ export class GroupSnapshots implements BudgetedGroup {
 
   get checkpointSize(): CheckpointSize {
     const { machine, store, group } = this.options;
-    const { records = 0, bodyBytes = 0, pageFile } = machine;
+    const { bodyBytes = 0, pageFile } = machine;
     const newest = store.newest(group);
     // A snapshot from a leader or a backup is a file, with which the next checkpoint cannot share pages.
     const sharesPages = newest !== undefined && store.database(group, newest) !== undefined;
     const usedBytes = pageFile?.usedBytes ?? 0;
     const writtenBytes = (pageFile?.writtenBytes ?? 0) - (this.scheduler.covered.pageBytes ?? 0);
     return {
-      stateBytes: records * RECORD_BYTES + bodyBytes,
+      stateBytes: this.records * RECORD_BYTES + bodyBytes,
       newPageBytes: sharesPages ? Math.min(usedBytes, Math.max(0, writtenBytes)) : usedBytes,
       // With a file, the node reaches its reserve at half its peers' backlog. It must not make them refuse new data.
       backlogBytes: sharesPages ? newest.totalBytes + usedBytes : 0,
@@ -202,7 +203,15 @@ export class GroupSnapshots implements BudgetedGroup {
 
   /** A larger state makes a snapshot cost more, so every four records allow one more unit of work. */
   private beyondRecords(work: number): number {
-    return work === 0 ? 0 : Math.max(0, work - (this.options.machine.records ?? 0) / 4);
+    return work === 0 ? 0 : Math.max(0, work - this.records / 4);
+  }
+
+  /** Counting visits every table of a shard, and the housekeeping asks many times a second, also for idle groups. */
+  private get records(): number {
+    const { machine } = this.options;
+    const stateHash = machine.stateHash();
+    if (stateHash !== this.counted.stateHash) this.counted = { stateHash, records: machine.records ?? 0 };
+    return this.counted.records;
   }
 
   private get heldSegments(): number {

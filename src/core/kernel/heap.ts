@@ -48,16 +48,15 @@ export class Heap<Element extends HeapElement> {
     const last = this.elements.pop();
     element.heapIndex = -1;
     if (last === undefined || last === element) return;
-    last.heapIndex = index;
-    this.elements[index] = last;
-    this.update(last);
+    last.heapIndex = this.sinkGap(index);
+    this.rise(last);
   }
 
   /** Restores the order after the element's key has changed. */
   update(element: Element): void {
     assert(this.elements[element.heapIndex] === element, "cannot update an element that is not in this heap");
+    element.heapIndex = this.sinkGap(element.heapIndex);
     this.rise(element);
-    this.sink(element);
   }
 
   private rise(element: Element): void {
@@ -72,22 +71,21 @@ export class Heap<Element extends HeapElement> {
     this.place(element, index);
   }
 
-  private sink(element: Element): void {
-    let index = element.heapIndex;
-    for (;;) {
-      let childIndex = 2 * index + 1;
-      let child = this.elements[childIndex];
-      if (child === undefined) break;
-      const right = this.elements[childIndex + 1];
-      if (right !== undefined && this.before(right, child)) {
-        child = right;
-        childIndex += 1;
-      }
-      if (!this.before(child, element)) break;
-      this.place(child, index);
-      index = childIndex;
+  /**
+   * Moves a gap down to a leaf, and returns that position. An element that fills it mostly belongs near the bottom, so
+   * rising from there takes about half the comparisons of sinking from the top.
+   */
+  private sinkGap(from: number): number {
+    const { elements } = this;
+    let index = from;
+    for (let left = 2 * index + 1; left < elements.length; left = 2 * index + 1) {
+      const isRight =
+        left + 1 < elements.length && this.before(elements[left + 1] as Element, elements[left] as Element);
+      const child = isRight ? left + 1 : left;
+      this.place(elements[child] as Element, index);
+      index = child;
     }
-    this.place(element, index);
+    return index;
   }
 
   private place(element: Element, index: number): void {

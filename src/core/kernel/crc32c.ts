@@ -34,7 +34,15 @@ function makeTables(): Int32Array {
 export function crc32c(bytes: Uint8Array, start = 0, end = bytes.length, previous = 0): number {
   const slicedEnd = end - start < MIN_SLICED_BYTES ? start : end - ((end - start) % 8);
   let crc = slicedEnd === start ? ~previous : sliced(bytes, start, slicedEnd, ~previous);
-  for (let at = slicedEnd; at < end; at++) crc = (TABLES[(crc ^ (bytes[at] ?? 0)) & 0xff] ?? 0) ^ (crc >>> 8);
+  let at = slicedEnd;
+  for (; at + 4 <= end; at += 4) {
+    crc =
+      (TABLES[768 + ((crc ^ (bytes[at] ?? 0)) & 0xff)] ?? 0) ^
+      (TABLES[512 + (((crc >>> 8) ^ (bytes[at + 1] ?? 0)) & 0xff)] ?? 0) ^
+      (TABLES[256 + (((crc >>> 16) ^ (bytes[at + 2] ?? 0)) & 0xff)] ?? 0) ^
+      (TABLES[(crc >>> 24) ^ (bytes[at + 3] ?? 0)] ?? 0);
+  }
+  for (; at < end; at++) crc = (TABLES[(crc ^ (bytes[at] ?? 0)) & 0xff] ?? 0) ^ (crc >>> 8);
   return ~crc >>> 0;
 }
 

@@ -247,9 +247,8 @@ export class Shards implements ShardPolicy {
     const { self } = this.services;
     for (const shard of this.all()) {
       const { group } = shard;
-      const hasLeft = this.rolesIn(shard).every((role) => role === "none");
-      const isGone = hasLeft && !this.placement.replicasOf(group).includes(self);
-      if (!isGone || !shard.canForget) {
+      const isPlaced = this.placement.replicasOf(group).includes(self);
+      if (isPlaced || this.rolesIn(shard).some((role) => role !== "none") || !shard.canForget) {
         this.leftAtMs.delete(group);
         continue;
       }

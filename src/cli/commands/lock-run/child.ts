@@ -1,6 +1,6 @@
 import { existsSync } from "node:fs";
 import { constants } from "node:os";
-import { messageOf } from "../../../core/kernel/thrown.ts";
+import { errorCode, messageOf } from "../../../core/kernel/thrown.ts";
 import type { CliContext } from "../../context.ts";
 import { exitCode } from "../../support/exit-code.ts";
 import { pause } from "../../support/pause.ts";
@@ -38,7 +38,7 @@ export class Child {
     try {
       this.running = this.spawn(command, environment);
     } catch (error) {
-      if (path === undefined || errorCodeOf(error) !== "ENOEXEC") throw notStarted(program, path, error);
+      if (path === undefined || errorCode(error) !== "ENOEXEC") throw notStarted(program, path, error);
       // Run a script without #! through sh, as execvp(3) does.
       this.running = this.spawn(["/bin/sh", path, ...command.slice(1)], environment);
     }
@@ -84,7 +84,7 @@ function pathOf(program: string, environment: Record<string, string | undefined>
 }
 
 function notStarted(program: string, path: string | undefined, error: unknown): NotStarted {
-  const code = errorCodeOf(error);
+  const code = errorCode(error) ?? "";
   const said = `cannot run "${program}"`;
   if (code === "ENOENT" && path === undefined) {
     return new NotStarted(`${said}: command not found.`, exitCode.commandNotFound);
@@ -96,10 +96,6 @@ function notStarted(program: string, path: string | undefined, error: unknown): 
   };
   const reason = reasons[code] ?? messageOf(error);
   return new NotStarted(`${said}: ${reason}.`, exitCode.cannotExecute);
-}
-
-function errorCodeOf(error: unknown): string {
-  return (error as NodeJS.ErrnoException).code ?? "";
 }
 
 /** The exit code that a shell reports for a process killed by this signal. */

@@ -5,23 +5,12 @@
  * `VERSION` leaves first and arrives last, so no node starts on a mixture. While it is missing, {@link settleSwap} can
  * put every old file back.
  */
-import {
-  closeSync,
-  copyFileSync,
-  existsSync,
-  fsyncSync,
-  openSync,
-  readdirSync,
-  renameSync,
-  rmdirSync,
-  rmSync,
-  statSync,
-} from "node:fs";
+import { copyFileSync, existsSync, readdirSync, renameSync, rmdirSync, rmSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { Steps } from "../../../core/kernel/steps.ts";
 import { errorCode } from "../../../core/kernel/thrown.ts";
 import { makeDirectory, NODE_FOLDERS, RECOVERING, UNFINISHED_MARK } from "./data-directory.ts";
-import { syncDirectory } from "./durable-file.ts";
+import { syncDirectory, syncFile } from "./durable-file.ts";
 
 const VERSION = "VERSION";
 /** The name of the old files' folder once the swap is over. */
@@ -164,15 +153,6 @@ function* copyAndDelete(from: string, to: string): Steps<void> {
   rmSync(from, { force: true });
   syncDirectory(dirname(from));
   yield;
-}
-
-function syncFile(path: string): void {
-  const descriptor = openSync(path, "r+");
-  try {
-    fsyncSync(descriptor);
-  } finally {
-    closeSync(descriptor);
-  }
 }
 
 function* move(from: string, to: string): Steps<void> {

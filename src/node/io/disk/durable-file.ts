@@ -20,7 +20,11 @@ export const UNFINISHED = ".tmp";
 
 /** Makes file creations, renames and removals in the directory durable. */
 export function syncDirectory(path: string): void {
-  const descriptor = openSync(path, "r");
+  syncFile(path, "r");
+}
+
+export function syncFile(path: string, flags: "r" | "r+" = "r+"): void {
+  const descriptor = openSync(path, flags);
   try {
     fsyncSync(descriptor);
   } finally {

@@ -484,6 +484,7 @@ describe("a node whose disk is nearly full", () => {
   function failing(): ReturnType<typeof started> {
     const { nodes, leader } = started({ ...tiny, snapshotEveryEntries: 1_000_000, maxSnapshotSlotMs: 20 }, LEVEL_0_5);
     leader.machine.records = 1_000;
+    run(nodes, leader, 1);
     leader.host.snapshots.reclaiming.want(1, true);
     for (let round = 0; round < 3; round++) {
       for (let i = 0; leader.maker.orders.length === 0 && i < 200; i++) nodes.pass(100);
@@ -498,9 +499,9 @@ describe("a node whose disk is nearly full", () => {
     ["after the backoff otherwise", 900, 3_000],
   ])("retries a build that found no room with the present state, %s", (_, records, waitMs) => {
     const { nodes, leader } = failing();
+    leader.machine.records = records;
     run(nodes, leader, 1);
     const purgeIndex = leader.host.raft.log.appliedIndex;
-    leader.machine.records = records;
     nodes.pass(waitMs);
     expect(leader.maker.orders).toHaveLength(0);
     nodes.pass(1_500);

@@ -11,10 +11,10 @@ import type { LedgerService } from "../../../src/node/server/ledger/ledger-servi
 import { ledgerOperations } from "../../../src/node/server/ledger/operations.ts";
 import { lockOperations } from "../../../src/node/server/locks/operations.ts";
 import type { QueueBackend } from "../../../src/node/server/queues/backend.ts";
-import { queueOperations } from "../../../src/node/server/queues/operations.ts";
-import { queueApiError } from "../../../src/node/server/queues/operations/store.ts";
+import { queueOperations } from "../../../src/node/server/queues/open.ts";
+import { queueApiError, queueStore } from "../../../src/node/server/queues/operations/store.ts";
 import { monitorOperations } from "../../../src/node/server/telemetry/monitor/operations.ts";
-import { lockMetrics } from "../../../src/node/server/locks/metrics.ts";
+import { lockMetrics } from "../../../src/node/server/locks/open.ts";
 import { queueMetrics } from "../../../src/node/server/queues/metrics/queue-metrics.ts";
 import { loanOperations } from "../../../src/node/server/cache/loan-operations.ts";
 import { SlowClients } from "../../../src/node/server/cache/slow-clients.ts";
@@ -69,7 +69,7 @@ export function runOver({ group, queues, cache, ledger, tokens }: Backends, ...m
       lockOperations(register, group);
       clusterOperations(register, group);
       memberOperations(register, group, false);
-      queueOperations(register, { nodeId, queues });
+      queueOperations(register, queueStore({ nodeId, queues }));
       jobOperations(register, { shards, admit() {}, wallMs: Date.now });
       if (cache !== undefined) cacheOperations(register, cache, nodeId);
       if (cache !== undefined) loanOperations(register, cache, lendsNothing, { hits: 0 }, new SlowClients(systemClock));

@@ -6,7 +6,8 @@ import { keepJson } from "../../../src/library/client/json.ts";
 import type { Attempt, LinkEvents } from "../../../src/library/client/transport.ts";
 import { Prng } from "../../../src/core/kernel/prng.ts";
 import { EmbeddedQueues } from "../../../src/node/server/queues/embedded/embedded-queues.ts";
-import { queueOperations } from "../../../src/node/server/queues/operations.ts";
+import { queueOperations } from "../../../src/node/server/queues/open.ts";
+import { queueStore } from "../../../src/node/server/queues/operations/store.ts";
 import { Scheduler } from "../../../src/sim/scheduler.ts";
 import { LocalShard } from "./local-shard.ts";
 import type { RunContext } from "../../../src/node/server/dispatch/handler.ts";
@@ -64,7 +65,7 @@ export class LossyQueues {
     this.handlers.set("cluster.status", async () => ({}));
     queueOperations(
       ({ name, input }, run) => this.handlers.set(name, (given, context) => run(input.parse(given), context)),
-      { queues, nodeId: "n" },
+      queueStore({ queues, nodeId: "n" }),
     );
   }
 

@@ -21,9 +21,9 @@ import {
 import { GroupClient } from "./group-client.ts";
 import { type NodeClock, systemClock } from "../../io/clocks.ts";
 import { Observers } from "./observers.ts";
-import { diskRefusal } from "../disk/refusal.ts";
-import { memoryRefusal } from "../memory/refusal.ts";
 import { stoppedError } from "./stopped-group.ts";
+
+const UNKNOWN_HOLDERS = "Consume messages, release locks, or give the node more memory.";
 
 interface WaitingKeepalive {
   readonly resolve: (expiresInMs: number | undefined) => void;
@@ -137,7 +137,33 @@ export class EngineControlGroup implements ControlGroup {
   }
 
   refusalOfNewData(): ApiError | undefined {
-    return memoryRefusal(this.engine.memory, this) ?? diskRefusal(this.engine.disk, this);
+    return this.memoryRefusal() ?? this.diskRefusal();
+  }
+
+  /** The refusal of new work while a member is short of memory. Every release's client knows its code, and retries. */
+  private memoryRefusal(): ApiError | undefined {
+    const reports = this.engine.memory;
+    if (reports.allHaveRoom) return undefined;
+    const short = reports.shortReplicas.filter((replica) => this.nodeIdOf(replica) !== undefined);
+    if (short.length === 0) return undefined;
+    const nodes = short.map((replica) => this.nodeIdOf(replica));
+    const holders = short.map((replica) => reports.holdersOf(replica)).find((text) => text !== "") ?? UNKNOWN_HOLDERS;
+    return new ApiError("limit", {
+      message: `Memory is short on ${nodes.join(", ")}. ${holders} The request had no effect.`,
+      details: { limit: "memoryBudget", nodes },
+    });
+  }
+
+  /** The refusal of new data for the sake of a disk that has only its reserve left (rule D12). */
+  private diskRefusal(): ApiError | undefined {
+    const disks = this.engine.disk;
+    if (!disks.isAnyRefusing) return undefined;
+    const nodes = disks.refusingReplicas.flatMap((replica) => this.nodeIdOf(replica) ?? []).toSorted();
+    const remedy = "consume or purge messages, or free as much space there as `mufakat status` says";
+    return new ApiError("disk_full", {
+      message: `The disk is full on ${nodes.join(", ")}: ${remedy}. The request had no effect.`,
+      details: { nodes },
+    });
   }
 
   /**

@@ -3,12 +3,20 @@ import type { Steps } from "../../../core/kernel/steps.ts";
 import { shardDefinitions } from "../cluster/hosted-groups.ts";
 import { clusterLevel } from "../cluster/level-gate.ts";
 import { DEFAULT_METRICS_QUEUES } from "../configuration.ts";
+import type { Register } from "../dispatch/handler.ts";
 import type { NodeContext, Subsystem } from "../subsystem.ts";
 import { type HostedShard, QueueShards } from "./embedded/shard-machines.ts";
 import { queueMetrics } from "./metrics/queue-metrics.ts";
 import { redisSource, type ReportedShard } from "./metrics/queue-sources.ts";
 import { QueueSurvey } from "./metrics/queue-survey.ts";
-import { queueOperations } from "./operations.ts";
+import { queueControlOperations } from "./operations/control.ts";
+import { messageOperations } from "./operations/messages.ts";
+import { redriveOperation } from "./operations/redrive.ts";
+import { scheduleOperations } from "./operations/schedules.ts";
+import { settlementOperations } from "./operations/settlements.ts";
+import { singleMessageOperations } from "./operations/single-messages.ts";
+import { subscribeOperation } from "./operations/subscribe.ts";
+import { queueViewOperations } from "./operations/views.ts";
 import { queueApiError, type QueueStore, queueStore } from "./operations/store.ts";
 
 export interface QueueSubsystem extends Subsystem {
@@ -35,7 +43,7 @@ export function* openQueues(context: NodeContext): Steps<QueueSubsystem> {
   const source = redis === undefined ? shards.metricsSource(engine, wallMs) : redisSource(redis);
   const workerLevel = redis && clusterLevel(context, WORKER_LEVEL);
   const boundsLevel = redis && clusterLevel(context, LEVEL_0_5);
-  const parts = {
+  const store = queueStore({
     nodeId,
     queues,
     conflict: context.queueConflict,
@@ -43,10 +51,10 @@ export function* openQueues(context: NodeContext): Steps<QueueSubsystem> {
     boundsLevel,
     wallMs,
     gate: context.gate,
-  };
+  });
   return {
-    store: queueStore(parts),
-    handlers: (register) => queueOperations(register, parts),
+    store,
+    handlers: (register) => queueOperations(register, store),
     shards: shards.withLeadership(engine),
     apiError: queueApiError,
     metrics: queueMetrics(
@@ -61,6 +69,18 @@ export function* openQueues(context: NodeContext): Steps<QueueSubsystem> {
     refuse: () => queues?.close(),
     close: () => shards.close(),
   };
+}
+
+/** Registers the queue handlers, which work with any backend. */
+export function queueOperations(register: Register, store: QueueStore): void {
+  messageOperations(register, store);
+  subscribeOperation(register, store);
+  settlementOperations(register, store);
+  queueViewOperations(register, store);
+  singleMessageOperations(register, store);
+  queueControlOperations(register, store);
+  redriveOperation(register, store);
+  scheduleOperations(register, store);
 }
 
 /** Loads one shard's newest state per step. */

@@ -25,7 +25,7 @@ export interface QueueStore {
   readonly gate?: Pick<AccessGate, "denied"> | undefined;
 }
 
-export interface QueueParts {
+interface QueueParts {
   readonly nodeId: string;
   /** Undefined if the node has no queues. */
   readonly queues: QueueBackend | undefined;

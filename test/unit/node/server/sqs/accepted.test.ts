@@ -8,7 +8,7 @@ import { QueueMachine } from "../../../../../src/core/queue/queue-machine.ts";
 import { nodeLimits } from "../../../../../src/node/limits.ts";
 import { createRun } from "../../../../../src/node/server/dispatch/run.ts";
 import { EmbeddedQueues } from "../../../../../src/node/server/queues/embedded/embedded-queues.ts";
-import { queueOperations } from "../../../../../src/node/server/queues/operations.ts";
+import { queueOperations } from "../../../../../src/node/server/queues/open.ts";
 import { queueStore } from "../../../../../src/node/server/queues/operations/store.ts";
 import { openSqs } from "../../../../../src/node/server/sqs/open.ts";
 import { localNonce } from "../../../../support/queues/local-queues.ts";
@@ -28,9 +28,9 @@ let shard: LocalShard;
 async function start(level: number, hasEncryptedDisks = false): Promise<void> {
   shard = new LocalShard(1, undefined, level);
   const queues = new EmbeddedQueues({ shards: [shard], shardOf: () => 0, nonce: localNonce, wallMs: Date.now });
-  const parts = { nodeId: "node1", queues };
-  const served = openSqs({ store: queueStore(parts), clusterId: "test", hasEncryptedDisks });
-  const run = createRun([served, { handlers: (register) => queueOperations(register, parts) }]);
+  const store = queueStore({ nodeId: "node1", queues });
+  const served = openSqs({ store, clusterId: "test", hasEncryptedDisks });
+  const run = createRun([served, { handlers: (register) => queueOperations(register, store) }]);
   app = createApp({ run, sqs: served.credentials, allowedHosts: [] });
   for (const QueueName of ["q", "dead"]) await sqs("CreateQueue", { QueueName });
 }

@@ -150,8 +150,8 @@ function readAdvertise(settings: NodeSettings, listen: HostPort, self: HostPort 
 }
 
 function readHosts(settings: NodeSettings): string[] | undefined {
-  const setting = settings.find("hosts");
-  if (setting === undefined || setting.text === "") return undefined;
+  const setting = settings.findNonEmpty("hosts");
+  if (setting === undefined) return undefined;
   const names = splitList(setting.text);
   const odd = names.find((name) => !/^[A-Za-z0-9]([A-Za-z0-9.-]*[A-Za-z0-9])?\.?$/.test(name));
   if (odd === undefined) return names;
@@ -159,8 +159,8 @@ function readHosts(settings: NodeSettings): string[] | undefined {
 }
 
 function readSqsUrl(settings: NodeSettings): string | undefined {
-  const setting = settings.find("sqsUrl");
-  if (setting === undefined || setting.text === "") return undefined;
+  const setting = settings.findNonEmpty("sqsUrl");
+  if (setting === undefined) return undefined;
   const url = URL.parse(setting.text);
   if (url !== null && /^https?:$/.test(url.protocol) && url.href === `${url.origin}/`) return url.origin;
   throw new StartError(`${setting.source} must be a URL without a path, such as https://queues.example.com.`);
@@ -168,8 +168,8 @@ function readSqsUrl(settings: NodeSettings): string | undefined {
 
 /** The list may name nodes that have not joined yet, so two entries may have the same address. */
 function readPublished(settings: NodeSettings): Map<string, HostPort> | undefined {
-  const setting = settings.find("published");
-  if (setting === undefined || setting.text === "") return undefined;
+  const setting = settings.findNonEmpty("published");
+  if (setting === undefined) return undefined;
   return new Map(
     splitList(setting.text).flatMap((text) => {
       if (text.includes("=")) return [...parsePeers({ ...setting, text })];

@@ -70,6 +70,12 @@ export class Settings<Definitions extends SettingDefinitions> {
     );
   }
 
+  /** Like {@link find}, but an empty value counts as unset, as in a template that leaves it open. */
+  findNonEmpty(name: keyof Definitions & string): Setting | undefined {
+    const setting = this.find(name);
+    return setting?.text === "" ? undefined : setting;
+  }
+
   /** Names the setting's source for an error message, or its flag if it is unset. */
   source(name: keyof Definitions & string): string {
     return this.find(name)?.source ?? flagOf(name);

@@ -6,7 +6,7 @@ import type { forwardedSettings } from "./definitions.ts";
 import { type Environment, findVariable, type Setting, type Settings } from "./settings.ts";
 
 /** The settings of `serve` or of `up`. */
-export type StoreSettings = Pick<Settings<typeof forwardedSettings>, "find" | "source" | "value">;
+export type StoreSettings = Pick<Settings<typeof forwardedSettings>, "find" | "findNonEmpty" | "source" | "value">;
 
 /** Returns undefined if queues are not stored in Redis. @throws {StartError} */
 export function readQueueRedis(settings: StoreSettings, environment: Environment): NodeConfiguration["redis"] {
@@ -36,8 +36,8 @@ function readRedis(settings: StoreSettings, environment: Environment): NonNullab
   }
   const wait = settings.value("redisWait");
   const tlsName = settings.find("redisTlsName");
-  const cert = findPath(settings, "redisCert");
-  const key = findPath(settings, "redisKey");
+  const cert = settings.findNonEmpty("redisCert");
+  const key = settings.findNonEmpty("redisKey");
   const forTls = tlsName ?? cert ?? key;
   if (forTls !== undefined && options.tls === undefined) {
     throw new StartError(`${forTls.source} needs TLS: begin ${source} with rediss.`);
@@ -54,12 +54,6 @@ function readRedis(settings: StoreSettings, environment: Environment): NonNullab
     ...(cert && { certificateFiles: { cert: cert.text, key: (key ?? cert).text } }),
     ...(wait > 0 && { wait }),
   };
-}
-
-/** An empty path counts as none, as in a template that leaves it open. */
-function findPath(settings: StoreSettings, name: "redisCert" | "redisKey"): Setting | undefined {
-  const setting = settings.find(name);
-  return setting?.text === "" ? undefined : setting;
 }
 
 /** Builds the URL from the legacy variables REDIS_HOST and REDIS_PORT. */

@@ -63,7 +63,7 @@ export function notModified(hit: CacheHit): Response {
   return new Response(null, { status: 304, headers: { ETag: etagOf(hit), "Cache-Control": REVALIDATED } });
 }
 
-export function etagOf({ version }: Pick<CacheHit, "version">): string {
+function etagOf({ version }: Pick<CacheHit, "version">): string {
   return `"${version}"`;
 }
 
@@ -71,7 +71,7 @@ export function etagOf({ version }: Pick<CacheHit, "version">): string {
  * Prints the reply around the stored bytes, because parsing and reprinting the value would dominate the cost of a hit.
  * A test checks the result against `readEntry.output`.
  */
-export function entryText(key: string, hit: CacheHit): string | Uint8Array<ArrayBuffer> {
+function entryText(key: string, hit: CacheHit): string | Uint8Array<ArrayBuffer> {
   const { servedBy, lineState, version, expiresInMs } = hit;
   const expiry = expiresInMs === undefined ? "" : `,"expires_in_ms":${Math.ceil(expiresInMs)}`;
   return textAround(

@@ -3,7 +3,7 @@ import { stoppingError } from "../../api/connection.ts";
 import { ApiError } from "../../api/errors.ts";
 import { isSqsRequest, sqsErrorResponse } from "../../api/sqs/replies.ts";
 import { listenOnAnyFamily } from "../io/any-family.ts";
-import type { HostPort } from "../../api/text/addresses.ts";
+import { formatHostPort, type HostPort } from "../../api/text/addresses.ts";
 import { limits } from "../../core/kernel/limits.ts";
 import { PassingStartError, StartError } from "../../core/kernel/start-error.ts";
 import type { AcceptSocket, RequestControls, SocketHandler } from "./request-controls.ts";
@@ -246,7 +246,7 @@ function serve(
 }
 
 function startError({ host, port, flag }: Port, error: unknown): StartError {
-  const address = host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
+  const address = formatHostPort({ host, port });
   const code = error instanceof Error && "code" in error ? String(error.code) : "";
   switch (code) {
     case "EADDRINUSE":

@@ -210,7 +210,7 @@ function streamOf(
         signal.addEventListener("abort", abandon, { once: true });
       },
       async pull(controller) {
-        await turn();
+        await new Promise((resolve) => setImmediate(resolve));
         if (!isOpen) return;
         try {
           const next = await pieces.next();
@@ -230,10 +230,4 @@ function streamOf(
     },
     { highWaterMark: 0 },
   );
-}
-
-function turn(): Promise<void> {
-  const { promise, resolve } = Promise.withResolvers<void>();
-  setImmediate(resolve);
-  return promise;
 }

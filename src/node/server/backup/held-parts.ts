@@ -4,7 +4,7 @@ import { messageOf } from "../../../core/kernel/thrown.ts";
 import type { ReplicaId } from "../../../core/raft/types.ts";
 import type { BackupPart } from "../../../core/wal/backup-format.ts";
 import { nodeLimits } from "../../limits.ts";
-import type { ControlGroup, NodeStatus } from "../cluster/control-group.ts";
+import type { ControlGroup, MemberStatus } from "../cluster/control-group.ts";
 import type { PartSources } from "./part-sources.ts";
 import type { Holdings } from "./holdings.ts";
 import { follows, isWhole, type LedgerReport, wholeLedger, withoutWholeLedger } from "./ledger-choice.ts";
@@ -22,7 +22,6 @@ export interface HeldParts {
   readonly unaudited: readonly { readonly nodeId: string; readonly why: string }[];
 }
 
-type Member = NodeStatus["members"][number];
 type Answers = ReadonlyMap<ReplicaId, Holdings>;
 
 const POLL_MS = 10;
@@ -60,10 +59,10 @@ export async function holdParts(sources: PartSources, group: ControlGroup, reach
 async function chooseLedger(
   sources: PartSources,
   nodeId: string,
-  others: readonly Member[],
+  others: readonly MemberStatus[],
   answers: Answers,
   ask: () => Promise<Answers>,
-): Promise<Member | "here" | undefined> {
+): Promise<MemberStatus | "here" | undefined> {
   const reports = [{ nodeId, ledger: sources.own().ledger }, ...reportsOf(sources, others, answers)];
   const whole = wholeLedger(reports);
   if (whole === undefined) return undefined;
@@ -82,7 +81,7 @@ async function chooseLedger(
   }
 }
 
-export function reportsOf(sources: PartSources, others: readonly Member[], answers: Answers): LedgerReport[] {
+export function reportsOf(sources: PartSources, others: readonly MemberStatus[], answers: Answers): LedgerReport[] {
   // This node may have joined after a validator went down.
   const known = new Set([sources.own(), ...answers.values()].flatMap(({ ledgerPeers }) => ledgerPeers));
   return others.map(({ nodeId, replica }) => ({
@@ -92,7 +91,7 @@ export function reportsOf(sources: PartSources, others: readonly Member[], answe
 }
 
 /** Below `LEVEL_0_4` the peers cannot be asked, so any connected validator serves, preferably one that signs. */
-function announcedLedger(sources: PartSources, others: readonly Member[]): Member | "here" | undefined {
+function announcedLedger(sources: PartSources, others: readonly MemberStatus[]): MemberStatus | "here" | undefined {
   if (sources.ledger !== undefined) return "here";
   const validators = others.filter(({ replica, connected }) => connected && sources.validators.has(replica));
   const validator = validators.find(({ replica }) => sources.validators.get(replica)) ?? validators[0];

@@ -13,7 +13,6 @@ import {
   changeIn,
   keepsKey,
   refusalOfChange,
-  setOfBatch,
   type ValidatorSet,
 } from "../../../core/ledger/validator-sets.ts";
 import { requestBytes } from "../../../core/pbft/statement.ts";
@@ -92,11 +91,6 @@ export class LedgerService {
 
   get operatorKey(): Uint8Array | undefined {
     return this.host.settings.genesis.operatorKey;
-  }
-
-  /** The validator set that orders the batch. */
-  setOf(batch: number): ValidatorSet {
-    return setOfBatch(this.sets, batch) ?? this.host.term.set;
   }
 
   /** Number of requests in flight. */

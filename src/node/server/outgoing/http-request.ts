@@ -73,7 +73,7 @@ function resolveTo(address: string): LookupFunction {
  * Starts every HTTP request that this program sends to a node. Uses `node:http` because Bun's `fetch` sends even
  * loopback requests through `HTTP_PROXY`. Without the `User-Agent`, a node would answer as it does to release 0.1.0.
  */
-export function startRequest(
+function startRequest(
   url: string,
   { token, relayTo, ip, ...options }: Dialing & Pick<RequestOptions, "method">,
   headers: Record<string, string> = {},

@@ -1,5 +1,6 @@
 import { z } from "zod";
 import { type JsonBytes, parseJson, toJsonText } from "../../../api/json-text.ts";
+import { isObject } from "../../../api/text/json.ts";
 
 // The stored form of an SQS message. It is JSON, so native receivers can read it and native publishers can write it.
 
@@ -63,6 +64,5 @@ function bare(body: string): JsonBytes | undefined {
 }
 
 function areAttributes(value: unknown): boolean {
-  if (typeof value !== "object" || value === null || Array.isArray(value)) return false;
-  return Object.values(value).every((each) => Attribute.safeParse(each).success);
+  return isObject(value) && Object.values(value).every((each) => Attribute.safeParse(each).success);
 }

@@ -88,7 +88,7 @@ export class RouteStatistics {
 }
 
 /** How many requests or connections have no token, and how many have no TLS. */
-export class InsecureCounts {
+class InsecureCounts {
   token = 0;
   tls = 0;
 

@@ -25,7 +25,7 @@ const BINARY_FORMATS: readonly (readonly [pattern: string, text: string])[] = [
     `${SEQUENCE}${SEQUENCE}(?:a003|02)`,
     'is a certificate in DER format: convert it with "openssl x509 -inform der -in FILE -out NEW.pem"',
   ],
-  ["feedfeed", 'is a Java keystore: its certificates with "keytool -list -rfc -keystore FILE"'],
+  ["feedfeed", 'is a Java keystore: export its certificates with "keytool -list -rfc -keystore FILE"'],
 ];
 
 /** By the label of the first PEM block, for a file without any key or certificate. */

@@ -8,6 +8,12 @@ import { bodyFieldOf, pathOf, schemaOf } from "../../routes/http/openapi.ts";
 import type { Route as HttpRoute } from "../../routes/http/route.ts";
 import type { Schema } from "../../routes/http/shared-schemas.ts";
 import { registry } from "../../routes/registry.ts";
+import { clusterStatus } from "../../src/api/cluster.ts";
+import { Certificate, CommitText, EntryText, EvidenceText, ExecutedText } from "../../src/api/ledger/certificate.ts";
+import { listLocks } from "../../src/api/locks.ts";
+import { receiveBatch } from "../../src/api/queues/messages.ts";
+import { browseMessages, listQueues } from "../../src/api/queues/views.ts";
+import { inspectSemaphore } from "../../src/api/semaphores.ts";
 import type { Shape } from "../../src/library/client/inputs.ts";
 import type { JsonPlaces } from "../../src/library/client/json.ts";
 import type { Route } from "../../src/library/client/transport.ts";
@@ -24,6 +30,26 @@ const FILES = {
   ledger: /^ledger\./,
   cluster: /^(cluster|node|tokens)\./,
 };
+
+/**
+ * The large shapes that several replies share. Their aliases are not exported: an application that emits declarations
+ * would otherwise have to import them from a file that the package hides.
+ */
+const SHARED_OUTPUTS = {
+  ListedLock: listLocks.output.shape.locks.valueType,
+  PermitHolders: inspectSemaphore.output.shape.holders,
+  DeliveredMessages: receiveBatch.output.shape.messages,
+  MessagePage: browseMessages.output,
+  ListedQueues: listQueues.output.shape.queues,
+  Certificate,
+  EntryProof: EntryText,
+  MerklePlace: EntryText.shape.in_batch,
+  CommitProof: CommitText,
+  ExecutionProof: ExecutedText,
+  Vote: EvidenceText.shape.first,
+  ClusterStatus: clusterStatus.output,
+};
+const aliases = Object.entries(SHARED_OUTPUTS).map(([name, shape]) => ({ name, schema: schemaOf(shape) }));
 
 /** The generated files by path, formatted. */
 export function clientFiles(): Map<string, string> {
@@ -108,13 +134,18 @@ function fileText(area: string, routes: readonly HttpRoute[]): string {
     const members = `input: ${typeOf(schemaOf(input), "input")}; output: ${typeOf(schemaOf(output), "output")}`;
     return `/** ${summary} */\n"${name}": {\n${members} };`;
   });
+  const outputs = JSON.stringify(routes.map(({ operation }) => schemaOf(operation.output)));
+  const shared = aliases
+    .filter(({ schema }) => outputs.includes(JSON.stringify(schema)))
+    .map(({ name, schema }) => `type ${name} = ${spelledOut(schema, "output")};\n`);
   const table = routes.map((route) => `"${route.operation.name}": ${JSON.stringify(routeOf(route))},`);
   const stem = area.replace(/s$/, "");
   const typeName = `${stem.replace(/^./, (letter) => letter.toUpperCase())}Operations`;
   return [
     "// Generated from src/api/ by `npm run openapi`. Do not edit.",
-    ...(types.join().includes("RawJson") ? ['import type { RawJson } from "../json.ts";'] : []),
+    ...([...shared, ...types].join().includes("RawJson") ? ['import type { RawJson } from "../json.ts";'] : []),
     'import type { Route } from "../transport.ts";\n',
+    ...shared,
     `export interface ${typeName} {\n${types.join("\n")}\n}\n`,
     `export const ${stem}Routes: Record<keyof ${typeName}, Route> = {\n${table.join("\n")}\n};`,
   ].join("\n");
@@ -165,6 +196,11 @@ function placesOf(schema: Schema): JsonPlaces | undefined {
 type Side = "input" | "output";
 
 function typeOf(schema: Schema, side: Side): string {
+  const alias = aliases.find((shared) => JSON.stringify(shared.schema) === JSON.stringify(schema));
+  return side === "output" && alias !== undefined ? alias.name : spelledOut(schema, side);
+}
+
+function spelledOut(schema: Schema, side: Side): string {
   const values = "const" in schema ? [schema["const"]] : (schema["enum"] as unknown[] | undefined);
   if (values !== undefined) return values.map((value) => JSON.stringify(value)).join(" | ");
   const { type, items, prefixItems } = schema as {

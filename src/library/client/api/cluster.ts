@@ -1,6 +1,81 @@
 // Generated from src/api/ by `npm run openapi`. Do not edit.
 import type { Route } from "../transport.ts";
 
+type ClusterStatus = {
+  cluster_name: string;
+  cluster_id: string;
+  node_id: string;
+  incarnation: string;
+  incarnations?: Record<string, string>;
+  expected_nodes?: readonly string[];
+  version: string;
+  queue_replicas?: number;
+  memory_short?: boolean;
+  disk_missing_bytes?: number;
+  waiting_to_stop?: boolean;
+  security?: { peer_tls: string; client_tls: string; tokens: string };
+  feature_level?: { current: number; supported: number; hold: number | null };
+  last_backup_at_ms?: number | null;
+  redis?: readonly {
+    store: "queues" | "cache";
+    address: string;
+    topology: "server" | "sentinel" | "cluster";
+    wait: number;
+    durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
+    primaries: readonly { address: string; usable: boolean; replicas: number | null }[];
+    problems: readonly string[];
+    warnings: readonly string[];
+  }[];
+  redis_identity?: { mark?: string; shards: readonly (readonly { host: string; port: number; node_id?: string }[])[] };
+  client_certificate?: { expires_at_ms: number; needs_restart: boolean; renew_at_ms?: number; problem?: string };
+  tls_port_offset?: number;
+  tls?: {
+    peer_tls: "off" | "accept" | "dial" | "require";
+    expires_at_ms: number;
+    ca_expires_at_ms: number;
+    renew_at_ms?: number;
+    ca_renew_at_ms?: number;
+    needs_restart: boolean;
+    problem?: string;
+  };
+  members: readonly {
+    node_id: string;
+    replica: number;
+    role: "voter" | "learner" | "leaving";
+    peer_address: string;
+    address: string | null;
+    connected: boolean;
+    is_leader: boolean;
+    queue_store?: string;
+    disk: "ok" | "full" | "exhausted" | null;
+    match_index: number | null;
+  }[];
+  groups: readonly {
+    group: number;
+    role: "leader" | "follower" | "candidate" | "learner" | "none";
+    leader: string | null;
+    term: number;
+    commit_index: number;
+    applied_index: number;
+    snapshot_index: number;
+    compacted_index: number;
+    voters?: readonly string[];
+    learners?: readonly string[];
+    replicas_wanted?: number;
+    in_sync?: readonly string[];
+    lost?: readonly { node: string; last_index: number; last_term: number; is_damaged: boolean }[];
+    preferred_leader?: string;
+    ring_order?: readonly string[];
+    ring_offers?: readonly { node: string; verdict: "taken" | "full" | "kept" }[];
+    damaged_snapshots?: number;
+    transferring_to?: string;
+    repair?: { until_index: number | null; until_term: number };
+    stopped?: { reason: "poisoned" | "diverged" | "split" | "outdated"; index: number; message: string };
+  }[];
+  lease_time_ms: number;
+  as_of_index: number;
+};
+
 export interface ClusterOperations {
   /** Get this node's role and its view of the leader, without contacting other nodes. */
   "node.status": {
@@ -33,83 +108,7 @@ export interface ClusterOperations {
   /** List the members and consensus groups of the cluster. */
   "cluster.status": {
     input: { consistency?: "linearizable" | "local" | undefined; detail?: "full" | "all" | undefined };
-    output: {
-      cluster_name: string;
-      cluster_id: string;
-      node_id: string;
-      incarnation: string;
-      incarnations?: Record<string, string>;
-      expected_nodes?: readonly string[];
-      version: string;
-      queue_replicas?: number;
-      memory_short?: boolean;
-      disk_missing_bytes?: number;
-      waiting_to_stop?: boolean;
-      security?: { peer_tls: string; client_tls: string; tokens: string };
-      feature_level?: { current: number; supported: number; hold: number | null };
-      last_backup_at_ms?: number | null;
-      redis?: readonly {
-        store: "queues" | "cache";
-        address: string;
-        topology: "server" | "sentinel" | "cluster";
-        wait: number;
-        durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
-        primaries: readonly { address: string; usable: boolean; replicas: number | null }[];
-        problems: readonly string[];
-        warnings: readonly string[];
-      }[];
-      redis_identity?: {
-        mark?: string;
-        shards: readonly (readonly { host: string; port: number; node_id?: string }[])[];
-      };
-      client_certificate?: { expires_at_ms: number; needs_restart: boolean; renew_at_ms?: number; problem?: string };
-      tls_port_offset?: number;
-      tls?: {
-        peer_tls: "off" | "accept" | "dial" | "require";
-        expires_at_ms: number;
-        ca_expires_at_ms: number;
-        renew_at_ms?: number;
-        ca_renew_at_ms?: number;
-        needs_restart: boolean;
-        problem?: string;
-      };
-      members: readonly {
-        node_id: string;
-        replica: number;
-        role: "voter" | "learner" | "leaving";
-        peer_address: string;
-        address: string | null;
-        connected: boolean;
-        is_leader: boolean;
-        queue_store?: string;
-        disk: "ok" | "full" | "exhausted" | null;
-        match_index: number | null;
-      }[];
-      groups: readonly {
-        group: number;
-        role: "leader" | "follower" | "candidate" | "learner" | "none";
-        leader: string | null;
-        term: number;
-        commit_index: number;
-        applied_index: number;
-        snapshot_index: number;
-        compacted_index: number;
-        voters?: readonly string[];
-        learners?: readonly string[];
-        replicas_wanted?: number;
-        in_sync?: readonly string[];
-        lost?: readonly { node: string; last_index: number; last_term: number; is_damaged: boolean }[];
-        preferred_leader?: string;
-        ring_order?: readonly string[];
-        ring_offers?: readonly { node: string; verdict: "taken" | "full" | "kept" }[];
-        damaged_snapshots?: number;
-        transferring_to?: string;
-        repair?: { until_index: number | null; until_term: number };
-        stopped?: { reason: "poisoned" | "diverged" | "split" | "outdated"; index: number; message: string };
-      }[];
-      lease_time_ms: number;
-      as_of_index: number;
-    };
+    output: ClusterStatus;
   };
   /** Transfer leadership to the given node, or to the node that can take over soonest. */
   "cluster.transfer": {
@@ -201,83 +200,7 @@ export interface ClusterOperations {
       resident_bytes: number;
       connections: number;
       last_event: number;
-      cluster: {
-        cluster_name: string;
-        cluster_id: string;
-        node_id: string;
-        incarnation: string;
-        incarnations?: Record<string, string>;
-        expected_nodes?: readonly string[];
-        version: string;
-        queue_replicas?: number;
-        memory_short?: boolean;
-        disk_missing_bytes?: number;
-        waiting_to_stop?: boolean;
-        security?: { peer_tls: string; client_tls: string; tokens: string };
-        feature_level?: { current: number; supported: number; hold: number | null };
-        last_backup_at_ms?: number | null;
-        redis?: readonly {
-          store: "queues" | "cache";
-          address: string;
-          topology: "server" | "sentinel" | "cluster";
-          wait: number;
-          durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
-          primaries: readonly { address: string; usable: boolean; replicas: number | null }[];
-          problems: readonly string[];
-          warnings: readonly string[];
-        }[];
-        redis_identity?: {
-          mark?: string;
-          shards: readonly (readonly { host: string; port: number; node_id?: string }[])[];
-        };
-        client_certificate?: { expires_at_ms: number; needs_restart: boolean; renew_at_ms?: number; problem?: string };
-        tls_port_offset?: number;
-        tls?: {
-          peer_tls: "off" | "accept" | "dial" | "require";
-          expires_at_ms: number;
-          ca_expires_at_ms: number;
-          renew_at_ms?: number;
-          ca_renew_at_ms?: number;
-          needs_restart: boolean;
-          problem?: string;
-        };
-        members: readonly {
-          node_id: string;
-          replica: number;
-          role: "voter" | "learner" | "leaving";
-          peer_address: string;
-          address: string | null;
-          connected: boolean;
-          is_leader: boolean;
-          queue_store?: string;
-          disk: "ok" | "full" | "exhausted" | null;
-          match_index: number | null;
-        }[];
-        groups: readonly {
-          group: number;
-          role: "leader" | "follower" | "candidate" | "learner" | "none";
-          leader: string | null;
-          term: number;
-          commit_index: number;
-          applied_index: number;
-          snapshot_index: number;
-          compacted_index: number;
-          voters?: readonly string[];
-          learners?: readonly string[];
-          replicas_wanted?: number;
-          in_sync?: readonly string[];
-          lost?: readonly { node: string; last_index: number; last_term: number; is_damaged: boolean }[];
-          preferred_leader?: string;
-          ring_order?: readonly string[];
-          ring_offers?: readonly { node: string; verdict: "taken" | "full" | "kept" }[];
-          damaged_snapshots?: number;
-          transferring_to?: string;
-          repair?: { until_index: number | null; until_term: number };
-          stopped?: { reason: "poisoned" | "diverged" | "split" | "outdated"; index: number; message: string };
-        }[];
-        lease_time_ms: number;
-        as_of_index: number;
-      };
+      cluster: ClusterStatus;
       published: Record<string, string>;
       requests: readonly {
         bounds_ms: readonly number[];

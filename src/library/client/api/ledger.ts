@@ -2,6 +2,70 @@
 import type { RawJson } from "../json.ts";
 import type { Route } from "../transport.ts";
 
+type Certificate = {
+  sequence: number;
+  node: string;
+  bundle: number;
+  client?: string;
+  public_key?: string;
+  signature?: string;
+  timestamp: number;
+  operation: { text: string } | { hex: string };
+  result: { text: string } | { hex: string };
+  time_ms: number;
+  in_bundle: MerklePlace;
+  in_batch: MerklePlace;
+  in_results: MerklePlace;
+  in_history: MerklePlace;
+  commit: CommitProof;
+  executed: ExecutionProof;
+  changes?: readonly EntryProof[];
+};
+
+type EntryProof = {
+  sequence: number;
+  node: string;
+  bundle: number;
+  client?: string;
+  public_key?: string;
+  signature?: string;
+  timestamp: number;
+  operation: { text: string } | { hex: string };
+  result: { text: string } | { hex: string };
+  time_ms: number;
+  in_bundle: MerklePlace;
+  in_batch: MerklePlace;
+  in_results: MerklePlace;
+  in_history: MerklePlace;
+  commit: CommitProof;
+  executed: ExecutionProof;
+};
+
+type MerklePlace = { index: number; size: number; path: readonly string[] };
+
+type CommitProof = {
+  view: number;
+  batch: number;
+  digest: string;
+  signatures: readonly { node: string; signature: string }[];
+};
+
+type ExecutionProof = {
+  batch: number;
+  digest: string;
+  result_root: string;
+  chain_hash: string;
+  signatures: readonly { node: string; signature: string }[];
+};
+
+type Vote = {
+  type: "prePrepare" | "prepare" | "commit";
+  view: number;
+  batch: number;
+  digest: string;
+  signature: string;
+};
+
 export interface LedgerOperations {
   /** Append any JSON object to the ledger. */
   "ledger.submit": {
@@ -18,64 +82,7 @@ export interface LedgerOperations {
       view: number;
       digest: string;
       result: RawJson;
-      certificate: {
-        sequence: number;
-        node: string;
-        bundle: number;
-        client?: string;
-        public_key?: string;
-        signature?: string;
-        timestamp: number;
-        operation: { text: string } | { hex: string };
-        result: { text: string } | { hex: string };
-        time_ms: number;
-        in_bundle: { index: number; size: number; path: readonly string[] };
-        in_batch: { index: number; size: number; path: readonly string[] };
-        in_results: { index: number; size: number; path: readonly string[] };
-        in_history: { index: number; size: number; path: readonly string[] };
-        commit: {
-          view: number;
-          batch: number;
-          digest: string;
-          signatures: readonly { node: string; signature: string }[];
-        };
-        executed: {
-          batch: number;
-          digest: string;
-          result_root: string;
-          chain_hash: string;
-          signatures: readonly { node: string; signature: string }[];
-        };
-        changes?: readonly {
-          sequence: number;
-          node: string;
-          bundle: number;
-          client?: string;
-          public_key?: string;
-          signature?: string;
-          timestamp: number;
-          operation: { text: string } | { hex: string };
-          result: { text: string } | { hex: string };
-          time_ms: number;
-          in_bundle: { index: number; size: number; path: readonly string[] };
-          in_batch: { index: number; size: number; path: readonly string[] };
-          in_results: { index: number; size: number; path: readonly string[] };
-          in_history: { index: number; size: number; path: readonly string[] };
-          commit: {
-            view: number;
-            batch: number;
-            digest: string;
-            signatures: readonly { node: string; signature: string }[];
-          };
-          executed: {
-            batch: number;
-            digest: string;
-            result_root: string;
-            chain_hash: string;
-            signatures: readonly { node: string; signature: string }[];
-          };
-        }[];
-      };
+      certificate: Certificate;
     };
   };
   /** List ledger entries in order. */
@@ -106,64 +113,7 @@ export interface LedgerOperations {
       view: number;
       digest: string;
       result: RawJson;
-      certificate: {
-        sequence: number;
-        node: string;
-        bundle: number;
-        client?: string;
-        public_key?: string;
-        signature?: string;
-        timestamp: number;
-        operation: { text: string } | { hex: string };
-        result: { text: string } | { hex: string };
-        time_ms: number;
-        in_bundle: { index: number; size: number; path: readonly string[] };
-        in_batch: { index: number; size: number; path: readonly string[] };
-        in_results: { index: number; size: number; path: readonly string[] };
-        in_history: { index: number; size: number; path: readonly string[] };
-        commit: {
-          view: number;
-          batch: number;
-          digest: string;
-          signatures: readonly { node: string; signature: string }[];
-        };
-        executed: {
-          batch: number;
-          digest: string;
-          result_root: string;
-          chain_hash: string;
-          signatures: readonly { node: string; signature: string }[];
-        };
-        changes?: readonly {
-          sequence: number;
-          node: string;
-          bundle: number;
-          client?: string;
-          public_key?: string;
-          signature?: string;
-          timestamp: number;
-          operation: { text: string } | { hex: string };
-          result: { text: string } | { hex: string };
-          time_ms: number;
-          in_bundle: { index: number; size: number; path: readonly string[] };
-          in_batch: { index: number; size: number; path: readonly string[] };
-          in_results: { index: number; size: number; path: readonly string[] };
-          in_history: { index: number; size: number; path: readonly string[] };
-          commit: {
-            view: number;
-            batch: number;
-            digest: string;
-            signatures: readonly { node: string; signature: string }[];
-          };
-          executed: {
-            batch: number;
-            digest: string;
-            result_root: string;
-            chain_hash: string;
-            signatures: readonly { node: string; signature: string }[];
-          };
-        }[];
-      };
+      certificate: Certificate;
       operation: RawJson;
     };
   };
@@ -174,12 +124,7 @@ export interface LedgerOperations {
       batches: readonly {
         batch: number;
         time_ms: number;
-        commit: {
-          view: number;
-          batch: number;
-          digest: string;
-          signatures: readonly { node: string; signature: string }[];
-        };
+        commit: CommitProof;
         bundles: readonly {
           node: string;
           number: number;
@@ -198,13 +143,7 @@ export interface LedgerOperations {
           request: number;
           result: { text: string } | { hex: string };
         }[];
-        executed?: {
-          batch: number;
-          digest: string;
-          result_root: string;
-          chain_hash: string;
-          signatures: readonly { node: string; signature: string }[];
-        };
+        executed?: ExecutionProof;
       }[];
       last: number;
       next?: number;
@@ -213,68 +152,7 @@ export interface LedgerOperations {
   /** Prove an entry against the newest stable checkpoint, which covers all earlier entries. */
   "ledger.proof": {
     input: { sequence: number };
-    output: {
-      sequence: number;
-      checkpoint: number | null;
-      certificate: {
-        sequence: number;
-        node: string;
-        bundle: number;
-        client?: string;
-        public_key?: string;
-        signature?: string;
-        timestamp: number;
-        operation: { text: string } | { hex: string };
-        result: { text: string } | { hex: string };
-        time_ms: number;
-        in_bundle: { index: number; size: number; path: readonly string[] };
-        in_batch: { index: number; size: number; path: readonly string[] };
-        in_results: { index: number; size: number; path: readonly string[] };
-        in_history: { index: number; size: number; path: readonly string[] };
-        commit: {
-          view: number;
-          batch: number;
-          digest: string;
-          signatures: readonly { node: string; signature: string }[];
-        };
-        executed: {
-          batch: number;
-          digest: string;
-          result_root: string;
-          chain_hash: string;
-          signatures: readonly { node: string; signature: string }[];
-        };
-        changes?: readonly {
-          sequence: number;
-          node: string;
-          bundle: number;
-          client?: string;
-          public_key?: string;
-          signature?: string;
-          timestamp: number;
-          operation: { text: string } | { hex: string };
-          result: { text: string } | { hex: string };
-          time_ms: number;
-          in_bundle: { index: number; size: number; path: readonly string[] };
-          in_batch: { index: number; size: number; path: readonly string[] };
-          in_results: { index: number; size: number; path: readonly string[] };
-          in_history: { index: number; size: number; path: readonly string[] };
-          commit: {
-            view: number;
-            batch: number;
-            digest: string;
-            signatures: readonly { node: string; signature: string }[];
-          };
-          executed: {
-            batch: number;
-            digest: string;
-            result_root: string;
-            chain_hash: string;
-            signatures: readonly { node: string; signature: string }[];
-          };
-        }[];
-      };
-    };
+    output: { sequence: number; checkpoint: number | null; certificate: Certificate };
   };
   /** Get this node's view of the ledger and its validators. */
   "ledger.status": {
@@ -310,35 +188,7 @@ export interface LedgerOperations {
       cluster_id: string;
       validator_set: number;
       validators: readonly { node: string; public_key: string }[];
-      changes?: readonly {
-        sequence: number;
-        node: string;
-        bundle: number;
-        client?: string;
-        public_key?: string;
-        signature?: string;
-        timestamp: number;
-        operation: { text: string } | { hex: string };
-        result: { text: string } | { hex: string };
-        time_ms: number;
-        in_bundle: { index: number; size: number; path: readonly string[] };
-        in_batch: { index: number; size: number; path: readonly string[] };
-        in_results: { index: number; size: number; path: readonly string[] };
-        in_history: { index: number; size: number; path: readonly string[] };
-        commit: {
-          view: number;
-          batch: number;
-          digest: string;
-          signatures: readonly { node: string; signature: string }[];
-        };
-        executed: {
-          batch: number;
-          digest: string;
-          result_root: string;
-          chain_hash: string;
-          signatures: readonly { node: string; signature: string }[];
-        };
-      }[];
+      changes?: readonly EntryProof[];
     };
   };
   /** Replace the validators by a set that the operator's key has signed. */
@@ -356,53 +206,8 @@ export interface LedgerOperations {
     input: Record<string, never>;
     output: {
       cluster_id: string;
-      evidence: readonly {
-        node: string;
-        first: {
-          type: "prePrepare" | "prepare" | "commit";
-          view: number;
-          batch: number;
-          digest: string;
-          signature: string;
-        };
-        second: {
-          type: "prePrepare" | "prepare" | "commit";
-          view: number;
-          batch: number;
-          digest: string;
-          signature: string;
-        };
-        validator_set?: number;
-      }[];
-      changes?: readonly {
-        sequence: number;
-        node: string;
-        bundle: number;
-        client?: string;
-        public_key?: string;
-        signature?: string;
-        timestamp: number;
-        operation: { text: string } | { hex: string };
-        result: { text: string } | { hex: string };
-        time_ms: number;
-        in_bundle: { index: number; size: number; path: readonly string[] };
-        in_batch: { index: number; size: number; path: readonly string[] };
-        in_results: { index: number; size: number; path: readonly string[] };
-        in_history: { index: number; size: number; path: readonly string[] };
-        commit: {
-          view: number;
-          batch: number;
-          digest: string;
-          signatures: readonly { node: string; signature: string }[];
-        };
-        executed: {
-          batch: number;
-          digest: string;
-          result_root: string;
-          chain_hash: string;
-          signatures: readonly { node: string; signature: string }[];
-        };
-      }[];
+      evidence: readonly { node: string; first: Vote; second: Vote; validator_set?: number }[];
+      changes?: readonly EntryProof[];
     };
   };
   /** Make a node misbehave in the ledger protocol, to see how the other nodes react. */

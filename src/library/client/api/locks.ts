@@ -1,6 +1,27 @@
 // Generated from src/api/ by `npm run openapi`. Do not edit.
 import type { Route } from "../transport.ts";
 
+type ListedLock = {
+  status: "available" | "held";
+  type?: "exclusive" | "shared";
+  owners: readonly string[];
+  waiters: readonly (readonly [string, "exclusive" | "shared"])[];
+  fencing_token: number | null;
+  holders: readonly { owner: string; lock_type: "exclusive" | "shared"; held_for_ms: number; expires_in_ms: number }[];
+  queue: readonly { owner: string; lock_type: "exclusive" | "shared"; waiting_for_ms: number }[];
+  revision: number;
+  election?: true;
+};
+
+type PermitHolders = readonly {
+  owner: string;
+  permits: number;
+  slots: readonly number[];
+  fencing_token: number;
+  held_for_ms: number;
+  expires_in_ms: number;
+}[];
+
 export interface LockOperations {
   /** Acquire a lock, waiting up to `timeout` seconds for it. */
   "locks.acquire": {
@@ -85,44 +106,8 @@ export interface LockOperations {
       leader: string | null;
       current_leader: string | null;
       is_leader: boolean;
-      locks: Record<
-        string,
-        {
-          status: "available" | "held";
-          type?: "exclusive" | "shared";
-          owners: readonly string[];
-          waiters: readonly (readonly [string, "exclusive" | "shared"])[];
-          fencing_token: number | null;
-          holders: readonly {
-            owner: string;
-            lock_type: "exclusive" | "shared";
-            held_for_ms: number;
-            expires_in_ms: number;
-          }[];
-          queue: readonly { owner: string; lock_type: "exclusive" | "shared"; waiting_for_ms: number }[];
-          revision: number;
-          election?: true;
-        }
-      >;
-      lock_table: Record<
-        string,
-        {
-          status: "available" | "held";
-          type?: "exclusive" | "shared";
-          owners: readonly string[];
-          waiters: readonly (readonly [string, "exclusive" | "shared"])[];
-          fencing_token: number | null;
-          holders: readonly {
-            owner: string;
-            lock_type: "exclusive" | "shared";
-            held_for_ms: number;
-            expires_in_ms: number;
-          }[];
-          queue: readonly { owner: string; lock_type: "exclusive" | "shared"; waiting_for_ms: number }[];
-          revision: number;
-          election?: true;
-        }
-      >;
+      locks: Record<string, ListedLock>;
+      lock_table: Record<string, ListedLock>;
       wait_for_graph: Record<string, readonly string[]>;
       next?: string;
       as_of_index: number;
@@ -187,14 +172,7 @@ export interface LockOperations {
       semaphore: string;
       limit: number | null;
       available: number | null;
-      holders: readonly {
-        owner: string;
-        permits: number;
-        slots: readonly number[];
-        fencing_token: number;
-        held_for_ms: number;
-        expires_in_ms: number;
-      }[];
+      holders: PermitHolders;
       queue: readonly { owner: string; permits: number; waiting_for_ms: number }[];
       as_of_index: number;
     };
@@ -228,14 +206,7 @@ export interface LockOperations {
         semaphore: string;
         limit: number | null;
         available: number | null;
-        holders: readonly {
-          owner: string;
-          permits: number;
-          slots: readonly number[];
-          fencing_token: number;
-          held_for_ms: number;
-          expires_in_ms: number;
-        }[];
+        holders: PermitHolders;
         queue: readonly { owner: string; permits: number; waiting_for_ms: number }[];
       }[];
       next?: string;
@@ -287,29 +258,7 @@ export interface LockOperations {
   /** Get the first page of locks, as sampled within the last half second. */
   "locks.overview": {
     input: Record<string, never>;
-    output: {
-      locks: Record<
-        string,
-        {
-          status: "available" | "held";
-          type?: "exclusive" | "shared";
-          owners: readonly string[];
-          waiters: readonly (readonly [string, "exclusive" | "shared"])[];
-          fencing_token: number | null;
-          holders: readonly {
-            owner: string;
-            lock_type: "exclusive" | "shared";
-            held_for_ms: number;
-            expires_in_ms: number;
-          }[];
-          queue: readonly { owner: string; lock_type: "exclusive" | "shared"; waiting_for_ms: number }[];
-          revision: number;
-          election?: true;
-        }
-      >;
-      wait_for_graph: Record<string, readonly string[]>;
-      next?: string;
-    };
+    output: { locks: Record<string, ListedLock>; wait_for_graph: Record<string, readonly string[]>; next?: string };
   };
 }
 

@@ -2,6 +2,68 @@
 import type { RawJson } from "../json.ts";
 import type { Route } from "../transport.ts";
 
+type DeliveredMessages = readonly {
+  id: string;
+  attempt: number;
+  ack_token: string;
+  data: RawJson;
+  priority: number;
+  group?: string;
+  published_at_ms: number;
+  visibility_ms: number;
+  failures?: number;
+  last_attempt?: boolean;
+}[];
+
+type MessagePage = {
+  queue: string;
+  node: string;
+  durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
+  state: "ready" | "delayed" | "in_flight" | "dead";
+  messages: readonly {
+    id: string;
+    data: RawJson;
+    attempt: number;
+    failures: number;
+    priority: number;
+    group?: string;
+    published_at_ms: number;
+    due_in_ms: number;
+    dead_reason?: "deliveries" | "expired";
+    reason?: string;
+  }[];
+  next?: string;
+};
+
+type ListedQueues = readonly {
+  queue: string;
+  paused: boolean;
+  ready: number;
+  delayed: number;
+  in_flight: number;
+  dead: number;
+  bytes: number;
+  receivers: number;
+  oldest_ready_ms: number | null;
+  published: number;
+  duplicates: number;
+  delivered: number;
+  acked: number;
+  nacked: number;
+  timed_out: number;
+  returned: number;
+  dead_lettered: number;
+  redriven: number;
+  purged: number;
+  moved?: number;
+  fifo?: boolean;
+  retention_ms?: number;
+  dead_letter_queue?: string;
+  max_messages?: number;
+  max_bytes?: number;
+  push?: "working" | "throttled" | "down" | "failing";
+}[];
+
 export interface QueueOperations {
   /** Acknowledge a delivery and delete its message. */
   "queues.ack": {
@@ -207,18 +269,7 @@ export interface QueueOperations {
       queue: string;
       node: string;
       durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
-      messages: readonly {
-        id: string;
-        attempt: number;
-        ack_token: string;
-        data: RawJson;
-        priority: number;
-        group?: string;
-        published_at_ms: number;
-        visibility_ms: number;
-        failures?: number;
-        last_attempt?: boolean;
-      }[];
+      messages: DeliveredMessages;
     };
   };
   /** Acknowledge a worker's finished messages and receive up to `credit` more, in one step. */
@@ -242,18 +293,7 @@ export interface QueueOperations {
       node: string;
       durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
       results: readonly ("acknowledged" | "stale_attempt" | "unknown_receipt")[];
-      messages: readonly {
-        id: string;
-        attempt: number;
-        ack_token: string;
-        data: RawJson;
-        priority: number;
-        group?: string;
-        published_at_ms: number;
-        visibility_ms: number;
-        failures?: number;
-        last_attempt?: boolean;
-      }[];
+      messages: DeliveredMessages;
     };
   };
   /** Get a queue's message counts and lifetime counters. */
@@ -311,25 +351,7 @@ export interface QueueOperations {
   /** List dead letters: messages that failed or expired. */
   "queues.dead": {
     input: { queue: string; after?: string | undefined; limit?: number | undefined };
-    output: {
-      queue: string;
-      node: string;
-      durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
-      state: "ready" | "delayed" | "in_flight" | "dead";
-      messages: readonly {
-        id: string;
-        data: RawJson;
-        attempt: number;
-        failures: number;
-        priority: number;
-        group?: string;
-        published_at_ms: number;
-        due_in_ms: number;
-        dead_reason?: "deliveries" | "expired";
-        reason?: string;
-      }[];
-      next?: string;
-    };
+    output: MessagePage;
   };
   /** List messages without receiving them. */
   "queues.browse": {
@@ -339,58 +361,13 @@ export interface QueueOperations {
       limit?: number | undefined;
       state?: "ready" | "delayed" | "in_flight" | "dead" | undefined;
     };
-    output: {
-      queue: string;
-      node: string;
-      durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
-      state: "ready" | "delayed" | "in_flight" | "dead";
-      messages: readonly {
-        id: string;
-        data: RawJson;
-        attempt: number;
-        failures: number;
-        priority: number;
-        group?: string;
-        published_at_ms: number;
-        due_in_ms: number;
-        dead_reason?: "deliveries" | "expired";
-        reason?: string;
-      }[];
-      next?: string;
-    };
+    output: MessagePage;
   };
   /** List queues by name, a page at a time. */
   "queues.list": {
     input: { prefix?: string | undefined; after?: string | undefined; limit?: number | undefined };
     output: {
-      queues: readonly {
-        queue: string;
-        paused: boolean;
-        ready: number;
-        delayed: number;
-        in_flight: number;
-        dead: number;
-        bytes: number;
-        receivers: number;
-        oldest_ready_ms: number | null;
-        published: number;
-        duplicates: number;
-        delivered: number;
-        acked: number;
-        nacked: number;
-        timed_out: number;
-        returned: number;
-        dead_lettered: number;
-        redriven: number;
-        purged: number;
-        moved?: number;
-        fifo?: boolean;
-        retention_ms?: number;
-        dead_letter_queue?: string;
-        max_messages?: number;
-        max_bytes?: number;
-        push?: "working" | "throttled" | "down" | "failing";
-      }[];
+      queues: ListedQueues;
       next?: string;
       node: string;
       durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
@@ -729,34 +706,7 @@ export interface QueueOperations {
   "queues.overview": {
     input: Record<string, never>;
     output: {
-      queues: readonly {
-        queue: string;
-        paused: boolean;
-        ready: number;
-        delayed: number;
-        in_flight: number;
-        dead: number;
-        bytes: number;
-        receivers: number;
-        oldest_ready_ms: number | null;
-        published: number;
-        duplicates: number;
-        delivered: number;
-        acked: number;
-        nacked: number;
-        timed_out: number;
-        returned: number;
-        dead_lettered: number;
-        redriven: number;
-        purged: number;
-        moved?: number;
-        fifo?: boolean;
-        retention_ms?: number;
-        dead_letter_queue?: string;
-        max_messages?: number;
-        max_bytes?: number;
-        push?: "working" | "throttled" | "down" | "failing";
-      }[];
+      queues: ListedQueues;
       next?: string;
       node: string;
       durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";

@@ -4,13 +4,12 @@ import { Consistency, integer, Name } from "./names.ts";
 import { controlReadErrors, controlWriteErrors, operation } from "./operation.ts";
 import { Durability } from "./queues/fields.ts";
 
-const Nothing = z.strictObject({});
 const Role = z.enum(["leader", "follower", "candidate", "learner"]);
 
 export const nodeStatus = operation({
   name: "node.status",
   summary: "Get this node's role and its view of the leader, without contacting other nodes.",
-  input: Nothing,
+  input: z.strictObject({}),
   output: z.strictObject({
     status: z.literal("online"),
     message: z.string(),
@@ -283,7 +282,7 @@ export const recordBackup = operation({
 export const health = operation({
   name: "node.health",
   summary: "Check that the process is alive.",
-  input: Nothing,
+  input: z.strictObject({}),
   output: z.strictObject({ status: z.literal("ok") }),
   errors: [],
   access: { role: "none", scope: "status" },
@@ -294,7 +293,7 @@ export const health = operation({
 export const readiness = operation({
   name: "node.readiness",
   summary: "Check that the node is ready: it has replayed its shards, knows a leader and can propose.",
-  input: Nothing,
+  input: z.strictObject({}),
   output: z.strictObject({ status: z.literal("ready") }),
   errors: ["not_ready", "group_stopped"],
   access: { role: "none", scope: "status" },

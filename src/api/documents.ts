@@ -5,7 +5,6 @@ import { operation } from "./operation.ts";
 
 // Operations whose reply is not one JSON value. Only HTTP offers them, and their routes build the response.
 
-const Nothing = z.strictObject({});
 const HttpResponse = z.custom<Response>();
 
 export const readMetrics = operation({
@@ -46,7 +45,7 @@ export const downloadBackup = operation({
 export const readDocs = operation({
   name: "node.docs",
   summary: "Get the OpenAPI document, or the page that shows it.",
-  input: Nothing,
+  input: z.strictObject({}),
   output: HttpResponse,
   errors: ["not_found"],
   access: { role: "none", scope: "status", isPage: true },
@@ -69,7 +68,7 @@ export const readDashboard = operation({
 export const upgradeConnection = operation({
   name: "node.upgrade",
   summary: "Open a WebSocket connection.",
-  input: Nothing,
+  input: z.strictObject({}),
   output: HttpResponse,
   errors: [],
   // The token of a connection arrives after the upgrade, in its hello.

@@ -246,16 +246,8 @@ export const acquireLocks = operation({
     leader: z.string().nullable(),
     term: z.int(),
   }),
-  errors: [
-    "deadlock",
-    "lock_held",
-    "upgrade_conflict",
-    "session_expired",
-    /** Only for a retry with an `Idempotency-Key`, if any of the original grants has ended. */
-    "not_held",
-    "cancelled",
-    ...controlWriteErrors,
-  ],
+  /** A retry with an `Idempotency-Key` gets `not_held` if any of the original grants has ended. */
+  errors: acquireLock.errors,
   access: { role: "writer", scope: "locks", names: ({ locks }) => locks.map(({ name }) => name), spared: "renewals" },
   retry: "key",
   audit: ["locks", "owner", "session", "status", "leader"],

@@ -8,7 +8,6 @@ import { NamePart } from "./names.ts";
 import { EVERY_NAME, operation } from "./operation.ts";
 import { listQueues } from "./queues/views.ts";
 
-const Nothing = z.strictObject({});
 const Numbers = z.array(z.number()).readonly();
 /** `counts` are not cumulative, and have one more element for durations above the last bound. */
 const Durations = z.strictObject({ bounds_ms: Numbers, counts: Numbers });
@@ -17,7 +16,7 @@ const Subsystem = z.enum(["locks", "queues", "cache", "rate-limits", "ledger"]);
 export const nodeFigures = operation({
   name: "node.figures",
   summary: "Get this node's status, counters and histograms, as sampled within the last half second.",
-  input: Nothing,
+  input: z.strictObject({}),
   output: z.strictObject({
     started_at_ms: z.number(),
     /** The time of the sample, on a monotonic clock. */
@@ -65,7 +64,7 @@ export const nodeFigures = operation({
 export const nodeHistory = operation({
   name: "node.history",
   summary: "Get this node's rates of the last 15 minutes, oldest first. A time in which it did not run has no span.",
-  input: Nothing,
+  input: z.strictObject({}),
   output: z.strictObject({
     /** Now, on the clock of `from_ms` and `to_ms`. */
     uptime_ms: z.number(),
@@ -101,7 +100,7 @@ export const nodeHistory = operation({
 export const nodeTimeline = operation({
   name: "node.timeline",
   summary: "List the latest elections and faults that this node has seen since it started, oldest first.",
-  input: Nothing,
+  input: z.strictObject({}),
   output: z.strictObject({
     node_id: z.string(),
     events: z.array(
@@ -139,7 +138,7 @@ export const nodeTimeline = operation({
 export const ownRights = operation({
   name: "node.rights",
   summary: "Get the role and grants of the request's own token, or null if it needed none.",
-  input: Nothing,
+  input: z.strictObject({}),
   output: z.strictObject({
     token: z
       .strictObject({
@@ -158,7 +157,7 @@ export const ownRights = operation({
 export const lockOverview = operation({
   name: "locks.overview",
   summary: "Get the first page of locks, as sampled within the last half second.",
-  input: Nothing,
+  input: z.strictObject({}),
   output: listLocks.output.pick({ locks: true, wait_for_graph: true, next: true }),
   errors: listLocks.errors,
   // All readers share the sample, so it cannot be filtered by grants.
@@ -170,7 +169,7 @@ export const lockOverview = operation({
 export const queueOverview = operation({
   name: "queues.overview",
   summary: "Get the first page of queues, as sampled within the last half second.",
-  input: Nothing,
+  input: z.strictObject({}),
   output: listQueues.output.extend({ age_ms: z.number() }),
   errors: listQueues.errors,
   // All readers share the sample, so it cannot be filtered by grants.

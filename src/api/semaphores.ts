@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { listLocks, releaseLock } from "./locks.ts";
 import {
   Consistency,
   defaultWaitMs,
@@ -6,10 +7,8 @@ import {
   identity,
   leaseholder,
   Name,
-  NamePart,
   oneIdentity,
   oneLease,
-  PageLimit,
   PermitLimit,
   Permits,
   Wait,
@@ -86,7 +85,7 @@ export const releasePermits = operation({
     /** The waiters that were granted permits in the same step. */
     granted_to: z.array(z.string()).readonly().nullable(),
   }),
-  errors: ["not_owner", "not_held", "session_expired", "stale_token", ...controlWriteErrors],
+  errors: releaseLock.errors,
   access: {
     role: "writer",
     scope: "locks",
@@ -137,12 +136,7 @@ export const inspectSemaphore = operation({
 export const listSemaphores = operation({
   name: "semaphores.list",
   summary: "List semaphores with their holders and waiters, by name, a page at a time.",
-  input: z.strictObject({
-    prefix: NamePart.default(""),
-    after: NamePart.default(""),
-    limit: PageLimit.default(1000),
-    consistency: Consistency.default("linearizable"),
-  }),
+  input: listLocks.input,
   output: z.strictObject({
     semaphores: z.array(SemaphoreState).readonly(),
     /** The `after` of the next page, if there is one. A page with many holders and waiters ends before `limit`. */

@@ -1,7 +1,7 @@
 import { decodeSecret, SECRET_FORM } from "../../../api/text/webhook-secret.ts";
 import { onAbort } from "../abort.ts";
 import { limits } from "../api/limits.ts";
-import { systemClock } from "../clock.ts";
+import { settles, systemClock } from "../clock.ts";
 import { MufakatError } from "../errors.ts";
 import { type FileContents, readFileText } from "../file-contents.ts";
 import { type OptionReaders, readOptions } from "../options.ts";
@@ -106,10 +106,7 @@ export async function answerPush<Data>(
     const reported = new Promise((resolve) => resolve((options.onError ?? log)(error, job))).catch(log);
     stopTimer?.();
     // A platform may freeze the function after its answer, so `onError` gets a moment to end.
-    await Promise.race([
-      reported,
-      new Promise<void>((resolve) => (stopTimer = systemClock.after(marginMs / 2, resolve))),
-    ]);
+    await settles(systemClock, reported, marginMs / 2);
     return failureResponse(error);
   } finally {
     stopTimer?.();

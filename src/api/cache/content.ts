@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { base64Of } from "../text/base64.ts";
 
 /** A cached value as raw bytes with their content type. */
 export class Content {
@@ -9,7 +10,7 @@ export class Content {
 
   /** The form used inside a JSON reply. */
   toJSON(): z.output<typeof contentText> {
-    return { type: this.type, base64: Buffer.from(this.bytes).toString("base64") };
+    return { type: this.type, base64: base64Of(this.bytes) };
   }
 }
 

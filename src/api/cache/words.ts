@@ -1,5 +1,5 @@
-type LineState = "M" | "E" | "S" | "I";
-type ServedBy = "local" | "owner" | "home" | "store" | "origin";
+export type LineState = "M" | "E" | "S" | "I";
+export type ServedBy = "local" | "owner" | "home" | "store" | "origin";
 
 /** The legacy `source` field, which calls any backing store a database. */
 export function sourceOf(servedBy: ServedBy): "cache (LRU)" | "database (cached for future)" {

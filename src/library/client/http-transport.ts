@@ -1,3 +1,5 @@
+import { cacheStateOf, type LineState, type ServedBy, sourceOf } from "../../api/cache/words.ts";
+import { binaryText, fromBase64 } from "../../api/text/byte-text.ts";
 import { limits } from "./api/limits.ts";
 import type { Clock } from "./clock.ts";
 import { MufakatError, type Refusal, refusalError } from "./errors.ts";
@@ -134,7 +136,7 @@ function requestOf({ route, input, idempotencyKey, traceparent, tracestate }: Ht
       throw new MufakatError("bad_request", "content: must have a type and base64");
     }
     headers["content-type"] = type;
-    body = Uint8Array.from(atob(base64), (character) => character.charCodeAt(0));
+    body = fromBase64(base64);
   } else if (route.body !== undefined || !hasQuery) {
     headers["content-type"] = "application/json";
     body = encoder.encode(
@@ -186,13 +188,12 @@ function contentOutput(key: unknown, headers: Headers, bytes: Uint8Array): objec
   const [servedBy, state, expiry] = ["served-by", "line-state", "expires-in-ms"].map((name) =>
     headers.get(`mufakat-${name}`),
   );
-  const base64 = btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(""));
   return {
     key,
-    content: { type: headers.get("content-type"), base64 },
-    source: servedBy === "store" || servedBy === "origin" ? "database (cached for future)" : "cache (LRU)",
+    content: { type: headers.get("content-type"), base64: btoa(binaryText(bytes)) },
+    source: sourceOf(servedBy as ServedBy),
     served_by: servedBy,
-    cache_state: state === "E" ? "S" : state,
+    cache_state: cacheStateOf(state as LineState),
     line_state: state,
     version: headers.get("etag")?.split('"')[1],
     ...(expiry !== null && { expires_in_ms: Number(expiry) }),

@@ -1,4 +1,5 @@
 /** Writes the entries of Next.js as JSON. They hold Buffers, Maps and infinite numbers, which JSON would lose. */
+import { base64Of } from "../../api/text/base64.ts";
 
 /** Every list in the JSON is one of these, so no value of the application can be mistaken for one. */
 type Wrapped =
@@ -19,7 +20,7 @@ function wrap(value: unknown): unknown {
   if (typeof value === "number" && !Number.isFinite(value)) return ["number", String(value)];
   if (typeof value !== "object" || value === null) return value;
   if (value instanceof Uint8Array) {
-    return ["bytes", Buffer.from(value.buffer, value.byteOffset, value.length).toString("base64")];
+    return ["bytes", base64Of(value)];
   }
   if (Array.isArray(value)) return ["list", value.map(wrap)];
   if (value instanceof Map) return ["map", Array.from(value, ([key, each]) => [key, wrap(each)])];

@@ -1,3 +1,4 @@
+import { fromBase64 } from "../../../api/text/byte-text.ts";
 import type { Context, MiddlewareHandler, Next } from "./types.ts";
 import { limits } from "../api/limits.ts";
 import type { LoadOptions } from "../cache/loads.ts";
@@ -228,9 +229,7 @@ async function runRoute(c: Context, next: Next, vary: readonly string[]): Promis
 }
 
 function replay(c: Context, { headers, base64, storedAtMs }: StoredResponse): void {
-  const text = atob(base64);
-  const bytes = new Uint8Array(text.length);
-  for (let at = 0; at < text.length; at++) bytes[at] = text.charCodeAt(at);
+  const bytes = fromBase64(base64);
   for (const [name, value] of headers) c.header(name, value);
   c.header("Age", String(Math.max(0, Math.floor((systemClock.wallMs() - storedAtMs) / 1000))));
   c.res = c.body(bytes, 200);

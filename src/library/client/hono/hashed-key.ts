@@ -1,6 +1,6 @@
+import { binaryText } from "../../../api/text/byte-text.ts";
 import { encoder } from "../json.ts";
 import { readText, wrongValue } from "../values.ts";
-import { binaryText } from "./stored-response.ts";
 
 /**
  * Returns the cache key for a request's URL and its `vary` headers.

@@ -1,3 +1,4 @@
+import { binaryText } from "../../../api/text/byte-text.ts";
 import { limits } from "../api/limits.ts";
 import { systemClock } from "../clock.ts";
 import { warnOnce } from "../warnings.ts";
@@ -79,10 +80,4 @@ async function readBody(body: ReadableStream<Uint8Array> | null): Promise<string
     // This promise settles only when the original body has ended too.
     reader.cancel().catch(() => {});
   }
-}
-
-export function binaryText(bytes: Uint8Array): string {
-  let text = "";
-  for (let at = 0; at < bytes.length; at += 8192) text += String.fromCharCode(...bytes.subarray(at, at + 8192));
-  return text;
 }

@@ -1,9 +1,10 @@
+import { toHex } from "../../../core/kernel/portable.ts";
 import { messageOf } from "../../../core/kernel/thrown.ts";
 import { MufakatError } from "../errors.ts";
 import { type FileContents, isFileContents, readFileText } from "../file-contents.ts";
 import type { Output } from "../operations.ts";
 import { isPromise, wrongValue } from "../values.ts";
-import { type Bytes, count, demand, fromHex, join, sha256, sized, toHex, utf8 } from "./encoding.ts";
+import { type Bytes, count, demand, fromHex, join, sha256, sized, utf8 } from "./encoding.ts";
 
 /** The proof of one entry (rule P7). */
 export type Certificate = Output<"ledger.entry">["certificate"];

@@ -22,10 +22,6 @@ export function fromHex(text: string | undefined, length = 32): Bytes {
   return Uint8Array.from({ length }, (_, at) => parseInt(text.slice(2 * at, 2 * at + 2), 16));
 }
 
-export function toHex(bytes: Bytes): string {
-  return Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
-}
-
 /** A lone surrogate would have the same bytes as U+FFFD. */
 export function utf8(text: string): Bytes {
   demand(typeof text === "string" && !/\p{Cs}/u.test(text), "a text is missing or malformed");

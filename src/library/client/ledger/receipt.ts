@@ -1,3 +1,4 @@
+import { toHex } from "../../../core/kernel/portable.ts";
 import { messageOf } from "../../../core/kernel/thrown.ts";
 import { MufakatError } from "../errors.ts";
 import { type FileContents, isFileContents, readFileText } from "../file-contents.ts";
@@ -6,7 +7,7 @@ import type { Output } from "../operations.ts";
 import { readOptions } from "../options.ts";
 import { isPromise, readHook } from "../values.ts";
 import { bytesOf, type Certificate, checkCertificate, type Genesis, readGenesis } from "./certificate.ts";
-import { demand, toHex } from "./encoding.ts";
+import { demand } from "./encoding.ts";
 
 /** An entry with its proof. As JSON it is a reply of `GET /pbft/log/N`, so `mufakat ledger verify` accepts it. */
 export interface Receipt<T = unknown> {

@@ -1,3 +1,4 @@
+import { toHex } from "../../../core/kernel/portable.ts";
 import { utf8Length } from "../../../core/kernel/utf8.ts";
 import { limits } from "../api/limits.ts";
 import { inRange, MufakatError } from "../errors.ts";
@@ -36,10 +37,9 @@ export class NamespaceKeys {
   private fitted(kind: "key" | "tag", text: string): string | Promise<string> {
     const key = `${this.prefix}${kind}:${text}`;
     if (fits(key)) return key;
-    return crypto.subtle.digest("SHA-256", encoder.encode(text)).then((digest) => {
-      const hex = Array.from(new Uint8Array(digest), (byte) => byte.toString(16).padStart(2, "0")).join("");
-      return `${this.prefix}${kind}-sha256:${hex}`;
-    });
+    return crypto.subtle
+      .digest("SHA-256", encoder.encode(text))
+      .then((digest) => `${this.prefix}${kind}-sha256:${toHex(new Uint8Array(digest))}`);
   }
 }
 

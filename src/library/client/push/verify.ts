@@ -1,3 +1,4 @@
+import { fromBase64 } from "../../../api/text/byte-text.ts";
 import { limits } from "../api/limits.ts";
 import { systemClock } from "../clock.ts";
 import { encoder } from "../json.ts";
@@ -41,7 +42,7 @@ export async function verifiedBody(
   for (const bytes of keys) {
     const key = await crypto.subtle.importKey("raw", bytes, HMAC, false, ["verify"]);
     for (const signature of signatures) {
-      const claimed = Uint8Array.from(atob(signature), (character) => character.charCodeAt(0));
+      const claimed = fromBase64(signature);
       if (await crypto.subtle.verify(HMAC, key, claimed, signed))
         return new TextDecoder().decode(signed.subarray(head.length));
     }

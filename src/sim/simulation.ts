@@ -36,7 +36,6 @@ import { Violation } from "./checks/violation.ts";
 import { Workload } from "./workloads/lock-workload.ts";
 import type { Checks, ShardChecks, World } from "./world.ts";
 
-const TRACE_LINES = 4_000;
 /** The share of a run's events that precede its upgrade. */
 const BEFORE_UPGRADE = 0.4;
 /** In some runs the keys do not all fit into one node's cache. */
@@ -84,7 +83,7 @@ export class Simulation implements World {
   readonly shardChecks: ShardChecks | undefined;
   readonly shardSizes: ShardSizes = new ShardSizes();
   readonly groupChecks = new Map<GroupId, AnyGroupChecks>();
-  readonly trace = new Trace(TRACE_LINES);
+  readonly trace = new Trace(this.scheduler);
   readonly judge = new LockJudge((lengthMs, lastedMs) => this.checks.lease.ended(lengthMs, lastedMs, this.jumpedMs));
   /** The current nodes. */
   readonly nodes: SimNode[] = [];
@@ -286,7 +285,7 @@ export class Simulation implements World {
     this.hash.integer(hashBytes(bytes));
     for (const message of messages) {
       const beat = message.type === "raft" && message.message.type.startsWith("heartbeat");
-      if (!beat) trace.add(scheduler.nowMs, from, `→ node${to}`, message.type === "raft" ? message.message : message);
+      if (!beat) trace.add(from, `→ node${to}`, message.type === "raft" ? message.message : message);
       const looking = this.groupChecks.get(groupOf(message) ?? 0);
       if (looking === undefined) throw new Violation("R3 a frame names only existing groups", `node${from}`);
       looking.reserved.sent(from, message);

@@ -76,7 +76,7 @@ export class Duel {
    */
   private cut(leader: SimNode, deaf: readonly SimNode[], mute: readonly SimNode[], forMs: number): void {
     const { network, scheduler, trace } = this.world;
-    trace.add(scheduler.nowMs, leader.id, "is cut off", { from: deaf.map(({ id }) => id), bothWays: mute.length > 0 });
+    trace.add(leader.id, "is cut off", { from: deaf.map(({ id }) => id), bothWays: mute.length > 0 });
     const blocks = deaf.map(({ id }) => network.block(leader.id, id));
     for (const { id } of mute) blocks.push(network.block(id, leader.id));
     scheduler.after(forMs, 0, () => {

@@ -84,7 +84,7 @@ export class Nemesis {
         else this.crash(node);
         return;
       case "rackPower":
-        this.note(0, "power cut of the whole rack");
+        this.world.trace.add(0, "power cut of the whole rack");
         for (const each of this.nodes) each.crash("power");
         return;
       case "pause":
@@ -103,7 +103,7 @@ export class Nemesis {
         );
         return;
       case "clockJump":
-        this.note(node.id, "clock jumps");
+        this.world.trace.add(node.id, "clock jumps");
         node.clock.jump(5000 * this.random.next(), 100_000 * (this.random.next() - 0.5));
         return;
       case "diskStall":
@@ -155,10 +155,10 @@ export class Nemesis {
     const to = this.random.chance(0.3) ? 0 : this.random.pick(this.nodes).id;
     if (asked.process === undefined || asked.paused) return;
     const { host, engine } = asked.process;
-    this.note(asked.id, "receives a transfer request", { to });
+    this.world.trace.add(asked.id, "receives a transfer request", { to });
     host.transferLeadership(to, engine.nowMs(), (end) => {
       if (end === "transferred") this.handovers++;
-      this.note(asked.id, `transfer: ${end}`);
+      this.world.trace.add(asked.id, `transfer: ${end}`);
     });
     engine.wake();
   }
@@ -166,12 +166,12 @@ export class Nemesis {
   /** Fills one disk, or all of them, as when nodes share a volume or have equally sized disks. */
   private fillDisks(node: SimNode): void {
     const full = this.random.chance(0.5) ? this.nodes : [node];
-    this.note(0, "disk fills up", { nodes: full.map(({ id }) => id) });
+    this.world.trace.add(0, "disk fills up", { nodes: full.map(({ id }) => id) });
     const { segmentBytes } = this.world.profile;
     for (const each of full) each.setRoom(this.random.pick([0, segmentBytes]));
     const longMs = this.random.chance(0.5) ? 4000 : 1000;
     this.after(longMs * this.random.next(), () => {
-      this.note(0, "disk has space again", { nodes: full.map(({ id }) => id) });
+      this.world.trace.add(0, "disk has space again", { nodes: full.map(({ id }) => id) });
       for (const each of full) each.setRoom(Number.POSITIVE_INFINITY);
     });
   }
@@ -211,13 +211,13 @@ export class Nemesis {
 
   private pause(node: SimNode): void {
     if (node.paused || !node.running) return;
-    this.note(node.id, "is paused");
+    this.world.trace.add(node.id, "is paused");
     const { cacheBounds } = this.world;
     node.pause(cacheBounds !== undefined && this.random.chance(0.5));
     const longMs = this.random.chance(0.3) ? 2000 : 300;
     this.after(longMs * this.random.next(), () => {
       if (!node.paused) return;
-      this.note(node.id, "resumes");
+      this.world.trace.add(node.id, "resumes");
       node.resume();
     });
   }
@@ -232,7 +232,7 @@ export class Nemesis {
     if (shape === "isolate") cut.add(node.id);
     const from = this.random.chance(0.5) ? node.id : this.random.pick(this.nodes).id;
     const to = this.random.pick(this.nodes).id;
-    this.note(0, "partition", { shape, oneWay, cut: [...cut], from, to });
+    this.world.trace.add(0, "partition", { shape, oneWay, cut: [...cut], from, to });
     const blocks: (() => void)[] = [];
     for (const a of this.nodes) {
       for (const b of this.nodes) {
@@ -243,12 +243,8 @@ export class Nemesis {
       }
     }
     this.after(this.world.profile.partitionMs * this.random.next(), () => {
-      this.note(0, "partition heals");
+      this.world.trace.add(0, "partition heals");
       for (const unblock of blocks) unblock();
     });
-  }
-
-  private note(node: number, what: string, detail?: unknown): void {
-    this.world.trace.add(this.world.scheduler.nowMs, node, what, detail);
   }
 }

@@ -59,7 +59,7 @@ export class LedgerNemesis {
         return;
       case "pause":
         if (node.paused || node.process === undefined) return;
-        this.note(node.id, "is paused");
+        this.world.trace.add(node.id, "is paused");
         node.pause();
         this.after(1_000 * this.random.next(), () => node.paused && node.resume());
         return;
@@ -87,7 +87,7 @@ export class LedgerNemesis {
     const { network, profile } = this.world;
     const cut = new Set(this.nodes.filter(() => this.random.chance(0.4)).map(({ id }) => id));
     const oneWay = this.random.chance(0.4);
-    this.note(0, "partition", { cut: [...cut], oneWay });
+    this.world.trace.add(0, "partition", { cut: [...cut], oneWay });
     const blocks: (() => void)[] = [];
     for (const { id: a } of this.nodes) {
       for (const { id: b } of this.nodes) {
@@ -96,12 +96,8 @@ export class LedgerNemesis {
       }
     }
     this.after(profile.base.partitionMs * this.random.next(), () => {
-      this.note(0, "partition heals");
+      this.world.trace.add(0, "partition heals");
       for (const unblock of blocks) unblock();
     });
-  }
-
-  private note(node: number, what: string, detail?: unknown): void {
-    this.world.trace.add(this.world.scheduler.nowMs, node, what, detail);
   }
 }

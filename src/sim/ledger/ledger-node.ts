@@ -93,7 +93,7 @@ export class LedgerNode {
   /** Replaces the disk with an empty one. The machine keeps its keys. */
   wipe(newestSet: number): void {
     this.crash("power");
-    this.note("loses its disk");
+    this.world.trace.add(this.id, "loses its disk");
     this.disk = this.newDisk();
     this.wipedIn = newestSet;
     this.start();
@@ -103,7 +103,7 @@ export class LedgerNode {
     if (this.process !== undefined || this.isStarting) return;
     this.isStarting = true;
     const life = ++this.life;
-    this.note("starts");
+    this.world.trace.add(this.id, "starts");
     this.disk.open(
       (records, log) => {
         if (life === this.life) this.opened(records, log);
@@ -191,7 +191,7 @@ export class LedgerNode {
 
   crash(kind: "process" | "power"): void {
     if (this.process === undefined && !this.isStarting) return;
-    this.note(`crashes (${kind})`);
+    this.world.trace.add(this.id, `crashes (${kind})`);
     this.crashes[kind]++;
     this.life++;
     this.isStarting = false;
@@ -340,9 +340,5 @@ export class LedgerNode {
     this.world.scheduler.after(delayMs, this.id, () => {
       if (life === this.life) work();
     });
-  }
-
-  private note(what: string): void {
-    this.world.trace.add(this.world.scheduler.nowMs, this.id, what);
   }
 }

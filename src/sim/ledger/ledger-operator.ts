@@ -71,7 +71,7 @@ export class LedgerOperator {
     const present = world.checks.sets.at(-1) ?? world.genesis;
     this.wipeOutsider(present, replaces);
     const change = { replaces, ...this.nextSet(present, replaces) };
-    world.trace.add(world.scheduler.nowMs, 0, `changes set ${replaces}`, change.nodes);
+    world.trace.add(0, `changes set ${replaces}`, change.nodes);
     const request = signedChange(world, world.genesis.operatorKey, replaces, change);
     world.checks.asks(request);
     this.requested.push(request);

@@ -17,7 +17,6 @@ import { checkChain } from "./chain-checks.ts";
 import { type LedgerHooks, type LedgerWorld, nodeName } from "./ledger-world.ts";
 import { SimKeys, simSha256 } from "./sim-keys.ts";
 
-const TRACE_LINES = 4_000;
 /** The budget for each recovery step, in virtual ms and in events. */
 const WITHIN_MS = 100_000;
 const WITHIN_EVENTS = 100_000;
@@ -34,7 +33,7 @@ export class LedgerSimulation implements LedgerWorld {
   readonly keys: SimKeys;
   readonly genesis: LedgerWorld["genesis"];
   readonly checks: LedgerChecks;
-  readonly trace = new Trace(TRACE_LINES);
+  readonly trace = new Trace(this.scheduler);
   readonly random: Prng;
   readonly nodes: readonly LedgerNode[];
   readonly clients: readonly LedgerClient[];
@@ -156,7 +155,7 @@ export class LedgerSimulation implements LedgerWorld {
     const bytes = frame.slice();
     this.hash.integer(hashBytes(bytes));
     // Decode lazily, since few traces are ever printed.
-    this.trace.add(this.scheduler.nowMs, from, `→ node${to}`, { toJSON: () => messagesIn(bytes, simSha256) });
+    this.trace.add(from, `→ node${to}`, { toJSON: () => messagesIn(bytes, simSha256) });
     return bytes;
   };
 }

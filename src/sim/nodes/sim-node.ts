@@ -140,7 +140,7 @@ export class SimNode {
     this.turnRequested = false;
     this.misreadsBefore = this.misreads;
     const life = ++this.life;
-    world.trace.add(world.scheduler.nowMs, this.id, "starts");
+    world.trace.add(this.id, "starts");
     const hooked = (volume: MemoryVolume): Volume => world.hooks.volume?.(volume) ?? volume;
     const store = new SnapshotStore(this.disk.snapshots, undefined, this.disk.openCheckpoints());
     const options = {
@@ -177,19 +177,19 @@ export class SimNode {
   private recordCorruption(done: DiskCorruption | undefined): void {
     if (done === undefined) return;
     this.corrupted = true;
-    this.world.trace.add(this.world.scheduler.nowMs, this.id, "suffers disk corruption", done);
+    this.world.trace.add(this.id, "suffers disk corruption", done);
   }
 
   private refused({ damage }: AmnesiaError): void {
     this.amnesiac = true;
-    this.world.trace.add(this.world.scheduler.nowMs, this.id, "refuses to start", damage);
+    this.world.trace.add(this.id, "refuses to start", damage);
     this.later(0, () => this.events.refused(this));
   }
 
   crash(kind: CrashKind): void {
     if (!this.alive) return;
-    const { trace, scheduler, network, random, groupChecks } = this.world;
-    trace.add(scheduler.nowMs, this.id, `crashes (${kind})`);
+    const { trace, network, random, groupChecks } = this.world;
+    trace.add(this.id, `crashes (${kind})`);
     this.crashes[kind]++;
     this.life++;
     this.alive = false;
@@ -219,7 +219,7 @@ export class SimNode {
   stop(withinMs: number): void {
     const cache = this.process?.cache;
     if (cache === undefined || this.paused) return;
-    this.world.trace.add(this.world.scheduler.nowMs, this.id, "shuts down");
+    this.world.trace.add(this.id, "shuts down");
     this.isStopping = true;
     cache.stopLending();
     cache.leave();
@@ -309,7 +309,7 @@ export class SimNode {
     const { world, id } = this;
     const { repair } = log;
     if (repair !== undefined) {
-      world.trace.add(world.scheduler.nowMs, id, "starts a repair", repair);
+      world.trace.add(id, "starts a repair", repair);
       check(this.corrupted, "D7 only damage is repaired", () => `${this.name}: ${repair.damage}`);
       this.repairs++;
     }
@@ -352,13 +352,12 @@ export class SimNode {
       {
         failed: () => this.later(0, () => this.crash("process")),
         leaderChanged: () => {},
-        diskChanged: (state) => world.trace.add(world.scheduler.nowMs, id, `disk ${state}`),
+        diskChanged: (state) => world.trace.add(id, `disk ${state}`),
         turnTooLong: () => {},
-        repaired: (_group, index) => world.trace.add(world.scheduler.nowMs, id, `finishes its repair at ${index}`),
+        repaired: (_group, index) => world.trace.add(id, `finishes its repair at ${index}`),
         groupStopped: (group, stop) => this.groupStopped(group, stop),
         snapshotEvent: (_group, news) => this.snapshotEvent(news),
-        handingOver: (_group, term, to) =>
-          world.trace.add(world.scheduler.nowMs, id, `hands over to node${to}`, { term }),
+        handingOver: (_group, term, to) => world.trace.add(id, `hands over to node${to}`, { term }),
       },
     );
     this.process = this.host(engine, log);
@@ -430,7 +429,7 @@ export class SimNode {
 
   /** Called when a peer reports this node's removal. */
   private removed(): void {
-    this.world.trace.add(this.world.scheduler.nowMs, this.id, "learns of its removal and stops");
+    this.world.trace.add(this.id, "learns of its removal and stops");
     this.world.checks.raft.members.leaves(this.id);
     this.world.shardChecks?.raft.members.isLeft(this.id);
     this.end();
@@ -496,7 +495,7 @@ export class SimNode {
     }
     if (raft.role === start.role && raft.term === start.term) return;
     const what = `${raft.role} ${raft.term}`;
-    world.trace.add(world.scheduler.nowMs, id, group === 0 ? what : `${what} of shard ${group}`);
+    world.trace.add(id, group === 0 ? what : `${what} of shard ${group}`);
   }
 
   private openJournal(): ApplyJournal {
@@ -515,7 +514,7 @@ export class SimNode {
 
   private groupStopped(group: GroupId, stop: GroupStop): void {
     const { world } = this;
-    world.trace.add(world.scheduler.nowMs, this.id, `group ${group} stops`, stop);
+    world.trace.add(this.id, `group ${group} stops`, stop);
     const upgradedWithinMs = judgeStop(this, group, stop, world);
     if (upgradedWithinMs > 0) this.later(upgradedWithinMs * world.random.next(), () => this.crash("process"));
   }
@@ -533,10 +532,9 @@ export class SimNode {
   }
 
   private snapshotEvent(news: SnapshotEvent): void {
-    const { trace, scheduler } = this.world;
     this.snapshots[news.type]++;
     if (news.type === "taken" && news.isCaptured) this.snapshots.captured++;
-    trace.add(scheduler.nowMs, this.id, `snapshot ${news.type}`, news);
+    this.world.trace.add(this.id, `snapshot ${news.type}`, news);
   }
 
   private newDisk(): SimDisk {

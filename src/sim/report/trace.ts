@@ -1,3 +1,7 @@
+import type { Scheduler } from "../scheduler.ts";
+
+const CAPACITY = 4_000;
+
 export interface TraceLine {
   readonly atMs: number;
   readonly node: number;
@@ -7,23 +11,22 @@ export interface TraceLine {
 
 /** A ring buffer of recent events. Lines are formatted only when printed. */
 export class Trace {
-  private readonly lines: (TraceLine | undefined)[];
+  private readonly lines: (TraceLine | undefined)[] = Array.from({ length: CAPACITY });
   private next = 0;
 
-  constructor(private readonly capacity: number) {
-    this.lines = Array.from({ length: capacity });
-  }
+  constructor(private readonly scheduler: Scheduler) {}
 
-  add(atMs: number, node: number, what: string, detail?: unknown): void {
-    this.lines[this.next % this.capacity] = { atMs, node, what, detail };
+  /** @param node 0 for events outside any node */
+  add(node: number, what: string, detail?: unknown): void {
+    this.lines[this.next % CAPACITY] = { atMs: this.scheduler.nowMs, node, what, detail };
     this.next++;
   }
 
   /** Oldest first. */
   all(): TraceLine[] {
     const found: TraceLine[] = [];
-    for (let i = Math.max(0, this.next - this.capacity); i < this.next; i++) {
-      const line = this.lines[i % this.capacity];
+    for (let i = Math.max(0, this.next - CAPACITY); i < this.next; i++) {
+      const line = this.lines[i % CAPACITY];
       if (line !== undefined) found.push(line);
     }
     return found;

@@ -98,10 +98,10 @@ export class Administrator {
       again();
       return;
     }
-    this.note(asked, "receives a membership change", change);
+    this.world.trace.add(asked.id, "receives a membership change", change);
     scheduler.after(TIMEOUT_MS, 0, () => again());
     process.host.changeMembers(change, process.engine.nowMs(), (end) => {
-      this.note(asked, `change: ${end.type}`, { replica: end.replica });
+      this.world.trace.add(asked.id, `change: ${end.type}`, { replica: end.replica });
       if (!open) return;
       if (!DEFINITE.has(end.type)) {
         again();
@@ -116,9 +116,5 @@ export class Administrator {
       scheduler.after(0, 0, () => ended(end, process));
     });
     process.engine.wake();
-  }
-
-  private note(node: SimNode, what: string, detail: unknown): void {
-    this.world.trace.add(this.world.scheduler.nowMs, node.id, what, detail);
   }
 }

@@ -124,12 +124,7 @@ export class CacheWorkload {
     };
     if (change !== undefined) this.judge.begins(key);
     this.requests.add(request);
-    this.world.trace.add(
-      this.world.scheduler.nowMs,
-      node.id,
-      `receives a cache request for ${key}`,
-      change?.condition ?? change?.value,
-    );
+    this.world.trace.add(node.id, `receives a cache request for ${key}`, change?.condition ?? change?.value);
     // A paused node receives the request when it resumes.
     node.later(0, () => this.submit(request));
   }
@@ -180,7 +175,7 @@ export class CacheWorkload {
     const { judge } = this;
     const { floor, change, node, cache } = request;
     if (cache !== undefined) this.watch(cache);
-    this.world.trace.add(this.world.scheduler.nowMs, node.id, `answers for ${floor.key}`, end);
+    this.world.trace.add(node.id, `answers for ${floor.key}`, end);
     const value = change?.value && text.decode(change.value.body);
     const expected = typeof change?.condition === "object" ? change.condition.version : undefined;
     if (end.type === "hit") judge.hit(floor, end.copy.version, text.decode(end.copy.value.body));

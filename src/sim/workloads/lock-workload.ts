@@ -137,7 +137,7 @@ export class Workload {
       return;
     }
     this.attempts.add(attempt);
-    this.note(client, node, "sends", command);
+    this.world.trace.add(node.id, `client ${client.id} sends`, command);
     node.later(0, () => this.submit(attempt));
   }
 
@@ -187,7 +187,7 @@ export class Workload {
       question,
     );
     client.learn(command, result, node.name);
-    this.note(client, node, "receives", result);
+    this.world.trace.add(node.id, `client ${client.id} receives`, result);
     this.end(attempt, result.type === "error" ? result.code : result.type, { type: "answered", result }, false);
   }
 
@@ -281,10 +281,6 @@ export class Workload {
 
   private count(end: string): void {
     this.ends.set(end, (this.ends.get(end) ?? 0) + 1);
-  }
-
-  private note(client: Client, node: SimNode, what: string, detail: unknown): void {
-    this.world.trace.add(this.world.scheduler.nowMs, node.id, `client ${client.id} ${what}`, detail);
   }
 }
 

@@ -190,6 +190,6 @@ export class NearClient {
   }
 
   private note({ id }: SimNode, what: string, detail: unknown): void {
-    this.world.trace.add(this.world.scheduler.nowMs, id, `→ ${this.name}, which ${what}`, detail);
+    this.world.trace.add(id, `→ ${this.name}, which ${what}`, detail);
   }
 }

@@ -86,7 +86,7 @@ export class NearWorkload {
   private injectClientFault(client: NearClient, proceed: () => void): void {
     const { random, world } = this;
     const fault = random.pick(faults);
-    world.trace.add(world.scheduler.nowMs, 0, `${client.name} ${fault}`);
+    world.trace.add(0, `${client.name} ${fault}`);
     if (fault === "is killed" || fault === "closes") {
       client.end(fault === "closes");
       this.clients.delete(client);
@@ -103,9 +103,9 @@ export class NearWorkload {
 
   /** Restarts the node at once, cuts it off from its peers, or shuts it down while the client cannot hear the recalls. */
   private injectLenderFault(node: SimNode, client: NearClient): void {
-    const { network, trace, scheduler } = this.world;
+    const { network, trace } = this.world;
     const fault = this.random.pick(["restart", "partition", "shutdown"]);
-    trace.add(scheduler.nowMs, node.id, `has lent to ${client.name}, and suffers a ${fault}`);
+    trace.add(node.id, `has lent to ${client.name}, and suffers a ${fault}`);
     if (fault === "restart") {
       node.crash("process");
       node.start();

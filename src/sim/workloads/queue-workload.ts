@@ -142,7 +142,7 @@ export class QueueWorkload {
     const isLate = client.unanswered !== undefined && this.mode === "asking" && this.random.chance(LATE_REQUESTS);
     const attempt: Attempt = { client, command, idempotencyKey, node, shard: undefined, sequence: 0, isLate };
     this.attempts.add(attempt);
-    this.world.trace.add(this.world.scheduler.nowMs, node.id, `consumer ${client.id} sends`, command);
+    this.world.trace.add(node.id, `consumer ${client.id} sends`, command);
     node.later(isLate ? this.random.next() * this.random.pick(LATE_MS) : 0, () => this.submit(attempt));
     if (!isLate) return;
     client.unanswered?.(command);
@@ -193,7 +193,7 @@ export class QueueWorkload {
       if (shard.host.isOutside) this.count("relayed to a worker");
       if (attempt.isLate || this.random.chance(LOST_ANSWERS)) return this.end(attempt, "answer lost", false);
     }
-    this.world.trace.add(this.world.scheduler.nowMs, node.id, `consumer ${client.id} receives`, result);
+    this.world.trace.add(node.id, `consumer ${client.id} receives`, result);
     this.end(attempt, result.type === "error" ? result.code : result.type, false, result);
   }
 

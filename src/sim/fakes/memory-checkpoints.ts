@@ -2,6 +2,7 @@ import { assert } from "../../core/kernel/assert.ts";
 import type { Prng } from "../../core/kernel/prng.ts";
 import type { CheckpointDatabases, CheckpointRows, RowTable } from "../../core/wal/checkpoint-rows.ts";
 import { NO_ROOM } from "./memory-volume.ts";
+import { MemoryDevice } from "./memory-device.ts";
 
 interface Change {
   readonly table: RowTable;
@@ -52,26 +53,14 @@ class MemoryDatabase {
   }
 }
 
-export interface MemoryCheckpointsOptions {
-  /** See `MemorySnapshotFilesOptions`. */
-  readonly delayed?: boolean;
-  readonly onPending?: () => void;
-}
-
 /**
  * A deterministic in-memory stand-in for `SqliteCheckpoints`. A process crash keeps all committed transactions. A power
  * cut keeps the synced ones and a random prefix of the rest.
  */
-export class MemoryCheckpoints implements CheckpointDatabases {
+export class MemoryCheckpoints extends MemoryDevice implements CheckpointDatabases {
   private readonly names = new Map<string, MemoryDatabase>();
   /** Databases removed since the last crash. A power cut may bring them back. */
   private removed = new Map<string, MemoryDatabase>();
-  private readonly queue: (() => void)[] = [];
-  private syncFailure: Error | undefined;
-  /** Free space. */
-  roomBytes = Number.POSITIVE_INFINITY;
-
-  constructor(private readonly options: MemoryCheckpointsOptions = {}) {}
 
   list(): string[] {
     return [...this.names.keys()];
@@ -99,17 +88,6 @@ export class MemoryCheckpoints implements CheckpointDatabases {
     return bytes > 4 * usedBytes;
   }
 
-  get pending(): number {
-    return this.queue.length;
-  }
-
-  /** Completes the oldest pending I/O. @returns false if there is none */
-  pump(): boolean {
-    const next = this.queue.shift();
-    next?.();
-    return next !== undefined;
-  }
-
   /** Syncs everything, as the next process would before reading (rule D5). */
   crashProcess(): void {
     this.forgetPending();
@@ -127,11 +105,6 @@ export class MemoryCheckpoints implements CheckpointDatabases {
       database.crashPower(next);
       if (database.durable === undefined) this.names.delete(name);
     }
-  }
-
-  /** @param error undefined cancels a planned failure */
-  failNextSync(error: Error | undefined): void {
-    this.syncFailure = error;
   }
 
   /** Yields each database's name, durable rows and current rows. */
@@ -166,25 +139,10 @@ export class MemoryCheckpoints implements CheckpointDatabases {
     }
     const step = database.commit(changes);
     this.begin(() => {
-      const failure = this.syncFailure;
-      this.syncFailure = undefined;
+      const failure = this.takeSyncFailure();
       if (failure === undefined) database.sync(step);
       done(failure);
     });
-  }
-
-  private begin(complete: () => void): void {
-    if (this.options.delayed !== true) {
-      complete();
-      return;
-    }
-    this.queue.push(complete);
-    this.options.onPending?.();
-  }
-
-  private forgetPending(): void {
-    this.queue.length = 0;
-    this.syncFailure = undefined;
   }
 }
 

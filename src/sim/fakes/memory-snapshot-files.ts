@@ -1,16 +1,8 @@
 import { assert } from "../../core/kernel/assert.ts";
 import type { SnapshotFiles } from "../../core/wal/snapshot-files.ts";
-import { NO_ROOM, SECTOR_BYTES } from "./memory-volume.ts";
+import { type MemoryFile, NO_ROOM, SECTOR_BYTES } from "./memory-volume.ts";
 import { StrayReads } from "../faults/stray-reads.ts";
-
-interface MemoryFile {
-  /** The bytes that survive a power cut. */
-  durable: Uint8Array;
-  /** The bytes that the process reads. */
-  cache: Uint8Array;
-  /** Sectors written and not yet synced. */
-  readonly dirty: Set<number>;
-}
+import { MemoryDevice } from "./memory-device.ts";
 
 /** An unsynced directory change. */
 type Change =
@@ -20,29 +12,16 @@ type Change =
 
 type Done = (error?: Error) => void;
 
-export interface MemorySnapshotFilesOptions {
-  /** Completions wait for {@link MemorySnapshotFiles.pump}. Otherwise they come before the call returns. */
-  readonly delayed?: boolean;
-  /** Called when an I/O is pending. The host then schedules a `pump`. */
-  readonly onPending?: () => void;
-}
-
 /**
  * Deterministic in-memory files that can grow and be renamed, with a page cache as in `MemoryVolume`. A power cut keeps
  * or loses each unsynced sector and each unsynced directory change independently.
  */
-export class MemorySnapshotFiles implements SnapshotFiles {
+export class MemorySnapshotFiles extends MemoryDevice implements SnapshotFiles {
   /** The directory as the process sees it. `durableNames` is its last synced state. */
   private names = new Map<string, MemoryFile>();
   private durableNames = new Map<string, MemoryFile>();
   private changes: Change[] = [];
-  private readonly queue: (() => void)[] = [];
-  private syncFailure: Error | undefined;
   readonly strayReads = new StrayReads();
-  /** Free space. */
-  roomBytes = Number.POSITIVE_INFINITY;
-
-  constructor(private readonly options: MemorySnapshotFilesOptions = {}) {}
 
   list(): string[] {
     return [...this.names.keys()];
@@ -77,8 +56,7 @@ export class MemorySnapshotFiles implements SnapshotFiles {
     const file = this.names.get(name);
     const sectors = [...(file?.dirty ?? [])];
     this.begin(() => {
-      const failure = this.syncFailure ?? (file === undefined ? new Error("ENOENT") : undefined);
-      this.syncFailure = undefined;
+      const failure = this.takeSyncFailure() ?? (file === undefined ? new Error("ENOENT") : undefined);
       if (failure === undefined && file !== undefined) {
         for (const sector of sectors) store(file, sector);
         this.syncDirectory();
@@ -108,29 +86,19 @@ export class MemorySnapshotFiles implements SnapshotFiles {
     });
   }
 
-  /** Number of pending I/Os. */
-  get pending(): number {
-    return this.queue.length;
-  }
-
-  /** Completes the oldest pending I/O. @returns false if there is none */
-  pump(): boolean {
-    const next = this.queue.shift();
-    next?.();
-    return next !== undefined;
-  }
-
   /**
    * `kill -9`: the page cache survives. Also syncs the directory, as `SnapshotDirectory` does at startup, so a name
    * that the next process has seen cannot disappear (rule D5).
    */
   crashProcess(): void {
     this.forgetPending();
+    this.strayReads.disarm();
     this.syncDirectory();
   }
 
   crashPower(random: () => number): void {
     this.forgetPending();
+    this.strayReads.disarm();
     const files = new Set([...this.names.values(), ...this.durableNames.values()]);
     for (const file of files) {
       for (const sector of file.dirty) if (random() < 0.5) store(file, sector);
@@ -149,11 +117,6 @@ export class MemorySnapshotFiles implements SnapshotFiles {
     }
   }
 
-  /** @param error undefined cancels a planned failure */
-  failNextSync(error: Error | undefined): void {
-    this.syncFailure = error;
-  }
-
   /** Corrupts the file, both on disk and in the cache. */
   damage(name: string, offset: number, bytes: Uint8Array): void {
     const file = this.file(name);
@@ -162,24 +125,9 @@ export class MemorySnapshotFiles implements SnapshotFiles {
     file.cache.set(bytes, offset);
   }
 
-  private forgetPending(): void {
-    this.queue.length = 0;
-    this.syncFailure = undefined;
-    this.strayReads.disarm();
-  }
-
   private syncDirectory(): void {
     this.durableNames = new Map(this.names);
     this.changes = [];
-  }
-
-  private begin(complete: () => void): void {
-    if (this.options.delayed !== true) {
-      complete();
-      return;
-    }
-    this.queue.push(complete);
-    this.options.onPending?.();
   }
 
   private file(name: string): MemoryFile {

@@ -1,6 +1,7 @@
 import { assert } from "../../core/kernel/assert.ts";
 import type { Volume } from "../../core/wal/volume.ts";
 import { StrayReads } from "../faults/stray-reads.ts";
+import { MemoryDevice, type MemoryDeviceOptions } from "./memory-device.ts";
 
 /** The error of a full disk. */
 export const NO_ROOM: Error = Object.assign(new Error("no room on the simulated disk"), { code: "ENOSPC" });
@@ -8,16 +9,7 @@ export const NO_ROOM: Error = Object.assign(new Error("no room on the simulated 
 /** The unit of atomic writes. */
 export const SECTOR_BYTES = 512;
 
-export interface MemoryVolumeOptions {
-  /**
-   * Completions of `sync`, `create` and `remove` wait for {@link MemoryVolume.pump}. Otherwise they come before the call returns.
-   */
-  readonly delayed?: boolean;
-  /** Called when an I/O is pending. The host then schedules a `pump`. */
-  readonly onPending?: () => void;
-}
-
-interface MemoryFile {
+export interface MemoryFile {
   /** The bytes that survive a power cut. */
   durable: Uint8Array;
   /** The bytes that the process reads. */
@@ -26,10 +18,6 @@ interface MemoryFile {
   readonly dirty: Set<number>;
 }
 
-type Pending =
-  | { readonly type: "sync"; readonly name: string; readonly sectors: number[]; readonly done: Done }
-  | { readonly type: "create"; readonly name: string; readonly size: number; readonly done: Done }
-  | { readonly type: "remove"; readonly name: string; readonly done: Done };
 type Done = (error?: Error) => void;
 
 /**
@@ -38,15 +26,11 @@ type Done = (error?: Error) => void;
  *
  * Discard the log that used the volume after a crash; its pending I/O never completes.
  */
-export class MemoryVolume implements Volume {
+export class MemoryVolume extends MemoryDevice implements Volume {
   private readonly files = new Map<string, MemoryFile>();
   /** Files removed since the last directory sync. A power cut may bring them back. */
   private readonly removed = new Map<string, MemoryFile>();
-  private readonly queue: Pending[] = [];
-  private syncFailure: Error | undefined;
   private createFailure: Error | undefined;
-  /** Free space. */
-  roomBytes = Number.POSITIVE_INFINITY;
   /** Overwrites need free space too, as on btrfs or ZFS. */
   copiesOnWrite = false;
   /** Lifetime counters. */
@@ -54,8 +38,6 @@ export class MemoryVolume implements Volume {
   syncs = 0;
   powerCuts = 0;
   readonly strayReads = new StrayReads();
-
-  constructor(private readonly options: MemoryVolumeOptions = {}) {}
 
   list(): string[] {
     return [...this.files.keys()];
@@ -87,34 +69,26 @@ export class MemoryVolume implements Volume {
   }
 
   sync(name: string, done: Done): void {
-    this.begin({ type: "sync", name, sectors: [...this.file(name).dirty], done });
+    const sectors = [...this.file(name).dirty];
+    this.begin(() => this.completeSync(name, sectors, done));
   }
 
   create(name: string, size: number, done: Done): void {
     assert(!this.files.has(name), "a file is created once");
-    this.begin({ type: "create", name, size, done });
+    const despiteCrash = (): void => {
+      if (size <= this.roomBytes) this.addFile(name, size);
+    };
+    this.begin(() => this.completeCreate(name, size, done), despiteCrash);
   }
 
   remove(name: string, done: Done): void {
-    this.begin({ type: "remove", name, done });
+    const despiteCrash = (): void => this.completeRemove(name, () => {});
+    this.begin(() => this.completeRemove(name, done), despiteCrash);
   }
 
   /** Whether every written sector is synced. */
   get isDurable(): boolean {
     return [...this.files.values()].every(({ dirty }) => dirty.size === 0);
-  }
-
-  /** Number of pending I/Os. */
-  get pending(): number {
-    return this.queue.length;
-  }
-
-  /** Completes the oldest pending I/O. @returns false if there is none */
-  pump(): boolean {
-    const next = this.queue.shift();
-    if (next === undefined) return false;
-    this.complete(next);
-    return true;
   }
 
   /** `kill -9`: the page cache survives. A file being created may or may not exist. */
@@ -132,16 +106,6 @@ export class MemoryVolume implements Volume {
       this.forgetCache(file);
     }
     this.dropPending(random);
-  }
-
-  /**
-   * Fails the next sync as Linux does: the pages are marked clean without reaching the disk, and a process that reopens
-   * the file reads them from the cache (Rebello et al., "Can Applications Recover from fsync Failures?", 2020).
-   *
-   * @param error undefined cancels a planned failure
-   */
-  failNextSync(error: Error | undefined): void {
-    this.syncFailure = error;
   }
 
   failNextCreate(error: Error): void {
@@ -176,27 +140,12 @@ export class MemoryVolume implements Volume {
   }
 
   /** Copies the files, but not the pending I/O. */
-  clone(options: MemoryVolumeOptions = {}): MemoryVolume {
+  clone(options: MemoryDeviceOptions = {}): MemoryVolume {
     const copy = new MemoryVolume(options);
     for (const [name, { durable, cache, dirty }] of this.files) {
       copy.files.set(name, { durable: durable.slice(), cache: cache.slice(), dirty: new Set(dirty) });
     }
     return copy;
-  }
-
-  private begin(operation: Pending): void {
-    if (this.options.delayed !== true) {
-      this.complete(operation);
-      return;
-    }
-    this.queue.push(operation);
-    this.options.onPending?.();
-  }
-
-  private complete(operation: Pending): void {
-    if (operation.type === "create") this.completeCreate(operation.name, operation.size, operation.done);
-    else if (operation.type === "remove") this.completeRemove(operation.name, operation.done);
-    else this.completeSync(operation.name, operation.sectors, operation.done);
   }
 
   private completeCreate(name: string, size: number, done: Done): void {
@@ -220,10 +169,13 @@ export class MemoryVolume implements Volume {
     this.files.set(name, file);
   }
 
+  /**
+   * A sync fails as on Linux: the pages are marked clean without reaching the disk, and a process that reopens the file
+   * reads them from the cache (Rebello et al., "Can Applications Recover from fsync Failures?", 2020).
+   */
   private completeSync(name: string, sectors: readonly number[], done: Done): void {
     const file = this.file(name);
-    const failure = this.syncFailure;
-    this.syncFailure = undefined;
+    const failure = this.takeSyncFailure();
     this.syncs++;
     for (const sector of sectors) {
       if (failure === undefined) store(file, sector);
@@ -244,13 +196,9 @@ export class MemoryVolume implements Volume {
 
   private dropPending(random: () => number): void {
     this.strayReads.disarm();
-    for (const operation of this.queue) {
-      if (operation.type === "sync" || random() >= 0.5) continue;
-      if (operation.type === "remove") this.completeRemove(operation.name, () => {});
-      else if (operation.size <= this.roomBytes) this.addFile(operation.name, operation.size);
+    for (const { despiteCrash } of this.forgetPending()) {
+      if (despiteCrash !== undefined && random() < 0.5) despiteCrash();
     }
-    this.queue.length = 0;
-    this.syncFailure = undefined;
     this.createFailure = undefined;
   }
 

@@ -52,6 +52,13 @@ interface Endings<Hold, State> {
   readonly without: (state: State, hold: Hold) => State;
   /** The state without the holds that `ends` selects, or undefined if one of them cannot have expired. */
   readonly afterLeases: (state: State, nowUs: number, ends: (hold: Hold) => boolean) => State | undefined;
+  /** The possible states after a session's end. `held` is undefined if the answer does not say whether it had a hold. */
+  readonly afterSession: (
+    state: State,
+    principal: string,
+    held: boolean | undefined,
+    nowUs: number,
+  ) => readonly State[];
 }
 
 /** The ways to end holds. After the last hold, a state is `neverHeld` again, except for its highest tokens. */
@@ -66,10 +73,16 @@ export function endingsOf<Hold extends Held, State extends Holding<Hold> & { rea
     const kept = state.holds.filter((hold) => !ends(hold));
     return keepOnly(state, kept);
   };
+  const without = (state: State, hold: Hold): State => end(state, (other) => other === hold);
   return {
     keepOnly,
-    without: (state, hold) => end(state, (other) => other === hold),
+    without,
     afterLeases: (state, nowUs, ends) =>
       state.holds.some((hold) => ends(hold) && !isDue(hold, nowUs)) ? undefined : end(state, ends),
+    afterSession(state, principal, held, nowUs) {
+      const hold = holdOf(state, principal);
+      if (hold === undefined) return held === true ? [] : [state];
+      return held === false && !isDue(hold, nowUs) ? [] : [without(state, hold)];
+    },
   };
 }

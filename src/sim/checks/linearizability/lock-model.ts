@@ -2,9 +2,9 @@ import { unreachable } from "../../../core/kernel/assert.ts";
 import { type Held, holdOf, isAnonymousOf, isDue } from "./holds.ts";
 import { grant, grantUnknown } from "./lock-grants.ts";
 import { shownBy } from "./lock-reads.ts";
-import type { LockInput, LockOperation, LockOutput, LockRelease, SessionEnd } from "./lock-operation.ts";
+import type { LockInput, LockOperation, LockOutput, LockRelease } from "./lock-operation.ts";
 import { refuse } from "./lock-refusals.ts";
-import { keepOnly, type LockState, neverHeld, without, withToken } from "./lock-state.ts";
+import { afterSession, keepOnly, type LockState, neverHeld, without, withToken } from "./lock-state.ts";
 import type { Model } from "./model.ts";
 
 /**
@@ -27,8 +27,8 @@ export const lockModel: Model<LockState, LockInput, LockOutput> = {
         if (output === undefined || output.type === "done") return released(state, input, nowUs);
         break;
       case "endSession":
-        if (output === undefined) return ended(state, input, undefined, nowUs);
-        if (output.type === "ended") return ended(state, input, output.held, nowUs);
+        if (output === undefined) return afterSession(state, input.principal, undefined, nowUs);
+        if (output.type === "ended") return afterSession(state, input.principal, output.held, nowUs);
         break;
       case "read":
         return output?.type === "shown" ? shownBy(state, output, nowUs) : [];
@@ -63,17 +63,6 @@ function released(state: LockState, { principal, token, shown }: LockRelease, no
   }
   const hold = holdOf(named, principal);
   return hold === undefined ? [] : [without(named, hold)];
-}
-
-function ended(
-  state: LockState,
-  { principal }: SessionEnd,
-  held: boolean | undefined,
-  nowUs: number,
-): readonly LockState[] {
-  const hold = holdOf(state, principal);
-  if (hold === undefined) return held === true ? [] : [state];
-  return held === false && !isDue(hold, nowUs) ? [] : [without(state, hold)];
 }
 
 function asked(input: LockInput): string {

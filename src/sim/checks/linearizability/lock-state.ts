@@ -15,7 +15,7 @@ export interface LockState {
 
 export const neverHeld: LockState = { mode: undefined, token: undefined, highest: 0, holds: [] };
 
-export const { keepOnly, without, afterLeases } = endingsOf<Held, LockState>(neverHeld);
+export const { keepOnly, without, afterLeases, afterSession } = endingsOf<Held, LockState>(neverHeld);
 
 export function withHold(state: LockState, hold: Held): LockState {
   return { ...state, holds: holdsWith(state, hold) };

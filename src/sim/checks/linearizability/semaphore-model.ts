@@ -1,13 +1,12 @@
 import { unreachable } from "../../../core/kernel/assert.ts";
-import { holdOf, isAnonymousOf, isDue } from "./holds.ts";
+import { isAnonymousOf, isDue } from "./holds.ts";
 import { ms } from "./lock-model.ts";
-import type { SessionEnd } from "./lock-operation.ts";
 import type { Model } from "./model.ts";
 import { grant, grantUnknown } from "./semaphore-grants.ts";
 import type { PermitRelease, SemaphoreInput, SemaphoreOperation, SemaphoreOutput } from "./semaphore-operation.ts";
 import { shownBy } from "./semaphore-reads.ts";
 import { refuse } from "./semaphore-refusals.ts";
-import { neverHeld, type PermitHeld, type SemaphoreState, without } from "./semaphore-state.ts";
+import { afterSession, neverHeld, type PermitHeld, type SemaphoreState, without } from "./semaphore-state.ts";
 
 /**
  * One semaphore with leases and per-slot tokens (rules L1, L2, L5). Leases expire as in `lockModel`.
@@ -27,8 +26,8 @@ export const semaphoreModel: Model<SemaphoreState, SemaphoreInput, SemaphoreOutp
         if (output === undefined || output.type === "done") return released(state, input);
         break;
       case "endSession":
-        if (output === undefined) return ended(state, input, undefined, nowUs);
-        if (output.type === "ended") return ended(state, input, output.held, nowUs);
+        if (output === undefined) return afterSession(state, input.principal, undefined, nowUs);
+        if (output.type === "ended") return afterSession(state, input.principal, output.held, nowUs);
         break;
       case "readPermits":
         return output?.type === "permitsShown" ? shownBy(state, output, nowUs) : [];
@@ -60,17 +59,6 @@ function released(state: SemaphoreState, { principal, token, shown: name }: Perm
       ? state.holds.filter((hold) => token !== undefined || isAnonymousOf(hold, name))
       : state.holds.filter((hold) => hold.principal === principal);
   return own.filter(isMeant).map((hold) => without(state, hold));
-}
-
-function ended(
-  state: SemaphoreState,
-  { principal }: SessionEnd,
-  held: boolean | undefined,
-  nowUs: number,
-): readonly SemaphoreState[] {
-  const hold = holdOf(state, principal);
-  if (hold === undefined) return held === true ? [] : [state];
-  return held === false && !isDue(hold, nowUs) ? [] : [without(state, hold)];
 }
 
 function asked(input: SemaphoreInput): string {

@@ -20,7 +20,7 @@ export interface SemaphoreState {
 
 export const neverHeld: SemaphoreState = { limit: undefined, highest: [], holds: [] };
 
-export const { keepOnly, without, afterLeases } = endingsOf<PermitHeld, SemaphoreState>(neverHeld);
+export const { keepOnly, without, afterLeases, afterSession } = endingsOf<PermitHeld, SemaphoreState>(neverHeld);
 
 export function sumOf(holds: readonly PermitHeld[]): number {
   return holds.reduce((sum, { permits }) => sum + permits, 0);

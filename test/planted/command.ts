@@ -4,8 +4,9 @@ import type { CliContext } from "../../src/cli/context.ts";
 import { exitCode } from "../../src/cli/support/exit-code.ts";
 import { jsonText } from "../../src/cli/support/streams/output.ts";
 import { type SimFlags, simFlags } from "../../src/cli/commands/sim/flags.ts";
-import { runLedgerSeeds, runSeeds } from "../../src/cli/commands/sim/run-seeds.ts";
+import { ledgerSeedSteps, seedSteps } from "../../src/cli/commands/sim/run-seeds.ts";
 import { StartError } from "../../src/core/kernel/start-error.ts";
+import { runAtOnce } from "../../src/core/kernel/steps.ts";
 import { runLedgerSeed } from "../../src/sim/ledger/run-ledger-seed.ts";
 import { runSeed } from "../../src/sim/run-seed.ts";
 import { findPlanted, PLANT_SEEDS } from "./find-planted.ts";
@@ -65,18 +66,19 @@ const simulateCommand = buildCommand<PlantFlags, [], CliContext>({
     }
     const command = "npm run sim --";
     if (planted === undefined) {
-      const failed = flags.pbft
-        ? runLedgerSeeds(flags, { run: (options) => runLedgerSeed(options), command, write })
-        : runSeeds(flags, { run: (options) => runSeed(options), command, write });
-      if (failed) this.process.exitCode = exitCode.failure;
+      const steps = flags.pbft
+        ? ledgerSeedSteps(flags, { run: runLedgerSeed, command, write })
+        : seedSteps(flags, { run: runSeed, command, write });
+      if (runAtOnce(steps)) this.process.exitCode = exitCode.failure;
       return;
     }
     const { name, plant } = planted;
     const many = { ...flags, seeds: flags.seeds ?? PLANT_SEEDS };
-    const found =
+    const steps =
       plant.ledger === undefined
-        ? runSeeds(many, { run: (options) => runPlanted(options, name, plant), command, write })
-        : runLedgerSeeds(many, { run: (options) => runPlantedLedger(options, name, plant), command, write });
+        ? seedSteps(many, { run: (options) => runPlanted(options, name, plant), command, write })
+        : ledgerSeedSteps(many, { run: (options) => runPlantedLedger(options, name, plant), command, write });
+    const found = runAtOnce(steps);
     if (found === (plant.harmless === true)) this.process.exitCode = exitCode.failure;
   },
 });

@@ -35,8 +35,8 @@ export const simCommand = command({
     const write = (line: string): void => context.process[printsHistory ? "stderr" : "stdout"].write(`${line}\n`);
     const command = "mufakat sim";
     const steps = flags.pbft
-      ? ledgerSeedSteps(flags, { run: (options) => runLedgerSeed(options), command, write })
-      : seedSteps(flags, { run: (options) => runSeed(options), command, write, writeHistory });
+      ? ledgerSeedSteps(flags, { run: runLedgerSeed, command, write })
+      : seedSteps(flags, { run: runSeed, command, write, writeHistory });
     if (await runWhileRead(steps, () => context.outputTaken())) context.process.exitCode = exitCode.failure;
   },
 });

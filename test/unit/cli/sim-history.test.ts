@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { historyLines } from "../../../src/cli/commands/sim/history-lines.ts";
-import { runSeeds, type SimHost } from "../../../src/cli/commands/sim/run-seeds.ts";
+import { seedSteps, type SimHost } from "../../../src/cli/commands/sim/run-seeds.ts";
 import { StartError } from "../../../src/core/kernel/start-error.ts";
 import { runSeed } from "../../../src/sim/run-seed.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
@@ -10,6 +10,7 @@ import { checkAnswers } from "../../torture/checks/answers.ts";
 import { type HistoryRecord, readHistory } from "../../torture/history.ts";
 import { evidenceOf } from "../../torture/judge.ts";
 import { verdictOn } from "../../torture/verdict.ts";
+import { runAtOnce } from "../../../src/core/kernel/steps.ts";
 
 const SEEDS = 25;
 const EVENTS = 1_500;
@@ -69,17 +70,17 @@ describe("the history of a simulated run", () => {
   test("is deterministic, and is written even if a check fails", () => {
     using directory = temporaryDirectory();
     const [first, second] = ["first", "second"].map((name) => join(directory.path, name)) as [string, string];
-    expect(runSeeds({ ...flags, history: first }, host)).toBe(false);
+    expect(runAtOnce(seedSteps({ ...flags, history: first }, host))).toBe(false);
     const failure = { rule: "r", message: "m", stack: "", events: [], trace: [], replay: "" };
     const failing: SimHost = { ...host, run: (options) => ({ ...runSeed(options), failure }) };
-    expect(runSeeds({ ...flags, history: second }, failing)).toBe(true);
+    expect(runAtOnce(seedSteps({ ...flags, history: second }, failing))).toBe(true);
     expect(readFileSync(second, "utf8")).toBe(readFileSync(first, "utf8"));
     expect(readHistory(first).at(-1)?.type).toBe("end");
   });
 
   test("requires a single seed and a writable path", () => {
     const nowhere = join("no", "such", "folder", "history");
-    expect(() => runSeeds({ ...flags, history: nowhere }, host)).toThrow(StartError);
-    expect(() => runSeeds({ ...flags, seeds: 2, history: "nowhere" }, host)).toThrow(StartError);
+    expect(() => runAtOnce(seedSteps({ ...flags, history: nowhere }, host))).toThrow(StartError);
+    expect(() => runAtOnce(seedSteps({ ...flags, seeds: 2, history: "nowhere" }, host))).toThrow(StartError);
   });
 });

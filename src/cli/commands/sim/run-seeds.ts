@@ -1,8 +1,9 @@
 import { writeFileSync } from "node:fs";
 import { Hash } from "../../../core/kernel/hash.ts";
 import { StartError } from "../../../core/kernel/start-error.ts";
+import type { Steps } from "../../../core/kernel/steps.ts";
 import { messageOf } from "../../../core/kernel/thrown.ts";
-import type { LedgerRunOptions, LedgerRunResult } from "../../../sim/ledger/run-ledger-seed.ts";
+import type { LedgerRunFailure, LedgerRunOptions, LedgerRunResult } from "../../../sim/ledger/run-ledger-seed.ts";
 import type { SimFailure, SimOptions, SimResult } from "../../../sim/run-seed.ts";
 import { Totals } from "../../../sim/report/totals.ts";
 import { kebabCase } from "../../../node/settings/setting.ts";
@@ -11,13 +12,7 @@ import { requireOdd, type SimFlags } from "./flags.ts";
 import { historyLines } from "./history-lines.ts";
 
 /** Yields after each seed, so that the caller can check for a closed pipe. Returns whether a check failed. */
-type SeedSteps = Generator<undefined, boolean>;
-
-function runToEnd(steps: SeedSteps): boolean {
-  let step = steps.next();
-  while (step.done !== true) step = steps.next();
-  return step.value;
-}
+type SeedSteps = Steps<boolean>;
 
 /** Flushes the output after each seed, and stops if the reader has closed the pipe. */
 export async function runWhileRead(steps: SeedSteps, outputTaken: () => Promise<boolean>): Promise<boolean> {
@@ -29,8 +24,8 @@ export async function runWhileRead(steps: SeedSteps, outputTaken: () => Promise<
   return step.value;
 }
 
-export interface SimHost {
-  readonly run: (options: SimOptions) => SimResult;
+export interface SimHost<Options = SimOptions, Result = SimResult> {
+  readonly run: (options: Options) => Result;
   /** The prefix of the printed replay command. */
   readonly command: string;
   readonly write: (line: string) => void;
@@ -38,25 +33,38 @@ export interface SimHost {
   readonly writeHistory?: ((text: string) => void) | undefined;
 }
 
-/** Runs consecutive seeds and stops at the first failure. @returns whether a check failed */
-export function runSeeds(flags: SimFlags, host: SimHost): boolean {
-  return runToEnd(seedSteps(flags, host));
+/** The parts of a series of runs that differ between Raft and the ledger. */
+interface Series<Result extends SimResult | LedgerRunResult> {
+  readonly run: (seed: number) => Result;
+  readonly summary: (result: Result) => string;
+  readonly report: (failure: NonNullable<Result["failure"]>) => string[];
+  readonly totals?: { add(result: Result): void; text(): string };
 }
 
-/** Like {@link runSeeds}, but yields after each seed. */
+/** Runs consecutive seeds and stops at the first failure. */
 export function seedSteps(flags: SimFlags, host: SimHost): SeedSteps {
-  const { history, seeds = 1, nodes } = flags;
+  const { history, seeds = 1, nodes, events, queues, workers, jobs, cache, losses, upgradeFrom } = flags;
   requireOdd(nodes);
-  if (history === undefined) return flags.json ? runAsJson(flags, host) : runAsText(flags, host);
-  if (seeds !== 1) throw new StartError("--history records one seed: omit --seeds.");
-  const run = (options: SimOptions): SimResult => {
-    const result = host.run(options);
-    const text = `${historyLines(result.history, options.seed).join("\n")}\n`;
+  if (history !== undefined && seeds !== 1) throw new StartError("--history records one seed: omit --seeds.");
+  const run = (seed: number): SimResult => {
+    const result = host.run({ seed, nodes, events, queues, workers, jobs, cache, losses, upgradeFrom });
+    if (history === undefined) return result;
+    const text = `${historyLines(result.history, seed).join("\n")}\n`;
     if (host.writeHistory === undefined) save(history, text);
     else host.writeHistory(text);
     return result;
   };
-  return seedSteps({ ...flags, history: undefined }, { ...host, run });
+  if (flags.json) return runAsJson(flags, host, run);
+  return runAsText(flags, host, { run, summary, report: reportOf, totals: new Totals() });
+}
+
+/** Like {@link seedSteps}, for the ledger. */
+export function ledgerSeedSteps(flags: SimFlags, host: SimHost<LedgerRunOptions, LedgerRunResult>): SeedSteps {
+  const { nodes, events, adversary, changes, upgradeFrom } = flags;
+  if (upgradeFrom !== undefined) throw new CliError("usage", "--pbft simulates no upgrade: omit --upgrade-from.");
+  const run = (seed: number): LedgerRunResult => host.run({ seed, nodes, events, adversary, changes });
+  if (flags.json) return runAsJson(flags, host, run);
+  return runAsText(flags, host, { run, summary: ledgerSummary, report: ledgerReportOf });
 }
 
 function save(path: string, text: string): void {
@@ -67,31 +75,31 @@ function save(path: string, text: string): void {
   }
 }
 
-function* runAsText(
-  { seed: first, seeds = 1, nodes, events, queues, workers, jobs, cache, losses, upgradeFrom }: SimFlags,
-  { run, command, write }: SimHost,
+function* runAsText<Result extends SimResult | LedgerRunResult>(
+  { seed: first, seeds = 1 }: SimFlags,
+  { command, write }: Pick<SimHost, "command" | "write">,
+  series: Series<Result>,
 ): SeedSteps {
   const startMs = performance.now();
   const hash = new Hash();
-  const totals = new Totals();
   let total = 0;
   for (let seed = first; seed < first + seeds; seed++) {
-    const result = run({ seed, nodes, events, queues, workers, jobs, cache, losses, upgradeFrom });
+    const result = series.run(seed);
     total += result.figures.events;
-    totals.add(result);
+    series.totals?.add(result);
     hash.text(result.fingerprint);
-    write(summary(result));
+    write(series.summary(result));
     if (result.failure === undefined) {
       yield;
       continue;
     }
-    for (const line of reportOf(result.failure)) write(line);
+    for (const line of series.report(result.failure)) write(line);
     write(`\nreplay: ${command} ${result.failure.replay}`);
     write(`hash ${result.fingerprint}`);
     return true;
   }
   const perSecond = Math.round((total / (performance.now() - startMs)) * 1000);
-  if (seeds > 1) write(totals.text());
+  if (seeds > 1 && series.totals !== undefined) write(series.totals.text());
   write(`${seeds} ${seeds === 1 ? "run" : "runs"}, ${total} events, ${perSecond} events/s: no check failed`);
   write(`hash ${hash.finish().toString(16).padStart(14, "0")}`);
   return false;
@@ -99,25 +107,17 @@ function* runAsText(
 
 /** Prints each run as it ends, so that memory does not grow with the number of seeds. */
 function* runAsJson(
-  { seed: first, seeds = 1, nodes, events, queues, workers, jobs, cache, losses, upgradeFrom }: SimFlags,
-  { run, write }: SimHost,
+  { seed: first, seeds = 1 }: SimFlags,
+  { write }: Pick<SimHost, "write">,
+  run: (seed: number) => SimResult | LedgerRunResult,
 ): SeedSteps {
   for (let seed = first; seed < first + seeds; seed++) {
-    const { figures, fingerprint, failure } = run({
-      seed,
-      nodes,
-      events,
-      queues,
-      workers,
-      jobs,
-      cache,
-      losses,
-      upgradeFrom,
-    });
-    const { faults, ends, ...counts } = figures;
-    const shown = Object.entries(counts).map(([name, count]) => [kebabCase(name).replaceAll("-", "_"), count]);
-    const line = { seed, hash: fingerprint, ...Object.fromEntries(shown), faults, ends: Object.fromEntries(ends) };
-    write(JSON.stringify({ ...line, failure: failure ?? null }));
+    const { figures, fingerprint, failure } = run(seed);
+    const shown = Object.entries(figures).map(([name, figure]: [string, unknown]) => [
+      kebabCase(name).replaceAll("-", "_"),
+      figure instanceof Map ? Object.fromEntries(figure) : figure,
+    ]);
+    write(JSON.stringify({ seed, hash: fingerprint, ...Object.fromEntries(shown), failure: failure ?? null }));
     if (failure !== undefined) return true;
     yield;
   }
@@ -138,48 +138,8 @@ function summary({ options, figures, fingerprint, failure }: SimResult): string 
   return `seed ${options.seed}: ${nodes} nodes, ${seconds} s, ${events} events, ${elections} elections, ${entries} entries, ${grants} grants, hash ${fingerprint}: ${outcome}`;
 }
 
-interface LedgerSimHost {
-  readonly run: (options: LedgerRunOptions) => LedgerRunResult;
-  /** The prefix of the printed replay command. */
-  readonly command: string;
-  readonly write: (line: string) => void;
-}
-
-/** Like `runSeeds`, for the ledger. @returns whether a check failed */
-export function runLedgerSeeds(flags: SimFlags, host: LedgerSimHost): boolean {
-  return runToEnd(ledgerSeedSteps(flags, host));
-}
-
-/** Like {@link runLedgerSeeds}, but yields after each seed. */
-export function* ledgerSeedSteps(
-  { seed: first, seeds = 1, nodes, events, adversary, changes, json, upgradeFrom }: SimFlags,
-  { run, command, write }: LedgerSimHost,
-): SeedSteps {
-  if (upgradeFrom !== undefined) throw new CliError("usage", "--pbft simulates no upgrade: omit --upgrade-from.");
-  const startMs = performance.now();
-  const hash = new Hash();
-  let total = 0;
-  for (let seed = first; seed < first + seeds; seed++) {
-    const result = run({ seed, nodes, events, adversary, changes });
-    const { failure, fingerprint, figures } = result;
-    total += figures.events;
-    hash.text(fingerprint);
-    write(json ? ledgerJson(result) : ledgerSummary(result));
-    if (failure === undefined) {
-      yield;
-      continue;
-    }
-    if (json) return true;
-    for (const line of ["last events:", ...failure.events, "", failure.stack]) write(line);
-    write(`\nreplay: ${command} ${failure.replay}`);
-    write(`hash ${fingerprint}`);
-    return true;
-  }
-  if (json) return false;
-  const perSecond = Math.round((total / (performance.now() - startMs)) * 1000);
-  write(`${seeds} ${seeds === 1 ? "run" : "runs"}, ${total} events, ${perSecond} events/s: no check failed`);
-  write(`hash ${hash.finish().toString(16).padStart(14, "0")}`);
-  return false;
+function ledgerReportOf({ events, stack }: LedgerRunFailure): string[] {
+  return ["last events:", ...events, "", stack];
 }
 
 function ledgerSummary({ options, figures, fingerprint, failure }: LedgerRunResult): string {
@@ -188,11 +148,4 @@ function ledgerSummary({ options, figures, fingerprint, failure }: LedgerRunResu
   const outcome = failure === undefined ? "ok" : `FAILED ${failure.message}`;
   const seconds = (virtualMs / 1000).toFixed(1);
   return `seed ${options.seed}: ${replicas} replicas (${liars}), ${seconds} s, ${batches} batches, ${entries} entries, view ${view}, hash ${fingerprint}: ${outcome}`;
-}
-
-function ledgerJson({ options, figures, fingerprint, failure }: LedgerRunResult): string {
-  const { faults, ...counts } = figures;
-  const shown = Object.entries(counts).map(([name, count]) => [kebabCase(name).replaceAll("-", "_"), count]);
-  const line = { seed: options.seed, hash: fingerprint, ...Object.fromEntries(shown), faults };
-  return JSON.stringify({ ...line, failure: failure ?? null });
 }

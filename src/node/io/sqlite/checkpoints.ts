@@ -22,7 +22,7 @@ const SHRINK_PAGES = 128;
 /** Ends the name of the empty file that marks a database as suspect. */
 const SUSPECT = ".suspect";
 
-export function isCheckpoints(name: string): boolean {
+function isCheckpoints(name: string): boolean {
   return name.endsWith(".checkpoints");
 }
 
@@ -113,13 +113,41 @@ export class SqliteCheckpoints implements CheckpointDatabases {
   }
 }
 
+/** Read-only access to the checkpoint databases of a stopped node. */
+export class SqliteCheckpointReads implements CheckpointDatabases {
+  constructor(private readonly directory: string) {}
+
+  list(): string[] {
+    return existsSync(this.directory) ? readdirSync(this.directory).filter(isCheckpoints) : [];
+  }
+
+  open(name: string): CheckpointRows {
+    const path = join(this.directory, name);
+    return new SqliteReads(path, () => openUnchanged(path));
+  }
+
+  /** Not needed: a reader acknowledges nothing. */
+  makeDurable(): void {}
+
+  remove(): void {}
+
+  /** A command that reads a stopped node has no later time at which to verify. */
+  isSuspect(): boolean {
+    return true;
+  }
+
+  isWasteful(): boolean {
+    return false;
+  }
+}
+
 interface Queries {
   readonly ids: Statement<{ id: number }, []>;
   readonly read: Statement<{ bytes: Uint8Array }, [number]>;
 }
 
 /** Read-only access to the rows of a database. */
-export class SqliteReads implements CheckpointRows {
+class SqliteReads implements CheckpointRows {
   protected readonly database: Database;
   private readonly queries: Readonly<Record<RowTable, Queries>>;
   private isClosed = false;

@@ -6,7 +6,7 @@ import { LOG, SNAPSHOTS, VOTES } from "../../io/disk/data-directory.ts";
 import { decodeIdentity, type DirectoryIdentity, IDENTITY_FILE } from "../../io/disk/directory-identity.ts";
 import { DirectoryReads } from "../../io/disk/directory-reads.ts";
 import { readFileIfThere } from "../../io/disk/durable-file.ts";
-import { SqliteCheckpointReads } from "../../io/sqlite/checkpoint-reads.ts";
+import { SqliteCheckpointReads } from "../../io/sqlite/checkpoints.ts";
 import { assert } from "../../../core/kernel/assert.ts";
 import { DecodeError } from "../../../core/kernel/bytes.ts";
 import { limits } from "../../../core/kernel/limits.ts";

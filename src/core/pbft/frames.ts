@@ -1,4 +1,4 @@
-import { ByteReader, ByteWriter, DecodeError } from "../kernel/bytes.ts";
+import { ByteReader, ByteWriter, DecodeError, unlessMalformed } from "../kernel/bytes.ts";
 import type { Sha256 } from "../kernel/digest.ts";
 import { decodeMessage, writeMessage } from "./codec.ts";
 import type { Message } from "./types.ts";
@@ -26,12 +26,7 @@ export function frameOf(messages: readonly Message[], set = 1): Uint8Array {
 
 /** The number of the validator set to which a frame belongs, or undefined if the frame is malformed. */
 export function setOfFrame(frame: Uint8Array): number | undefined {
-  try {
-    return frame[0] === LATER_SET ? new ByteReader(frame, 1).varint() : 1;
-  } catch (error) {
-    if (!(error instanceof DecodeError)) throw error;
-    return undefined;
-  }
+  return frame[0] === LATER_SET ? unlessMalformed(() => new ByteReader(frame, 1).varint()) : 1;
 }
 
 /** Decodes a frame, with undefined for each malformed message. No input makes it throw. */

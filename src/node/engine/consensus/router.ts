@@ -1,5 +1,5 @@
 import { unreachable } from "../../../core/kernel/assert.ts";
-import { DecodeError } from "../../../core/kernel/bytes.ts";
+import { DecodeError, unlessMalformed } from "../../../core/kernel/bytes.ts";
 import type { ReplicaId } from "../../../core/raft/types.ts";
 import { nodeLimits } from "../../limits.ts";
 import type { PeerMessage } from "../peer-messages.ts";
@@ -222,12 +222,8 @@ export class Router<Command, Result> {
   private answerFor(peer: ReplicaId, id: number, question: Uint8Array): void {
     const { replica, services } = this;
     this.barriers.add(services.nowMs(), (index) => {
-      let answer: Uint8Array | undefined;
-      try {
-        if (index !== undefined && !this.isOutside) answer = replica.answer(question);
-      } catch (error) {
-        if (!(error instanceof DecodeError)) throw error;
-      }
+      const canAnswer = index !== undefined && !this.isOutside;
+      const answer = canAnswer ? unlessMalformed(() => replica.answer(question)) : undefined;
       if (peer === services.self) this.questions.answered(id, answer, services.nowMs());
       else services.send(peer, { type: "answer", group: replica.group, id, answer });
     });

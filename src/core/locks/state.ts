@@ -3,7 +3,7 @@ import { CORRECTIONS_LEVEL, FIRST_FEATURE_LEVEL } from "../kernel/feature-level.
 import { hashText } from "../kernel/hash-table.ts";
 import { Deadlines } from "../machine/deadlines.ts";
 import { type MachineLimits, MachineState, type MachineTypes } from "../machine/state.ts";
-import type { MachineOutcome } from "../machine/types.ts";
+import type { Outcome } from "../machine/types.ts";
 import { Fences } from "./fences.ts";
 import { hadNoEffect, type LockKey, LockKeys } from "./idempotency.ts";
 import { LockTable } from "./lock-table.ts";
@@ -25,7 +25,7 @@ export type LockLimits = MachineLimits<
   | "maxToldRetries"
 >;
 
-export type LockOutcome = MachineOutcome<StoredResult>;
+export type LockOutcome = Outcome<StoredResult>;
 
 export interface LockTypes extends MachineTypes {
   result: StoredResult;

@@ -3,7 +3,7 @@ import type { SnapshotPage } from "../kernel/snapshot-pages.ts";
 import type { Deadlines, Timed } from "./deadlines.ts";
 import { type IngressRecord, IngressTable, type KeyRecord, type KeyTable } from "./deduplication.ts";
 import { TransitionHash } from "./transition-hash.ts";
-import type { AdmittedOperation, CommonResult, MachineOutcome, OperationId } from "./types.ts";
+import type { AdmittedOperation, CommonResult, OperationId, Outcome } from "./types.ts";
 
 /** The types that a subsystem plugs into the machine. They are bundled so that one type parameter carries them all. */
 export interface MachineTypes {
@@ -28,7 +28,7 @@ export interface MachineTypes {
 
 export type ResultOf<T extends MachineTypes> = T["result"] | CommonResult;
 export type IngressOf<T extends MachineTypes> = IngressRecord<ResultOf<T>, T["wait"], T["grant"]>;
-export type Emit<T extends MachineTypes> = (outcome: MachineOutcome<ResultOf<T>>) => void;
+export type Emit<T extends MachineTypes> = (outcome: Outcome<ResultOf<T>>) => void;
 
 /** The limits of every machine, plus those named `Own`. They must be equal on all replicas. */
 export type MachineLimits<Own extends keyof typeof limits = never> = Readonly<

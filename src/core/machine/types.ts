@@ -30,8 +30,8 @@ export interface AdmittedOperation<Claim> extends OperationId {
 }
 
 /** The effect of an entry on one operation. */
-export interface MachineOutcome<Result> extends OperationId {
-  /** Absent if the operation waits; a later entry will answer it. */
+export interface Outcome<Result> extends OperationId {
+  /** Absent if the operation now waits and a later entry will finish it. The ingress then stops proposing it. */
   readonly result?: Result;
 }
 

@@ -17,7 +17,6 @@ import type { SnapshotPage } from "../kernel/snapshot-pages.ts";
 import { Deadlines } from "../machine/deadlines.ts";
 import { KeyTable } from "../machine/deduplication.ts";
 import { type MachineLimits, MachineState, type MachineTypes } from "../machine/state.ts";
-import type { MachineOutcome } from "../machine/types.ts";
 import { NO_BOUNDS, type QueueBounds } from "./bounds.ts";
 import type { OwnQueueCommand } from "./commands.ts";
 import { MoveTable } from "./move-table.ts";
@@ -62,8 +61,6 @@ export type QueueLimits = JobHost["limits"] &
 
 /** A shard keeps the pages that it has read last, up to this many times `pageBytes`, and at least two. */
 const RECENT_PAGES = 16;
-
-export type QueueOutcome = MachineOutcome<QueueResult>;
 
 export interface QueueTypes extends MachineTypes {
   command: OwnQueueCommand;

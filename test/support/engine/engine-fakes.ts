@@ -2,7 +2,8 @@ import { createGroup } from "../../../src/node/engine/consensus/create-group.ts"
 import type { GroupHost } from "../../../src/node/engine/consensus/group-host.ts";
 import type { GroupStop } from "../../../src/node/engine/consensus/group-stop.ts";
 import type { Members } from "../../../src/node/engine/consensus/members.ts";
-import type { Outcome, StateMachine, StateRestoration } from "../../../src/node/engine/consensus/state-machine.ts";
+import type { Outcome } from "../../../src/core/machine/types.ts";
+import type { StateMachine, StateRestoration } from "../../../src/node/engine/consensus/state-machine.ts";
 import type { TransferResult } from "../../../src/node/engine/consensus/transfers.ts";
 import type { DiskState } from "../../../src/node/engine/disk-report.ts";
 import type { EngineEvents } from "../../../src/node/engine/engine-host.ts";

@@ -1,9 +1,10 @@
 import { assert } from "../../../core/kernel/assert.ts";
+import type { Outcome } from "../../../core/machine/types.ts";
 import type { RaftLog } from "../../../core/raft/log.ts";
 import type { Entry, GroupId } from "../../../core/raft/types.ts";
 import { type ApplyJournal, POISON_DEATHS, type Suspect } from "./apply-journal.ts";
 import { ApplyError, type GroupStop } from "./group-stop.ts";
-import type { Outcome, StateMachine } from "./state-machine.ts";
+import type { StateMachine } from "./state-machine.ts";
 
 /** Bounds on the slice of entries applied between two clock reads. */
 const APPLY_ENTRIES = 256;

@@ -1,7 +1,7 @@
+import type { Outcome } from "../../../core/machine/types.ts";
 import type { GroupId, ReplicaId } from "../../../core/raft/types.ts";
 import type { PeerMessage } from "../peer-messages.ts";
 import type { RelayedOutcome } from "../shards/shard-messages.ts";
-import type { Outcome } from "./state-machine.ts";
 
 /** A message of outcomes is sent once its results reach this size. */
 const MESSAGE_BYTES = 256 * 1024;

@@ -1,5 +1,6 @@
 import { unreachable } from "../../../core/kernel/assert.ts";
 import { DecodeError, unlessMalformed } from "../../../core/kernel/bytes.ts";
+import type { Outcome } from "../../../core/machine/types.ts";
 import type { ReplicaId } from "../../../core/raft/types.ts";
 import { nodeLimits } from "../../limits.ts";
 import type { PeerMessage } from "../peer-messages.ts";
@@ -12,7 +13,6 @@ import { type Answered, Questions } from "./questions.ts";
 import type { BarrierDone, ReadBarriers } from "./read-barriers.ts";
 import { Recalls } from "./recalls.ts";
 import type { GroupReplica } from "./replica.ts";
-import type { Outcome } from "./state-machine.ts";
 
 type RouterMessage = Extract<
   PeerMessage,

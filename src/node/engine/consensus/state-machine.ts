@@ -1,12 +1,6 @@
 import type { FrozenState, KeptPages, PageFile, SnapshotPiece } from "../../../core/kernel/snapshot-pages.ts";
-import type { OperationId } from "../../../core/machine/types.ts";
+import type { Outcome } from "../../../core/machine/types.ts";
 import type { Entry } from "../../../core/raft/types.ts";
-
-/** The effect of an applied entry on one operation. */
-export interface Outcome<Result> extends OperationId {
-  /** Absent if the operation now waits and a later entry will finish it. The ingress then stops proposing it. */
-  readonly result?: Result;
-}
 
 /**
  * A deterministic state machine: the same entries give the same state and the same outcomes on every

@@ -1,14 +1,16 @@
 import { encodeFeatureLevel, FEATURE_LEVEL } from "../../../../src/core/kernel/feature-level.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import { snapshotBytes } from "../../../../src/core/kernel/snapshot-pages.ts";
-import type { MachineEntry } from "../../../../src/core/machine/types.ts";
+import type { MachineEntry, Outcome } from "../../../../src/core/machine/types.ts";
 import { encodeCommand, type QueueCommand } from "../../../../src/core/queue/commands.ts";
 import type { DeliveryId } from "../../../../src/core/queue/fields.ts";
 import type { QueueResult, TakenMessage } from "../../../../src/core/queue/results.ts";
 import type { Subscribe } from "../../../../src/core/queue/subscribe.ts";
 import { QueueMachine } from "../../../../src/core/queue/queue-machine.ts";
-import type { QueueLimits, QueueOutcome } from "../../../../src/core/queue/state.ts";
+import type { QueueLimits } from "../../../../src/core/queue/state.ts";
 import type { NewMessage, Settlement } from "../../../../src/core/queue/types.ts";
+
+export type QueueOutcome = Outcome<QueueResult>;
 
 const EMPTY = new Uint8Array(0);
 const utf8 = new TextEncoder();

@@ -1,7 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { encodeCommand } from "../../../../src/core/queue/commands.ts";
-import type { QueueOutcome } from "../../../../src/core/queue/state.ts";
-import { Harness, message } from "./harness.ts";
+import { Harness, message, type QueueOutcome } from "./harness.ts";
 
 describe("a replica that was restored from a snapshot", () => {
   // Rule L7.

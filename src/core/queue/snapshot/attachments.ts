@@ -9,14 +9,17 @@ import {
 } from "../../kernel/snapshot-blocks.ts";
 import type { Steps } from "../../kernel/steps.ts";
 import { readText, readUpTo, writeOptional } from "../../machine/codec.ts";
+import { list, optional, positive, storedForm, struct, varint } from "../../machine/fields.ts";
 import { makePurgeable } from "../dedupe.ts";
-import { MAX_NONCE, schedule as scheduleField, visibility } from "../fields.ts";
+import { MAX_NONCE, schedule as scheduleField, storedRecord, visibility } from "../fields.ts";
+import { storedPush } from "../push-fields.ts";
 import type { Queue } from "../queue.ts";
 import { DedupeRecord, Receiver } from "../records.ts";
+import { Retention } from "../retention.ts";
 import type { QueueState } from "../state.ts";
 import { readSubscriber, writeSubscriber } from "./clients.ts";
 
-// The snapshot sections for a queue's dedupe ids, schedules and receivers.
+// The snapshot sections for a queue's dedupe ids, schedules, receivers, record and push.
 
 /** The flags of a receiver. `IS_SQS` exists from `LEVEL_0_5` on. */
 const TAKES_RUNS = 1;
@@ -144,4 +147,50 @@ export function* readReceivers(input: BlockReader, state: QueueState, queue: Que
     state.receivers += 1;
     state.deadlines.schedule(receiver, bytes.varint());
   }
+}
+
+/** A queue's record, its retention and its last deletion. The section exists from `SQS_LEVEL` on. */
+const recordSection = storedForm(
+  struct({
+    deletedAt: varint,
+    record: optional(storedRecord),
+    retention: optional(struct({ overdue: varint, marks: list(struct({ atMs: varint, number: varint })) })),
+  }),
+);
+
+export function* writeRecord(out: BlockWriter, queue: Queue): Pieces {
+  if (out.isFull) yield out.take();
+  yield* recordSection.write(out, queue);
+}
+
+export function* readRecord(input: BlockReader, state: QueueState, queue: Queue): Steps {
+  if (input.isEmpty) yield;
+  const { deletedAt, record, retention } = yield* recordSection.read(input);
+  demand(Math.max(deletedAt, record?.version ?? 0) <= state.serialCounter, "a serial is out of range");
+  demand((record?.retentionMs ?? 0) > 0 === (retention !== undefined), "a retention does not match its record");
+  queue.deletedAt = deletedAt;
+  queue.record = record;
+  queue.retention = retention && new Retention([...retention.marks], retention.overdue);
+  state.moves.track(queue);
+}
+
+/** The snapshot section for a queue's push and its messages in flight. */
+const pushSection = storedForm(
+  struct({ push: optional(storedPush), pushed: list(positive, 0, limits.maxPushConcurrency) }),
+);
+
+export function* writePush(out: BlockWriter, { push, pushed }: Queue): Pieces {
+  if (out.isFull) yield out.take();
+  yield* pushSection.write(out, { push, pushed: [...(pushed ?? [])].sort((a, b) => a - b) });
+}
+
+/** Call after the queue's messages are read. */
+export function* readPush(input: BlockReader, state: QueueState, queue: Queue): Steps {
+  if (input.isEmpty) yield;
+  const { push, pushed } = yield* pushSection.read(input);
+  demand((push?.version ?? 0) <= state.serialCounter, "a serial is out of range");
+  for (const number of pushed) demand(state.inFlight.get(number)?.queue === queue, "a pushed message is not in flight");
+  queue.push = push;
+  if (push !== undefined) state.pushing.add(queue);
+  if (pushed.length > 0) queue.pushed = new Set(pushed);
 }

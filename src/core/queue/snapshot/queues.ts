@@ -11,18 +11,20 @@ import { allSettings } from "../settings.ts";
 import type { QueueState } from "../state.ts";
 import {
   readDedupe,
+  readPush,
   readReceivers,
+  readRecord,
   readSchedules,
   writeDedupe,
+  writePush,
   writeReceivers,
+  writeRecord,
   writeSchedules,
 } from "./attachments.ts";
 import { readSubscriber, readSubscriptions, writeSubscriber, writeSubscriptions } from "./clients.ts";
 import { readPagedList, readStoredMessage, writePagedList, writeStoredMessage } from "./messages.ts";
 import { readQueueMoves, writeQueueMoves } from "./moves.ts";
 import { readBodyPages, writeBodyPages } from "./pages.ts";
-import { readPush, writePush } from "./push.ts";
-import { readRecord, writeRecord } from "./queue-record.ts";
 
 export function* writeQueues(out: BlockWriter, state: QueueState): Pieces<SnapshotPiece> {
   out.bytes.varint(state.queues.size);

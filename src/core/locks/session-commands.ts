@@ -1,4 +1,4 @@
-import type { Timed } from "../machine/deadlines.ts";
+import { bySerial } from "../machine/deadlines.ts";
 import { limitReached } from "../machine/types.ts";
 import { grantFreed, removeHold } from "./holds.ts";
 import { removeWait, SESSION_EXPIRED } from "./operations.ts";
@@ -74,8 +74,4 @@ export function endSession(
     releasedSemaphores.push(hold.semaphore.name);
   }
   return { released, releasedSemaphores };
-}
-
-function bySerial(a: Timed, b: Timed): number {
-  return a.serial - b.serial;
 }

@@ -7,6 +7,11 @@ export interface Timed extends HeapElement {
   readonly serial: number;
 }
 
+/** Sorts items in the order of their creation. */
+export function bySerial(a: Timed, b: Timed): number {
+  return a.serial - b.serial;
+}
+
 /**
  * Pending deadlines, earliest first. Only a time entry pops them (rule T2). Each subsystem extends this class to add
  * the changes to its state hash, because the two hash formulas differ.

@@ -3,7 +3,7 @@ import { limits } from "../../kernel/limits.ts";
 import { type BlockReader, type BlockWriter, type Pieces, readList, writeList } from "../../kernel/snapshot-blocks.ts";
 import type { Steps } from "../../kernel/steps.ts";
 import { readText } from "../../machine/codec.ts";
-import type { Timed } from "../../machine/deadlines.ts";
+import { bySerial } from "../../machine/deadlines.ts";
 import { LockKey } from "../idempotency.ts";
 import { isLinkedTo } from "../operations.ts";
 import { Claimant, Hold, Lock, type LockIngress, type LockOperation, type Wait } from "../records.ts";
@@ -132,10 +132,6 @@ function readKey(bytes: ByteReader, { keys }: LockState): LockKey | undefined {
     default:
       throw new DecodeError("unknown idempotency key kind");
   }
-}
-
-function bySerial(a: Timed, b: Timed): number {
-  return a.serial - b.serial;
 }
 
 /**

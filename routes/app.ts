@@ -8,7 +8,7 @@ import { parseTraceparent } from "../src/node/server/telemetry/tracing/trace.ts"
 import { cacheRouter, cacheRoutes, readRoute, writeRoute } from "./cache.ts";
 import { clusterRouter } from "./cluster.ts";
 import { connectionRouter, Connections } from "./connection/connections.ts";
-import { dashboardRouter, monitorRoutes } from "./dashboard.ts";
+import { dashboardRouter, monitorRouter } from "./dashboard.ts";
 import { docsRouter } from "./docs.ts";
 import { CacheFastPath } from "./http/cache/fast-path.ts";
 import { type Front, HttpEndpoint } from "./http/exchange.ts";
@@ -16,15 +16,15 @@ import { createGuard, isFromMember, isNavigation } from "./http/guard.ts";
 import { routedPath, shownPattern } from "./http/input.ts";
 import { closeIfSurplus, errorResponse, withContentLength } from "./http/replies.ts";
 import type { Controls } from "./http/route.ts";
-import { type HttpEnv, type Router, routerOf } from "./http/router.ts";
-import { jobRoutes } from "./jobs.ts";
-import { lockRoutes } from "./locks.ts";
-import { ledgerRoutes } from "./pbft.ts";
-import { queueRoutes } from "./queues.ts";
-import { rateLimitRoutes } from "./rate-limits.ts";
+import type { HttpEnv, Router } from "./http/router.ts";
+import { jobRouter } from "./jobs.ts";
+import { lockRouter } from "./locks.ts";
+import { ledgerRouter } from "./pbft.ts";
+import { queueRouter } from "./queues.ts";
+import { rateLimitRouter } from "./rate-limits.ts";
 import { registry } from "./registry.ts";
 import { sqsPath, sqsRouter } from "./sqs.ts";
-import { tokenRoutes } from "./tokens.ts";
+import { tokenRouter } from "./tokens.ts";
 
 /**
  * Builds the HTTP application; `app.fetch(request, server)` serves one request.
@@ -80,15 +80,15 @@ function routersOf(front: Front, options: ApplicationOptions): Router[] {
   const offered = registry.filter((route) => cache !== undefined || !cacheRoutes.includes(route));
   const forMembers = createGuard(allowedHosts, (request) => isFromMember(request, dashboard?.addresses() ?? []));
   return [
-    routerOf(front, lockRoutes),
-    routerOf(front, queueRoutes),
-    routerOf(front, jobRoutes),
+    lockRouter(front),
+    queueRouter(front),
+    jobRouter(front),
     cache && cacheRouter(front, cache),
-    routerOf(front, rateLimitRoutes),
-    routerOf(front, ledgerRoutes),
+    rateLimitRouter(front),
+    ledgerRouter(front),
     clusterRouter(front, options),
-    routerOf(front, tokenRoutes),
-    routerOf(front, monitorRoutes),
+    tokenRouter(front),
+    monitorRouter(front),
     status &&
       connectionRouter({ ...front, guard: forMembers }, new Connections(front.dispatcher, offered, status, { cache })),
     dashboard && dashboardRouter({ ...front, guard: createGuard(allowedHosts, isNavigation) }, dashboard),

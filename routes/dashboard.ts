@@ -28,6 +28,10 @@ export const monitorRoutes: readonly Route[] = [
   route("GET", "/monitor/cache/:key", cacheLine, ["key"]),
 ];
 
+export function monitorRouter(front: Front): Router {
+  return routerOf(front, monitorRoutes);
+}
+
 export function dashboardRouter(front: Front, dashboard: NonNullable<ApplicationOptions["dashboard"]>): Router {
   const page = documentRoute("/ui", readDashboard, async (_, { request }) => {
     const { html, gzipped, policy } = await dashboard.page();

@@ -1,5 +1,7 @@
 import { askJobs, executeJobs, listJobFailures, listJobQueues } from "../src/api/jobs.ts";
+import type { Front } from "./http/exchange.ts";
 import { type Route, route } from "./http/route.ts";
+import { type Router, routerOf } from "./http/router.ts";
 
 export const jobRoutes: readonly Route[] = [
   route("GET", "/jobs", listJobQueues),
@@ -7,3 +9,7 @@ export const jobRoutes: readonly Route[] = [
   route("POST", "/jobs/execute", executeJobs),
   route("POST", "/jobs/ask", askJobs),
 ];
+
+export function jobRouter(front: Front): Router {
+  return routerOf(front, jobRoutes);
+}

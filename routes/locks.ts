@@ -1,7 +1,9 @@
 import { acquireLock, acquireLocks, checkFence, inspectLock, listLocks, releaseLock } from "../src/api/locks.ts";
 import { acquirePermits, inspectSemaphore, listSemaphores, releasePermits } from "../src/api/semaphores.ts";
 import { closeSession, listSessions, openSession, renewSession } from "../src/api/sessions.ts";
+import type { Front } from "./http/exchange.ts";
 import { type Route, route } from "./http/route.ts";
+import { type Router, routerOf } from "./http/router.ts";
 
 export const lockRoutes: readonly Route[] = [
   route("POST", "/lock/:name", acquireLock, ["lock_name"]),
@@ -22,3 +24,7 @@ export const lockRoutes: readonly Route[] = [
 
   route("POST", "/fence/:resource", checkFence, ["resource"]),
 ];
+
+export function lockRouter(front: Front): Router {
+  return routerOf(front, lockRoutes);
+}

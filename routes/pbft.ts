@@ -10,7 +10,9 @@ import {
   simulateByzantine,
   submitEntry,
 } from "../src/api/ledger/operations.ts";
+import type { Front } from "./http/exchange.ts";
 import { type Route, route } from "./http/route.ts";
+import { type Router, routerOf } from "./http/router.ts";
 
 /** Covers waiting for a quorum and then for the result, even across a view change. */
 const SUBMIT_MS = 20_000;
@@ -27,3 +29,7 @@ export const ledgerRoutes: readonly Route[] = [
   route("GET", "/pbft/evidence", listEvidence),
   route("POST", "/pbft/simulate-byzantine", simulateByzantine),
 ];
+
+export function ledgerRouter(front: Front): Router {
+  return routerOf(front, ledgerRoutes);
+}

@@ -15,7 +15,9 @@ import { dropMessage, redriveMessage, showMessage } from "../src/api/queues/sing
 import { listSchedules, removeSchedule, setSchedule } from "../src/api/queues/schedules.ts";
 import { ackMessages, extendMessages, nackMessages } from "../src/api/queues/settlements.ts";
 import { browseMessages, deadMessages, listQueues, listWorkers, queueStatistics } from "../src/api/queues/views.ts";
+import type { Front } from "./http/exchange.ts";
 import { type Route, route } from "./http/route.ts";
+import { type Router, routerOf } from "./http/router.ts";
 
 const withToken = { tail: "ack_token", insteadOfTail: "ack_tokens" };
 
@@ -59,3 +61,7 @@ export const queueRoutes: readonly Route[] = [
   route("DELETE", "/queue/:name/messages/:id", dropMessage, ["queue", "id"]),
   route("POST", "/queue/:name/messages/:id/redrive", redriveMessage, ["queue", "id"]),
 ];
+
+export function queueRouter(front: Front): Router {
+  return routerOf(front, queueRoutes);
+}

@@ -42,7 +42,7 @@ interface Maker {
 const DEADLINE_MS = 600_000;
 /** How long an idle worker is kept. Under load the next order arrives sooner. */
 const IDLE_MS = 60_000;
-/** The worker is terminated after a larger snapshot, because only that returns its memory. */
+/** The worker is terminated after it has loaded more, because only that returns its memory. */
 const MAX_KEPT_BYTES = 32 * 1024 * 1024;
 
 /**
@@ -71,10 +71,13 @@ export class WorkerSnapshotMaker implements SnapshotMaker {
     maker.hasLowPriority = !hurries;
     const timer = setTimeout(() => maker.end?.(died(`timed out after ${deadlineMs} ms`)), deadlineMs);
     timer.unref();
+    const blocks = order.captured?.pieces.filter((piece) => piece instanceof Uint8Array) ?? [];
+    // A capture's pages pass through the worker one at a time, so they do not count.
+    const loadedBytes = order.captured && blocks.reduce((sum, { length }) => sum + length, 0);
     maker.end = ({ failure, snapshot }) => {
       clearTimeout(timer);
       maker.end = undefined;
-      if (snapshot === undefined || snapshot.totalBytes > MAX_KEPT_BYTES) this.retire(maker);
+      if (snapshot === undefined || (loadedBytes ?? snapshot.totalBytes) > MAX_KEPT_BYTES) this.retire(maker);
       else this.retiring = setTimeout(() => this.retire(maker), IDLE_MS).unref();
       if (this.closed) return;
       if (failure?.reason === "died") this.sweep();
@@ -82,7 +85,6 @@ export class WorkerSnapshotMaker implements SnapshotMaker {
     };
     const told: WorkerOrder = { order, kind, logDirectory, snapshotDirectory, budgetBytes, hurries };
     // Each block of a capture has a buffer of its own, which the loop does not read again.
-    const blocks = order.captured?.pieces.filter((piece) => piece instanceof Uint8Array) ?? [];
     maker.worker.postMessage(
       told,
       blocks.map(({ buffer }) => buffer as ArrayBuffer),

@@ -1,6 +1,7 @@
-import { describe, expect, test } from "bun:test";
+import { describe, expect, spyOn, test } from "bun:test";
 import { mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
+import { Capture, freezeState } from "../../../../src/node/engine/snapshots/capture.ts";
 import type { SnapshotFailure, SnapshotOrder } from "../../../../src/node/engine/snapshots/snapshot-maker.ts";
 import { FileVolume } from "../../../../src/node/io/disk/file-volume.ts";
 import { SnapshotDirectory } from "../../../../src/node/io/disk/snapshot-directory.ts";
@@ -178,6 +179,28 @@ describe("the snapshot worker", () => {
     store.checkpoints?.close();
     await maker.close();
   });
+
+  test("stays after a capture that is large only by its pages", async () => {
+    await using place = new Place();
+    const machine = new QueueMachine();
+    for (const entry of publishes(75)) machine.apply(entry, () => {});
+    const state = freezeState(machine);
+    // No entry follows, so all of the state can count as frozen.
+    const capture = new Capture(75, { ...state, frozen: [...machine.snapshot()].values() });
+    while (!capture.isComplete) capture.encodeFrozen();
+    const order = orderFor(await place.openLog(), 75, undefined, 1);
+    using terminate = spyOn(Worker.prototype, "terminate");
+    const maker = place.maker();
+    const { snapshot } = await made(maker, {
+      ...order,
+      excerpt: { ...order.excerpt, from: 76 },
+      stateHash: machine.stateHash(),
+      captured: { pieces: capture.pieces, checksum: capture.checksum },
+    });
+    expect(snapshot?.totalBytes).toBeGreaterThan(32 * 2 ** 20);
+    expect(terminate).not.toHaveBeenCalled();
+    await maker.close();
+  }, 30_000);
 
   test("selects the state machine by the group's kind", async () => {
     await using place = new Place();

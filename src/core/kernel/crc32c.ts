@@ -8,6 +8,16 @@ const POLYNOMIAL = 0x82f63b78;
 const TABLES = makeTables();
 /** Shorter input, such as a frame of heartbeats, does not repay a `DataView`. */
 const MIN_SLICED_BYTES = 128;
+/** Shorter input does not repay the slicing of what {@link folded} leaves. */
+const MIN_FOLDED_BYTES = 8 * 1024;
+const MAX_FOLDED_BYTES = 32 * 1024;
+/** The degree of the multiple in {@link folded}, rounded up to whole slices. */
+const REST_WORDS = 210;
+/** The working copy of {@link folded}. Its first `REST_WORDS` stay zero. */
+const WORDS = new Int32Array(REST_WORDS + MAX_FOLDED_BYTES / 4);
+const INPUT = new Uint8Array(WORDS.buffer, 4 * REST_WORDS);
+const REST = new Int32Array(REST_WORDS);
+const REST_BYTES = new Uint8Array(REST.buffer);
 
 function makeTables(): Int32Array {
   const tables = new Int32Array(8 * 256);
@@ -32,9 +42,13 @@ function makeTables(): Int32Array {
  * @returns an unsigned 32-bit integer
  */
 export function crc32c(bytes: Uint8Array, start = 0, end = bytes.length, previous = 0): number {
-  const slicedEnd = end - start < MIN_SLICED_BYTES ? start : end - ((end - start) % 8);
-  let crc = slicedEnd === start ? ~previous : sliced(bytes, start, slicedEnd, ~previous);
-  let at = slicedEnd;
+  let crc = ~previous;
+  let at = start;
+  while (end - at >= MIN_SLICED_BYTES) {
+    const size = Math.min(end - at, MAX_FOLDED_BYTES) & ~7;
+    crc = size < MIN_FOLDED_BYTES ? sliced(bytes, at, at + size, crc) : folded(bytes.subarray(at, at + size), crc);
+    at += size;
+  }
   for (; at + 4 <= end; at += 4) {
     crc =
       (TABLES[768 + ((crc ^ (bytes[at] ?? 0)) & 0xff)] ?? 0) ^
@@ -64,6 +78,38 @@ function sliced(bytes: Uint8Array, start: number, end: number, register: number)
       (TABLES[high >>> 24] ?? 0);
   }
   return crc;
+}
+
+/**
+ * Does what {@link sliced} does, faster (Russell, "Chorba", 2024). The CRC's polynomial divides
+ * y²⁰⁹ + y¹⁴⁴ + y⁵⁴ + y³⁹ + y¹⁴ + 1, where y is x³². A long division by that multiple needs only XORs of whole words, and
+ * leaves a short rest that has the same CRC as the input.
+ */
+function folded(bytes: Uint8Array, register: number): number {
+  INPUT.set(bytes);
+  for (let i = 0; i < 4; i++) INPUT[i] = (INPUT[i] ?? 0) ^ (register >> (8 * i));
+  const restAt = bytes.length >> 2;
+  addCarries(REST_WORDS, restAt);
+  for (let i = 0; i < REST_WORDS; i++) {
+    addCarries(restAt + i, restAt + i + 1);
+    REST[i] = WORDS[restAt + i] ?? 0;
+    // The rest is not divided, so its words carry nothing into later ones.
+    WORDS[restAt + i] = 0;
+  }
+  return sliced(REST_BYTES, 0, REST_BYTES.length, 0);
+}
+
+/** Adds to each word what the division of the earlier ones carries into it. Each distance is 209 minus an exponent. */
+function addCarries(start: number, end: number): void {
+  for (let at = start; at < end; at++) {
+    WORDS[at] =
+      (WORDS[at] ?? 0) ^
+      (WORDS[at - 65] ?? 0) ^
+      (WORDS[at - 155] ?? 0) ^
+      (WORDS[at - 170] ?? 0) ^
+      (WORDS[at - 195] ?? 0) ^
+      (WORDS[at - 209] ?? 0);
+  }
 }
 
 /** In reflected bit order, the polynomial 1 is 2³¹ and x is 2³⁰. */

@@ -1,4 +1,5 @@
 import { describe, expect, test } from "bun:test";
+import fc from "fast-check";
 import { combineCrc32c, crc32c } from "../../../../src/core/kernel/crc32c.ts";
 import { utf8 } from "../../../support/storage/wal.ts";
 
@@ -30,6 +31,16 @@ describe("crc32c", () => {
     }
   });
 
+  test("agrees with the definition around every length at which it changes its method", () => {
+    const bytes = Uint8Array.from({ length: 140_000 }, (_, i) => Math.imul(i * i + 1, 0x9e3779b1) >>> 24);
+    const head = crc32c(bytes, 0, 3);
+    for (const length of [131_072, 128, 8_192, 32_768, 32_768 + 128, 32_768 + 8_192, 20_000]) {
+      for (const end of [-1, 0, 1, 4, 7, 8].map((more) => 3 + length + more)) {
+        expect(crc32c(bytes, 3, end, head)).toBe(bitwise(bytes.subarray(0, end)));
+      }
+    }
+  });
+
   test("continues from the CRC of the preceding bytes", () => {
     const bytes = Uint8Array.from({ length: 50 }, (_, i) => i * 5);
     for (let cut = 0; cut <= 50; cut++) {
@@ -37,8 +48,6 @@ describe("crc32c", () => {
     }
   });
 });
-
-import fc from "fast-check";
 
 describe("combineCrc32c", () => {
   test("equals the CRC of the concatenation for any split", () => {

@@ -1,4 +1,4 @@
-import type { Outcome } from "../../core/machine/types.ts";
+import type { Outcome } from "../../node/engine/consensus/state-machine.ts";
 import { Hash } from "../../core/kernel/hash.ts";
 import type { Entry, ReplicaId } from "../../core/raft/types.ts";
 import { hashBytes } from "../hash-bytes.ts";

@@ -1,5 +1,4 @@
-import type { Outcome } from "../../core/machine/types.ts";
-import type { StateMachine, StateRestoration } from "../../node/engine/consensus/state-machine.ts";
+import type { Outcome, StateMachine, StateRestoration } from "../../node/engine/consensus/state-machine.ts";
 import { freezeState } from "../../node/engine/snapshots/capture.ts";
 import type { FrozenState, KeptPages, SnapshotPiece } from "../../core/kernel/snapshot-pages.ts";
 import type { GroupLog } from "../../core/raft/storage.ts";

@@ -1,4 +1,4 @@
-import type { Outcome } from "../../core/machine/types.ts";
+import type { Outcome } from "../../node/engine/consensus/state-machine.ts";
 import { CORRECTIONS_LEVEL, LEVEL_0_4 } from "../../core/kernel/feature-level.ts";
 import { decodeCommand, type QueueCommand, type QueueEnvelope } from "../../core/queue/commands.ts";
 import type { DeliveryId } from "../../core/queue/fields.ts";

@@ -2,6 +2,9 @@ import type { FrozenState, KeptPages, PageFile, SnapshotPiece } from "../../../c
 import type { Outcome } from "../../../core/machine/types.ts";
 import type { Entry } from "../../../core/raft/types.ts";
 
+// The simulator reaches machines through this interface, and may not import `core/machine`.
+export type { Outcome };
+
 /**
  * A deterministic state machine: the same entries give the same state and the same outcomes on every
  * replica. It sees no clock but the entry's lease time (rules T2, R7).

@@ -6,6 +6,7 @@ import { Duel } from "./duel.ts";
 import { DISK_CORRUPTION, type FaultKind, faultKinds, membershipFaults } from "../profile.ts";
 import type { CrashKind, SimNode } from "../nodes/sim-node.ts";
 import type { World } from "../world.ts";
+import { FaultSchedule } from "./fault-schedule.ts";
 
 /** The probability of killing a new leader, in runs with duels. */
 const EARLY_FALLS = 0.2;
@@ -20,7 +21,7 @@ export class Nemesis {
   readonly counts: Record<FaultKind, number>;
   /** Successful leadership transfers. */
   handovers = 0;
-  private stopped = false;
+  private readonly schedule: FaultSchedule;
   readonly duel: Duel;
 
   constructor(
@@ -29,23 +30,25 @@ export class Nemesis {
     private readonly administrator: Administrator,
     private readonly random: Prng,
   ) {
+    this.schedule = new FaultSchedule(world.scheduler, random);
     this.duel = new Duel(
       world,
       nodes,
       random,
       Number.isFinite(world.profile.everyMs.duel) ? EARLY_FALLS : 0,
-      () => this.stopped,
+      () => this.schedule.isStopped,
     );
     this.counts = Object.fromEntries(faultKinds.map((kind) => [kind, 0])) as Record<FaultKind, number>;
     for (const kind of faultKinds) {
       // Membership cannot change once every node has stopped at the poison entry.
-      if (world.hooks.poisonIndex === undefined || !membershipFaults.includes(kind)) this.plan(kind);
+      if (world.hooks.poisonIndex !== undefined && membershipFaults.includes(kind)) continue;
+      this.schedule.every(world.profile.everyMs[kind], () => this.strike(kind));
     }
   }
 
   /** Stops injecting faults and ends the active ones. */
   heal(): void {
-    this.stopped = true;
+    this.schedule.stop();
     this.world.network.isBad = false;
     this.world.network.heal();
     for (const node of this.nodes) node.mend();
@@ -54,26 +57,11 @@ export class Nemesis {
   /** Restarts a crashed node after a random delay. */
   restartLater(node: SimNode): void {
     const delayMs = this.random.chance(0.2) ? 2000 * this.random.next() : 200 * this.random.next();
-    this.after(delayMs, () => node.start(), true);
-  }
-
-  private plan(kind: FaultKind): void {
-    const meanMs = this.world.profile.everyMs[kind];
-    if (!Number.isFinite(meanMs)) return;
-    this.after(-Math.log(1 - this.random.next()) * meanMs, () => {
-      this.counts[kind]++;
-      this.strike(kind);
-      this.plan(kind);
-    });
-  }
-
-  private after(delayMs: number, work: () => void, always = false): void {
-    this.world.scheduler.after(delayMs, 0, () => {
-      if (always || !this.stopped) work();
-    });
+    this.world.scheduler.after(delayMs, 0, () => node.start());
   }
 
   private strike(kind: FaultKind): void {
+    this.counts[kind]++;
     const leader = this.nodes.find(({ process }) => process?.host.raft.established === true);
     // Favour the leader, since most bugs need a leader change.
     const node = leader !== undefined && this.random.chance(0.4) ? leader : this.random.pick(this.nodes);
@@ -97,7 +85,7 @@ export class Nemesis {
         network.disconnect(node.id, this.random.pick(this.nodes).id);
         return;
       case "clog":
-        this.after(
+        this.schedule.after(
           1000 * this.random.next(),
           network.clog(node.id, this.random.pick(this.nodes).id, 400 * this.random.next()),
         );
@@ -109,7 +97,7 @@ export class Nemesis {
       case "diskStall":
         node.slowDisk(5 + 50 * this.random.next());
         // Most stalls are short. Some last long enough that the leader should hand over.
-        this.after((this.random.chance(0.2) ? 8_000 : 500) * this.random.next(), () => node.slowDisk(1));
+        this.schedule.after((this.random.chance(0.2) ? 8_000 : 500) * this.random.next(), () => node.slowDisk(1));
         return;
       case "diskError":
         node.failDisk();
@@ -170,7 +158,7 @@ export class Nemesis {
     const { segmentBytes } = this.world.profile;
     for (const each of full) each.setRoom(this.random.pick([0, segmentBytes]));
     const longMs = this.random.chance(0.5) ? 4000 : 1000;
-    this.after(longMs * this.random.next(), () => {
+    this.schedule.after(longMs * this.random.next(), () => {
       this.world.trace.add(0, "disk has space again", { nodes: full.map(({ id }) => id) });
       for (const each of full) each.setRoom(Number.POSITIVE_INFINITY);
     });
@@ -215,7 +203,7 @@ export class Nemesis {
     const { cacheBounds } = this.world;
     node.pause(cacheBounds !== undefined && this.random.chance(0.5));
     const longMs = this.random.chance(0.3) ? 2000 : 300;
-    this.after(longMs * this.random.next(), () => {
+    this.schedule.after(longMs * this.random.next(), () => {
       if (!node.paused) return;
       this.world.trace.add(node.id, "resumes");
       node.resume();
@@ -242,7 +230,7 @@ export class Nemesis {
         if (crosses || back) blocks.push(network.block(a.id, b.id));
       }
     }
-    this.after(this.world.profile.partitionMs * this.random.next(), () => {
+    this.schedule.after(this.world.profile.partitionMs * this.random.next(), () => {
       this.world.trace.add(0, "partition heals");
       for (const unblock of blocks) unblock();
     });

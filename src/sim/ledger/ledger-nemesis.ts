@@ -2,6 +2,7 @@ import type { Prng } from "../../core/kernel/prng.ts";
 import type { FaultKind } from "../profile.ts";
 import type { LedgerNode } from "./ledger-node.ts";
 import type { LedgerWorld } from "./ledger-world.ts";
+import { FaultSchedule } from "../faults/fault-schedule.ts";
 
 /** The fault kinds that ledger runs use. */
 export const ledgerFaults = ["crash", "rackPower", "pause", "partition", "disconnect", "clog", "clockJump"] as const;
@@ -10,18 +11,20 @@ export type LedgerFault = Extract<FaultKind, (typeof ledgerFaults)[number]>;
 /** Injects random machine and network faults, and heals each after a while. */
 export class LedgerNemesis {
   readonly counts = Object.fromEntries(ledgerFaults.map((kind) => [kind, 0])) as Record<LedgerFault, number>;
-  private stopped = false;
+  private readonly schedule: FaultSchedule;
 
   constructor(
     private readonly world: LedgerWorld,
     private readonly nodes: readonly LedgerNode[],
     private readonly random: Prng,
   ) {
-    if (!world.profile.isCalm) for (const kind of ledgerFaults) this.plan(kind);
+    this.schedule = new FaultSchedule(world.scheduler, random);
+    if (world.profile.isCalm) return;
+    for (const kind of ledgerFaults) this.schedule.every(world.profile.base.everyMs[kind], () => this.strike(kind));
   }
 
   heal(): void {
-    this.stopped = true;
+    this.schedule.stop();
     this.world.network.isBad = false;
     this.world.network.heal();
     for (const node of this.nodes) {
@@ -30,23 +33,8 @@ export class LedgerNemesis {
     }
   }
 
-  private plan(kind: LedgerFault): void {
-    const meanMs = this.world.profile.base.everyMs[kind];
-    if (!Number.isFinite(meanMs)) return;
-    this.after(-Math.log(1 - this.random.next()) * meanMs, () => {
-      this.counts[kind]++;
-      this.strike(kind);
-      this.plan(kind);
-    });
-  }
-
-  private after(delayMs: number, work: () => void): void {
-    this.world.scheduler.after(delayMs, 0, () => {
-      if (!this.stopped) work();
-    });
-  }
-
   private strike(kind: LedgerFault): void {
+    this.counts[kind]++;
     const node = this.random.pick(this.nodes);
     const other = this.random.pick(this.nodes);
     const { network } = this.world;
@@ -61,7 +49,7 @@ export class LedgerNemesis {
         if (node.paused || node.process === undefined) return;
         this.world.trace.add(node.id, "is paused");
         node.pause();
-        this.after(1_000 * this.random.next(), () => node.paused && node.resume());
+        this.schedule.after(1_000 * this.random.next(), () => node.paused && node.resume());
         return;
       case "partition":
         this.partition();
@@ -70,7 +58,7 @@ export class LedgerNemesis {
         network.disconnect(node.id, other.id);
         return;
       case "clog":
-        this.after(1_000 * this.random.next(), network.clog(node.id, other.id, 400 * this.random.next()));
+        this.schedule.after(1_000 * this.random.next(), network.clog(node.id, other.id, 400 * this.random.next()));
         return;
       case "clockJump":
         node.clock.jump(1_000 * this.random.next(), 4_000 * (this.random.next() - 0.5));
@@ -80,7 +68,9 @@ export class LedgerNemesis {
 
   private crash(node: LedgerNode, kind?: "power"): void {
     node.crash(kind ?? (this.random.chance(this.world.profile.base.powerShare) ? "power" : "process"));
-    this.after(this.random.chance(0.2) ? 2_000 * this.random.next() : 200 * this.random.next(), () => node.start());
+    this.schedule.after(this.random.chance(0.2) ? 2_000 * this.random.next() : 200 * this.random.next(), () =>
+      node.start(),
+    );
   }
 
   private partition(): void {
@@ -95,7 +85,7 @@ export class LedgerNemesis {
         if (crosses) blocks.push(network.block(a, b));
       }
     }
-    this.after(profile.base.partitionMs * this.random.next(), () => {
+    this.schedule.after(profile.base.partitionMs * this.random.next(), () => {
       this.world.trace.add(0, "partition heals");
       for (const unblock of blocks) unblock();
     });

@@ -5,6 +5,7 @@ import type { SimNode } from "../nodes/sim-node.ts";
 import type { World } from "../world.ts";
 import { simKeys } from "./cache-workload.ts";
 import { NearClient } from "./near-client.ts";
+import { FaultSchedule } from "../faults/fault-schedule.ts";
 
 /**
  * The numbers of clients that a run may have. A faulty client delays writes, so some runs have no client and explore
@@ -21,7 +22,7 @@ const faults = ["is paused", "sleeps", "is cut off", "rests", "is killed", "is k
 export class NearWorkload {
   private readonly clients = new Set<NearClient>();
   private lastClient = 0;
-  private isStopped = false;
+  private readonly schedule: FaultSchedule;
 
   constructor(
     private readonly world: World,
@@ -29,6 +30,7 @@ export class NearWorkload {
     private readonly judge: CacheJudge,
     private readonly random: Prng,
   ) {
+    this.schedule = new FaultSchedule(world.scheduler, random);
     for (let left = random.pick(CLIENTS); left > 0; left--) this.start();
   }
 
@@ -38,7 +40,7 @@ export class NearWorkload {
   }
 
   stop(): void {
-    this.isStopped = true;
+    this.schedule.stop();
     for (const client of this.clients) {
       client.resume();
       client.rest();
@@ -78,7 +80,7 @@ export class NearWorkload {
       const isHit = client.read(simKeys[index] as string, node);
       // Clients outlast the healing if an upgrade ends late. Nothing would end a partition that began then.
       if (isHit && world.network.isBad && random.chance(LENDER_FAULTS)) this.injectLenderFault(node, client);
-      this.after(2 * THINK_MS * random.next(), read);
+      this.schedule.after(2 * THINK_MS * random.next(), read);
     };
     read();
   }
@@ -95,7 +97,7 @@ export class NearWorkload {
     if (fault === "rests") client.rest();
     else if (fault === "is cut off") client.isCutOff = true;
     else client.pause(fault === "sleeps");
-    this.after(random.pick([0.2, 2]) * SIM_LEASE_MS * random.next(), () => {
+    this.schedule.after(random.pick([0.2, 2]) * SIM_LEASE_MS * random.next(), () => {
       client.resume();
       proceed();
     });
@@ -112,17 +114,11 @@ export class NearWorkload {
     } else if (fault === "partition") {
       const peers = this.nodes.filter((peer) => peer !== node);
       const blocks = peers.flatMap(({ id }) => [network.block(node.id, id), network.block(id, node.id)]);
-      for (const unblock of blocks) this.after(2 * SIM_LEASE_MS, unblock);
+      for (const unblock of blocks) this.schedule.after(2 * SIM_LEASE_MS, unblock);
     } else {
       node.stop(SIM_LEASE_MS);
       client.isCutOff = true;
-      this.after(SIM_LEASE_MS, () => (client.isCutOff = false));
+      this.schedule.after(SIM_LEASE_MS, () => (client.isCutOff = false));
     }
-  }
-
-  private after(delayMs: number, work: () => void): void {
-    this.world.scheduler.after(delayMs, 0, () => {
-      if (!this.isStopped) work();
-    });
   }
 }

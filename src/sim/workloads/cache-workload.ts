@@ -30,7 +30,6 @@ const text = new TextDecoder();
 /** Clients that read and write a few cache keys through any node. There is no origin. */
 export class CacheWorkload {
   readonly judge: CacheJudge;
-  readonly ends = new Map<string, number>();
   private readonly requests = new Set<CacheAttempt>();
   /** Abandoned writes that the home still serves. They can invalidate newer values without writing one. */
   private readonly abandoned = new Set<CacheAttempt>();
@@ -73,7 +72,7 @@ export class CacheWorkload {
 
   nodeCrashed(node: SimNode): void {
     this.judge.disturbed();
-    for (const request of this.requests) if (request.node === node) this.finish(request, "connection lost");
+    for (const request of this.requests) if (request.node === node) this.finish(request);
   }
 
   /** Liveness probe: writes `key` through one node and calls `done` once every node has read it. */
@@ -108,7 +107,6 @@ export class CacheWorkload {
     if (this.isStopped) return;
     const node = this.random.pick(this.nodes);
     if (node.process === undefined) {
-      this.count("connection refused");
       this.world.scheduler.after(REFUSED_PAUSE_MS, 0, () => this.act());
       return;
     }
@@ -148,7 +146,7 @@ export class CacheWorkload {
     const { key } = floor;
     if (change === undefined && this.random.chance(0.05)) {
       cache.invalidate(key);
-      this.finish(request, "invalidated");
+      this.finish(request);
       return;
     }
     const line = change === undefined ? cache.peek(key) : undefined;
@@ -166,7 +164,7 @@ export class CacheWorkload {
       if (!this.requests.has(request)) return;
       request.cache?.cancel(request.id);
       this.judge.disturbed();
-      this.finish(request, "abandoned");
+      this.finish(request);
     });
   }
 
@@ -186,7 +184,7 @@ export class CacheWorkload {
     // The node gave up, which has the same effect as a client disconnecting.
     else judge.disturbed();
     if (change?.ttlMs !== undefined) judge.disturbed();
-    this.finish(request, end.type);
+    this.finish(request);
   }
 
   /** Checks the cache's bounds and tells the judge about evictions and departures. */
@@ -210,9 +208,8 @@ export class CacheWorkload {
     for (const request of this.abandoned) if (!isAtWork(request)) this.forget(request);
   }
 
-  private finish(request: CacheAttempt, how: string): void {
+  private finish(request: CacheAttempt): void {
     this.requests.delete(request);
-    this.count(how);
     if (request.change !== undefined) {
       if (isAtWork(request)) this.abandoned.add(request);
       else this.judge.ends(request.floor.key);
@@ -223,10 +220,6 @@ export class CacheWorkload {
   private forget(request: CacheAttempt): void {
     this.abandoned.delete(request);
     this.judge.ends(request.floor.key);
-  }
-
-  private count(end: string): void {
-    this.ends.set(end, (this.ends.get(end) ?? 0) + 1);
   }
 }
 

@@ -12,7 +12,7 @@ import { NearWorkload } from "./workloads/near-workload.ts";
 import { ClientChecks } from "./checks/client-checks.ts";
 import { Departures } from "./checks/departures.ts";
 import { type AnyGroupChecks, GroupChecks } from "./checks/group-checks.ts";
-import { checkLinearizability } from "./checks/linearizability.ts";
+import { checkLinearizability } from "./checks/linearizability/judge-histories.ts";
 import { LockJudge } from "./checks/lock-judge.ts";
 import { MAX_IDENTITY } from "./checks/map-keys.ts";
 import { ShardJudge } from "./checks/shard-judge.ts";

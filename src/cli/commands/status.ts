@@ -2,6 +2,7 @@ import Table from "cli-table3";
 import { firstTermOf, generationOf } from "../../core/raft/group-generation.ts";
 import { limits } from "../../core/kernel/limits.ts";
 import { nodeLimits } from "../../node/limits.ts";
+import { callNode, type NodeTarget } from "../../node/server/outgoing/node-client.ts";
 import { CliError } from "../support/cli-error.ts";
 import { type ClusterStatus, START_ADVICE } from "../support/cluster/cluster-client.ts";
 import { queryLedgers } from "../support/cluster/find-ledger.ts";
@@ -10,7 +11,6 @@ import { integerBetween, optionalFlag, secondsBetween } from "../support/definit
 import { usesColour } from "../context.ts";
 import { exitCode } from "../support/exit-code.ts";
 import { jsonText, plain, printable } from "../support/streams/output.ts";
-import { validatorsText } from "./status/ledger.ts";
 import { featureLevelOf, modesText, type NodeModes } from "./status/modes.ts";
 import { redisText } from "./status/redis.ts";
 import { countSpareNodes, type SpareNodes, spareNodesText } from "./status/spare-nodes.ts";
@@ -19,6 +19,7 @@ import { waitForCluster } from "./status/wait.ts";
 import { clientCommand } from "../support/definition/client-command.ts";
 
 const HOUR_MS = 3_600_000;
+const VALIDATORS_TIMEOUT_MS = 2_000;
 
 /** A row of the status table. Fields are null if they are unknown. */
 interface NodeRow extends NodeModes {
@@ -348,6 +349,19 @@ function joined(one: ShardRow, other: ShardRow): ShardRow {
     commit_index: Math.max(one.commit_index, other.commit_index),
     stopped: [...one.stopped, ...other.stopped],
   };
+}
+
+/** The line of `mufakat status` about the validators. It is empty if no node reports a validator set. */
+async function validatorsText(nodes: readonly NodeTarget[]): Promise<string> {
+  const asked = nodes.map((node) => callNode(node, "ledger.validators", {}, { timeoutMs: VALIDATORS_TIMEOUT_MS }));
+  const replies = (await Promise.allSettled(asked)).flatMap((result) =>
+    result.status === "fulfilled" ? [result.value] : [],
+  );
+  const [newest] = replies
+    .filter(({ validators }) => Array.isArray(validators))
+    .toSorted((a, b) => b.validator_set - a.validator_set);
+  if (newest === undefined) return "";
+  return plain`ledger validators: ${newest.validators.map(({ node }) => node).join(", ")} (set ${newest.validator_set})\n`;
 }
 
 /** The line of `mufakat status` about backups. @param atMs undefined if the cluster's level records none */

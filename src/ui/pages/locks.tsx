@@ -9,10 +9,9 @@ import { useReading, useView } from "../data/hooks.ts";
 import { sum, total } from "../data/rates.ts";
 import { clientOf, count, duration, rate, visible } from "../format.ts";
 import { Action } from "../parts/actions.tsx";
-import { Few } from "../parts/few.tsx";
 import { Badge, Card, ClientName, Loaded, Name, Stats } from "../parts/layout.tsx";
 import { SEMAPHORE_COLUMNS } from "../parts/semaphores.tsx";
-import { type Column, Search, Table, usePaging } from "../parts/table.tsx";
+import { type Column, Few, Search, Table, usePaging } from "../parts/table.tsx";
 import { overNodes } from "../pictures/traffic.tsx";
 import { WaitGraph } from "../pictures/wait-graph.tsx";
 

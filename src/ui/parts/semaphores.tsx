@@ -3,9 +3,8 @@ import type { Caller } from "../../library/client/caller.ts";
 import type { Semaphore } from "../data/claims.ts";
 import { clientOf, count, duration, plural, visible } from "../format.ts";
 import { Action } from "./actions.tsx";
-import { Few } from "./few.tsx";
 import { ClientName, Name } from "./layout.tsx";
-import type { Column } from "./table.tsx";
+import { type Column, Few } from "./table.tsx";
 
 export const SEMAPHORE_COLUMNS: readonly Column<Semaphore>[] = [
   ["Semaphore", ({ semaphore }) => <Name text={semaphore} />],

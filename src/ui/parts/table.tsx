@@ -1,5 +1,6 @@
 import type { ComponentChildren, VNode } from "preact";
 import { useState } from "preact/hooks";
+import { count } from "../format.ts";
 import { Empty } from "./layout.tsx";
 
 export type Column<Row> = readonly [title: string, cell: (row: Row) => ComponentChildren, align?: "end"];
@@ -39,6 +40,26 @@ export function Table<Row>({ rows, columns, keyOf, empty }: TableProps<Row>): VN
         </tbody>
       </table>
     </div>
+  );
+}
+
+const MAX_LISTED = 5;
+
+/** Lists the first items of a table cell, with a button for more. */
+export function Few<Item>({ items, show }: { items: readonly Item[]; show: (item: Item) => VNode }): VNode {
+  const [shown, setShown] = useState(MAX_LISTED);
+  if (items.length === 0) return <>–</>;
+  return (
+    <ul class="few">
+      {items.slice(0, shown).map((item, at) => (
+        <li key={at}>{show(item)}</li>
+      ))}
+      {items.length > shown && (
+        <li>
+          <button onClick={() => setShown(4 * shown)}>{count(items.length - shown)} more…</button>
+        </li>
+      )}
+    </ul>
   );
 }
 

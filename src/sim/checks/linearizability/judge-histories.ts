@@ -6,6 +6,7 @@ import { type Part, Partition } from "./partition.ts";
 import { type Contradiction, linearize, type SearchResult } from "./search.ts";
 import { semaphoreModel } from "./semaphore-model.ts";
 import { sessionModel } from "./session-model.ts";
+import { check } from "../violation.ts";
 
 /** The verdict on one object's history. */
 export interface Judgement<Source> {
@@ -22,6 +23,23 @@ export interface Judgement<Source> {
 /** How many operations an explanation lists. */
 const SHOWN_LAST = 12;
 const SHOWN_PENDING = 12;
+/** The simulator's search budget per object: about 0.1 s, hundreds of times what a typical run needs in total. */
+const MAX_STEPS = 100_000;
+
+/**
+ * Checks that clients saw a linearizable history of every object (rule H1).
+ *
+ * @returns the number of objects left undecided because the budget ran out
+ * @throws {Violation}
+ */
+export function checkLinearizability(operations: readonly ClientOperation<unknown>[]): number {
+  let undecided = 0;
+  for (const { object, verdict, explanation } of judgeLinearizability(operations, MAX_STEPS)) {
+    check(verdict !== "violation", "linearizability", () => `${object}: ${explanation.join("\n")}`);
+    if (verdict === "undecided") undecided++;
+  }
+  return undecided;
+}
 
 /**
  * Checks whether a history of locks, semaphores, sessions and fences is linearizable, object by object (rule H1).

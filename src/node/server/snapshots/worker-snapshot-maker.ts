@@ -1,4 +1,5 @@
 import type {
+  CapturedState,
   SnapshotFailure,
   SnapshotMade,
   SnapshotMaker,
@@ -71,9 +72,7 @@ export class WorkerSnapshotMaker implements SnapshotMaker {
     maker.hasLowPriority = !hurries;
     const timer = setTimeout(() => maker.end?.(died(`timed out after ${deadlineMs} ms`)), deadlineMs);
     timer.unref();
-    const blocks = order.captured?.pieces.filter((piece) => piece instanceof Uint8Array) ?? [];
-    // A capture's pages pass through the worker one at a time, so they do not count.
-    const loadedBytes = order.captured && blocks.reduce((sum, { length }) => sum + length, 0);
+    const loadedBytes = order.captured && bytesInMemory(order.captured);
     maker.end = ({ failure, snapshot }) => {
       clearTimeout(timer);
       maker.end = undefined;
@@ -85,6 +84,7 @@ export class WorkerSnapshotMaker implements SnapshotMaker {
     };
     const told: WorkerOrder = { order, kind, logDirectory, snapshotDirectory, budgetBytes, hurries };
     // Each block of a capture has a buffer of its own, which the loop does not read again.
+    const blocks = order.captured?.pieces.filter((piece) => piece instanceof Uint8Array) ?? [];
     maker.worker.postMessage(
       told,
       blocks.map(({ buffer }) => buffer as ArrayBuffer),
@@ -129,6 +129,16 @@ export class WorkerSnapshotMaker implements SnapshotMaker {
     const { files } = this.options;
     for (const name of files.list()) if (snapshotFileKind(name) === "tmp") files.remove(name, () => {});
   }
+}
+
+/** Pages on disk pass through the worker one at a time, so they do not count. */
+function bytesInMemory({ pieces }: CapturedState): number {
+  let bytes = 0;
+  for (const piece of pieces) {
+    if (piece instanceof Uint8Array) bytes += piece.length;
+    else if (typeof piece !== "number" && piece.source instanceof Uint8Array) bytes += piece.source.length;
+  }
+  return bytes;
 }
 
 function died(message: string): WorkerAnswer {

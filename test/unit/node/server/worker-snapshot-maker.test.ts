@@ -12,7 +12,7 @@ import { ControlMachine } from "../../../../src/core/control/control-machine.ts"
 import { encodeCommand } from "../../../../src/core/queue/commands.ts";
 import { QueueMachine } from "../../../../src/core/queue/queue-machine.ts";
 import type { Entry, Snapshot } from "../../../../src/core/raft/types.ts";
-import { openCheckpoints } from "../../../../src/node/server/cluster/group-kinds.ts";
+import { machineOf, openCheckpoints } from "../../../../src/node/server/cluster/group-kinds.ts";
 import {
   type WorkerMakerOptions,
   WorkerSnapshotMaker,
@@ -180,27 +180,34 @@ describe("the snapshot worker", () => {
     await maker.close();
   });
 
-  test("stays after a capture that is large only by its pages", async () => {
-    await using place = new Place();
-    const machine = new QueueMachine();
-    for (const entry of publishes(75)) machine.apply(entry, () => {});
-    const state = freezeState(machine);
-    // No entry follows, so all of the state can count as frozen.
-    const capture = new Capture(75, { ...state, frozen: [...machine.snapshot()].values() });
-    while (!capture.isComplete) capture.encodeFrozen();
-    const order = orderFor(await place.openLog(), 75, undefined, 1);
-    using terminate = spyOn(Worker.prototype, "terminate");
-    const maker = place.maker();
-    const { snapshot } = await made(maker, {
-      ...order,
-      excerpt: { ...order.excerpt, from: 76 },
-      stateHash: machine.stateHash(),
-      captured: { pieces: capture.pieces, checksum: capture.checksum },
-    });
-    expect(snapshot?.totalBytes).toBeGreaterThan(32 * 2 ** 20);
-    expect(terminate).not.toHaveBeenCalled();
-    await maker.close();
-  }, 30_000);
+  test.each(["disk", "memory"])(
+    "stays after a large capture only if its pages are on disk: %s",
+    async (where) => {
+      await using place = new Place();
+      const machine = where === "disk" ? machineOf("queue", place.snapshotDirectory) : new QueueMachine();
+      for (const entry of publishes(75)) machine.apply(entry, () => {});
+      const state = freezeState(machine);
+      // No entry follows, so all of the state can count as frozen.
+      const capture = new Capture(75, { ...state, frozen: [...machine.snapshot()].values() });
+      while (!capture.isComplete) capture.encodeFrozen();
+      const order = orderFor(await place.openLog(), 75, undefined, 1);
+      using post = spyOn(Worker.prototype, "postMessage");
+      using terminate = spyOn(Worker.prototype, "terminate");
+      const maker = place.maker();
+      const { snapshot } = await made(maker, {
+        ...order,
+        excerpt: { ...order.excerpt, from: 76 },
+        stateHash: machine.stateHash(),
+        captured: { pieces: capture.pieces, checksum: capture.checksum },
+      });
+      expect(snapshot?.totalBytes).toBeGreaterThan(32 * 2 ** 20);
+      // The idle workers of other tests may end meanwhile.
+      expect(terminate.mock.contexts.includes(post.mock.contexts[0])).toBe(where === "memory");
+      machine.close?.();
+      await maker.close();
+    },
+    30_000,
+  );
 
   test("selects the state machine by the group's kind", async () => {
     await using place = new Place();

@@ -1,3 +1,5 @@
+import { assert } from "./assert.ts";
+
 /**
  * The reflected Castagnoli polynomial (RFC 3720 §12.1). It has a better Hamming distance than CRC-32 at our frame
  * sizes.
@@ -8,16 +10,16 @@ const POLYNOMIAL = 0x82f63b78;
 const TABLES = makeTables();
 /** Shorter input, such as a frame of heartbeats, does not repay a `DataView`. */
 const MIN_SLICED_BYTES = 128;
-/** Shorter input does not repay the slicing of what {@link folded} leaves. */
+/** Folding always leaves 840 bytes to slice, so it pays only for longer input. */
 const MIN_FOLDED_BYTES = 8 * 1024;
 const MAX_FOLDED_BYTES = 32 * 1024;
-/** The degree of the multiple in {@link folded}, rounded up to whole slices. */
-const REST_WORDS = 210;
-/** The working copy of {@link folded}. Its first `REST_WORDS` stay zero. */
-const WORDS = new Int32Array(REST_WORDS + MAX_FOLDED_BYTES / 4);
-const INPUT = new Uint8Array(WORDS.buffer, 4 * REST_WORDS);
-const REST = new Int32Array(REST_WORDS);
-const REST_BYTES = new Uint8Array(REST.buffer);
+/** The remainder of a fold has 209 words. One more makes it a multiple of 8 bytes. */
+const REMAINDER_WORDS = 210;
+/** The working copy of {@link folded}. Its first `REMAINDER_WORDS` stay zero. */
+const WORDS = new Int32Array(REMAINDER_WORDS + MAX_FOLDED_BYTES / 4);
+const INPUT = new Uint8Array(WORDS.buffer, 4 * REMAINDER_WORDS);
+const REMAINDER = new Int32Array(REMAINDER_WORDS);
+const REMAINDER_BYTES = new Uint8Array(REMAINDER.buffer);
 
 function makeTables(): Int32Array {
   const tables = new Int32Array(8 * 256);
@@ -46,7 +48,7 @@ export function crc32c(bytes: Uint8Array, start = 0, end = bytes.length, previou
   let at = start;
   while (end - at >= MIN_SLICED_BYTES) {
     const size = Math.min(end - at, MAX_FOLDED_BYTES) & ~7;
-    crc = size < MIN_FOLDED_BYTES ? sliced(bytes, at, at + size, crc) : folded(bytes.subarray(at, at + size), crc);
+    crc = size < MIN_FOLDED_BYTES ? sliced(bytes, at, at + size, crc) : folded(bytes, at, at + size, crc);
     at += size;
   }
   for (; at + 4 <= end; at += 4) {
@@ -83,20 +85,21 @@ function sliced(bytes: Uint8Array, start: number, end: number, register: number)
 /**
  * Does what {@link sliced} does, faster (Russell, "Chorba", 2024). The CRC's polynomial divides
  * y²⁰⁹ + y¹⁴⁴ + y⁵⁴ + y³⁹ + y¹⁴ + 1, where y is x³². A long division by that multiple needs only XORs of whole words, and
- * leaves a short rest that has the same CRC as the input.
+ * leaves a short remainder that has the same CRC as the input.
  */
-function folded(bytes: Uint8Array, register: number): number {
-  INPUT.set(bytes);
+function folded(bytes: Uint8Array, start: number, end: number, register: number): number {
+  assert(start >= 0 && end <= bytes.length, "the range of a checksum must lie within its bytes");
+  INPUT.set(bytes.subarray(start, end));
   for (let i = 0; i < 4; i++) INPUT[i] = (INPUT[i] ?? 0) ^ (register >> (8 * i));
-  const restAt = bytes.length >> 2;
-  addCarries(REST_WORDS, restAt);
-  for (let i = 0; i < REST_WORDS; i++) {
-    addCarries(restAt + i, restAt + i + 1);
-    REST[i] = WORDS[restAt + i] ?? 0;
-    // The rest is not divided, so its words carry nothing into later ones.
-    WORDS[restAt + i] = 0;
+  const remainderAt = (end - start) >> 2;
+  addCarries(REMAINDER_WORDS, remainderAt);
+  for (let i = 0; i < REMAINDER_WORDS; i++) {
+    addCarries(remainderAt + i, remainderAt + i + 1);
+    REMAINDER[i] = WORDS[remainderAt + i] ?? 0;
+    // The remainder is not divided, so its words carry nothing into later ones.
+    WORDS[remainderAt + i] = 0;
   }
-  return sliced(REST_BYTES, 0, REST_BYTES.length, 0);
+  return sliced(REMAINDER_BYTES, 0, REMAINDER_BYTES.length, 0);
 }
 
 /** Adds to each word what the division of the earlier ones carries into it. Each distance is 209 minus an exponent. */

@@ -41,6 +41,10 @@ describe("crc32c", () => {
     }
   });
 
+  test("refuses a long range that ends outside of its bytes", () => {
+    for (const end of [1_000, 8_192]) expect(() => crc32c(new Uint8Array(100), 0, end)).toThrow();
+  });
+
   test("continues from the CRC of the preceding bytes", () => {
     const bytes = Uint8Array.from({ length: 50 }, (_, i) => i * 5);
     for (let cut = 0; cut <= 50; cut++) {

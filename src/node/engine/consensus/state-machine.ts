@@ -2,7 +2,7 @@ import type { FrozenState, KeptPages, PageFile, SnapshotPiece } from "../../../c
 import type { Outcome } from "../../../core/machine/types.ts";
 import type { Entry } from "../../../core/raft/types.ts";
 
-// The simulator reaches machines through this interface, and may not import `core/machine`.
+/** Re-exported for the simulator, which may not import `core/machine`. */
 export type { Outcome };
 
 /**

@@ -1,6 +1,9 @@
 import { quantile } from "../rounds/summary.ts";
 import type { Sample } from "../rounds/workload.ts";
 
+/** Sorting millions would block the process for so long that the nodes take the other version's near cache for slow. */
+const MAX_SORTED = 150_000;
+
 /** The sample of a period of load. Its value is operations per second. */
 export type Rate = Required<Pick<Sample, "value" | "operations" | "p50Ms" | "p99Ms">>;
 
@@ -30,9 +33,10 @@ export async function repeat(
   return summarizeLatencies(latencies, (performance.now() - start) / 1000);
 }
 
-/** Summarizes latencies in ms, and sorts them in place. */
-export function summarizeLatencies(latencies: number[], seconds: number): Rate {
-  latencies.sort((a, b) => a - b);
+/** Summarizes latencies in ms. The quantiles of very many come from an evenly spaced sample. */
+export function summarizeLatencies(latencies: readonly number[], seconds: number): Rate {
   const operations = latencies.length;
-  return { value: operations / seconds, operations, p50Ms: quantile(latencies, 0.5), p99Ms: quantile(latencies, 0.99) };
+  const length = Math.min(operations, MAX_SORTED);
+  const sorted = Float64Array.from({ length }, (_, i) => latencies[Math.floor((i * operations) / length)] ?? 0).sort();
+  return { value: operations / seconds, operations, p50Ms: quantile(sorted, 0.5), p99Ms: quantile(sorted, 0.99) };
 }

@@ -21,7 +21,7 @@ export function ratioByRound(dividends: readonly number[], divisors: readonly nu
 }
 
 /** @param sorted ascending */
-export function quantile(sorted: readonly number[], q: number): number {
+export function quantile(sorted: ArrayLike<number>, q: number): number {
   if (sorted.length === 0) return 0;
   const at = (sorted.length - 1) * q;
   const low = sorted[Math.floor(at)] ?? 0;

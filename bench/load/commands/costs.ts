@@ -73,6 +73,8 @@ async function measure({ workload, contender, stages }: Match, effort: Effort): 
     const [before, after] = await runTogether(workload, entries, { ...effort, warmSeconds });
     const pair = [usageOf(before?.turns ?? []), usageOf(after?.turns ?? [])] as const;
     console.log(`  after / before, on ${label}: ${figure(ratioOf(pair), 2)}`);
+    const rested = ["before", "after"].filter((_, side) => pair[side]?.hasRested).join(" and ");
+    if (rested !== "") console.log(`  This pair does not count, because a near cache has rested (${rested}).`);
     return pair;
   };
   return costOf(await pairOn(stages, effort.warmSeconds, "the first pair of clusters"), async () => {

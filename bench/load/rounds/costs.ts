@@ -9,11 +9,13 @@ const MAX_RATIO = 1 + MAX_RISE_PERCENT / 100;
 const SUSPICIOUS_RATIO = 1.02;
 const MAX_FURTHER_PAIRS = 5;
 const DECIDING_LEAD = 2;
+const MAX_RESTED_PAIRS = 3;
 
 /** What one cluster has used in all its rounds. */
 export interface Usage {
   readonly microsEach: number;
   readonly residentMiB: number;
+  readonly hasRested: boolean;
 }
 
 /** A cluster of each version. Two clusters of one version can differ by a tenth for as long as they run, so a pair is one sample. */
@@ -30,19 +32,36 @@ export function usageOf(turns: readonly Turn[]): Usage {
   const operations = turns.reduce((sum, turn) => sum + (turn.operations ?? 0), 0);
   const cpuSeconds = turns.reduce((sum, turn) => sum + turn.cpuSeconds, 0);
   if (operations === 0) throw new Error("A cluster has completed no operation.");
-  return { microsEach: (1e6 * cpuSeconds) / operations, residentMiB: median(turns.map((turn) => turn.residentMiB)) };
+  return {
+    microsEach: (1e6 * cpuSeconds) / operations,
+    residentMiB: median(turns.map((turn) => turn.residentMiB)),
+    hasRested: turns.some((turn) => turn.hasRested === true),
+  };
 }
 
 /** If the first pair is suspicious, measures further ones until one side of the limit leads by two. */
-export async function costOf(first: Pair, measure: () => Promise<Pair>): Promise<Cost> {
+export async function costOf(measured: Pair, measure: () => Promise<Pair>): Promise<Cost> {
+  const first = await replaceIfRested(measured, measure);
   const further: Pair[] = [];
   if (ratioOf(first) <= SUSPICIOUS_RATIO) return { first, further };
   for (let lead = 0; Math.abs(lead) < DECIDING_LEAD && further.length < MAX_FURTHER_PAIRS;) {
-    const pair = await measure();
+    const pair = await replaceIfRested(await measure(), measure);
     further.push(pair);
     lead += isDearer(pair) ? 1 : -1;
   }
   return { first, further };
+}
+
+/** While a near cache rests, its nodes answer every read. That multiplies their time, whatever their version. */
+async function replaceIfRested(measured: Pair, measure: () => Promise<Pair>): Promise<Pair> {
+  let pair = measured;
+  for (let count = 1; pair.some((usage) => usage.hasRested); count++) {
+    if (count === MAX_RESTED_PAIRS) {
+      throw new Error(`A near cache has rested in ${count} pairs in a row. The machine is busy, or a version stalls.`);
+    }
+    pair = await measure();
+  }
+  return pair;
 }
 
 export function countedPairs({ first, further }: Cost): readonly Pair[] {

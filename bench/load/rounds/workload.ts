@@ -25,6 +25,8 @@ export interface Sample {
   readonly p99Ms?: number;
   /** Reads that started after a write had returned, and saw an older value. */
   readonly staleReads?: number;
+  /** A node has found a near cache too slow, in this turn or an earlier one, and lent it nothing for a minute. */
+  readonly hasRested?: boolean;
   /** The processor time of all nodes together. Only a turn with servers of its own has to measure it. */
   readonly cpuSeconds?: number;
   /** The median node's memory after such a turn. */

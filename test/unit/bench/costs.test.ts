@@ -12,8 +12,8 @@ const circumstances = { at: "", loadBefore: 0.5, diskMs: 0, versions: {}, machin
 const workload: Workload = { name: "any", title: "any", unit: "/s", contenders: [] };
 
 const pairOf = (ratio: number): Pair => [
-  { microsEach: 10, residentMiB: 100 },
-  { microsEach: 10 * ratio, residentMiB: 101 },
+  { microsEach: 10, residentMiB: 100, hasRested: false },
+  { microsEach: 10 * ratio, residentMiB: 101, hasRested: false },
 ];
 const judged = ([first = 1, ...further]: readonly number[]) =>
   costOf(pairOf(first), async () => pairOf(further.shift() ?? Number.NaN));
@@ -34,6 +34,18 @@ test.each([
 ])("the ratios %j need %d further pairs, and a rise is %p", async (ratios, pairs, isRisen) => {
   const cost = await judged(ratios);
   expect([cost.further.length, hasRisen(cost)]).toEqual([pairs, isRisen]);
+});
+
+test("a pair in which a near cache has rested is replaced, whichever version it favours", async () => {
+  const turn = { value: 1, operations: 1e5, cpuSeconds: 1, residentMiB: 100 };
+  const usual = usageOf([turn]);
+  const rested = usageOf([turn, { ...turn, cpuSeconds: 9, hasRested: true }]);
+  const pairs: Pair[] = [pairOf(1.2), [usual, rested], pairOf(1.1), [rested, usual], pairOf(1.3)];
+  expect(await costOf([rested, usual], async () => pairs.shift()!)).toEqual({
+    first: pairOf(1.2),
+    further: [pairOf(1.1), pairOf(1.3)],
+  });
+  await expect(costOf([usual, rested], async () => [usual, rested])).rejects.toThrow("in 3 pairs in a row");
 });
 
 test("the text names what has risen, and is no all-clear for an empty or a disturbed run", async () => {

@@ -19,6 +19,7 @@ export type Order =
 export interface Tally {
   operations: number;
   staleReads: number;
+  hasRested: boolean;
   seconds: number;
   /** Only one operation in {@link TIME_EVERY} is timed. */
   readonly latenciesMs: number[];
@@ -63,7 +64,7 @@ async function mix(tally: Tally, endMs: number, writeEvery: number | undefined):
 }
 
 async function carryOut(order: Order): Promise<Tally> {
-  const tally: Tally = { operations: 0, staleReads: 0, seconds: 0, latenciesMs: [] };
+  const tally: Tally = { operations: 0, staleReads: 0, hasRested: false, seconds: 0, latenciesMs: [] };
   const startMs = performance.now();
   const caller = async (): Promise<void> => {
     if (order.kind === "mix") return mix(tally, startMs + order.seconds * 1000, order.writeEvery);
@@ -74,6 +75,7 @@ async function carryOut(order: Order): Promise<Tally> {
   };
   await Promise.all(Array.from({ length: order.outstanding }, caller));
   tally.seconds = (performance.now() - startMs) / 1000;
+  tally.hasRested = store.hasRested?.() ?? false;
   return tally;
 }
 

@@ -48,6 +48,7 @@ export class Applications {
       ...summarizeLatencies(latenciesMs, longestSeconds),
       operations,
       value: operations / longestSeconds,
+      hasRested: tallies.some((tally) => tally.hasRested),
     };
     return writes.writeEvery === undefined ? sample : { ...sample, staleReads: total("staleReads") };
   }

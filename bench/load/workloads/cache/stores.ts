@@ -1,11 +1,12 @@
 import { Redis } from "ioredis";
-import { connect } from "../../../../src/library/client/index.ts";
+import { type Cluster as Client, connect } from "../../../../src/library/client/index.ts";
 import { HOST, loopbackUrl } from "../../servers/cluster.ts";
 
 /** A cache as an application sees it. Each read returns its own parsed value. */
 export interface Store {
   get(key: string): Promise<unknown>;
   set(key: string, value: unknown): Promise<unknown>;
+  hasRested?(): boolean;
 }
 
 /** The near cache is large enough for every key, so it evicts nothing. */
@@ -24,7 +25,15 @@ export type StoreName = keyof typeof STORES;
 
 function mufakat(ports: readonly number[], options: { nearCache?: typeof NEAR_CACHE }): Store {
   const cluster = connect(ports.map(loopbackUrl), { transport: "connection", ...options });
-  return { get: (key) => cluster.cache(key).get(), set: (key, value) => cluster.cache(key).set(value) };
+  return {
+    get: (key) => cluster.cache(key).get(),
+    set: (key, value) => cluster.cache(key).set(value),
+    hasRested: () => hasRested(cluster),
+  };
+}
+
+export function hasRested(client: Client): boolean {
+  return (client.nearCacheStats()?.slowPeriods ?? 0) > 0;
 }
 
 function redisGet(port: number): Store {

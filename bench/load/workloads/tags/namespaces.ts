@@ -8,6 +8,7 @@ import type { Stage } from "../../rounds/stage.ts";
 import type { Load, Sample } from "../../rounds/workload.ts";
 import { HOST, loopbackUrl } from "../../servers/cluster.ts";
 import { sharedClient, startMufakat, threeNodes } from "../../servers/mufakat.ts";
+import { hasRested } from "../cache/stores.ts";
 import { drawZipf } from "../cache/zipf.ts";
 
 const OUTSTANDING = 64;
@@ -62,6 +63,7 @@ interface Product {
 interface ProductCache {
   read(id: number, load: () => Product): Promise<Product>;
   invalidate(id: number): Promise<unknown>;
+  hasRested?(): boolean;
 }
 
 /** Reads products with a Zipf distribution, and changes one after every thousandth read. */
@@ -79,7 +81,7 @@ async function shop(cache: ProductCache, versions: number[], seconds: number): P
     const oldest = confirmed[id]!;
     if ((await cache.read(id, () => ({ version: versions[id]!, text: TEXT }))).version < oldest) staleReads++;
   });
-  return { ...rate, staleReads };
+  return { ...rate, staleReads, hasRested: cache.hasRested?.() ?? false };
 }
 
 function shopping(name: string, open: (stage: Stage) => Promise<ProductCache>): Load {
@@ -92,11 +94,13 @@ function shopping(name: string, open: (stage: Stage) => Promise<ProductCache>): 
 
 /** Another client invalidates, as another process would. */
 export const taggedReads: Load = shopping("mufakat", async (stage) => {
-  const reader = stage.clients.use(await nearClient(stage)).cacheNamespace<Product>("products");
+  const client = stage.clients.use(await nearClient(stage));
+  const reader = client.cacheNamespace<Product>("products");
   const writer = (await sharedClient(stage)).cacheNamespace("products");
   return {
     read: (id, load) => reader.getOrLoad(String(id), load, { tags: [`product:${id}`, `category:${id % CATEGORIES}`] }),
     invalidate: (id) => writer.invalidate(`product:${id}`),
+    hasRested: () => hasRested(client),
   };
 });
 

@@ -64,7 +64,11 @@ export function comparisonRows({ title, unit }: Workload, results: readonly Resu
 }
 
 /** Returns nothing if the workload does not measure the field. */
-function combine(turns: readonly Turn[], field: keyof Turn, reduce: (values: number[]) => number): number | undefined {
+function combine(
+  turns: readonly Turn[],
+  field: Exclude<keyof Turn, "hasRested">,
+  reduce: (values: number[]) => number,
+): number | undefined {
   const values = turns.flatMap((turn) => turn[field] ?? []);
   return values.length === 0 ? undefined : reduce(values);
 }

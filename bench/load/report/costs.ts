@@ -45,7 +45,7 @@ export function costsText(results: Costs, release: string): string {
   return [...parts, verdictText(rows, release)].join("\n\n");
 }
 
-function beforeAndAfter(cost: Cost, name: keyof Usage): string {
+function beforeAndAfter(cost: Cost, name: Exclude<keyof Usage, "hasRested">): string {
   const medians = ([0, 1] as const).map((side) => median(countedPairs(cost).map((pair) => pair[side][name])));
   return medians.map((value) => figure(value, value < 100 ? 1 : 0)).join(" → ");
 }

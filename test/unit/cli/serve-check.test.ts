@@ -170,6 +170,13 @@ describe.if(has("openssl"))("a file from openssl", () => {
     ["openssl pkcs7 -inform der", () => openssl("crl2pkcs7", "-nocrl", "-certfile", root, "-outform", "der")],
     ["openssl pkcs7 -print_certs", () => openssl("crl2pkcs7", "-nocrl", "-certfile", root)],
     ["openssl pkey -in", () => openssl("pkey", "-in", key, "-aes128", "-passout", "pass:a")],
+    [
+      "keytool -importkeystore",
+      () => {
+        writeFileSync(`${key}.jks`, Uint8Array.fromHex("feedfeed00000002"));
+        return `${key}.jks`;
+      },
+    ],
     ["signing request", () => openssl("req", "-new", "-key", key, "-subj", "/CN=a")],
     ["TRUSTED CERTIFICATE", () => openssl("x509", "-in", root, "-trustout")],
   ])("in another format is refused with: %s", async (remedy, file) => {

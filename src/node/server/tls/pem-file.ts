@@ -25,7 +25,11 @@ const BINARY_FORMATS: readonly (readonly [pattern: string, text: string])[] = [
     `${SEQUENCE}${SEQUENCE}(?:a003|02)`,
     'is a certificate in DER format: convert it with "openssl x509 -inform der -in FILE -out NEW.pem"',
   ],
-  ["feedfeed", 'is a Java keystore: export its certificates with "keytool -list -rfc -keystore FILE"'],
+  [
+    "feedfeed",
+    'is a Java keystore: convert it with "keytool -importkeystore -srckeystore FILE -destkeystore NEW.p12 -deststoretype pkcs12" ' +
+      'and "openssl pkcs12 -nodes -in NEW.p12 -out NEW.pem"',
+  ],
 ];
 
 /** By the label of the first PEM block, for a file without any key or certificate. */

@@ -67,7 +67,9 @@ self.onmessage = ({ data }: MessageEvent<WorkerOrder>): void => {
   );
   const reads = new DirectoryReads(logDirectory);
   const entries = new ExcerptReader(reads, order.excerpt, (name) => `${logDirectory}/${name}`);
-  const build = new SnapshotBuild(order, { machine, files, checkpoints, entries, readExtent }, (failure, snapshot) => {
+  const pace = pacer(data);
+  const parts = { machine, files, checkpoints, entries, readExtent, afterEntry: pace };
+  const build = new SnapshotBuild(order, parts, (failure, snapshot) => {
     reads.close();
     if (kind === "control" && snapshot !== undefined) kept = { of: identityOf(group, snapshot), machine };
     else machine.close?.();
@@ -79,11 +81,17 @@ self.onmessage = ({ data }: MessageEvent<WorkerOrder>): void => {
       Bun.gc(true);
     });
   });
-  const garbage = new GarbageLimit(blockingCollector, data.budgetBytes);
-  for (let restAtMs = performance.now() + WORK_MS; build.step();) {
-    if (performance.now() < restAtMs) continue;
+  while (build.step()) pace();
+};
+
+/** Returns a function that bounds the garbage and rests, if a stretch of work is over. */
+function pacer({ budgetBytes, hurries }: WorkerOrder): () => void {
+  const garbage = new GarbageLimit(blockingCollector, budgetBytes);
+  let restAtMs = performance.now() + WORK_MS;
+  return () => {
+    if (performance.now() < restAtMs) return;
     garbage.check();
     if (!hurries) Bun.sleepSync(REST_MS);
     restAtMs = performance.now() + WORK_MS;
-  }
-};
+  };
+}

@@ -43,10 +43,10 @@ class Workshop {
   machine: StateMachine<unknown> = new ControlMachine();
   read: (from: number, to: number) => Entry[] = (from, to) => log.slice(from - 1, Math.min(to, from + 49));
 
-  make(order: SnapshotOrder): Made {
+  make(order: SnapshotOrder, afterEntry = () => {}): Made {
     const ends: Made[] = [];
     const entries = { read: (_group: number, from: number, to: number) => this.read(from, to) };
-    const parts = { machine: this.machine, files: this.files, entries };
+    const parts = { machine: this.machine, files: this.files, entries, afterEntry };
     const making = new SnapshotBuild(order, parts, (failure, snapshot) => ends.push({ failure, snapshot }));
     while (making.step());
     expect(ends).toHaveLength(1);
@@ -56,6 +56,13 @@ class Workshop {
 }
 
 describe("a snapshot build", () => {
+  test("lets its thread collect garbage after every entry, however small the entries are", () => {
+    const workshop = new Workshop();
+    const hashes: number[] = [];
+    workshop.make(orderFor(60), () => void hashes.push(workshop.machine.stateHash()));
+    expect(hashes).toEqual(log.slice(0, 60).map(({ index }) => machineAt(index).stateHash()));
+  });
+
   // Rule D8.
   test("produces the same bytes as the loop's machine, from scratch or from the previous snapshot", () => {
     const workshop = new Workshop();

@@ -10,7 +10,7 @@ import { projectRoot } from "../../../test/support/source-files.ts";
 import { type CostRow, costsText, RISEN_EXIT_CODE } from "../report/costs.ts";
 import { writeJson } from "../report/files.ts";
 import { figure } from "../report/markdown.ts";
-import { type Cost, costOf, hasRisen, type Pair, ratioOf, usageOf } from "../rounds/costs.ts";
+import { type Cost, costOf, DisturbedError, hasRisen, type Pair, ratioOf, usageOf } from "../rounds/costs.ts";
 import { type Effort, runTogether } from "../rounds/rounds.ts";
 import { workloadGroups, WORKLOAD_NAMES } from "../workloads/list.ts";
 import { readOptions, UsageError } from "./options.ts";
@@ -56,14 +56,22 @@ export async function costs(flags: readonly string[]): Promise<void> {
   // A failure late in the run must not lose the rows before it.
   const save = (): void => void (options.json !== undefined && writeJson(options.json, results));
   save();
+  let wasDisturbed = false;
   for await (const match of versions.matches()) {
-    rows.push({ name: match.workload.name, title: match.title, ...(await measure(match, options)) });
+    try {
+      rows.push({ name: match.workload.name, title: match.title, ...(await measure(match, options)) });
+    } catch (error) {
+      if (!(error instanceof DisturbedError)) throw error;
+      versions.skipped.push(`${match.title}: ${error.message}`);
+      wasDisturbed = true;
+    }
     save();
   }
   save();
   console.log(`\n${costsText(results, release.version)}`);
   if (versions.lacksProgram) console.error("\nThe comparison is incomplete. Install the missing programs named above.");
-  if (rows.length === 0 || versions.lacksProgram) process.exitCode = 1;
+  if (wasDisturbed) console.error("\nThe comparison is incomplete. Repeat the disturbed workloads with --only.");
+  if (rows.length === 0 || versions.lacksProgram || wasDisturbed) process.exitCode = 1;
   else if (rows.some(hasRisen)) process.exitCode = RISEN_EXIT_CODE;
 }
 

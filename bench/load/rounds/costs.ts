@@ -11,6 +11,9 @@ const MAX_FURTHER_PAIRS = 5;
 const DECIDING_LEAD = 2;
 const MAX_RESTED_PAIRS = 3;
 
+/** One workload cannot be compared. The others still can. */
+export class DisturbedError extends Error {}
+
 /** What one cluster has used in all its rounds. */
 export interface Usage {
   readonly microsEach: number;
@@ -52,12 +55,14 @@ export async function costOf(measured: Pair, measure: () => Promise<Pair>): Prom
   return { first, further };
 }
 
-/** While a near cache rests, its nodes answer every read. That multiplies their time, whatever their version. */
+/** While a near cache rests, a node answers its reads. That multiplies the processor time of either version. */
 async function replaceIfRested(measured: Pair, measure: () => Promise<Pair>): Promise<Pair> {
   let pair = measured;
   for (let count = 1; pair.some((usage) => usage.hasRested); count++) {
     if (count === MAX_RESTED_PAIRS) {
-      throw new Error(`A near cache has rested in ${count} pairs in a row. The machine is busy, or a version stalls.`);
+      throw new DisturbedError(
+        `a near cache rested in ${count} pairs in a row, so the machine is busy or a version stalls`,
+      );
     }
     pair = await measure();
   }

@@ -186,8 +186,7 @@ class Scanner {
 
   private judgeTail(bytes: Uint8Array, end: number, segment: Segment): void {
     const mark = readMark(bytes, end, segment);
-    const isOwnMark = mark?.sequence === this.flush.sequence && mark.crc === this.flush.crc;
-    const start = isOwnMark ? end + MARK_BYTES : end;
+    const start = mark !== undefined && this.isExpected(mark) ? end + MARK_BYTES : end;
     const length = lengthWithoutZeros(bytes, start);
     if (length === 0) return;
     for (let at = start; at < start + length; at += UNIT_ALIGNMENT) {
@@ -197,6 +196,15 @@ class Scanner {
       throw this.lost(torn?.segment ?? segment, torn?.offset ?? end, segment, at);
     }
     this.remains.push({ segment, offset: start, bytes: length });
+  }
+
+  /**
+   * Whether a mark names the last flush that was read, or one in a deleted segment. A segment keeps such a mark if its
+   * first flush was torn and the next one did not fit. `openLog` checks that no deleted segment is needed.
+   */
+  private isExpected({ sequence, crc }: FlushId): boolean {
+    if (this.first === undefined && this.lowest > 1) return true;
+    return sequence === this.flush.sequence && crc === this.flush.crc;
   }
 
   private checkMark(bytes: Uint8Array, at: number, segment: Segment): void {

@@ -8,7 +8,7 @@ import { ExcerptReader } from "../../../../src/core/wal/entry-source.ts";
 import type { SegmentedLog } from "../../../../src/core/wal/log.ts";
 import { openLog } from "../../../../src/core/wal/open-log.ts";
 import { Recovery } from "../../../../src/core/wal/recovery.ts";
-import { segmentName } from "../../../../src/core/wal/segment.ts";
+import { SEGMENT_HEAD_BYTES, segmentName } from "../../../../src/core/wal/segment.ts";
 import { variedSeed } from "../../../support/seed.ts";
 import { countingIdentity, entries, entry, filler, flush, hardState, logStart } from "../../../support/storage/wal.ts";
 import { open as openWith, readAll, truncate } from "../../../support/storage/wal.ts";
@@ -343,6 +343,40 @@ describe("after a compaction", () => {
       expect(readAll(open(volume))).toHaveLength(18);
       expect(segments(volume)).toEqual(left);
     }
+  });
+});
+
+describe("a segment whose first flush was torn, and which was too small for the next", () => {
+  /** Segment 2 keeps only the mark of the flush in segment 1. */
+  function skipped(): { volume: MemoryVolume; log: SegmentedLog } {
+    const volume = new MemoryVolume();
+    const first = open(volume);
+    for (const index of [1, 2]) flush(first, entries(0, entry(index, 1, filler(1000))));
+    volume.damage(segmentName(2), SEGMENT_HEAD_BYTES + 40, new Uint8Array(8));
+    const log = open(volume);
+    flush(log, entries(0, entry(2, 2, filler(3000))));
+    return { volume, log };
+  }
+
+  // Rule D4.
+  test("is no damage when a crash leaves it as the oldest segment", () => {
+    const { volume, log } = skipped();
+    const kept = volume.clone();
+    flush(log, logStart(0, 1));
+    for (let number = segments(volume)[0]! - 1; number >= 2; number--) {
+      const name = segmentName(number);
+      volume.create(name, SEGMENT_BYTES, () => {});
+      volume.damage(name, 0, kept.read(name, 0, SEGMENT_BYTES));
+    }
+    expect(segments(volume)[0]).toBe(2);
+    expect(readAll(open(volume))).toEqual([entry(2, 2, filler(3000))]);
+  });
+
+  // Rule D6.
+  test("does not hide the loss of a needed segment before it", () => {
+    const { volume } = skipped();
+    volume.lose(segmentName(1));
+    expect(() => open(volume)).toThrow(new LogCorruptError(segmentName(1), 0, "the file is missing"));
   });
 });
 

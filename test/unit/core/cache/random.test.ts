@@ -14,7 +14,7 @@ test.each(["none", "store"] as const)(
       try {
         cache.run(STEPS);
       } catch (error) {
-        throw new Error(`seed ${seed}`, { cause: error });
+        throw new Error(`seed ${seed}: ${String(error)}`, { cause: error });
       }
       ended += cache.ended;
     }

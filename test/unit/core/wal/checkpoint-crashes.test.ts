@@ -80,7 +80,7 @@ test("no process crash or power cut loses a durable checkpoint or its pages", ()
     try {
       for (let life = 0; life < 10; life++) node.live();
     } catch (error) {
-      throw new Error(`seed ${seed}`, { cause: error });
+      throw new Error(`seed ${seed}: ${String(error)}`, { cause: error });
     }
     taken += node.taken;
   }

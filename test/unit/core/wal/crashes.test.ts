@@ -162,7 +162,7 @@ test("no process crash or power cut, even during recovery, loses durable data or
       for (let life = 0; life < 6; life++) node.run(node.start());
       node.start();
     } catch (error) {
-      throw new Error(`seed ${seed}`, { cause: error });
+      throw new Error(`seed ${seed}: ${String(error)}`, { cause: error });
     }
     for (const key of ["flushes", "torn", "opens", "crashesWhileOpening", "withoutFirst"] as const)
       totals[key] += node.counts[key];

@@ -124,7 +124,7 @@ test("no process crash or power cut loses a durable snapshot, exposes a partial 
     try {
       for (let life = 0; life < 12; life++) node.live();
     } catch (error) {
-      throw new Error(`seed ${seed}`, { cause: error });
+      throw new Error(`seed ${seed}: ${String(error)}`, { cause: error });
     }
     for (const key of ["taken", "received", "resumed", "crashes"] as const) totals[key] += node.counts[key];
   }

@@ -213,10 +213,12 @@ export class Retransmission {
       const executed = slot?.executed.get(this.core.options.self);
       if (executed !== undefined) outbox.send(to, executed);
     }
-    // No later checkpoint makes up for a set's last one, which needs more outcomes than a result does.
-    const { application, self } = this.core.options;
-    const last = application.isEnded ? window.find(window.executed)?.executed.get(self) : undefined;
-    if (last !== undefined && status.certified >= last.batch) outbox.send(to, last);
+    // A checkpoint needs more outcomes than a result does. No later one follows a full window or a set's last batch.
+    for (const { batch, executed } of window.values()) {
+      if (batch <= status.stable || batch > status.certified || !this.parts.execution.isCheckpoint(batch)) continue;
+      const outcome = executed.get(this.core.options.self);
+      if (outcome !== undefined) outbox.send(to, outcome);
+    }
     for (let ahead = 1; ahead <= BATCHES_TOLD; ahead++) {
       const slot = window.find(status.executed + ahead);
       if (slot !== undefined) this.tellVotes(to, slot);

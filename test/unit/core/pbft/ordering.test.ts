@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { PbftCluster } from "../../../support/ledger/pbft-cluster.ts";
+import { PbftCluster, testBounds } from "../../../support/ledger/pbft-cluster.ts";
 
 const executedByAll = (cluster: PbftCluster): string[][] => cluster.nodes.map((_, i) => cluster.executed(i));
 
@@ -130,6 +130,20 @@ describe("a replica's state", () => {
     const numbers = Array.from({ length: 6 }, (_, i) => cluster.submit(0, `${i}`));
     expect(numbers).toEqual([1, 2, 3, 4, undefined, undefined]);
   });
+});
+
+test("a full window moves on although outcomes were lost at each of its checkpoints", () => {
+  const cluster = new PbftCluster(4);
+  // Each replica hears one other: enough for a result, but too few for a checkpoint.
+  cluster.passes = ({ from, to, message }) => message.type !== "executed" || to === (from + 1) % 4;
+  for (let i = 0; i <= testBounds.maxBatchesAhead; i++) {
+    cluster.submit(1, `${i}`);
+    cluster.settle();
+  }
+  expect(cluster.executed(1)).toHaveLength(testBounds.maxBatchesAhead);
+  cluster.passes = () => true;
+  cluster.pass(500);
+  expect(executedByAll(cluster).map(({ length }) => length - testBounds.maxBatchesAhead)).toEqual([1, 1, 1, 1]);
 });
 
 describe("a lagging replica", () => {

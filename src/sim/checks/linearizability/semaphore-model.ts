@@ -12,7 +12,7 @@ import { afterSession, neverHeld, type PermitHeld, type SemaphoreState, without 
  * One semaphore with leases and per-slot tokens (rules L1, L2, L5). Leases expire as in `lockModel`.
  *
  * Not modelled: the wait queue, whether a reported deadlock is real, which of a node's holds an anonymous release ends,
- * which waiters a release grants, and the slots of a grant whose answer was lost.
+ * which waiters a release grants, and the slots of a grant whose answer was lost, until an answer shows its token.
  */
 export const semaphoreModel: Model<SemaphoreState, SemaphoreInput, SemaphoreOutput> = {
   initial: neverHeld,

@@ -3,7 +3,7 @@ import type { Refused } from "./client-operation.ts";
 import { ownOf, some } from "./holds.ts";
 import type { SessionEnd } from "./lock-operation.ts";
 import type { PermitAcquire, PermitRelease } from "./semaphore-operation.ts";
-import { afterLeases, type PermitHeld, type SemaphoreState, sumOf } from "./semaphore-state.ts";
+import { afterLeases, type PermitHeld, rises, type SemaphoreState, sumOf, withHold } from "./semaphore-state.ts";
 
 type Refusable = PermitAcquire | PermitRelease | SessionEnd;
 
@@ -26,7 +26,7 @@ export function refuse(
     case "not_held":
       return some(afterLeases(state, nowUs, () => true));
     case "stale_token":
-      return otherToken(state, input, isOwn, refusal.highest);
+      return otherToken(state, input, refusal.highest, nowUs);
     case "semaphore_limit": {
       const { limit } = state;
       const differs = input.type === "acquirePermits" && limit !== undefined && limit !== input.limit;
@@ -61,16 +61,28 @@ function tooFew(
 function otherToken(
   state: SemaphoreState,
   input: Refusable,
-  isOwn: (hold: PermitHeld) => boolean,
   token: number | undefined,
+  nowUs: number,
 ): readonly SemaphoreState[] {
   if (input.type !== "releasePermits" || input.token === undefined || input.token === token) return [];
-  return state.holds.flatMap((hold) => {
-    if (!isOwn(hold)) return [];
+  return state.holds.filter(ownOf(input)).flatMap((hold) => {
     if (hold.token === token || token === undefined) return [state];
-    // The slots of a grant whose answer was lost are unknown, but its token must have risen in enough of them.
-    const passed = state.highest.slice(0, state.limit).filter((highest) => highest >= token).length;
-    if (hold.token !== undefined || hold.permits + passed > (state.limit ?? 0)) return [];
-    return [{ ...state, holds: state.holds.map((other) => (other === hold ? { ...hold, token } : other)) }];
+    return hold.token === undefined ? withToken(state, hold, token, nowUs) : [];
   });
+}
+
+/** One state for each set of slots that a grant whose answer was lost may have got with this token. */
+function withToken(state: SemaphoreState, hold: PermitHeld, token: number, nowUs: number): readonly SemaphoreState[] {
+  const { limit = 0 } = state;
+  const possible = Array.from({ length: limit }, (_, slot) => slot).filter((slot) => rises(state, [slot], token));
+  return subsetsOf(possible, hold.permits).flatMap((slots) => {
+    const free = afterLeases(state, nowUs, (other) => other.slots?.some((slot) => slots.includes(slot)) === true);
+    return free === undefined ? [] : [withHold(free, limit, { ...hold, slots, token })];
+  });
+}
+
+/** The workloads' semaphores have only a few slots, so these stay few. */
+function subsetsOf(slots: readonly number[], size: number): number[][] {
+  if (size === 0) return [[]];
+  return slots.flatMap((slot, i) => subsetsOf(slots.slice(i + 1), size - 1).map((rest) => [slot, ...rest]));
 }

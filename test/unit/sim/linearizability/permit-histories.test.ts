@@ -88,8 +88,8 @@ describe("semaphore histories of the real lock machine", () => {
     ["with lost answers", 0.25],
   ])("%s get the same verdict as brute force on the reference model, even with one answer changed", (_what, lost) => {
     const counts = { linearizable: 0, violation: 0 };
-    // In the first, a refusal shows too low a token for a grant whose answer was lost.
-    for (const seed of [439_463_868, ...fixedAndVariedSeeds(1, 2_000)]) {
+    // In the first two, a refusal shows the token of a grant whose answer was lost: too low a one, and too high a one.
+    for (const seed of [439_463_868, 789_056_357, ...fixedAndVariedSeeds(1, 2_000)]) {
       const random = new Prng(seed);
       for (const part of shortHistories(seed, 6, lost)) {
         const at = random.int(part.length);

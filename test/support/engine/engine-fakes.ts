@@ -122,7 +122,8 @@ export class FakeSnapshotMaker implements SnapshotMaker {
     const next = this.orders.shift();
     if (next === undefined) throw new Error("no snapshot was requested");
     const { files, log: entries } = this;
-    const making = new SnapshotBuild(next.order, { machine: new EchoMachine(), files, entries }, next.done);
+    const parts = { machine: new EchoMachine(), files, entries, afterEntry: (): void => {} };
+    const making = new SnapshotBuild(next.order, parts, next.done);
     while (making.step());
   }
 

@@ -27,7 +27,7 @@ export interface BuildParts extends SnapshotPlaces {
   /** Reads a captured page from the loop's file. Absent if all pages are in memory. */
   readonly readExtent?: (extent: PageExtent) => Uint8Array;
   /** Lets the thread collect garbage within a step. Receives are tiny entries, so one step can load 100 MiB of bodies. */
-  readonly afterEntry?: () => void;
+  readonly afterEntry: () => void;
 }
 
 /** The size of the entries read and applied in one step. */
@@ -117,7 +117,7 @@ export class SnapshotBuild {
       for (const entry of parts.entries.read(order.group, next, to, STEP_BYTES)) {
         machine.apply(entry, ignore);
         next = entry.index + 1;
-        parts.afterEntry?.();
+        parts.afterEntry();
       }
       yield;
     }

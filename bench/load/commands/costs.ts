@@ -56,22 +56,25 @@ export async function costs(flags: readonly string[]): Promise<void> {
   // A failure late in the run must not lose the rows before it.
   const save = (): void => void (options.json !== undefined && writeJson(options.json, results));
   save();
-  let wasDisturbed = false;
+  const disturbed: string[] = [];
   for await (const match of versions.matches()) {
     try {
       rows.push({ name: match.workload.name, title: match.title, ...(await measure(match, options)) });
     } catch (error) {
       if (!(error instanceof DisturbedError)) throw error;
       versions.skipped.push(`${match.title}: ${error.message}`);
-      wasDisturbed = true;
+      disturbed.push(match.workload.name);
     }
     save();
   }
   save();
   console.log(`\n${costsText(results, release.version)}`);
   if (versions.lacksProgram) console.error("\nThe comparison is incomplete. Install the missing programs named above.");
-  if (wasDisturbed) console.error("\nThe comparison is incomplete. Repeat the disturbed workloads with --only.");
-  if (rows.length === 0 || versions.lacksProgram || wasDisturbed) process.exitCode = 1;
+  if (disturbed.length > 0) {
+    const names = [...new Set(disturbed)].join();
+    console.error(`\nThe comparison is incomplete. Repeat the disturbed workloads with --only ${names}`);
+  }
+  if (rows.length === 0 || versions.lacksProgram || disturbed.length > 0) process.exitCode = 1;
   else if (rows.some(hasRisen)) process.exitCode = RISEN_EXIT_CODE;
 }
 

@@ -1,6 +1,6 @@
 import { expect, spyOn, test } from "bun:test";
 import { costsText } from "../../../bench/load/report/costs.ts";
-import { costOf, hasRisen, type Pair, usageOf } from "../../../bench/load/rounds/costs.ts";
+import { costOf, DisturbedError, hasRisen, type Pair, usageOf } from "../../../bench/load/rounds/costs.ts";
 import { takeTurns } from "../../../bench/load/rounds/rounds.ts";
 import { endOnPurpose, Stage } from "../../../bench/load/rounds/stage.ts";
 import { ours, type Workload } from "../../../bench/load/rounds/workload.ts";
@@ -45,7 +45,9 @@ test("a pair in which a near cache has rested is replaced, whichever version it 
     first: pairOf(1.2),
     further: [pairOf(1.1), pairOf(1.3)],
   });
-  await expect(costOf([usual, rested], async () => [usual, rested])).rejects.toThrow("in 3 pairs in a row");
+  const disturbed = costOf([usual, rested], async () => [usual, rested]);
+  await expect(disturbed).rejects.toThrow("in 3 pairs in a row");
+  await expect(disturbed).rejects.toBeInstanceOf(DisturbedError);
 });
 
 test("the text names what has risen, and is no all-clear for an empty or a disturbed run", async () => {

@@ -73,6 +73,10 @@ test("a stopping leader transfers leadership first, so clients do not wait for a
   const environment = (id: string) => ({ MUFAKAT_ELECTION_TIMEOUT_MS: id === "node1" ? firstTimeoutMs : "60000" });
   await using cluster = await startCluster({ size: 3, environment });
   firstTimeoutMs = "60000";
+  // A shard that node1 wins at the very end of its stop would have no leader for a minute.
+  const allLed = async () =>
+    (await cluster.client("node1").cluster()).body.groups.every(({ leader }) => leader !== null);
+  await eventually(allLed, { deadlineMs: 30_000, what: "every shard has its first leader" });
   for (let round = 0; round < 5; round++) {
     const leader = await cluster.leader();
     const [other = ""] = cluster.others(leader);

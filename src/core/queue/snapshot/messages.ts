@@ -19,7 +19,7 @@ import type { Queue } from "../queue.ts";
 import { Group, isUnpageable, Message } from "../records.ts";
 import type { QueueState } from "../state.ts";
 import type { MessageState } from "../types.ts";
-import { readPages, writePages } from "./pages.ts";
+import { demandPlace, type ListPlace, readPages, writePages } from "./pages.ts";
 
 const REASONS = [undefined, "deliveries", "expired"] as const;
 /** Flags. `GROUPED` marks a member of a group; a delayed message joins its group only when it first becomes ready. */
@@ -127,14 +127,19 @@ export function* readPagedList(
   state: QueueState,
   queue: Queue,
   list: PagedList,
-  where: "ready" | "dead",
+  where: ListPlace,
 ): Steps {
-  const heads = input.bytes.varint();
-  for (let i = 0; i < heads; i++) list.restore("head", yield* readStoredMessage(input, state, queue, where));
+  function* readEnd(end: "head" | "tail"): Steps {
+    for (let left = input.bytes.varint(); left > 0; left--) {
+      const message = yield* readStoredMessage(input, state, queue, where === "dead" ? where : "ready");
+      demandPlace(message, where);
+      list.restore(end, message);
+    }
+  }
+  yield* readEnd("head");
   yield* readPages(input, state, queue, list, where);
   if (input.isEmpty) yield;
-  const tails = input.bytes.varint();
-  for (let i = 0; i < tails; i++) list.restore("tail", yield* readStoredMessage(input, state, queue, where));
+  yield* readEnd("tail");
 }
 
 function count(state: QueueState, queue: Queue, { state: where, body }: Message): void {

@@ -13,6 +13,14 @@ import type { QueueState } from "../state.ts";
 /** A page includes the message that fills it, and each message has some overhead besides its body. */
 const MAX_PAGE_BYTES = limits.pageBytes + limits.maxStoredBodyBytes + limits.pageMessages * 2048;
 
+/** A paged list has a queue's dead letters, or its ready messages of one priority. */
+export type ListPlace = "dead" | number;
+
+/** A ready message is later looked for under its own priority. */
+export function demandPlace({ priority }: { readonly priority: number }, where: ListPlace): void {
+  demand(where === "dead" || where === priority, "a message waits under another priority");
+}
+
 /** Writes the metadata of all pages, then their contents. */
 export function* writePages(out: BlockWriter, state: QueueState, list: PagedList): Pieces<SnapshotPiece> {
   out.bytes.varint(list.pageCount);
@@ -37,7 +45,7 @@ export function* readPages(
   state: QueueState,
   queue: Queue,
   list: PagedList,
-  where: "ready" | "dead",
+  where: ListPlace,
 ): Steps {
   if (input.isEmpty) yield;
   const count = input.bytes.varint();
@@ -109,7 +117,7 @@ function readMetadata(input: BlockReader, state: QueueState): Page {
   };
 }
 
-function storeContent(state: QueueState, where: "ready" | "dead", page: Page, content: Uint8Array): void {
+function storeContent(state: QueueState, where: ListPlace, page: Page, content: Uint8Array): void {
   const found = metadataOf(page.id, content, page.firstPublishedAtMs, where);
   const isSame = found.count === page.count && found.bytes === page.bytes;
   demand(
@@ -120,7 +128,7 @@ function storeContent(state: QueueState, where: "ready" | "dead", page: Page, co
 }
 
 /** Format 1 stores page contents inline. */
-function* readInlinePage(input: BlockReader, state: QueueState, where: "ready" | "dead"): Steps<Page> {
+function* readInlinePage(input: BlockReader, state: QueueState, where: ListPlace): Steps<Page> {
   if (input.isEmpty) yield;
   const id = readPositive(input.bytes);
   demand(id <= state.pageCounter, "a page id exceeds the page counter");
@@ -132,13 +140,15 @@ function* readInlinePage(input: BlockReader, state: QueueState, where: "ready" |
   return page;
 }
 
-function metadataOf(id: number, content: Uint8Array, firstPublishedAtMs: number, where: "ready" | "dead"): Page {
+function metadataOf(id: number, content: Uint8Array, firstPublishedAtMs: number, where: ListPlace): Page {
   let count = 0;
   let bytes = 0;
   let minNumber = Number.POSITIVE_INFINITY;
   let maxNumber = 0;
-  for (const { number, body, deadReason } of decodePage(content)) {
+  for (const message of decodePage(content)) {
+    const { number, body, deadReason } = message;
     demand((deadReason !== undefined) === (where === "dead"), "a page belongs to a different list");
+    demandPlace(message, where);
     count += 1;
     bytes += body.length;
     minNumber = Math.min(minNumber, number);
@@ -148,7 +158,7 @@ function metadataOf(id: number, content: Uint8Array, firstPublishedAtMs: number,
   return { id, size: content.length, count, bytes, minNumber, maxNumber, firstPublishedAtMs };
 }
 
-function restorePage(state: QueueState, queue: Queue, list: PagedList, where: "ready" | "dead", page: Page): void {
+function restorePage(state: QueueState, queue: Queue, list: PagedList, where: ListPlace, page: Page): void {
   state.messages += page.count;
   state.bytes += page.bytes;
   if (where === "dead") queue.deadBytes += page.bytes;

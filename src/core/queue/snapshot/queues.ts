@@ -24,7 +24,7 @@ import {
 import { readSubscriber, readSubscriptions, writeSubscriber, writeSubscriptions } from "./clients.ts";
 import { readPagedList, readStoredMessage, writePagedList, writeStoredMessage } from "./messages.ts";
 import { readQueueMoves, writeQueueMoves } from "./moves.ts";
-import { readBodyPages, writeBodyPages } from "./pages.ts";
+import { demandPlace, readBodyPages, writeBodyPages } from "./pages.ts";
 
 export function* writeQueues(out: BlockWriter, state: QueueState): Pieces<SnapshotPiece> {
   out.bytes.varint(state.queues.size);
@@ -152,11 +152,13 @@ function* readReady(input: BlockReader, state: QueueState, queue: Queue): Steps 
   const lanes = readUpTo(input.bytes, limits.maxPriority + 1);
   for (let i = 0; i < lanes; i++) {
     if (input.isEmpty) yield;
-    const lane = queue.ready.lane(readUpTo(input.bytes, limits.maxPriority));
+    const priority = readUpTo(input.bytes, limits.maxPriority);
+    const lane = queue.ready.lane(priority);
     demand(lane.size === 0, "duplicate priority");
     const before = queue.ready.size;
-    yield* readPagedList(input, state, queue, lane.fresh, "ready");
+    yield* readPagedList(input, state, queue, lane.fresh, priority);
     yield* readMessages(input, state, queue, "ready", (message) => {
+      demandPlace(message, priority);
       lane.addReturned(message, message.place > 0 ? input.bytes.varint() : 0);
     });
     queue.ready.size = before + lane.size;

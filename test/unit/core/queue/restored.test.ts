@@ -25,6 +25,16 @@ describe("a replica that was restored from a snapshot", () => {
   });
 });
 
+test.each(["new", "returned"])("a snapshot is refused if a %s message waits under another priority", (kind) => {
+  const harness = new Harness();
+  harness.publish("q", message("x", { priority: 1 }));
+  if (kind === "returned") harness.nack("q", harness.take("q"), 0);
+  const { lanes } = harness.machine["state"].queues.find("q")!.ready;
+  expect(lanes[1]!.allReturned()).toHaveLength(kind === "returned" ? 1 : 0);
+  [lanes[0], lanes[1]] = [lanes[1], undefined];
+  expect(() => harness.restored()).toThrow("a message waits under another priority");
+});
+
 // Rule M2.
 test.each([
   [7, true],

@@ -269,9 +269,11 @@ export class HttpExchange implements Exchange<Response> {
   }
 
   private prepareToWait(): void {
-    const { signal } = this.request;
     this.interrupt = new Interrupt();
     this.endpoint.front.dispatcher.waits?.add(this.interrupt);
+    // The request's signal is dear to create, and work that cannot be cancelled has no use for it.
+    if (this.endpoint.route.takesMs !== undefined) return;
+    const { signal } = this.request;
     if (signal.aborted) this.cancel();
     else signal.addEventListener("abort", () => this.cancel());
   }

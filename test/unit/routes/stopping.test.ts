@@ -39,6 +39,17 @@ test("a ledger request that still waits is told that it may yet take effect", as
   expect(await counted()).toBe("499");
 });
 
+test("a ledger request does not watch its client, since it cannot be cancelled", async () => {
+  const { app, waits } = nodeThat(() => new Promise(() => {}), true);
+  const client = new AbortController();
+  const replying = app.request("/pbft/request", { method: "POST", body: "{}", signal: client.signal });
+  await eventually(() => waits.size === 1, { what: "the request waits" });
+  client.abort();
+  expect([...waits].map(({ aborted }) => aborted)).toEqual([false]);
+  endWaits(waits);
+  expect((await replying).status).toBe(504);
+});
+
 test.each([
   ["outcome_unknown", true, "499"],
   ["no_leader", true, "499"],

@@ -16,9 +16,13 @@ export function isEndedByStop(signal: CancelSignal | undefined): boolean {
 /** Awaits work that cannot be cancelled, but only until {@link endWaits}. The work itself goes on. */
 export function untilStop(work: unknown, signal: CancelSignal): Promise<unknown> {
   return new Promise((resolve, reject) => {
-    Promise.resolve(work).then(resolve, reject);
-    signal.addEventListener("abort", () => {
+    const onAbort = (): void => {
       if (isEndedByStop(signal)) reject(new ApiError("outcome_unknown"));
-    });
+    };
+    signal.addEventListener("abort", onAbort);
+    // The signal can outlive its request by a collection, and the listener would keep the result alive with it.
+    Promise.resolve(work)
+      .finally(() => signal.removeEventListener("abort", onAbort))
+      .then(resolve, reject);
   });
 }

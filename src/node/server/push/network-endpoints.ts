@@ -25,8 +25,7 @@ class GuardedAgent extends Agent {
     private readonly scheme: string,
     private readonly open: (url: URL) => Promise<Socket>,
   ) {
-    // The agent sets a connection's TCP keep-alive again before it reuses it, by default to one second.
-    super({ keepAlive: true, keepAliveMsecs: nodeLimits.tcpKeepAliveMs, maxFreeSockets: limits.maxPushConcurrency });
+    super({ keepAlive: true, maxFreeSockets: limits.maxPushConcurrency });
   }
 
   override createConnection(
@@ -37,10 +36,10 @@ class GuardedAgent extends Agent {
     callbackify(this.open)(url, (error, socket) => done?.(error, socket));
   }
 
+  /** The inherited method would replace the dialler's TCP keep-alive, and parse each reply's headers for a timeout. */
   override keepSocketAlive(socket: Socket): boolean {
-    super.keepSocketAlive(socket);
     // The agent destroys a free socket that times out.
-    socket.setTimeout(IDLE_MS);
+    socket.setTimeout(IDLE_MS).unref();
     return true;
   }
 }
@@ -69,13 +68,16 @@ export class NetworkEndpoints implements Endpoints {
 
   post({ url, headers, body, startByMs, timeoutMs }: PushRequest): Promise<PushReply> {
     const { promise, resolve } = Promise.withResolvers<PushReply>();
+    // A flat list is cheaper: an object would first be copied into the request, header by header.
+    const lines = ["host", url.host, "content-length", String(body.length)];
+    for (const name in headers) lines.push(name, headers[name] ?? "");
     const request = send({
       agent: url.protocol === "https:" ? this.agents.secure : this.agents.plain,
       method: "POST",
       host: hostOf(url),
       port: portOf(url),
       path: url.pathname + url.search,
-      headers: { ...headers, host: url.host, "content-length": body.length },
+      headers: lines,
     });
     let status: "unsent" | "cut" | "answered" = "unsent";
     const fail = (why: string, known?: "late" | "invalid"): void => {

@@ -1,4 +1,4 @@
-import { mkdirSync } from "node:fs";
+import { existsSync, mkdirSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { root } from "./command.ts";
 import { runtimeOf } from "./runtime.ts";
@@ -59,8 +59,9 @@ function foreign(target: Target | undefined): string[] {
   return [`--target=bun-${target.name}`, `--compile-executable-path=${runtimeOf(target)}`];
 }
 
-/** Empty outside a git checkout. */
+/** Empty without git, and in a download, even one that was unpacked inside another project's repository. */
 export function currentCommit(): string {
+  if (!existsSync(join(root, ".git")) || Bun.which("git") === null) return "";
   const result = Bun.spawnSync(["git", "rev-parse", "--short=12", "HEAD"], { cwd: root, stderr: "ignore" });
   return result.exitCode === 0 ? result.stdout.toString().trim() : "";
 }

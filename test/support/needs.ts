@@ -1,9 +1,10 @@
 /** What some tests need from the machine. A test that lacks it is skipped, and test/run.ts prints the reason and the remedy. */
+import { existsSync } from "node:fs";
 import { relative } from "node:path";
 import { namespacesMissing } from "./cluster/namespace-network.ts";
 import { hasMountNamespaces } from "./cluster/read-only-machine.ts";
 import { CopyingDisk, SmallDisk } from "./cluster/small-disk.ts";
-import { hasCompose, hasDocker } from "./containers/docker.ts";
+import { composeV2, hasCompose, hasDocker } from "./containers/docker.ts";
 import { postgresFolder } from "./postgres/postgres-server.ts";
 import { pythonTools, sqsClients } from "./python/environments.ts";
 import { hasHistory } from "./releases/releases.ts";
@@ -28,6 +29,9 @@ const checks = {
   cc: program("cc", "gcc"),
   chromium: program("chromium"),
   compose: () => !hasCompose() && "Compose cannot be used. Install docker-compose, and run as root.",
+  "compose 2": () =>
+    composeV2() === undefined &&
+    "Compose 2 is missing. Install Docker's plugin, or set MUFAKAT_TEST_COMPOSE to its path.",
   docker: () => !hasDocker() && "No Docker daemon answers. Install Docker and start it.",
   "docker or redis-server": () =>
     redisServer() !== false && !hasDocker() && "No Redis can be started. Start Docker, or install redis-server.",
@@ -47,8 +51,13 @@ const checks = {
   postgres: () => !postgresFolder() && "PostgreSQL's initdb is missing. Install it (on Debian: postgresql).",
   prometheus: program("prometheus"),
   promtool: program("promtool", "prometheus"),
+  pwsh: () => Bun.which("pwsh") === null && "pwsh is not on the PATH. Install PowerShell (on conda-forge: powershell).",
   "python clients": () => sqsClients.missing(),
   "python tools": () => pythonTools.missing(),
+  qemu: () =>
+    program("qemu-aarch64", "qemu-user")() ||
+    (!existsSync("/usr/aarch64-linux-gnu") &&
+      "The C library for arm64 is missing. Install it (on Debian: libc6-arm64-cross)."),
   "redis-server": redisServer,
   registry: () =>
     !Bun.spawnSync(["npm", "view", "hono", "name", "--fetch-retries=0", "--no-update-notifier"]).success &&
@@ -57,6 +66,7 @@ const checks = {
   "systemd-analyze": program("systemd-analyze", "systemd"),
   tmpfs: () => !SmallDisk.available && "No small disk can be mounted. Run as root on Linux.",
   "valkey-server": condaProgram("valkey-server"),
+  wine: () => program("wine", "wine and wine64")() || program("x86_64-w64-mingw32-ld", "binutils-mingw-w64-x86-64")(),
 } satisfies Record<string, Check>;
 
 /** Whether the machine meets all needs, as in `test.if(has("docker"))`. Prints a line for test/runner/report.ts if not. */

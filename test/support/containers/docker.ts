@@ -23,6 +23,13 @@ export function hasDocker(): boolean {
 /** Compose v1 or v2, whichever is installed. */
 export const compose = Bun.which("docker-compose") === null ? ["docker", "compose"] : ["docker-compose"];
 
+/** The command of Compose 2 or later: the program that MUFAKAT_TEST_COMPOSE names, or else Docker's plugin. */
+export function composeV2(): string[] | undefined {
+  const program = process.env["MUFAKAT_TEST_COMPOSE"];
+  if (program) return [program];
+  return docker(["compose", "version"]).ok ? ["docker", "compose"] : undefined;
+}
+
 /** Also requires root, which alone can hand the keys to the image's user. */
 export function hasCompose(): boolean {
   if (process.getuid?.() !== 0) return false;

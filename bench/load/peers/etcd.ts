@@ -2,8 +2,9 @@ import { join } from "node:path";
 import { Client, credentials } from "@grpc/grpc-js";
 import { loadSync, type MethodDefinition, type ServiceDefinition } from "@grpc/proto-loader";
 import { eventually } from "../../../test/support/eventually.ts";
-import { repeat } from "../clients/closed-loop.ts";
+import { repeat, summarizeLatencies } from "../clients/closed-loop.ts";
 import { HttpConnection } from "../clients/http-connection.ts";
+import { startLineClient } from "../clients/line-client.ts";
 import { type ConnectLocks, type LockClient, repeatPairs } from "../clients/lock-client.ts";
 import type { Stage } from "../rounds/stage.ts";
 import type { Load } from "../rounds/workload.ts";
@@ -67,6 +68,29 @@ export function grpcPairs(outstanding: number): Load {
     );
     return repeat(outstanding, seconds, (id) => client.pair(`bench-${id}`));
   };
+}
+
+/** The same through etcd's own Go client, which takes far less CPU time from the servers than grpc-js does. */
+export function goPairs(outstanding: number): Load {
+  return async (stage, seconds) => {
+    const program = await stage.once("etcd's Go client", () => buildGoClient(stage));
+    const { cluster, lease } = await sharedEtcd(stage);
+    const { clientPort } = await cluster.leader();
+    const run = await stage.once(`etcd's Go client ${clientPort}`, async () =>
+      startLineClient<{ latencies: number[]; seconds: number }>(stage, [program, `${HOST}:${clientPort}`]),
+    );
+    const turn = await run({ lease, outstanding, seconds });
+    return summarizeLatencies(turn.latencies, turn.seconds);
+  };
+}
+
+async function buildGoClient(stage: Stage): Promise<string> {
+  const program = join(stage.newDirectory(), "etcd-client");
+  const cwd = join(import.meta.dir, "etcd-client");
+  const build = Bun.spawn(["go", "build", "-buildvcs=false", "-o", program], { cwd, stderr: "pipe" });
+  const [code, errors] = await Promise.all([build.exited, build.stderr.text()]);
+  if (code !== 0) throw new Error(`etcd's Go client cannot be built: ${errors}`);
+  return program;
 }
 
 /** A minimal lock: creates the key if it is absent, then deletes it if this client owns it. */

@@ -8,6 +8,7 @@ import { ELASTICMQ_JAR } from "./elasticmq.ts";
 /** Figures need the `current` version, since an old peer would flatter mufakat. A smoke test needs a `working` one. */
 const PEERS = [
   { program: "etcd", name: "etcd", current: "3.7", working: "3.4", clients: ["@grpc/grpc-js"] },
+  { program: "go", name: "etcd's Go client", current: "1.26", working: "1.26", clients: [] },
   {
     program: "redis-server",
     name: "Redis, Redlock and BullMQ",
@@ -62,5 +63,5 @@ function installedVersion(program: string): string | undefined {
   }
   if (program === "python3" && pythonTools.missing() !== false) return undefined;
   const path = program === "postgres" ? join(postgresFolder() ?? "", program) : program;
-  return /\d+\.\d+(\.\d+)?/.exec(commandOutput([path, "--version"]))?.[0];
+  return /\d+\.\d+(\.\d+)?/.exec(commandOutput([path, program === "go" ? "version" : "--version"]))?.[0];
 }

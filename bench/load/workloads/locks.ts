@@ -1,7 +1,7 @@
 import { backgroundPairs, libraryPairs, pair } from "../clients/library.ts";
 import { connectHttpLocks, repeatPairs } from "../clients/lock-client.ts";
 import { arrive } from "../clients/open-loop.ts";
-import { gatewayPairs, grpcPairs } from "../peers/etcd.ts";
+import { gatewayPairs, goPairs, grpcPairs } from "../peers/etcd.ts";
 import { redlockPairs } from "../peers/redlock.ts";
 import { type Contender, halved, type Load, ours, peer, type Workload } from "../rounds/workload.ts";
 import { sharedClient, CONNECTION_SINCE, threeNodes } from "../servers/mufakat.ts";
@@ -39,7 +39,8 @@ function contenders(outstanding: number): Contender[] {
   return [
     ours("connection", connectionPairs(outstanding), { since: CONNECTION_SINCE }),
     http,
-    peer("etcd, gRPC", grpcPairs(outstanding), { needs: ["etcd"] }),
+    peer("etcd, its Go client", goPairs(outstanding), { needs: ["etcd", "go"] }),
+    peer("etcd, grpc-js under Bun", grpcPairs(outstanding), { needs: ["etcd"] }),
     peer("etcd, HTTP gateway", gatewayPairs(outstanding), { needs: ["etcd"], against: http.name }),
     syncedRedlock(outstanding),
     peer("Redlock, no persistence", redlockPairs("nothing", outstanding), { needs: ["redis-server"] }),

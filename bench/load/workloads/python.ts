@@ -1,11 +1,9 @@
 import { join } from "node:path";
-import { createInterface } from "node:readline";
-import { Readable } from "node:stream";
 import { connect } from "../../../src/library/client/index.ts";
-import { cleanEnvironment } from "../../../test/support/cluster/process-cluster.ts";
 import { PYTHON_VARIABLES, pythonTools } from "../../../test/support/python/environments.ts";
 import { summarizeLatencies } from "../clients/closed-loop.ts";
 import { libraryPairs } from "../clients/library.ts";
+import { startLineClient } from "../clients/line-client.ts";
 import { startRedis } from "../peers/redis.ts";
 import type { Stage } from "../rounds/stage.ts";
 import { type Load, ours, peer, type Workload } from "../rounds/workload.ts";
@@ -13,29 +11,16 @@ import { HOST, loopbackUrl } from "../servers/cluster.ts";
 import { threeNodes } from "../servers/mufakat.ts";
 import { startClient } from "./on-node.ts";
 
-type Run = (load: string, address: string, seconds: number) => Promise<number[]>;
-
-/** Starts Python with the client of the stage's checkout. It lives as long as the stage. */
-async function startPython(stage: Stage): Promise<Run> {
-  const child = Bun.spawn([pythonTools.program("python"), join(import.meta.dir, "../clients/pairs.py")], {
-    env: { ...cleanEnvironment(), ...PYTHON_VARIABLES, PYTHONPATH: join(stage.checkout, "src/python") },
-    stdio: ["pipe", "pipe", "inherit"],
-  });
-  stage.clients.defer(() => child.kill());
-  const replies = createInterface(Readable.from(child.stdout))[Symbol.asyncIterator]();
-  return async (...request) => {
-    await child.stdin.write(`${JSON.stringify(request)}\n`);
-    await child.stdin.flush();
-    const { value, done } = await replies.next();
-    if (done === true) throw new Error("The client under Python has ended.");
-    return JSON.parse(value) as number[];
-  };
+/** Starts Python with the client of the stage's checkout. */
+async function startPython(stage: Stage): Promise<(request: unknown) => Promise<number[]>> {
+  const command = [pythonTools.program("python"), join(import.meta.dir, "../clients/pairs.py")];
+  return startLineClient(stage, command, { ...PYTHON_VARIABLES, PYTHONPATH: join(stage.checkout, "src/python") });
 }
 
 function inPython(load: string, addressOf: (stage: Stage) => Promise<string>): Load {
   return async (stage, seconds) => {
     const run = await stage.once("Python", () => startPython(stage));
-    const latencies = await run(load, await addressOf(stage), seconds);
+    const latencies = await run([load, await addressOf(stage), seconds]);
     return summarizeLatencies(latencies, latencies.reduce((sum, each) => sum + each, 0) / 1000);
   };
 }

@@ -88,7 +88,7 @@ async function buildGoClient(stage: Stage): Promise<string> {
   const program = join(stage.newDirectory(), "etcd-client");
   const cwd = join(import.meta.dir, "etcd-client");
   const build = Bun.spawn(["go", "build", "-buildvcs=false", "-o", program], { cwd, stderr: "pipe" });
-  const [code, errors] = await Promise.all([build.exited, build.stderr.text()]);
+  const [code, errors] = await Promise.all([build.exited, new Response(build.stderr).text()]);
   if (code !== 0) throw new Error(`etcd's Go client cannot be built: ${errors}`);
   return program;
 }

@@ -23,13 +23,6 @@ const context: CliContext = {
   signals,
   hasTerminal: [0, 1, 2].some((descriptor) => isatty(descriptor)),
   isInteractive: [0, 1, 2].every((descriptor) => isatty(descriptor)),
-  signalGroup(leaderProcessId, signal) {
-    try {
-      process.kill(-leaderProcessId, signal);
-    } catch {
-      // The group has no process left.
-    }
-  },
   ignores: ignoresSignal,
   async endOfInput() {
     for await (const _chunk of Bun.stdin.stream()) {

@@ -14,8 +14,6 @@ export interface CliContext extends CommandContext {
   readonly hasTerminal: boolean;
   /** Whether all standard streams are terminals, so that a user can answer a question. */
   readonly isInteractive: boolean;
-  /** Signals the process group that a child leads. */
-  signalGroup(leaderProcessId: number, signal: NodeJS.Signals): void;
   /** Whether the signal was inherited as ignored, as under nohup(1). Call before subscribing, which changes that. */
   ignores(signal: StopSignal): boolean;
   /** The command of `lock run`: the arguments after `--`. */

@@ -5,7 +5,7 @@
  */
 import { describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
-import { dirname, join, normalize } from "node:path";
+import { dirname, join, normalize } from "node:path/posix";
 import { codeOnly, projectRoot, type SourceFile, sourceFiles } from "../support/source-files.ts";
 
 /** The other parts that each part may import. `sim` hosts the engine as `server` does. */
@@ -86,6 +86,7 @@ const shared: Record<string, readonly string[]> = {
   "src/core/raft/group-generation.ts": ["cli"],
   "src/core/wal/backup-error.ts": ["cli"],
   "src/library/limits.ts": ["bullmq", "keyv", "next", "testing"],
+  "src/node/io/platform.ts": ["cli"],
   "src/node/limits.ts": ["engine", "io", "server", "settings", "routes", "cli", "sim", "testing"],
 };
 
@@ -220,8 +221,13 @@ describe("a file", () => {
 
 describe("the process", () => {
   test("exits only in main.ts", () => {
-    const ending = sources.filter((file) => /\bprocess\s*\.\s*(exit|abort|kill)\b/.test(codeOnly(file.text)));
+    const ending = sources.filter((file) => /\bprocess\s*\.\s*(exit|abort)\b/.test(codeOnly(file.text)));
     expect(ending.map((file) => file.path)).toEqual(["src/main.ts"]);
+  });
+
+  test("tells the operating systems apart, and signals other processes, only in platform.ts", () => {
+    const asking = sources.filter((file) => /\bprocess\s*\.\s*(platform|kill)\b/.test(codeOnly(file.text)));
+    expect(asking.map((file) => file.path)).toEqual(["src/node/io/platform.ts"]);
   });
 });
 

@@ -8,6 +8,7 @@ import { DemoCluster, type Stage } from "./demo/stage.ts";
 import { exitCode } from "../support/exit-code.ts";
 import { tableText } from "../support/streams/output.ts";
 import { command } from "../support/definition/command.ts";
+import { platform } from "../../node/io/platform.ts";
 
 export const demoCommand = command({
   brief: "Demonstrate and check the cluster's guarantees",
@@ -33,7 +34,12 @@ export const demoCommand = command({
     } finally {
       await cluster.stop();
       unsubscribe();
-      rmSync(directory, { recursive: true, force: true });
+      try {
+        rmSync(directory, { recursive: true, force: true });
+      } catch (error) {
+        // On Windows, another program such as a virus scanner may hold a file open.
+        context.warn(`${directory} could not be removed (${messageOf(error)}): delete it yourself.`);
+      }
     }
     const claims = [...(stage?.claims ?? [])];
     if (end !== undefined) claims.push({ claim: "the demo runs to completion", holds: false, seen: end });
@@ -65,6 +71,7 @@ async function play(stage: Stage, verify: (file: string) => Promise<string | und
   const killed = await failover(stage);
   await crashingConsumer(stage);
   const [reader = killed] = stage.others(killed).toReversed();
-  await pausedReader(stage, reader);
+  if (platform.hasSignals) await pausedReader(stage, reader);
+  else stage.tell("Cache: skipped, because this scenario pauses a node with SIGSTOP, which Windows lacks.");
   await lyingPrimary(stage, verify);
 }

@@ -12,6 +12,7 @@ import { plain, shortDuration } from "../support/streams/output.ts";
 import { validName } from "../support/definition/names.ts";
 import { clientCommand, type ClientContext } from "../support/definition/client-command.ts";
 import type { FlagValues } from "../support/definition/command.ts";
+import { platform } from "../../node/io/platform.ts";
 
 type Granted = Extract<Taken, { type: "granted" }>;
 
@@ -50,6 +51,7 @@ export const lockRunCommand = clientCommand({
       "killed, the lock expires within --ttl but the command keeps running.",
     "SIGINT, SIGTERM, SIGHUP and SIGQUIT are forwarded unless already ignored, as under nohup. Without a " +
       "terminal they go to the command's whole process group.",
+    "Windows has no signals. There a lost lock terminates the command and its children without a grace period.",
     "To tell mufakat's failures from the command's, look for a line on standard error that starts with " +
       '"mufakat:". Exit codes 1 and 2 always come from the command, unless chosen with --conflict-exit-code.',
   ],
@@ -149,7 +151,8 @@ async function runHolding(
   const lostBecause = typeof first === "string" ? first : keeper.lostBecause;
   if (lostBecause !== undefined) {
     say(context, `${name} was lost: ${lostBecause}; stopping the command.`);
-    await child.stop(graceMs);
+    const survivors = await child.stop(graceMs);
+    if (survivors.length > 0) say(context, `these processes could not be stopped: ${survivors.join(", ")}.`);
     await keeper.close();
     return exitCode.lockLost;
   }
@@ -172,11 +175,12 @@ class Signals {
     const forwarded = FORWARDED.filter((signal) => !context.ignores(signal));
     this.end = context.signals.subscribe((signal) => {
       // The terminal already sent this signal to the command, which may treat a second one as a forced exit.
-      const isTyped = context.hasTerminal && (signal === "SIGINT" || signal === "SIGQUIT");
+      const isFromTerminal =
+        !platform.hasSignals || (context.hasTerminal && (signal === "SIGINT" || signal === "SIGQUIT"));
       if (this.child === undefined) {
         this.first ??= signal;
         this.controller.abort();
-      } else if (!isTyped) this.child.send(signal);
+      } else if (!isFromTerminal) this.child.send(signal);
     }, forwarded);
   }
 

@@ -17,12 +17,13 @@ import {
 } from "../../node/settings/node-configuration.ts";
 import type { CliContext } from "../context.ts";
 import { exitCode } from "../support/exit-code.ts";
-import { switchFlag } from "../support/definition/flags.ts";
+import { supervisedFlag, switchFlag } from "../support/definition/flags.ts";
 import { createLogger } from "./serve/log.ts";
 import { Reloader } from "./serve/reload.ts";
 import { command, type CommandContext } from "../support/definition/command.ts";
 import { primariesText } from "./status/redis.ts";
 import { plain } from "../support/streams/output.ts";
+import { platform } from "../../node/io/platform.ts";
 
 type ServeFlags = NodeFlags & { readonly supervised: boolean };
 
@@ -47,12 +48,7 @@ export const serveCommand = command({
     ...flagsOf(nodeSettings),
     config: configFlag,
     check: switchFlag("Read everything that a start reads, print the configuration and exit"),
-    supervised: {
-      kind: "boolean",
-      default: false,
-      hidden: true,
-      brief: "Also stop when standard input closes; used by `up`",
-    },
+    supervised: supervisedFlag,
   },
   checksVariables: true,
   async run(context) {
@@ -84,6 +80,8 @@ async function serve(context: CommandContext<ServeFlags>, checked: CheckedConfig
   });
   if (configurationFile !== undefined) log.info({ file: configurationFile }, "configured");
   for (const notice of notices) log.warn({}, notice);
+  // The nodes of `up` are for development on every system.
+  if (platform.caveat !== undefined && !flags.supervised) log.warn({}, platform.caveat);
   const reloader = new Reloader(checked, () => loadSettings("serve", flags, context.environment).settings, log);
   let node: RunningNode | undefined;
   // Subscribe first, so that a signal during startup is not lost.

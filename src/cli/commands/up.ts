@@ -15,7 +15,8 @@ import { findLeader, greeting, readyLine } from "./up/readiness.ts";
 import { type CacheSeed, readSeed, seedCache } from "./up/seed-cache.ts";
 import { Cluster } from "./up/supervisor.ts";
 import { forwardWarnings, nodeEnvironment } from "./up/forward.ts";
-import { command, warningLine } from "../support/definition/command.ts";
+import { command, type CommandContext, warningLine } from "../support/definition/command.ts";
+import { supervisedFlag } from "../support/definition/flags.ts";
 
 const LEADER_POLL_MS = 100;
 const NO_LEADER_WARNING_MS = 15_000;
@@ -42,6 +43,7 @@ export const upCommand = command({
   flags: {
     ...flagsOf(clusterSettings),
     config: configFlag,
+    supervised: supervisedFlag,
   },
   checksVariables: true,
   async run(context) {
@@ -73,7 +75,7 @@ export const upCommand = command({
 
 /** Runs until a stop signal arrives. Throws if the cluster cannot start. */
 async function runCluster(
-  context: CliContext,
+  context: CommandContext<{ readonly supervised: boolean }>,
   plan: ClusterPlan,
   { environment, seed }: { readonly environment: Environment; readonly seed: CacheSeed },
   output: UpConsole,
@@ -99,6 +101,7 @@ async function runCluster(
     cluster.reload();
   };
   const endHangups = context.signals.onHangup(reload, () => stop("the terminal was closed: stopping all nodes"));
+  if (context.flags.supervised) void context.endOfInput().then(() => stop("its supervisor exited: stopping all nodes"));
   const ended = new AbortController();
   try {
     cluster.start();

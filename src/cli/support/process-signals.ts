@@ -3,6 +3,7 @@ import { constants } from "node:os";
 import { isatty } from "node:tty";
 import type { Environment } from "../../node/settings/settings.ts";
 import type { StopSignal, StopSignals } from "../context.ts";
+import { platform } from "../../node/io/platform.ts";
 
 /** The part of Node's `process` that signals come from. */
 export interface SignalSource {
@@ -58,6 +59,8 @@ export class ProcessSignals implements StopSignals {
   }
 
   onHangup(reload: () => void, closed: () => void): () => void {
+    // On Windows, SIGHUP always means that the console was closed.
+    if (!platform.hasSignals) return this.subscribe(closed, ["SIGHUP"]);
     // nohup(1) ignores the signal and takes the output off the terminal. A disowned process gets no signal.
     const endsWithTerminal = writesToTerminal() && !ignoresSignal("SIGHUP");
     let pollsSinceSignal = Infinity;

@@ -7,6 +7,7 @@
 import { ptr } from "bun:ffi";
 import { closeSync, existsSync, openSync, readdirSync, readlinkSync, readSync } from "node:fs";
 import { libc } from "./libc.ts";
+import { platform } from "./platform.ts";
 
 /** From Linux's asm-generic/socket.h and bpf_common.h. */
 const SOL_SOCKET = 1;
@@ -31,7 +32,7 @@ interface Row {
  * @throws {Error} with the reason, if the first listener keeps the port
  */
 export function handOverPort(port: number, listen: () => () => void): () => void {
-  if (process.platform !== "linux") throw new Error("only Linux can hand a port to a new listener");
+  if (!platform.canSharePorts) throw new Error("only Linux can hand a port to a new listener");
   const before = ownSockets();
   const rows = listeners(port);
   const [own, ...more] = rows.filter(({ inode }) => before.has(inode));

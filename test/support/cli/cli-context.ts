@@ -45,13 +45,6 @@ export function cliContext(process: CliProcess, parts: Partial<CliContext> = {})
     signals: new TestSignals(),
     hasTerminal: false,
     isInteractive: false,
-    signalGroup(leaderProcessId, signal) {
-      try {
-        globalThis.process.kill(-leaderProcessId, signal);
-      } catch {
-        // The process group has already exited.
-      }
-    },
     ignores: () => false,
     endOfInput: () => new Promise<void>(() => {}),
     input: () => new Blob([]).stream(),

@@ -61,7 +61,6 @@ const code = await runCli(process.argv.slice(2), {
   },
   hasTerminal: false,
   isInteractive: false,
-  signalGroup() {},
   ignores: () => false,
   async endOfInput() {
     for await (const _chunk of Bun.stdin.stream());

@@ -2,6 +2,7 @@ import { join } from "node:path";
 import { type HttpAnswer, httpRequest } from "../../../node/server/outgoing/http-request.ts";
 import type { CliContext } from "../../context.ts";
 import { pause } from "../../support/pause.ts";
+import { askToStop, signalGroup } from "../../../node/io/platform.ts";
 
 /** A guarantee that the demo checked, and what it observed. */
 interface Claim {
@@ -29,7 +30,6 @@ export class Stage {
     readonly dataDirectory: string,
     /** Prints a line of narration. */
     readonly tell: (line: string) => void,
-    private readonly signal: (processId: number, signal: NodeJS.Signals) => void,
   ) {}
 
   claim(claim: string, holds: boolean, seen: string): void {
@@ -83,15 +83,15 @@ export class Stage {
 
   /** Kills the node's process. `up` restarts it. */
   kill(node: StageNode): void {
-    this.signal(node.processId, "SIGKILL");
+    signalGroup(node.processId, "SIGKILL");
   }
 
   freeze(node: StageNode): void {
-    this.signal(node.processId, "SIGSTOP");
+    signalGroup(node.processId, "SIGSTOP");
   }
 
   wake(node: StageNode): void {
-    this.signal(node.processId, "SIGCONT");
+    signalGroup(node.processId, "SIGCONT");
   }
 }
 
@@ -109,7 +109,7 @@ interface Ready {
 
 /** Runs four nodes through `mufakat up`, which also restarts the nodes that the demo kills. */
 export class DemoCluster {
-  private child: Bun.Subprocess<"ignore", "pipe", "ignore"> | undefined;
+  private child: Bun.Subprocess<"pipe", "pipe", "ignore"> | undefined;
 
   constructor(
     private readonly context: CliContext,
@@ -121,9 +121,9 @@ export class DemoCluster {
     tell(`Starting four nodes, with data in ${this.directory}.`);
     const startMs = performance.now();
     const inputs = ["up", "--nodes", String(NODES), "--port", String(freePorts(NODES)), "--data", this.directory];
-    this.child = Bun.spawn([...this.context.selfCommand, ...inputs, "--chaos", "--json"], {
+    this.child = Bun.spawn([...this.context.selfCommand, ...inputs, "--chaos", "--json", "--supervised"], {
       env: withoutSettings(this.context.environment),
-      stdio: ["ignore", "pipe", "ignore"],
+      stdio: ["pipe", "pipe", "ignore"],
       // Keep Ctrl-C from reaching the child directly; the demo stops it.
       detached: true,
     });
@@ -133,8 +133,7 @@ export class DemoCluster {
     if (value === undefined) throw new Error("the cluster did not start: run `mufakat up --nodes 4` to see why");
     const { leader, term, nodes } = JSON.parse(value) as Ready;
     const known = nodes.map(({ node_id, url, process_id }): StageNode => ({ id: node_id, url, processId: process_id }));
-    const signal = (processId: number, name: NodeJS.Signals): void => this.context.signalGroup(processId, name);
-    const stage = new Stage(known, this.directory, tell, signal);
+    const stage = new Stage(known, this.directory, tell);
     const tookMs = performance.now() - startMs;
     stage.claim(
       "four processes elect a leader",
@@ -157,7 +156,7 @@ export class DemoCluster {
   }
 
   interrupt(): void {
-    this.child?.kill("SIGTERM");
+    if (this.child !== undefined) askToStop(this.child);
   }
 
   async stop(): Promise<void> {

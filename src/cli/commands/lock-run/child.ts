@@ -4,6 +4,7 @@ import { errorCode, messageOf } from "../../../core/kernel/thrown.ts";
 import type { CliContext } from "../../context.ts";
 import { exitCode } from "../../support/exit-code.ts";
 import { pause } from "../../support/pause.ts";
+import { type Descendants, platform, signalGroup, trackDescendants } from "../../../node/io/platform.ts";
 
 /** The command could not be started. */
 export class NotStarted extends Error {
@@ -25,17 +26,16 @@ export class Child {
    * On a terminal it stays in this group, because a background group cannot read the terminal.
    */
   private readonly isGroup: boolean;
+  /** Takes the place of the process group on Windows. */
+  private readonly descendants: Descendants | undefined;
 
   /** @throws {NotStarted} */
-  constructor(
-    private readonly context: CliContext,
-    command: readonly string[],
-    environment: Record<string, string | undefined>,
-  ) {
-    this.isGroup = !context.hasTerminal;
+  constructor(context: CliContext, command: readonly string[], environment: Record<string, string | undefined>) {
+    this.isGroup = platform.hasSignals && !context.hasTerminal;
     const [program = ""] = command;
     const path = pathOf(program, environment);
     try {
+      this.descendants = trackDescendants();
       this.running = this.spawn(command, environment);
     } catch (error) {
       if (path === undefined || errorCode(error) !== "ENOEXEC") throw notStarted(program, path, error);
@@ -62,18 +62,25 @@ export class Child {
   }
 
   send(signal: NodeJS.Signals): void {
-    if (this.isGroup) this.context.signalGroup(this.running.pid, signal);
+    if (this.isGroup) signalGroup(this.running.pid, signal);
     else this.running.kill(signal);
   }
 
-  /** Sends SIGTERM, then SIGKILL to any remaining processes once the command exits or the grace period ends. */
-  async stop(graceMs: number): Promise<void> {
+  /**
+   * Sends SIGTERM, then SIGKILL to any remaining processes once the command exits or the grace period ends. Windows
+   * cannot ask a process to stop, so there is no grace period.
+   *
+   * @returns the ids of the processes that are known to have survived
+   */
+  async stop(graceMs: number): Promise<number[]> {
+    if (this.descendants !== undefined) return this.descendants.kill();
     this.send("SIGTERM");
     // A stopped process handles SIGTERM only after it resumes.
     this.send("SIGCONT");
     await Promise.race([this.running.exited, pause(graceMs)]);
     this.send("SIGKILL");
     await this.running.exited;
+    return [];
   }
 }
 
@@ -92,6 +99,7 @@ function notStarted(program: string, path: string | undefined, error: unknown): 
   const reasons: Readonly<Record<string, string>> = {
     ENOENT: "the interpreter in its #! line does not exist",
     EACCES: "it is not executable",
+    EFTYPE: "it is not executable",
     E2BIG: "its arguments and the environment are too long",
   };
   const reason = reasons[code] ?? messageOf(error);

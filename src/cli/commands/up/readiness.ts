@@ -6,6 +6,7 @@ import { httpGet } from "../../../node/server/outgoing/http-request.ts";
 import { quorum } from "../../../node/settings/node-configuration.ts";
 import { printable } from "../../support/streams/output.ts";
 import type { ClusterPlan } from "./plan.ts";
+import { platform } from "../../../node/io/platform.ts";
 
 const STATUS_TIMEOUT_MS = 1_000;
 
@@ -50,14 +51,30 @@ export function greeting(plan: ClusterPlan, leader: KnownLeader, program: string
     "",
     `Dashboard: http://127.0.0.1:${first}/ui`,
     "",
+    ...firstRequests(first, second, third),
+    `  ${program} status${first === 8001 ? "" : ` --url 127.0.0.1:${first}`}`,
+    printable(`Ctrl-C stops all nodes. Data is kept in ${plan.dataDirectory}.`),
+  ].join("\n");
+}
+
+function firstRequests(first: number, second: number, third: number): string[] {
+  // In Windows PowerShell, `curl` is an alias of a command with other flags.
+  if (platform.shell === "powershell") {
+    return [
+      "Try, in another PowerShell window:",
+      `  irm -Method Post 'http://127.0.0.1:${second}/lock/orders?lock_type=exclusive&owner=a&ttl=60'`,
+      `  irm http://127.0.0.1:${third}/lock/orders`,
+      `  irm -Method Post http://127.0.0.1:${first}/cache/greeting -Body '{"data": "halo"}'`,
+      `  irm http://127.0.0.1:${third}/cache/greeting`,
+    ];
+  }
+  return [
     "Try, in another terminal:",
     `  curl -X POST 'localhost:${second}/lock/orders?lock_type=exclusive&owner=a&ttl=60'`,
     `  curl localhost:${third}/lock/orders`,
     `  curl -X POST localhost:${first}/cache/greeting -d '{"data": "halo"}'`,
     `  curl localhost:${third}/cache/greeting`,
-    `  ${program} status${first === 8001 ? "" : ` --url 127.0.0.1:${first}`}`,
-    printable(`Ctrl-C stops all nodes. Data is kept in ${plan.dataDirectory}.`),
-  ].join("\n");
+  ];
 }
 
 /** The readiness message for --json. It is one line, so that a script can wait for it. */

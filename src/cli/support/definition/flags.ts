@@ -117,3 +117,11 @@ export function secondsBetween(flag: string, minimum: number, maximum: number): 
     throw new StartError(`${flag} must be a number of seconds from ${minimum} to ${maximum}, not "${input}".`);
   };
 }
+
+/** `up` starts its nodes with this flag, and `demo` starts `up` with it. */
+export const supervisedFlag = {
+  kind: "boolean",
+  default: false,
+  hidden: true,
+  brief: "Also stop when standard input closes",
+} as const;

@@ -1,5 +1,5 @@
 /** Writes binary output to standard output, a pipe or a device, none of which can be replaced like a file. */
-import { closeSync, fstatSync, openSync, type Stats, statSync, writeFileSync } from "node:fs";
+import { type BigIntStats, closeSync, fstatSync, openSync, statSync, writeFileSync } from "node:fs";
 import { isatty } from "node:tty";
 import { STANDARD_STREAM } from "../../../api/text/read-file.ts";
 import type { CliContext } from "../../context.ts";
@@ -47,15 +47,17 @@ export function openOutputStream(context: CliContext, path: string): OutputStrea
 export function isStandardOutput(path: string): boolean {
   if (path === STANDARD_STREAM || path === "/dev/stdout") return true;
   const found = statOf(path);
-  const own = fstatSync(1);
+  if (found === undefined) return false;
+  const own = statOf(1);
   // A device such as /dev/null does not count, because unrelated outputs can both point to it.
-  return found?.dev === own.dev && found.ino === own.ino && !found.isCharacterDevice();
+  return found.dev === own?.dev && found.ino === own.ino && !found.isCharacterDevice();
 }
 
-/** Returns undefined for an unusable path. The caller reports the error when it tries to write there. */
-function statOf(path: string): Stats | undefined {
+/** Returns undefined for an unusable path or descriptor. The caller reports the error when it tries to write there. */
+function statOf(file: string | number): BigIntStats | undefined {
   try {
-    return statSync(path);
+    // The file ids of NTFS exceed the precision of a number, so neighbouring files would compare as equal.
+    return typeof file === "number" ? fstatSync(file, { bigint: true }) : statSync(file, { bigint: true });
   } catch {
     return undefined;
   }

@@ -6,6 +6,7 @@ import { parseExactly } from "../../../api/text/exact-json.ts";
 import type { Environment } from "../../../node/settings/settings.ts";
 import { type CliContext, type CliStream, usesColour } from "../../context.ts";
 import { shellWord } from "../../../api/text/shell-word.ts";
+import { platform } from "../../../node/io/platform.ts";
 
 /** Control and format characters, except U+200C and U+200D, which join letters and emoji. */
 const CONTROLS = /[[\p{Cc}\p{Cf}\u2028\u2029]--[\u200c\u200d]]/gv;
@@ -177,8 +178,15 @@ function megabytes(bytes: number): string {
  *
  * @param selfCommand the executable, or Bun and the path of a script
  */
-export function programName(selfCommand: readonly string[]): string {
+export function programName(selfCommand: readonly string[], shell = platform.shell): string {
   const path = selfCommand.at(-1) ?? "mufakat";
-  if (/[\\/]node_modules[\\/]/.test(path)) return "npx mufakat";
-  return selfCommand.length > 1 ? "npm run mufakat --" : shellWord(path);
+  const isInstalled = /[\\/]node_modules[\\/]/.test(path);
+  const isScript = selfCommand.length > 1;
+  if (shell === "powershell") {
+    // PowerShell would prefer npm's .ps1 scripts, which its default policy forbids and which can lose a `--`.
+    if (isInstalled) return isScript ? "npx.cmd mufakat-windows" : "npx.cmd mufakat";
+    return isScript ? "npm.cmd run mufakat --" : `& '${path.replaceAll(/['\u2018-\u201b]/g, "$&$&")}'`;
+  }
+  if (isInstalled) return "npx mufakat";
+  return isScript ? "npm run mufakat --" : shellWord(path);
 }

@@ -1,6 +1,7 @@
 import { ptr } from "bun:ffi";
 import { statfsSync } from "node:fs";
 import { libc } from "../libc.ts";
+import { platform } from "../platform.ts";
 
 /** The statfs types of copy-on-write file systems: btrfs, ZFS, bcachefs. */
 const COPYING = new Set([0x9123683e, 0x2fc12fc1, 0xca451a4e]);
@@ -12,7 +13,7 @@ const FS_NOCOW_FL = 0x0080_0000;
 
 /** Whether overwriting a file in this directory may need new disk space. */
 export function copiesOnWrite(directory: string): boolean {
-  if (process.platform !== "linux") return false;
+  if (!platform.hasFileSystemTypes) return false;
   const { type } = statfsSync(directory);
   return COPYING.has(type >>> 0);
 }

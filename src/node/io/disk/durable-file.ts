@@ -14,19 +14,24 @@ import {
 import { dirname, resolve } from "node:path";
 import { StartError } from "../../../core/kernel/start-error.ts";
 import { errorCode } from "../../../core/kernel/thrown.ts";
+import { syncOpenDirectory } from "../platform.ts";
 
 /** The suffix of files that are still being written. */
 export const UNFINISHED = ".tmp";
 
 /** Makes file creations, renames and removals in the directory durable. */
 export function syncDirectory(path: string): void {
-  syncFile(path, "r");
+  withOpen(path, "r", syncOpenDirectory);
 }
 
-export function syncFile(path: string, flags: "r" | "r+" = "r+"): void {
+export function syncFile(path: string): void {
+  withOpen(path, "r+", fsyncSync);
+}
+
+function withOpen(path: string, flags: "r" | "r+", use: (descriptor: number) => void): void {
   const descriptor = openSync(path, flags);
   try {
-    fsyncSync(descriptor);
+    use(descriptor);
   } finally {
     closeSync(descriptor);
   }

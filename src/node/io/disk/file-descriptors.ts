@@ -1,4 +1,5 @@
 import { closeSync, openSync, readSync, writeSync } from "node:fs";
+import { devNull } from "node:os";
 import { join } from "node:path";
 import { assert } from "../../../core/kernel/assert.ts";
 import { errorCode } from "../../../core/kernel/thrown.ts";
@@ -15,7 +16,7 @@ export class FileDescriptors {
   /** In use by another thread. If it were closed, its number could be reused, and the sync would reach another file. */
   busy: number | undefined;
   private readonly byName = new Map<string, number>();
-  private spare: number | undefined = openSync("/dev/null", "r");
+  private spare: number | undefined = openSync(devNull, "r");
   private isClosed = false;
 
   constructor(

@@ -5,7 +5,6 @@ import {
   fdatasyncSync,
   fstatSync,
   fsync,
-  fsyncSync,
   openSync,
   readdirSync,
   rename,
@@ -23,6 +22,7 @@ import { copiesOnWrite, overwriteInPlace } from "./copy-on-write.ts";
 import { UNFINISHED } from "./durable-file.ts";
 import { FileDescriptors } from "./file-descriptors.ts";
 import type { SyncPlacement } from "./sync-placement.ts";
+import { syncOpenDirectory } from "../platform.ts";
 
 const ZEROS = new Uint8Array(256 * 1024);
 /** The log's syncs wait while the disk writes these zeros, so a whole segment at once would stall the loop. */
@@ -75,7 +75,7 @@ export class FileVolume implements Volume {
     // Directory entries created just before a crash may not be durable yet.
     for (const name of readdirSync(directory)) if (name.endsWith(UNFINISHED)) unlinkSync(join(directory, name));
     this.directoryDescriptor = openSync(directory, "r");
-    fsyncSync(this.directoryDescriptor);
+    syncOpenDirectory(this.directoryDescriptor);
     this.copiesOnWrite = options.copiesOnWrite ?? copiesOnWrite(directory);
   }
 
@@ -204,7 +204,7 @@ export class FileVolume implements Volume {
   private created(name: string, descriptor: number, done: Done): void {
     this.descriptors.set(name, descriptor);
     try {
-      fsyncSync(this.directoryDescriptor);
+      syncOpenDirectory(this.directoryDescriptor);
     } catch (error) {
       const failure = asError(error);
       this.failure ??= failure;

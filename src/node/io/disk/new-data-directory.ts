@@ -21,6 +21,7 @@ import {
 } from "./directory-identity.ts";
 import { type DirectoryLock, lockDirectory } from "./directory-lock.ts";
 import { readFileIfThere, syncDirectory, UNFINISHED, writeFileDurably } from "./durable-file.ts";
+import { platform } from "../platform.ts";
 
 /** Files that remain if creation was interrupted before the marker was written, or if a first start was refused. */
 const BEFORE_MARK = new Set(["lock", "lock-journal", "pid", UNFINISHED_MARK + UNFINISHED, UNUSED_MARK]);
@@ -75,6 +76,7 @@ export class NewDataDirectory {
     const { path } = this;
     try {
       removeOurs(path);
+      if (!platform.canDeleteOpenDatabases) this.close();
       for (const name of [UNFINISHED_MARK, ...BEFORE_MARK]) rmSync(join(path, name), { force: true });
     } finally {
       this.close();

@@ -2,8 +2,6 @@ import {
   close,
   closeSync,
   fdatasync,
-  fsync,
-  fsyncSync,
   open,
   openSync,
   readdirSync,
@@ -18,6 +16,7 @@ import { assert } from "../../../core/kernel/assert.ts";
 import { asError } from "../../../core/kernel/thrown.ts";
 import type { SnapshotFiles } from "../../../core/wal/snapshot-files.ts";
 import { FileDescriptors } from "./file-descriptors.ts";
+import { syncOpenDirectory, syncOpenDirectoryOffLoop } from "../platform.ts";
 
 type Done = (error?: Error) => void;
 
@@ -42,7 +41,7 @@ export class SnapshotDirectory implements SnapshotFiles {
     this.descriptors = new FileDescriptors(directory, "r+");
     // Directory entries created just before a crash may not be durable yet. Sync before relying on them.
     this.directoryDescriptor = openSync(directory, "r");
-    fsyncSync(this.directoryDescriptor);
+    syncOpenDirectory(this.directoryDescriptor);
   }
 
   /** Finishes the previous process's deletions. Call it from one thread at startup. */
@@ -97,6 +96,8 @@ export class SnapshotDirectory implements SnapshotFiles {
 
   rename(from: string, to: string, done: Done): void {
     const finish = this.begin(done);
+    // Windows does not replace a file that is open.
+    this.descriptors.forget(to);
     rename(join(this.directory, from), join(this.directory, to), (error) => {
       // Both descriptors refer to the files that had these names before the rename.
       this.descriptors.forget(from);
@@ -130,7 +131,7 @@ export class SnapshotDirectory implements SnapshotFiles {
   }
 
   private syncDirectory(finish: (error: Error | null) => void): void {
-    fsync(this.directoryDescriptor, finish);
+    syncOpenDirectoryOffLoop(this.directoryDescriptor, finish);
   }
 
   private begin(done: Done): (error: Error | null) => void {

@@ -13,12 +13,9 @@ import { dirname } from "node:path";
 import { pathToFileURL } from "node:url";
 import { errorCode } from "../../../core/kernel/thrown.ts";
 import { UNFINISHED } from "../disk/durable-file.ts";
+import { platform } from "../platform.ts";
 
-/**
- * This VFS keeps the WAL index in process memory. The default VFS keeps it in a file, so a database on a full disk
- * cannot even be read. The VFS is reliably available only on Linux.
- */
-const VFS = process.platform === "linux" ? "?vfs=unix-excl" : "";
+const VFS = platform.exclusiveVfs === undefined ? "" : `?vfs=${platform.exclusiveVfs}`;
 
 /** Opens or creates a database for exclusive use by this process. */
 export function openDatabaseFile(path: string): Database {
@@ -28,7 +25,7 @@ export function openDatabaseFile(path: string): Database {
     // The container image has no temporary directory.
     database.run("PRAGMA temp_store = MEMORY");
     // Keep the WAL file on close: a disk without free inodes could not recreate it.
-    if (process.platform === "linux") database.fileControl(constants.SQLITE_FCNTL_PERSIST_WAL, 1);
+    if (VFS !== "") database.fileControl(constants.SQLITE_FCNTL_PERSIST_WAL, 1);
     return database;
   } catch (error) {
     database.close();
@@ -47,7 +44,7 @@ export function openUnchanged(path: string): Database {
   // SQLite neither creates nor reads side files for an immutable database.
   if (fileSize(`${path}-wal`) === 0) return open("immutable=1");
   // Without locks and in exclusive mode, the WAL index is in memory. A read-only database is not checkpointed on close.
-  const database = open(process.platform === "win32" ? "vfs=win32-none" : "vfs=unix-none");
+  const database = open(`vfs=${platform.locklessVfs}`);
   database.run("PRAGMA locking_mode = EXCLUSIVE");
   database.fileControl(constants.SQLITE_FCNTL_PERSIST_WAL, 1);
   return database;

@@ -1,5 +1,5 @@
 import { createHash } from "node:crypto";
-import { closeSync, existsSync, fsyncSync, openSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { closeSync, existsSync, fsyncSync, openSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
 import { errorCode } from "../../../core/kernel/thrown.ts";
@@ -22,6 +22,7 @@ import { readJson } from "../../../api/text/json.ts";
 import { readFileWithin, STANDARD_STREAM } from "../../../api/text/read-file.ts";
 import { nodeLimits } from "../../limits.ts";
 import { noteCreation } from "./key-use.ts";
+import { permissionsOf } from "../../io/platform.ts";
 
 /** Format version of the secrets files and of a first genesis file. */
 const FORMAT = 1;
@@ -296,7 +297,7 @@ export function readLedgerIdentity(genesisPath: string, secretsPath: string, nod
       `The key in ${secretsPath} (of ${node}) does not match the key of ${nodeId} in ${genesisPath}: use the secrets file that "mufakat init" wrote for this node.`,
     );
   }
-  const isExposed = secretsPath !== STANDARD_STREAM && (statSync(secretsPath).mode & 0o004) !== 0;
+  const isExposed = secretsPath !== STANDARD_STREAM && (permissionsOf(secretsPath) & 0o004) !== 0;
   const exposedSecrets = isExposed ? secretsPath : undefined;
   return { genesis, keys, genesisPath, secretsPath, exposedSecrets };
 }

@@ -14,6 +14,7 @@ import { LEVEL_0_5 } from "../../../core/kernel/feature-level.ts";
 import type { Snapshot } from "../../../core/raft/types.ts";
 import { ExcerptReader } from "../../../core/wal/entry-source.ts";
 import { type GroupKind, machineOf, openCheckpoints } from "../cluster/group-kinds.ts";
+import { platform } from "../../io/platform.ts";
 
 declare const self: Worker;
 
@@ -55,7 +56,7 @@ function identityOf(group: number, snapshot: Snapshot | undefined): string {
 self.onmessage = ({ data }: MessageEvent<WorkerOrder>): void => {
   const { kind, logDirectory, snapshotDirectory, hurries } = data;
   // A node that was started with an even lower priority may not raise it.
-  if (!hurries && process.platform === "linux" && getPriority(0) < NICE) setPriority(0, NICE);
+  if (!hurries && platform.hasThreadPriorities && getPriority(0) < NICE) setPriority(0, NICE);
   const { group, base, captured } = data.order;
   const loaded = captured === undefined && kept?.of === identityOf(group, base) ? kept.machine : undefined;
   if (kind === "control") kept = undefined;

@@ -1,9 +1,9 @@
 import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
-import { statSync } from "node:fs";
 import { StartError } from "../../../core/kernel/start-error.ts";
 import { decodeText, TextError } from "../../../api/text/decode.ts";
 import { readFileWithin } from "../../../api/text/read-file.ts";
 import { nodeLimits } from "../../limits.ts";
+import { permissionsOf } from "../../io/platform.ts";
 
 // These tables recognize key and certificate files that a node cannot use. Each text follows "The file PATH".
 
@@ -126,7 +126,7 @@ export function certificatesPem(certificates: readonly X509Certificate[]): strin
  * @throws {StartError}
  */
 export function checkKeyFileMode(path: string, secret: "key" | "token" = "key"): void {
-  const mode = (statSync(path, { throwIfNoEntry: false })?.mode ?? 0) & 0o777;
+  const mode = permissionsOf(path);
   if ((mode & 0o006) === 0) return;
   throw new StartError(
     `The ${secret} in ${path} is open to all users of this machine (mode ${mode.toString(8)}): run chmod 600 on the file. For a Kubernetes secret, set defaultMode: 0400 and fsGroup.`,

@@ -6,8 +6,6 @@
  * in `-- -t "a name"`. MUFAKAT_TEST_JOBS sets how many jobs run at once. `.ci/full` sets MUFAKAT_TEST_FULL, with which
  * seeds are fresh, nodes have production's timeouts, an unexpected skip fails its job, and the runner remembers what has
  * not passed.
- *
- * The npm scripts start this file with `exec`, because Debian's shell would not pass a signal on to it.
  */
 import { randomInt } from "node:crypto";
 import { existsSync, mkdtempSync, rmSync, statfsSync } from "node:fs";
@@ -28,6 +26,7 @@ const DEFAULT_JOBS = Math.min(availableParallelism() + 1, 8);
 const SILENCE_MS = 15_000;
 /** How much of a failed job's output is printed again at the end. */
 const REPEATED_CHARACTERS = 8_000;
+const PARENT_POLL_MS = 250;
 const SLOWEST_JOBS = 10;
 const MEMORY_FOLDER = "/dev/shm";
 const MIN_MEMORY_BYTES = 4 * 2 ** 30;
@@ -52,6 +51,11 @@ if (isPlan) process.exit(0);
 
 process.on("exit", killJobs);
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, () => process.exit(130));
+// npm forwards a signal only to the script's shell, and Debian's shell exits without passing it on.
+if (process.env["npm_lifecycle_script"]?.includes("test/run.ts")) {
+  const shell = process.ppid;
+  setInterval(() => process.ppid !== shell && process.exit(130), PARENT_POLL_MS).unref();
+}
 
 keepClusterDataInMemory();
 const isPatient = !isFull && (suite === "quick" || suite === "gate");

@@ -1,5 +1,6 @@
 /** Turns the arguments of test/run.ts into the files to run. */
 import { isInSuite, type Suite, suites } from "./tiers.ts";
+import { withSlashes } from "../support/source-files.ts";
 
 export interface Choice {
   readonly suite: Suite;
@@ -44,5 +45,5 @@ export function choose(
 
 /** A shell completes a path with `./` in front. */
 function matches(file: string, part: string): boolean {
-  return `./${file}`.includes(part);
+  return `./${file}`.includes(withSlashes(part));
 }

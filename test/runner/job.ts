@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { projectRoot } from "../support/source-files.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
 import { readReport, type Report } from "./report.ts";
+import { platform, signalGroup } from "../../src/node/io/platform.ts";
 
 export interface Job {
   readonly name: string;
@@ -34,21 +35,22 @@ const groups = new Set<number>();
 
 /**
  * Each job gets its own session. Its leftover nodes can then be killed as a group, and Linux shares the processor between
- * sessions, so one job's load cannot starve the low-priority snapshot threads of another.
+ * sessions, so one job's load cannot starve the low-priority snapshot threads of another. On Windows, a child that is not
+ * detached ends with its parent.
  */
 export async function runJob({ name, files, flags, deadlineMs, isBackground, environment }: Job): Promise<Outcome> {
   using folder = temporaryDirectory();
   const log = join(folder.path, "log");
   const xml = join(folder.path, "report.xml");
   const command = [process.execPath, "test", "--only-failures", "--reporter=junit", `--reporter-outfile=${xml}`];
-  if (isBackground) command.unshift("nice", "-n", BACKGROUND_NICENESS);
+  if (isBackground && Bun.which("nice") !== null) command.unshift("nice", "-n", BACKGROUND_NICENESS);
   const startMs = performance.now();
   const file = openSync(log, "a");
   const child = Bun.spawn([...command, ...files.map((path) => `./${path}`), ...flags], {
     cwd: projectRoot,
     env: { ...environment, ...process.env },
     stdio: ["ignore", file, file],
-    detached: true,
+    detached: platform.hasSignals,
     timeout: deadlineMs,
     killSignal: "SIGKILL",
   });
@@ -82,11 +84,7 @@ export function killJobs(): void {
 
 function killGroup(group: number): void {
   groups.delete(group);
-  try {
-    process.kill(-group, "SIGKILL");
-  } catch {
-    // The group is empty.
-  }
+  if (platform.hasSignals) signalGroup(group, "SIGKILL");
 }
 
 /** With Linux's autogroups, `nice` only ranks processes within one session; see sched(7). */

@@ -1,4 +1,5 @@
 /** Reads the JUnit report and the output of `bun test`. */
+import { withSlashes } from "../support/source-files.ts";
 
 const MESSAGE_CHARACTERS = 300;
 
@@ -67,7 +68,7 @@ function testsWith(xml: string, outcome: string): { name: string; message: strin
   return [...cases].map(([, test = "", result = ""]) => {
     const group = attribute(test, "classname");
     return {
-      name: `${attribute(test, "file")}: ${group === "" ? "" : `${group} > `}${attribute(test, "name")}`,
+      name: `${withSlashes(attribute(test, "file"))}: ${group === "" ? "" : `${group} > `}${attribute(test, "name")}`,
       message: attribute(result, "message"),
     };
   });

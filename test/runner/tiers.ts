@@ -3,7 +3,7 @@
  *
  * Files in `LONG_FOLDERS` are long, and all others are quick. The three lists name the exceptions.
  */
-import { projectRoot } from "../support/source-files.ts";
+import { projectFiles } from "../support/source-files.ts";
 
 export type Tier = "quick" | "gate" | "long";
 
@@ -117,7 +117,7 @@ const LONG_FILES = [
 ];
 
 export function testFiles(): string[] {
-  return [...new Bun.Glob("test/**/*.test.{ts,tsx}").scanSync(projectRoot)].toSorted();
+  return projectFiles("test/**/*.test.{ts,tsx}");
 }
 
 export function tierOf(file: string): Tier {

@@ -8,7 +8,7 @@ import { composeV2, hasCompose, hasDocker } from "./containers/docker.ts";
 import { postgresFolder } from "./postgres/postgres-server.ts";
 import { pythonTools, sqsClients } from "./python/environments.ts";
 import { hasHistory } from "./releases/releases.ts";
-import { projectRoot } from "./source-files.ts";
+import { projectRoot, withSlashes } from "./source-files.ts";
 
 /** Returns the reason and the remedy, or false if the machine meets the need. */
 type Check = () => string | false;
@@ -72,6 +72,6 @@ const checks = {
 /** Whether the machine meets all needs, as in `test.if(has("docker"))`. Prints a line for test/runner/report.ts if not. */
 export function has(...needs: readonly (keyof typeof checks)[]): boolean {
   const reasons = needs.map((need) => checks[need]()).filter((reason) => reason !== false);
-  for (const reason of reasons) console.warn(`SKIPPED in ${relative(projectRoot, Bun.main)}: ${reason}`);
+  for (const reason of reasons) console.warn(`SKIPPED in ${withSlashes(relative(projectRoot, Bun.main))}: ${reason}`);
   return reasons.length === 0;
 }

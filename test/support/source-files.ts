@@ -1,7 +1,17 @@
 import { readdirSync, readFileSync, existsSync } from "node:fs";
-import { join } from "node:path";
+import { join, sep } from "node:path";
 
 export const projectRoot = join(import.meta.dir, "..", "..");
+
+/** Writes a path of this system with forward slashes, as the tests' lists and the manual do. */
+export function withSlashes(path: string): string {
+  return path.replaceAll(sep, "/");
+}
+
+/** Lists the project's files that match a glob, as sorted relative paths with forward slashes. */
+export function projectFiles(glob: string): string[] {
+  return [...new Bun.Glob(glob).scanSync(projectRoot)].map(withSlashes).toSorted();
+}
 
 export interface SourceFile {
   /** The path relative to the project root, with forward slashes. */
@@ -16,7 +26,7 @@ export function sourceFiles(...folders: readonly string[]): SourceFile[] {
     .flatMap((folder) =>
       readdirSync(join(projectRoot, folder), { recursive: true, encoding: "utf8" })
         .filter((name) => /\.tsx?$/.test(name))
-        .map((name) => `${folder}/${name}`),
+        .map((name) => `${folder}/${withSlashes(name)}`),
     )
     .sort()
     .map((path) => ({ path, text: readFileSync(join(projectRoot, path), "utf8") }));

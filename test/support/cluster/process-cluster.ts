@@ -14,12 +14,15 @@ import { eventually } from "../eventually.ts";
 import { IS_PATIENT } from "../patience.ts";
 import { type Launcher, type NodeChild, realLauncher } from "./launcher.ts";
 import { NodeClient } from "./node-client.ts";
+import { platform } from "../../../src/node/io/platform.ts";
 
 /** How a node is started: the sources under Bun, or the built executable. */
 export type Program = readonly string[];
 
 export const sourceProgram: Program = [process.execPath, join(import.meta.dir, "../../../src/main.ts")];
-export const executableProgram: Program = [join(import.meta.dir, "../../../dist/mufakat")];
+export const executableProgram: Program = [
+  join(import.meta.dir, "../../../dist", process.platform === "win32" ? "mufakat.exe" : "mufakat"),
+];
 
 /** Prefers the executable if it is built. MUFAKAT_PROGRAM overrides this with `source` or an executable's path. */
 export function defaultProgram(): Program {
@@ -361,7 +364,7 @@ export class ProcessCluster implements AsyncDisposable {
     this.isDisposed = true;
     for (const node of this.nodes) {
       node.ending = true;
-      node.process?.kill("SIGCONT");
+      if (platform.hasSignals) node.process?.kill("SIGCONT");
       node.process?.kill("SIGKILL");
     }
     await Promise.all(this.nodes.map((node) => node.process?.exited));

@@ -1,6 +1,6 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { projectRoot } from "../source-files.ts";
+import { projectFiles, projectRoot } from "../source-files.ts";
 
 /** A fenced block of a page, with the output that its comments state. */
 export interface CodeBlock {
@@ -27,7 +27,7 @@ export function readPage(path: string): string {
 export function developerPages(): string[] {
   const patterns = ["docs/README.md", "docs/{concepts,guides}/*.md", "docs/reference/{http,client,connection}.md"];
   return patterns
-    .flatMap((pattern) => [...new Bun.Glob(pattern).scanSync(projectRoot)])
+    .flatMap(projectFiles)
     .filter((path) => ![ORIGIN_PAGE, SQS_PAGE, SQS_DEAD_LETTERS_PAGE, NEXT_PAGE].includes(path))
     .toSorted();
 }

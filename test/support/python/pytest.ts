@@ -1,7 +1,7 @@
 import { expect } from "bun:test";
 import { namespacesMissing } from "../cluster/namespace-network.ts";
 import { cleanEnvironment, defaultProgram } from "../cluster/process-cluster.ts";
-import { projectRoot } from "../source-files.ts";
+import { projectFiles, projectRoot } from "../source-files.ts";
 import { PYTHON_VARIABLES, pythonTools } from "./environments.ts";
 
 export const PYTEST_MS = 1_080_000;
@@ -11,7 +11,7 @@ export const SLOW_PYTEST_FILES: string[] = ["crowds", "guide", "processes", "rep
 );
 
 export function pytestFiles(): string[] {
-  return [...new Bun.Glob("test/python/test_*.py").scanSync(projectRoot)].toSorted();
+  return projectFiles("test/python/test_*.py");
 }
 
 /** Where that is possible, the frameworks get a network with only loopback, and no process outlives the run. */

@@ -80,11 +80,12 @@ is_installed() {
   case $1 in
     ensurepip) python3 -c "import ensurepip" 2>/dev/null ;;
     initdb) command -v initdb >/dev/null || compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null ;;
+    /*) [ -e "$1" ] ;;
     *) command -v "$1" >/dev/null ;;
   esac
 }
 
-# Installs the Debian package of each missing program. An argument is PROGRAM=PACKAGE, or one name for both.
+# Installs the Debian package of each missing program. An argument is PROGRAM=PACKAGE, PATH=PACKAGE, or one name for both.
 install_from_debian() {
   local need missing=() status=0
   for need in "$@"; do is_installed "${need%=*}" || missing+=("${need#*=}"); done

@@ -36,10 +36,11 @@ const AS_IN_PRODUCTION = /^integration\/\w+\/(torture|executable|up|demo)$/;
 /**
  * These jobs run alone, after the others, because a share of the machine starves their nodes. `upgrade` restarts them under a
  * steady load. `bench-compare` runs twelve at once, which must renew their leases each second. `compose` starts nine containers,
- * and all containers together get only one job's share. `torture-soak` needs most of a core to keep its pace.
+ * and all containers together get only one job's share. `torture-soak` needs most of a core to keep its pace. Wine and qemu
+ * slow nodes down several times.
  */
 export function runsAlone({ name }: Job): boolean {
-  return /^integration\/\w+\/(upgrade|bench-compare|compose|torture-soak)$/.test(name);
+  return /^integration\/\w+\/(upgrade|bench-compare|compose|local-compose|torture-soak|windows|arm64)$/.test(name);
 }
 
 export interface Conditions {

@@ -26,6 +26,9 @@ const redisServer = program("redis-server");
 const checks = {
   actionlint: condaProgram("actionlint"),
   btrfs: () => !CopyingDisk.available && "No btrfs can be mounted. Run as root on Linux, with btrfs-progs.",
+  buildx: () =>
+    (Bun.which("docker") === null || !Bun.spawnSync(["docker", "buildx", "version"]).success) &&
+    "Docker's buildx plugin is missing. Install it (on conda-forge: docker-buildx).",
   cc: program("cc", "gcc"),
   chromium: program("chromium"),
   compose: () => !hasCompose() && "Compose cannot be used. Install docker-compose, and run as root.",

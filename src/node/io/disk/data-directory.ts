@@ -238,7 +238,8 @@ function isEarlyFile(name: string): boolean {
 
 function removeDurably(path: string, names: readonly string[]): void {
   const present = names.map((name) => join(path, name)).filter((file) => existsSync(file));
-  for (const file of present) rmSync(file, { recursive: true });
+  // Wine 8, which tests the Windows executable, fails a recursive removal even of a plain file.
+  for (const file of present) rmSync(file, { recursive: statSync(file).isDirectory() });
   if (present.length > 0) syncDirectory(path);
 }
 

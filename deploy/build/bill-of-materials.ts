@@ -1,6 +1,7 @@
 import packageJson from "../../package.json" with { type: "json" };
 import { IMPORTED_LIBRARIES, libraries } from "../../src/cli/commands/licenses/libraries.ts";
 import { output } from "./command.ts";
+import { npmCommand } from "./npm/tools.ts";
 
 interface Bill {
   readonly metadata: { readonly component: object };
@@ -10,7 +11,7 @@ interface Bill {
 
 /** Returns the executable's CycloneDX bill of materials: its libraries as npm reports them, plus the runtime. */
 export function billOfMaterials(): string {
-  const bill = JSON.parse(output("npm", "sbom", "--package-lock-only", "--sbom-format=cyclonedx")) as Bill;
+  const bill = JSON.parse(output(...npmCommand(), "sbom", "--package-lock-only", "--sbom-format=cyclonedx")) as Bill;
   const bun = packageJson.devDependencies.bun;
   const runtime = {
     "bom-ref": `bun@${bun}`,

@@ -14,7 +14,9 @@ const { values } = parseArgs({
     "if-older": { type: "boolean", default: false },
   },
 });
-const { entry, outfile } = values;
+const { entry } = values;
+// On Windows, Bun adds this extension if it is missing.
+const outfile = process.platform === "win32" ? values.outfile.replace(/(\.exe)?$/, ".exe") : values.outfile;
 
 if (values["if-older"] && existsSync(join(root, outfile)) && statSync(join(root, outfile)).mtimeMs > newestSourceMs()) {
   console.log(`${outfile} is newer than the sources`);

@@ -1,16 +1,13 @@
+import { createHash } from "node:crypto";
 import { existsSync, mkdirSync, readFileSync, rmSync } from "node:fs";
-import { join } from "node:path";
+import { basename, join, relative, sep } from "node:path";
 import { output, root } from "./command.ts";
+import { npmPack } from "./npm/tools.ts";
 import type { Target } from "./targets.ts";
 
 interface Locked {
   readonly version: string;
   readonly integrity?: string;
-}
-
-interface Packed {
-  readonly filename: string;
-  readonly integrity: string;
 }
 
 const cache = join(root, "node_modules/.cache/mufakat-runtimes");
@@ -28,14 +25,13 @@ export function runtimeOf({ runtime, os }: Target): string {
 
   mkdirSync(folder, { recursive: true });
   const spec = `${runtime}@${locked.version}`;
-  const [packed] = JSON.parse(output("npm", "pack", "--json", "--silent", "--pack-destination", folder, spec)) as [
-    Packed,
-  ];
-  const archive = join(folder, packed.filename);
+  const archive = npmPack(spec, folder);
   try {
-    if (packed.integrity !== locked.integrity)
-      throw new Error(`${spec} does not match its checksum in package-lock.json`);
-    output("tar", "-xzf", archive, "-C", folder);
+    const integrity = `sha512-${createHash("sha512").update(readFileSync(archive)).digest("base64")}`;
+    if (integrity !== locked.integrity) throw new Error(`${spec} does not match its checksum in package-lock.json`);
+    // The tar of Git for Windows takes a drive letter for a host name, and a backslash for an escape.
+    const portable = relative(root, folder).replaceAll(sep, "/");
+    output("tar", "-xzf", `${portable}/${basename(archive)}`, "-C", portable);
   } finally {
     rmSync(archive);
   }

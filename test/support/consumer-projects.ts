@@ -89,7 +89,7 @@ export async function installConsumerProjects(folder: string): Promise<ConsumerP
   const jest = join(folder, "jest");
   const vitest = join(folder, "vitest");
   const fromGit = `mufakat@git+file://${await commitWorkingTree(join(folder, "repository"))}`;
-  await installLocked(jest, "git", fromGit);
+  await installLocked(jest, "git", "--allow-git=root", fromGit);
   // npm prepares a git dependency by installing all of its tools. Copying the first project avoids doing that twice.
   await runIn(folder, "cp", "-R", jest, vitest);
   await installLocked(jest, "jest", "--ignore-scripts");
@@ -127,12 +127,16 @@ function addTests({ jest, vitest }: ConsumerProjects): void {
   writeFileSync(join(vitest, "src/fake-timers.test.js"), forVitest + shared);
 }
 
-/** Copies what a build needs into a new repository, so that the tests see changes that are not committed yet. */
-async function commitWorkingTree(repository: string): Promise<string> {
+/** Copies what a build needs, so that the tests see changes that are not committed yet. */
+export function copyWorkingTree(folder: string): void {
   const paths = ["deploy", "routes", "src", ".gitignore", ".npmrc", "LICENSE", "README.md", "tsconfig.json"];
   for (const path of [...paths, "package.json", "package-lock.json"]) {
-    cpSync(join(projectRoot, path), join(repository, path), { recursive: true });
+    cpSync(join(projectRoot, path), join(folder, path), { recursive: true });
   }
+}
+
+async function commitWorkingTree(repository: string): Promise<string> {
+  copyWorkingTree(repository);
   const git = ["git", "-c", "user.name=test", "-c", "user.email=test@example.com", "-c", "commit.gpgsign=false"];
   for (const step of [["init"], ["add", "."], ["commit", "--message=Copy"]]) await runIn(repository, ...git, ...step);
   return repository;

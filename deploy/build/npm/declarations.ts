@@ -4,11 +4,11 @@
  */
 import { mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { dirname, join, posix, relative } from "node:path";
-import { output, root } from "../command.ts";
+import { dirname, isAbsolute, join, posix, relative } from "node:path";
+import { output } from "../command.ts";
 import { allEntries, type Entry, LIBRARY, sourceOf } from "./entries.ts";
+import { TSC } from "./tools.ts";
 
-const TSC = join(root, "node_modules/.bin/tsc");
 /** The declarations, in the layout of src/. */
 const TYPES = "types";
 /** An ES module that exports Hono's types. */
@@ -20,13 +20,14 @@ const HONO_IMPORT = "library/client/hono/types";
 export function buildDeclarations(folder: string, entries: readonly Entry[] = allEntries): void {
   const emitted = realpathSync(mkdtempSync(join(tmpdir(), "mufakat-types-")));
   try {
-    output(TSC, "-p", "deploy/build/npm/tsconfig.declarations.json", "--outDir", emitted);
+    output(...TSC, "-p", "deploy/build/npm/tsconfig.declarations.json", "--outDir", emitted);
     const sources = join(emitted, "src");
     const roots = entries.map(({ module }) => join(sources, `${sourceOf(module)}.d.ts`));
-    const listed = output(TSC, "--ignoreConfig", "--listFilesOnly", "--noLib", ...roots).trim();
+    const listed = output(...TSC, "--ignoreConfig", "--listFilesOnly", "--noLib", ...roots).trim();
     for (const path of listed.split(/\r?\n/)) {
       const name = relative(sources, path);
-      if (!name.startsWith("..")) write(folder, join(TYPES, name), readFileSync(path, "utf8"));
+      // The path of a file on another drive stays absolute.
+      if (!name.startsWith("..") && !isAbsolute(name)) write(folder, join(TYPES, name), readFileSync(path, "utf8"));
     }
   } finally {
     rmSync(emitted, { recursive: true, force: true });

@@ -2,12 +2,13 @@ import { chmodSync, copyFileSync, cpSync, linkSync, mkdirSync, mkdtempSync, rmSy
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import packageJson from "../../../package.json" with { type: "json" };
-import { output, root } from "../command.ts";
+import { root } from "../command.ts";
 import type { Target } from "../targets.ts";
 import { buildBundle } from "./bundle.ts";
 import { buildDeclarations } from "./declarations.ts";
-import { allEntries, clientEntries, entryFields } from "./entries.ts";
+import { allEntries, BUNDLE, clientEntries, entryFields } from "./entries.ts";
 import { buildLibrary } from "./library.ts";
+import { npmPack } from "./tools.ts";
 
 const { version, description, license, engines, type } = packageJson;
 const common = { version, description, license, ...repositoryField(process.env) };
@@ -35,7 +36,7 @@ export function packClient(destination: string): Promise<string> {
 }
 
 /**
- * Packs `mufakat`: the library, the program, and a script that finds a Bun or an executable to run it.
+ * Packs `mufakat`: the library, the program, and the scripts that find a Bun or an executable to run it.
  *
  * @returns the tarball's path
  */
@@ -44,7 +45,7 @@ export function packLauncher(destination: string): Promise<string> {
   const manifest = { name: "mufakat", ...library, ...entryFields(allEntries), bin, files, optionalDependencies };
   return pack(destination, manifest, async (folder) => {
     await buildBundle(folder);
-    cpSync(join(root, bin.mufakat), join(folder, bin.mufakat));
+    for (const file of files) if (file !== BUNDLE) cpSync(join(root, file), join(folder, file));
     copyFileSync(join(root, "deploy/npm/README.md"), join(folder, "README.md"));
   });
 }
@@ -81,9 +82,7 @@ async function pack(
     writeFileSync(join(folder, "package.json"), JSON.stringify(manifest, null, 2));
     copyFileSync(join(root, "LICENSE"), join(folder, "LICENSE"));
     await fill(folder);
-    const printed = output("npm", "pack", "--json", "--silent", "--pack-destination", destination, folder);
-    const [packed] = JSON.parse(printed) as [{ readonly filename: string }];
-    return join(destination, packed.filename);
+    return npmPack(folder, destination);
   } finally {
     rmSync(folder, { recursive: true, force: true });
   }

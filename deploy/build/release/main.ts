@@ -23,7 +23,7 @@ async function release([version, flag, ...rest]: readonly string[]): Promise<voi
     throw new ReleaseRefusal(USAGE);
   const target = ownTarget();
   if (target === undefined || target.os === "win32") {
-    throw new ReleaseRefusal("This machine cannot run the packages. Release on Linux or macOS.");
+    throw new ReleaseRefusal("This machine cannot try a release. Release on Linux with glibc, or on Apple silicon.");
   }
   commitVersion(root, version, mode);
   console.log(`The version is ${version}, in commit ${output("git", "log", "-1", "--format=%h (%s)").trim()}.`);

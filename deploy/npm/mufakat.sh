@@ -26,16 +26,33 @@ installed() {
   done
 }
 
+unsupported() {
+  echo "mufakat: this package has no runtime for $(uname -s) on $(uname -m). The commands need Linux, macOS or Windows, on x64 or arm64." >&2
+  exit 78
+}
+
+# If uname is not on the PATH, the empty answers select Linux on x64.
+machine=$(uname -m)
 case $(uname -s) in
-  # There Bun would upload a report if it crashed.
-  Darwin) system=darwin && export BUN_ENABLE_CRASH_REPORTING="${BUN_ENABLE_CRASH_REPORTING:-0}" ;;
-  *) system=linux ;;
+  Linux | '') system=linux ;;
+  Darwin)
+    system=darwin
+    # There Bun would upload a report if it crashed.
+    export BUN_ENABLE_CRASH_REPORTING="${BUN_ENABLE_CRASH_REPORTING:-0}"
+    # Under Rosetta, uname reports an Intel processor.
+    [ "$(PATH=$PATH:/usr/sbin sysctl -n sysctl.proc_translated 2>/dev/null)" = 1 ] && machine=arm64
+    ;;
+  MINGW* | MSYS* | CYGWIN*) exec node "$(cygpath -w "$folder/mufakat-windows.mjs")" "$@" ;;
+  *) unsupported ;;
 esac
-case $(uname -m) in
+case $machine in
   arm64 | aarch64) executables=$system-arm64 runtimes=$system-aarch64 ;;
-  *) executables=$system-x64 runtimes=$system-x64 ;;
+  x86_64 | '') executables=$system-x64 runtimes=$system-x64 ;;
+  *) unsupported ;;
 esac
 wanted=@oven/bun-$runtimes
+# npm installs the runtime for Node's architecture, and Node may run under Rosetta.
+[ $runtimes = darwin-aarch64 ] && runtimes="$runtimes darwin-x64"
 if [ $system = linux ]; then
   # Some installers add packages for both C libraries. Prefer glibc if its loader exists.
   if ls /lib*/ld-linux* >/dev/null 2>&1; then
@@ -63,5 +80,5 @@ for path in $paths bun/bin/bun.exe; do
   bun=$(installed "$path") && exec "$bun" --no-env-file --config=/dev/null "$program" "$@"
 done
 
-echo "mufakat: the optional package $wanted is not installed, but provides the runtime: reinstall mufakat without --omit=optional, from a registry that has it." >&2
+echo "mufakat: the optional package $wanted is not installed, but provides the runtime: reinstall mufakat on this system without --omit=optional, from a registry that has it." >&2
 exit 78

@@ -197,7 +197,7 @@ describe.skipIf(ownTarget() === undefined)("the tarballs", () => {
   );
 
   test("`npx mufakat up` runs the platform's executable until Ctrl-C", async () => {
-    expect(readdirSync(join(project, "node_modules/.bin"))).toEqual(["mufakat"]);
+    expect(readdirSync(join(project, "node_modules/.bin")).toSorted()).toEqual(["mufakat", "mufakat-windows"]);
     expect(readFileSync(join(project, "node_modules/mufakat/README.md"), "utf8")).toMatch(
       /^[^`]*```sh\nnpx mufakat up\n```/,
     );

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { readFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { billOfMaterials } from "../../../deploy/build/bill-of-materials.ts";
 import { allEntries, entryFields } from "../../../deploy/build/npm/entries.ts";
@@ -9,6 +9,7 @@ import { IMPORTED_LIBRARIES, libraries } from "../../../src/cli/commands/license
 import { notices } from "../../../src/cli/commands/licenses/notices.ts";
 import { cli } from "../../support/cli/cli-context.ts";
 import { projectRoot } from "../../support/source-files.ts";
+import { temporaryDirectory } from "../../support/temporary-directory.ts";
 
 interface Locked {
   readonly version: string;
@@ -43,8 +44,10 @@ describe("the runtime of every target", () => {
 describe("the package for npm", () => {
   const { bin, files, optionalDependencies, devDependencies } = packageJson;
 
-  test("depends on the tested Bun version for every platform with a shell", () => {
-    const runtimes = targets.filter(({ os }) => os !== "win32").map(({ runtime }) => [runtime, devDependencies.bun]);
+  test("depends on the tested Bun version for each of its builds for Linux, macOS and Windows", () => {
+    const runtimes = Object.keys(lock.packages)
+      .flatMap((path) => /@oven\/bun-(?:linux|darwin|windows)-\w+(?:-musl)?$/.exec(path) ?? [])
+      .map((runtime) => [runtime, devDependencies.bun]);
     expect(optionalDependencies).toEqual(Object.fromEntries(runtimes));
   });
 
@@ -63,10 +66,13 @@ describe("the package for npm", () => {
     expect(packageJson.scarfSettings.enabled).toBe(false);
   });
 
-  test("has a script that a shell can run", () => {
-    const script = join(projectRoot, bin.mufakat);
-    expect(files).toContain(bin.mufakat);
-    const { exitCode, stdout } = Bun.spawnSync([script, "version", "--json"], { env: {} });
+  test("has a launcher that runs here, and ignores the application's bunfig.toml", () => {
+    using application = temporaryDirectory();
+    writeFileSync(join(application.path, "bunfig.toml"), 'preload = ["./none.ts"]\n');
+    const [interpreter, script] = process.platform === "win32" ? ["node", bin["mufakat-windows"]] : ["sh", bin.mufakat];
+    expect(files).toContain(script);
+    const command = [Bun.which(interpreter)!, join(projectRoot, script), "version", "--json"];
+    const { exitCode, stdout } = Bun.spawnSync(command, { cwd: application.path, env: {} });
     expect([exitCode, JSON.parse(stdout.toString())]).toEqual([0, expect.objectContaining({ bun: Bun.version })]);
   });
 });
@@ -86,7 +92,7 @@ test("the list of the executable's libraries has each one that the server's sour
   const known = new Set(Object.keys({ ...packageJson.dependencies, ...packageJson.devDependencies }));
   const imported = new Set<string>();
   for (const path of new Bun.Glob("{src,routes}/**/*.{ts,tsx}").scanSync(projectRoot)) {
-    const text = path.startsWith("src/library/") ? "" : await Bun.file(join(projectRoot, path)).text();
+    const text = /^src.library\b/.test(path) ? "" : await Bun.file(join(projectRoot, path)).text();
     for (const [name] of text.matchAll(/(?<=from "|import\(?\s?")(@[\w-]+\/)?[\w-]+(?=["/])/g)) imported.add(name);
   }
   imported.delete("bun");

@@ -4,4 +4,5 @@ export const releaseLevels: ReadonlyMap<string, number> = new Map([
   ["0.2.0", 7],
   ["0.3.0", 13],
   ["0.4.0", 14],
+  ["0.5.0", 15],
 ]);

@@ -323,7 +323,8 @@ export const nodeSettings = {
     default: FEATURE_LEVEL,
     unset: "no hold",
     example: 7,
-    brief: "Hold the feature level, to allow a rollback (5 for 0.1.0, 7 for 0.2.0, 13 for 0.3.0, 14 for 0.4.0)",
+    brief:
+      "Hold the feature level, to allow a rollback (5 for 0.1.0, 7 for 0.2.0, 13 for 0.3.0, 14 for 0.4.0, 15 for 0.5.0)",
   },
   chaos: {
     type: "switch",

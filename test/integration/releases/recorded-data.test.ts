@@ -10,10 +10,18 @@ import { NodeClient, success } from "../../support/cluster/node-client.ts";
 import { defaultProgram } from "../../support/cluster/process-cluster.ts";
 import { adoptKeys, type RecordedNode, type Samples, unpack, withNode } from "../../support/releases/recorded-data.ts";
 import { isAtLeast, type Release, releases } from "../../support/releases/releases.ts";
+import { expectBounds, finishBounds } from "../../support/releases/sample-bounds.ts";
 import { expectFlows, finishFlows } from "../../support/releases/sample-flows.ts";
 import { expectJobs, finishJobs } from "../../support/releases/sample-jobs.ts";
 import { expectMoves, finishMoves } from "../../support/releases/sample-moves.ts";
-import { Endpoint, expectPush, finishPush } from "../../support/releases/sample-push.ts";
+import { finishOrder } from "../../support/releases/sample-order.ts";
+import {
+  Endpoint,
+  expectFailingPush,
+  expectPush,
+  finishFailingPush,
+  finishPush,
+} from "../../support/releases/sample-push.ts";
 import { drainSqs, expectSqs, sendAgain } from "../../support/releases/sample-sqs.ts";
 import { eventually } from "../../support/eventually.ts";
 import { runCommand } from "../../support/cli/run-command.ts";
@@ -101,7 +109,7 @@ function clientsOf({ client, ca, variables }: RecordedNode, { keyPair }: Samples
   return { ...clients, [Symbol.asyncDispose]: () => admin.close() };
 }
 
-/** Reads the jobs, the SQS queues and the push, and changes nothing that is stored. */
+/** Reads the jobs, the SQS queues, the pushes and the bounds, and changes nothing that is stored. */
 async function expectSamples(release: Release, node: RecordedNode, samples: Samples): Promise<void> {
   await using clients = clientsOf(node, samples);
   await expectJobs(clients.bullmq, samples.jobs);
@@ -114,6 +122,9 @@ async function expectSamples(release: Release, node: RecordedNode, samples: Samp
   const take = (name: string) => limited.rateLimit(name, { limit: 9, windowMs: 1_000 }).take("ani");
   expect(await take("api")).toMatchObject({ allowed: true });
   expect(await take("other").catch((error: unknown) => error)).toMatchObject({ code: "forbidden" });
+  if (!isAtLeast(release, "0.5.0")) return;
+  await expectBounds(clients.admin, samples.bounds);
+  await expectFailingPush(clients.admin, samples.failingPush);
 }
 
 /** Works off the jobs and the messages. @returns the ids of the SQS messages by body */
@@ -128,6 +139,12 @@ async function finishSamples(release: Release, node: RecordedNode, samples: Samp
     await finishFlows(currentLibrary, clients.admin, samples.flows);
     await finishMoves(clients.sqs, samples.moves);
     await finishPush(clients.admin, endpoint, samples.push);
+  }
+  if (isAtLeast(release, "0.5.0")) {
+    await using endpoint = new Endpoint();
+    await finishBounds(clients.admin, samples.bounds);
+    await finishFailingPush(clients.admin, endpoint, samples.failingPush);
+    await finishOrder(clients.bullmq, clients.sqs, samples.order);
   }
   return ids;
 }

@@ -69,6 +69,8 @@ const OWN_TESTS: [what: string, since: string, file: string, names: string][] = 
   ["the short cache read", "0.3.0", "api/connection", "the short form of a cache read"],
   ["push and rate limits", "0.4.0", "serverless/push", "a request verifies|a rate limit is exact"],
   ["cache tags", "0.4.0", "cache/cache-namespaces", "a near hit needs no request|the grant of its name"],
+  ["bounds of queues", "0.5.0", "queues/queue-bounds", "a default bound outlasts|concurrent publishes"],
+  ["a failing push", "0.5.0", "serverless/push", "every node shows a failing push"],
 ];
 
 const withClient = releases.filter((release) => isAtLeast(release, "0.2.0"));

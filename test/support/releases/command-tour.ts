@@ -11,7 +11,7 @@ import { adoptKeys } from "./recorded-data.ts";
 import { executableOf, isAtLeast, type Release } from "./releases.ts";
 import { storeJobs } from "./sample-jobs.ts";
 import { storeMoves } from "./sample-moves.ts";
-import { Endpoint, PUSH_SECRET, PUSH_TO } from "./sample-push.ts";
+import { Endpoint, PUSH_SECRET, PUSH_TO, storeFailingPush } from "./sample-push.ts";
 import { storeSqs } from "./sample-sqs.ts";
 import { type CommandRun, runCommand } from "../cli/run-command.ts";
 
@@ -123,6 +123,10 @@ export async function commandTour(release: Release, commands: Commands, nodes: P
     await changeValidators(shell);
   }
   if (isAtLeast(release, "0.4.0")) await usePushAndRedrives(shell);
+  if (isAtLeast(release, "0.5.0")) {
+    await useBounds(shell);
+    await watchFailingPush(shell);
+  }
   await operate(shell);
   if (isAtLeast(release, "0.3.0")) await keepBackups(shell);
   if (isAtLeast(release, "0.4.0")) await operateInContainers(shell);
@@ -237,6 +241,26 @@ async function usePushAndRedrives(shell: Shell): Promise<void> {
     "moves",
   );
   await shell.succeed("queue settings moves", "queue redrive moves-dead", "queue stats moves");
+}
+
+async function useBounds(shell: Shell): Promise<void> {
+  await shell.succeed("queue settings bounded --max-messages 1 --max-bytes 1000", "queue publish bounded 1");
+  expect(await shell.exits(69, "queue publish bounded 2")).toMatchObject({
+    error: { details: { limit: "queueMaxMessages" } },
+  });
+  await shell.succeed("queue stats bounded", "queue ls", "queue defaults --max-messages 5000 --max-bytes 9000000");
+  expect(await shell.exits(0, "queue defaults")).toMatchObject({ max_messages: 5_000, max_bytes: 9_000_000 });
+  await shell.succeed("queue settings bounded --max-messages 0", "queue publish bounded 2");
+}
+
+async function watchFailingPush(shell: Shell): Promise<void> {
+  const { cluster } = shell;
+  await using endpoint = new Endpoint();
+  await using client = currentLibrary.connect(cluster.url("node1"), cluster.credentials);
+  await storeFailingPush(client, endpoint, "rejected");
+  for (const line of ["queue push show rejected", "queue stats rejected", "queue ls"]) {
+    expect(await shell.prints(line)).toContain('"failing"');
+  }
 }
 
 /** The commands that the Helm chart and its pages use. */

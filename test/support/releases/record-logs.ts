@@ -10,7 +10,7 @@ import type * as LockLogs from "../../unit/core/locks/random-log.ts";
 import type * as QueueHarness from "../../unit/core/queue/harness.ts";
 import type * as RandomJobs from "../jobs/random-jobs.ts";
 import type * as TestTable from "../jobs/test-table.ts";
-import { type MachineCode, type RecordedLog, replay } from "./recorded-logs.ts";
+import { HASH_EVERY, type MachineCode, type RecordedLog, replay } from "./recorded-logs.ts";
 import { importFrom, releases } from "./releases.ts";
 
 const release = releases.at(-1)!;
@@ -57,7 +57,7 @@ async function jobLog(seed: number, length: number): Promise<MachineEntry[]> {
   return harness.log;
 }
 
-/** Job commands of every type, including the transfers of `moveJobs`, which the simulator's client never sends. */
+/** Job commands of every type, including shares and the transfers of `moveJobs`, which the simulator's client never sends. */
 async function randomJobLog(seed: number, length: number): Promise<MachineEntry[]> {
   const generator = await importFrom<typeof RandomJobs>(release, "test/support/jobs/random-jobs.ts");
   const tables = await importFrom<typeof TestTable>(release, "test/support/jobs/test-table.ts");
@@ -92,7 +92,7 @@ async function pushLog(seed: number, length: number): Promise<MachineEntry[]> {
     }
     if (dice === 1) return { type: "stopPush", queue };
     if (dice < 5) {
-      const state = random.pick(["working", "throttled", "down"] as const);
+      const state = random.pick(["working", "throttled", "down", "failing"] as const);
       const failure = state === "working" ? undefined : { atMs: wallMs, reason: "answered 503" };
       return { type: "reportPush", queue, version, health: { state, sinceMs: wallMs, failure } };
     }
@@ -111,7 +111,43 @@ async function pushLog(seed: number, length: number): Promise<MachineEntry[]> {
     }
     if (random.chance(0.15)) harness.pass(random.int(1_000));
   }
+  // The last snapshot must have a push in the state `failing`.
+  harness.ask(pushCommand("c"));
+  const health = { state: "failing", sinceMs: 1, failure: { atMs: 1, reason: "answered 500" } } as const;
+  harness.ask({ type: "reportPush", queue: "c", version: harness.machine.pushView("c")!.version, health });
   return harness.log;
+}
+
+/**
+ * Ends with bounds, a released SQS message, an SQS delivery and a waiting SQS receiver. The last snapshot of a random log
+ * has these only by chance.
+ */
+function releasedLog(): MachineEntry[] {
+  const harness = new Harness(QUEUE_LIMITS);
+  const request = {
+    type: "receiveSqs",
+    max: 1,
+    waitMs: 20_000,
+    visibilityMs: 30_000,
+    nonce: 1,
+    takesRuns: false,
+  } as const;
+  harness.ask({ type: "setDefaultBounds", maxMessages: 20, maxBytes: 9_000 });
+  harness.ask({ type: "configure", queue: "a", changes: { maxMessages: 12, maxBytes: 5_000 } });
+  harness.publish("a", ..."12345678".split(""));
+  for (let i = 0; i < 12; i++) {
+    harness.ask({ ...request, queue: "a", visibilityMs: 100 });
+    harness.pass(200);
+  }
+  for (const queue of ["a", "empty"]) harness.ask({ ...request, queue });
+  return harness.log;
+}
+
+/** Appends `point` entries, enough for one more state hash. In the middle, they would shift the indexes that commands name. */
+function withPoints(log: readonly MachineEntry[]): MachineEntry[] {
+  const { index, leaseTimeMs } = log.at(-1)!;
+  const point = { kind: "point", leaseTimeMs, payload: new Uint8Array() } as const;
+  return [...log, ...Array.from({ length: HASH_EVERY }, (_, i) => ({ ...point, index: index + 1 + i }))];
 }
 
 export async function recordLogs(): Promise<RecordedLog[]> {
@@ -122,13 +158,14 @@ export async function recordLogs(): Promise<RecordedLog[]> {
   };
   const tight = { maxHolds: 9, maxWaiters: 12, maxIdempotencyKeys: 9, maxExpiriesPerEntry: 3 };
   return [
-    recorded("locks", {}, await claimLog(1, 3_000)),
+    recorded("locks", {}, withPoints(await claimLog(1, 3_000))),
     recorded("locks", tight, lockLog(release.level, 2, 1_500)),
-    // This log includes the commands of SQS.
+    // This log includes the commands of SQS and of bounds.
     recorded("queues", SMALL_QUEUES, queueRun(release.level, 3, 3_000).log),
     recorded("queues", SMALL_QUEUES, queueRun(CORRECTIONS_LEVEL, 4, 1_500).log),
     recorded("queues", SMALL_QUEUES, await jobLog(5, 3_000)),
     recorded("queues", SMALL_QUEUES, await randomJobLog(6, 1_500)),
     recorded("queues", SMALL_QUEUES, await pushLog(7, 1_500)),
+    recorded("queues", SMALL_QUEUES, withPoints(releasedLog())),
   ];
 }

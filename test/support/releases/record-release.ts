@@ -15,10 +15,12 @@ import { recordLogs } from "./record-logs.ts";
 import { adoptKeys, dataArchive, type RecordedNode, type Samples, withNode } from "./recorded-data.ts";
 import { logsArchive } from "./recorded-logs.ts";
 import { importFrom, releases, sourceOf } from "./releases.ts";
+import { DEFAULT_BOUNDS, storeBounds } from "./sample-bounds.ts";
 import { storeFlows } from "./sample-flows.ts";
 import { storeJobs } from "./sample-jobs.ts";
 import { storeMoves } from "./sample-moves.ts";
-import { Endpoint, storePush } from "./sample-push.ts";
+import { storeOrder } from "./sample-order.ts";
+import { Endpoint, storeFailingPush, storePush } from "./sample-push.ts";
 import { storeSqs } from "./sample-sqs.ts";
 import { runCommand } from "../cli/run-command.ts";
 import { temporaryDirectory } from "../temporary-directory.ts";
@@ -120,8 +122,8 @@ async function fillLate(node: RecordedNode, path: string, endpoint: Endpoint): P
 }
 
 /**
- * Stores jobs, SQS queues and a push, lends a value to a near cache and rotates the validator's key. Writes what the test
- * needs to `name`-samples.json.
+ * Stores jobs, SQS queues, pushes and bounds, lends a value to a near cache and rotates the validator's key. Writes what
+ * the test needs to `name`-samples.json.
  */
 async function fillSamples(
   node: RecordedNode,
@@ -139,6 +141,11 @@ async function fillSamples(
   const moves = await storeMoves(admin, sqsAt(client.url, ca, keyPair), `moves-${name}`);
   const flows = await storeFlows(library, admin, `flows-${name}`);
   const push = await storePush(admin, endpoint, `push-${name}`);
+  const failingPush = await storeFailingPush(admin, endpoint, `failing-${name}`);
+  const order = await storeOrder(bullmq(admin), sqsAt(client.url, ca, keyPair), `order-${name}`);
+  // Each stage sets one default, so that replaying the log cannot hide a default that the snapshot has lost.
+  const { max_messages, max_bytes } = DEFAULT_BOUNDS;
+  const bounds = await storeBounds(admin, `bounds-${name}`, name === "early" ? { max_messages } : { max_bytes });
   const { token: rateToken } = await admin.call("tokens.create", { role: "writer", allow: ["rate-limits:api"] });
 
   const { token: nearToken } = await admin.call("tokens.create", {
@@ -154,7 +161,20 @@ async function fillSamples(
   const receipt = await mufakat(node, "ledger", "submit", JSON.stringify({ name }), "--json");
   writeFileSync(join(path, `${name}-receipt.json`), receipt);
   const ledger = await mufakat(node, "ledger", "export");
-  const samples: Samples = { jobs, sqs, keyPair, nearToken, ledger, push, moves, flows, rateToken };
+  const samples: Samples = {
+    jobs,
+    sqs,
+    keyPair,
+    nearToken,
+    ledger,
+    push,
+    moves,
+    flows,
+    rateToken,
+    bounds,
+    failingPush,
+    order,
+  };
   writeFileSync(join(path, `${name}-samples.json`), JSON.stringify(samples));
 }
 

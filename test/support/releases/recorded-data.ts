@@ -7,9 +7,11 @@ import { NodeClient } from "../cluster/node-client.ts";
 import { cleanEnvironment, type Program } from "../cluster/process-cluster.ts";
 import { projectRoot } from "../source-files.ts";
 import type { KeyPair } from "../sqs/signer.ts";
+import type { SampleBounds } from "./sample-bounds.ts";
 import type { SampleFlows } from "./sample-flows.ts";
 import type { SampleJobs } from "./sample-jobs.ts";
 import type { SampleMoves } from "./sample-moves.ts";
+import type { SampleOrder } from "./sample-order.ts";
 import { PUSH_TO, type SamplePush } from "./sample-push.ts";
 import type { SampleSqs } from "./sample-sqs.ts";
 
@@ -39,6 +41,10 @@ export interface Samples {
   readonly flows: SampleFlows;
   /** A writer's token with the grant `rate-limits:api`. The counts of a rate limit are never stored. */
   readonly rateToken: string;
+  /** Recordings have this field and the following ones from 0.5.0 on. */
+  readonly bounds: SampleBounds;
+  readonly failingPush: SamplePush;
+  readonly order: SampleOrder;
 }
 
 /** Replaces the genesis and the secrets in `keys` with those that `ledger continue` has written to `next`. */

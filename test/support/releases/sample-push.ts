@@ -52,6 +52,7 @@ function optionsFor(url: string) {
 }
 
 const COUNTS = { acked: 1, dead: 1, inFlight: 1 };
+const FAILING = { dead: 3, push: "failing" };
 
 /** Leaves the queue paused, so that a node that opens a recording never dials the endpoint's former port. */
 export async function storePush(client: Cluster, endpoint: Endpoint, name: string): Promise<SamplePush> {
@@ -90,4 +91,29 @@ export async function finishPush(client: Cluster, endpoint: Endpoint, { name }: 
   await queue.resume();
   await eventually(async () => (await queue.stats()).acked === 2, { what: `the last push of ${name}` });
   expect(endpoint.acked.get(name)).toContain("waiting");
+}
+
+/** Leaves a push in the state `failing`. All its messages are dead letters, so no node dials the endpoint again. */
+export async function storeFailingPush(client: Cluster, endpoint: Endpoint, name: string): Promise<SamplePush> {
+  const queue = client.queue(name);
+  await queue.push(optionsFor(endpoint.url));
+  await queue.publishBatch(Array.from({ length: FAILING.dead }, () => ({ data: "dead" })));
+  await eventually(async () => Bun.deepMatch(FAILING, await queue.stats()), { what: `the failures of ${name}` });
+  return { name, url: endpoint.url, seen: (await queue.pushStatus())! };
+}
+
+/** Checks that the push still reads as failing. It changes nothing. */
+export async function expectFailingPush(client: Cluster, { name, seen }: SamplePush): Promise<void> {
+  const queue = client.queue(name);
+  expect(await queue.pushStatus()).toMatchObject(seen);
+  expect(await queue.stats()).toMatchObject(FAILING);
+}
+
+/** Directs the push to `endpoint`, and checks that it works again after a good message. */
+export async function finishFailingPush(client: Cluster, endpoint: Endpoint, { name }: SamplePush): Promise<void> {
+  const queue = client.queue(name);
+  await queue.push(optionsFor(endpoint.url));
+  await queue.publish("good");
+  const works = async () => Bun.deepMatch({ acked: 1, push: "working" }, await queue.stats());
+  await eventually(works, { what: `the recovery of ${name}` });
 }

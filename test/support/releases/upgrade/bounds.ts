@@ -6,7 +6,7 @@ import { retryingCaller } from "./handles.ts";
 const SETTINGS = "/queue/bounded/settings";
 const DEFAULTS = "/queues/defaults";
 
-/** @param node runs this version, in a cluster at the level of an earlier release */
+/** @param node runs this version, in a cluster at the level of a release before 0.5.0 */
 export async function expectBoundsRefused(node: NodeClient): Promise<void> {
   for (const path of [SETTINGS, DEFAULTS]) {
     for (const body of [{ max_messages: 1 }, { max_bytes: 1 }]) {
@@ -16,7 +16,7 @@ export async function expectBoundsRefused(node: NodeClient): Promise<void> {
   }
 }
 
-/** Checks that the refused changes have left nothing, and that a queue's own bound and the default now hold. */
+/** Checks that any refused changes have left nothing, and that a queue's own bound and the default now hold. */
 export async function expectBoundsWork(node: NodeClient): Promise<void> {
   const call = retryingCaller(node);
   const expectFull = async (queue: string) => {

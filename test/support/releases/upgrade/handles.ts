@@ -5,16 +5,26 @@ import { limits } from "../../../../src/core/kernel/limits.ts";
 import { type NodeClient, success } from "../../cluster/node-client.ts";
 import type { ProcessCluster } from "../../cluster/process-cluster.ts";
 import { currentLibrary, type Library, type Sqs } from "../clients.ts";
+import { DEFAULT_BOUNDS, expectBounds, finishBounds, storeBounds } from "../sample-bounds.ts";
 import { expectFlows, finishFlows, storeFlows } from "../sample-flows.ts";
 import { expectJobs, finishJobs, storeJobs } from "../sample-jobs.ts";
 import { expectMoves, finishMoves, storeMoves } from "../sample-moves.ts";
-import { type Endpoint, expectPush, finishPush, storePush } from "../sample-push.ts";
+import { finishOrder, storeOrder } from "../sample-order.ts";
+import {
+  type Endpoint,
+  expectFailingPush,
+  expectPush,
+  finishFailingPush,
+  finishPush,
+  storeFailingPush,
+  storePush,
+} from "../sample-push.ts";
 import { drainSqs, expectSqs, storeSqs } from "../sample-sqs.ts";
 import { DEADLINE_MS } from "./load.ts";
 
 export interface Handles {
   /** Checks that the cluster accepts every handle, without using any of them up. */
-  check(): Promise<void>;
+  check?(): Promise<void>;
   /** Uses the handles up: it releases the locks, acks the messages and resumes the subscriptions. */
   spend(): Promise<void>;
 }
@@ -182,5 +192,38 @@ export async function sqsHandles(sqs: Sqs, name: string): Promise<Handles> {
   return {
     check: () => expectSqs(sqs, sample),
     spend: async () => expect(sample.ids).toMatchObject(await drainSqs(sqs, sample)),
+  };
+}
+
+/** Full queues and the default bounds, which the release's library stores. */
+export async function boundHandles(cluster: ProcessCluster, released: Library, name: string): Promise<Handles> {
+  const bounds = await through(cluster, released, (client) => storeBounds(client, `bounds-${name}`, DEFAULT_BOUNDS));
+  return {
+    check: () => through(cluster, released, (client) => expectBounds(client, bounds)),
+    spend: () => through(cluster, currentLibrary, (client) => finishBounds(client, bounds)),
+  };
+}
+
+/** A push whose messages have all failed. */
+export async function failingPushHandles(cluster: ProcessCluster, endpoint: Endpoint, name: string): Promise<Handles> {
+  const push = await through(cluster, currentLibrary, (client) =>
+    storeFailingPush(client, endpoint, `failing-${name}`),
+  );
+  return {
+    check: () => through(cluster, currentLibrary, (client) => expectFailingPush(client, push)),
+    spend: () => through(cluster, currentLibrary, (client) => finishFailingPush(client, endpoint, push)),
+  };
+}
+
+/** A streak of jobs and released SQS messages. Checking their order uses them up. */
+export async function orderHandles(
+  cluster: ProcessCluster,
+  released: Library,
+  sqs: Sqs,
+  name: string,
+): Promise<Handles> {
+  const order = await through(cluster, released, (client) => storeOrder(released.bullmq(client), sqs, `order-${name}`));
+  return {
+    spend: () => through(cluster, currentLibrary, (client) => finishOrder(currentLibrary.bullmq(client), sqs, order)),
   };
 }

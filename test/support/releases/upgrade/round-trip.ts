@@ -27,11 +27,14 @@ import { Endpoint } from "../sample-push.ts";
 import { expectBoundsRefused, expectBoundsWork } from "./bounds.ts";
 import {
   basicHandles,
+  boundHandles,
+  failingPushHandles,
   flowHandles,
   retryingCaller,
   type Handles,
   jobHandles,
   moveHandles,
+  orderHandles,
   pushHandles,
   sqsHandles,
   tokenHandles,
@@ -44,7 +47,7 @@ import { DEADLINE_MS, jobLoad, type Load, pushLoad, sqsLoad, startLoads } from "
  * Upgrades a cluster of `release` under a held level, rolls it back, and upgrades it for good (rule R7). The nodes restart
  * one at a time, under load, with TLS and tokens if the release has them. From 0.3.0 on, the validators change
  * under both versions; with embedded queues, the cluster also has a continued ledger, jobs and SQS queues. From 0.4.0 on,
- * each version loads and installs the other's snapshots of the jobs.
+ * each version loads and installs the other's snapshots of the jobs. From 0.5.0 on, queues have bounds throughout.
  */
 export async function roundTrip(release: Release, options: Pick<ClusterOptions, "size" | "flags">): Promise<void> {
   const earlier = [executableOf(release)];
@@ -72,7 +75,7 @@ export async function roundTrip(release: Release, options: Pick<ClusterOptions, 
   const hold = { "--hold-level": String(release.level), ...(!secure && { "--tokens": "accept" }) };
   await trip.restartAll(cluster.ids, current, { [holder]: hold });
   await until("the hold is logged", () => cluster.node(holder).output.includes(`is at feature level ${release.level}`));
-  await expectBoundsRefused(cluster.client("node1"));
+  if (!isAtLeast(release, "0.5.0")) await expectBoundsRefused(cluster.client("node1"));
   await trip.rotate("node2", currentCommands);
   await trip.check(currentCommands);
   await cluster.stop(holder);
@@ -176,12 +179,17 @@ class Trip {
     handles.push(await basicHandles(cluster.client("node1"), name));
     if (!isAtLeast(this.release, "0.2.0")) return;
     handles.push(await workerHandles(cluster.client("node1"), name, handles.length), await tokenHandles(cluster, name));
+    if (isAtLeast(this.release, "0.5.0"))
+      handles.push(await boundHandles(cluster, await libraryOf(this.release), name));
     if (this.clients === undefined) return;
     const { library, sqs } = this.clients;
     handles.push(await jobHandles(cluster, library, name), await sqsHandles(sqs, name));
     if (!isAtLeast(this.release, "0.4.0")) return;
     handles.push(await flowHandles(cluster, library, name), await moveHandles(cluster, sqs, name));
     handles.push(await pushHandles(cluster, this.endpoint, name));
+    if (!isAtLeast(this.release, "0.5.0")) return;
+    handles.push(await failingPushHandles(cluster, this.endpoint, name));
+    handles.push(await orderHandles(cluster, library, sqs, name));
   }
 
   /**
@@ -227,7 +235,7 @@ class Trip {
   /** Presents all handles, and verifies the ledger and the audit logs with the commands of the running version. */
   async check(commands: Commands): Promise<void> {
     const { cluster } = this;
-    for (const handles of this.handles) await handles.check();
+    for (const handles of this.handles) await handles.check?.();
     const ledger = join(cluster.directory, "ledger.jsonl");
     const genesis = ["--genesis", cluster.genesis];
     writeFileSync(ledger, await succeed(cluster, commands, "ledger", "export"));

@@ -86,6 +86,7 @@ const shared: Record<string, readonly string[]> = {
   "src/core/raft/group-generation.ts": ["cli"],
   "src/core/wal/backup-error.ts": ["cli"],
   "src/library/limits.ts": ["bullmq", "keyv", "next", "testing"],
+  "src/node/io/job-object.ts": ["cli"],
   "src/node/io/platform.ts": ["cli"],
   "src/node/limits.ts": ["engine", "io", "server", "settings", "routes", "cli", "sim", "testing"],
 };

@@ -8,9 +8,8 @@
  * - A file's mode only reflects its read-only attribute. Access control lists decide who may read it.
  * - A process cannot send a signal. SIGTERM, SIGINT and SIGKILL all terminate the target at once, and SIGHUP and
  *   SIGSTOP throw. A process receives only the events of its console, as do all others on that console.
- * - A negative process id does not name a process group.
+ * - A negative process id does not name a process group. job-object.ts has the replacement.
  */
-import { dlopen, FFIType } from "bun:ffi";
 import { fsync, fsyncSync, statSync } from "node:fs";
 import { errorCode } from "../../core/kernel/thrown.ts";
 
@@ -63,8 +62,8 @@ export function permissionsOf(path: string): number {
 }
 
 /** Starts the graceful shutdown of a child that runs with `--supervised`, and so also stops at the end of its input. */
-export function askToStop(child: Pick<Bun.Subprocess<"pipe">, "kill" | "stdin">): void {
-  if (isWindows) void child.stdin.end();
+export function askToStop(child: { readonly stdin: { end(): unknown }; kill(signal: "SIGTERM"): void }): void {
+  if (isWindows) child.stdin.end();
   else child.kill("SIGTERM");
 }
 
@@ -73,65 +72,11 @@ export function signalGroup(leaderProcessId: number, signal: NodeJS.Signals): vo
   signalIfPossible(isWindows ? leaderProcessId : -leaderProcessId, signal);
 }
 
-function signalIfPossible(target: number, signal: NodeJS.Signals): void {
+export function signalIfPossible(target: number, signal: NodeJS.Signals): void {
   try {
     process.kill(target, signal);
   } catch (error) {
     // macOS and Windows also answer EPERM for a process that is exiting.
     if (!["ESRCH", "EPERM"].includes(errorCode(error) ?? "")) throw error;
   }
-}
-
-export interface Descendants {
-  /** Terminates them all. Resolves with the ids of those that still run after a few seconds. */
-  kill(): Promise<number[]>;
-}
-
-const { i32, i64: handle, ptr, u32 } = FFIType;
-const JOB_FUNCTIONS = {
-  GetCurrentProcess: { args: [], returns: handle },
-  CreateJobObjectW: { args: [ptr, ptr], returns: handle },
-  AssignProcessToJobObject: { args: [handle, handle], returns: i32 },
-  QueryInformationJobObject: { args: [handle, i32, ptr, u32, ptr], returns: i32 },
-} as const;
-const JOB_OBJECT_BASIC_PROCESS_ID_LIST = 3;
-/** Further processes are listed once these have ended. */
-const MAX_LISTED = 16_384;
-const KILL_DEADLINE_MS = 5_000;
-const KILL_POLL_MS = 10;
-
-/**
- * Tracks all processes that descend from this one from now on. Returns undefined where a process group does that.
- *
- * This process joins a Windows job object, which its descendants inherit. Adding only a child would miss what that child
- * has started in the meantime, and `taskkill /T` misses a process whose parent has exited.
- *
- * @throws if Windows refuses the job object
- */
-export function trackDescendants(): Descendants | undefined {
-  if (!isWindows) return undefined;
-  const kernel = dlopen("kernel32.dll", JOB_FUNCTIONS).symbols;
-  const job = kernel.CreateJobObjectW(null, null);
-  if (kernel.AssignProcessToJobObject(job, kernel.GetCurrentProcess()) === 0) {
-    throw new Error("Windows refused the job object that is needed to stop it");
-  }
-  const running = (): number[] => {
-    // Two counts of 32 bits precede the ids.
-    const list = new BigUint64Array(1 + MAX_LISTED);
-    kernel.QueryInformationJobObject(job, JOB_OBJECT_BASIC_PROCESS_ID_LIST, list, list.byteLength, null);
-    const [, listed = 0] = new Uint32Array(list.buffer);
-    if (listed === 0) throw new Error("Windows did not list the processes of the command");
-    return Array.from(list.subarray(1, 1 + listed), Number).filter((id) => id !== process.pid);
-  };
-  return {
-    async kill() {
-      const deadlineMs = performance.now() + KILL_DEADLINE_MS;
-      // A process may start another just before it is terminated.
-      for (let ids = running(); ; ids = running()) {
-        if (ids.length === 0 || performance.now() > deadlineMs) return ids;
-        for (const id of ids) signalIfPossible(id, "SIGKILL");
-        await Bun.sleep(KILL_POLL_MS);
-      }
-    },
-  };
 }

@@ -4,7 +4,8 @@ import { errorCode, messageOf } from "../../../core/kernel/thrown.ts";
 import type { CliContext } from "../../context.ts";
 import { exitCode } from "../../support/exit-code.ts";
 import { pause } from "../../support/pause.ts";
-import { type Descendants, platform, signalGroup, trackDescendants } from "../../../node/io/platform.ts";
+import { platform, signalGroup } from "../../../node/io/platform.ts";
+import { type Descendants, trackDescendants } from "../../../node/io/job-object.ts";
 
 /** The command could not be started. */
 export class NotStarted extends Error {
@@ -35,7 +36,7 @@ export class Child {
     const [program = ""] = command;
     const path = pathOf(program, environment);
     try {
-      this.descendants = trackDescendants();
+      if (!platform.hasSignals) this.descendants = trackDescendants();
       this.running = this.spawn(command, environment);
     } catch (error) {
       if (path === undefined || errorCode(error) !== "ENOEXEC") throw notStarted(program, path, error);

@@ -19,6 +19,7 @@ import { lockDirectory } from "./directory-lock.ts";
 import { UNFINISHED, readFileIfThere, syncDirectory, writeFileDurably } from "./durable-file.ts";
 import { MARK_FILE, SUSPECTS_FILE } from "./apply-journal-file.ts";
 import { PEERS_FILE, PeerIncarnations } from "./peer-incarnations.ts";
+import { platform } from "../platform.ts";
 
 export interface DataDirectoryOptions extends WantedIdentity {
   /** A random integer in 1…2⁵³−1 from a cryptographic source. */
@@ -171,6 +172,7 @@ function openLocked(path: string, options: DataDirectoryOptions): DataDirectory 
         try {
           if (abandonment === undefined || !isUnused(path)) return;
           clearUnused(path, abandonment);
+          if (!platform.canDeleteOpenDatabases) lock.release();
           removeDurably(path, FIRST_FILES);
         } finally {
           lock.release();
@@ -265,8 +267,10 @@ export function inspectDataDirectory(dataDirectory: string, wanted: WantedIdenti
     try {
       statSync(path);
     } catch (error) {
-      if (["ENOENT", "EACCES"].includes(errorCode(error) ?? "")) return undefined;
-      throw error;
+      if (!["ENOENT", "EACCES"].includes(errorCode(error) ?? "")) throw error;
+      if (statSync(nearestExisting(path)).isDirectory()) return undefined;
+      // Windows reports a path below a file as missing.
+      throw notDirectory(path);
     }
     refuseForeign(path);
     const names = readdirSync(path);
@@ -281,13 +285,16 @@ export function inspectDataDirectory(dataDirectory: string, wanted: WantedIdenti
   }
 }
 
+/** Returns the path or its closest ancestor that exists. On Windows even the root may be missing, and is then returned. */
+function nearestExisting(path: string): string {
+  return existsSync(path) || path === dirname(path) ? path : nearestExisting(dirname(path));
+}
+
 /** Says why this user could not create the data directory or write to it, if so. */
 export function unwritableDirectory(dataDirectory: string): string | undefined {
   const path = resolve(dataDirectory);
-  let existing = path;
-  while (!existsSync(existing)) existing = dirname(existing);
   try {
-    accessSync(existing, constants.W_OK | constants.X_OK);
+    accessSync(nearestExisting(path), constants.W_OK | constants.X_OK);
     return undefined;
   } catch (error) {
     const refusal = refuseDirectory(path, error);
@@ -326,6 +333,10 @@ function refuseForeign(path: string): void {
   );
 }
 
+function notDirectory(path: string): StartError {
+  return new StartError(`The data directory ${path} is not a directory: choose another --data.`);
+}
+
 /** These codes mean that the lock file is not an SQLite database. */
 const DAMAGED = /^SQLITE_(NOTADB|CORRUPT|ERROR)/;
 
@@ -340,7 +351,7 @@ export function refuseDirectory(path: string, error: unknown): unknown {
     case "ENOTDIR":
     case "ELOOP":
     case "ENAMETOOLONG":
-      return new StartError(`The data directory ${path} is not a directory: choose another --data.`);
+      return notDirectory(path);
     case "EACCES":
     case "EPERM":
     case "EROFS":

@@ -7,6 +7,7 @@ import { DatabaseDamagedError, isNoRoom } from "../../../core/wal/errors.ts";
 import { diskSpaceOf } from "../disk/disk-space.ts";
 import { syncDirectory } from "../disk/durable-file.ts";
 import { fileSize, openDatabaseFile, openUnchanged, writeError } from "./files.ts";
+import { finishRemovals, isRemoved, removeEvenIfOpen } from "./removals.ts";
 
 /** A large SQLite page size, so that a state page takes few reads. */
 const PAGE_BYTES = 16 * 1024;
@@ -22,8 +23,8 @@ const SHRINK_PAGES = 128;
 /** Ends the name of the empty file that marks a database as suspect. */
 const SUSPECT = ".suspect";
 
-function isCheckpoints(name: string): boolean {
-  return name.endsWith(".checkpoints");
+function checkpointsIn(directory: string): string[] {
+  return readdirSync(directory).filter((name) => name.endsWith(".checkpoints") && !isRemoved(directory, name));
 }
 
 /** {@link CheckpointDatabases} backed by SQLite files in a directory, for use by one thread. */
@@ -39,9 +40,7 @@ export class SqliteCheckpoints implements CheckpointDatabases {
 
   list(): string[] {
     // An empty file has no checkpoint, and could not be opened on a full disk.
-    return readdirSync(this.directory).filter(
-      (name) => isCheckpoints(name) && fileSize(join(this.directory, name)) > 0,
-    );
+    return checkpointsIn(this.directory).filter((name) => fileSize(join(this.directory, name)) > 0);
   }
 
   makeDurable(name: string): void {
@@ -58,6 +57,8 @@ export class SqliteCheckpoints implements CheckpointDatabases {
 
   open(name: string): CheckpointRows {
     const path = join(this.directory, name);
+    finishRemovals(this.directory);
+    if (isRemoved(this.directory, name)) throw new Error(`${path} cannot be replaced while it is open`);
     const isNew = fileSize(path) === 0;
     try {
       return new SqliteRows(this.directory, name, this.mayShrink());
@@ -72,7 +73,8 @@ export class SqliteCheckpoints implements CheckpointDatabases {
 
   remove(name: string): void {
     this.frozen.delete(name);
-    for (const end of ["", "-wal", "-shm", SUSPECT]) rmSync(join(this.directory, name + end), { force: true });
+    removeEvenIfOpen(this.directory, name);
+    rmSync(join(this.directory, name + SUSPECT), { force: true });
   }
 
   setSuspect(name: string, isSuspect: boolean): void {
@@ -118,7 +120,7 @@ export class SqliteCheckpointReads implements CheckpointDatabases {
   constructor(private readonly directory: string) {}
 
   list(): string[] {
-    return existsSync(this.directory) ? readdirSync(this.directory).filter(isCheckpoints) : [];
+    return existsSync(this.directory) ? checkpointsIn(this.directory) : [];
   }
 
   open(name: string): CheckpointRows {

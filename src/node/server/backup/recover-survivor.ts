@@ -182,6 +182,8 @@ async function stage(path: string, survivor: Survivor, progress: Progress): Prom
     if (survivor.ledger !== undefined) copyLedgerFiles(survivor.ledger, directory.path);
     return await foundCluster(directory, inheritedFrom(survivor), progress);
   } catch (error) {
+    // Windows cannot delete the lock file while it is held.
+    directory?.close();
     runAtOnce(settleSwap(path));
     throw error;
   } finally {

@@ -62,7 +62,9 @@ describe.each([
     expect(reader.ids("piece")).toEqual([7]);
     expect(reader.read("piece", 7)).toEqual(filler(5, 3));
     for (const rows of [writer, reader, reader]) rows.close();
-    expect(databases.open(NAME).read("piece", 7)).toEqual(filler(5, 3));
+    const again = databases.open(NAME);
+    expect(again.read("piece", 7)).toEqual(filler(5, 3));
+    again.close();
   });
 
   test("stays readable only to open connections after removal", () => {
@@ -77,6 +79,9 @@ describe.each([
     expect(databases.list()).toEqual([]);
     expect(reader.read("piece", 1)).toEqual(filler(50_000, 1));
     reader.close();
+    const successor = databases.open(NAME);
+    expect([successor.ids("piece"), databases.list()]).toEqual([[], [NAME]]);
+    successor.close();
   });
 });
 
@@ -257,7 +262,7 @@ describe("SqliteCheckpoints", () => {
     });
   });
 
-  test("treat a file size limit as lack of space", async () => {
+  test.if(has("linux"))("treat a file size limit as lack of space", async () => {
     using temporary = temporaryDirectory();
     const script = join(import.meta.dir, "../../../support/programs/step-writer.ts");
     const command = ["sh", "-c", 'ulimit -f 100; exec "$@"', "sh", process.execPath, script, temporary.path, NAME];

@@ -5,7 +5,7 @@ import { npmCommand } from "./npm/tools.ts";
 
 interface Bill {
   readonly metadata: { readonly component: object };
-  readonly components: readonly { readonly "bom-ref": string }[];
+  readonly components: readonly { readonly "bom-ref": string; readonly name: string }[];
   readonly dependencies: readonly { readonly ref: string; readonly dependsOn: readonly string[] }[];
 }
 
@@ -26,10 +26,12 @@ export function billOfMaterials(): string {
   // npm marks development dependencies as optional, although the executable contains them.
   const components = bill.components
     .filter((library) => refs.has(library["bom-ref"]))
+    // npm 10 lists a package again under each of its aliases.
+    .filter((library) => library["bom-ref"].startsWith(`${library.name}@`))
     .map((library) => ({ ...library, scope: "required", properties: [] }));
   const direct = [...refs].filter((ref) => IMPORTED_LIBRARIES.includes(ref.slice(0, ref.lastIndexOf("@"))));
   const own = `${packageJson.name}@${packageJson.version}`;
-  const dependencies = bill.dependencies
+  const dependencies = [...new Map(bill.dependencies.map((entry) => [entry.ref, entry])).values()]
     .filter(({ ref }) => ref === own || refs.has(ref))
     .map(({ ref, dependsOn }) => ({
       ref,

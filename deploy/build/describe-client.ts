@@ -121,7 +121,7 @@ function operationFiles(): Map<string, string> {
     Object.entries(FILES).map(([area, names]) => {
       const path = join(root, "src/library/client/api", `${area}.ts`);
       const own = registry.filter(({ operation }) => names.test(operation.name));
-      const formatter = [join(root, "node_modules/.bin/oxfmt"), "--stdin-filepath", path];
+      const formatter = ["node", join(root, "node_modules/oxfmt/bin/oxfmt"), "--stdin-filepath", path];
       const formatted = Bun.spawnSync(formatter, { stdin: Buffer.from(fileText(area, own)), cwd: root });
       if (!formatted.success) throw new Error(formatted.stderr.toString());
       return [path, formatted.stdout.toString()];

@@ -15,7 +15,7 @@ export async function digestOf(entries: readonly string[], values: object = limi
   const withoutLimits: Bun.BunPlugin = {
     name: "without limits",
     setup: (build) =>
-      void build.onLoad({ filter: /kernel\/limits\.ts$/ }, () => ({ contents: "export const limits = {};" })),
+      void build.onLoad({ filter: /kernel[\\/]limits\.ts$/ }, () => ({ contents: "export const limits = {};" })),
   };
   const { outputs } = await Bun.build({
     entrypoints: [...entries],

@@ -1,6 +1,6 @@
 /** Runs one `bun test` process and collects its result. */
 import { closeSync, existsSync, openSync, readFileSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { join, resolve } from "node:path";
 import { projectRoot } from "../support/source-files.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
 import { readReport, type Report } from "./report.ts";
@@ -46,7 +46,7 @@ export async function runJob({ name, files, flags, deadlineMs, isBackground, env
   if (isBackground && Bun.which("nice") !== null) command.unshift("nice", "-n", BACKGROUND_NICENESS);
   const startMs = performance.now();
   const file = openSync(log, "a");
-  const child = Bun.spawn([...command, ...files.map((path) => `./${path}`), ...flags], {
+  const child = Bun.spawn([...command, ...files.map((path) => resolve(projectRoot, path)), ...flags], {
     cwd: projectRoot,
     env: { ...environment, ...process.env },
     stdio: ["ignore", file, file],

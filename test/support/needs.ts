@@ -21,6 +21,15 @@ function condaProgram(name: string): Check {
   return () => Bun.which(name) === null && `${name} is not on the PATH. Install it, for example from conda-forge.`;
 }
 
+function canListenOn(hostname: string): boolean {
+  try {
+    Bun.listen({ hostname, port: 0, socket: { data() {} } }).stop(true);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
 const redisServer = program("redis-server");
 
 const checks = {
@@ -43,6 +52,9 @@ const checks = {
   helm: condaProgram("helm"),
   history: () => !hasHistory() && "The releases' commits are missing. Use a git clone, and `git fetch --unshallow`.",
   linux: () => process.platform !== "linux" && "This system is not Linux. Run the tests in a Linux container.",
+  "loopback range": () =>
+    !canListenOn("127.0.0.2") &&
+    "127.0.0.2 is not an address of this machine. On macOS, run `sudo ifconfig lo0 alias 127.0.0.2`.",
   "mount namespaces": () => !hasMountNamespaces() && "There are no mount namespaces. Run as root on Linux.",
   namespaces: () => {
     const reason = namespacesMissing();
@@ -50,7 +62,13 @@ const checks = {
   },
   nginx: program("nginx", "nginx-light"),
   "no root": () => process.getuid?.() === 0 && "File permissions do not apply to root. Run as another user.",
-  openssl: program("openssl"),
+  openssl: () =>
+    program("openssl")() ||
+    (Bun.spawnSync(["openssl", "version"]).stdout.includes("LibreSSL") &&
+      "openssl is LibreSSL, as on macOS, which has other flags. Put OpenSSL first on the PATH."),
+  posix: () =>
+    process.platform === "win32" &&
+    "Windows lacks POSIX signals, shells, devices, file modes and unprivileged symbolic links. Run the tests in WSL.",
   postgres: () => !postgresFolder() && "PostgreSQL's initdb is missing. Install it (on Debian: postgresql).",
   prometheus: program("prometheus"),
   promtool: program("promtool", "prometheus"),

@@ -1,6 +1,6 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { projectRoot, type SourceFile } from "./source-files.ts";
+import { projectRoot, type SourceFile, withSlashes } from "./source-files.ts";
 
 const FOLDERS = ["src", "routes", "test", "bench", "deploy", "docs"];
 const TEXT = /(\.(ts|js|lua|md|sh|toml|ya?ml|service)|Dockerfile)$/;
@@ -8,7 +8,9 @@ const TEXT = /(\.(ts|js|lua|md|sh|toml|ya?ml|service)|Dockerfile)$/;
 /** The project's code, documentation and deployment files: all that can refer to a rule or another file. */
 export function textFiles(): SourceFile[] {
   const nested = FOLDERS.flatMap((folder) =>
-    readdirSync(join(projectRoot, folder), { recursive: true, encoding: "utf8" }).map((name) => `${folder}/${name}`),
+    readdirSync(join(projectRoot, folder), { recursive: true, encoding: "utf8" }).map(
+      (name) => `${folder}/${withSlashes(name)}`,
+    ),
   );
   return [...readdirSync(projectRoot), ...nested]
     .filter((path) => TEXT.test(path))

@@ -9,7 +9,7 @@ import {
   truncateSync,
   writeSync,
 } from "node:fs";
-import { basename, join, relative } from "node:path";
+import { basename, join, relative, sep } from "node:path";
 import type { Prng } from "../../src/core/kernel/prng.ts";
 
 /** The folders of a data directory that hold the log and the snapshots. */
@@ -77,7 +77,7 @@ export function loseEverything(directory: string): string {
 }
 
 function within(directory: string, path: string, place: string): boolean {
-  return relative(directory, path).startsWith(`${place}/`);
+  return relative(directory, path).startsWith(place + sep);
 }
 
 function filesIn(directory: string): string[] {

@@ -1,7 +1,6 @@
 import { expect, test } from "bun:test";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { runCommand } from "../support/cli/run-command.ts";
 import { projectRoot } from "../support/source-files.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
 
@@ -19,9 +18,13 @@ async function draw(seed?: string): Promise<{ code: number | null; output: strin
   using folder = temporaryDirectory();
   const file = join(folder.path, "draw.test.ts");
   writeFileSync(file, DRAWING_TEST);
-  const variable = seed === undefined ? ["-u", "MUFAKAT_TEST_SEED"] : [`MUFAKAT_TEST_SEED=${seed}`];
-  const inProject = ["sh", "-c", 'cd "$0" && exec "$@"', projectRoot];
-  const { code, stdout, stderr } = await runCommand(["env", ...variable, ...inProject, process.execPath, "test", file]);
+  const env = { ...process.env, MUFAKAT_TEST_SEED: seed };
+  const child = Bun.spawn([process.execPath, "test", file], { cwd: projectRoot, env, stderr: "pipe" });
+  const [code, stdout, stderr] = await Promise.all([
+    child.exited,
+    new Response(child.stdout).text(),
+    new Response(child.stderr).text(),
+  ]);
   return { code, output: stdout + stderr, sample: /^fast-check .+$/m.exec(stdout)?.[0] };
 }
 

@@ -9,6 +9,7 @@ import { homeRing } from "../../../src/node/engine/cache/cache-host.ts";
 import { eventually } from "../../support/eventually.ts";
 import { slowClock } from "../../support/patience.ts";
 import { ProcessCluster } from "../../support/cluster/process-cluster.ts";
+import { has } from "../../support/needs.ts";
 
 let nodes: ProcessCluster;
 beforeAll(async () => {
@@ -103,22 +104,27 @@ test("a new client writes each value at its home, so that a crash loses only tha
   await eventually(() => hasLease("node1").catch(() => false), { what: "node1 to return" });
 }, 120_000);
 
-test("reads leave a paused home as soon as the other nodes have excluded it", async () => {
-  // With these timers, the client never finds a node silent by itself.
-  const clock: Clock = { ...systemClock, after: (ms, run) => systemClock.after(ms < 1_000 ? ms : 600_000, run) };
-  await using cluster = connect(nodes.url("node1"), { clock, timeoutMs: 60_000 });
-  const keys = Array.from({ length: 30 }, (_, at) => `paused:${at}`);
-  const readAll = () => Promise.all(keys.map((key) => cluster.cache(key).get({ signal: AbortSignal.timeout(20_000) })));
-  await readAll();
-  nodes.signal("node2", "SIGSTOP");
-  try {
-    expect(await readAll()).toEqual(keys.map(() => undefined));
-    await Promise.all(keys.map((key) => cluster.cache(key).set(key)));
-  } finally {
-    nodes.signal("node2", "SIGCONT");
-  }
-  await eventually(() => hasLease("node2"), { what: "node2 to return" });
-}, 120_000);
+test.if(has("posix"))(
+  "reads leave a paused home as soon as the other nodes have excluded it",
+  async () => {
+    // With these timers, the client never finds a node silent by itself.
+    const clock: Clock = { ...systemClock, after: (ms, run) => systemClock.after(ms < 1_000 ? ms : 600_000, run) };
+    await using cluster = connect(nodes.url("node1"), { clock, timeoutMs: 60_000 });
+    const keys = Array.from({ length: 30 }, (_, at) => `paused:${at}`);
+    const readAll = () =>
+      Promise.all(keys.map((key) => cluster.cache(key).get({ signal: AbortSignal.timeout(20_000) })));
+    await readAll();
+    nodes.signal("node2", "SIGSTOP");
+    try {
+      expect(await readAll()).toEqual(keys.map(() => undefined));
+      await Promise.all(keys.map((key) => cluster.cache(key).set(key)));
+    } finally {
+      nodes.signal("node2", "SIGCONT");
+    }
+    await eventually(() => hasLease("node2"), { what: "node2 to return" });
+  },
+  120_000,
+);
 
 test("loads survive the death of their node, and never overwrite a later write", async () => {
   await using loading = connect(nodes.url("node1"), { followLeaders: false });
@@ -145,20 +151,24 @@ test("loads survive the death of their node, and never overwrite a later write",
   for (const key of [...written, ...alone]) expect(await second.cache(key).get()).toBe("new");
 }, 120_000);
 
-test("without a quorum, failOpen loads and stores nothing, and a repeatable delete outlasts the outage", async () => {
-  await using cluster = connect(nodes.url("node3"));
-  const key = cluster.cache("outage");
-  let outages = 0;
-  const load = (value: string) => key.getOrLoad(() => value, { failOpen: true, onFailOpen: () => outages++ });
-  await key.set("old");
-  nodes.signal("node2", "SIGSTOP");
-  await eventually(async () => (await load("unstored")) === "unstored", { what: "the cache to fail open" });
-  const before = outages;
-  void load("unstored");
-  expect(outages).toBe(before + 1);
-  const deleting = key.delete({ repeatable: true, timeoutMs: 60_000 });
-  nodes.signal("node2", "SIGCONT");
-  await deleting;
-  await eventually(async () => (await load("new")) === (await key.get()), { what: "the cache to store again" });
-  expect(await key.get()).toBe("new");
-}, 120_000);
+test.if(has("posix"))(
+  "without a quorum, failOpen loads and stores nothing, and a repeatable delete outlasts the outage",
+  async () => {
+    await using cluster = connect(nodes.url("node3"));
+    const key = cluster.cache("outage");
+    let outages = 0;
+    const load = (value: string) => key.getOrLoad(() => value, { failOpen: true, onFailOpen: () => outages++ });
+    await key.set("old");
+    nodes.signal("node2", "SIGSTOP");
+    await eventually(async () => (await load("unstored")) === "unstored", { what: "the cache to fail open" });
+    const before = outages;
+    void load("unstored");
+    expect(outages).toBe(before + 1);
+    const deleting = key.delete({ repeatable: true, timeoutMs: 60_000 });
+    nodes.signal("node2", "SIGCONT");
+    await deleting;
+    await eventually(async () => (await load("new")) === (await key.get()), { what: "the cache to store again" });
+    expect(await key.get()).toBe("new");
+  },
+  120_000,
+);

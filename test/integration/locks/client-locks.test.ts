@@ -2,8 +2,10 @@ import { afterAll, beforeAll, expect, test } from "bun:test";
 import { connect, MufakatError } from "../../../src/library/client/index.ts";
 import { eventually } from "../../support/eventually.ts";
 import { ProcessCluster } from "../../support/cluster/process-cluster.ts";
+import { has } from "../../support/needs.ts";
 
 const TRANSPORTS = ["http", "connection"] as const;
+const FAULTS: NodeJS.Signals[] = has("posix") ? ["SIGSTOP", "SIGKILL"] : ["SIGKILL"];
 const TTL_MS = 8_000;
 
 let nodes: ProcessCluster;
@@ -13,7 +15,7 @@ beforeAll(async () => {
 });
 afterAll(() => nodes[Symbol.asyncDispose]());
 
-test("a lease that cannot be renewed ends with lock_lost", async () => {
+test.if(has("posix"))("a lease that cannot be renewed ends with lock_lost", async () => {
   for (const transport of TRANSPORTS) {
     await using cluster = connect(nodes.url(await nodes.leader()), { transport });
     const run = cluster.withLock(
@@ -31,7 +33,7 @@ test("a lease that cannot be renewed ends with lock_lost", async () => {
   }
 });
 
-test.each(["SIGSTOP", "SIGKILL"] as const)("a holder keeps its lock and token after %s of its node", async (fault) => {
+test.each(FAULTS)("a holder keeps its lock and token after %s of its node", async (fault) => {
   const leader = await nodes.leader();
   await using stack = new AsyncDisposableStack();
   const observer = stack.use(

@@ -1,6 +1,7 @@
 import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { projectRoot } from "../source-files.ts";
+import { TSC } from "../../../deploy/build/npm/tools.ts";
 
 export interface Manifest {
   readonly apiVersion: string;
@@ -23,7 +24,7 @@ export function faultsOf(manifests: readonly Manifest[]): string {
   writeFileSync(file, `${checks.map((check, index) => `export const m${index} = ${check}`).join("\n")}\n`);
   try {
     const flags = ["--noEmit", "--strict", "--skipLibCheck", "--module", "preserve", "--ignoreConfig", "--types", ""];
-    const { stdout } = Bun.spawnSync([join(projectRoot, "node_modules/.bin/tsc"), ...flags, file], { cwd: folder });
+    const { stdout } = Bun.spawnSync([...TSC, ...flags, file], { cwd: folder });
     return stdout.toString();
   } finally {
     rmSync(file);

@@ -5,6 +5,7 @@ import { takeTurns } from "../../../bench/load/rounds/rounds.ts";
 import { endOnPurpose, Stage } from "../../../bench/load/rounds/stage.ts";
 import { ours, type Workload } from "../../../bench/load/rounds/workload.ts";
 import { Cluster } from "../../../bench/load/servers/cluster.ts";
+import { has } from "../../support/needs.ts";
 
 const machine = { processors: 2, model: "a model", memory_gib: 24, kernel: "6.1" };
 const circumstances = { at: "", loadBefore: 0.5, diskMs: 0, versions: {}, machine };
@@ -64,7 +65,7 @@ test("the text names what has risen, and is no all-clear for an empty or a distu
   expect(text([])).toEndWith("No workload was measured.");
 });
 
-test("a node that ends by itself fails the turn, with its last words", async () => {
+test.if(has("linux"))("a node that ends by itself fails the turn, with its last words", async () => {
   const turnOf = async (script: string, act: (node: Bun.Subprocess) => void) => {
     await using stage = new Stage(["sh", "-c", script], [], true);
     const contender = ours("", async () => {
@@ -78,7 +79,7 @@ test("a node that ends by itself fails the turn, with its last words", async () 
   expect(await turnOf("exec sleep 60", (node) => endOnPurpose(node, "SIGKILL"))).toHaveLength(1);
 });
 
-test("a node that ends after its load, but before its time is read, fails the turn", async () => {
+test.if(has("linux"))("a node that ends after its load, but before its time is read, fails the turn", async () => {
   await using stage = new Stage(["sh", "-c", "exec sleep 60"], [], true);
   const node = stage.serve([]);
   const contender = ours("", async () => ({ value: 1 }));
@@ -91,7 +92,7 @@ test("a node that ends after its load, but before its time is read, fails the tu
   await expect(turns).rejects.toThrow("has ended with SIGKILL");
 });
 
-test("a workload may kill a node with a signal", async () => {
+test.if(has("linux"))("a workload may kill a node with a signal", async () => {
   await using stage = new Stage(["sh", "-c", "exec sleep 60"], [], true);
   const node = stage.serve([]);
   const cluster = await Cluster.start(stage, { start: () => node, view: async () => ({ id: "a", leader: "a" }) }, 1);

@@ -3,6 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, expect, test } from "bun:test";
 import { WriteOrder } from "../../../bench/load/workloads/cache/write-order.ts";
+import { has } from "../../support/needs.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "mufakat-write-order-"));
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
@@ -13,7 +14,7 @@ function twoMappings(name: string): [WriteOrder, WriteOrder] {
   return [new WriteOrder(path), new WriteOrder(path)];
 }
 
-test("a read is stale only if it began after a newer write of its key had returned", () => {
+test.if(has("posix"))("a read is stale only if it began after a newer write of its key had returned", () => {
   const [writer, reader] = twoMappings("in-turn");
   const older = reader.beginWrite();
   reader.endWrite(1, older);
@@ -26,7 +27,7 @@ test("a read is stale only if it began after a newer write of its key had return
   expect(reader.isStale(older, reader.newestOf(0))).toBe(false);
 });
 
-test("either of two overlapping writes may win", () => {
+test.if(has("posix"))("either of two overlapping writes may win", () => {
   const [one, other] = twoMappings("overlapping");
   const first = one.beginWrite();
   const second = other.beginWrite();

@@ -4,6 +4,7 @@ import { version } from "../../../src/node/server/version.ts";
 import { cli, FakeNode, TestSignals } from "../../support/cli/cli-context.ts";
 import { eventually } from "../../support/eventually.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
+import { platform } from "../../../src/node/io/platform.ts";
 
 describe("the command line", () => {
   test("lists the commands when run without arguments", async () => {
@@ -111,7 +112,7 @@ describe("serve", () => {
         .split("\n")
         .filter(Boolean)
         .map((line) => (JSON.parse(line) as { msg: string }).msg),
-    ).toEqual(["listening", "stopping", "stopped"]);
+    ).toEqual([...(process.platform === "linux" ? [] : [platform.caveat!]), "listening", "stopping", "stopped"]);
   });
 
   test("stops at the end of standard input only when supervised", async () => {

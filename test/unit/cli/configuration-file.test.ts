@@ -11,6 +11,7 @@ import { DEFAULT_CACHE } from "../../../src/node/server/configuration.ts";
 import { cli } from "../../support/cli/cli-context.ts";
 import { projectRoot } from "../../support/source-files.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
+import { has } from "../../support/needs.ts";
 
 const directory = temporaryDirectory();
 let files = 0;
@@ -265,7 +266,7 @@ describe("a configuration file is refused for", () => {
     );
     expect(refusal("#".repeat(65_536))).toBe("(not refused)");
     expect(refusal("#".repeat(65_537))).toBe("--config names FILE, which has more than 65536 bytes.");
-    expect(refusal("", "/dev/zero")).toBe("--config names FILE, which has more than 65536 bytes.");
+    if (has("posix")) expect(refusal("", "/dev/zero")).toBe("--config names FILE, which has more than 65536 bytes.");
     expect(refusal(Buffer.from('\ufeffid = "a"', "utf16le"))).toBe(
       "--config names FILE, which is encoded in UTF-16: save or send it as UTF-8.",
     );

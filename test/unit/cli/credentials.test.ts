@@ -7,6 +7,7 @@ import { connect } from "../../../src/library/client/index.ts";
 import { readOutsideCertificate } from "../../../src/node/server/tls/outside-certificate.ts";
 import { cli } from "../../support/cli/cli-context.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
+import { has } from "../../support/needs.ts";
 
 const directory = temporaryDirectory();
 const at = (name: string) => join(directory.path, name);
@@ -29,7 +30,7 @@ describe("a command", () => {
   test.each([
     ["must hold one token", fileOf("")],
     ["must hold one token", fileOf("hidden\nhidden")],
-    ["chmod 600", fileOf("hidden", 0o644)],
+    ...(has("posix") ? [["chmod 600", fileOf("hidden", 0o644)] as const] : []),
     ["no such file", at("none")],
     ["not a token", "mfk_0123456789ab_hidden"],
   ])("refuses a token file without quoting it: %s", (message, tokenFile) => {
@@ -65,7 +66,7 @@ describe("mufakat serve --check", () => {
     ["does not match", () => outside(one, two)],
     ["has no private key", () => outside(one, at("ca.pem"))],
     ["has no certificate", () => outside(at("ca.key"), one)],
-    ["chmod 600", () => outside(one, fileOf(readFileSync(one), 0o644))],
+    ...(has("posix") ? [["chmod 600", () => outside(one, fileOf(readFileSync(one), 0o644))] as const] : []),
     ["give both", () => ["--client-cert", one]],
     ["TLS for clients is off", () => outside(one, one).slice(2)],
     ["needs a certificate", () => ["--client-tls", "require"]],

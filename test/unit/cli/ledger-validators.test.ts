@@ -12,6 +12,7 @@ import { ScriptedControlGroup } from "../../support/engine/scripted-control-grou
 import { appOver } from "../../support/http/app.ts";
 import { WrittenLedger } from "../../support/ledger/written-ledger.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
+import { PRIVATE_MODE } from "../../support/storage/file-modes.ts";
 
 const folder = temporaryDirectory();
 afterAll(() => folder[Symbol.dispose]());
@@ -112,7 +113,7 @@ test("rotate replaces the key file, sets the old key aside, and says what to do 
   const { code, stdout, stderr } = await node.run("rotate", "node3");
   expect([code, node.keysOf("node3")]).toEqual([0, { present: node.keyOf("node3"), retired: old }]);
   expect(node.keyOf("node3")).not.toBe(old);
-  expect(statSync(node.path("node3.secrets.json")).mode & 0o777).toBe(0o600);
+  expect(statSync(node.path("node3.secrets.json")).mode & 0o777).toBe(PRIVATE_MODE);
   expect(stdout).toMatch(
     /^validator set 2 since entry 1: node1, node2, node3, node4 .*\n.*node3.secrets.json. Copy it/,
   );

@@ -1,5 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { rmSync } from "node:fs";
+import { join } from "node:path";
 import { nodeConfiguration, type NodeFlags, quorum } from "../../../src/node/settings/node-configuration.ts";
 import { nodeUrls } from "../../../src/cli/support/cluster/node-url.ts";
 import { StartError } from "../../../src/core/kernel/start-error.ts";
@@ -60,10 +61,10 @@ describe("a node's configuration", () => {
     using keys = temporaryDirectory();
     writeGenesis(keys.path, "test", parsePeers({ text: three, source: "--peers" }));
     const flags = { genesis: `${keys.path}/genesis.json`, secrets: keys.path };
-    const secretsPath = `${keys.path}/node1.secrets.json`;
+    const secretsPath = join(keys.path, "node1.secrets.json");
     expect(configure(flags)).toMatchObject({
       ledger: { secretsPath },
-      security: { tlsFile: `${keys.path}/node1.tls.pem` },
+      security: { tlsFile: join(keys.path, "node1.tls.pem") },
     });
     rmSync(secretsPath);
     const { configuration, notices } = nodeConfiguration(flags, {});

@@ -106,7 +106,17 @@ test("a command warns of an unused CA, a dropped path and an address of another 
 test("lock run warns of a failed release, and keeps the command's exit code", async () => {
   const granted = { session: "secret", status: "acquired", fencing_token: 1 };
   await using node = soleNode(({ method }) => (method === "DELETE" ? refusal() : Response.json(granted)));
-  const run = await cli(["lock", "run", "x", "--url", node.url.origin, "--", "/bin/sh", "-c", "exit 3"]);
+  const run = await cli([
+    "lock",
+    "run",
+    "x",
+    "--url",
+    node.url.origin,
+    "--",
+    process.execPath,
+    "-e",
+    "process.exit(3)",
+  ]);
   expect(run.stderr).not.toContain("secret");
   expect(run).toMatchObject({ code: 3, stderr: expect.stringMatching(/^warning: x may stay locked for up to 30/) });
 });

@@ -106,7 +106,7 @@ test("packages name their repository only when a workflow builds them", () => {
   });
 });
 
-test("`npm pack` before `npm ci` names the remedy, without a stack trace", async () => {
+test.if(has("posix"))("`npm pack` before `npm ci` names the remedy, without a stack trace", async () => {
   using checkout = temporaryDirectory();
   for (const path of ["package.json", "deploy/build/npm/prepare.mjs"])
     cpSync(join(projectRoot, path), join(checkout.path, path));

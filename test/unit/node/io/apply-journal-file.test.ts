@@ -47,7 +47,7 @@ describe("the apply journal", () => {
     `;
     const child = Bun.spawn([process.execPath, "-e", script], { stdio: ["ignore", "inherit", "inherit"] });
     await child.exited;
-    expect(child.signalCode).toBe("SIGKILL");
+    if (has("posix")) expect(child.signalCode).toBe("SIGKILL");
     expect(open(temporary.path).suspect(0)).toEqual({ from: 6, to: 9, deaths: 1, error: undefined });
   });
 

@@ -358,7 +358,7 @@ describe("openDataDirectory refuses in one sentence", () => {
   });
 
   // Root may write anywhere.
-  test.if(has("no root"))("a directory without permission", () => {
+  test.if(has("posix", "no root"))("a directory without permission", () => {
     using temporary = temporaryDirectory();
     chmodSync(temporary.path, 0o500);
     expect(refusal(join(temporary.path, "data"))).toContain("is not writable by this user");

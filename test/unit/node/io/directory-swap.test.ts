@@ -85,7 +85,7 @@ describe("swapping the files of a data directory", () => {
     expect(readdirSync(root.path)).toEqual(["data"]);
   });
 
-  test("leaves a link to the directory a link", () => {
+  test.if(has("posix"))("leaves a link to the directory a link", () => {
     using root = temporaryDirectory();
     const path = join(root.path, "data");
     prepare(path);

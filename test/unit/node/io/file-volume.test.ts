@@ -72,7 +72,7 @@ describe("the log's fdatasync", () => {
     expect(results).toStrictEqual([undefined]);
   });
 
-  test("blocks the loop once it hangs, and keeps an error that only the loop sees", async () => {
+  test.if(has("linux"))("blocks the loop once it hangs, and keeps an error that only the loop sees", async () => {
     using temporary = temporaryDirectory();
     symlinkSync("/dev/null", join(temporary.path, "bad"));
     const volume = new FileVolume(temporary.path, { placement: slowPlacement() });
@@ -87,7 +87,7 @@ describe("the log's fdatasync", () => {
     await volume.close();
   });
 
-  test("fails for good after a failure off the loop (rule D9)", async () => {
+  test.if(has("linux"))("fails for good after a failure off the loop (rule D9)", async () => {
     using temporary = temporaryDirectory();
     // A device cannot be synced.
     symlinkSync("/dev/null", join(temporary.path, "bad"));
@@ -241,7 +241,7 @@ describe("FileVolume", () => {
     await volume.close();
   });
 
-  test("creates and reads files when the process is out of descriptors", async () => {
+  test.if(has("linux"))("creates and reads files when the process is out of descriptors", async () => {
     using temporary = temporaryDirectory();
     const script = join(import.meta.dir, "../../../support/programs/exhaust-descriptors.ts");
     const child = Bun.spawn(

@@ -13,6 +13,7 @@ import {
   TestNode,
   type TestNodeOptions,
 } from "../../../support/peers/peer-nodes.ts";
+import { has } from "../../../support/needs.ts";
 
 const { stops, stopLater } = nodesOfThisFile();
 
@@ -63,7 +64,7 @@ describe("a peer with a new IP address", () => {
     expect(a.network.linkedIp("node2.test")).toBe("127.0.0.1");
   });
 
-  test("replaces the link to its previous run, which never closed", async () => {
+  test.if(has("loopback range"))("replaces the link to its previous run, which never closed", async () => {
     const old = named({ host: ELSEWHERE }).start();
     let answer = ELSEWHERE;
     const a = seeking(old, async () => [answer]);
@@ -90,7 +91,7 @@ describe("a peer with a new IP address", () => {
   });
 });
 
-describe("the gateway that a peer connects through", () => {
+describe.if(has("loopback range"))("the gateway that a peer connects through", () => {
   test("is not dialed while the name works", async () => {
     const b = named({ host: ELSEWHERE });
     const a = seeking(b, async () => [ELSEWHERE], { timings: { doubtedDialTimeoutMs: 60_000 } });

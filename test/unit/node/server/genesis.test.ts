@@ -5,6 +5,8 @@ import { readGenesis, readLedgerIdentity, writeGenesis } from "../../../../src/n
 import { cli } from "../../../support/cli/cli-context.ts";
 import { projectRoot } from "../../../support/source-files.ts";
 import { temporaryDirectory } from "../../../support/temporary-directory.ts";
+import { has } from "../../../support/needs.ts";
+import { PRIVATE_MODE } from "../../../support/storage/file-modes.ts";
 
 const nodes = "node1=127.0.0.1:9001,node2=127.0.0.1:9002,node3=127.0.0.1:9003,node4=127.0.0.1:9004";
 
@@ -18,7 +20,7 @@ describe("mufakat init", () => {
     expect(genesis.nodes).toEqual(["node1", "node2", "node3", "node4"]);
     for (const node of [...genesis.nodes, "operator"]) {
       const path = join(keys, `${node}.secrets.json`);
-      expect(statSync(path).mode & 0o777).toBe(0o600);
+      expect(statSync(path).mode & 0o777).toBe(PRIVATE_MODE);
       expect(readFileSync(join(keys, "genesis.json"), "utf8")).not.toContain(
         JSON.parse(readFileSync(path, "utf8")).secret_key,
       );
@@ -40,7 +42,7 @@ describe("mufakat init", () => {
     expect(others).toMatchObject({ code: 78, stderr: expect.stringContaining("belong to node1, node2, ") });
   });
 
-  test("can be rerun after the disk took only a part of the genesis file", async () => {
+  test.if(has("linux"))("can be rerun after the disk took only a part of the genesis file", async () => {
     using directory = temporaryDirectory();
     const seven = [1, 2, 3, 4, 5, 6, 7].map((number) => `node${number}=127.0.0.1:900${number}`).join();
     const init = ["init", "--nodes", seven, directory.path];
@@ -93,10 +95,10 @@ describe("a node's ledger identity", () => {
     expect(() => readGenesis(genesis)).toThrow(
       `The genesis file ${genesis} is encoded in UTF-16: save or send it as UTF-8. Use the file that "mufakat init" wrote.`,
     );
-    expect(() => readGenesis("/dev/zero")).toThrow("has more than 65536 bytes");
+    if (has("posix")) expect(() => readGenesis("/dev/zero")).toThrow("has more than 65536 bytes");
   });
 
-  test("is accepted with a warning if the key is world-readable", async () => {
+  test.if(has("posix"))("is accepted with a warning if the key is world-readable", async () => {
     const { directory, genesis, secrets } = prepared();
     using _ = directory;
     const part = ["--genesis", genesis, "--secrets", secrets, "--peer-listen", "127.0.0.1:1"];

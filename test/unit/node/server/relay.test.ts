@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
 import { withRelay } from "../../../../src/node/server/cluster/relay.ts";
 import { dialPlainly, RELAY_HEADER } from "../../../../src/node/server/outgoing/http-request.ts";
+import { has } from "../../../support/needs.ts";
 
 /** Relays a request that arrived with `scheme` to a member that advertises `localhost` and has no TLS. */
 async function relayToPlainMember(scheme: string, linkedIp?: string) {
@@ -31,8 +32,7 @@ test("a token that arrived over TLS is not passed on in clear text", async () =>
   expect(reply).toMatchObject({ code: "not_ready", message: expect.stringContaining("node2 has no TLS") });
 });
 
-// Only Linux has loopback addresses besides 127.0.0.1 by default.
-test.if(process.platform === "linux")(
+test.if(has("loopback range"))(
   "a member is reached where its peer link is, although its name leads elsewhere",
   async () => {
     expect((await relayToPlainMember("http", "127.0.0.2")).reply).toEqual({ requests: 1 });

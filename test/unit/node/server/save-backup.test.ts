@@ -7,6 +7,7 @@ import { PartialFile } from "../../../../src/node/server/backup/partial-file.ts"
 import { saveBackup } from "../../../../src/node/server/backup/save-backup.ts";
 import { backupFile } from "../../../support/cluster/backup-file.ts";
 import { freePorts } from "../../../support/free-ports.ts";
+import { PRIVATE_MODE } from "../../../support/storage/file-modes.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "mufakat-save-"));
 const file = join(folder, "backup");
@@ -55,7 +56,7 @@ describe("saving a backup", () => {
     expect(saved).toMatchObject({ bytes: whole.length, head: { clusterName: "orders" }, snapshot: { index: 1_000 } });
     expect(readdirSync(folder)).toEqual(["backup"]);
     expect(readFileSync(file).equals(whole)).toBe(true);
-    expect(statSync(file).mode & 0o777).toBe(0o600);
+    expect(statSync(file).mode & 0o777).toBe(PRIVATE_MODE);
   });
 
   test("leaves no file after a damaged, truncated or invalid download", async () => {

@@ -18,6 +18,7 @@ import {
 } from "../../../../src/node/server/ledger/genesis.ts";
 import { markUsed } from "../../../../src/node/server/ledger/key-use.ts";
 import { CLOSED, SigningPolicy } from "../../../../src/node/server/ledger/silence.ts";
+import { PRIVATE_MODE } from "../../../support/storage/file-modes.ts";
 
 const root = mkdtempSync(join(tmpdir(), "mufakat-successor-"));
 afterAll(() => rmSync(root, { recursive: true }));
@@ -140,7 +141,7 @@ test("ledger continue copies the files that a node needs with their modes, and r
   mkdirSync(join(from, "access.json"));
   expect(carryFiles(from, to)).toEqual({ copied: ["a.tls.pem"], failed: ["access.json (EISDIR)"] });
   expect([statSync(join(to, "a.tls.pem")).mode & 0o777, readFileSync(join(to, "sqs.key"), "utf8")]).toEqual([
-    0o600,
+    PRIVATE_MODE,
     "own",
   ]);
 });

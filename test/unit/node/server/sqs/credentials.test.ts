@@ -11,6 +11,7 @@ import { GuardedApp } from "../../../../support/http/guarded-app.ts";
 import { type KeyPair, signed, sqsHeaders } from "../../../../support/sqs/signer.ts";
 import { postSqs, type SqsReply } from "../../../../support/sqs/sqs-requests.ts";
 import { temporaryDirectory } from "../../../../support/temporary-directory.ts";
+import { has } from "../../../../support/needs.ts";
 
 const FOREIGN: KeyPair = { accessKeyId: "AKIAEXAMPLE", secretAccessKey: "secret" };
 const ARN = "arn:aws:sqs:eu-west-1:000000000000:";
@@ -186,22 +187,25 @@ test("a node that only accepts tokens takes foreign credentials as none, but sti
   expect((await sqs(admin, "ListQueues")).error).toBe("InvalidClientTokenId");
 });
 
-test("a node does without a key file that is missing, empty, damaged or open to all, and never logs it", () => {
-  using folder = temporaryDirectory();
-  const sqsKeyFile = join(folder.path, "sqs.key");
-  const warnings: string[] = [];
-  const log = { warn: (_: object, message: string) => void warnings.push(message) };
-  const read = (path = sqsKeyFile) => sqsKeyOf({ ...NO_SECURITY, tokens: "require", sqsKeyFile: path }, log);
-  expect(read()).toBeUndefined();
-  writeSqsKey(sqsKeyFile);
-  expect(read(join(sqsKeyFile, "below"))).toBeUndefined();
-  const key = readFileSync(sqsKeyFile, "utf8").trim();
-  expect(read()?.fingerprint).toHaveLength(16);
-  chmodSync(sqsKeyFile, 0o644);
-  for (const content of [key, `${key}0`, ""]) {
-    writeFileSync(sqsKeyFile, content);
+test.if(has("posix"))(
+  "a node does without a key file that is missing, empty, damaged or open to all, and never logs it",
+  () => {
+    using folder = temporaryDirectory();
+    const sqsKeyFile = join(folder.path, "sqs.key");
+    const warnings: string[] = [];
+    const log = { warn: (_: object, message: string) => void warnings.push(message) };
+    const read = (path = sqsKeyFile) => sqsKeyOf({ ...NO_SECURITY, tokens: "require", sqsKeyFile: path }, log);
     expect(read()).toBeUndefined();
-  }
-  expect(warnings).toEqual([expect.stringContaining("chmod 600"), expect.stringContaining("is not the sqs.key")]);
-  expect(warnings.join()).not.toContain(key);
-});
+    writeSqsKey(sqsKeyFile);
+    expect(read(join(sqsKeyFile, "below"))).toBeUndefined();
+    const key = readFileSync(sqsKeyFile, "utf8").trim();
+    expect(read()?.fingerprint).toHaveLength(16);
+    chmodSync(sqsKeyFile, 0o644);
+    for (const content of [key, `${key}0`, ""]) {
+      writeFileSync(sqsKeyFile, content);
+      expect(read()).toBeUndefined();
+    }
+    expect(warnings).toEqual([expect.stringContaining("chmod 600"), expect.stringContaining("is not the sqs.key")]);
+    expect(warnings.join()).not.toContain(key);
+  },
+);

@@ -7,6 +7,7 @@ import { systemClock } from "../io/clocks.ts";
 import { SUSPECTS_FILE } from "../io/disk/apply-journal-file.ts";
 import { type DataDirectory, explainFailure } from "../io/disk/data-directory.ts";
 import type { HostPort } from "../../api/text/addresses.ts";
+import { withPublishedPorts } from "./cluster/published-ports.ts";
 import type { CreateApplication } from "./application.ts";
 import type { NodeCore, NodeReport } from "./assembly/assemble-node.ts";
 import { loanMarkIn } from "./cache/loan-mark.ts";
@@ -169,7 +170,7 @@ class Node implements RunningNode {
       queueConflict: () => peers.stores.conflict(),
       gate: openGate(opened, group, files),
       push: { endpoints: openEndpoints(configuration, groups, [http.address, peers.address]), clock: timers, tracer },
-      dial: files.clientPort.dial,
+      dial: withPublishedPorts(files.clientPort.dial, configuration, () => group.status().members),
     };
   }
 

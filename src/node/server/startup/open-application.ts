@@ -7,6 +7,7 @@ import { openAudit } from "../audit/open.ts";
 import { Backups } from "../backup/backups.ts";
 import { openPartSources } from "../backup/part-sources.ts";
 import type { EngineControlGroup } from "../cluster/engine-control-group.ts";
+import { withPublishedPorts } from "../cluster/published-ports.ts";
 import { withRelay } from "../cluster/relay.ts";
 import type { NodeConfiguration } from "../configuration.ts";
 import { openDiskReserve } from "../disk/open.ts";
@@ -42,7 +43,7 @@ export function openApplication(
   const { cache, ledger, dashboard } = opened;
   const { engine, group, groups, gate, log } = context;
   const { advertise, listen, hostNames = [] } = configuration;
-  const { dial } = files.clientPort;
+  const dial = withPublishedPorts(files.clientPort.dial, configuration, () => group.status().members);
   const { intake } = subsystems.add(openMemory(context, configuration, cache.host));
   if (context.directory !== undefined) subsystems.add(openDiskReserve(context, context.directory));
   if (gate !== undefined) subsystems.add(openAudit(configuration, gate, ledger.service, log));

@@ -2,8 +2,10 @@
 #
 #   npm ci && npm run image        builds the executable, then this image, as mufakat:latest
 #
+# A plain `docker build` copies dist/mufakat as it is, so that must be a Linux executable of the image's architecture.
+#
 # BASE is any Debian image with glibc. It supplies the C library, the resolver settings and an empty home directory.
-ARG BASE=gcr.io/distroless/base-nossl-debian12
+ARG BASE=gcr.io/distroless/base-nossl-debian13
 
 FROM ${BASE} AS base
 
@@ -17,9 +19,15 @@ LABEL org.opencontainers.image.title="mufakat" \
   org.opencontainers.image.revision="${COMMIT}"
 
 # The loader's path depends on the architecture. Libraries are always found in /lib.
-COPY --from=base /lib*/ld-linux-*.so.* /lib64/
-COPY --from=base /lib*/ld-linux-*.so.* /lib/*-linux-gnu/libc.so.6 /lib/*-linux-gnu/libm.so.6 \
-  /lib/*-linux-gnu/libdl.so.2 /lib/*-linux-gnu/libpthread.so.0 /lib/*-linux-gnu/libresolv.so.2 /lib/
+# Debian 13 has these files in /usr/lib, and older bases in /lib. Not every builder's wildcards follow the link between them.
+COPY --from=base /usr/lib/*-linux-gnu/ld-linux-*.so.* /lib/*-linux-gnu/ld-linux-*.so.* /lib64/
+COPY --from=base /usr/lib/*-linux-gnu/ld-linux-*.so.* /lib/*-linux-gnu/ld-linux-*.so.* \
+  /usr/lib/*-linux-gnu/libc.so.6 /lib/*-linux-gnu/libc.so.6 \
+  /usr/lib/*-linux-gnu/libm.so.6 /lib/*-linux-gnu/libm.so.6 \
+  /usr/lib/*-linux-gnu/libdl.so.2 /lib/*-linux-gnu/libdl.so.2 \
+  /usr/lib/*-linux-gnu/libpthread.so.0 /lib/*-linux-gnu/libpthread.so.0 \
+  /usr/lib/*-linux-gnu/libresolv.so.2 /lib/*-linux-gnu/libresolv.so.2 \
+  /lib/
 COPY --from=base /etc/nsswitch.conf /etc/passwd /etc/
 COPY --from=base --chown=65532:65532 /home/nonroot /var/lib/mufakat
 COPY dist/mufakat /usr/local/bin/mufakat

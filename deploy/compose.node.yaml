@@ -2,7 +2,7 @@
 services:
   node:
     image: ${MUFAKAT_IMAGE:-mufakat:latest}
-    # Used only if the image is missing. Build the executable first: npm ci && npm run build
+    # Used only if the image is missing. It needs a Linux executable in dist/, so on other systems run `npm run image` first.
     build:
       context: ..
       dockerfile: deploy/Dockerfile

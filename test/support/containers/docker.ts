@@ -1,7 +1,7 @@
 import { join } from "node:path";
 import { projectRoot } from "../source-files.ts";
 
-const PUBLIC_BASE = "gcr.io/distroless/base-nossl-debian12";
+const PUBLIC_BASE = "gcr.io/distroless/base-nossl-debian13";
 const STAND_IN_BASE = "mufakat-test/glibc-base";
 const RYUK = "testcontainers/ryuk";
 const PULL_TIMEOUT_MS = 60_000;
@@ -54,13 +54,18 @@ function imageOr(standIn: string, published: string, script: string): string {
   if (docker(["image", "inspect", standIn]).ok) return standIn;
   if (docker(["pull", published], PULL_TIMEOUT_MS).ok) return published;
   const path = join(projectRoot, "test/support", script);
-  const made = Bun.spawnSync([path, standIn], { stdio: ["ignore", "inherit", "inherit"] });
+  const made = Bun.spawnSync(["sh", path, standIn], { stdio: ["ignore", "inherit", "inherit"] });
   if (made.exitCode !== 0) throw new Error(`cannot pull ${published} or build a stand-in`);
   return standIn;
 }
 
 export function redisImage(): string {
   return imageOr("mufakat-test/redis", "redis:7.0.15", "redis/redis-image.sh");
+}
+
+/** The base of deploy/local/Dockerfile, or its stand-in. */
+export function nodeImage(): string {
+  return imageOr("mufakat-test/node-base", "node:24-trixie-slim", "containers/node-image.sh");
 }
 
 /** The base of deploy/Dockerfile, or its stand-in. */

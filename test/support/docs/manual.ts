@@ -13,6 +13,7 @@ export interface CodeBlock {
 
 const STATED_OUTPUT = {
   sh: /^# (.*)/gm,
+  powershell: /^# (.*)/gm,
   js: /\/\/ prints: (.*)/g,
   python: /# prints: (.*)/g,
   haproxy: /# prints: (.*)/g,

@@ -245,9 +245,7 @@ async function usePushAndRedrives(shell: Shell): Promise<void> {
 
 async function useBounds(shell: Shell): Promise<void> {
   await shell.succeed("queue settings bounded --max-messages 1 --max-bytes 1000", "queue publish bounded 1");
-  expect(await shell.exits(69, "queue publish bounded 2")).toMatchObject({
-    error: { details: { limit: "queueMaxMessages" } },
-  });
+  expect(await shell.exits(69, "queue publish bounded 2")).toMatchObject({ error: { code: "limit" } });
   await shell.succeed("queue stats bounded", "queue ls", "queue defaults --max-messages 5000 --max-bytes 9000000");
   expect(await shell.exits(0, "queue defaults")).toMatchObject({ max_messages: 5_000, max_bytes: 9_000_000 });
   await shell.succeed("queue settings bounded --max-messages 0", "queue publish bounded 2");

@@ -94,7 +94,7 @@ describe.if(has("wine", "registry"))("the Windows executable under Wine", () => 
     await succeed("restore", "shop.backup", ...place);
     await using _ = await startUntil("listening", "serve", ...place, "--listen", `127.0.0.1:${port}`);
     await using restored = connect(`127.0.0.1:${port}`);
-    expect(await restored.queue("large").status()).toMatchObject({ ready: 50 });
+    expect(await restored.queue("large").stats()).toMatchObject({ ready: 50 });
   }, 600_000);
 
   test("a checkpoint database that is removed while open stays readable, and is deleted later", async () => {

@@ -19,8 +19,12 @@ const isWindows = process.platform === "win32";
 export const platform = {
   /** Whether one process can ask another to stop, reload or pause, and can address a process group. */
   hasSignals: !isWindows,
-  /** Whether an open SQLite database can be deleted. */
-  canDeleteOpenDatabases: !isWindows,
+  /** Whether an open SQLite database can be deleted. Windows refuses, and Apple's SQLite fails the later reads. */
+  canDeleteOpenDatabases: isLinux,
+  /** Whether a data directory's lock file can be deleted while it is held. */
+  canDeleteHeldLocks: !isWindows,
+  /** Apple's SQLite cannot open a WAL database read-only unless its `-shm` file exists. */
+  readsWithoutWalIndex: process.platform !== "darwin",
   /** Whether `setPriority` changes only the calling thread. Elsewhere it would slow down the whole node. */
   hasThreadPriorities: isLinux,
   /** Whether `statfs` names the file system with a number from linux/magic.h. */

@@ -172,7 +172,7 @@ function openLocked(path: string, options: DataDirectoryOptions): DataDirectory 
         try {
           if (abandonment === undefined || !isUnused(path)) return;
           clearUnused(path, abandonment);
-          if (!platform.canDeleteOpenDatabases) lock.release();
+          if (!platform.canDeleteHeldLocks) lock.release();
           removeDurably(path, FIRST_FILES);
         } finally {
           lock.release();

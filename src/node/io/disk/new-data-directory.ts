@@ -76,7 +76,7 @@ export class NewDataDirectory {
     const { path } = this;
     try {
       removeOurs(path);
-      if (!platform.canDeleteOpenDatabases) this.close();
+      if (!platform.canDeleteHeldLocks) this.close();
       for (const name of [UNFINISHED_MARK, ...BEFORE_MARK]) rmSync(join(path, name), { force: true });
     } finally {
       this.close();

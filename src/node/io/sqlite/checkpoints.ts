@@ -7,7 +7,7 @@ import { DatabaseDamagedError, isNoRoom } from "../../../core/wal/errors.ts";
 import { diskSpaceOf } from "../disk/disk-space.ts";
 import { syncDirectory } from "../disk/durable-file.ts";
 import { fileSize, openDatabaseFile, openUnchanged, writeError } from "./files.ts";
-import { finishRemovals, isRemoved, removeEvenIfOpen } from "./removals.ts";
+import { countConnection, finishRemovals, isRemoved, removeEvenIfOpen } from "./removals.ts";
 
 /** A large SQLite page size, so that a state page takes few reads. */
 const PAGE_BYTES = 16 * 1024;
@@ -24,7 +24,7 @@ const SHRINK_PAGES = 128;
 const SUSPECT = ".suspect";
 
 function checkpointsIn(directory: string): string[] {
-  return readdirSync(directory).filter((name) => name.endsWith(".checkpoints") && !isRemoved(directory, name));
+  return readdirSync(directory).filter((name) => name.endsWith(".checkpoints") && !isRemoved(join(directory, name)));
 }
 
 /** {@link CheckpointDatabases} backed by SQLite files in a directory, for use by one thread. */
@@ -39,6 +39,7 @@ export class SqliteCheckpoints implements CheckpointDatabases {
   ) {}
 
   list(): string[] {
+    finishRemovals(this.directory);
     // An empty file has no checkpoint, and could not be opened on a full disk.
     return checkpointsIn(this.directory).filter((name) => fileSize(join(this.directory, name)) > 0);
   }
@@ -57,8 +58,7 @@ export class SqliteCheckpoints implements CheckpointDatabases {
 
   open(name: string): CheckpointRows {
     const path = join(this.directory, name);
-    finishRemovals(this.directory);
-    if (isRemoved(this.directory, name)) throw new Error(`${path} cannot be replaced while it is open`);
+    if (isRemoved(path)) throw new Error(`${path} cannot be replaced while it is open`);
     const isNew = fileSize(path) === 0;
     try {
       return new SqliteRows(this.directory, name, this.mayShrink());
@@ -73,7 +73,7 @@ export class SqliteCheckpoints implements CheckpointDatabases {
 
   remove(name: string): void {
     this.frozen.delete(name);
-    removeEvenIfOpen(this.directory, name);
+    removeEvenIfOpen(join(this.directory, name));
     rmSync(join(this.directory, name + SUSPECT), { force: true });
   }
 
@@ -167,6 +167,7 @@ class SqliteReads implements CheckpointRows {
       this.database.close();
       throw error;
     }
+    countConnection(path, 1);
   }
 
   ids(table: RowTable): number[] {
@@ -195,6 +196,7 @@ class SqliteReads implements CheckpointRows {
     if (this.isClosed) return;
     this.isClosed = true;
     this.database.close();
+    countConnection(this.path, -1);
   }
 
   /** Translates SQLite errors to the error types that callers handle. */

@@ -16,6 +16,7 @@ import type { ExecutedCertificate } from "../../../core/pbft/types.ts";
 import { isNoRoom } from "../../../core/wal/errors.ts";
 import { syncDirectory } from "../disk/durable-file.ts";
 import { openDatabaseFile, openUnchanged, writeError } from "./files.ts";
+import { platform } from "../platform.ts";
 
 const CACHE_KIB = 4096;
 const KEPT_STATES = 2;
@@ -42,7 +43,8 @@ interface Row {
 const IN_MEMORY = ":memory:";
 /** The id of the cluster that owns a ledger file, or undefined if none is recorded. The file may be in use. */
 export function ownerOfLedger(path: string): string | undefined {
-  const database = new Database(path, { readonly: true });
+  const isReadable = platform.readsWithoutWalIndex || existsSync(`${path}-shm`);
+  const database = isReadable ? new Database(path, { readonly: true }) : openUnchanged(path);
   try {
     return database.query<{ value: string }, []>("SELECT value FROM fact WHERE name = 'cluster'").get()?.value;
   } catch {

@@ -30,7 +30,10 @@ function canListenOn(hostname: string): boolean {
   }
 }
 
-const redisServer = program("redis-server");
+const redisServer: Check = () =>
+  process.platform === "win32"
+    ? "These tests pause redis-server with a signal. Run them in WSL."
+    : program("redis-server")();
 
 const checks = {
   actionlint: condaProgram("actionlint"),
@@ -44,7 +47,7 @@ const checks = {
   "compose 2": () =>
     composeV2() === undefined &&
     "Compose 2 is missing. Install Docker's plugin, or set MUFAKAT_TEST_COMPOSE to its path.",
-  docker: () => !hasDocker() && "No Docker daemon answers. Install Docker and start it.",
+  docker: () => !hasDocker() && "No Docker daemon for Linux containers answers. Install Docker and start it.",
   "docker or redis-server": () =>
     redisServer() !== false && !hasDocker() && "No Redis can be started. Start Docker, or install redis-server.",
   git: program("git"),

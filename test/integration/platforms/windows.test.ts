@@ -1,4 +1,3 @@
-/** Wine is not Windows, but it has the same rules for open files, signals and job objects. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { randomBytes } from "node:crypto";
 import { existsSync, readdirSync, writeFileSync } from "node:fs";

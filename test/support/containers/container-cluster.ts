@@ -5,7 +5,7 @@ import {
   type StartedTestContainer,
   Wait,
 } from "testcontainers";
-import { disableRyukWhereAbsent } from "./docker.ts";
+import { configureTestcontainers } from "./docker.ts";
 import { LoopbackContainer } from "./loopback-container.ts";
 import { eventually } from "../eventually.ts";
 import { freePorts } from "../free-ports.ts";
@@ -29,7 +29,7 @@ export class ContainerCluster implements AsyncDisposable {
 
   /** Starts `size` nodes and waits until all are healthy. */
   static async start(image: string, size: number): Promise<ContainerCluster> {
-    disableRyukWhereAbsent();
+    configureTestcontainers();
     const cluster = new ContainerCluster(size, await new Network().start());
     try {
       const started = await Promise.allSettled(cluster.ids.map((id) => cluster.startNode(image, id)));

@@ -15,9 +15,9 @@ function docker(inputs: readonly string[], timeoutMs = 30_000): { ok: boolean; o
   }
 }
 
-/** Whether a Docker daemon answers. */
+/** Whether a Docker daemon answers that runs Linux containers. */
 export function hasDocker(): boolean {
-  return docker(["info", "--format", "{{.ServerVersion}}"]).ok;
+  return docker(["info", "--format", "{{.OSType}}"]).output === "linux";
 }
 
 /** Compose v1 or v2, whichever is installed. */
@@ -41,10 +41,13 @@ export function hasCompose(): boolean {
 }
 
 /**
- * Disables Ryuk, the cleanup container of testcontainers, unless its image is present: not every machine can pull it.
- * Call this before starting the first container.
+ * Points testcontainers at the daemon, and disables Ryuk, its cleanup container, unless that image is present: not every
+ * machine can pull it. Call this before starting the first container.
  */
-export function disableRyukWhereAbsent(): void {
+export function configureTestcontainers(): void {
+  // testcontainers ignores Docker's contexts, through which Colima and others announce their socket.
+  const host = docker(["context", "inspect", "--format", "{{.Endpoints.docker.Host}}"]).output;
+  if (host.startsWith("unix://")) process.env["DOCKER_HOST"] ??= host;
   if (docker(["images", "-q", RYUK]).output === "") process.env["TESTCONTAINERS_RYUK_DISABLED"] = "true";
 }
 
@@ -53,6 +56,8 @@ function imageOr(standIn: string, published: string, script: string): string {
   if (docker(["image", "inspect", published]).ok) return published;
   if (docker(["image", "inspect", standIn]).ok) return standIn;
   if (docker(["pull", published], PULL_TIMEOUT_MS).ok) return published;
+  if (process.platform !== "linux")
+    throw new Error(`cannot pull ${published} in time: run \`docker pull ${published}\``);
   const path = join(projectRoot, "test/support", script);
   const made = Bun.spawnSync(["sh", path, standIn], { stdio: ["ignore", "inherit", "inherit"] });
   if (made.exitCode !== 0) throw new Error(`cannot pull ${published} or build a stand-in`);

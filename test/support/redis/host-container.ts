@@ -1,5 +1,5 @@
 import { GenericContainer, getContainerRuntimeClient, Wait } from "testcontainers";
-import { disableRyukWhereAbsent, hasDocker, redisImage } from "../containers/docker.ts";
+import { configureTestcontainers, hasDocker, redisImage } from "../containers/docker.ts";
 
 /** A server that has been started. */
 export interface Running {
@@ -13,7 +13,7 @@ let image: string | false | undefined;
 export function hostImage(): string | false {
   if (image !== undefined) return image;
   image = process.platform === "linux" && hasDocker() && redisImage();
-  if (image !== false) disableRyukWhereAbsent();
+  if (image !== false) configureTestcontainers();
   return image;
 }
 

@@ -1,5 +1,5 @@
 import { getContainerRuntimeClient, type StartedTestContainer, Wait } from "testcontainers";
-import { disableRyukWhereAbsent, redisImage } from "../containers/docker.ts";
+import { configureTestcontainers, redisImage } from "../containers/docker.ts";
 import { LoopbackContainer } from "../containers/loopback-container.ts";
 import { freePorts } from "../free-ports.ts";
 import { has } from "../needs.ts";
@@ -52,7 +52,7 @@ class RedisContainer implements FaultyRedis {
   ) {}
 
   static async launch(settings: readonly string[]): Promise<RedisContainer> {
-    disableRyukWhereAbsent();
+    configureTestcontainers();
     // A port that Docker assigns changes on restart.
     const [port = 0] = freePorts(1);
     const container = await new LoopbackContainer(redisImage())

@@ -47,8 +47,16 @@ export function sourceOf({ commit }: Release): string {
   const folder = join(projectRoot, "dist/earlier", `source-${commit}`);
   if (existsSync(join(folder, "node_modules"))) return folder;
   mkdirSync(folder, { recursive: true });
-  Bun.spawnSync(["tar", "-x", "-C", folder], { stdin: git("archive", "--format=tar", commit).stdout });
-  symlinkSync(join(projectRoot, "node_modules"), join(folder, "node_modules"));
+  // This is a symbolic link in 0.5.0, which Windows creates only with a privilege.
+  const links = process.platform === "win32" ? ["--exclude=src/python/LICENSE"] : [];
+  // The tar of Git for Windows misreads a path with backslashes.
+  const unpacked = Bun.spawnSync(["tar", "-xf", "-", ...links], {
+    cwd: folder,
+    stdin: git("archive", "--format=tar", commit).stdout,
+  });
+  if (!unpacked.success) throw new Error(`cannot unpack ${commit}: ${unpacked.stderr.toString()}`);
+  // On Windows, only a junction needs no privilege.
+  symlinkSync(join(projectRoot, "node_modules"), join(folder, "node_modules"), "junction");
   return folder;
 }
 

@@ -51,7 +51,8 @@ export const lockRunCommand = clientCommand({
       "killed, the lock expires within --ttl but the command keeps running.",
     "SIGINT, SIGTERM, SIGHUP and SIGQUIT are forwarded unless already ignored, as under nohup. Without a " +
       "terminal they go to the command's whole process group.",
-    "Windows has no signals. There a lost lock terminates the command and its children without a grace period.",
+    "Windows has no signals. There a lost lock terminates the command and its children without a grace period, " +
+      "and killing mufakat also ends the command, but not its children.",
     "To tell mufakat's failures from the command's, look for a line on standard error that starts with " +
       '"mufakat:". Exit codes 1 and 2 always come from the command, unless chosen with --conflict-exit-code.',
   ],

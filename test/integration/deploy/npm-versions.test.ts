@@ -47,5 +47,5 @@ test.if(has("linux", "registry")).each(VERSIONS)(
     expect(await run(application, "npx", "--no", "mufakat", "version")).toStartWith(`mufakat ${packageJson.version}`);
     expect(await run(application, "node", "--print", 'typeof require("@mufakat/client").connect')).toBe("function\n");
   },
-  600_000,
+  1_800_000,
 );

@@ -33,7 +33,12 @@ for (const target of targets.filter(({ name }) => names.includes(name))) {
   const suffix = target.os === "win32" ? ".exe" : "";
   const outfile = `${release}/mufakat-${packageJson.version}-${target.name}${suffix}`;
   buildExecutable({ entry: "src/main.ts", outfile, target });
-  await packExecutable(folder, target, join(root, outfile));
+  if (process.platform === "win32" && target.os !== "win32") {
+    console.warn(`Windows cannot mark a file as executable, so @mufakat/${target.name} is not packed.`);
+    console.warn(`Run \`chmod +x\` on your copy of ${outfile}.`);
+  } else {
+    await packExecutable(folder, target, join(root, outfile));
+  }
 }
 await packLauncher(folder);
 await packClient(folder);

@@ -1,6 +1,6 @@
 import { createHash } from "node:crypto";
 import { existsSync, mkdirSync, readFileSync, rmSync } from "node:fs";
-import { basename, join, relative, sep } from "node:path";
+import { join } from "node:path";
 import { output, root } from "./command.ts";
 import { npmPack } from "./npm/tools.ts";
 import type { Target } from "./targets.ts";
@@ -11,6 +11,8 @@ interface Locked {
 }
 
 const cache = join(root, "node_modules/.cache/mufakat-runtimes");
+/** Replaces tar, which in Git Bash takes a drive letter for a host name. A child runs it, since the build is synchronous. */
+const EXTRACT = "await new Bun.Archive(await Bun.file(process.argv[1]).bytes()).extract(process.argv[2])";
 
 /**
  * Downloads another platform's Bun with npm and verifies it against package-lock.json.
@@ -29,9 +31,7 @@ export function runtimeOf({ runtime, os }: Target): string {
   try {
     const integrity = `sha512-${createHash("sha512").update(readFileSync(archive)).digest("base64")}`;
     if (integrity !== locked.integrity) throw new Error(`${spec} does not match its checksum in package-lock.json`);
-    // The tar of Git for Windows takes a drive letter for a host name, and a backslash for an escape.
-    const portable = relative(root, folder).replaceAll(sep, "/");
-    output("tar", "-xzf", `${portable}/${basename(archive)}`, "-C", portable);
+    output(process.execPath, "--eval", EXTRACT, archive, folder);
   } finally {
     rmSync(archive);
   }

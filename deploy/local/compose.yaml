@@ -12,14 +12,13 @@ x-node: &node # node1 builds this image for all three.
     - sh
     - -ec
     - |
+      rm -f /tmp/ready
       flock /keys mufakat init /keys --if-missing --nodes "$$MUFAKAT_PEERS" >/dev/null
       node /opt/mufakat/seed.mjs && touch /tmp/ready &
       exec mufakat serve
   init: true
-  # Empty at each start, so a node is not healthy before its cluster has answered.
-  tmpfs: [/tmp]
   healthcheck:
-    test: test -e /tmp/ready && mufakat healthcheck
+    test: test -e /tmp/ready && mufakat healthcheck --url "$$MUFAKAT_ADVERTISE"
     interval: 5s
     timeout: 10s
     start_period: 60s
@@ -47,6 +46,8 @@ x-settings: &settings
   # BullMQ's jobs and SQS need the embedded store.
   MUFAKAT_QUEUE_STORE: ${QUEUE_STORE:-embedded}
   MUFAKAT_LOG_FORMAT: text
+  # For commands inside a container, where the advertised addresses lead nowhere.
+  MUFAKAT_URL: node1:${PORT1:-8001},node2:${PORT2:-8002},node3:${PORT3:-8003}
 
 # Each node advertises its published port, so that clients on the host discover it and fail over to it. The other nodes
 # dial the same port inside the container.

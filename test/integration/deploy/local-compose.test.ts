@@ -110,7 +110,11 @@ describe.if(canBuild && has("compose 2", "buildx"))("with Compose 2 and BuildKit
     const receipt = await fetch(`${project.url(1)}/pbft/request`, { method: "POST", body: '{"amount":1}' });
     await Bun.write(join(project.download.path, "receipt.json"), await receipt.text());
     await mufakat(project.url(1), "ledger", "verify", "receipt.json", "--genesis", "genesis.json");
-    expect(await project.run("exec", "-T", "node1", "mufakat", "status")).toContain("3 of 3");
+    const inside = await project.run("exec", "-T", "node1", "mufakat", "status");
+    expect(inside).toContain("3 of 3");
+    expect(inside).not.toContain("does not answer");
+    await project.run("exec", "-T", "node1", "mufakat", "backup", "/tmp/inside.backup");
+    await project.run("cp", "node1:/tmp/inside.backup", ".");
     const other = ["--network", `${project.name}_default`, "--env", `MUFAKAT_URL=node2:${project.ports[1]}`];
     expect(await $`docker run --rm ${other} ${project.name}:dev mufakat cache get item:123`.text()).toContain("Kopi");
   });

@@ -89,7 +89,7 @@ export const initCommand = command({
     const wanted = { ...context.flags, names: splitList(names) };
     if (isThere) keptKeyWarnings(directory, genesis, certified, wanted).forEach(context.warn);
     const written = listWrittenKeys(directory, genesis);
-    const program = programName(context.selfCommand);
+    const program = programName(context);
     context.print(
       written,
       set === undefined

@@ -251,7 +251,7 @@ export const restoreCommand = command({
           `${backlogLine(restored.backlog)}\n` +
           audit +
           warningsText(restored.warnings) +
-          foundedText(restored, listen, programName(context.selfCommand)),
+          foundedText(restored, listen, programName(context)),
       );
     } catch (error) {
       bar.end();
@@ -363,7 +363,7 @@ export const recoverCommand = command({
         warningsText(warnings) +
         plain`old data  ${keptAt}\n`;
       const asJson = { recovered: true, ...foundedJson(recovered), old_data: keptAt, warnings };
-      context.print(asJson, text + foundedText(recovered, listen, programName(context.selfCommand)) + LOSS);
+      context.print(asJson, text + foundedText(recovered, listen, programName(context)) + LOSS);
     } finally {
       bar.end();
     }

@@ -139,7 +139,7 @@ async function announceWhenReady(
       if (unseeded !== undefined) output.own(unseeded);
       const ready = output.asJson
         ? readyLine(plan, leader, (node) => cluster.processIdOf(node))
-        : greeting(plan, leader, programName(context.selfCommand));
+        : greeting(plan, leader, programName(context));
       output.ready(ready);
       return;
     }

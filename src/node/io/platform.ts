@@ -49,6 +49,12 @@ function caveat(): string | undefined {
   return `Run production nodes on Linux. On this system, a power cut can lose acknowledged writes${keys}.`;
 }
 
+/** Returns a command that shows which process listens on a port. */
+export function portOwnerCommand(port: number): string {
+  if (isLinux) return `ss -ltnp sport = :${port}`;
+  return isWindows ? `netstat -ano | findstr :${port}` : `lsof -i :${port}`;
+}
+
 /** Makes the creations, renames and removals in an open directory durable. It does nothing on Windows. */
 export function syncOpenDirectory(descriptor: number): void {
   if (!isWindows) fsyncSync(descriptor);

@@ -57,6 +57,10 @@ describe.if(has("wine", "registry"))("the Windows executable under Wine", () => 
     const [port = 0] = freePorts(3);
     await using up = await startUntil("mufakat is up", "up", "--port", String(port), "--log-level", "debug");
     expect(await textAt(port, "/ui")).toContain("<script");
+    expect(await wine.run(mufakat, "up", "--port", String(port), "--data", "second")).toEqual({
+      code: 75,
+      output: expect.stringContaining("netstat"),
+    });
     up.kill("SIGINT");
     expect(await up.exited).toBe(0);
     expect(up.output().match(/node\d.* stopped$/gm), up.output()).toHaveLength(3);

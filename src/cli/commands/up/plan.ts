@@ -10,6 +10,7 @@ import type { ClusterSettings } from "../../../node/settings/settings.ts";
 import { checkWorkingDirectory } from "../../../node/settings/working-directory.ts";
 import { forwardedFlags } from "./forward.ts";
 import type { LogFormat } from "../../../node/settings/definitions.ts";
+import { portOwnerCommand } from "../../../node/io/platform.ts";
 
 /** With a smaller budget, an ordinary load would make a node refuse work. */
 const MIN_MEMORY_MIB = 384;
@@ -143,7 +144,7 @@ export async function checkPortsAreFree(ports: readonly number[]): Promise<void>
     if (failure === undefined || port === undefined) continue;
     if (failure === "EADDRINUSE") {
       throw new PassingStartError(
-        `port ${port} is taken: stop the process that has it ("ss -ltnp sport = :${port}" shows it), or choose others with --port.`,
+        `port ${port} is taken: stop the process that has it ("${portOwnerCommand(port)}" shows it), or choose others with --port.`,
       );
     }
     throw new StartError(`port ${port} cannot be used (${failure}): choose others with --port.`);

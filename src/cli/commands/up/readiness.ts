@@ -61,7 +61,7 @@ function firstRequests(first: number, second: number, third: number): string[] {
   // In Windows PowerShell, `curl` is an alias of a command with other flags.
   if (platform.shell === "powershell") {
     return [
-      "Try, in another PowerShell window:",
+      "Try, in another PowerShell window in this folder:",
       `  irm -Method Post 'http://127.0.0.1:${second}/lock/orders?lock_type=exclusive&owner=a&ttl=60'`,
       `  irm http://127.0.0.1:${third}/lock/orders`,
       `  irm -Method Post http://127.0.0.1:${first}/cache/greeting -Body '{"data": "halo"}'`,

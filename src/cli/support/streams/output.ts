@@ -173,18 +173,19 @@ function megabytes(bytes: number): string {
   return `${(bytes / 1e6).toFixed(1)} MB`;
 }
 
-/**
- * Returns the command that the user types to run this program.
- *
- * @param selfCommand the executable, or Bun and the path of a script
- */
-export function programName(selfCommand: readonly string[], shell = platform.shell): string {
+/** Returns the command that the user types to run this program. */
+export function programName(
+  { selfCommand, environment }: Pick<CliContext, "selfCommand" | "environment">,
+  shell = platform.shell,
+): string {
   const path = selfCommand.at(-1) ?? "mufakat";
   const isInstalled = /[\\/]node_modules[\\/]/.test(path);
   const isScript = selfCommand.length > 1;
+  if (isScript && !isInstalled && environment["npm_config_user_agent"]?.startsWith("bun/")) return "bun run mufakat";
   if (shell === "powershell") {
     // PowerShell would prefer npm's .ps1 scripts, which its default policy forbids and which can lose a `--`.
-    if (isInstalled) return isScript ? "npx.cmd mufakat-windows" : "npx.cmd mufakat";
+    // In another folder, npx would offer to install whatever package has the command's name.
+    if (isInstalled) return `npx.cmd --no-install ${isScript ? "mufakat-windows" : "mufakat"}`;
     return isScript ? "npm.cmd run mufakat --" : `& '${path.replaceAll(/['\u2018-\u201b]/g, "$&$&")}'`;
   }
   if (isInstalled) return "npx mufakat";

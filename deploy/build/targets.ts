@@ -10,7 +10,7 @@ export interface Target {
   readonly libc?: "glibc" | "musl";
 }
 
-/** macOS and Windows are for development only; see docs/operating/deploy.md. */
+/** macOS and Windows are for development only; see docs/platforms.md. */
 export const targets: readonly Target[] = [
   { name: "linux-x64", runtime: "@oven/bun-linux-x64", os: "linux", cpu: "x64", libc: "glibc" },
   { name: "linux-arm64", runtime: "@oven/bun-linux-aarch64", os: "linux", cpu: "arm64", libc: "glibc" },

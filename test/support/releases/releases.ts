@@ -47,7 +47,7 @@ export function sourceOf({ commit }: Release): string {
   const folder = join(projectRoot, "dist/earlier", `source-${commit}`);
   if (existsSync(join(folder, "node_modules"))) return folder;
   mkdirSync(folder, { recursive: true });
-  // This is a symbolic link in 0.5.0, which Windows creates only with a privilege.
+  // This is a symbolic link in 0.4.0, which Windows creates only with a privilege.
   const links = process.platform === "win32" ? ["--exclude=src/python/LICENSE"] : [];
   // The tar of Git for Windows misreads a path with backslashes.
   const unpacked = Bun.spawnSync(["tar", "-xf", "-", ...links], {

@@ -4,6 +4,7 @@ import { PassingStartError } from "../../../../src/core/kernel/start-error.ts";
 import { type Fetch, type HttpServer, QUIET_MS, startHttpServer } from "../../../../src/node/server/http-server.ts";
 import { appOver } from "../../../support/http/app.ts";
 import { LocalControlGroup } from "../../../support/engine/local-control-group.ts";
+import { has } from "../../../support/needs.ts";
 
 const loopback = { host: "127.0.0.1", port: 0 };
 const running: HttpServer[] = [];
@@ -195,7 +196,8 @@ describe("the application on a real socket", () => {
     expect(await release.json()).toMatchObject({ status: "released", lock_name: "a/b" });
   });
 
-  test("refuses a body that is too large with a typed error", async () => {
+  // The node closes with the body unread. Elsewhere the resulting reset can overtake the reply.
+  test.if(has("linux"))("refuses a body that is too large with a typed error", async () => {
     const { url } = startNode();
     const body = JSON.stringify({ owner: "x".repeat(2 * limits.maxBodyBytes) });
     const response = await fetch(`${url}/lock/x`, { method: "POST", body });
@@ -203,7 +205,7 @@ describe("the application on a real socket", () => {
     expect(((await response.json()) as { error: { code: string } }).error.code).toBe("too_large");
   });
 
-  test("rejects an oversized chunked body", async () => {
+  test.if(has("linux"))("rejects an oversized chunked body", async () => {
     const { url } = startNode();
     const chunk = new Uint8Array(64 * 1024).fill(0x20);
     let left = 32;

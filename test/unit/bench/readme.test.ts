@@ -7,8 +7,7 @@ const LOCKS = ["lock + unlock, 64 outstanding", "lock + unlock, 1 outstanding"];
 const CACHE = ["cache, 3 processes, 1 write in 1,000", "cache, 3 processes, 5 writes in 100"];
 /** The peer and the workloads of each row in the READMEs' table. */
 const ROWS: [string, string[]][] = [
-  ["etcd, gRPC", LOCKS],
-  ["etcd, HTTP gateway", LOCKS],
+  ["etcd, its Go client", LOCKS],
   ["Redlock, appendfsync always", LOCKS],
   ["Redis, appendfsync always", ["draining 5,000 jobs", "64 jobs circulating"]],
   ["BullMQ, appendfsync always", ["single messages, 64 outstanding"]],

@@ -154,7 +154,7 @@ describe.if(has("openssl"))("a file from openssl", () => {
     [
       "intermediate CN=Old that expired",
       () => {
-        const expired = certify("Old", root, ["basicConstraints=CA:TRUE"], "-days", "-1");
+        const expired = certify("Old", root, ["basicConstraints=CA:TRUE"], "-days", "0");
         return serving(joined(certify("web", expired, SERVER), expired), "--ca", root);
       },
     ],

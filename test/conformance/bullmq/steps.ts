@@ -196,10 +196,17 @@ const changing = [
   onJob(1, "removeUnprocessedChildren", ["waiting-children"], [], (job) => job.removeUnprocessedChildren()),
 ];
 
+/** Redis removes waiting jobs newest first, and mufakat oldest first. The parents that this releases differ in order too. */
+async function mayReleaseSeveral(queue: Queue): Promise<boolean> {
+  const children = (await queue.getWaiting()).filter(({ parent }) => parent && parent.queueKey !== queue.qualifiedName);
+  return new Set(children.map(({ parentKey }) => parentKey)).size > 1;
+}
+
 const managing = [
   onQueue(1, "pause", [], (queue) => queue.pause()),
   onQueue(3, "resume", [], (queue) => queue.resume()),
   onQueue(1, "drain", [flag], async (queue, delayed) => {
+    if (await mayReleaseSeveral(queue)) return;
     // Do not drain while a scheduler's job waits. Redis tries to keep that job, but may keep the id of a removed job
     // instead.
     if ((await queue.getWaiting()).every((job) => job.repeatJobKey === undefined)) await queue.drain(delayed);
@@ -209,8 +216,10 @@ const managing = [
     "clean",
     [one(0, 2_000), one(0, 1, 2), one("completed", "failed", "wait", "prioritized", "delayed", "active")],
     // Only finished states get a limit. In the others, Redis also counts the jobs that it keeps towards the limit.
-    async (queue, graceMs, limit, state) =>
-      (await queue.clean(graceMs, state === "completed" || state === "failed" ? limit : 0, state)).toSorted(),
+    async (queue, graceMs, limit, state) => {
+      if (state === "wait" && (await mayReleaseSeveral(queue))) return [];
+      return (await queue.clean(graceMs, state === "completed" || state === "failed" ? limit : 0, state)).toSorted();
+    },
   ),
   onQueue(2, "retryJobs", [one("failed", "completed"), one(1, 1_000)], (queue, state, count) =>
     queue.retryJobs({ state, count }),

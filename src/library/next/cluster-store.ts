@@ -2,7 +2,8 @@ import type { CacheNamespace, NamespaceReadOptions } from "../client/namespace.t
 import { PendingChanges } from "../client/namespace/pending-changes.ts";
 import { failureWarning } from "../client/warnings.ts";
 import { libraryLimits } from "../limits.ts";
-import { PATH_TAG } from "./internals.ts";
+import { olderMark } from "./ages.ts";
+import { isPathTag, PATH_TAG } from "./internals.ts";
 import { Invalidations } from "./invalidations.ts";
 import { pack, unpack } from "./packing.ts";
 import { PART_LENGTH, type Parts, PartStore } from "./parts.ts";
@@ -10,7 +11,10 @@ import { type Hit, type NewEntry, nowMs, PAGE_TAG, type ReadRequest, type Store 
 
 /** What is stored under an entry's key. */
 interface Head extends Parts {
+  /** The entry's origin, if it has one. Handlers before 0.6.0 know only this mark, so it must be the older of the two. */
   readonly mark: string;
+  /** The mark for all tags but those of the reader's path. Only an entry with an origin has it. */
+  readonly markOfTags?: string;
   readonly tags: readonly string[];
   /** It was made from a stale value, and counts as a miss. */
   readonly isStale?: boolean;
@@ -23,10 +27,8 @@ const WRITE_MS = 10_000;
 /**
  * Every `revalidatePath` invalidates this tag too. While it is current, no path was revalidated, so the tags of a request's
  * path need no check. That matters because a path that is new has no stamps that are as old as the entry.
- *
- * A read whose result may become part of a function asks for this tag itself, because any path may use that function.
  */
-export const ANY_PATH: string = `${PATH_TAG}any`;
+const ANY_PATH = `${PATH_TAG}any`;
 
 /** Each lazy invalidation writes this key, with the longest TTL of an entry. Without it, no entry is served stale. */
 const USES_LAZY = "uses-lazy";
@@ -53,6 +55,8 @@ export class MarkHistory {
 /** Keeps the entries of Next.js in a cache namespace. */
 export class ClusterStore implements Store {
   private readonly marks = new MarkHistory();
+  /** Marks that are known to precede a `revalidatePath`. Their hits save the request that checks {@link ANY_PATH}. */
+  private readonly oldMarks = new Set<string>();
   private readonly pending = new PendingChanges();
   private readonly invalidations: Invalidations;
   private readonly parts: PartStore;
@@ -67,17 +71,18 @@ export class ClusterStore implements Store {
     this.parts = new PartStore(namespace);
   }
 
-  async read(key: string, { tags, isDue }: ReadRequest): Promise<Hit | undefined> {
+  async read(key: string, { tags: given, isDue }: ReadRequest): Promise<Hit | undefined> {
+    // A page's tags are split at commas. Its parts must count for those pieces too, or the page could never be stored.
+    const tags = [...new Set([...given, ...given.flatMap((tag) => tag.split(",")).filter(isPathTag)])];
     const fromMs = nowMs();
     const found = await this.find(key, tags).catch(this.report);
     // Next.js begins a load after this read, and that load needs a recent mark.
     if (found === undefined || found.isStale || isDue(found.value as never)) await this.mark(tags).catch(this.report);
     if (found === undefined) return undefined;
     // Next.js gives the result to the requests that have arrived meanwhile too, and an invalidation may have preceded them.
-    if (nowMs() - fromMs > SLOW_READ_MS && !(await this.isValid(found, tags).catch(this.report))) {
-      return void (await this.mark(tags).catch(this.report));
-    }
-    return found;
+    if (nowMs() - fromMs <= SLOW_READ_MS) return found;
+    const checked = await this.check(found, tags).catch(this.report);
+    return checked === undefined ? void (await this.mark(tags).catch(this.report)) : { ...found, ...checked };
   }
 
   /** It does not wait for the cluster, because Next.js hands the entry to new requests until it has returned. */
@@ -93,7 +98,16 @@ export class ClusterStore implements Store {
       await this.namespace
         .set(USES_LAZY, true, { ...this.open, ttlMs: libraryLimits.maxTaggedTtlMs })
         .catch(this.report);
-    return this.invalidations.run(isLazy ? tags.map(lazyTag) : withAnyPath(tags));
+    await this.invalidations.run(isLazy ? tags.map(lazyTag) : withAnyPath(tags));
+    // `unstable_cache` needs a mark from before its request, so the one of its own miss would come too late.
+    await this.mark([]).catch(this.report);
+  }
+
+  async isFresh(beganMs: number, tags: readonly string[]): Promise<boolean> {
+    const mark = this.marks.before(beganMs);
+    const all = [...tags, ...lazyTags(tags)];
+    const isCurrent = mark !== undefined && (await this.isCurrent(mark, all).catch(this.report));
+    return isCurrent === true && !this.invalidations.affects(all);
   }
 
   markBefore(beganMs: number): string | undefined {
@@ -104,51 +118,68 @@ export class ClusterStore implements Store {
     await this.pending.settled(key);
     const head = (await this.namespace.get(key, this.open)) as Head | undefined;
     if (head === undefined || head.isStale) return undefined;
-    const { mark, tags } = head;
+    const { markOfTags: mark = head.mark, tags } = head;
+    const origin = head.markOfTags && head.mark;
     const lazy = lazyTags([...tags, ...asked]);
-    const [text, isValid, isFresh] = await Promise.all([
+    const [text, checked, isFresh] = await Promise.all([
       this.parts.read(head, this.open),
-      this.isValid({ mark, tags: [] }, asked),
+      this.check({ mark, origin, tags: [] }, asked),
       this.isCurrent(mark, lazy),
     ]);
-    if (text === undefined || !isValid || this.invalidations.affects(tags)) return undefined;
+    if (text === undefined || checked === undefined || this.invalidations.affects(tags)) return undefined;
     const isLazyPending = this.invalidations.affects(lazy);
     // A lost stamp looks like a lazy invalidation. While Next.js renders a stale page again, it serves that page without
     // asking, even after the next invalidation. So an application that never revalidates lazily gets a miss instead.
     if (!isFresh && !isLazyPending && (await this.namespace.get(USES_LAZY, this.open)) === undefined) return undefined;
-    return { value: unpack(text), isStale: !isFresh || isLazyPending, mark, tags };
+    return { value: unpack(text), isStale: !isFresh || isLazyPending, mark, tags, ...checked };
   }
 
-  /** Whether an entry with this mark and these tags counts for a request that has the `asked` tags. */
-  private async isValid({ mark, tags }: Pick<Head, "mark" | "tags">, asked: readonly string[]): Promise<boolean> {
-    const all = [...tags, ...asked];
-    const withoutPaths = withAnyPath(asked).filter((tag) => tag === ANY_PATH || !tag.startsWith(PATH_TAG));
-    const isValid =
-      (await this.isCurrent(mark, [...tags, ...withoutPaths])) ||
-      (await this.isCurrent(mark, all)) ||
-      // A tag that is unknown makes those checks fail. Once it is stamped, the entry may count after all.
-      ((await this.mark(asked)) && (await this.isCurrent(mark, all)));
-    return isValid && !this.invalidations.affects(all);
+  /** @returns undefined unless the entry counts for a request that has the `asked` tags */
+  private async check(
+    { mark, origin, tags }: Pick<Hit, "mark" | "origin" | "tags">,
+    asked: readonly string[],
+  ): Promise<Pick<Hit, "origin"> | undefined> {
+    const paths = asked.filter(isPathTag);
+    const others = [...tags, ...asked.filter((tag) => !isPathTag(tag))];
+    const holds = async (since: string, list: readonly string[]): Promise<boolean> =>
+      (await this.isCurrent(since, list)) && !this.invalidations.affects(list);
+    const isOld = origin !== undefined || this.oldMarks.has(mark);
+    if (!isOld && (await holds(mark, paths.length > 0 ? [...others, ANY_PATH] : others))) return {};
+    const holdsForPath = async (): Promise<boolean> =>
+      origin === undefined
+        ? holds(mark, [...others, ...paths])
+        : (await Promise.all([holds(mark, others), holds(origin, paths)])).every(Boolean);
+    if (await holdsForPath()) {
+      if (this.oldMarks.size === libraryLimits.maxRememberedMarks) this.oldMarks.clear();
+      this.oldMarks.add(origin ?? mark);
+      return { origin: origin ?? mark };
+    }
+    // A tag that is unknown makes the check fail. Once it is stamped, the entry may count after all.
+    return (await this.mark(asked)) && (await holdsForPath()) ? { origin: origin ?? mark } : undefined;
   }
 
   private async isCurrent(mark: string, tags: readonly string[]): Promise<boolean> {
     return tags.length === 0 || this.namespace.isCurrent(mark, { ...this.open, tags });
   }
 
-  private async store(key: string, { value, tags, isStale, expire = Infinity }: NewEntry, mark: string): Promise<void> {
+  private async store(key: string, entry: NewEntry, mark: string): Promise<void> {
+    const { value, tags, isStale, expire = Infinity } = entry;
+    const origin = entry.origin && olderMark(entry.origin, mark);
     const { namespace } = this;
     const open = { ...this.open, timeoutMs: WRITE_MS };
     const ttlMs = Math.min(Math.ceil(expire * 1000), libraryLimits.maxTaggedTtlMs);
     if (ttlMs < 1) return;
     // Without the stamps of its lazy tags, the entry would be stale at once. Nothing is packed during an outage.
     if (!(await this.mark(tags))) return;
+    // A page lists its own path. It may have joined a call that has checked only another path.
+    if (origin !== undefined && !(await this.isCurrent(origin, tags.filter(isPathTag)))) return;
     const text = pack(isStale ? null : value);
     if (text.length > libraryLimits.maxNextEntryBytes)
       throw new Error(`An entry has more than ${libraryLimits.maxNextEntryBytes} bytes.`);
     // Do not send the parts of an entry that is already outdated.
     if (text.length > PART_LENGTH && !(await namespace.isCurrent(mark, { ...open, tags }))) return;
     await this.parts.write(key, text, { ...open, ttlMs }, (parts) => {
-      const head: Head = { ...parts, mark, tags, isStale };
+      const head: Head = { ...parts, ...(origin ? { mark: origin, markOfTags: mark } : { mark }), tags, isStale };
       return namespace.set(key, head, { ...open, ttlMs, tags, mark });
     });
   }
@@ -171,7 +202,7 @@ export class ClusterStore implements Store {
 }
 
 function withAnyPath(tags: readonly string[]): readonly string[] {
-  return tags.some((tag) => tag.startsWith(PATH_TAG)) ? [...tags, ANY_PATH] : tags;
+  return tags.some(isPathTag) ? [...tags, ANY_PATH] : tags;
 }
 
 /** A lazy invalidation has a tag of its own, which makes an entry stale and leaves it valid. */
@@ -181,5 +212,5 @@ function lazyTag(tag: string): string {
 
 /** `revalidatePath` and `res.revalidate` are never lazy. */
 function lazyTags(tags: readonly string[]): string[] {
-  return tags.filter((tag) => !tag.startsWith(PATH_TAG) && !tag.startsWith(PAGE_TAG)).map(lazyTag);
+  return tags.filter((tag) => !isPathTag(tag) && !tag.startsWith(PAGE_TAG)).map(lazyTag);
 }

@@ -1,6 +1,5 @@
 import { type Age, agesOf, ageTag, NO_AGE, oldest, splitTags } from "./ages.ts";
-import { ANY_PATH } from "./cluster-store.ts";
-import { addTag, buildIds, renderOfFunction } from "./internals.ts";
+import { addTag, allowCachedData, buildIds, renderOfFunction } from "./internals.ts";
 import { oldResults } from "./old-results.ts";
 import { type Durations, revalidate } from "./revalidate.ts";
 import { sharedStore } from "./shared-store.ts";
@@ -32,8 +31,8 @@ type Stored = Omit<FunctionEntry, "value"> & { readonly bytes: Uint8Array };
 export const functionCacheHandler: FunctionCacheHandler = {
   get,
   set,
-  // There is nothing to refresh, because each `get` checks its tags.
-  refreshTags: async () => {},
+  // There is nothing to refresh, because each `get` checks its tags. But Next.js calls this before a render's first `get`.
+  refreshTags: async () => allowCachedData(),
   // Infinity tells Next.js that `get` checks the soft tags too.
   getExpiration: async () => Infinity,
   updateTags: revalidate,
@@ -44,7 +43,7 @@ async function get(key: string, softTags: readonly string[] = []): Promise<Funct
   const ownKey = keyOf(key);
   if (ownKey === undefined) return undefined;
   const sinceMs = nowMs();
-  const hit = await sharedStore().read(ownKey, { tags: [...softTags, ANY_PATH], isDue });
+  const hit = await sharedStore().read(ownKey, { tags: softTags, isDue });
   if (hit === undefined || hit.isStale || isDue(hit.value as Stored)) ages?.addMiss(nowMs());
   if (hit === undefined) return undefined;
   const { bytes, ...entry } = hit.isStale ? asStale(hit.value as Stored) : (hit.value as Stored);
@@ -55,7 +54,7 @@ async function get(key: string, softTags: readonly string[] = []): Promise<Funct
       controller.close();
     },
   });
-  if (ages !== undefined) passOn(key, entry.tags, { sinceMs, isStale: hit.isStale });
+  if (ages !== undefined) passOn(key, entry.tags, { sinceMs, isStale: hit.isStale, origin: hit.origin });
   return { ...entry, value };
 }
 
@@ -67,19 +66,21 @@ async function set(key: string, pending: Promise<FunctionEntry>): Promise<void> 
   const { value, ...entry } = result;
   const beganMs = ages?.startOfLoad(entry.timestamp) ?? entry.timestamp;
   const { tags, age: inherited } = splitTags(entry.tags, beganMs);
-  const age = oldest(inherited, (await ages?.unstableCache) ?? NO_AGE);
+  const age = oldest(inherited, (await ages?.ofData) ?? NO_AGE);
   const buffer = await new Response(value).arrayBuffer().catch(() => undefined);
   if (ages !== undefined) passOn(key, entry.tags, age);
   const ownKey = keyOf(key);
   if (buffer === undefined || ownKey === undefined) return;
   const stored: Stored = { ...entry, tags, bytes: new Uint8Array(buffer) };
-  sharedStore().write(ownKey, { value: stored, tags, expire: entry.expire, began: age.sinceMs, isStale: age.isStale });
+  const { sinceMs: began, isStale, origin } = age;
+  sharedStore().write(ownKey, { value: stored, tags, expire: entry.expire, began, isStale, origin });
 }
 
 /** Tells the users of a result its age. No await may follow, because more requests could join the call meanwhile. */
 function passOn(key: string, list: string[], age: Age): void {
   oldResults.nameCall(list, key);
-  oldResults.add({ kind: "function", key, tags: splitTags(list, Infinity).tags, age });
+  // After a `revalidatePath` most hits have an origin, which would fill the records. `RenderAges` finds it in the tag.
+  oldResults.add({ kind: "function", key, tags: splitTags(list, Infinity).tags, age: { ...age, origin: undefined } });
   addTag(list, ageTag(age));
 }
 

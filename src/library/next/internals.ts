@@ -11,6 +11,10 @@ const KEEPS_TAGS_FROM = "16.5.3";
 /** The prefix of the tags that Next.js derives from paths. */
 export const PATH_TAG = "_N_T_";
 
+export function isPathTag(tag: string): boolean {
+  return tag.startsWith(PATH_TAG);
+}
+
 /** Next.js drops a longer tag from its entries. */
 export const MAX_TAG_LENGTH = 256;
 
@@ -37,6 +41,17 @@ export interface Render {
   readonly buildId: string;
   readonly requestStartTime: number;
   readonly completedCacheInvocations?: ReadonlyMap<string, FinishedCall> | undefined;
+  /** Such as `/products/[id]`. */
+  readonly route?: string;
+  /** While this is set, Next.js reads no cached data. */
+  isOnDemandRevalidate?: boolean | undefined;
+  readonly incrementalCache?: { readonly requestHeaders?: HandlerContext["_requestHeaders"] };
+}
+
+/** Next.js's "work unit store": the request, prerender or cached function that asks for data. */
+interface Consumer {
+  readonly type: string;
+  readonly implicitTags?: { readonly tags: readonly string[] };
 }
 
 /** A call of a function with `"use cache"`. Both promises are fulfilled. */
@@ -45,8 +60,8 @@ export type FinishedCall = Promise<{
 }>;
 
 /** An AsyncLocalStorage. */
-interface Renders {
-  getStore(): Render | undefined;
+interface Storage<Store> {
+  getStore(): Store | undefined;
 }
 
 interface DynamicRoute {
@@ -82,14 +97,16 @@ interface Build {
 /** Makes Next.js render a page before it answers. It never serves the value, but writes it back if the render fails. */
 export const EXPIRED = { value: { kind: "EXPIRED" }, lastModified: -1 } as const;
 
-/** The name of a global symbol, without the version of Next.js at its end. */
+/** The names of global symbols, without the version of Next.js at their end. */
 const RENDERS = "@next/work-async-storage@";
+const CONSUMERS = "@next/work-unit-async-storage@";
 
 /** Marks a process that has a page handler. It is global, because routes get their own copy of this module. */
 const HAS_HANDLER = Symbol.for("mufakat.nextHandler");
 
 let build: Build | undefined;
-let renders: Renders | undefined;
+let renders: Storage<Render> | undefined;
+let consumersKey: symbol | undefined;
 /** The running version, if it is older than {@link KEEPS_TAGS_FROM}. */
 let versionThatLosesTags: string | undefined;
 let isOff = false;
@@ -171,7 +188,7 @@ function usesEmptyShell(route: DynamicRoute): boolean {
   return route.fallback === null && Boolean(route.remainingPrerenderableParams?.length);
 }
 
-function findRenders(): Renders | undefined {
+function findRenders(): Storage<Render> | undefined {
   if (renders !== undefined) return renders;
   const symbol = Object.getOwnPropertySymbols(globalThis).find(({ description }) => description?.startsWith(RENDERS));
   if (symbol?.description === undefined) return undefined;
@@ -179,7 +196,8 @@ function findRenders(): Renders | undefined {
   if (version.localeCompare(KEEPS_TAGS_FROM, "en", { numeric: true }) < 0) versionThatLosesTags = version;
   // A standalone server does not run next.config, where `withCache` warns.
   warnIfUntested(version);
-  const found = Reflect.get(globalThis, symbol) as Renders | undefined;
+  consumersKey = Symbol.for(CONSUMERS + version);
+  const found = Reflect.get(globalThis, symbol) as Storage<Render> | undefined;
   return (renders = typeof found?.getStore === "function" ? found : undefined);
 }
 
@@ -187,6 +205,21 @@ function findRenders(): Renders | undefined {
 export function currentRender(): Render | undefined {
   const render = findRenders()?.getStore();
   return typeof render?.requestStartTime === "number" ? render : undefined;
+}
+
+function currentConsumer(): Consumer | undefined {
+  if (currentRender() === undefined || consumersKey === undefined) return undefined;
+  const consumers = Reflect.get(globalThis, consumersKey) as Storage<Consumer> | undefined;
+  return consumers?.getStore ? consumers.getStore() : turnOff("Next.js does not tell who asks for data");
+}
+
+/** Whether the data that is being read goes straight into a response, and not into a prerender or a cached function. */
+export function isForResponse(): boolean {
+  return currentConsumer()?.type === "request";
+}
+
+export function currentPathTags(): readonly string[] {
+  return currentConsumer()?.implicitTags?.tags ?? [];
 }
 
 /** The render that calls a function with `"use cache"`. */
@@ -246,12 +279,39 @@ export function mustExpire(key: string, kind: string | undefined): boolean {
   return Boolean(kind === "PAGES" ? build?.wasNotFound(path) : kind === "APP_PAGE" && build?.hasEmptyShell(path));
 }
 
+/** The running render, if its route has an empty shell and its request does not come from `res.revalidate()`. */
+function renderOfEmptyShell(): Render | undefined {
+  const render = currentRender();
+  const headers = render?.incrementalCache?.requestHeaders;
+  if (render?.route === undefined || headers === undefined || isOnDemand({ _requestHeaders: headers }))
+    return undefined;
+  return build?.hasEmptyShell(render.route) ? render : undefined;
+}
+
+/**
+ * Next.js takes {@link EXPIRED} for a `res.revalidate()`, and would load all the page's data again. Both can go for the
+ * App Router once Next.js can render an empty shell outside of a build.
+ */
+export function allowCachedData(): void {
+  const render = currentRender()?.isOnDemandRevalidate ? renderOfEmptyShell() : undefined;
+  if (render !== undefined) render.isOnDemandRevalidate = false;
+}
+
+/** For data that Next.js has loaded without a read. Before a render's first function, no handler can prevent that. */
+export function warnIfForced(): void {
+  const render = currentConsumer()?.type === "prerender" ? renderOfEmptyShell() : undefined;
+  if (render === undefined) return;
+  const cost = "Next.js repeats its cached fetch and unstable_cache calls whenever it renders the page";
+  const remedy = 'Await `params` inside <Suspense>, or load the data with "use cache"';
+  warnOnce(`${render.route} has no static shell, so ${cost}. ${remedy}.`);
+}
+
 /** @returns undefined if the tags are unknown, so that no invalidation could reach the entry */
 export function tagsOfPage(value: Value): string[] | undefined {
   const listed = value?.headers?.["x-next-cache-tags"];
   const tags = typeof listed === "string" ? listed.split(",") : [];
   // In the App Router, a complete list has at least the tags of the path.
-  if (!value?.kind.startsWith("APP_") || isLocal() || tags.some((tag) => tag.startsWith(PATH_TAG))) return tags;
+  if (!value?.kind.startsWith("APP_") || isLocal() || tags.some(isPathTag)) return tags;
   // Next.js drops the tags of a Route Handler that calls `notFound()` or `redirect()`.
   if (value.kind === "APP_ROUTE" && (value.status ?? 0) >= 300) return undefined;
   return turnOff("Next.js does not list the tags of a page");

@@ -35,6 +35,10 @@ export class LocalStore implements Store {
     this.clearedAtMs = nowMs();
   }
 
+  async isFresh(beganMs: number): Promise<boolean> {
+    return beganMs >= this.clearedAtMs;
+  }
+
   markBefore(beganMs: number): string | undefined {
     return beganMs < this.clearedAtMs ? undefined : "";
   }

@@ -1,13 +1,16 @@
 // `unstable_cache` inherits no tags, so no age reaches it. docs/internals/next.md explains how it is dated instead.
 import { libraryLimits } from "../limits.ts";
 import { type Age, NO_AGE, oldest } from "./ages.ts";
-import { finishedCalls, PATH_TAG, type Render, tagsOfCall } from "./internals.ts";
+import { finishedCalls, isPathTag, type Render, tagsOfCall } from "./internals.ts";
 import { sharedStore } from "./shared-store.ts";
 import { nowMs } from "./store.ts";
 
-/** The result of a function, or a page with resume data. Next.js gives both to other requests without asking a handler. */
 interface Result {
-  readonly kind: "function" | "page";
+  /**
+   * Next.js gives a function's result and a page's resume data to other requests without asking a handler. An
+   * `unstable_cache` hides the functions that it has called from its page, and is recorded with the tags of its path.
+   */
+  readonly kind: "function" | "page" | "unstable_cache";
   readonly key: string;
   readonly tags: readonly string[];
   readonly age: Age;
@@ -32,9 +35,9 @@ export class OldResults {
   /** @param servedMs for how long Next.js may go on giving the result to new requests */
   add({ kind, key, tags, age }: Result, servedMs = 0): void {
     const mark = sharedStore().markBefore(age.sinceMs);
-    if (!age.isStale && servedMs === 0 && mark === sharedStore().markBefore(Infinity)) return;
+    if (!age.isStale && !age.origin && servedMs === 0 && mark === sharedStore().markBefore(Infinity)) return;
     const result = { kind, key: shorten(key), tags: pieces(tags), age, untilMs: nowMs() + servedMs };
-    const id = JSON.stringify([kind, result.key, tags, age.isStale || mark]);
+    const id = JSON.stringify([kind, result.key, tags, age.isStale || mark, age.origin]);
     result.untilMs = Math.max(result.untilMs, this.results.get(id)?.untilMs ?? 0);
     this.results.delete(id);
     this.results.set(id, result);
@@ -70,11 +73,16 @@ export class OldResults {
     return this.ageOf(fromMs, tags, ({ kind }) => kind === "function");
   }
 
-  /** @param pathTags those of the request. If they are unknown, it may have resumed any page. */
-  ageOfPages(fromMs: number, tags: readonly string[], pathTags: readonly string[] | undefined): Age {
+  /** @param pathTags those of the request. If they are unknown, the results of all paths count. */
+  ageOnPath(
+    kind: Result["kind"],
+    fromMs: number,
+    tags: readonly string[],
+    pathTags: readonly string[] | undefined,
+  ): Age {
     const own = pathTags && pieces(pathTags);
-    const isOtherPath = (tag: string): boolean => own !== undefined && tag.startsWith(PATH_TAG) && !own.includes(tag);
-    return this.ageOf(fromMs, tags, (result) => result.kind === "page" && !result.tags.some(isOtherPath));
+    const isOtherPath = (tag: string): boolean => own !== undefined && isPathTag(tag) && !own.includes(tag);
+    return this.ageOf(fromMs, tags, (result) => result.kind === kind && !result.tags.some(isOtherPath));
   }
 
   private ageOf(fromMs: number, tags: readonly string[], counts: (result: Result) => boolean): Age {

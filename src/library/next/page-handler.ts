@@ -1,18 +1,22 @@
+import { warnOnce } from "../client/warnings.ts";
 import { type Age, agesOf, NO_AGE, oldest, splitTags } from "./ages.ts";
-import { ANY_PATH } from "./cluster-store.ts";
 import {
   buildIds,
   checkServer,
+  currentPathTags,
   currentRender,
   EXPIRED,
   type HandlerContext,
   hasCalledFunction,
   hasResumeData,
+  isForResponse,
   isOnDemand,
   isUnstableCache,
   mustExpire,
+  type Render,
   tagsOfPage,
   type Value,
+  warnIfForced,
 } from "./internals.ts";
 import { mayContain, oldResults } from "./old-results.ts";
 import { type Durations, revalidate } from "./revalidate.ts";
@@ -40,12 +44,30 @@ interface Stored {
   readonly cacheControl?: CacheControl | undefined;
 }
 
+/** A request's reads of one key. */
+interface Reads {
+  readonly firstEndedMs: number;
+  readonly lastEndedMs: number;
+  /** What the last one found. */
+  readonly hit: Hit | undefined;
+}
+
+/** A new result of `unstable_cache`. It may be too old for the store, but not for the render that has loaded it. */
+interface OwnResult {
+  readonly render: Render | undefined;
+  readonly stored: Stored;
+  readonly beganMs: number;
+  readonly age: Promise<Age>;
+}
+
 /** Requests for other paths look like joined ones too, and a steady stream of them must not keep a request from ending. */
 const MAX_REMOVALS = 3;
 /** When the latest request of a `res.revalidate()` arrived at this server. */
 let demandedAtMs = Number.NEGATIVE_INFINITY;
 /** When this server last got a new result of `unstable_cache`. */
 let unstableCacheAtMs = Number.NEGATIVE_INFINITY;
+/** Fulfilled once `oldResults` knows all those results, which takes only microtasks. */
+let unstableCachesRecorded: Promise<unknown> = Promise.resolve();
 /** Next.js serves an outdated page until it writes the new one. After a prefetch it writes none, so the wait needs an end. */
 const MAX_RENDER_MS = 60_000;
 
@@ -56,12 +78,12 @@ const MAX_RENDER_MS = 60_000;
 export class PageCacheHandler {
   /** The request comes from `res.revalidate()` of the Pages Router. */
   private readonly isOnDemand: boolean;
-  /** For each key, when this request's first read ended, and what its latest read found. */
-  private readonly reads = new Map<string, { readonly endedMs: number; readonly hit: Hit | undefined }>();
+  private readonly reads = new Map<string, Reads>();
+  private readonly ownResults = new Map<string, OwnResult>();
   /** A load that Next.js starts without a read begins after this time. */
   private earliestMs = nowMs();
-  /** The tags of the stale responses of `fetch` that this request has got. */
-  private readonly staleTags = new Set<string>();
+  /** For each key, the tags of the stale data that this request has got. */
+  private readonly staleTags = new Map<string, readonly string[]>();
   private pathTags: readonly string[] | undefined;
   /** When this request last began to invalidate its page. */
   private removedAtMs = 0;
@@ -74,33 +96,46 @@ export class PageCacheHandler {
 
   async get(key: string, context: CallContext = {}): Promise<Stored | null> {
     const tags = [...(context.tags ?? []), ...(context.softTags ?? [])].filter(Boolean);
-    if (context.kind === "FETCH" && hasCalledFunction()) tags.push(ANY_PATH);
     const isDue = ({ value, lastModified, cacheControl }: Stored): boolean => {
       const seconds = context.revalidate || cacheControl?.revalidate || value?.revalidate || Infinity;
       return nowMs() >= lastModified + seconds * 1000;
     };
     const ownKey = keyOf(key, context.kind);
     this.pathTags ??= context.softTags;
+    const own = ownKey === undefined ? undefined : this.ownResults.get(key);
+    if (
+      own &&
+      own.render === currentRender() &&
+      !isDue(own.stored) &&
+      (await sharedStore().isFresh(own.beganMs, tags))
+    ) {
+      if (!isForResponse()) agesOf(own.render)?.addData(own.age);
+      return own.stored;
+    }
     const hit = ownKey === undefined ? undefined : await this.read(ownKey, { tags, isDue });
+    if (hit?.isStale && context.kind === "FETCH") this.staleTags.set(key, [...hit.tags, ...tags]);
     if (this.isOnDemand && context.kind !== "FETCH") {
       // Replacing the page is not enough, because a render that began earlier could replace it again.
       await this.removePage(key);
       if (ownKey !== undefined) await sharedStore().read(ownKey, { tags, isDue: () => true });
       this.earliestMs = nowMs();
     }
+    const lastEndedMs = nowMs();
     // A 404 is null, so `set` could not tell a new one from an outdated one that Next.js writes back.
     if (hit !== undefined && (hit.value as Stored).value === null && (hit.isStale || this.isOnDemand)) {
-      this.reads.set(key, { endedMs: nowMs(), hit: undefined });
+      this.reads.set(key, { firstEndedMs: lastEndedMs, lastEndedMs, hit: undefined });
       return EXPIRED;
     }
+    const { firstEndedMs = lastEndedMs } = this.reads.get(key) ?? {};
     // The image optimizer keeps one handler for all its requests.
-    if (context.kind !== "IMAGE") this.reads.set(key, { endedMs: this.reads.get(key)?.endedMs ?? nowMs(), hit });
+    if (context.kind !== "IMAGE") this.reads.set(key, { firstEndedMs, lastEndedMs, hit });
     if (hit === undefined || hit.isStale || isDue(hit.value as Stored)) agesOf(currentRender())?.addMiss(nowMs());
     if (hit !== undefined) return hit.isStale ? asStale(hit.value as Stored) : (hit.value as Stored);
     return !context.isFallback && mustExpire(key, context.kind) ? EXPIRED : null;
   }
 
   async set(key: string, value: Value, context: CallContext = {}): Promise<void> {
+    if (value?.kind === "FETCH" && !this.reads.has(key)) warnIfForced();
     const entry = await this.toEntry(key, value, context);
     const ownKey = keyOf(key, value?.kind);
     if (ownKey !== undefined && isPage(value)) oldResults.end(ownKey);
@@ -133,10 +168,10 @@ export class PageCacheHandler {
     const sinceMs = nowMs();
     const hit = await sharedStore().read(ownKey, request);
     const value = (hit?.value as Stored | undefined)?.value ?? null;
-    // If the refresh of a stale `unstable_cache` fails, Next.js uses the old value as if it were new.
-    if (hit === undefined || (hit.isStale && isUnstableCache(value))) return undefined;
-    const { isStale, tags } = hit;
-    if (isStale && value?.kind === "FETCH") for (const tag of [...tags, ...request.tags]) this.staleTags.add(tag);
+    // If the refresh of a stale `unstable_cache` fails, Next.js stores the old value in a page or function as if it were new.
+    if (hit === undefined || (hit.isStale && isUnstableCache(value) && !isForResponse())) return undefined;
+    const { isStale, tags, origin } = hit;
+    if (origin !== undefined && hasCalledFunction()) agesOf(currentRender())?.addData({ ...NO_AGE, origin });
     if (hasResumeData(value)) {
       const servedMs = isStale || request.isDue(hit.value as never) ? MAX_RENDER_MS : 0;
       oldResults.add({ kind: "page", key: ownKey, tags, age: { sinceMs, isStale } }, servedMs);
@@ -149,34 +184,48 @@ export class PageCacheHandler {
     value: Value,
     { tags: given = [], cacheControl }: CallContext,
   ): Promise<NewEntry | undefined> {
-    const { hit, endedMs = this.earliestMs } = this.reads.get(key) ?? {};
+    const { hit, firstEndedMs = this.earliestMs, lastEndedMs = firstEndedMs } = this.reads.get(key) ?? {};
     // After a failed render, Next.js writes the value that it has read again. It must not pass for a new one.
     const isPrevious = hit !== undefined && (hit.value as Stored).value === value;
     if (value === EXPIRED.value || (isPrevious && hit.isStale)) return undefined;
     const listed = isPage(value) ? tagsOfPage(value)?.concat(pageTag(key)) : given;
     if (listed === undefined) return undefined;
-    const { tags, age } = splitTags(listed, endedMs);
+    const { tags, age } = splitTags(listed, firstEndedMs);
     const stored: Stored = { value, lastModified: Math.floor(nowMs()), cacheControl };
     const entry = { value: stored, tags, expire: cacheControl?.expire, isStale: false };
     if (isPrevious) return { ...entry, began: hit.mark };
     if (value?.kind === "IMAGE") return { ...entry, began: nowMs() };
     let ofParts = NO_AGE;
-    // No await may come before this, because Next.js passes the result on without waiting for `set`.
-    if (isUnstableCache(value)) ofParts = await this.addUnstableCache(tags);
-    // Any `unstable_cache` during the render may be the page's, and hide a function's result from it.
-    else if (isPage(value) && unstableCacheAtMs >= endedMs) ofParts = oldResults.ageOfFunctions(endedMs, tags);
-    const { sinceMs, isStale } = oldest(age, ofParts);
-    return { ...entry, began: sinceMs, isStale };
+    if (isUnstableCache(value)) {
+      // No await may come before this, because Next.js passes the result on without waiting for `set`.
+      const own = { render: currentRender(), stored, beganMs: lastEndedMs, age: this.addUnstableCache(key, tags) };
+      this.ownResults.set(key, own);
+      unstableCachesRecorded = unstableCachesRecorded.then(() => own.age).catch(() => {});
+      ofParts = await own.age;
+    } else if (isPage(value) && unstableCacheAtMs >= firstEndedMs) {
+      await unstableCachesRecorded;
+      ofParts = oldResults.ageOnPath("unstable_cache", firstEndedMs, tags, tags);
+    }
+    const { sinceMs, isStale, origin } = oldest(age, ofParts);
+    return { ...entry, began: sinceMs, isStale, origin };
   }
 
-  /** @returns the age of the result, which may contain anything that the request has got */
-  private async addUnstableCache(tags: readonly string[]): Promise<Age> {
+  /** @returns the age of the result, which may contain anything that the request has got, but not its own old value */
+  private async addUnstableCache(key: string, tags: readonly string[]): Promise<Age> {
     unstableCacheAtMs = nowMs();
-    const isStale = this.staleTags.size > 0 && mayContain(tags, [...this.staleTags]);
-    const resumed = oldResults.ageOfPages(this.earliestMs, tags, this.pathTags);
+    const isStale = [...this.staleTags].some(([other, stale]) => other !== key && mayContain(tags, stale));
+    const resumed = oldResults.ageOnPath("page", this.earliestMs, tags, this.pathTags);
     const render = currentRender();
-    const ofRender = render && (await agesOf(render)?.addUnstableCache(oldResults.ageOfCalls(render, tags)));
-    return oldest(oldest({ sinceMs: this.earliestMs, isStale }, resumed), ofRender ?? NO_AGE);
+    const ofCalls = (render && (await agesOf(render)?.addUnstableCache(oldResults.ageOfCalls(render, tags)))) ?? NO_AGE;
+    oldResults.add({ kind: "unstable_cache", key: "", tags: currentPathTags(), age: ofCalls });
+    const sinceMs = Math.min(this.earliestMs, render?.requestStartTime ?? Infinity);
+    const age = oldest(oldest({ sinceMs, isStale }, resumed), ofCalls);
+    if (age.isStale) {
+      const cause = "its request has got stale data with one of its tags";
+      const remedy = 'Use "use cache", or expire the tag with updateTag or invalidate';
+      warnOnce(`the next request loads an unstable_cache again, because ${cause}. ${remedy}.`);
+    }
+    return age;
   }
 
   private removePage(key: string): Promise<void> {

@@ -51,6 +51,7 @@ function brokenStore(error: unknown): Store {
   return {
     read: async () => warnOfFailure("Next.js goes on without its cache", error) as undefined,
     write: () => {},
+    isFresh: async () => false,
     markBefore: () => undefined,
     invalidate() {
       warn(`revalidating has failed: ${messageOf(error)}`);
@@ -74,6 +75,7 @@ function openStore(): Store {
   return {
     read: (key, request) => outside(() => store.read(key, request)),
     write: (key, entry) => outside(() => store.write(key, entry)),
+    isFresh: (beganMs, tags) => outside(() => store.isFresh(beganMs, tags)),
     markBefore: (beganMs) => store.markBefore(beganMs),
     invalidate: (tags, isLazy) => outside(() => store.invalidate(tags, isLazy)),
   };

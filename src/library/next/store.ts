@@ -6,6 +6,8 @@ export interface Store {
   write(key: string, entry: NewEntry): void;
   /** @param isLazy whether the old entries may be served while they are made again */
   invalidate(tags: readonly string[], isLazy: boolean): Promise<void>;
+  /** Whether none of the tags was invalidated, even lazily, since a load began at this time. Never fails. */
+  isFresh(beganMs: number, tags: readonly string[]): Promise<boolean>;
   /** The mark of a load that began at this time. Two times with the same mark are equally old. */
   markBefore(beganMs: number): string | undefined;
 }
@@ -22,6 +24,8 @@ export interface Hit {
   /** One of its tags was invalidated lazily. */
   readonly isStale: boolean;
   readonly mark: string;
+  /** Set if the entry may be too old for another path than the reader's. See `Age`. */
+  readonly origin?: string | undefined;
   readonly tags: readonly string[];
 }
 
@@ -32,6 +36,7 @@ export interface NewEntry {
   readonly expire: number | undefined;
   /** When the load of its oldest part began, by {@link nowMs}. For a value that was read from the cache, the mark that it had there. */
   readonly began: number | string;
+  readonly origin?: string | undefined;
   /**
    * It may contain a value that was invalidated lazily, so the write only makes the next read miss. Stored as stale, the
    * entry could count as a part of its own refresh, and never become fresh.

@@ -177,8 +177,8 @@ describe.if(has("registry")).each(["next", "next-oldest"])("%s", (packages) => {
     const onDemand = async (path: string): Promise<void> =>
       expect((await one.server.fetch(`/api/on-demand?path=${path}`)).status).toBe(200);
 
-    testIn("classic")("res.revalidate replaces a page and its data on both servers", async () => {
-      for (const route of ["old", "products"]) {
+    test("res.revalidate replaces a page and its data on both servers", async () => {
+      for (const route of application === "classic" ? ["old", "products"] : ["products"]) {
         const id = newProduct();
         const path = `/${route}/${id}`;
         await shared(path);
@@ -279,6 +279,56 @@ describe.if(has("registry")).each(["next", "next-oldest"])("%s", (packages) => {
       expect((await one.server.fetch(`/products/${id}`)).status).toBe(500);
       database.onQuery.delete(id);
       await shared(`/products/${id}`);
+    });
+
+    testIn("components")(
+      "a page with an empty shell uses cached functions, and is named if it cannot use its data",
+      async () => {
+        const id = newProduct();
+        const { query } = await shared(`/dynamic/${id}`);
+        expect((await one.load(`/products/${id}`)).query).toBe(query);
+        for (let left = 2; left > 0; left--) await one.server.fetch(`/wrapped/${newProduct()}`);
+        const warnings = await eventually(() => one.server.output.match(/mufakat: \/\S+/g) ?? undefined, {
+          what: "a warning",
+        });
+        expect(warnings).toEqual(["mufakat: /wrapped/[id]"]);
+      },
+    );
+
+    for (const how of ["call", "wrap"]) {
+      testIn("components")(
+        `revalidatePath reaches old data that another path has put into a function (${how})`,
+        async () => {
+          const [page, neighbour, card, id] = [newProduct(), newProduct(), newProduct(), newProduct()];
+          setSteps(database, neighbour, [{ call: id }]);
+          await settled(database, [one, other], `/nested/${neighbour}`);
+          database.change(id);
+          await one.revalidate({ awaited: `_N_T_/nested/${page}` });
+          setSteps(database, card, [how === "call" ? { call: id } : { wrap: id, tags: [`product:${id}`] }]);
+          for (const each of [page, neighbour]) setSteps(database, each, [{ call: card }]);
+          expect((await one.load(`/nested/${neighbour}`)).text).toContain(`${id} has version 0`);
+          for (const site of [one, other])
+            expect((await site.load(`/nested/${page}`)).text).toContain(`${id} has version 1`);
+          await settled(database, [one, other], `/nested/${page}`);
+        },
+      );
+    }
+
+    testIn("components")("a function does not keep a stale unstable_cache whose refresh fails", async () => {
+      const [page, card, id] = [newProduct(), newProduct(), newProduct()];
+      const [path, tag] = [`/nested/${page}`, `product:${id}`];
+      setSteps(database, card, [{ wrap: id, tags: [tag] }]);
+      setSteps(database, page, [{ wrap: id, tags: [tag] }, { call: card }]);
+      await settled(database, [one, other], path);
+      database.change(id);
+      let failures = 0;
+      database.onQuery.set(id, () => Promise.reject(new Error(String(++failures))));
+      await one.revalidate({ tag, profile: "max" });
+      await eventually(async () => (await one.load(path)).text.includes(`${id} has version 0`) && failures > 4, {
+        what: "failed refreshes",
+      });
+      database.onQuery.delete(id);
+      await settled(database, [one, other], path);
     });
 
     testIn("components")("the 404 of a Route Handler does not outlast an invalidation", async () => {
@@ -490,7 +540,6 @@ describe.if(has("registry")).each(["next", "next-oldest"])("%s", (packages) => {
       "two deployments share their invalidations, and no entries",
       async () => {
         const id = newProduct();
-        // The dynamic page comes first, because a miss of the other one replaces the entry of their function.
         const paths = [`/dynamic/${id}`, `/products/${id}`];
         const expectOn = async (sites: readonly Site[], version: number): Promise<void> => {
           for (const path of paths) {

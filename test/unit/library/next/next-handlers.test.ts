@@ -1,6 +1,7 @@
 /** Calls both handlers in the order in which Next.js does. integration/cache/next.test.ts covers the real one. */
-import { afterEach, beforeEach, expect, spyOn, test } from "bun:test";
+import { afterEach, beforeEach, expect, type Mock, spyOn, test } from "bun:test";
 import { AsyncLocalStorage } from "node:async_hooks";
+import { forgetWarnings } from "../../../../src/library/client/warnings.ts";
 import { ClusterStore } from "../../../../src/library/next/cluster-store.ts";
 import { functionCacheHandler, PageCacheHandler } from "../../../../src/library/next/index.ts";
 import { TESTED_VERSIONS } from "../../../../src/library/next/internals.ts";
@@ -9,23 +10,29 @@ import { nowMs } from "../../../../src/library/next/store.ts";
 import { type MemoryCluster, memoryCluster } from "../../../../src/testing/index.ts";
 
 const RENDERS = Symbol.for(`@next/work-async-storage@${TESTED_VERSIONS.newest}.99`);
+const CONSUMERS = Symbol.for(`@next/work-unit-async-storage@${TESTED_VERSIONS.newest}.99`);
 const STORE = Symbol.for("mufakat.nextStore");
 const SECONDS = 10_000;
 /** Serves as each file of the build. */
 const MANIFEST = { routes: {}, dynamicRoutes: {}, notFoundRoutes: [], config: {}, previewModeId: "secret" };
 const renders = new AsyncLocalStorage<object>();
+const consumers = new AsyncLocalStorage<{ type: string; implicitTags?: object }>();
 
 let cluster: MemoryCluster;
 let store: ClusterStore;
 let data: string;
+let warn: Mock<typeof console.warn>;
 beforeEach(() => {
+  forgetWarnings();
+  warn = spyOn(console, "warn").mockImplementation(() => {});
   cluster = memoryCluster();
   store = new ClusterStore(cluster.cacheNamespace("next"));
   data = "old";
-  Object.assign(globalThis, { [RENDERS]: renders, [STORE]: store });
+  Object.assign(globalThis, { [RENDERS]: renders, [CONSUMERS]: consumers, [STORE]: store });
 });
 afterEach(() => {
-  for (const symbol of [RENDERS, STORE]) Reflect.deleteProperty(globalThis, symbol);
+  warn.mockRestore();
+  for (const symbol of [RENDERS, CONSUMERS, STORE]) Reflect.deleteProperty(globalThis, symbol);
   return cluster.close();
 });
 
@@ -53,8 +60,9 @@ class Visit {
     this.handler = new PageCacheHandler({ fs, _requestHeaders: headers });
   }
 
-  run<Value>(work: () => Value): Value {
-    return renders.run((this.render ??= { requestStartTime: nowMs() }), work);
+  run<Value>(work: () => Value, type = consumers.getStore()?.type ?? "request"): Value {
+    const consumer = { type, implicitTags: { tags: [this.pathTag] } };
+    return renders.run((this.render ??= { requestStartTime: nowMs() }), () => consumers.run(consumer, work));
   }
 
   /** Next.js creates the list when the render first calls a function. */
@@ -77,12 +85,13 @@ class Visit {
     this.loads.push(key);
     const entry = {
       timestamp: nowMs(),
-      tags: [this.tag, ...inherited],
+      tags: [this.tag],
       stale: 300,
       revalidate: SECONDS,
       expire: SECONDS,
     };
-    const text = await load();
+    const text = await this.run(load, "cache");
+    entry.tags.push(...inherited);
     await this.run(() => functionCacheHandler.set(key, Promise.resolve({ ...entry, value: new Response(text).body! })));
     return found ?? this.join(key, { text, tags: entry.tags });
   }
@@ -105,17 +114,17 @@ class Visit {
     return (hit.value!.data as { body: string }).body;
   }
 
-  async page(key: string, load: Load = () => data): Promise<string> {
+  async page(key: string, load: Load = () => data, inherited: readonly string[] = []): Promise<string> {
     const hit = await this.handler.get(key, { kind: "APP_PAGE" });
     if (hit !== null && hit.cacheControl === undefined) return hit.value!.postponed!;
     this.loads.push(key);
-    const postponed = await this.run(load);
+    const postponed = await this.run(load, "prerender");
     // The dynamic part is another render.
     this.render = undefined;
     await this.handler.set(key, {
       kind: "APP_PAGE",
       postponed,
-      headers: { "x-next-cache-tags": `${this.pathTag},${this.tag}` },
+      headers: { "x-next-cache-tags": [this.pathTag, this.tag, ...inherited].join() },
     });
     return hit?.value?.postponed ?? postponed;
   }
@@ -228,7 +237,7 @@ test("a stale page concerns the requests for its path until it is replaced", asy
   await change(true);
   const end = await hold((load) => new Visit().page("/", load));
   await new Visit().unstableCache("middle", () => resumed);
-  await cached((visit) => Object.assign(visit, { pathTag: "_N_T_/other" }).unstableCache("other"));
+  await cached((visit) => other(visit).unstableCache("other"));
   await end();
   expect(await cached((visit) => visit.unstableCache("middle"))).toBe("new");
 });
@@ -312,18 +321,103 @@ test("caching resumes while requests overlap and other tags are invalidated", as
   expect(loads.slice(-2)).toEqual([0, 0]);
 });
 
+const other = (visit = new Visit()): Visit => Object.assign(visit, { pathTag: "_N_T_/other" });
+
+function changePath(): Promise<void> {
+  data = "new";
+  return store.invalidate(["_N_T_/"], false);
+}
+
 for (const kind of ["function", "fetch", "unstable_cache"] as const) {
-  test(`after revalidatePath, another path does not pass an old ${kind} on to a function`, async () => {
-    const other = (visit: Visit): Visit => Object.assign(visit, { pathTag: "_N_T_/other" });
-    const show = (visit: Visit) => KINDS.function(visit, "outer", () => KINDS[kind](visit, "inner"));
+  test(`after revalidatePath, only other paths keep an old ${kind} and the functions that contain it`, async () => {
+    const nest = async (visit: Visit, depth: number): Promise<Result> => {
+      if (depth === 0)
+        return kind === "function" ? visit.useCache("inner") : { text: await KINDS[kind](visit, "inner"), tags: [] };
+      const tags: string[] = [];
+      return visit.useCache(`outer ${depth}`, async () => inherit(tags, await nest(visit, depth - 1)), tags);
+    };
     await cached((visit) => KINDS[kind](other(visit), "inner"));
-    data = "new";
-    await store.invalidate(["_N_T_/"], false);
-    if (kind !== "function") expect(await KINDS[kind](other(new Visit()), "inner")).toBe("old");
-    await show(other(new Visit()));
-    expect(await cached(show)).toBe("new");
+    await changePath();
+    for (const depth of [1, 2])
+      expect(await cached(async (visit) => (await nest(other(visit), depth)).text)).toBe("old");
+    expect((await nest(new Visit(), 2)).text).toBe("new");
+    expect(await cached(async (visit) => (await nest(visit, 2)).text)).toBe("new");
   });
 }
+
+/** Next.js passes a function's tags on to the page or function that calls it. */
+function inherit(tags: string[], result: Result): string {
+  tags.push(...result.tags);
+  return result.text;
+}
+
+for (const outer of ["page", "useCache"] as const) {
+  test.each([false, true])(
+    `after revalidatePath, ${outer} does not keep a hit that it shares with another path (wrapped: %p)`,
+    async (isWrapped) => {
+      await cached((visit) => KINDS.function(other(visit), "inner"));
+      await changePath();
+      const [visit, tags] = [new Visit(), []];
+      const join = async (): Promise<Result> => visit.join("inner", await other().useCache("inner"));
+      const load = async (): Promise<string> =>
+        isWrapped ? visit.unstableCache("middle", async () => (await join()).text) : inherit(tags, await join());
+      await visit[outer]("outer", load, tags);
+      const later = new Visit();
+      await later[outer]("outer", () => later.unstableCache("middle"));
+      expect(later.loads).toEqual(["outer", "middle"]);
+    },
+  );
+}
+
+test("a revalidated page is stored while another path wraps an older function in unstable_cache", async () => {
+  await cached((visit) => KINDS.function(other(visit), "inner"));
+  await changePath();
+  const end = await hold((load) => new Visit().page("/", load));
+  await cached((visit) => other(visit).unstableCache("middle", () => KINDS.function(visit, "inner")));
+  await end();
+  expect(await new Visit().page("/", () => "again")).toBe("new");
+});
+
+test("a page with a comma in its path is stored after the revalidation of the path before the comma", async () => {
+  const show = (visit: Visit, tags: string[] = []): Promise<string> => {
+    visit.pathTag = "_N_T_/,a";
+    return visit.page("/,a", async () => inherit(tags, await visit.useCache("inner")), tags);
+  };
+  await cached(show);
+  await changePath();
+  expect(await cached(show)).toBe("new");
+});
+
+test("a request loads an unstable_cache once for each invalidation", async () => {
+  const visit = new Visit();
+  for (const version of ["a", "b"]) {
+    data = version;
+    await cluster.cacheNamespace("next").invalidate("t");
+    for (let left = 5; left > 0; left--) expect(await visit.unstableCache("rate")).toBe(version);
+  }
+  expect(visit.loads).toHaveLength(2);
+});
+
+test("a stale unstable_cache is served until its first refresh succeeds", async () => {
+  await cached((visit) => visit.unstableCache("rate"));
+  await change(true);
+  expect(await new Visit().unstableCache("rate", () => Promise.reject(new Error("down")))).toBe("old");
+  expect(await new Visit().unstableCache("rate")).toBe("old");
+  await miss();
+  const later = new Visit();
+  expect([await later.unstableCache("rate"), later.loads]).toEqual(["new", []]);
+});
+
+test("a function does not keep its request's unstable_cache that contains stale data, and a warning says why", async () => {
+  await cached((visit) => visit.unstableCache("inner"));
+  await change(true);
+  const visit = new Visit();
+  const text = await visit.unstableCache("inner");
+  await visit.unstableCache("middle", () => text);
+  await visit.useCache("outer", () => visit.unstableCache("middle"));
+  expect(await cached((later) => KINDS.function(later, "outer"))).toBe("new");
+  expect(warn).toHaveBeenCalledTimes(1);
+});
 
 test("a stale function is due, and has a revalidate that a page can inherit", async () => {
   await cached((visit) => KINDS.function(visit, "inner"));

@@ -62,6 +62,13 @@ test.each<[string, () => unknown]>([
   ["does not tell its requests apart", () => Reflect.deleteProperty(globalThis, RENDERS)],
   ["does not tell which request", () => next.renderOfFunction()],
   ["does not list the calls", () => callFunction({})],
+  [
+    "does not tell who asks",
+    () => {
+      callFunction({ completedCacheInvocations: new Map() });
+      next.isForResponse();
+    },
+  ],
   ["does not keep the tags of a call", () => next.tagsOfCall(Promise.resolve({}))],
   ["does not name its build", () => next.buildIds("APP_PAGE")],
   ["does not list the tags", () => next.tagsOfPage({ kind: "APP_PAGE", headers: {} })],

@@ -1,5 +1,5 @@
 /** What a real application reaches in `mufakat/next` only by chance. See also integration/cache/next.test.ts. */
-import { afterEach, beforeEach, expect, mock, test } from "bun:test";
+import { afterEach, beforeEach, expect, mock, spyOn, test } from "bun:test";
 import { ageTag, RenderAges, splitTags } from "../../../../src/library/next/ages.ts";
 import { ClusterStore, MarkHistory } from "../../../../src/library/next/cluster-store.ts";
 import { pack, unpack } from "../../../../src/library/next/packing.ts";
@@ -124,6 +124,36 @@ test("an entry counts for a new path, until that path is revalidated", async () 
   expect(await read(store, "fetch", ["_N_T_/a"])).toMatchObject({ value: 1, isStale: false });
   await store.invalidate(["_N_T_/a"], false);
   expect(await read(store, "fetch", ["_N_T_/a"])).toBeUndefined();
+});
+
+test("a hit needs no more checks after another path was revalidated", async () => {
+  const namespace = cluster.cacheNamespace("next");
+  const isCurrent = mock((...inputs: Parameters<typeof namespace.isCurrent>) => namespace.isCurrent(...inputs));
+  const store = new ClusterStore({ ...namespace, isCurrent });
+  const checksOfHit = async (): Promise<number> => {
+    isCurrent.mockClear();
+    expect(await read(store, "fetch", ["_N_T_/a"])).toMatchObject({ value: 1 });
+    return isCurrent.mock.calls.length;
+  };
+  // A slow read would check its entry again.
+  using _ = spyOn(performance, "now").mockReturnValue(performance.now());
+  await read(store, "fetch", ["_N_T_/a"]);
+  const end = await begin(store, "fetch");
+  await end(1, ["x"]);
+  const before = await checksOfHit();
+  await store.invalidate(["_N_T_/cart"], false);
+  await checksOfHit();
+  expect(await checksOfHit()).toBe(before);
+});
+
+test("a handler that knows only one mark of an entry gets its origin", async () => {
+  const store = newStore();
+  await read(store, "outer", ["_N_T_/a"]);
+  const origin = store.markBefore(Infinity);
+  await store.invalidate(["_N_T_/a", "x"], false);
+  store.write("outer", { value: 1, tags: ["x"], expire: undefined, began: nowMs(), origin, isStale: false });
+  expect(await read(store, "outer", ["x"])).toMatchObject({ value: 1, isStale: false, origin });
+  expect(await cluster.cacheNamespace("next").get("outer")).toMatchObject({ mark: origin });
 });
 
 test("a read waits for the write of its key, and misses if a part is lost", async () => {

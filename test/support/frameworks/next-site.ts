@@ -9,8 +9,8 @@ import { projectRoot } from "../source-files.ts";
 const OTHER_NEXT = process.env["MUFAKAT_TEST_NEXT"];
 const QUIET = { NEXT_TELEMETRY_DISABLED: "1" };
 
-/** `classic` has `fetch`, the Pages Router and the Edge runtime. `components` has `"use cache"`. */
-export type Application = "classic" | "components";
+/** `classic` has `fetch`, the Pages Router and the Edge runtime. `components` has `"use cache"`. The others are typical applications. */
+export type Application = "classic" | "components" | "shop" | "prices";
 
 /** The settings that create-next-app writes, as far as they concern caching. */
 export const NEW_PROJECT = "{ cacheComponents: true, partialPrefetching: true }";
@@ -29,8 +29,8 @@ export class Database implements AsyncDisposable {
   /** Runs after a query has read its version, and before it answers. If it throws, the query fails. */
   readonly onQuery = new Map<string, () => unknown>();
   readonly texts = new Map<string, string>();
+  queries = 0;
   private readonly versions = new Map<string, number>();
-  private queries = 0;
   private readonly server = Bun.serve({
     hostname: "127.0.0.1",
     port: 0,

@@ -7,13 +7,12 @@ export interface Try {
   readonly message: number;
   /** The request's number from {@link Pace}. */
   readonly request: number;
-  /** The endpoint was known to work when the request began. */
-  readonly isProven: boolean;
-  /** The message is a suspect, and no other one can have disturbed this request. */
-  isAlone: boolean;
+  /** The message has returned before, and the push was not paused when this request began. */
+  readonly isRegularRetry: boolean;
 }
 
 interface Troubled {
+  readonly atMs: number;
   /** An answer to a request with a higher number shows that the endpoint has worked since this message's trouble. */
   readonly since: number;
   /** Counts the message's requests that were refused, late or cut. Those with no answer between them count once. */
@@ -33,23 +32,19 @@ const KEPT_TURNS = 0.5;
 
 /** Records the troubles of a push's messages, and gives {@link decideRetry} its facts (rule U8). */
 export class Blame {
+  /** The messages that have returned before, and have an open request. */
+  readonly retries: Set<number> = new Set();
   /** By message, in the order of their turns as probes. */
   private readonly troubled = new Map<number, Troubled>();
-  /** The open requests of suspects, each of which may crash or freeze the endpoint. */
-  private readonly suspects = new Set<Try>();
-  /** The latest strikes of two suspects, newest first. Until a request after `since` is answered, the endpoint may be restarting. */
-  private crashes: readonly { readonly message: number; readonly since: number }[] = [];
-  /** The messages that have lately returned and have no answer yet, with the time of their return. Oldest first. */
-  private readonly crowd = new Map<number, number>();
   /** Each answer permits one more message to wait alone. Otherwise a whole backlog could evade the pause of a rate limit. */
   private permits = 0;
   private relentedUntilMs = 0;
 
   constructor(private readonly pace: Pace) {}
 
-  /** The messages that a probe should pass over. */
+  /** The messages that a take should pass over if it prefers new ones. */
   get tried(): number[] {
-    return this.pace.state === "working" ? [] : [...this.troubled.keys()].slice(-limits.maxPushConcurrency);
+    return [...this.troubled.keys()].slice(-limits.maxPushConcurrency);
   }
 
   get isBlank(): boolean {
@@ -57,44 +52,53 @@ export class Blame {
   }
 
   begin(message: number, nowMs: number): Try {
-    const { pace, suspects } = this;
-    const known = this.troubled.get(message);
-    const isProven = known !== undefined && pace.state === "working" && pace.answered > known.since;
-    const request = pace.begin(!this.tried.includes(message), nowMs);
-    const tried = { message, request, isProven, isAlone: false };
-    if (known === undefined || known.strikes < FREE_STRIKES) return tried;
-    const isRecovered = this.crashes.every((crash) => crash.message === message || pace.answered > crash.since);
-    for (const open of suspects.add(tried)) open.isAlone = suspects.size === 1 && isRecovered;
-    return tried;
+    const { pace } = this;
+    if (this.troubled.has(message)) this.retries.add(message);
+    const request = pace.begin(pace.state !== "working" && !this.tried.includes(message), nowMs);
+    return { message, request, isRegularRetry: this.retries.has(message) && pace.state === "working" };
   }
 
-  end(tried: Try, outcome: Outcome, nowMs: number, random: () => number): RetryDecision {
-    const { pace } = this;
-    const known = this.troubled.get(tried.message);
-    this.suspects.delete(tried);
+  end({ message, request, isRegularRetry }: Try, outcome: Outcome, nowMs: number, random: () => number): RetryDecision {
+    const { pace, troubled } = this;
+    const known = troubled.get(message);
+    this.retries.delete(message);
     if (outcome.type === "ack" || outcome.type === "nack" || outcome.type === "deadLetter") {
       if (known?.type === "refused") this.relentedUntilMs = nowMs + RELENTED_MS;
-      this.forget(tried.message);
+      this.forget(message);
       this.permits = Math.min(this.permits + 1, MAX_PERMITS);
-      pace.answer(tried.request);
+      pace.answer(request);
       return outcome;
     }
     const { type } = outcome;
-    const isRepeat = type !== "unsent" && known !== undefined && pace.answered > known.since;
+    const isRepeat = known !== undefined && pace.answered > known.since;
     const waitsAlone =
       isRepeat && known.type === type && pace.state === "working" && (known.hasPermit || this.permits > 0);
-    if (!waitsAlone) pace.trouble(tried.request, outcome, nowMs, random);
+    if (!waitsAlone) pace.trouble(request, outcome, nowMs, random);
     else if (!known.hasPermit) this.permits--;
-    if (type !== "unsent")
-      this.remember(tried, type, { isRepeat, waitsAlone, keepsTurn: random() < KEPT_TURNS }, nowMs);
+    if (type === "unsent") return { type: "return", delayMs: 0 };
+
+    const isStrike = type !== "throttled" && (isRepeat || !known?.strikes);
+    const strikes = (known?.strikes ?? 0) + Number(isStrike);
+    // A further probe in the same outage keeps `since`, so that the answer to a slow request from before it still counts.
+    const since = known === undefined || isStrike || isRepeat ? pace.begun : known.since;
+    if (random() >= KEPT_TURNS) troubled.delete(message);
+    troubled.set(message, { atMs: nowMs, since, strikes, type, hasPermit: waitsAlone || known?.hasPermit === true });
+    if (troubled.size > nodeLimits.maxPushTroubled) this.forget(troubled.keys().next().value ?? 0);
+    const crowd = known ? [...troubled].filter(([, { atMs }]) => nowMs - atMs < IN_CROWD_MS) : [];
+    const hasCompany = crowd.some(([id, other]) => {
+      if (this.retries.has(id)) return other.strikes >= FREE_STRIKES;
+      return id !== message && other.strikes > FREE_STRIKES && other.since >= pace.answered;
+    });
     const view = {
-      strikes: this.troubled.get(tried.message)?.strikes ?? 0,
-      isProven: tried.isProven,
-      isAlone: tried.isAlone,
+      strikes,
+      isStrike,
+      isOvertaken: pace.answered > request,
+      hasCompany,
+      hasRelented: nowMs < this.relentedUntilMs,
+      isRegularRetry,
       waitsAlone,
       isPaused: pace.state !== "working",
-      hasRelented: nowMs < this.relentedUntilMs,
-      crowd: this.crowd.size,
+      crowd: crowd.length,
     };
     return decideRetry(outcome, view, random);
   }
@@ -102,36 +106,5 @@ export class Blame {
   /** Call it for a message that will not come back. */
   forget(message: number): void {
     this.troubled.delete(message);
-    this.crowd.delete(message);
-  }
-
-  /** Counts the strike, if the trouble is one. */
-  private remember(
-    { message, request }: Try,
-    type: Trouble["type"],
-    { isRepeat, waitsAlone, keepsTurn }: Record<"isRepeat" | "waitsAlone" | "keepsTurn", boolean>,
-    nowMs: number,
-  ): void {
-    const { troubled } = this;
-    const known = troubled.get(message);
-    const isStrike = type !== "throttled" && (isRepeat || !known?.strikes);
-    const strikes = (known?.strikes ?? 0) + Number(isStrike);
-    const next = { since: this.pace.begun, strikes, type, hasPermit: waitsAlone || known?.hasPermit === true };
-    // A further probe in the same outage keeps `since`, so that the answer to a slow request from before it still counts.
-    if (known !== undefined && !isStrike && !isRepeat) next.since = known.since;
-    // A suspect that always hangs is nearly always open, so the requests that began beside it count as later ones.
-    else if (type === "late" && strikes >= FREE_STRIKES) next.since = request;
-    if (isStrike && strikes >= FREE_STRIKES) {
-      const others = this.crashes.filter((crash) => crash.message !== message);
-      this.crashes = [{ message, since: this.pace.begun }, ...others.slice(0, 1)];
-    }
-    if (!keepsTurn) troubled.delete(message);
-    const [oldest = 0] = troubled.set(message, next).keys();
-    if (troubled.size > nodeLimits.maxPushTroubled) this.forget(oldest);
-    this.crowd.delete(message);
-    for (const [returned, atMs] of this.crowd.set(message, nowMs)) {
-      if (nowMs - atMs < IN_CROWD_MS) break;
-      this.crowd.delete(returned);
-    }
   }
 }

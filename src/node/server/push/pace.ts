@@ -28,12 +28,21 @@ export class Pace {
   private gapMs = 0;
   /** The present pause: `begun` at its start, its probes, and those of them that had an untried message. */
   private pause = { after: 0, probes: 0, untried: 0, jitter: 1, isUnreachable: false };
+  /** The highest number of a request that has ended in a trouble. */
+  private troubled = 0;
+  /** The present pause rests on a single request that broke off. */
+  private isUnconfirmed = false;
   /** The crashes since the last answer. */
   private crashes = 0;
   /** The first of the requests that last broke off together. */
   private lastBreak = { fromMs: 0, toMs: Number.NEGATIVE_INFINITY, isCrash: false };
 
   constructor(public state: "working" | "throttled" | "down") {}
+
+  /** One 502 slows the push for a moment, but is no reason to report an outage. */
+  get reportedState(): Pace["state"] {
+    return this.isUnconfirmed ? "working" : this.state;
+  }
 
   /** An untried message goes sooner, because the tried ones may be at fault. */
   dueAtMs(hasUntried: boolean): number {
@@ -45,13 +54,12 @@ export class Pace {
     return Math.max(this.heldUntilMs, this.lastAtMs + waitMs);
   }
 
-  /** How many requests may begin at `dueAtMs`. Messages that hang again and again leave a place for a new one. */
+  /** How many requests may begin at `dueAtMs`. */
   room(concurrency: number, open: number, hasUntried: boolean): number {
     if (this.state === "working" && this.gapMs === 0) return concurrency - open;
     // The probes may be causing the crashes. A message that outlasts the gap between them would then never finish.
     if (this.state !== "working" && !hasUntried && this.crashes > 1 && open > 0) return 0;
-    const kept = this.state !== "working" && !hasUntried && concurrency > 2 ? 1 : 0;
-    return Math.min(1, concurrency - open - kept);
+    return Math.min(1, concurrency - open);
   }
 
   /** @returns the request's number */
@@ -68,8 +76,8 @@ export class Pace {
     this.answered = Math.max(this.answered, request);
     this.crashes = 0;
     this.gapMs = Math.max(0, this.gapMs * GAP.answered.factor - GAP.answered.stepMs);
-    // A slow request from before the pause says nothing about the present.
-    if (request > this.pause.after) this.state = "working";
+    // An endpoint that shuts down finishes its old requests too, but gives a trouble to the newest.
+    if (request > this.pause.after || (this.state === "down" && this.begun > this.troubled)) this.state = "working";
   }
 
   /** Takes the start and the end of a request that the endpoint or its proxy has ended without a verdict. */
@@ -84,6 +92,8 @@ export class Pace {
 
   /** @param random in [0, 1); it keeps the pushes of one endpoint from probing in step */
   trouble(request: number, { type, waitMs = 0 }: Trouble, nowMs: number, random: () => number): void {
+    this.troubled = Math.max(this.troubled, request);
+    this.isUnconfirmed = this.state === "working" && type === "cut";
     if (this.state === "working") {
       // A request that gets no answer says nothing about an endpoint that has answered a later one.
       if ((type === "late" || type === "cut") && this.answered > request) return;

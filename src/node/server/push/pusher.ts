@@ -16,7 +16,7 @@ import type { Endpoints } from "./endpoints.ts";
 import { Pace } from "./pace.ts";
 import { RequestBuilder, shownUrl } from "./request.ts";
 import { outcomeOf, type RetryDecision } from "./retry-decision.ts";
-import { roomFor, type Use } from "./shares.ts";
+import { roomFor, slotsForRetries, type Use } from "./shares.ts";
 
 export interface PushedShard extends HostedShard {
   leads(): boolean;
@@ -153,24 +153,27 @@ export class Pusher {
   private takeIfDue(view: PushView, freed: number, nowMs: number): number {
     // A take right behind the acks gets their slots and the next messages of their groups, and shares their commit.
     if (this.isTaking || (view.available <= 0 && (freed === 0 || view.waiting === 0))) return Infinity;
-    const { pace, shard } = this;
+    const { pace, blame, shard } = this;
+    const { concurrency } = view.target;
     const isProbing = pace.state !== "working";
-    const hasUntried = isProbing && shard.machine.hasUntried(this.queue, this.blame.tried);
+    const retryRoom = blame.isBlank ? Infinity : slotsForRetries(concurrency) - blame.retries.size;
+    const tried = isProbing || retryRoom <= 0 ? blame.tried : undefined;
+    const hasUntried = tried !== undefined && shard.machine.hasUntried(this.queue, tried);
     const dueAtMs = Math.max(this.takeAtMs, pace.dueAtMs(hasUntried), nowMs + view.dueAtMs - shard.leaseTimeMs());
     if (dueAtMs > nowMs) return dueAtMs;
     // A probe waits for the settlements, so that it can choose among their messages.
     if (isProbing && this.commands > 0) return Infinity;
-    const room = pace.room(view.target.concurrency, this.use.requests, hasUntried);
-    const max = Math.min(room, roomFor(this.use, this.host.use));
-    if (max > 0) void this.take(max, freed === 0);
+    const room = pace.room(concurrency, this.use.requests, hasUntried);
+    const max = Math.min(room, hasUntried ? Infinity : retryRoom, roomFor(this.use, this.host.use));
+    if (max > 0) void this.take(max, tried ?? [], freed === 0);
     return Infinity;
   }
 
-  private async take(max: number, expectsSome: boolean): Promise<void> {
+  private async take(max: number, tried: number[], expectsSome: boolean): Promise<void> {
     const { shard, queue, version, host } = this;
     // The delivery begins later than this, however long this process is paused before it learns of the result.
     const startByMs = host.clock.monotonicMs() + limits.maxPushStartMs;
-    const fields = { queue, version, max, nonce: randomNonce(), tried: this.blame.tried };
+    const fields = { queue, version, max, nonce: randomNonce(), tried };
     this.isTaking = true;
     this.count(max, 0);
     // If the outcome is unknown, any deliveries return by themselves, without a failure.
@@ -239,7 +242,8 @@ export class Pusher {
   private noteHealth(reason: string | undefined): void {
     const { queue, target, health, host } = this;
     const isFailing = this.failures >= FAILURES_IN_A_ROW && this.shard.machine.featureLevel >= LEVEL_0_5;
-    const state = this.pace.state === "working" && isFailing ? "failing" : this.pace.state;
+    const { reportedState } = this.pace;
+    const state = reportedState === "working" && isFailing ? "failing" : reportedState;
     if (state === health.state && reason === undefined) return;
     const atMs = Math.floor(host.clock.wallMs());
     const isSame = state === health.state || (isStalled(state) && isStalled(health.state));

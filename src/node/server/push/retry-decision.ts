@@ -26,15 +26,18 @@ export type RetryDecision = Settlement | { readonly type: "return"; readonly del
 export interface RetryView {
   /** The message's strikes, including this one. */
   readonly strikes: number;
-  /** The endpoint was known to work when the request began. */
-  readonly isProven: boolean;
-  /** No other suspect can have disturbed the request. */
-  readonly isAlone: boolean;
+  readonly isStrike: boolean;
+  /** The endpoint has answered a newer request. */
+  readonly isOvertaken: boolean;
+  /** Another suspect, which may have crashed the endpoint, is open or has returned since the last answer. */
+  readonly hasCompany: boolean;
+  /** The endpoint has lately accepted a message that it had refused. */
+  readonly hasRelented: boolean;
+  /** The message had returned before, and this request was no probe. */
+  readonly isRegularRetry: boolean;
   /** The message waits by itself, instead of pausing the push. */
   readonly waitsAlone: boolean;
   readonly isPaused: boolean;
-  /** The endpoint has lately accepted a message that it had refused. */
-  readonly hasRelented: boolean;
   /** The number of messages that have lately returned and have no answer yet. */
   readonly crowd: number;
 }
@@ -86,9 +89,12 @@ function retryAfterMs(value: string, dateMs: number): number {
 export function decideRetry(trouble: Trouble, view: RetryView, random: () => number): RetryDecision {
   const { type, reason, waitMs = 0 } = trouble;
   const isSuspect = type !== "throttled" && view.strikes >= FREE_STRIKES;
-  if (type === "unsent" || (!view.waitsAlone && !isSuspect)) return { type: "return", delayMs: 0 };
-  const isBlamed = view.isProven && isSuspect && view.strikes > FREE_STRIKES;
-  if (isBlamed && !isExcused(trouble, view)) return { type: "nack", delayMs: undefined, reason };
+  // Answers to slow requests end each pause at once, so a message that always breaks off would be sent in a loop.
+  const loopGuardMs = type === "cut" && view.isRegularRetry ? SPREAD.stepMs : 0;
+  if (!view.waitsAlone && !isSuspect) return { type: "return", delayMs: loopGuardMs };
+  const isBlamed = view.isStrike && view.strikes > FREE_STRIKES && (view.isRegularRetry || view.isOvertaken);
+  if (isBlamed && (!isDoubtful(trouble, view) || view.strikes > FREE_DOUBTFUL_STRIKES))
+    return { type: "nack", delayMs: undefined, reason };
   // An excused message must part from the others, even if it has just caused a pause.
   if (isBlamed || !view.isPaused) return { type: "return", delayMs: spreadDelayMs(view, waitMs, random()) };
   // The message may be needed for the next probe. A fixed delay could keep it in step with periodic traffic or crashes.
@@ -96,10 +102,9 @@ export function decideRetry(trouble: Trouble, view: RetryView, random: () => num
 }
 
 /** Whether the strike may have another cause: a crash by another suspect, or an overload. */
-function isExcused({ type }: Trouble, { strikes, isAlone, hasRelented, crowd }: RetryView): boolean {
-  const isShedding = hasRelented || crowd > SHEDDING_CROWD;
-  const isDoubtful = !isAlone || (type === "refused" && isShedding);
-  return isDoubtful && strikes <= FREE_DOUBTFUL_STRIKES;
+function isDoubtful({ type }: Trouble, { isOvertaken, hasCompany, hasRelented, crowd }: RetryView): boolean {
+  if (type === "refused" && hasRelented) return true;
+  return !isOvertaken && (hasCompany || (type === "refused" && crowd > SHEDDING_CROWD));
 }
 
 /** The span grows with the strikes, so that suspects which have met come to part. @param waitMs from `Retry-After` */

@@ -1,4 +1,5 @@
 /** When a push must send, and when it must not. */
+import { slotsForRetries } from "../../../../src/node/server/push/shares.ts";
 import type { PushRecord } from "../../history.ts";
 import { MAX_STEP_US, overlaps, seconds, type Span, widened } from "../spans.ts";
 import type { Violation } from "../violation.ts";
@@ -88,8 +89,8 @@ function freeTime(
   const ready = within(waits);
   const places = messages.map((message) => within(placesOf(message, queue))).filter((own) => own.length > 0);
   const concurrency = requests[0]?.concurrency ?? 1;
-  // Probes with tried messages leave one place for a new message. After two crashes, they go one at a time.
-  const placesForTried = crashesWithoutAnswer(queue, gap) > 1 ? 1 : concurrency - Number(concurrency > 2);
+  // Tried messages leave some slots to new ones. After two crashes, they go one at a time.
+  const placesForTried = crashesWithoutAnswer(queue, gap) > 1 ? 1 : Math.min(concurrency, slotsForRetries(concurrency));
   let freeUs = 0;
   let waiting: PushRecord | undefined;
   for (let atUs = gap.from_us; atUs < gap.to_us; atUs += STEP_US) {

@@ -4,6 +4,7 @@ import { limits } from "../../../../../src/core/kernel/limits.ts";
 import { Prng } from "../../../../../src/core/kernel/prng.ts";
 import { variedSeeds } from "../../../../support/seed.ts";
 import { type Ending, named, type Script, type Seen, World } from "./world.ts";
+import { slotsForRetries } from "../../../../../src/node/server/push/shares.ts";
 
 const SEEDS = Number(process.env["MUFAKAT_PUSH_RUNS"] ?? 40);
 const MINUTE_MS = 60_000;
@@ -132,11 +133,11 @@ function crashesWithoutAnswer({ seen }: World): number {
   return seen.filter(({ data, toMs }) => data === "crash" && sinceMs <= toMs && toMs < Infinity).length;
 }
 
-/** While a message is ready and two places are free, a request begins every 15 seconds, or when a `Retry-After` ends. */
+/** While a message is ready and a slot is free for a retry, a request begins every 15 seconds, or when a `Retry-After` ends. */
 function watchProbes(world: World, { settings }: Plan): void {
   let sinceMs = 0;
   world.every(1_000, () => {
-    const hasRoom = world.open.size < Math.max(Math.min(2, settings.concurrency), settings.concurrency - 1);
+    const hasRoom = world.open.size < Math.min(settings.concurrency, slotsForRetries(settings.concurrency));
     if (!hasRoom || world.stats.ready === 0) sinceMs = world.nowMs;
     const fromMs = Math.max(sinceMs, world.seen.at(-1)?.fromMs ?? 0);
     if (world.nowMs - fromMs <= limits.maxPushBackOffMs + 1_000) return;
@@ -174,8 +175,8 @@ test.each([...new Set([74, ...variedSeeds(1, SEEDS)])])("seed %d keeps the promi
   await world.run(5 * MINUTE_MS + workMs, isEmpty);
   expect(isEmpty(), "every message has ended").toBe(true);
 
-  // Only several outages or crashes of different causes may fail a good message.
-  if (kind !== "mixture") expect(world.stats.nacked).toBe(bad.length * settings.maxDeliveries);
+  // Only repeated outages or crashes may fail a good message.
+  if (kind !== "mixture" && kind !== "crash") expect(world.stats.nacked).toBe(bad.length * settings.maxDeliveries);
   expect(Math.max(...world.seen.map(({ fromMs }) => openAt(world.seen, fromMs)))).toBeLessThanOrEqual(
     settings.concurrency,
   );

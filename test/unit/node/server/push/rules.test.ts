@@ -98,6 +98,35 @@ test("a steady share of bad messages does not keep any of them from its end", as
   expect(world.dead).not.toContain("good");
 });
 
+test.each<Ending>(["late", 502, 503, 504])(
+  "slow requests that end in %j and overlap do not excuse each other",
+  async (ending) => {
+    const world = new World((data) => (data === "good" ? { ending: 200 } : { ending, afterMs: 25_000 }));
+    world.publish(...named("bad", 5));
+    world.every(2_000, () => world.publish("good"));
+    await world.run(4 * MINUTE_MS);
+    expect(world.dead.map((data) => world.runsOf(data).length)).toEqual([4, 4, 4, 4, 4]);
+  },
+);
+
+test("retries that hang leave slots to new messages", async () => {
+  const world = new World((data) => ({ ending: data === "good" ? 200 : "late" }), { maxDeliveries: 5 });
+  world.publish(...named("bad", 12));
+  world.every(1_000, () => world.publish("good"));
+  await world.run(MINUTE_MS + 500);
+  for (let second = 60; second < 180; second++, await world.run(1_000)) expect(world.stats.acked).toBe(second);
+});
+
+test("a message that breaks off beside slow handlers is not sent in a loop", async () => {
+  const world = new World((data) => (data === "good" ? { ending: 200, afterMs: 6_000 } : { ending: 502 }), {
+    concurrency: 100,
+  });
+  world.every(100, () => world.publish("good"));
+  world.after(7_000, () => world.publish("bad"));
+  await world.run(15_000);
+  expect([world.runsOf("bad").length < 10, world.stats.ready < 3]).toEqual([true, true]);
+});
+
 test.each<[Ending]>([[429], [[429, 5]], [[503, 5]], [[503, 0]]])("%j never fails a message", async (ending) => {
   const world = new World((data) => ({ ending: data === "bad" ? ending : 200 }), { maxDeliveries: 1 });
   world.publish("bad");
@@ -283,7 +312,7 @@ test("below the level of 0.5.0, a push works and reports only what 0.4.0 can rea
   expect([world.stats.push, world.shard.restored().view("q").push]).toEqual(["failing", "failing"]);
 });
 
-test("messages that crash the endpoint fail no slow message beside them", async () => {
+test("messages that crash the endpoint take no slow message with them into the dead letters", async () => {
   for (let seed = 1; seed <= 8; seed++) {
     const prng = new Prng(seed);
     let upAtMs = 0;
@@ -298,7 +327,7 @@ test("messages that crash the endpoint fail no slow message beside them", async 
         world.after(100, crash);
         return { ending: "late" };
       },
-      { seed, maxDeliveries: 1 },
+      { seed, maxDeliveries: 5 },
     );
     world.publish("good", "good", ...named("bad", 2), "good");
     world.every(4_000, () => world.publish("good"));

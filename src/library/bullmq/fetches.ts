@@ -44,6 +44,7 @@ export class Fetches {
       const [job, id, limitedMs] = this.shares.take(token) ?? (await this.claimUnlessStopped(token, ofLoop, signal));
       if (job === null) this.slots.empty(token);
       else this.slots.fill(token);
+      if (job !== null && this.slots.areSeveral) this.queue.session.turns.start();
       // A Worker fills all its slots before it starts any job, unless a further job is due. With many slots and a slow
       // disk, the first job's lock could end meanwhile.
       return [job, id, limitedMs, job === null ? 0 : Date.now()];

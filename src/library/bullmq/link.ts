@@ -1,4 +1,4 @@
-import { deferFor } from "../client/backend-access.ts";
+import { backendAccessOf, deferFor } from "../client/backend-access.ts";
 import type { Cluster } from "../client/cluster.ts";
 import { MufakatError } from "../client/errors.ts";
 import { type JobCommand, jobCommand, OPERATOR_COMMANDS } from "../../core/jobs/commands.ts";
@@ -33,13 +33,16 @@ interface Pending {
 /**
  * Sends the calls for the job queues of one prefix. Like a Redis connection, a link keeps their order, even
  * across a fail-over: it has one request under way, and the commands that arrive meanwhile share the next.
+ * Only {@link JobLink.sendNow} departs from that.
  *
  * Every method rejects with a `MufakatError`.
  */
 export class JobLink {
+  /** The commands that are not sent yet. */
   private pending: Pending[] = [];
+  private readonly underWay = new Map<readonly Pending[], Promise<void>>();
   private last: Promise<unknown> | undefined;
-  private isSending = false;
+  private isDeferred = false;
   private readonly options: { readonly signal?: AbortSignal; readonly timeoutMs?: number };
 
   /** @param until makes calls outlast an outage of up to `maxRetryMs` instead of the client's timeout, unless it aborts */
@@ -62,13 +65,13 @@ export class JobLink {
       this.pending.push({ command, bytes, isAlone: false, resolve, reject });
     });
     this.last = promise;
-    if (!this.isSending) this.sendSoon();
+    this.sendSoon();
     return await promise;
   }
 
   /** The answer covers this link's earlier commands, and everything that was confirmed before the call (rule R4). */
   async ask<Asked extends JobQuestion>(question: Asked): Promise<AnswerOf<Asked["type"]>> {
-    if (this.isSending) await this.last?.catch(() => {});
+    if (this.pending.length + this.underWay.size > 0) await Promise.allSettled([this.last, ...this.underWay.values()]);
     return await this.wait(question, 0);
   }
 
@@ -84,15 +87,49 @@ export class JobLink {
     return decode(jobAnswer, Buffer.from(answer, "base64")) as AnswerOf<Asked["type"]>;
   }
 
-  /** Waits for the end of the turn, in which the handlers of the last results give their next commands. */
-  private sendSoon(): void {
-    this.isSending = this.pending.length > 0;
-    if (this.isSending) deferFor(this.cluster, () => void this.send().finally(() => this.sendSoon()));
+  /**
+   * Writes the next batch to the socket, even beside a request that is under way, whose reply a blocked event loop cannot
+   * read. The two may take effect in either order, so it does nothing if they concern the same job.
+   */
+  sendNow(): void {
+    const jobsOf = (batch: readonly Pending[]): unknown[] =>
+      batch.flatMap(({ command }) => ("id" in command ? [command.id] : []));
+    const busy = new Set([...this.underWay.keys()].flatMap(jobsOf));
+    if (!jobsOf(this.pending).some((id) => busy.has(id))) this.sendBatch();
+    backendAccessOf(this.cluster)?.flush?.();
   }
 
-  private async send(): Promise<void> {
-    const batch = this.pending.slice(0, batchLength(this.pending));
-    const waiting = this.pending.length - batch.length;
+  /** Waits for the end of the turn, in which the handlers of the last results give their next commands. */
+  private sendSoon(): void {
+    if (this.isDeferred || this.underWay.size > 0 || this.pending.length === 0) return;
+    this.isDeferred = true;
+    deferFor(this.cluster, () => {
+      this.isDeferred = false;
+      if (this.underWay.size === 0) this.sendBatch();
+    });
+  }
+
+  private sendBatch(): void {
+    const batch = this.pending.splice(0, batchLength(this.pending));
+    if (batch.length === 0) return;
+    const sending = this.send(batch).finally(() => {
+      this.underWay.delete(batch);
+      this.sendSoon();
+    });
+    this.underWay.set(batch, sending);
+  }
+
+  /**
+   * A Worker gets each result in a task of its own. In one task, the microtasks of all jobs would alternate, and none
+   * would report its end before the synchronous work of all the others.
+   */
+  private handOver(resolve: () => void): void {
+    if (this.options.signal === undefined) resolve();
+    else deferFor(this.cluster, resolve);
+  }
+
+  private async send(batch: readonly Pending[]): Promise<void> {
+    const waiting = this.pending.length;
     const writer = new ByteWriter(batch.reduce((sum, { bytes }) => sum + bytes.length, 16));
     writer.varint(batch.length);
     for (const { bytes } of batch) writer.raw(bytes);
@@ -103,10 +140,11 @@ export class JobLink {
       const results: JobResult[] = [];
       while (reader.remaining > 0) results.push(jobResult.read(reader));
       // The shard may stop early, even before the first command (rule J5). The other commands stay pending.
-      this.pending.splice(0, results.length).forEach(({ resolve }, at) => resolve(results[at] as JobResult));
+      this.pending.unshift(...batch.slice(results.length));
+      results.forEach((result, at) => this.handOver(() => batch[at]?.resolve(result)));
     } catch (error) {
-      if (prepareRetry(batch, error)) return;
-      for (const { reject } of this.pending.splice(0, batch.length)) reject(error);
+      if (prepareRetry(batch, error)) return void this.pending.unshift(...batch);
+      for (const { reject } of batch) reject(error);
       if (error instanceof MufakatError && error.retryable) this.giveUp(waiting, error);
       else if (error instanceof MufakatError && error.code === "bad_request") this.giveUpFlow(batch[0]?.command, error);
     }

@@ -9,6 +9,7 @@ import type { JobResult } from "../../core/jobs/results.ts";
 import { closed, forBullmq } from "./errors.ts";
 import { JobLink } from "./link.ts";
 import { OutageReports } from "./outage-reports.ts";
+import { TurnWatch } from "./turn-watch.ts";
 
 /** The module keeps the real timers, because the application's tests may replace the global ones with fakes. */
 const { setTimeout, clearTimeout } = globalThis;
@@ -40,6 +41,7 @@ export function pause(delayMs: number, signal: AbortSignal): Promise<void> {
 
 /** What one of BullMQ's objects has in place of a Redis connection: a link for each prefix that it uses. */
 export class Session {
+  readonly turns: TurnWatch = new TurnWatch((run) => this.defer(run));
   private readonly links = new Map<string, JobLink>();
   private readonly prefixes = new Set<string>();
   private readonly closer = new AbortController();
@@ -72,6 +74,10 @@ export class Session {
 
   execute(prefix: string, command: JobCommand): Promise<JobResult> {
     return this.run(prefix, () => this.linkTo(prefix).execute(command));
+  }
+
+  sendNow(prefix: string): void {
+    this.links.get(prefix)?.sendNow();
   }
 
   ask<Question extends JobQuestion>(prefix: string, question: Question): Promise<AnswerOf<Question["type"]>> {

@@ -137,12 +137,16 @@ export class Work {
     fetchNext: boolean,
   ): Finished {
     const finishedOn = Date.now();
+    const { session, prefix } = this.queue;
+    const isOverdue = this.slots.areSeveral && session.turns.isOverdue();
     // The next job has probably stalled in the same crash, and may be its cause. The loop fetches such jobs one by one.
-    const leavesNextToLoop = (job.stalledCounter ?? 0) > 0 && this.slots.isBusy(token);
+    const hasStalled = (job.stalledCounter ?? 0) > 0;
+    // A result that also claims would have to wait for the share.
+    const leavesNextToLoop = (hasStalled || (isOverdue && this.shares.isUnderWay)) && this.slots.isBusy(token);
     const next = fetchNext && !leavesNextToLoop ? toClaim(this.options, token) : undefined;
     const ofWorker = state === "completed" ? this.options.removeOnComplete : this.options.removeOnFail;
     const { keepCount, keepMs, keepLimit } = chooseRetention(retention, ofWorker);
-    const claimed = await this.leave("claimed", "moveToFinished", {
+    const leaving = this.leave("claimed", "moveToFinished", {
       type: "finish",
       queue: this.queue.name,
       id: String(job.id),
@@ -158,6 +162,8 @@ export class Work {
       metricsPoints: toNonNegativeInteger(this.options.metrics?.maxDataPoints),
       next,
     });
+    if (isOverdue) session.sendNow(prefix);
+    const claimed = await leaving;
     return { result: next && toNextJob(this.queue.prefix, claimed.jobs[0], claimed.limitedMs), finishedOn };
   }
 
@@ -174,6 +180,7 @@ export class Work {
     try {
       const result = await ("next" in command && command.next !== undefined ? shares.inOrder(send) : send());
       if (!hasJob(result)) slots.empty(command.token);
+      else if (slots.areSeveral) queue.session.turns.start();
       return result;
     } catch (error) {
       slots.empty(command.token);

@@ -25,6 +25,8 @@ export interface BackendAccess {
   closeAfter?<Result>(work: Promise<Result>): Promise<Result>;
   /** The `defer` of the client's clock. A client of 0.4.0 lacks it. */
   defer?(run: () => void): void;
+  /** Writes the requests that wait for the end of the turn. Clients before 0.6.0 lack it. */
+  flush?(): void;
 }
 
 /** The symbol is global, because the backend and the client may come from two copies of the library. */

@@ -140,6 +140,7 @@ export function connect(
   const caller = create();
   return withBackendAccess(clusterOver(caller, options.nearCache), {
     defer: (run) => caller.clock.defer(run),
+    flush: () => caller.nodes.flush(),
     closeAfter: (work) => caller.closeAfter(work),
     settings: () => settings,
     retain: (onFailure) => caller.retainForJobs(onFailure),

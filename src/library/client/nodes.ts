@@ -125,6 +125,10 @@ export class Nodes {
     }
   }
 
+  flush(): void {
+    for (const node of this.nodes) node.flush();
+  }
+
   close(): void {
     this.isClosed = true;
     for (const node of this.nodes) node.drop(closedError("unknown"));

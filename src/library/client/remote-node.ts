@@ -92,6 +92,10 @@ export class RemoteNode {
     this.link?.refresh?.();
   }
 
+  flush(): void {
+    this.link?.flush?.();
+  }
+
   /** Resolves when the link is open or has failed. */
   open(): Promise<void> {
     if (this.isOpen) return Promise.resolve();

@@ -195,7 +195,7 @@ class SocketLink implements Link {
   /** One more turn lets the replies of other nodes arrive, so that the calls that follow them share this frame. */
   private readonly flushSoon = (): void => this.clock.defer(this.flush);
 
-  private readonly flush = (): void => {
+  readonly flush = (): void => {
     const { unsent } = this;
     this.unsent = "";
     try {

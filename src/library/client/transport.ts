@@ -65,6 +65,8 @@ export interface Link {
    * @throws {MufakatError} if the input cannot be sent
    */
   send(attempt: Attempt): () => void;
+  /** Writes the requests that wait to share a frame. */
+  flush?(): void;
   /** Whether the node has the operation. Only a connection knows that. */
   offers?(name: string): boolean;
   /** Asks for a new view. Only a link that gets no announcements has it. */

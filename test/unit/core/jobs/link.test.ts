@@ -46,6 +46,17 @@ test("commands of one kind share a request, keep their order, and precede a late
   expect(requests).toEqual(["add,add", "claim,finish", "pause"]);
 });
 
+test("sendNow overtakes a request for another job, but not one for the same job", async () => {
+  const { link, requests } = watchedLink();
+  await Promise.all([add("q"), add("q"), claim("q"), claim("q")].map((command) => link.execute(command)));
+  const sent = ["1", "2", "1"].map((id) => {
+    void link.execute(finish("q", id, "completed"));
+    link.sendNow();
+    return requests.length;
+  });
+  expect([sent, (await countsOf(link)).completed, requests.length]).toEqual([[3, 4, 4], 2, 5]);
+});
+
 test("a shard stops at large results, and the link sends the other commands again", async () => {
   const { link, requests } = watchedLink();
   const data = Buffer.alloc(limits.maxAnswerBytes / 2, "1");

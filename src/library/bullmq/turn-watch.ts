@@ -1,0 +1,36 @@
+/** Results wait at most about this long for a batch while processors block the event loop. */
+const LONG_MS = 10;
+/** A command normally leaves the process after this many turns of the event loop. */
+const TURNS = 3;
+
+/**
+ * Notices that processors block the event loop. Results are sent in batches when the loop turns, so synchronous jobs
+ * would hold up those of earlier jobs, and a crash would run them all again.
+ */
+export class TurnWatch {
+  private turnsLeft = 0;
+  private sinceMs = 0;
+
+  constructor(private readonly defer: (run: () => void) => void) {}
+
+  /** Call it before a job starts. */
+  start(): void {
+    if (this.turnsLeft > 0) return;
+    this.turnsLeft = TURNS;
+    this.sinceMs = performance.now();
+    this.defer(this.countTurn);
+  }
+
+  /** Call it when a job ends. It is true at most once in {@link LONG_MS}, so many short jobs still share their requests. */
+  isOverdue(): boolean {
+    this.start();
+    const nowMs = performance.now();
+    if (nowMs - this.sinceMs < LONG_MS) return false;
+    this.sinceMs = nowMs;
+    return true;
+  }
+
+  private readonly countTurn = (): void => {
+    if (--this.turnsLeft > 0) this.defer(this.countTurn);
+  };
+}

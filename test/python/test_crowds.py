@@ -52,6 +52,39 @@ async def token(cluster, name, **options):
         return lock.fencing_token
 
 
+@pytest.fixture
+def narrow_line(monkeypatch):
+    """Makes two callers of a lock a crowd."""
+    monkeypatch.setattr("mufakat._nodes.read_budget", lambda: read_budget()._replace(line=1))
+
+
+def test_callers_go_before_a_later_one_of_another_process(run, other, name, background):
+    async def main(cluster):
+        async with cluster.lock(name):
+            earlier = asyncio.gather(*(token(cluster, name) for _ in range(10)))
+            await until(lambda: len(waiters(other, name)) == 10)
+            later = background(other.lock, name, wait=None)
+            await until(lambda: len(waiters(other, name)) == 11)
+        assert max(await earlier) < later.result(DEADLINE).fencing_token
+
+    run(main)
+
+
+def test_waits_without_a_socket_of_their_own_take_turns_in_the_queue(run, other, name, monkeypatch):
+    async def main(cluster):
+        waits = []
+        for each in (f"{name}-{number}" for number in range(4)):
+            other.lock(each)
+            waits.append(asyncio.create_task(token(cluster, each)))
+            await until(lambda each=each: waiters(other, each))
+        await cancel(asyncio.gather(*waits))
+
+    monkeypatch.setattr("mufakat._nodes.read_budget", lambda: read_budget()._replace(waits=1, turns=1))
+    monkeypatch.setattr("mufakat._caller.TURN", 0.5)
+    run(main)
+
+
+@pytest.mark.usefixtures("narrow_line")
 def test_a_line_keeps_its_order_and_lets_another_process_in(run, other, name, background):
     def foreign_token():
         with other.lock(name, wait=None) as lock:
@@ -74,6 +107,7 @@ def test_a_line_keeps_its_order_and_lets_another_process_in(run, other, name, ba
     assert tokens == sorted(tokens)
 
 
+@pytest.mark.usefixtures("narrow_line")
 def test_the_newest_caller_goes_next_after_two_have_given_up(run, other, name):
     async def main(cluster):
         async with cluster.lock(name):
@@ -106,6 +140,8 @@ def test_an_interrupt_while_a_caller_leaves_does_not_block_its_line(other, name,
         monkeypatch.undo()
         raise KeyboardInterrupt
 
+    nodes = other._twin._client.keeper.caller.nodes
+    nodes.budget = nodes.budget._replace(line=1)
     monkeypatch.setattr(Lines, "leave", interrupted)
     with pytest.raises(KeyboardInterrupt):
         other.lock(name)

@@ -40,6 +40,8 @@ BALANCED_ATTEMPT = 6.0
 """Behind a load balancer, a probe may reach another node than the request. This outlasts a node's wait for a leader."""
 MAX_WAIT = limits.MAX_WAIT_MS / 1000
 HAND_OVER = MAX_WAIT * 0.75
+TURN = 10.0
+"""How long a wait keeps one of the sockets for turns. It covers the default wait for a lock."""
 MIN_POLL = 0.25
 POLLS_PER_SECOND = 200
 """About how often all calls together ask, if they find no socket to wait on."""
@@ -59,7 +61,7 @@ class Call:
     route: Route
     fields: Fields
     wait: float = 0
-    """How long the node may wait. A retry asks only for the rest. It becomes 0 if no socket is free for it."""
+    """How long the node may wait. A retry asks only for the rest. It is shortened if sockets are scarce."""
     timeout: float | None = None
     """The time for all attempts, on top of the wait. Defaults to the client's."""
     attempt_timeout: float = math.inf
@@ -150,7 +152,7 @@ class Caller:
             raise
 
     async def _send_in_turn(self, waiter: Waiter, call: Call) -> Fields:
-        """A wait that gets no socket asks without waiting, and its caller asks again.
+        """A wait that gets no socket of its own waits for one turn or not at all, and its caller asks again.
 
         It must not just stay in line, because the waits ahead of it may last until it has got and released its lock.
         """
@@ -158,17 +160,21 @@ class Caller:
         lane: str | None = "waits"
         try:
             if call.wait > 0:
-                asked, patience = monotonic(), call.socket_wait
-                if patience is None:
-                    patience = max(MIN_POLL, lines.count_waiting(lane) / POLLS_PER_SECOND)
-                if await lines.enter(waiter, lane, budget.waits, place, min(call.wait, patience)):
+                asked = monotonic()
+                if await lines.enter(waiter, lane, budget.waits, place, call.socket_wait or 0):
                     call.wait = max(0.001, call.wait - (monotonic() - asked))
                     return await self._send(waiter, call)
-                if patience > 0:
+                lane, place, patience = "turns", Signal(), 0.0
+                if call.socket_wait is None:
+                    patience = max(MIN_POLL, lines.count_waiting(lane) / POLLS_PER_SECOND)
+                if call.socket_wait != 0:
                     warn_once(
-                        f"All {budget.waits} sockets for waits are in use. Further calls poll, and other processes can "
-                        "overtake them. An eighth of `ulimit -n` may wait, up to 4,096."
+                        f"All {budget.waits} sockets for waits are in use. Further calls take turns, and other "
+                        "processes can overtake them. An eighth of `ulimit -n` may wait, up to 4,096."
                     )
+                if await lines.enter(waiter, lane, budget.turns, place, min(call.wait, patience)):
+                    call.wait = min(max(0.001, call.wait - (monotonic() - asked)), TURN)
+                    return await self._send(waiter, call)
                 call.wait = call.fields[call.route.wait] = 0
             lane, place = call.lane, Signal()
             if lane == "calls":

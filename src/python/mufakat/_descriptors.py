@@ -16,6 +16,10 @@ class Budget(NamedTuple):
     """For each lane of requests that do not wait. There are seven, and one for each queue with a worker."""
     waits: int
     """For requests that wait at a node. A wait of more than a minute has a second one."""
+    turns: int
+    """For further waits, which take turns on them."""
+    line: int
+    """How many of the waits may be for one lock."""
     renewals: int
     """For each lane of leases."""
     idle: int
@@ -29,7 +33,12 @@ def read_budget() -> Budget:
         limit, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
         most = sys.maxsize if limit == resource.RLIM_INFINITY else max(limit, 64)
     return Budget(
-        calls=min(most // 32, 64), waits=min(most // 8, 4096), renewals=min(most // 32, 16), idle=min(most // 8, 128)
+        calls=min(most // 32, 64),
+        waits=min(most // 8, 4096),
+        turns=min(most // 16, 2048),
+        line=min(most // 16, 128),
+        renewals=min(most // 32, 16),
+        idle=min(most // 8, 128),
     )
 
 

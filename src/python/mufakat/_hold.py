@@ -126,15 +126,14 @@ class Hold(Lease):
             self.since = since
 
     async def _wait_in_line(self, waiter: Waiter, wait_end: float) -> None:
-        """Only the front of the line asks the cluster, so each next caller queues behind the other processes' waiters.
+        """Callers queue in the cluster. Only a crowd also waits here, so that one lock cannot take all sockets.
 
         A caller whose wait ends in the line still asks once, which gets it the cluster's refusal with the holders.
         """
         sharing = self._fields.get("limit") or self._fields.get("lock_type")
-        width = self.caller.nodes.budget.calls if sharing else 1
         lines, key, place = self.caller.lines.get(waiter), (self.name, sharing), Signal()
         try:
-            await lines.enter(waiter, key, width, place, wait_end - monotonic())
+            await lines.enter(waiter, key, self.caller.nodes.budget.line, place, wait_end - monotonic())
             await self._wait_for_grant(waiter, max(wait_end, monotonic()))
         finally:
             try:

@@ -195,17 +195,17 @@ def test_a_django_worker_survives_a_restart_of_postgresql(start, postgres, other
     assert worker.ended()[0] == 0
 
 
-def test_the_guides_tests_run_with_their_fixture(start, postgres, nodes, tmp_path):
+@pytest.mark.parametrize("flags", ["", "-n 2"])
+def test_the_guides_tests_run_with_their_fixture(start, postgres, nodes, tmp_path, flags):
     (tmp_path / "bin").mkdir()
     (tmp_path / "bin/mufakat").write_text(f'#!/bin/sh\nexec {shlex.join(nodes.program)} "$@"')
     (tmp_path / "bin/mufakat").chmod(0o755)
-    (tmp_path / "mufakat_fixture.py").write_text(FILES["mufakat_fixture.py"].replace("18001", str(free_port())))
     with (tmp_path / "shop/settings.py").open("a") as settings:
         settings.write("from .postgres import DATABASES\n")
     path = f"{tmp_path}/bin:{Path(sys.executable).parent}:{os.environ['PATH']}"
     [command] = re.findall(r"(?m)^```sh\n(.*\bpytest)\n```$", GUIDES)
     # The fixture must replace this address before the application reads it.
-    tests = start(f"env {command}", PATH=path, MUFAKAT_URL="unusable")
+    tests = start(f"env {command} {flags}", PATH=path, MUFAKAT_URL="unusable")
     assert (tests.process.wait(3 * DEADLINE), "2 passed" in tests.output) == (0, True), tests.output
 
 

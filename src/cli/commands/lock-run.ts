@@ -46,8 +46,8 @@ export const lockRunCommand = clientCommand({
       "Its environment has MUFAKAT_LOCK (the name), MUFAKAT_LOCK_SESSION (the secret session id) and " +
       "MUFAKAT_FENCING_TOKEN. The token exceeds that of every earlier conflicting grant: store it with your " +
       "writes.",
-    "The session is renewed every third of --ttl. If it ends, or is within --grace of expiring, the command " +
-      "gets SIGTERM, then SIGKILL after --grace, which may be at most half of --ttl. If mufakat itself is " +
+    "The session is renewed every third of --ttl. If it ends, is within --grace of expiring, or no longer holds the " +
+      "lock at a renewal, the command gets SIGTERM, then SIGKILL after --grace, which may be at most half of --ttl. If mufakat itself is " +
       "killed, the lock expires within --ttl but the command keeps running.",
     "SIGINT, SIGTERM, SIGHUP and SIGQUIT are forwarded unless already ignored, as under nohup. Without a " +
       "terminal they go to the command's whole process group.",
@@ -159,7 +159,7 @@ async function runHolding(
   }
   const code = await ended;
   if (await keeper.close()) return code;
-  // The session expired without this process noticing, for example while the machine was suspended.
+  // The lock was released since the last renewal, or the session expired while the machine was suspended.
   say(context, `${name} was lost before the command exited with ${code}.`);
   return exitCode.lockLost;
 }

@@ -203,6 +203,22 @@ describe("losing the lock", () => {
     await eventually(() => !runs(pid), { what: "the end of the inner process" });
   });
 
+  test.each([
+    ["stops the command at the next renewal", "3", "exclusive"],
+    ["stops a shared holder too", "3", "shared"],
+    ["fails a command that ends before the next renewal", "600", "exclusive"],
+  ] as const)("to an operator %s", async (_, ttl, lock_type) => {
+    const name = `freed-${ttl}-${lock_type}`;
+    const work = `echo $MUFAKAT_FENCING_TOKEN > '${file(name)}'; while [ -e '${file(name)}' ]; do sleep 0.02; done`;
+    const running = run([name, "--ttl", ttl, ...(lock_type === "shared" ? ["--shared"] : []), ...script(work)]);
+    expect((await cli(["lock", "release", name, "--token", await written(name), "--url", node.url])).code).toBe(0);
+    success(await node.client.acquire(name, { owner: "next", lock_type }));
+    if (ttl === "600") await Bun.file(file(name)).delete();
+    const cause = ttl === "600" ? "before the command exited" : "it was released";
+    expect(await running).toMatchObject({ code: 75, stderr: expect.stringContaining(cause) });
+    expect((await node.client.inspect(name)).body.owners).toEqual(["next"]);
+  });
+
   test("in an outage stops the command by its own deadline", async () => {
     await using mortal = new LockNode();
     const out = file("cut");

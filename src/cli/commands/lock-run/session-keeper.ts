@@ -1,5 +1,6 @@
 import type { Caller } from "../../../library/client/caller.ts";
 import { MufakatError } from "../../../library/client/errors.ts";
+import type { Output } from "../../../library/client/operations.ts";
 import { processName } from "../../../library/client/process-name.ts";
 import { limits } from "../../../core/kernel/limits.ts";
 import { once } from "../../support/cluster/cluster-client.ts";
@@ -14,6 +15,8 @@ export interface KeeperOptions {
   readonly untilMs: number;
   readonly signal: AbortSignal;
 }
+
+type Grant = Pick<Output<"locks.acquire">, "lock_name" | "owner">;
 
 const PAUSE_AFTER_FAILURE_MS = 50;
 const CLOSE_TIMEOUT_MS = 5_000;
@@ -32,6 +35,7 @@ export class SessionKeeper {
   private readonly closed = new AbortController();
   private readonly loss = Promise.withResolvers<string>();
   private lossReason: string | undefined;
+  private grant: Grant | undefined;
   private readonly stopListening: () => void;
 
   private constructor(
@@ -79,7 +83,12 @@ export class SessionKeeper {
     return this.lossReason;
   }
 
-  /** Closes the session and releases its locks. @returns false if it had already expired */
+  /** From now on, the end of this hold counts as a loss too. An operator can release it while the session lives on. */
+  watch(grant: Grant): void {
+    this.grant = grant;
+  }
+
+  /** Closes the session and releases its locks. @returns false if it had already expired, or lost its watched hold */
   async close(): Promise<boolean> {
     this.closed.abort();
     this.stopListening();
@@ -90,8 +99,8 @@ export class SessionKeeper {
     // Without a key, a retry after a lost reply would report the session as expired.
     const retries = { attemptMs, retryMs, timeoutMs: retryMs + CLOSE_ATTEMPTS * attemptMs, ...once() };
     try {
-      await this.options.client.call("sessions.close", { session: this.id }, retries);
-      return true;
+      const { released } = await this.options.client.call("sessions.close", { session: this.id }, retries);
+      return this.grant === undefined || released.includes(this.grant.lock_name);
     } catch (error) {
       if (!(error instanceof MufakatError)) throw error;
       if (error.code === "session_expired") return false;
@@ -118,12 +127,20 @@ export class SessionKeeper {
         const retries = { attemptMs: attemptMsOf(ttlMs), repeatable: true, signal, onSend };
         await client.call("sessions.renew", { session: this.id }, retries);
         this.renewedAtMs = sentAtMs;
+        if (this.grant !== undefined) await this.checkHold(this.grant);
       } catch (error) {
         if (!(error instanceof MufakatError)) throw error;
         if (error.code === "session_expired") this.lose("its session has ended");
       }
       await pause(PAUSE_AFTER_FAILURE_MS, signal);
     }
+  }
+
+  /** It ends before the next renewal is due. If it fails, the check after that renewal decides. */
+  private async checkHold({ lock_name, owner }: Grant): Promise<void> {
+    const options = { timeoutMs: attemptMsOf(this.options.ttlMs), signal: this.closed.signal };
+    const { owners } = await this.options.client.call("locks.inspect", { lock_name }, options);
+    if (owners.length < limits.maxListedNames && !owners.includes(owner)) this.lose("it was released");
   }
 
   private async watchDeadline(): Promise<void> {

@@ -98,7 +98,10 @@ async function waitForGrant(
       older = newer;
       continue;
     }
-    if (isGrant(step)) return { type: "granted", keeper, fencingToken: step.fencing_token };
+    if (isGrant(step)) {
+      keeper.watch(step);
+      return { type: "granted", keeper, fencingToken: step.fencing_token };
+    }
     if (!isRefusal(step)) throw step;
     const { code } = step;
     if (code === "session_expired") return undefined;

@@ -43,6 +43,11 @@ const GATE_FILES = [
   "test/integration/manual/readme.test.ts",
   "test/integration/releases/recorded-data.test.ts",
   "test/integration/cluster/restarts.test.ts",
+  // Typical applications.
+  "test/integration/applications/bullmq-crash.test.ts",
+  "test/integration/applications/cron-job.test.ts",
+  "test/integration/applications/sqs-consumer.test.ts",
+  "test/integration/applications/webhooks.test.ts",
   // Simulations.
   "test/simulation/cache.test.ts",
   "test/simulation/client-lock-races.test.ts",

@@ -1,5 +1,6 @@
 import type * as App from "../../../routes/app.ts";
 import type * as Run from "../../../src/node/server/dispatch/run.ts";
+import type * as Mover from "../../../src/node/server/queues/embedded/dead-letter-mover.ts";
 import type * as Embedded from "../../../src/node/server/queues/embedded/embedded-queues.ts";
 import type * as Store from "../../../src/node/server/queues/operations/store.ts";
 import type * as Open from "../../../src/node/server/sqs/open.ts";
@@ -29,6 +30,12 @@ export async function localSqs({ release, level }: { release?: Release; level?: 
     queues,
     sqs: (action: string, input: object) =>
       postSqs(app, { "x-amz-target": `AmazonSQS.${action}` }, JSON.stringify(input)),
+    /** Each `tick` of the mover carries dead letters to their dead-letter queues. Releases have one since 0.4.0. */
+    async createMover() {
+      const { DeadLetterMover } = await load<typeof Mover>("src/node/server/queues/embedded/dead-letter-mover.ts");
+      const parts = { backend: queues, wallMs: () => nowMs, hasRoom: () => true, admit() {} };
+      return new DeadLetterMover(shards, parts, console);
+    },
     pass: (ms: number): void => {
       nowMs += ms;
       alarm?.();

@@ -32,7 +32,7 @@ const KEPT_TURNS = 0.5;
 
 /** Records the troubles of a push's messages, and gives {@link decideRetry} its facts (rule U8). */
 export class Blame {
-  /** The messages that have returned before, and have an open request. */
+  /** The open requests that may hang, by message: those of suspects, and those that follow a timeout. */
   readonly retries: Set<number> = new Set();
   /** By message, in the order of their turns as probes. */
   private readonly troubled = new Map<number, Troubled>();
@@ -53,9 +53,10 @@ export class Blame {
 
   begin(message: number, nowMs: number): Try {
     const { pace } = this;
-    if (this.troubled.has(message)) this.retries.add(message);
+    const known = this.troubled.get(message);
+    if (known && (known.type === "late" || known.strikes >= FREE_STRIKES)) this.retries.add(message);
     const request = pace.begin(pace.state !== "working" && !this.tried.includes(message), nowMs);
-    return { message, request, isRegularRetry: this.retries.has(message) && pace.state === "working" };
+    return { message, request, isRegularRetry: known !== undefined && pace.state === "working" };
   }
 
   end({ message, request, isRegularRetry }: Try, outcome: Outcome, nowMs: number, random: () => number): RetryDecision {
@@ -92,7 +93,7 @@ export class Blame {
     const view = {
       strikes,
       isStrike,
-      isOvertaken: pace.answered > request,
+      isOvertaken: type === "late" && pace.answered > request,
       hasCompany,
       hasRelented: nowMs < this.relentedUntilMs,
       isRegularRetry,

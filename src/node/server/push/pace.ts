@@ -28,8 +28,7 @@ export class Pace {
   private gapMs = 0;
   /** The present pause: `begun` at its start, its probes, and those of them that had an untried message. */
   private pause = { after: 0, probes: 0, untried: 0, jitter: 1, isUnreachable: false };
-  /** The highest number of a request that has ended in a trouble. */
-  private troubled = 0;
+  private troubledAtMs = 0;
   /** The present pause rests on a single request that broke off. */
   private isUnconfirmed = false;
   /** The crashes since the last answer. */
@@ -76,8 +75,9 @@ export class Pace {
     this.answered = Math.max(this.answered, request);
     this.crashes = 0;
     this.gapMs = Math.max(0, this.gapMs * GAP.answered.factor - GAP.answered.stepMs);
-    // An endpoint that shuts down finishes its old requests too, but gives a trouble to the newest.
-    if (request > this.pause.after || (this.state === "down" && this.begun > this.troubled)) this.state = "working";
+    // An endpoint that shuts down finishes its old requests too, but its probes keep returning.
+    const isQuiet = this.state === "down" && this.lastAtMs > this.troubledAtMs + 2 * FIRST_PROBE_MS;
+    if (request > this.pause.after || this.isUnconfirmed || isQuiet) this.state = "working";
   }
 
   /** Takes the start and the end of a request that the endpoint or its proxy has ended without a verdict. */
@@ -92,7 +92,7 @@ export class Pace {
 
   /** @param random in [0, 1); it keeps the pushes of one endpoint from probing in step */
   trouble(request: number, { type, waitMs = 0 }: Trouble, nowMs: number, random: () => number): void {
-    this.troubled = Math.max(this.troubled, request);
+    this.troubledAtMs = nowMs;
     this.isUnconfirmed = this.state === "working" && type === "cut";
     if (this.state === "working") {
       // A request that gets no answer says nothing about an endpoint that has answered a later one.

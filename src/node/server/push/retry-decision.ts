@@ -27,7 +27,7 @@ export interface RetryView {
   /** The message's strikes, including this one. */
   readonly strikes: number;
   readonly isStrike: boolean;
-  /** The endpoint has answered a newer request. */
+  /** The request timed out, although the endpoint answered a newer one. */
   readonly isOvertaken: boolean;
   /** Another suspect, which may have crashed the endpoint, is open or has returned since the last answer. */
   readonly hasCompany: boolean;
@@ -103,8 +103,7 @@ export function decideRetry(trouble: Trouble, view: RetryView, random: () => num
 
 /** Whether the strike may have another cause: a crash by another suspect, or an overload. */
 function isDoubtful({ type }: Trouble, { isOvertaken, hasCompany, hasRelented, crowd }: RetryView): boolean {
-  if (type === "refused" && hasRelented) return true;
-  return !isOvertaken && (hasCompany || (type === "refused" && crowd > SHEDDING_CROWD));
+  return (hasCompany && !isOvertaken) || (type === "refused" && (hasRelented || crowd > SHEDDING_CROWD));
 }
 
 /** The span grows with the strikes, so that suspects which have met come to part. @param waitMs from `Retry-After` */

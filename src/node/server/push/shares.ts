@@ -6,7 +6,7 @@ export interface Use {
   bytes: number;
 }
 
-/** How many of a push's slots the messages that have returned may hold. If they all hang, new messages still get the others. */
+/** How many of a push's slots may go to retries that are likely to hang. New messages get the others. */
 export function slotsForRetries(concurrency: number): number {
   return Math.max(2, Math.floor(0.7 * concurrency));
 }

@@ -28,6 +28,7 @@ async function expectAllToFinish(plan: Plan): Promise<void> {
   const { seed, good, concurrency, handlerMs, ending } = plan;
   let state: "up" | "frozen" | "restarting" = "up";
   let freezes = 0;
+  const mayTimeOut = plan.frozenMs > 0 || ending === 504;
   const freeze = (): void => {
     freezes++;
     state = "frozen";
@@ -46,8 +47,13 @@ async function expectAllToFinish(plan: Plan): Promise<void> {
       if (state === "up") world.after(runMs, () => freezes === before && finish());
       return { ending: "late" };
     },
-    // A good message may count one failure, and more if quick messages overtake it.
-    { seed, concurrency, maxDeliveries: plan.trafficMs > 0 ? 100 : 2, timeoutMs: Math.max(30_000, 1.5 * handlerMs) },
+    // A good message may count one failure, and more if it times out while quick messages are answered.
+    {
+      seed,
+      concurrency,
+      maxDeliveries: mayTimeOut && plan.trafficMs > 0 ? 100 : 2,
+      timeoutMs: Math.max(30_000, 1.5 * handlerMs),
+    },
   );
   world.publish(...named("good", good).toSpliced(5, 0, "bad"));
   const quick = plan.trafficMs / 2_000;

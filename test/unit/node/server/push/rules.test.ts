@@ -98,7 +98,7 @@ test("a steady share of bad messages does not keep any of them from its end", as
   expect(world.dead).not.toContain("good");
 });
 
-test.each<Ending>(["late", 502, 503, 504])(
+test.each<Ending>(["late", 504])(
   "slow requests that end in %j and overlap do not excuse each other",
   async (ending) => {
     const world = new World((data) => (data === "good" ? { ending: 200 } : { ending, afterMs: 25_000 }));
@@ -108,6 +108,34 @@ test.each<Ending>(["late", 502, 503, 504])(
     expect(world.dead.map((data) => world.runsOf(data).length)).toEqual([4, 4, 4, 4, 4]);
   },
 );
+
+test("slow 503s of an overload make no dead letter, although newer requests are answered", async () => {
+  const world = new World(
+    (data, { nowMs }) =>
+      data === "heavy" && nowMs < 10 * MINUTE_MS ? { ending: 503, afterMs: 2_000 } : { ending: 200 },
+    { maxDeliveries: 5 },
+  );
+  world.every(2_000, () => world.publish("heavy", "light"));
+  await world.run(10 * MINUTE_MS);
+  expect(world.dead).toEqual([]);
+});
+
+test("after an outage, the messages that were probes use all slots", async () => {
+  const world = new World((_, { nowMs }) => (nowMs < 20_000 ? { ending: 502 } : { ending: 200, afterMs: 5_000 }));
+  world.publish(...named("good", 70));
+  await world.run(45_000);
+  expect(world.open.size).toBe(10);
+});
+
+test("an endpoint that finishes its old requests while it shuts down stays down", async () => {
+  const world = new World(
+    (_, { nowMs }) => (nowMs < 20_000 ? { ending: 200, afterMs: 20_000 } : { ending: 502, afterMs: 1_000 }),
+    { concurrency: 100 },
+  );
+  world.every(333, () => world.publish("good"));
+  await world.run(25_000);
+  for (; world.nowMs < 40_000; await world.run(100)) expect(world.health.state).toBe("down");
+});
 
 test("retries that hang leave slots to new messages", async () => {
   const world = new World((data) => ({ ending: data === "good" ? 200 : "late" }), { maxDeliveries: 5 });

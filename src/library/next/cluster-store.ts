@@ -1,3 +1,4 @@
+import { systemClock } from "../client/clock.ts";
 import type { CacheNamespace, NamespaceReadOptions } from "../client/namespace.ts";
 import { PendingChanges } from "../client/namespace/pending-changes.ts";
 import { failureWarning } from "../client/warnings.ts";
@@ -22,6 +23,8 @@ interface Head extends Parts {
 
 /** A read that has taken longer, for example during a fail-over, checks its entry again. */
 const SLOW_READ_MS = 50;
+/** If requests for further paths keep joining a read, it ends as a miss. */
+const MAX_RECHECKS = 4;
 /** No request waits for a write, so it can have more time than a read. */
 const WRITE_MS = 10_000;
 /**
@@ -71,18 +74,25 @@ export class ClusterStore implements Store {
     this.parts = new PartStore(namespace);
   }
 
-  async read(key: string, { tags: given, isDue }: ReadRequest): Promise<Hit | undefined> {
-    // A page's tags are split at commas. Its parts must count for those pieces too, or the page could never be stored.
-    const tags = [...new Set([...given, ...given.flatMap((tag) => tag.split(",")).filter(isPathTag)])];
+  async read(key: string, { tags: given, sharedPaths, isDue }: ReadRequest): Promise<Hit | undefined> {
+    let tags = withPathPieces(given);
     const fromMs = nowMs();
-    const found = await this.find(key, tags).catch(this.report);
+    let found = await this.find(key, tags).catch(this.report);
     // Next.js begins a load after this read, and that load needs a recent mark.
     if (found === undefined || found.isStale || isDue(found.value as never)) await this.mark(tags).catch(this.report);
     if (found === undefined) return undefined;
     // Next.js gives the result to the requests that have arrived meanwhile too, and an invalidation may have preceded them.
-    if (nowMs() - fromMs <= SLOW_READ_MS) return found;
-    const checked = await this.check(found, tags).catch(this.report);
-    return checked === undefined ? void (await this.mark(tags).catch(this.report)) : { ...found, ...checked };
+    const isSlow = nowMs() - fromMs > SLOW_READ_MS;
+    for (let round = 0; ; round++) {
+      // Only an entry with an origin can be too old for their paths.
+      const all = found.origin && sharedPaths ? withPathPieces([...tags, ...(await inOwnTask(sharedPaths))]) : tags;
+      if (all.length === tags.length && !(isSlow && round === 0)) return found;
+      tags = all;
+      const checked: Pick<Hit, "origin"> | undefined =
+        round < MAX_RECHECKS ? await this.check(found, tags).catch(this.report) : undefined;
+      if (checked === undefined) return void (await this.mark(tags).catch(this.report));
+      found = { ...found, ...checked };
+    }
   }
 
   /** It does not wait for the cluster, because Next.js hands the entry to new requests until it has returned. */
@@ -199,6 +209,17 @@ export class ClusterStore implements Store {
     if (isAvailable) this.marks.add(mark, nowMs());
     return isAvailable;
   }
+}
+
+/** Replies arrive in batches. A request that another reply has resumed could join between the last look and the read's end. */
+async function inOwnTask<Result>(look: () => Result): Promise<Result> {
+  await new Promise<void>((resolve) => systemClock.defer(resolve));
+  return look();
+}
+
+/** A page's tags are split at commas. Its parts must count for those pieces too, or the page could never be stored. */
+function withPathPieces(tags: readonly string[]): string[] {
+  return [...new Set([...tags, ...tags.flatMap((tag) => tag.split(",")).filter(isPathTag)])];
 }
 
 function withAnyPath(tags: readonly string[]): readonly string[] {

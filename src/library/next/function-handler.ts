@@ -1,5 +1,5 @@
 import { type Age, agesOf, ageTag, NO_AGE, oldest, splitTags } from "./ages.ts";
-import { addTag, allowCachedData, buildIds, renderOfFunction } from "./internals.ts";
+import { addTag, allowCachedData, buildIds, pathsSharingCall, renderOfFunction } from "./internals.ts";
 import { oldResults } from "./old-results.ts";
 import { type Durations, revalidate } from "./revalidate.ts";
 import { sharedStore } from "./shared-store.ts";
@@ -40,10 +40,11 @@ export const functionCacheHandler: FunctionCacheHandler = {
 
 async function get(key: string, softTags: readonly string[] = []): Promise<FunctionEntry | undefined> {
   const ages = agesOf(renderOfFunction());
+  const sharedPaths = pathsSharingCall(key);
   const ownKey = keyOf(key);
   if (ownKey === undefined) return undefined;
   const sinceMs = nowMs();
-  const hit = await sharedStore().read(ownKey, { tags: softTags, isDue });
+  const hit = await sharedStore().read(ownKey, { tags: softTags, sharedPaths, isDue });
   if (hit === undefined || hit.isStale || isDue(hit.value as Stored)) ages?.addMiss(nowMs());
   if (hit === undefined) return undefined;
   const { bytes, ...entry } = hit.isStale ? asStale(hit.value as Stored) : (hit.value as Stored);

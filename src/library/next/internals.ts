@@ -1,6 +1,7 @@
 // Everything that the handlers read of Next.js beyond its documented interfaces. docs/internals/next.md lists the checks.
 import { messageOf } from "../../core/kernel/thrown.ts";
 import { warn, warnOnce } from "../client/warnings.ts";
+import { type Caller, pathsWaitingFor, PendingCalls } from "./pending-calls.ts";
 
 /** The minor versions in test/consumers/packages. */
 export const TESTED_VERSIONS = { oldest: "16.4", newest: "16.5" } as const;
@@ -41,6 +42,7 @@ export interface Render {
   readonly buildId: string;
   readonly requestStartTime: number;
   readonly completedCacheInvocations?: ReadonlyMap<string, FinishedCall> | undefined;
+  pendingCacheInvocations?: Map<string, unknown>;
   /** Such as `/products/[id]`. */
   readonly route?: string;
   /** While this is set, Next.js reads no cached data. */
@@ -62,6 +64,7 @@ export type FinishedCall = Promise<{
 /** An AsyncLocalStorage. */
 interface Storage<Store> {
   getStore(): Store | undefined;
+  run(store: Store | undefined, ...rest: unknown[]): unknown;
 }
 
 interface DynamicRoute {
@@ -148,7 +151,7 @@ export function checkServer({ dev, fs, serverDistDir, _requestHeaders: headers }
     turnOff(`its build cannot be read: ${messageOf(error)}`);
   }
   if (headers === undefined) turnOff("Next.js does not pass the headers of its requests");
-  if (findRenders() === undefined) turnOff("Next.js does not tell its requests apart");
+  watchRenders();
   if (versionThatLosesTags !== undefined && build?.hasEmptyShells === true) {
     const risk =
       'a page that awaits `params` outside <Suspense> answers 500 if it calls unstable_cache outside "use cache"';
@@ -201,6 +204,17 @@ function findRenders(): Storage<Render> | undefined {
   return (renders = typeof found?.getStore === "function" ? found : undefined);
 }
 
+/** A render that only joins the calls of others never reaches a handler, so each gets its list of calls when it begins. */
+function watchRenders(): void {
+  const storage = findRenders();
+  if (typeof storage?.run !== "function") return turnOff("Next.js does not tell its requests apart");
+  const run = storage.run.bind(storage);
+  storage.run = (render, ...rest) => {
+    if (render) render.pendingCacheInvocations ??= new PendingCalls(currentCaller);
+    return run(render, ...rest);
+  };
+}
+
 /** The Pages Router has none. */
 export function currentRender(): Render | undefined {
   const render = findRenders()?.getStore();
@@ -220,6 +234,27 @@ export function isForResponse(): boolean {
 
 export function currentPathTags(): readonly string[] {
   return currentConsumer()?.implicitTags?.tags ?? [];
+}
+
+function currentCaller(): Caller {
+  return { pathTags: currentPathTags(), isNested: currentConsumer()?.type.endsWith("cache") ?? false };
+}
+
+/** @returns a function that lists the path tags of the requests that wait for this read of a function */
+export function pathsSharingCall(key: string): (() => string[]) | undefined {
+  if (isLocal()) return undefined;
+  const calls = currentRender()?.pendingCacheInvocations;
+  if (!(calls instanceof PendingCalls)) return turnOff("Next.js does not let a handler watch its running calls");
+  return () => {
+    const call = calls.callOf(key) ?? turnOff("Next.js does not list a running call");
+    return call === undefined ? [] : pathsWaitingFor([call]);
+  };
+}
+
+/** The same for a read of `fetch` or `unstable_cache`, which other requests share only through a function. */
+export function pathsSharingData(): (() => string[]) | undefined {
+  const calls = currentRender()?.pendingCacheInvocations;
+  return calls?.size && currentCaller().isNested ? () => pathsWaitingFor(calls.keys()) : undefined;
 }
 
 /** The render that calls a function with `"use cache"`. */

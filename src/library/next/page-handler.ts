@@ -13,6 +13,7 @@ import {
   isOnDemand,
   isUnstableCache,
   mustExpire,
+  pathsSharingData,
   type Render,
   tagsOfPage,
   type Value,
@@ -166,7 +167,7 @@ export class PageCacheHandler {
 
   private async read(ownKey: string, request: ReadRequest): Promise<Hit | undefined> {
     const sinceMs = nowMs();
-    const hit = await sharedStore().read(ownKey, request);
+    const hit = await sharedStore().read(ownKey, { ...request, sharedPaths: pathsSharingData() });
     const value = (hit?.value as Stored | undefined)?.value ?? null;
     // If the refresh of a stale `unstable_cache` fails, Next.js stores the old value in a page or function as if it were new.
     if (hit === undefined || (hit.isStale && isUnstableCache(value) && !isForResponse())) return undefined;

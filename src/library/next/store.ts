@@ -15,6 +15,8 @@ export interface Store {
 export interface ReadRequest {
   /** Tags that the entry depends on for this request, whether or not it was written with them. */
   readonly tags: readonly string[];
+  /** The path tags of all requests that will get the result. More can join during the read. */
+  readonly sharedPaths?: (() => readonly string[]) | undefined;
   /** Whether Next.js will make the entry again because of its age. */
   readonly isDue: (value: never) => boolean;
 }

@@ -314,6 +314,26 @@ describe.if(has("registry")).each(["next", "next-oldest"])("%s", (packages) => {
       );
     }
 
+    testIn("components")("a revalidated path gets no old hit by sharing a call with another path", async () => {
+      const [page, neighbour, card, id] = [newProduct(), newProduct(), newProduct(), newProduct()];
+      setSteps(database, card, [{ call: id }]);
+      const [first, second] = [newProduct(), newProduct()];
+      setSteps(database, page, [{ wait: second }, { call: card }]);
+      for (let round = 0; round < 10; round++) {
+        // In every other round, the neighbour has the old product before it calls the card.
+        setSteps(database, neighbour, [...(round % 2 ? [{ call: id }] : []), { wait: first }, { call: card }]);
+        await settled(database, [one, other], `/nested/${neighbour}`);
+        const version = database.change(id);
+        await other.revalidate({ awaited: `_N_T_/nested/${page}` });
+        // Both requests call the function once their own queries have ended.
+        const queries = [first, second].map((each) => database.holdNextQuery(each));
+        const answers = Promise.all([one.load(`/nested/${neighbour}`), one.load(`/nested/${page}`)]);
+        for (const { started } of queries) await started;
+        for (const { release } of queries) release();
+        expect((await answers)[1].text).toContain(`${id} has version ${version} `);
+      }
+    });
+
     testIn("components")("a function does not keep a stale unstable_cache whose refresh fails", async () => {
       const [page, card, id] = [newProduct(), newProduct(), newProduct()];
       const [path, tag] = [`/nested/${page}`, `product:${id}`];

@@ -42,6 +42,12 @@ interface Result {
   readonly tags: string[];
 }
 
+interface Render {
+  readonly requestStartTime: number;
+  pendingCacheInvocations?: Map<string, unknown>;
+  completedCacheInvocations?: Map<string, unknown>;
+}
+
 /** A request. */
 class Visit {
   /** Next.js creates one handler for the data of a request, and another for its page. */
@@ -52,7 +58,7 @@ class Visit {
   pathTag = "_N_T_/";
   /** The keys that it has missed, or found stale. */
   readonly loads: string[] = [];
-  private render: { requestStartTime: number; completedCacheInvocations?: Map<string, unknown> } | undefined;
+  private render: Render | undefined;
 
   constructor(headers: Record<string, string> = {}) {
     const fs = { readFileSync: (): string => JSON.stringify(MANIFEST) };
@@ -70,6 +76,12 @@ class Visit {
     return this.run(() => (this.render!.completedCacheInvocations ??= new Map()));
   }
 
+  /** Lists a call as running, whether this request or another asks the handler. */
+  waitFor(key: string, type?: string): Disposable {
+    const calls = this.run(() => (this.render!.pendingCacheInvocations ??= new Map()).set(key, {}), type);
+    return { [Symbol.dispose]: () => void calls.delete(key) };
+  }
+
   /** Takes the result of a function, which may come from another request. */
   join(key: string, result: Result): Result {
     const entry = { pendingMetadata: Promise.resolve(result) };
@@ -79,6 +91,7 @@ class Visit {
 
   async useCache(key: string, load: Load = () => data, inherited: readonly string[] = []): Promise<Result> {
     this.beginCall();
+    using _ = this.waitFor(key);
     const hit = await this.run(() => functionCacheHandler.get(key, [this.pathTag]));
     const found = hit && this.join(key, { text: await new Response(hit.value).text(), tags: hit.tags });
     if (hit?.revalidate === SECONDS) return found!;
@@ -344,6 +357,30 @@ for (const kind of ["function", "fetch", "unstable_cache"] as const) {
     expect(await cached(async (visit) => (await nest(visit, 2)).text)).toBe("new");
   });
 }
+
+for (const kind of ["function", "fetch", "unstable_cache"] as const) {
+  test(`a revalidated path that joins another path's function does not get the old ${kind} in it`, async () => {
+    const show = (visit: Visit) => KINDS.function(other(visit), "outer", () => KINDS[kind](visit, "inner"));
+    await cached(show);
+    await changePath();
+    const shared = show(new Visit());
+    using _ = new Visit().waitFor("outer");
+    expect(await shared).toBe("new");
+  });
+}
+
+test("a read checks only the paths that wait for it, even through a third request", async () => {
+  const show = (visit = new Visit()) => KINDS.function(other(visit), "inner");
+  await cached(show);
+  await changePath();
+  const [revalidated, between] = [new Visit(), other()];
+  revalidated.waitFor("inner")[Symbol.dispose]();
+  using calls = new DisposableStack();
+  for (const visit of [revalidated, between]) calls.use(visit.waitFor("outer"));
+  expect(await show(between)).toBe("old");
+  calls.use(between.waitFor("inner", "cache"));
+  expect(await show()).toBe("new");
+});
 
 /** Next.js passes a function's tags on to the page or function that calls it. */
 function inherit(tags: string[], result: Result): string {

@@ -1,5 +1,6 @@
 /** `mufakat/next` with a Next.js that is not as it expects. integration/cache/next.test.ts covers the real one. */
 import { afterEach, beforeEach, expect, type Mock, spyOn, test } from "bun:test";
+import { AsyncLocalStorage } from "node:async_hooks";
 import { join } from "node:path";
 import { invalidate } from "../../../../src/library/next/index.ts";
 import type * as Internals from "../../../../src/library/next/internals.ts";
@@ -40,7 +41,7 @@ beforeEach(async () => {
   // Each test gets its own copy of the module's state.
   next = (await import(`../../../../src/library/next/internals.ts?${++copies}`)) as typeof Internals;
   warn = spyOn(console, "warn").mockImplementation(() => {});
-  Reflect.set(globalThis, RENDERS, { getStore: () => undefined });
+  Reflect.set(globalThis, RENDERS, new AsyncLocalStorage());
 });
 afterEach(() => {
   warn.mockRestore();
@@ -67,6 +68,15 @@ test.each<[string, () => unknown]>([
     () => {
       callFunction({ completedCacheInvocations: new Map() });
       next.isForResponse();
+    },
+  ],
+  ["does not let a handler watch", () => next.pathsSharingCall("key")],
+  [
+    "does not list a running call",
+    () => {
+      next.checkServer(context());
+      const renders = Reflect.get(globalThis, RENDERS) as AsyncLocalStorage<object>;
+      renders.run({ requestStartTime: 1 }, () => next.pathsSharingCall("key")!());
     },
   ],
   ["does not keep the tags of a call", () => next.tagsOfCall(Promise.resolve({}))],
@@ -128,7 +138,7 @@ test("invalidate warns of a server without the handlers, and of a tag that no en
 
 test("an older Next.js gets a warning at the start if a route has an empty shell", () => {
   Reflect.deleteProperty(globalThis, RENDERS);
-  Reflect.set(globalThis, OLDER_RENDERS, { getStore: () => undefined });
+  Reflect.set(globalThis, OLDER_RENDERS, new AsyncLocalStorage());
   next.checkServer(context());
   expect(warn.mock.calls.join()).toContain("answers 500");
 });

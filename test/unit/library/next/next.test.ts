@@ -3,6 +3,7 @@ import { afterEach, beforeEach, expect, mock, spyOn, test } from "bun:test";
 import { ageTag, RenderAges, splitTags } from "../../../../src/library/next/ages.ts";
 import { ClusterStore, MarkHistory } from "../../../../src/library/next/cluster-store.ts";
 import { pack, unpack } from "../../../../src/library/next/packing.ts";
+import { pathsWaitingFor, PendingCalls } from "../../../../src/library/next/pending-calls.ts";
 import { nowMs } from "../../../../src/library/next/store.ts";
 import { type MemoryCluster, memoryCluster } from "../../../../src/testing/index.ts";
 import { eventually } from "../../../support/eventually.ts";
@@ -144,6 +145,35 @@ test("a hit needs no more checks after another path was revalidated", async () =
   await store.invalidate(["_N_T_/cart"], false);
   await checksOfHit();
   expect(await checksOfHit()).toBe(before);
+});
+
+test("a read checks the paths that join during its checks, and misses if they never stop", async () => {
+  const store = newStore();
+  const paths = Array.from({ length: 20 }, (_, at) => `_N_T_/${at}`);
+  await read(store, "menu", paths);
+  const end = await begin(store, "menu");
+  await end(1, ["x"]);
+  expect(await read(store, "menu")).toMatchObject({ value: 1 });
+  await store.invalidate(["_N_T_/cart"], false);
+  const joinedBy = (...joining: string[]) =>
+    store.read("menu", { tags: ["_N_T_/0"], sharedPaths: () => joining.splice(0, 1), isDue: () => false });
+  expect(await joinedBy("_N_T_/1", "_N_T_/2")).toMatchObject({ value: 1 });
+  expect(await joinedBy("_N_T_/1", "_N_T_/cart")).toBeUndefined();
+  expect(await joinedBy(...paths.slice(1))).toBeUndefined();
+});
+
+test("a function that another path waits for shares its render's running calls, and repeats a finished one once", () => {
+  let isNested = false;
+  const own = new PendingCalls(() => ({ pathTags: ["b"], isNested }));
+  const joiner = new PendingCalls(() => ({ pathTags: ["a"], isNested: false }));
+  own.set("card", 1).set("price", 2).set("name", 3).delete("name");
+  isNested = true;
+  expect(own.get("name")).toBeUndefined();
+  joiner.set("card", 4);
+  expect([pathsWaitingFor(["price"]), own.get("price"), pathsWaitingFor(["price"])]).toEqual([["b"], 2, ["b", "a"]]);
+  expect(own.get("name")).toBeNull();
+  own.set("name", 5).delete("name");
+  expect(own.get("name")).toBeUndefined();
 });
 
 test("a handler that knows only one mark of an entry gets its origin", async () => {

@@ -11,8 +11,10 @@ from mufakat._cache import Store
 from mufakat._caller import Caller
 from mufakat._descriptors import read_budget
 from mufakat._flights import Flight
+from mufakat._hold import Hold
 from mufakat._lines import Lines
 from mufakat._routes import ACK
+from mufakat._waiting import Signal
 from support import DEADLINE, ROOT, Program, cancel, free_port, holders, stats, until, waiters
 
 
@@ -55,7 +57,7 @@ async def token(cluster, name, **options):
 @pytest.fixture
 def narrow_line(monkeypatch):
     """Makes two callers of a lock a crowd."""
-    monkeypatch.setattr("mufakat._nodes.read_budget", lambda: read_budget()._replace(line=1))
+    monkeypatch.setattr("mufakat._nodes.read_budget", lambda: read_budget()._replace(crowds=1))
 
 
 def test_callers_go_before_a_later_one_of_another_process(run, other, name, background):
@@ -68,6 +70,43 @@ def test_callers_go_before_a_later_one_of_another_process(run, other, name, back
         assert max(await earlier) < later.result(DEADLINE).fencing_token
 
     run(main)
+
+
+def test_crowds_on_a_few_locks_leave_sockets_for_another(run, other, name, monkeypatch, caplog):
+    async def main(cluster):
+        names = [f"{name}-{number}" for number in range(4)]
+        for each in [*names, name]:
+            other.lock(each)
+        crowds = asyncio.gather(*(token(cluster, each) for each in names * 30))
+        await until(lambda: all(waiters(other, each) for each in names))
+        few = asyncio.gather(token(cluster, name), token(cluster, name))
+        await until(lambda: len(waiters(other, name)) == 2)
+        assert "sockets for waits" not in caplog.text
+        assert sum(len(waiters(other, each)) for each in names) <= 20
+        await cancel(asyncio.gather(crowds, few))
+
+    monkeypatch.setattr("mufakat._nodes.read_budget", lambda: read_budget()._replace(waits=32, turns=16, crowds=16))
+    run(main)
+
+
+def test_a_slow_release_is_not_overtaken_by_its_own_repetition(other, name, monkeypatch):
+    send, repeated, calls = Hold._send_release, Signal(), []
+
+    async def first_is_slow(hold, waiter):
+        calls.append(hold)
+        if len(calls) == 1:
+            await waiter.wait(repeated, 0.5)
+        try:
+            return await send(hold, waiter)
+        finally:
+            repeated.set()
+
+    monkeypatch.setattr("mufakat._hold.limits.WAITER_GRACE_MS", 1)
+    monkeypatch.setattr(Hold, "_send_release", first_is_slow)
+    with other.lock(name) as lock:
+        # A wait that was handed over to a second request leaves one attempt without an answer.
+        lock._twin._hold._unanswered = 1
+    asyncio.run(until(lambda: len(calls) == 2))
 
 
 def test_waits_without_a_socket_of_their_own_take_turns_in_the_queue(run, other, name, monkeypatch):
@@ -141,7 +180,7 @@ def test_an_interrupt_while_a_caller_leaves_does_not_block_its_line(other, name,
         raise KeyboardInterrupt
 
     nodes = other._twin._client.keeper.caller.nodes
-    nodes.budget = nodes.budget._replace(line=1)
+    nodes.budget = nodes.budget._replace(crowds=1)
     monkeypatch.setattr(Lines, "leave", interrupted)
     with pytest.raises(KeyboardInterrupt):
         other.lock(name)

@@ -18,8 +18,8 @@ class Budget(NamedTuple):
     """For requests that wait at a node. A wait of more than a minute has a second one."""
     turns: int
     """For further waits, which take turns on them."""
-    line: int
-    """How many of the waits may be for one lock."""
+    crowds: int
+    """How many of the waits may be for a lock that another caller already waits for."""
     renewals: int
     """For each lane of leases."""
     idle: int
@@ -36,7 +36,7 @@ def read_budget() -> Budget:
         calls=min(most // 32, 64),
         waits=min(most // 8, 4096),
         turns=min(most // 16, 2048),
-        line=min(most // 16, 128),
+        crowds=min(most // 16, 256),
         renewals=min(most // 32, 16),
         idle=min(most // 8, 128),
     )

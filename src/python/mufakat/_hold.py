@@ -126,14 +126,16 @@ class Hold(Lease):
             self.since = since
 
     async def _wait_in_line(self, waiter: Waiter, wait_end: float) -> None:
-        """Callers queue in the cluster. Only a crowd also waits here, so that one lock cannot take all sockets.
+        """Callers queue in the cluster. Only a crowd also waits here, so that a few locks cannot take all sockets.
 
         A caller whose wait ends in the line still asks once, which gets it the cluster's refusal with the holders.
         """
         sharing = self._fields.get("limit") or self._fields.get("lock_type")
         lines, key, place = self.caller.lines.get(waiter), (self.name, sharing), Signal()
         try:
-            await lines.enter(waiter, key, self.caller.nodes.budget.line, place, wait_end - monotonic())
+            await lines.enter(
+                waiter, key, self.caller.nodes.budget.crowds, place, wait_end - monotonic(), is_shared=True
+            )
             await self._wait_for_grant(waiter, max(wait_end, monotonic()))
         finally:
             try:
@@ -202,9 +204,6 @@ class Hold(Lease):
         if renewal is not None:
             is_over = await waiter.wait(renewal, CLOSING_ATTEMPT if self.caller.closing.is_set else self.caller.timeout)
             self._unanswered += not is_over
-        if self._unanswered > 0:
-            # An abandoned attempt may be granted after the release. If it comes later still, its hold has to expire.
-            self.caller.clean_up(self._send_release, delay=limits.WAITER_GRACE_MS / 1000)
         try:
             token = self.grant.get("fencing_token")
             has_ended = (await self._send_release(waiter)).get("fencing_token", token) != token
@@ -215,6 +214,11 @@ class Hold(Lease):
             if error.retryable and self.remaining() > 0:
                 log.warning("%s could not be released, and blocks others until it expires: %s", self.title, error)
             has_ended = self.is_orphan() or (is_gone and self.remaining() > 0)
+        finally:
+            # An abandoned attempt may be granted after the release. If it comes later still, its hold has to expire.
+            # A second release that overtook the first would look like a loss, so its delay begins only now.
+            if self._unanswered > 0:
+                self.caller.clean_up(self._send_release, delay=limits.WAITER_GRACE_MS / 1000)
         if has_ended:
             self.loss = self.loss or self.error("has ended in the cluster")
 

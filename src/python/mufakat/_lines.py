@@ -21,21 +21,31 @@ Without this rule, other processes would get all grants.
 
 
 class _Line:
-    __slots__ = ("front", "given_up", "restarted_at", "stuck_until", "waiting", "width")
+    __slots__ = ("front", "given_up", "pool", "restarted_at", "stuck_until", "waiting", "width")
 
-    def __init__(self, width: int) -> None:
+    def __init__(self, width: int, pool: set[Signal] | None) -> None:
+        self.pool = pool
         self.width = width
         self.front: set[Signal] = set()
         self.waiting: OrderedDict[Signal, None] = OrderedDict()
         self.given_up = 0
         self.restarted_at = self.stuck_until = -math.inf
 
+    def has_room(self) -> bool:
+        """A line with a pool may hold no more than the pool has left, so that it leaves room for other lines."""
+        return len(self.front) < max(1, self.width - len(self.pool or ()))
+
+    def admit(self, place: Signal) -> None:
+        if self.front and self.pool is not None:
+            self.pool.add(place)
+        self.front.add(place)
+
     def advance(self) -> None:
-        while self.waiting and len(self.front) < self.width:
+        while self.waiting and self.has_room():
             order = iter(self.waiting)
             if self.given_up >= MAX_GIVEN_UP:
                 order, self.given_up = reversed(self.waiting), 0
-            self.front.add(place := next(order))
+            self.admit(place := next(order))
             place.set()
             self.waiting.pop(place, None)
 
@@ -45,14 +55,23 @@ class Lines:
 
     def __init__(self) -> None:
         self._lines: dict[Hashable, _Line] = {}
+        self._pool: set[Signal] = set()
         self._mutex = threading.RLock()
 
-    async def enter(self, waiter: Waiter, key: Hashable, width: int, place: Signal, seconds: float) -> bool:
-        """Returns True once the place is among the first `width`. If the time passes first, it leaves the line."""
+    async def enter(
+        self, waiter: Waiter, key: Hashable, width: int, place: Signal, seconds: float, is_shared: bool = False
+    ) -> bool:
+        """Returns True once the place is among the first `width`. If the time passes first, it leaves the line.
+
+        Shared lines divide one `width` among them, and each of them admits at least one caller.
+        """
         with self._mutex:
-            line = self._lines.get(key) or self._lines.setdefault(key, _Line(width))
-            if len(line.front) < line.width:
-                line.front.add(place)
+            pool = self._pool if is_shared else None
+            line = self._lines.get(key) or self._lines.setdefault(key, _Line(width, pool))
+            # Another shared line may have made room for those that already wait.
+            line.advance()
+            if line.has_room():
+                line.admit(place)
                 return True
             line.waiting[place] = None
         entered_at = monotonic()
@@ -66,6 +85,7 @@ class Lines:
     def leave(self, key: Hashable, place: Signal, has_given_up: bool = False) -> None:
         """Call it twice, in nested `finally` blocks. A signal handler can interrupt one call, and so block the line."""
         with self._mutex:
+            self._pool.discard(place)
             if (line := self._lines.get(key)) is None:
                 return
             line.waiting.pop(place, None)

@@ -94,7 +94,7 @@ def test_a_slow_release_is_not_overtaken_by_its_own_repetition(other, name, monk
 
     async def first_is_slow(hold, waiter):
         calls.append(hold)
-        if len(calls) == 1:
+        if threading.current_thread() is threading.main_thread():
             await waiter.wait(repeated, 0.5)
         try:
             return await send(hold, waiter)

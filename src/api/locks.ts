@@ -156,7 +156,8 @@ export const inspectLock = operation({
     value: z.string().optional(),
     as_of_index: z.int(),
   }),
-  errors: controlReadErrors,
+  // A stopping node may cancel the wait.
+  errors: [...controlReadErrors, "outcome_unknown"],
   access: { role: "reader", scope: "locks", names: ({ lock_name }) => [lock_name] },
   retry: "read",
   audit: false,

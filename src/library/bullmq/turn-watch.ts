@@ -1,5 +1,5 @@
 /** Results wait at most about this long for a batch while processors block the event loop. */
-const LONG_MS = 10;
+const LONG_MS = 40;
 /** A command normally leaves the process after this many turns of the event loop. */
 const TURNS = 3;
 

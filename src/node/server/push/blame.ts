@@ -23,7 +23,7 @@ interface Troubled {
 }
 
 /** For this long after it has accepted a message that it had refused, an endpoint may be shedding load. */
-const RELENTED_MS = 30_000;
+const RELENTED_MS = 60_000;
 /** Longer than any delay. A message that has not come back by then has probably expired or been dropped. */
 const IN_CROWD_MS = 1.5 * limits.maxPushPauseMs;
 const MAX_PERMITS = 100;

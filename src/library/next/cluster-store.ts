@@ -1,7 +1,7 @@
 import { systemClock } from "../client/clock.ts";
 import type { CacheNamespace, NamespaceReadOptions } from "../client/namespace.ts";
 import { PendingChanges } from "../client/namespace/pending-changes.ts";
-import { failureWarning } from "../client/warnings.ts";
+import { failureWarning, warn } from "../client/warnings.ts";
 import { libraryLimits } from "../limits.ts";
 import { olderMark } from "./ages.ts";
 import { isPathTag, PATH_TAG } from "./internals.ts";
@@ -60,6 +60,7 @@ export class ClusterStore implements Store {
   private readonly marks = new MarkHistory();
   /** Marks that are known to precede a `revalidatePath`. Their hits save the request that checks {@link ANY_PATH}. */
   private readonly oldMarks = new Set<string>();
+  private hasWarnedOfPaths = false;
   private readonly pending = new PendingChanges();
   private readonly invalidations: Invalidations;
   private readonly parts: PartStore;
@@ -164,8 +165,25 @@ export class ClusterStore implements Store {
       this.oldMarks.add(origin ?? mark);
       return { origin: origin ?? mark };
     }
+    const isNewPath = !this.hasWarnedOfPaths && (await this.lacksStamps(paths));
     // A tag that is unknown makes the check fail. Once it is stamped, the entry may count after all.
-    return (await this.mark(asked)) && (await holdsForPath()) ? { origin: origin ?? mark } : undefined;
+    if (!(await this.mark(asked))) return undefined;
+    if (await holdsForPath()) return { origin: origin ?? mark };
+    if (isNewPath && (await holds(mark, others))) this.warnOfPaths();
+    return undefined;
+  }
+
+  /** No stamp is later than a new mark, so only a missing one fails this check. */
+  private async lacksStamps(tags: readonly string[]): Promise<boolean> {
+    return tags.length > 0 && !(await this.isCurrent(await this.namespace.mark(this.open), tags));
+  }
+
+  /** A path that never had a stamp looks like one whose revalidation was lost in a crash, so it cannot use older data. */
+  private warnOfPaths(): void {
+    if (this.hasWarnedOfPaths) return;
+    this.hasWarnedOfPaths = true;
+    const cost = "a path that is new to the cache loads older data once more, even if another path was revalidated";
+    warn(`after each revalidatePath, ${cost}. To save these loads, use updateTag or revalidateTag instead.`);
   }
 
   private async isCurrent(mark: string, tags: readonly string[]): Promise<boolean> {

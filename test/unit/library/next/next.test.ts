@@ -127,6 +127,20 @@ test("an entry counts for a new path, until that path is revalidated", async () 
   expect(await read(store, "fetch", ["_N_T_/a"])).toBeUndefined();
 });
 
+test("a miss that only an unknown path causes gets one warning", async () => {
+  using warn = spyOn(console, "warn").mockImplementation(() => {});
+  const store = newStore();
+  await read(store, "menu", ["_N_T_/a"]);
+  const end = await begin(store, "menu");
+  await end(1, []);
+  expect(await read(store, "menu", ["_N_T_/a"])).toMatchObject({ value: 1 });
+  await store.invalidate(["_N_T_/a"], false);
+  expect(await read(store, "menu", ["_N_T_/a"])).toBeUndefined();
+  expect(warn).not.toHaveBeenCalled();
+  for (const path of ["_N_T_/b", "_N_T_/c"]) expect(await read(store, "menu", [path])).toBeUndefined();
+  expect(warn.mock.calls).toEqual([[expect.stringContaining("revalidatePath")]]);
+});
+
 test("a hit needs no more checks after another path was revalidated", async () => {
   const namespace = cluster.cacheNamespace("next");
   const isCurrent = mock((...inputs: Parameters<typeof namespace.isCurrent>) => namespace.isCurrent(...inputs));

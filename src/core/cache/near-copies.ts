@@ -33,11 +33,20 @@ export interface LentValue {
   readonly expiresInMs: number | undefined;
 }
 
+/** What the host has parsed from a copy, and gives to all its readers. */
+export interface SharedValue {
+  /** The length of its JSON. It tells a namespace's value from the whole entry, which a plain read gets. */
+  readonly length: number;
+  readonly value: unknown;
+  readonly bytes: number;
+}
+
 /** A key's copy, or the record of how its last copies fared. */
 export interface NearCopy extends Linked<NearCopy> {
   readonly key: string;
   /** Undefined if there is no copy. */
   value: LentValue | undefined;
+  shared: SharedValue | undefined;
   readonly lender: Lender;
   /** When the loan was asked for. The TTL counts from here. */
   readonly askedAt: Moment;
@@ -124,6 +133,7 @@ export class NearCopies {
     const copy: NearCopy = {
       key,
       value,
+      shared: undefined,
       lender,
       askedAt,
       bytes,
@@ -139,6 +149,18 @@ export class NearCopies {
     this.entries++;
     this.bytes += bytes;
     assert(this.entries <= this.byKey.size, "a key must have at most one copy");
+  }
+
+  /** Keeps a parsed value for as long as its copy, unless the two together exceed `maxBytes`. */
+  share(copy: NearCopy, shared: SharedValue): void {
+    const added = shared.bytes - (copy.shared?.bytes ?? 0);
+    if (copy.value === undefined || copy.bytes + added > this.maxBytes) return;
+    this.used.remove(copy);
+    while (this.bytes + added > this.maxBytes) this.evict();
+    this.used.push(copy);
+    copy.shared = shared;
+    copy.bytes += added;
+    this.bytes += added;
   }
 
   /** Makes the lender's next poll. Replies to earlier ones no longer count. */
@@ -169,8 +191,8 @@ export class NearCopies {
     if (borrowing !== undefined) borrowing.isRecalled = true;
     const copy = this.byKey.get(key);
     if (copy?.value === undefined) return;
-    const freed = 2 * copy.value.text.length;
-    copy.value = undefined;
+    const freed = 2 * copy.value.text.length + (copy.shared?.bytes ?? 0);
+    copy.value = copy.shared = undefined;
     copy.bytes -= freed;
     copy.wasted = copy.hasServed ? 0 : Math.min(MAX_WASTED, copy.wasted + 1);
     copy.skips = 2 ** copy.wasted - 2;
@@ -204,7 +226,7 @@ export class NearCopies {
     this.bytes -= copy.bytes;
     if (copy.value !== undefined) this.uncountCopy();
     // No recall reaches the copy from now on, but the host may still hold it.
-    copy.value = undefined;
+    copy.value = copy.shared = undefined;
   }
 
   private uncountCopy(): void {

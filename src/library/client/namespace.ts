@@ -182,16 +182,20 @@ class Namespace {
 
   get(key: string, options: NamespaceReadOptions): Promise<unknown> {
     const entryKey = this.keys.entry(key);
-    return this.nearHit(entryKey, [], options) ?? this.read(entryKey, options);
+    return this.nearHit(entryKey, [], options) ?? this.likeHit(this.read(entryKey, options));
   }
 
   getOrLoad(key: string, loader: TaggedLoader<unknown>, options: NamespaceLoadOptions): Promise<unknown> {
     const entryKey = this.keys.entry(key);
-    return this.nearHit(entryKey, tagsOf(options), options) ?? this.load(entryKey, loader, options);
+    return this.nearHit(entryKey, tagsOf(options), options) ?? this.likeHit(this.load(entryKey, loader, options));
   }
 
   private nearHit(key: EntryKey, tags: readonly string[], { signal }: RequestOptions): Promise<unknown> | undefined {
     return typeof key === "string" && !signal?.aborted ? this.parts.nearHits?.find(this.keys, key, tags) : undefined;
+  }
+
+  private likeHit(miss: Promise<unknown>): Promise<unknown> {
+    return this.parts.nearHits?.near.likeHit(miss) ?? miss;
   }
 
   private async read(key: EntryKey, options: NamespaceReadOptions): Promise<unknown> {

@@ -4,6 +4,7 @@ import { leftMs, type LentValue, type Moment, type NearCopy, NearCopies } from "
 import { limits } from "./api/limits.ts";
 import type { CacheEntry, CacheKey } from "./cache.ts";
 import type { Loader } from "./cache/fill.ts";
+import { freezeDeeply } from "./cache/freeze.ts";
 import type { LoadOptions } from "./cache/loads.ts";
 import { requireJsonValue, unlessMiss } from "./cache/replies.ts";
 import { Lenders, momentOf, noteRead } from "./cache/lenders.ts";
@@ -12,11 +13,13 @@ import { inRange, type MufakatError } from "./errors.ts";
 import type { Output } from "./operations.ts";
 import { readOptions, requestOptions } from "./options.ts";
 import { isServerRuntime } from "./runtime.ts";
-import { readNumber } from "./values.ts";
+import { readFlag, readNumber } from "./values.ts";
 
 export interface NearCacheOptions {
-  /** The memory for the copies. A copy counts as 480 bytes, plus two for each character of its key, version and JSON. */
-  readonly maxBytes: number;
+  /** The memory for the copies and their frozen values. Defaults to 64 MiB. */
+  readonly maxBytes?: number | undefined;
+  /** Reads return deeply frozen values, and the hits of a key share one instead of parsing their own. */
+  readonly freeze?: boolean | undefined;
 }
 
 /** The figures of a client's near cache. The counters start with the client. */
@@ -35,7 +38,9 @@ export interface NearCacheStats {
 
 type Found = (LentValue & { readonly onChecked?: (isCurrent: boolean) => void }) | undefined;
 type HandleFactory = (key: string) => CacheKey<unknown>;
+type Json = Pick<LentValue, "text">;
 
+const DEFAULT_MAX_BYTES = 64 * 1024 * 1024;
 /**
  * After this long, consecutive hits yield to the event loop. Otherwise a loop of reads would keep the client from
  * receiving recalls.
@@ -52,8 +57,10 @@ export function nearCache(
   options?: NearCacheOptions,
 ): NearCache | undefined {
   if (!options || !isServerRuntime) return undefined;
-  const { maxBytes } = readOptions("nearCache", options, { maxBytes: readNumber });
-  return new NearCache(caller, remoteHandle, inRange("nearCache.maxBytes", maxBytes, 1, limits.maxNearCacheBytes));
+  const known = { maxBytes: readNumber, freeze: readFlag };
+  const { maxBytes = DEFAULT_MAX_BYTES, freeze = false } = readOptions("nearCache", options, known);
+  inRange("nearCache.maxBytes", maxBytes, 1, limits.maxNearCacheBytes);
+  return new NearCache(caller, remoteHandle, maxBytes, freeze);
 }
 
 /** Answers a client's cache reads from its own memory, and borrows the values that it misses (rule C8). */
@@ -75,6 +82,7 @@ export class NearCache {
     private readonly caller: Caller,
     private readonly remoteHandle: HandleFactory,
     maxBytes: number,
+    private readonly freezes: boolean,
   ) {
     this.copies = new NearCopies(maxBytes);
     this.lenders = new Lenders(caller, this.copies);
@@ -116,45 +124,70 @@ export class NearCache {
   }
 
   /**
-   * Parses the value that was made of copies from {@link peek}.
+   * Returns the value of a namespace's entry, from copies that {@link peek} has returned.
    *
+   * @param copies the entry, and then the keys that it depends on
    * @param counted the one copy that counts as a hit
    * @returns undefined unless all of them may still be served
    */
   serve(
-    copies: readonly NearCopy[],
+    copies: readonly [NearCopy, ...NearCopy[]],
     { monotonicMs, wallMs }: Moment,
-    json: Pick<LentValue, "text">,
+    json: Json,
     counted: NearCopy | undefined,
   ): Promise<unknown> | undefined {
     for (const copy of copies) if (!this.copies.serves(copy, monotonicMs, wallMs)) return undefined;
     for (const copy of copies) this.use(copy, monotonicMs);
     if (counted !== undefined) this.count(counted);
-    return this.pause?.then(() => this.caller.parse(json)) ?? Promise.resolve(this.caller.parse(json));
+    return this.afterPause(json, copies[0]) ?? Promise.resolve(this.parse(json, copies[0]));
+  }
+
+  /** With `freeze`, a miss is frozen too. Otherwise code that changes a value would fail only on a hit. */
+  likeHit(miss: Promise<unknown>): Promise<unknown> {
+    if (!this.freezes) return miss;
+    return miss.then((value) => {
+      freezeDeeply(value, !this.caller.hasParser);
+      return value;
+    });
   }
 
   private async get(key: string, given?: RequestOptions): Promise<unknown> {
     const options = given ? readOptions("cache.get", given, requestOptions) : undefined;
-    const hit = this.find(key, options)?.value;
+    const copy = this.find(key, options);
     // This hot path uses `then`, because an `await` slows a function down even when it is not reached.
-    if (hit === undefined) return this.fetch(key, options).then((found) => found && this.caller.parse(found));
-    return this.pause?.then(() => this.caller.parse(hit)) ?? this.caller.parse(hit);
+    if (copy?.value === undefined) return this.fetch(key, options).then((found) => found && this.parse(found));
+    return this.afterPause(copy.value, copy) ?? this.parse(copy.value, copy);
   }
 
   private async read(key: string, given?: RequestOptions): Promise<CacheEntry<unknown> | undefined> {
     const options = given ? readOptions("cache.read", given, requestOptions) : undefined;
-    const hit = this.withRemainingTtl(this.find(key, options));
+    const copy = this.find(key, options);
+    const hit = this.withRemainingTtl(copy);
     if (hit !== undefined && this.pause !== undefined) await this.pause;
     const found = hit ?? (await this.fetch(key, options));
-    return found && { value: this.caller.parse(found), ...found };
+    return found && { value: this.parse(found, copy), ...found };
   }
 
   private async getOrLoad(key: string, loader: Loader<unknown>, options?: LoadOptions): Promise<unknown> {
-    const hit = this.find(key, options)?.value;
-    if (hit !== undefined && this.pause !== undefined) await this.pause;
-    if (hit !== undefined) return this.caller.parse(hit);
-    const value = await this.remoteHandle(key).getOrLoad(loader, options);
+    const copy = this.find(key, options);
+    if (copy?.value !== undefined) return this.afterPause(copy.value, copy) ?? this.parse(copy.value, copy);
+    const value = await this.likeHit(this.remoteHandle(key).getOrLoad(loader, options));
     this.keep(key, value);
+    return value;
+  }
+
+  private afterPause(json: Json, copy: NearCopy): Promise<unknown> | undefined {
+    return this.pause?.then(() => this.parse(json, copy));
+  }
+
+  /** @param copy the copy that the JSON comes from, if the read is a hit */
+  private parse(json: Json, copy?: NearCopy): unknown {
+    const { length } = json.text;
+    if (copy?.shared?.length === length) return copy.shared.value;
+    const value = this.caller.parse(json);
+    const bytes = this.freezes ? freezeDeeply(value, !this.caller.hasParser) : undefined;
+    // The value's strings have at most as many characters as its JSON.
+    if (copy && bytes !== undefined) this.copies.share(copy, { length, value, bytes: bytes + 2 * length });
     return value;
   }
 

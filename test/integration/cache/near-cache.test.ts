@@ -76,6 +76,65 @@ describe("with TLS and tokens", () => {
     await eventually(async () => (await metric("hits_total")) >= 4, { what: "the nodes count the hits" });
   });
 
+  test("with freeze, every read is frozen, and hits share one value until the next write", async () => {
+    await using near = client({ nearCache: { freeze: true } });
+    await using other = client();
+    type Value = { list: { name: string }[] };
+    const key = near.cache<Value>("frozen");
+    const space = near.cacheNamespace<Value>("frozen");
+    const loader = (): Value => ({ list: [{ name: "loaded" }] });
+    const reads = {
+      get: () => key.get(),
+      read: async () => (await key.read())?.value,
+      getOrLoad: () => key.getOrLoad(loader),
+      namespaceGet: () => space.get("k"),
+      namespaceLoad: () => space.getOrLoad("k", loader, { tags: "t" }),
+    };
+    for (const [name, read] of Object.entries(reads)) {
+      const value = { list: [{ name }] };
+      await other.cache("frozen").set(value);
+      await other.cacheNamespace("frozen").set("k", value, { tags: "t" });
+      const miss = await read();
+      const share = async () => {
+        const [first, second] = await Promise.all([read(), read()]);
+        return first === second && first!;
+      };
+      for (const each of [miss!, await eventually(share, { what: `${name} shares a value` })]) {
+        expect(each).toEqual(value);
+        expect([each, each.list, each.list[0]].map(Object.isFrozen)).toEqual([true, true, true]);
+      }
+    }
+    expect(await near.cache("frozen:~key:k").get()).toMatchObject({ tags: ["t"] });
+    expect(await space.get("k")).toEqual({ list: [{ name: "namespaceLoad" }] });
+    await other.cacheNamespace("frozen").invalidate("t");
+    expect(await space.get("k")).toBeUndefined();
+    const own = loader();
+    expect([await space.getOrLoad("k", () => own), own].map(Object.isFrozen)).toEqual([true, false]);
+  });
+
+  test("frozen values count towards maxBytes until they are recalled or evicted", async () => {
+    await using near = client({ nearCache: { maxBytes: 30_000, freeze: true } });
+    const hit = async (name: string, length: number) => {
+      await near.cache(name).set(Array.from({ length }, () => ({})));
+      expect((await untilHit(near, () => near.cache(name).get()))[0]).toHaveLength(length);
+      return near.nearCacheStats()!;
+    };
+    expect((await hit("first", 200)).bytes).toBeWithin(20_000, 30_000);
+    expect(await hit("second", 200)).toMatchObject({ entries: 1, evictions: 1 });
+    await near.cache("second").delete();
+    expect(near.nearCacheStats()!.bytes).toBeLessThan(1_000);
+    expect((await hit("fits only as text", 1_000)).bytes).toBeLessThan(10_000);
+  });
+
+  test("a value from parse that cannot be frozen is never shared", async () => {
+    const parse = (text: string) => ({ at: new Date(Number(text)) });
+    await using near = client({ nearCache: { freeze: true }, parse });
+    await near.cache("date").set(5);
+    const read = () => near.cache<{ at: Date }>("date").get();
+    (await untilHit(near, read))[0]!.at.setTime(6);
+    expect(await untilHit(near, read)).toEqual([{ at: new Date(5) }]);
+  });
+
   test("a hit is the caller's own object, has its TTL, and honours the signal and close()", async () => {
     const near = client({ nearCache });
     const key = near.cache<{ n: number }>("own");

@@ -13,7 +13,7 @@ interface CheckedEntry {
   /** The JSON of the entry's value. */
   readonly text: string;
   /** The entry, the generation and the stamps. */
-  readonly copies: readonly NearCopy[];
+  readonly copies: readonly [NearCopy, ...NearCopy[]];
   readonly counted: NearCopy | undefined;
 }
 
@@ -24,7 +24,7 @@ export class NearHits {
 
   constructor(
     private readonly caller: Caller,
-    private readonly near: NearCache,
+    readonly near: NearCache,
   ) {}
 
   /** @param tags the tags that the entry must have */
@@ -50,7 +50,7 @@ export class NearHits {
     const [generation, ...values] = others.map((other) => other?.value);
     if (!counts(entry, toStanding(generation, values))) return undefined;
     const counted = kindOfKey(copy.key) === "entry" ? copy : undefined;
-    const checked = {
+    const checked: CheckedEntry = {
       tags: entry.tags,
       text,
       counted,

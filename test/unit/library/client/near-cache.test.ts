@@ -1,5 +1,6 @@
 /** The client's near cache while its nodes fail. test/unit/core/cache/near-cache.test.ts has the protocol. */
 import { expect, test } from "bun:test";
+import { freezeDeeply } from "../../../../src/library/client/cache/freeze.ts";
 import { sleep } from "../../../../src/library/client/clock.ts";
 import { scripted } from "../../../support/client/scripted-nodes.ts";
 
@@ -35,4 +36,21 @@ test("loads that fail open leave no requests for loans behind", async () => {
   expect(await end(loads())).toBeUndefined();
   expect(sent.filter(({ input }) => input["intent"] === "reading").length).toBeGreaterThan(1);
   expect(sent.filter(({ input }) => "key" in input && "borrower" in input)).toEqual([]);
+});
+
+test("freezing reaches hidden members, and ends at cycles", () => {
+  const hidden: unknown[] = [1n];
+  const value = { [Symbol("hidden")]: hidden, bare: Object.create(null) as object };
+  hidden.push(value);
+  expect(freezeDeeply(value, false)).toBePositive();
+  expect([value, hidden, value.bare].every(Object.isFrozen)).toBe(true);
+});
+
+test("no part of a value is frozen if one part could still change", () => {
+  const getter = Object.defineProperty({}, "n", { get: () => [] });
+  for (const part of [new Date(0), new Map(), new Uint8Array(1), () => 1, getter]) {
+    const value = { list: [part] };
+    expect(freezeDeeply(value, false)).toBeUndefined();
+    expect([value, value.list, part].some(Object.isFrozen)).toBe(false);
+  }
 });

@@ -15,7 +15,7 @@ import { receiveBatch } from "../../src/api/queues/messages.ts";
 import { browseMessages, listQueues } from "../../src/api/queues/views.ts";
 import { inspectSemaphore } from "../../src/api/semaphores.ts";
 import type { Shape } from "../../src/library/client/inputs.ts";
-import type { JsonPlaces } from "../../src/library/client/json.ts";
+import type { JsonPlaces } from "../../src/api/text/json-split.ts";
 import type { Route } from "../../src/library/client/transport.ts";
 import { limits } from "../../src/core/kernel/limits.ts";
 import { libraryLimits } from "../../src/library/limits.ts";

@@ -114,7 +114,7 @@ export class Connection implements SocketHandler, CallHost, FrameTarget {
   private cancelEarly(frame: string): void {
     if (this.state === "closed" || !frame.includes('"cancel"')) return;
     try {
-      for (const [id, name] of new RequestFrame(frame).requests) {
+      for (const [id, name] of new RequestFrame(frame, this.host.endpoints).requests) {
         if (name !== "cancel") continue;
         this.calls.get(id)?.cancel();
         this.withdrawn.add(id);
@@ -149,13 +149,15 @@ export class Connection implements SocketHandler, CallHost, FrameTarget {
   }
 
   stores(frame: string): boolean {
-    return new RequestFrame(frame).requests.some(([, name, input]) => storesData(this.host.endpoints.get(name), input));
+    return new RequestFrame(frame, this.host.endpoints).requests.some(([, name, input]) =>
+      storesData(this.host.endpoints.get(name), input),
+    );
   }
 
   start(frame: string, hasRoom: boolean): void {
     if (this.state === "closed") return;
     try {
-      this.outbox.gather(() => this.startAll(new RequestFrame(frame), frame.length, hasRoom));
+      this.outbox.gather(() => this.startAll(new RequestFrame(frame, this.host.endpoints), frame.length, hasRoom));
     } catch (error) {
       this.rejectFor(error);
     }

@@ -1,16 +1,16 @@
 import type { z } from "zod";
 import { closeCodes, Hello } from "../../src/api/connection.ts";
 import { ApiError, badField } from "../../src/api/errors.ts";
-import { elementsOf, type JsonBytes, memberOf, ParsedString } from "../../src/api/json-text.ts";
+import { type JsonText, parseAroundBodies } from "../../src/api/json-text.ts";
 import type { Payload } from "../../src/api/operation.ts";
 import { limits } from "../../src/core/kernel/limits.ts";
 import { utf8Length } from "../../src/core/kernel/utf8.ts";
 import { nodeLimits } from "../../src/node/limits.ts";
 import type { RawInput } from "../../src/node/server/dispatch/validate.ts";
 import type { ClientLimit } from "../../src/node/server/telemetry/http-statistics.ts";
-import { TextError } from "../../src/api/text/decode.ts";
+import { JsonSplit } from "../../src/api/text/json-split.ts";
 import { checkBounds, isObject } from "../../src/api/text/json.ts";
-import { checkedContent, keep, tooLarge } from "../http/input.ts";
+import { checkedContent, placesOf, readOrRefuse, tooLarge } from "../http/input.ts";
 
 /** The client broke the protocol in a way that no reply can report. The connection closes. */
 export class ProtocolError extends Error {
@@ -27,6 +27,22 @@ export class ProtocolError extends Error {
 
 export type WireRequest = readonly [id: number, name: string, input?: unknown, options?: unknown];
 
+/** The operations of a connection, by name. */
+type Offered = ReadonlyMap<unknown, { readonly operation: { readonly payload?: Payload | undefined } }>;
+
+interface ScannedFrame {
+  readonly split: JsonSplit;
+  /** With a {@link JsonText} for each body. */
+  readonly requests: readonly WireRequest[];
+}
+
+/**
+ * `JSON.parse` alone is faster for a frame without bodies. This guess affects only speed: a frame that has one under
+ * another spelling is scanned when that request is read.
+ */
+const LIKELY_BODY = /"data"|"operation"/;
+const encoder = new TextEncoder();
+
 /** @throws {ProtocolError} */
 export function readHello(text: string): z.output<typeof Hello> {
   if (text.length > nodeLimits.maxHelloBytes || utf8Length(text) > nodeLimits.maxHelloBytes) {
@@ -36,7 +52,7 @@ export function readHello(text: string): z.output<typeof Hello> {
       "maxHelloBytes",
     );
   }
-  const hello = Hello.safeParse(parseFrame(text).value);
+  const hello = Hello.safeParse(readFrame(() => JSON.parse(text)));
   if (hello.success) return hello.data;
   throw new ProtocolError(closeCodes.malformed, 'the first frame must be {"version": 1}, with an optional "token"');
 }
@@ -44,14 +60,14 @@ export function readHello(text: string): z.output<typeof Hello> {
 /** A frame of requests. Its shape is checked as a whole, so a malformed frame executes nothing. */
 export class RequestFrame {
   readonly requests: readonly WireRequest[];
-  /** The source of each request. Only operations that carry the user's JSON need it. */
-  private sources: JsonBytes[] | undefined;
-  private readonly json: ParsedString;
+  private scanned: ScannedFrame | undefined;
 
   /** @throws {ProtocolError} */
-  constructor(text: string) {
-    this.json = parseFrame(text);
-    const requests = this.json.value;
+  constructor(
+    private text: string,
+    private readonly offered: Offered,
+  ) {
+    const requests: unknown = readFrame(() => (LIKELY_BODY.test(text) ? this.scan().requests : JSON.parse(text)));
     if (!Array.isArray(requests) || !requests.every(isRequest)) {
       throw new ProtocolError(closeCodes.malformed, "a frame must be a list of [id, operation, input, options]");
     }
@@ -77,16 +93,29 @@ export class RequestFrame {
     if (payload === undefined) return input;
     if ("content" in payload)
       return { ...input, [payload.content]: decodeContent(payload.content, input[payload.content]) };
-    const request = (this.sources ??= elementsOf(this.json.bytes))[at];
-    const source = request && elementsOf(request)[2];
-    if (source !== undefined) keepUserJson(input, source, payload);
-    return input;
+    const { split, requests } = this.scanned ?? this.scan();
+    const kept = (requests[at]?.[2] ?? {}) as RawInput;
+    // The limits of an HTTP body apply to the part that would be the body there.
+    const body = "whole" in payload ? (kept[payload.whole] as JsonText | undefined)?.bytes : split.sourceAt(at);
+    if (body === undefined) return kept;
+    if (body.length > limits.maxBodyBytes) throw tooLarge();
+    if (split.mayExceed(limits.maxJsonDepth, limits.maxJsonFields)) readOrRefuse("The input", () => checkBounds(body));
+    return kept;
+  }
+
+  private scan(): ScannedFrame {
+    const split = JsonSplit.frame(encoder.encode(this.text), (_, name) =>
+      placesOf(this.offered.get(name)?.operation.payload),
+    );
+    // The frame stays in memory until its last call ends, and only the bytes are still needed.
+    this.text = "";
+    return (this.scanned = { split, requests: parseAroundBodies(split) as WireRequest[] });
   }
 }
 
-function parseFrame(text: string): ParsedString {
+function readFrame(read: () => unknown): unknown {
   try {
-    return new ParsedString(text);
+    return read();
   } catch {
     throw new ProtocolError(closeCodes.malformed, "the frame is not JSON");
   }
@@ -94,19 +123,6 @@ function parseFrame(text: string): ParsedString {
 
 function isRequest(value: unknown): value is WireRequest {
   return Array.isArray(value) && value.length <= 4 && Number.isSafeInteger(value[0]) && typeof value[1] === "string";
-}
-
-/** Applies the limits of an HTTP body to the part that would be the body there. */
-function keepUserJson(input: RawInput, source: JsonBytes, kept: Exclude<Payload, { readonly content: string }>): void {
-  const body = "whole" in kept ? memberOf(source, kept.whole) : source;
-  if (body === undefined) return;
-  if (body.length > limits.maxBodyBytes) throw tooLarge();
-  try {
-    checkBounds(body);
-  } catch (error) {
-    throw error instanceof TextError ? new ApiError("bad_request", { message: `The input ${error.message}.` }) : error;
-  }
-  keep(input, source, "whole" in kept ? { member: kept.whole } : kept);
 }
 
 function decodeContent(field: string, value: unknown): unknown {

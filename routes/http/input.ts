@@ -1,8 +1,9 @@
 import { Content, isJsonType } from "../../src/api/cache/content.ts";
 import { ApiError, badField } from "../../src/api/errors.ts";
-import { elementsOf, type JsonBytes, JsonText, memberOf, type ParsedJson, parseJson } from "../../src/api/json-text.ts";
+import { checkJson, JsonText, parseAroundBodies } from "../../src/api/json-text.ts";
 import type { Payload } from "../../src/api/operation.ts";
-import { isObject } from "../../src/api/text/json.ts";
+import type { JsonPlaces } from "../../src/api/text/json-split.ts";
+import { isObject, readJson, scanJson } from "../../src/api/text/json.ts";
 import { nodeLimits } from "../../src/node/limits.ts";
 import type { RawInput } from "../../src/node/server/dispatch/validate.ts";
 import { limits } from "../../src/core/kernel/limits.ts";
@@ -110,7 +111,7 @@ export async function readBody(
   const word = wordField === undefined ? undefined : wordOf(bytes);
   if (wordField !== undefined && word !== undefined) return add(input, wordField, word);
   if (payload !== undefined && "whole" in payload)
-    return add(input, payload.whole, new JsonText(parseBody(bytes).bytes));
+    return add(input, payload.whole, new JsonText(readOrRefuse("The body", () => checkJson(bytes))));
   return addAll(input, bodyFields(bytes, payload));
 }
 
@@ -122,12 +123,13 @@ function wordOf(bytes: Uint8Array): string | undefined {
 
 /** @throws {ApiError} if the body is not a JSON object */
 export function bodyFields(bytes: Uint8Array, kept?: Member): RawInput {
-  const { value: body, bytes: json } = parseBody(bytes);
+  const body = readOrRefuse("The body", () =>
+    kept === undefined ? readJson(bytes).value : parseAroundBodies(scanJson(withoutMark(bytes), placesOf(kept))),
+  );
   if (!isObject(body)) throw new ApiError("bad_request", { message: "The body must be a JSON object." });
   if (Object.keys(body).length > limits.maxRequestFields) {
     throw new ApiError("bad_request", { message: `The body has more than ${limits.maxRequestFields} fields.` });
   }
-  if (kept !== undefined) keep(body, json, kept);
   return body;
 }
 
@@ -147,33 +149,33 @@ async function readContent(source: BodySource): Promise<Content> {
 
 /** @throws {ApiError} if the type says JSON and the bytes are not */
 export function checkedContent(bytes: Uint8Array, type: string): Content {
-  return new Content(isJsonType(type) ? parseBody(bytes, "The body has a JSON Content-Type but").bytes : bytes, type);
+  if (!isJsonType(type)) return new Content(bytes, type);
+  const json = readOrRefuse("The body has a JSON Content-Type but", () => checkJson(bytes));
+  return new Content(json, type);
 }
 
-function parseBody(bytes: Uint8Array, subject = "The body"): ParsedJson {
+/** Turns the failure of a reader of JSON into a refusal. */
+export function readOrRefuse<Value>(subject: string, read: () => Value): Value {
   try {
-    return parseJson(bytes);
+    return read();
   } catch (error) {
     if (!(error instanceof TextError)) throw error;
     throw new ApiError("bad_request", { message: `${subject} ${error.message}.` });
   }
 }
 
-/** Replaces parsed values with their source bytes. These are views of the body: copy them before storing them. */
-export function keep(body: Record<string, unknown>, bytes: JsonBytes, kept: Member) {
-  if (!("list" in kept)) return keepMember(body, bytes, kept.member);
-  const elements = body[kept.list];
-  const slice = memberOf(bytes, kept.list);
-  if (!Array.isArray(elements) || slice === undefined) return;
-  for (const [index, own] of elementsOf(slice).entries()) {
-    const element: unknown = elements[index];
-    if (isObject(element)) keepMember(element, own, kept.member);
-  }
-}
+const knownPlaces = new WeakMap<Payload, JsonPlaces>();
 
-function keepMember(value: Record<string, unknown>, bytes: JsonBytes, member: string): void {
-  const slice = memberOf(bytes, member);
-  if (slice !== undefined) value[member] = new JsonText(slice);
+/** Where an operation's input holds the user's JSON. */
+export function placesOf(payload: Payload | undefined): JsonPlaces | undefined {
+  if (payload === undefined || "content" in payload) return undefined;
+  let places = knownPlaces.get(payload);
+  if (places === undefined) {
+    places = { ["whole" in payload ? payload.whole : payload.member]: true };
+    if ("list" in payload) places = { [payload.list]: places };
+    knownPlaces.set(payload, places);
+  }
+  return places;
 }
 
 /** Lets callers skip awaiting {@link readBody}, since most requests have no body. */

@@ -1,14 +1,15 @@
 import { z } from "zod";
 import { parseExactly } from "./text/exact-json.ts";
-import { elementSlices, memberSlice } from "./text/json-slices.ts";
-import { readJson } from "./text/json.ts";
+import { withoutMark } from "./text/decode.ts";
+import { JsonSplit } from "./text/json-split.ts";
+import { scanJson } from "./text/json.ts";
 import { Content } from "./cache/content.ts";
 
 declare const isJson: unique symbol;
 
 /**
  * Bytes that hold one JSON value, in UTF-8 without a byte order mark. Replies embed them unchecked, so only the
- * functions of this file, which parse or print JSON, make this type. The queue handlers can store nothing else.
+ * functions of this file, which validate or print JSON, make this type. The queue handlers can store nothing else.
  */
 export type JsonBytes = Uint8Array & { readonly [isJson]: true };
 
@@ -29,39 +30,28 @@ export class JsonText {
 const utf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 const encoder = new TextEncoder();
 
-/** A parsed value with its source. */
-export interface ParsedJson {
-  readonly value: unknown;
-  readonly bytes: JsonBytes;
+/**
+ * Validates external JSON.
+ *
+ * @returns a view without a byte order mark
+ * @throws {TextError} with a predicate such as `is not JSON: line 1, column 2: …`
+ */
+export function checkJson(bytes: Uint8Array, firstLine = 1): JsonBytes {
+  const json = withoutMark(bytes);
+  scanJson(json, undefined, firstLine);
+  return json as JsonBytes;
 }
 
-/** Validates external JSON. @throws {TextError} with a predicate such as `is not JSON: line 1, column 2: …` */
-export function parseJson(bytes: Uint8Array, firstLine = 1): ParsedJson {
-  return readJson(bytes, { firstLine }) as unknown as ParsedJson;
+/** Parses a request, with a {@link JsonText} for each body. These are views of the request: copy them to store them. */
+export function parseAroundBodies(split: JsonSplit): unknown {
+  return split.parse((body) => new JsonText(body as JsonBytes));
 }
-
-/** JSON that arrived as a string. It is encoded only if its bytes are needed. */
-export class ParsedString implements ParsedJson {
-  readonly value: unknown;
-
-  /** @throws {SyntaxError} */
-  constructor(private readonly text: string) {
-    this.value = JSON.parse(text);
-  }
-
-  get bytes(): JsonBytes {
-    return encoder.encode(this.text) as Uint8Array as JsonBytes;
-  }
-}
-
-/** The source of an object's member, and of an array's elements. They are views, and JSON because the whole is. */
-export const memberOf = memberSlice as (object: JsonBytes, name: string) => JsonBytes | undefined;
-export const elementsOf = elementSlices as unknown as (array: JsonBytes) => JsonBytes[];
 
 /** Wraps stored bytes, ignoring the limits on new input. @returns undefined unless they are JSON in UTF-8 */
 export function jsonText(bytes: Uint8Array): JsonText | undefined {
   try {
-    JSON.parse(utf8.decode(bytes));
+    JsonSplit.document(bytes);
+    utf8.decode(bytes);
     return new JsonText(bytes as JsonBytes);
   } catch {
     return undefined;

@@ -9,6 +9,7 @@ import { root } from "../command.ts";
 import { allEntries, type Entry, LIBRARY, sourceOf } from "./entries.ts";
 
 const PACKAGE_NAME = /(?<=node_modules\/)(?:@[^/]+\/)?[^/]+/;
+const MASK = join(root, "src/library/client/node/mask.ts");
 const TEXT_CODERS = join(import.meta.dir, "text-coders.ts");
 /** The modules of Node that `ws` loads. The build fails if one is missing here. */
 const WS_IMPORTS = [
@@ -60,7 +61,7 @@ function optionsFor(format: "esm" | "cjs", dir: string, entries: readonly Entry[
     input: sourcesOf(entries),
     // The platform `node` would add an import of `node:module` to the client.
     platform: "neutral",
-    resolve: { mainFields: ["module", "main"] },
+    resolve: { mainFields: ["module", "main"], alias: { bufferutil: MASK } },
     external: [/^node:/, "bullmq"],
     // `ws` loads Node's modules with `require`, which an ES module lacks.
     plugins: [esmExternalRequirePlugin({ external: WS_IMPORTS })],
@@ -69,8 +70,8 @@ function optionsFor(format: "esm" | "cjs", dir: string, entries: readonly Entry[
     transform: {
       target: "node20",
       define: {
-        // These leave out the optional native modules of `ws`.
-        "process.env.WS_NO_BUFFER_UTIL": "true",
+        // Of the optional native modules of `ws`, one is replaced by `MASK` and the other is left out.
+        "process.env.WS_NO_BUFFER_UTIL": "false",
         "process.env.WS_NO_UTF_8_VALIDATE": "true",
         // Unlike `__filename`, this has no value in an application's bundle, which `bullmq/register` must detect.
         ...(format === "cjs" && { "import.meta.url": "module.filename" }),

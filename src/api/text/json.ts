@@ -1,6 +1,8 @@
 import { limits } from "../../core/kernel/limits.ts";
 import { decodeText, placeIn, TextError, withoutMark } from "./decode.ts";
 import { findJsonFault } from "./json-fault.ts";
+import { BACKSLASH, CLOSE_LIST, CLOSE_OBJECT, COLON, OPEN_LIST, OPEN_OBJECT, QUOTE } from "./json-scanner.ts";
+import { type JsonPlaces, JsonSplit } from "./json-split.ts";
 
 /** A parsed JSON document with its original bytes. Store the bytes, because parsing rounds large numbers. */
 export interface JsonDocument {
@@ -20,7 +22,7 @@ export interface JsonBounds {
 const REQUEST: JsonBounds = { maxDepth: limits.maxJsonDepth, maxFields: limits.maxJsonFields };
 
 /**
- * Parses untrusted bytes as JSON. All external JSON input goes through this function.
+ * Parses untrusted bytes as JSON. All external JSON input goes through this function or {@link scanJson}.
  *
  * @param firstLine the number of the first line, for the error message
  * @throws {TextError} `is not JSON: line 3, column 7: …`
@@ -36,6 +38,24 @@ export function readJson(bytes: Uint8Array, { firstLine = 1, bounds = REQUEST } 
   }
 }
 
+/**
+ * Checks what {@link readJson} checks, with the same errors, but parses nothing.
+ *
+ * @param json has no byte order mark
+ */
+export function scanJson(json: Uint8Array, places?: JsonPlaces, firstLine = 1): JsonSplit {
+  let split: JsonSplit;
+  try {
+    split = JsonSplit.document(json, places);
+  } catch {
+    checkBounds(json);
+    throw new TextError(`is not JSON: ${whyNot(decodeText(json, firstLine), firstLine)}`);
+  }
+  if (split.mayExceed(REQUEST.maxDepth, REQUEST.maxFields)) checkBounds(json);
+  decodeText(json, firstLine);
+  return split;
+}
+
 function whyNot(text: string, firstLine: number): string {
   if (/^[ \t\r\n]*$/.test(text)) return "it is empty";
   const fault = findJsonFault(text);
@@ -43,14 +63,6 @@ function whyNot(text: string, firstLine: number): string {
   const { line, column } = placeIn(text, fault.index, firstLine);
   return `line ${line}, column ${column}: ${fault.reason}`;
 }
-
-const QUOTE = 0x22;
-const BACKSLASH = 0x5c;
-const COLON = 0x3a;
-const OPEN_OBJECT = 0x7b;
-const CLOSE_OBJECT = 0x7d;
-const OPEN_LIST = 0x5b;
-const CLOSE_LIST = 0x5d;
 
 /** Runs before the parser, which is fifteen times slower on very deep or wide documents. Tolerates invalid JSON. */
 export function checkBounds(json: Uint8Array, { maxDepth, maxFields }: JsonBounds = REQUEST): void {
@@ -78,14 +90,13 @@ const SHORT_BYTES = 64;
 
 /** @returns the offset of the closing quote, or the end of the input */
 function endOfString(json: Uint8Array, start: number): number {
-  const near = Math.min(json.length, start + SHORT_BYTES);
-  let at = start + 1;
-  for (; at < near; at++) {
-    const byte = json[at];
-    if (byte === QUOTE) return at;
-    if (byte === BACKSLASH) at += 1;
-  }
-  for (; ; at++) {
+  for (let at = start + 1; ; at++) {
+    // Each escape prolongs the loop, because JSON inside a string has an escaped quote every few bytes.
+    for (let near = at + SHORT_BYTES; at < near && at < json.length; at++) {
+      const byte = json[at];
+      if (byte === QUOTE) return at;
+      if (byte === BACKSLASH) near = ++at + SHORT_BYTES;
+    }
     at = json.indexOf(QUOTE, at);
     if (at === -1) return json.length;
     let escapes = 0;

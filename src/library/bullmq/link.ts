@@ -134,7 +134,7 @@ export class JobLink {
     writer.varint(batch.length);
     for (const { bytes } of batch) writer.raw(bytes);
     try {
-      const input = { key_prefix: this.prefix, commands: base64Of(writer.copy()) };
+      const input = { key_prefix: this.prefix, commands: base64Of(writer.written()) };
       const reply = await this.cluster.call("jobs.execute", input, this.options);
       const reader = new ByteReader(Buffer.from(reply.results, "base64"));
       const results: JobResult[] = [];

@@ -6,7 +6,7 @@ import { CacheBreaker } from "./cache/breaker.ts";
 import { requireJsonValue, unlessMiss } from "./cache/replies.ts";
 import type { Caller, RequestOptions } from "./caller.ts";
 import { inRange, type MufakatError } from "./errors.ts";
-import { RawJson } from "./json.ts";
+import { RawJson, SCAN_LENGTH } from "./json.ts";
 import { type CacheNamespace, cacheNamespace } from "./namespace.ts";
 import { Cells } from "./namespace/cells.ts";
 import { NearHits } from "./namespace/near-hits.ts";
@@ -198,7 +198,9 @@ function cacheKey<T>(caller: Caller, loads: Loads, key: string): CacheKey<T> {
       // Any other option of `call` could make the write repeat.
       const { signal, timeoutMs } = options;
       const input = { key, data: caller.stringify(value), ttl: ttlOf(options), if_version: options.ifVersion };
-      return { version: (await caller.call("cache.write", input, { signal, timeoutMs, route: parsedWrite })).version };
+      // The reply repeats the value, which is not needed here.
+      const route = input.data.text.length < SCAN_LENGTH ? parsedWrite : undefined;
+      return { version: (await caller.call("cache.write", input, { signal, timeoutMs, route })).version };
     },
     async delete(given) {
       const options = readOptions("cache.delete", given, deleteOptions);

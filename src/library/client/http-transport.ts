@@ -1,10 +1,11 @@
 import { cacheStateOf, type LineState, type ServedBy, sourceOf } from "../../api/cache/words.ts";
 import { binaryText, fromBase64 } from "../../api/text/byte-text.ts";
+import { type JsonPlaces, JsonSplit } from "../../api/text/json-split.ts";
 import { limits } from "./api/limits.ts";
 import type { Clock } from "./clock.ts";
 import { MufakatError, type Refusal, refusalError } from "./errors.ts";
 import { type Effect, fetchFailure, fetchOnce, openingFailure } from "./fetch-once.ts";
-import { encoder, keepJson, printJson } from "./json.ts";
+import { encoder, parseReplyJson, printJson } from "./json.ts";
 import { routes } from "./operations.ts";
 import type { Fetch } from "./runtime.ts";
 import type { Attempt, ClusterView, Route, Transport } from "./transport.ts";
@@ -93,9 +94,8 @@ async function exchange(
   const [response, bytes] = await fetchOnce(send, url, target, { ...request, signal }, effectOf(call.route), classify);
   const { status, headers } = response;
   if (headers.has("mufakat-served-by")) return contentOutput(call.input["key"], headers, bytes);
-  const output = parseObject(bytes);
+  const output = parseObject(bytes, call.route.returns);
   if (status !== 200 || output === undefined) throw replyFailure(url, response, bytes);
-  if (call.route.returns !== undefined) keepJson(output, bytes, call.route.returns);
   return output;
 }
 
@@ -174,9 +174,11 @@ function escape(name: string, value: unknown): string {
   }
 }
 
-function parseObject(bytes: Uint8Array): { readonly error?: Refusal } | undefined {
+function parseObject(bytes: Uint8Array, places?: JsonPlaces): { readonly error?: Refusal } | undefined {
   try {
-    const value: unknown = JSON.parse(new TextDecoder().decode(bytes));
+    const value: unknown = places
+      ? parseReplyJson(JsonSplit.document(bytes, places))
+      : JSON.parse(new TextDecoder().decode(bytes));
     return typeof value === "object" && value !== null ? value : undefined;
   } catch {
     return undefined;

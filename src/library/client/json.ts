@@ -1,4 +1,4 @@
-import { valueSlices } from "../../api/text/json-slices.ts";
+import { type JsonPlaces, JsonSplit } from "../../api/text/json-split.ts";
 import { messageOf } from "../../core/kernel/thrown.ts";
 import { brand } from "./brand.ts";
 import { MufakatError } from "./errors.ts";
@@ -6,6 +6,8 @@ import { type FileContents, isFileContents, readFileText } from "./file-contents
 import { describeValue, isPromise, wrongValue } from "./values.ts";
 
 const BYTE_ORDER_MARK = 0xfeff;
+/** From about this length, scanning JSON is faster than parsing it and dropping the result. */
+export const SCAN_LENGTH = 1024;
 
 /**
  * JSON that the client sends and returns exactly as written, so that integers beyond 2⁵³ survive.
@@ -42,23 +44,29 @@ export class RawJson {
   }
 }
 
-/** The members of an input or output that hold the user's own JSON. A list stands for each of its elements. */
-export interface JsonPlaces {
-  readonly [member: string]: JsonPlaces | true;
-}
-
 /** Without the DOM's types, `TextEncoder` is not the name of a type. */
 export const encoder: { encode(text: string): Uint8Array<ArrayBuffer> } = new TextEncoder();
 const decoder = new TextDecoder();
+const { Buffer } = globalThis as { Buffer?: { byteLength(text: string): number } };
 
 /** Unlike {@link RawJson.from}, it refuses a byte order mark. @throws {MufakatError} `bad_request` */
 export function checkedJson(text: string): RawJson {
   try {
-    JSON.parse(text);
+    // The parser also words the error.
+    if (text.length < SCAN_LENGTH || !isJson(text)) JSON.parse(text);
   } catch (cause) {
     throw new MufakatError("bad_request", `The text is not JSON: ${messageOf(cause)}`, { cause });
   }
   return new RawJson(text);
+}
+
+function isJson(text: string): boolean {
+  try {
+    JsonSplit.document(encoder.encode(text));
+    return true;
+  } catch {
+    return false;
+  }
 }
 
 /** @throws {MufakatError} `bad_request` for a value that JSON cannot hold */
@@ -84,26 +92,24 @@ export function toRawJson(value: unknown, stringify?: (value: unknown) => string
 /** Like `JSON.stringify`, but copies each {@link RawJson} at the given places verbatim. */
 export function printJson(value: unknown, places: JsonPlaces | true | undefined): string {
   if (typeof places !== "object" || typeof value !== "object" || value === null) return toRawJson(value).text;
-  if (Array.isArray(value)) return `[${value.map((element) => printJson(element, places)).join()}]`;
   let text = "";
+  if (Array.isArray(value)) {
+    // Unlike `join`, concatenation does not copy the bodies.
+    for (const element of value) text += `${text && ","}${printJson(element, places)}`;
+    return `[${text}]`;
+  }
   for (const [name, member] of Object.entries(value)) {
     if (member !== undefined) text += `${text && ","}${JSON.stringify(name)}:${printJson(member, places[name])}`;
   }
   return `{${text}}`;
 }
 
-/**
- * Replaces the given places of a parsed reply with their source text. The members of a parsed object keep the order of
- * the text, because a reply has no field twice and none that is named by a number.
- */
-export function keepJson(value: unknown, source: Uint8Array, places: JsonPlaces): void {
-  if (typeof value !== "object" || value === null) return;
-  const members = value as Record<string, unknown>;
-  const names = Object.keys(value);
-  valueSlices(source).forEach((slice, at) => {
-    const name = names[at] ?? "";
-    const place = Array.isArray(value) ? places : places[name];
-    if (place === true) members[name] = new RawJson(decoder.decode(slice));
-    else if (place !== undefined) keepJson(members[name], slice, place);
-  });
+/** Parses a reply, with a {@link RawJson} for each body. Unlike a substring, its text keeps no frame in memory. */
+export function parseReplyJson(split: JsonSplit): unknown {
+  return split.parse((body) => new RawJson(decoder.decode(body)));
+}
+
+/** The length in UTF-8. For a long text, the runtime counts many times faster than a loop. */
+export function byteLength(text: string): number {
+  return Buffer === undefined ? encoder.encode(text).length : Buffer.byteLength(text);
 }

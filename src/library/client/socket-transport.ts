@@ -1,10 +1,10 @@
-import { valueSlices } from "../../api/text/json-slices.ts";
+import { type JsonPlaces, JsonSplit } from "../../api/text/json-split.ts";
 import { messageOf } from "../../core/kernel/thrown.ts";
 import { limits } from "./api/limits.ts";
 import type { Clock } from "./clock.ts";
 import { connectionError, MufakatError, type Refusal, refusalError } from "./errors.ts";
 import { tooLarge } from "./http-transport.ts";
-import { encoder, keepJson, printJson } from "./json.ts";
+import { byteLength, encoder, parseReplyJson, printJson } from "./json.ts";
 import { NumberedItems } from "./numbered-items.ts";
 import type { Attempt, ClusterView, Link, LinkEvents, Transport } from "./transport.ts";
 
@@ -29,6 +29,8 @@ interface SocketOptions {
   readonly token?: string | undefined;
 }
 
+/** The text of a frame, or a `Buffer` with its bytes. */
+type FrameData = string | (Uint8Array & { toString(encoding?: "latin1", start?: number, end?: number): string });
 type Reply = readonly [id: number, status: number, body: unknown];
 type Announcement = ClusterView & {
   readonly type: string;
@@ -44,6 +46,10 @@ const FRAME_LENGTH = 256 * 1024;
 const CLOSE_WAIT_MS = 500;
 /** The id of a request, and the brackets of its frame. */
 const MAX_ID_BYTES = 12;
+/** The start of a successful reply, with its id. It may also match inside a body. */
+const SUCCESS = /\[(\d+),200,/g;
+/** The start of a frame is searched first, which mostly saves copying the whole into a string. */
+const HEAD_LENGTH = 1024;
 const WAITING = 102;
 const CLOSE_NORMAL = 1000;
 const CLOSE_WILL_RETRY = 4000;
@@ -69,8 +75,8 @@ export function socketTransport({ clock, WebSocket, token }: SocketOptions): Tra
       );
       socket.addEventListener("message", ({ data }) => {
         try {
-          if (link !== undefined) return link.receive(data as string);
-          const first = JSON.parse(data as string) as Announcement | Refused;
+          if (link !== undefined) return link.receive(data as FrameData);
+          const first = JSON.parse((data as FrameData).toString()) as Announcement | Refused;
           if ("error" in first) return reject(refusalError(url, first.status, first.error));
           link = new SocketLink(url, socket, first, clock, events);
           resolve(link);
@@ -129,8 +135,8 @@ class SocketLink implements Link {
     const isShort = route.short && !options && this.offered.has(route.short);
     const request = `,"${isShort ? route.short : name}",${printJson(isShort ? input["key"] : input, route.sends)}${options}]`;
     // An oversized frame would close the connection under all other requests.
-    if (request.length > FRAME_LENGTH && encoder.encode(request).length + MAX_ID_BYTES > limits.maxRequestFrameBytes)
-      throw tooLarge();
+    const maxBytes = limits.maxRequestFrameBytes - MAX_ID_BYTES;
+    if (3 * request.length > maxBytes && byteLength(request) > maxBytes) throw tooLarge();
     const id = this.attempts.add(attempt);
     this.write(`[${id}${request}`);
     return () => {
@@ -153,30 +159,48 @@ class SocketLink implements Link {
     socket.close(CLOSE_NORMAL);
   }
 
-  receive(text: string): void {
-    const frame = JSON.parse(text) as Reply[] | Announcement | Stopping;
+  receive(data: FrameData): void {
+    const frame = this.parse(data) as Reply[] | Announcement | Stopping;
     if (!Array.isArray(frame)) {
       if (frame.type === "leaders") this.events.onView(frame);
       else if (frame.type === "stopping" && "started" in frame) this.stopping(new Set(frame.started));
       return;
     }
-    let sources: Uint8Array[] | undefined;
-    frame.forEach(([id, status, body], at) => {
+    frame.forEach(([id, status, body]) => {
       const attempt = this.attempts.items[id];
       if (attempt === undefined) return;
       if (status === WAITING) return attempt?.onWaiting?.();
       this.attempts.delete(id, attempt);
       if (attempt === null) return;
       if (status !== 200) return attempt.reject(refusalError(this.url, status, body as Refusal));
-      const { returns } = attempt.route;
-      if (returns !== undefined) {
-        const source = (sources ??= valueSlices(encoder.encode(text)))[at];
-        // The id and the status are numbers, so the first brace starts the output.
-        if (source !== undefined) keepJson(body, source.subarray(source.indexOf(0x7b)), returns);
-      }
       attempt.resolve(body);
     });
   }
+
+  /** `JSON.parse` alone is faster unless a reply has bodies to keep, so a search for such replies comes first. */
+  private parse(data: FrameData): unknown {
+    const { placesOf } = this;
+    const isFound =
+      this.findsBodies(data, HEAD_LENGTH) || (data.length > HEAD_LENGTH && this.findsBodies(data, data.length));
+    if (!isFound) {
+      const frame: unknown = JSON.parse(data.toString());
+      // The search misses a reply that is written with whitespace.
+      if (!Array.isArray(frame) || !frame.some((reply: Reply) => placesOf(reply[0], reply[1]))) return frame;
+    }
+    return parseReplyJson(JsonSplit.frame(typeof data === "string" ? encoder.encode(data) : data, placesOf));
+  }
+
+  private findsBodies(data: FrameData, end: number): boolean {
+    // Latin-1 takes no decoding, and the search needs only ASCII.
+    const text = typeof data === "string" ? data.slice(0, end) : data.toString("latin1", 0, end);
+    SUCCESS.lastIndex = 0;
+    let found = SUCCESS.exec(text);
+    while (found !== null && this.placesOf(Number(found[1]), 200) === undefined) found = SUCCESS.exec(text);
+    return found !== null;
+  }
+
+  private readonly placesOf = (id: unknown, status: unknown): JsonPlaces | undefined =>
+    status === 200 ? this.attempts.items[id as number]?.route.returns : undefined;
 
   /** The node will never start the other requests, so even a write that is unsafe to repeat can go to another node. */
   private stopping(started: ReadonlySet<number>): void {

@@ -1,5 +1,5 @@
+import type { JsonPlaces } from "../../api/text/json-split.ts";
 import type { MufakatError } from "./errors.ts";
-import type { JsonPlaces } from "./json.ts";
 
 /** What the client knows about an operation. The tables in `api/` are generated from the server's definitions. */
 export interface Route {

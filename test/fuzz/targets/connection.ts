@@ -50,7 +50,7 @@ function requests(): Subject {
       return bytesOf(`[[${id},"${name}",${input}${id % 4 === 0 ? ',{"timeoutMs":500,"idempotencyKey":"k"}' : ""}]]`);
     });
   const run = (input: Uint8Array) =>
-    unlessRefused([ProtocolError, ApiError], () => read(new RequestFrame(textOf(input)))) === true;
+    unlessRefused([ProtocolError, ApiError], () => read(new RequestFrame(textOf(input), offered))) === true;
   return { format: "json", samples, run };
 }
 

@@ -6,13 +6,13 @@ import { ApiError } from "../../../src/api/errors.ts";
 import { examples } from "../../../src/api/examples.ts";
 import { numbered } from "../../../src/api/queues/fields.ts";
 import { freshnessOf } from "../../../src/node/io/origins/freshness.ts";
-import { elementSlices, memberSlice, memberSlices } from "../../../src/api/text/json-slices.ts";
+import { memberSlices } from "../../../src/api/text/json-slices.ts";
 import { readUtf8 } from "../../../src/core/kernel/utf8.ts";
-import { TextError } from "../../../src/api/text/decode.ts";
+import { TextError, withoutMark } from "../../../src/api/text/decode.ts";
 import { isSameJson, parseExactly } from "../../../src/api/text/exact-json.ts";
 import { findJsonFault } from "../../../src/api/text/json-fault.ts";
 import { jsonDocuments } from "../../../src/api/text/json-stream.ts";
-import { readJson } from "../../../src/api/text/json.ts";
+import { isObject, readJson, scanJson } from "../../../src/api/text/json.ts";
 import { bytesOf, jsonOf, streamOf, textOf, withChecksum } from "../inputs.ts";
 import { assertSame, roundTrip, type Subject, type Target, unlessRefused } from "../target.ts";
 
@@ -26,6 +26,10 @@ const documents = [
 
 function slicesJson(input: Uint8Array): boolean {
   const document = unlessRefused([TextError], () => readJson(input));
+  const split = unlessRefused([TextError], () => scanJson(withoutMark(input), { data: true }));
+  // Only the parser's decoder skips a second byte order mark.
+  if (document?.bytes[0] === 0xef) return false;
+  assertSame(split === undefined, document === undefined, "the scanner and the parser disagree");
   if (document === undefined) return false;
   const { value, bytes, text } = document;
   const parse = (slice: Uint8Array | undefined): unknown => slice && JSON.parse(textOf(slice));
@@ -35,11 +39,10 @@ function slicesJson(input: Uint8Array): boolean {
     true,
     "exact parsing changed the value",
   );
-  if (Array.isArray(value)) assertSame(elementSlices(bytes).map(parse), value, "the element slices differ");
-  else if (typeof value === "object" && value !== null) {
+  if (isObject(value)) {
     const members = Object.fromEntries([...memberSlices(bytes)].map(([name, slice]) => [name, parse(slice)]));
     assertSame(members, value, "the member slices differ");
-    assertSame(parse(memberSlice(bytes, "data")), members["data"], "the slice of one member differs");
+    assertSame(split?.parse(parse), value, "the split document differs");
   }
   return true;
 }

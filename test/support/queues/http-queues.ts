@@ -41,7 +41,7 @@ import {
   type Subscribed,
   type SubscribeRequest,
 } from "../../../src/node/server/queues/backend.ts";
-import { elementSlices, memberSlice } from "../../../src/api/text/json-slices.ts";
+import { JsonSplit } from "../../../src/api/text/json-split.ts";
 import type { QueueSettings } from "../../../src/core/queue/queue-settings.ts";
 import type {
   Delivery,
@@ -112,7 +112,7 @@ export class HttpQueues implements QueueBackend {
     }
     const body = { max, ...fields };
     const { output, bytes } = await this.ask(receiveBatch, "POST", path(queue, "receive"), { ...options, body });
-    const slices = listed(bytes, "messages");
+    const slices = bodiesIn(bytes, "messages");
     return output.messages.map((message, i) => deliveryOf(message, slices[i]));
   }
 
@@ -131,7 +131,7 @@ export class HttpQueues implements QueueBackend {
       worker: report && { name: report.name, capacity: report.capacity, stopping: report.isStopping },
     };
     const { output, bytes } = await this.ask(subscribe, "POST", path(queue, "subscribe"), { ...options, body });
-    const slices = listed(bytes, "messages");
+    const slices = bodiesIn(bytes, "messages");
     const deliveries = output.messages.map((message, i) => deliveryOf(message, slices[i]));
     return { ends: output.results.map(endOf), deliveries };
   }
@@ -171,7 +171,7 @@ export class HttpQueues implements QueueBackend {
       state === "dead"
         ? await this.ask(deadMessages, "GET", path(queue, "dead"), { ...options, fields: page })
         : await this.ask(browseMessages, "GET", path(queue, "browse"), { ...options, fields: { state, ...page } });
-    const slices = listed(bytes, "messages");
+    const slices = bodiesIn(bytes, "messages");
     return output.messages.map((message, i) => viewOf({ ...message, state: output.state }, slices[i]));
   }
 
@@ -290,7 +290,7 @@ export class HttpQueues implements QueueBackend {
 
   async schedules(queue: string, options?: QueryOptions): Promise<ScheduleView[]> {
     const { output, bytes } = await this.ask(listSchedules, "GET", path(queue, "schedules"), options);
-    const slices = listed(bytes, "schedules");
+    const slices = bodiesIn(bytes, "schedules");
     return output.schedules.map(({ schedule: id, cron, zone, missed, ...rest }, i) => ({
       id,
       cron,
@@ -299,7 +299,7 @@ export class HttpQueues implements QueueBackend {
       ...(rest.overlap !== undefined && { overlap: rest.overlap, skipped: rest.skipped ?? Number.NaN }),
       firedAtMs: rest.fired_at_ms ?? undefined,
       message: {
-        body: member(slices[i], "data"),
+        body: slices[i]!,
         delayMs: rest.delay_ms,
         priority: rest.priority,
         groupKey: rest.group,
@@ -398,14 +398,10 @@ function isEnd(code: string): code is "stale_attempt" | "unknown_receipt" {
   return code === "stale_attempt" || code === "unknown_receipt";
 }
 
-function listed(bytes: Uint8Array, name: string): Uint8Array[] {
-  return elementSlices(member(bytes, name));
-}
-
-function member(json: Uint8Array | undefined, name: string): Uint8Array {
-  const slice = json === undefined ? undefined : memberSlice(json, name);
-  if (slice === undefined) throw new Error(`the reply has no ${name}`);
-  return slice;
+/** The source of `data` in each element of a list. */
+function bodiesIn(bytes: Uint8Array, list: string): Uint8Array[] {
+  const reply = JsonSplit.document(bytes, { [list]: { data: true } }).parse((body) => body);
+  return (reply as Record<string, { data: Uint8Array }[]>)[list]!.map(({ data }) => data);
 }
 
 function deliveryOf(
@@ -417,7 +413,7 @@ function deliveryOf(
   if (receipt === undefined) throw new Error(`invalid ack token: ${message.ack_token}`);
   return {
     id: message.id,
-    body: member(bytes, "data"),
+    body: bytes!,
     attempt: message.attempt,
     receipt,
     priority: message.priority,
@@ -435,7 +431,7 @@ function viewOf(
   return {
     id: message.id,
     state: message.state,
-    body: member(bytes, "data"),
+    body: bytes!,
     attempt: message.attempt,
     failures: message.failures,
     priority: message.priority,

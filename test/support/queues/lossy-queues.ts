@@ -2,7 +2,8 @@ import type { ApiError } from "../../../src/api/errors.ts";
 import { printJson } from "../../../src/api/json-text.ts";
 import { connectionError, refusalError } from "../../../src/library/client/errors.ts";
 import { type Clock, type Cluster, connect, type ConnectOptions } from "../../../src/library/client/index.ts";
-import { keepJson } from "../../../src/library/client/json.ts";
+import { JsonSplit } from "../../../src/api/text/json-split.ts";
+import { parseReplyJson } from "../../../src/library/client/json.ts";
 import type { Attempt, LinkEvents } from "../../../src/library/client/transport.ts";
 import { Prng } from "../../../src/core/kernel/prng.ts";
 import { EmbeddedQueues } from "../../../src/node/server/queues/embedded/embedded-queues.ts";
@@ -137,8 +138,7 @@ export class LossyQueues {
       void this.handlers.get(attempt.name)!(input, { onWaiting }).then(
         (output) => {
           const bytes = printJson(output);
-          const parsed: unknown = JSON.parse(new TextDecoder().decode(bytes));
-          keepJson(parsed, bytes, attempt.route.returns ?? {});
+          const parsed = parseReplyJson(JsonSplit.document(bytes, attempt.route.returns));
           reply(fate === "lostReply" ? fail : () => attempt.resolve(parsed));
         },
         ({ code, message }: ApiError) => reply(() => attempt.reject(refusalError(URL, 409, { code, message }))),

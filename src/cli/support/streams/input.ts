@@ -1,5 +1,5 @@
 import { createReadStream } from "node:fs";
-import { parseJson } from "../../../api/json-text.ts";
+import { checkJson } from "../../../api/json-text.ts";
 import { RawJson } from "../../../library/client/json.ts";
 import { limits } from "../../../core/kernel/limits.ts";
 import { TextError } from "../../../api/text/decode.ts";
@@ -23,7 +23,7 @@ export function openInput(context: CliContext, file: string, flag?: string): Asy
  */
 export function jsonOf(bytes: Uint8Array, what: string, { from = 1, remedy = "" } = {}): RawJson {
   try {
-    return new RawJson(new TextDecoder().decode(parseJson(bytes, from).bytes));
+    return new RawJson(new TextDecoder().decode(checkJson(bytes, from)));
   } catch (error) {
     if (!(error instanceof TextError)) throw error;
     throw new CliError("not_json", `${what} ${error.message}.${remedy === "" ? "" : ` ${remedy}`}`);

@@ -1,6 +1,7 @@
 /** Output formatting: escaping of untrusted text, JSON, tables, durations and progress bars. */
 import { SingleBar } from "cli-progress";
-import { type JsonPlaces, printJson, RawJson } from "../../../library/client/json.ts";
+import type { JsonPlaces } from "../../../api/text/json-split.ts";
+import { printJson, RawJson } from "../../../library/client/json.ts";
 import type { Progress } from "../../../node/server/backup/found-cluster.ts";
 import { parseExactly } from "../../../api/text/exact-json.ts";
 import type { Environment } from "../../../node/settings/settings.ts";

@@ -1,4 +1,4 @@
-import { memberSlice } from "../../../api/text/json-slices.ts";
+import { memberSlices } from "../../../api/text/json-slices.ts";
 import type { Caller } from "../caller.ts";
 import { encoder, RawJson } from "../json.ts";
 import { readText, wrongValue } from "../values.ts";
@@ -35,7 +35,7 @@ export function parseEntry(text: string): Entry | undefined {
 /** The application's `parse` gets only the text that its `stringify` has written. */
 export function valueOf(caller: Caller, entry: Entry, text: string): unknown {
   if (!caller.hasParser) return entry.value;
-  return caller.parse({ text: new TextDecoder().decode(memberSlice(encoder.encode(text), "value")) });
+  return caller.parse({ text: new TextDecoder().decode(memberSlices(encoder.encode(text)).get("value")) });
 }
 
 export function printMark({ generation, since }: NamespaceMark): string {

@@ -14,6 +14,12 @@ export function nodeNetwork(ca: string | undefined): Network {
       constructor(url: string, protocol: string) {
         super(url, protocol, options);
       }
+
+      /** Passes on the bytes of a frame. The client scans bytes, and would have to encode a string again. */
+      override addEventListener(type: string, listener: (event: never) => void): void {
+        if (type === "message") this.on(type, (data) => listener({ data } as never));
+        else super.addEventListener(type, listener);
+      }
     },
   };
 }

@@ -5,6 +5,7 @@ declare module "ws" {
     send(text: string): void;
     close(code?: number): void;
     terminate(): void;
+    on(type: "message", listener: (data: Uint8Array) => void): void;
     addEventListener(type: string, listener: (event: never) => void): void;
   }
 }

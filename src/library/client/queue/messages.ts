@@ -1,7 +1,7 @@
-import { utf8Length } from "../../../core/kernel/utf8.ts";
 import { limits } from "../api/limits.ts";
 import type { Caller } from "../caller.ts";
 import { inRange, MufakatError } from "../errors.ts";
+import { byteLength } from "../json.ts";
 import type { Input } from "../operations.ts";
 import type { OptionReaders } from "../options.ts";
 import { readNumber, readNumberIfFinite, readText } from "../values.ts";
@@ -76,7 +76,7 @@ export function split(caller: Caller, messages: readonly BatchMessage<unknown>[]
   for (const message of messages) {
     const input = messageInput(caller, message.data, message);
     // An escaped character takes six bytes.
-    const bytes = utf8Length(input.data.text) + FIELD_BYTES + 6 * `${input.group ?? ""}${input.dedupe_id ?? ""}`.length;
+    const bytes = byteLength(input.data.text) + FIELD_BYTES + 6 * `${input.group ?? ""}${input.dedupe_id ?? ""}`.length;
     if (!fits(1, bytes)) {
       throw new MufakatError("too_large", `The message takes ${bytes} bytes: the limit is ${MAX_PART_BYTES}.`);
     }

@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { type JsonBytes, parseJson, toJsonText } from "../../../api/json-text.ts";
+import { checkJson, type JsonBytes, toJsonText } from "../../../api/json-text.ts";
 import { isObject } from "../../../api/text/json.ts";
 
 // The stored form of an SQS message. It is JSON, so native receivers can read it and native publishers can write it.
@@ -57,7 +57,7 @@ export function decodeEnvelope(bytes: Uint8Array): Envelope {
 function bare(body: string): JsonBytes | undefined {
   if (!JSON_START.test(body) || body.startsWith(MARKER)) return undefined;
   try {
-    return parseJson(encoder.encode(body)).bytes;
+    return checkJson(encoder.encode(body));
   } catch {
     return undefined;
   }

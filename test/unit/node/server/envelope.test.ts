@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import { parseJson } from "../../../../src/api/json-text.ts";
+import { checkJson } from "../../../../src/api/json-text.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import { decodeEnvelope, encodeEnvelope, type Envelope } from "../../../../src/node/server/queues/envelope.ts";
 
@@ -27,9 +27,7 @@ describe("the stored form of an SQS message", () => {
     const envelopes = fc.record({ body, attributes, group: fc.string() }, { requiredKeys: ["body"] });
     fc.assert(
       fc.property(envelopes, (envelope) => {
-        expect(JSON.stringify(decodeEnvelope(parseJson(encodeEnvelope(envelope)).bytes))).toBe(
-          JSON.stringify(envelope),
-        );
+        expect(JSON.stringify(decodeEnvelope(checkJson(encodeEnvelope(envelope))))).toBe(JSON.stringify(envelope));
       }),
     );
   });

@@ -48,8 +48,8 @@ const CLOSE_WAIT_MS = 500;
 const MAX_ID_BYTES = 12;
 /** The start of a successful reply, with its id. It may also match inside a body. */
 const SUCCESS = /\[(\d+),200,/g;
-/** The start of a frame is searched first, which mostly saves copying the whole into a string. */
-const HEAD_LENGTH = 1024;
+/** The start of a frame is searched first, which mostly saves decoding the whole. */
+const HEAD_BYTES = 1024;
 const WAITING = 102;
 const CLOSE_NORMAL = 1000;
 const CLOSE_WILL_RETRY = 4000;
@@ -181,18 +181,17 @@ class SocketLink implements Link {
   private parse(data: FrameData): unknown {
     const { placesOf } = this;
     const isFound =
-      this.findsBodies(data, HEAD_LENGTH) || (data.length > HEAD_LENGTH && this.findsBodies(data, data.length));
-    if (!isFound) {
-      const frame: unknown = JSON.parse(data.toString());
+      typeof data !== "string" && data.length > HEAD_BYTES && this.findsBodies(data.toString("latin1", 0, HEAD_BYTES));
+    const text = isFound ? undefined : data.toString();
+    if (text !== undefined && !this.findsBodies(text)) {
+      const frame: unknown = JSON.parse(text);
       // The search misses a reply that is written with whitespace.
       if (!Array.isArray(frame) || !frame.some((reply: Reply) => placesOf(reply[0], reply[1]))) return frame;
     }
     return parseReplyJson(JsonSplit.frame(typeof data === "string" ? encoder.encode(data) : data, placesOf));
   }
 
-  private findsBodies(data: FrameData, end: number): boolean {
-    // Latin-1 takes no decoding, and the search needs only ASCII.
-    const text = typeof data === "string" ? data.slice(0, end) : data.toString("latin1", 0, end);
+  private findsBodies(text: string): boolean {
     SUCCESS.lastIndex = 0;
     let found = SUCCESS.exec(text);
     while (found !== null && this.placesOf(Number(found[1]), 200) === undefined) found = SUCCESS.exec(text);

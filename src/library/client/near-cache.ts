@@ -13,7 +13,7 @@ import { inRange, type MufakatError } from "./errors.ts";
 import type { Output } from "./operations.ts";
 import { readOptions, requestOptions } from "./options.ts";
 import { isServerRuntime } from "./runtime.ts";
-import { readFlag, readNumber } from "./values.ts";
+import { readFlag, readNumber, readObject } from "./values.ts";
 
 export interface NearCacheOptions {
   /** The memory for the copies and their frozen values. Defaults to 64 MiB. */
@@ -57,6 +57,7 @@ export function nearCache(
   options?: NearCacheOptions,
 ): NearCache | undefined {
   if (!options || !isServerRuntime) return undefined;
+  readObject(options, "nearCache");
   const known = { maxBytes: readNumber, freeze: readFlag };
   const { maxBytes = DEFAULT_MAX_BYTES, freeze = false } = readOptions("nearCache", options, known);
   inRange("nearCache.maxBytes", maxBytes, 1, limits.maxNearCacheBytes);

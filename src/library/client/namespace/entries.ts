@@ -1,6 +1,6 @@
-import { memberSlices } from "../../../api/text/json-slices.ts";
+import { JsonSplit } from "../../../api/text/json-split.ts";
 import type { Caller } from "../caller.ts";
-import { encoder, RawJson } from "../json.ts";
+import { encoder, parseReplyJson, RawJson } from "../json.ts";
 import { readText, wrongValue } from "../values.ts";
 import type { NamespaceMark } from "./stamps.ts";
 
@@ -35,7 +35,8 @@ export function parseEntry(text: string): Entry | undefined {
 /** The application's `parse` gets only the text that its `stringify` has written. */
 export function valueOf(caller: Caller, entry: Entry, text: string): unknown {
   if (!caller.hasParser) return entry.value;
-  return caller.parse({ text: new TextDecoder().decode(memberSlices(encoder.encode(text)).get("value")) });
+  const { value } = parseReplyJson(JsonSplit.document(encoder.encode(text), { value: true })) as { value?: RawJson };
+  return caller.parse(value ?? { text: "" });
 }
 
 export function printMark({ generation, since }: NamespaceMark): string {

@@ -1,4 +1,4 @@
-import { HOST } from "../servers/cluster.ts";
+import { HOST } from "../servers/loopback.ts";
 import { type Rate, repeat } from "./closed-loop.ts";
 import { HttpConnection } from "./http-connection.ts";
 

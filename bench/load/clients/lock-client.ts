@@ -1,5 +1,4 @@
-import { HOST } from "../servers/cluster.ts";
-import { type Rate, repeat } from "./closed-loop.ts";
+import { HOST } from "../servers/loopback.ts";
 import { HttpConnection } from "./http-connection.ts";
 
 export interface LockClient {
@@ -22,19 +21,4 @@ export async function connectHttpLocks(port: number): Promise<LockClient> {
     },
     close: () => connection.close(),
   };
-}
-
-/** Repeats pairs on `outstanding` connections to one node, each with its own lock. */
-export async function repeatPairs(
-  connect: ConnectLocks,
-  port: number,
-  outstanding: number,
-  seconds: number,
-): Promise<Rate> {
-  const clients = await Promise.all(Array.from({ length: outstanding }, () => connect(port)));
-  try {
-    return await repeat(outstanding, seconds, (id) => (clients[id] as LockClient).pair(`bench-${id}`));
-  } finally {
-    for (const client of clients) client.close();
-  }
 }

@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from "node:timers/promises";
 import { type Rate, summarizeLatencies } from "./closed-loop.ts";
 
 /** Further arrivals wait in the generator, and that wait counts as latency. */
@@ -32,7 +33,7 @@ export async function arrive(perSecond: number, seconds: number, step: (slot: nu
     const plannedMs = start + (started * 1000) / perSecond;
     const slot = started < total && plannedMs <= now ? free.pop() : undefined;
     if (slot === undefined) {
-      await Bun.sleep(1);
+      await sleep(1);
       continue;
     }
     started += 1;

@@ -1,7 +1,7 @@
 import { defaultProgram } from "../../../test/support/cluster/process-cluster.ts";
 import { findPeers } from "../peers/installed.ts";
 import { drawBars } from "../report/charts.ts";
-import { recordCircumstances, versionOfBuild } from "../report/circumstances.ts";
+import { nodeVersion, recordCircumstances, versionOfBuild } from "../report/circumstances.ts";
 import {
   type Comparison,
   comparisonPage,
@@ -18,22 +18,31 @@ import { slowDisk } from "../servers/slow-disk.ts";
 import { jobFillWorkloads } from "../workloads/job-fill.ts";
 import { jobWorkloads } from "../workloads/jobs.ts";
 import { workloadGroups, WORKLOAD_NAMES } from "../workloads/list.ts";
+import { fillWorkloads } from "../workloads/messages/fills.ts";
 import { tagWorkloads } from "../workloads/tags/workloads.ts";
-import { readOptions } from "./options.ts";
+import { readOptions, UsageError } from "./options.ts";
+
+/** Published figures need the Node that a new application would use. */
+const CURRENT_NODE = 24;
 
 /** The workloads of the published table. */
 const PUBLISHED = [
   "locks",
   "one-lock",
-  "background-release",
-  "open-loop",
+  "lock-clients",
+  "contended-lock",
   "messages",
-  "batches",
+  "messages-1k",
+  "messages-10k",
+  "message-clients",
   "sqs",
   "cache-1000",
-  "cache-100",
   "cache-20",
   "cache-get",
+  "near-hits",
+  "ledger",
+  "ledger-peak",
+  ...fillWorkloads.map(({ name }) => name),
   "failover",
 ];
 
@@ -56,7 +65,7 @@ export async function jobs(flags: readonly string[]): Promise<void> {
 
 /** Measures push and rate limits, for their separate table. */
 export async function serverless(flags: readonly string[]): Promise<void> {
-  const comparison = await measure(flags, ["push", "push-latency", "rate-limit", "idle-push"]);
+  const comparison = await measure(flags, ["push", "push-latency", "rate-limit"]);
   if (comparison !== undefined) publish("serverless", "serverless-benchmarks", comparison, comparisonText(comparison));
 }
 
@@ -86,20 +95,22 @@ async function measure(flags: readonly string[], only: readonly string[]): Promi
     known: WORKLOAD_NAMES,
     only,
     flags: ["rounds", "write"],
-    warmSeconds: 8,
+    warmSeconds: 60,
+    coldRounds: 3,
     rounds: 5,
     seconds: 1.5,
   });
+  const node = nodeVersion();
+  if (options.write && !(Number.parseInt(node) >= CURRENT_NODE)) {
+    throw new UsageError(`--write needs Node ${CURRENT_NODE} or later on the PATH, which has ${node || "none"}.`);
+  }
   const program = defaultProgram();
   const disk = slowDisk(options.diskMs);
   const groups = workloadGroups(options.only);
   const wanted = groups.flat().flatMap(({ contenders }) => contenders.flatMap(({ needs }) => needs));
   const { versions, skipped } = findPeers(wanted, options.isQuick ? "working" : "current");
   for (const line of skipped) console.log(`SKIPPED, ${line}`);
-  const circumstances = recordCircumstances(
-    { mufakat: versionOfBuild(program), bun: Bun.version, ...versions },
-    options,
-  );
+  const circumstances = recordCircumstances({ mufakat: versionOfBuild(program), node, ...versions }, options);
 
   // A peer's client that has timed out may reject further promises, which would end the process before the table.
   process.on("unhandledRejection", (error) => {

@@ -7,42 +7,47 @@ import {
   sourceOf,
 } from "../../../test/support/releases/releases.ts";
 import { projectRoot } from "../../../test/support/source-files.ts";
-import { type CostRow, costsText, RISEN_EXIT_CODE } from "../report/costs.ts";
+import { type Costs, costsText, RISEN_EXIT_CODE } from "../report/costs.ts";
 import { writeJson } from "../report/files.ts";
 import { figure } from "../report/markdown.ts";
-import { type Cost, costOf, DisturbedError, hasRisen, type Pair, ratioOf, usageOf } from "../rounds/costs.ts";
-import { type Effort, runTogether } from "../rounds/rounds.ts";
+import { countedPairs, hasRisen, nextToMeasure, type Pair, ratioOf, usageOf } from "../rounds/costs.ts";
+import { runTogether } from "../rounds/rounds.ts";
 import { workloadGroups, WORKLOAD_NAMES } from "../workloads/list.ts";
 import { readOptions, UsageError } from "./options.ts";
 import { builtExecutable, type Match, TwoVersions } from "./two-versions.ts";
 
-/** The workloads that count operations. */
+/** The workloads that count operations of the nodes. */
 const COUNTING = workloadGroups(WORKLOAD_NAMES)
   .flat()
-  .filter(({ name, unit }) => unit === "/s" || name.startsWith("job-restart"))
+  .filter(({ name, unit }) => (unit === "/s" && name !== "near-hits") || /^(fill|job-restart)/.test(name))
   .map(({ name }) => name);
-/**
- * Those of a million jobs take half an hour, and run only with `--only`. Those under Node give the nodes the same work as
- * `locks` and `messages`. `invalidate` spends its time on entries that it does not count.
- */
-const USUAL = COUNTING.filter((name) => !/^node-|-large$|^invalidate$/.test(name));
-/** A node's first snapshot starts and compiles its worker. With a short warm-up, only one version may pay for that. */
-const FURTHER_WARM_UPS = 6;
+/** One workload for each main path through a node. None needs a peer's program. */
+const USUAL = ["locks", "messages", "messages-10k", "sqs", "fill", "jobs", "push", "cache-20", "mixed", "ledger"];
+/** The time limit of the whole command. Each workload beyond the usual number extends it in proportion. */
+const USUAL_LIMIT_MS = 20 * 60_000;
+/** The part of the limit that is kept for the report and for removing the servers' files. */
+const CLOSING_MS = 15_000;
+
+interface Measured {
+  readonly match: Match;
+  readonly attempts: Pair[];
+}
 
 /**
- * Compares the processor time per operation with a release's. Both versions run at the same time, because the speed of a
- * shared machine changes by far more than 5 % from one turn to the next.
+ * Compares the CPU time per operation with a release's. Both versions run at the same time, because the speed of a shared
+ * machine changes by more than 10 % from one turn to the next.
  */
 export async function costs(flags: readonly string[]): Promise<void> {
   const options = readOptions(flags, {
     known: COUNTING,
     only: USUAL,
     flags: ["rounds", "against"],
-    warmSeconds: 16,
+    warmSeconds: 30,
+    coldRounds: 1,
     rounds: 5,
     seconds: 3,
   });
-  if (process.platform !== "linux") throw new UsageError("costs reads processor times from /proc, so it needs Linux.");
+  if (process.platform !== "linux") throw new UsageError("costs reads CPU times from /proc, so it needs Linux.");
   const release = releaseOf(options.against);
   // Preparing the release takes a minute, so a missing build is refused first.
   builtExecutable(projectRoot);
@@ -51,48 +56,58 @@ export async function costs(flags: readonly string[]): Promise<void> {
   // The loads under Node use each version's own client.
   if (isAtLeast(release, "0.2.0")) libraryOf(release);
   const versions = new TwoVersions(sourceOf(release), options, release.commit);
-  const rows: CostRow[] = [];
-  const results = { ...versions.circumstances, rows, skipped: versions.skipped };
+  const all = versions
+    .matches(({ contenders }) => contenders.slice(0, 1))
+    .map((match): Measured => ({ match, attempts: [] }));
+  const limitMs = USUAL_LIMIT_MS * Math.max(1, all.length / USUAL.length);
+  const timeIsUp = Bun.sleep(Math.max(0, limitMs - CLOSING_MS - performance.now()));
   // A failure late in the run must not lose the rows before it.
-  const save = (): void => void (options.json !== undefined && writeJson(options.json, results));
+  const save = (): void => void (options.json !== undefined && writeJson(options.json, resultsOf(versions, all)));
   save();
-  const disturbed: string[] = [];
-  for await (const match of versions.matches()) {
-    try {
-      rows.push({ name: match.workload.name, title: match.title, ...(await measure(match, options)) });
-    } catch (error) {
-      if (!(error instanceof DisturbedError)) throw error;
-      versions.skipped.push(`${match.title}: ${error.message}`);
-      disturbed.push(match.workload.name);
+  for (let next = nextToMeasure(all); next !== undefined; next = nextToMeasure(all)) {
+    // The servers of an abandoned pair stop when the process exits.
+    const pair = await Promise.race([measurePair(versions, next.match), timeIsUp]);
+    if (pair === undefined) {
+      console.log(`  The limit of ${figure(limitMs / 60_000)} minutes is reached, so the pairs so far decide.`);
+      break;
     }
+    next.attempts.push(pair);
     save();
   }
-  save();
+
+  const results = resultsOf(versions, all);
   console.log(`\n${costsText(results, release.version)}`);
+  const missing = all.filter(isMissing).map(({ match }) => match.workload.name);
   if (versions.lacksProgram) console.error("\nThe comparison is incomplete. Install the missing programs named above.");
-  if (disturbed.length > 0) {
-    const names = [...new Set(disturbed)].join();
-    console.error(`\nThe comparison is incomplete. Repeat the disturbed workloads with --only ${names}`);
-  }
-  if (rows.length === 0 || versions.lacksProgram || disturbed.length > 0) process.exitCode = 1;
-  else if (rows.some(hasRisen)) process.exitCode = RISEN_EXIT_CODE;
+  if (missing.length > 0) console.error(`\nThe comparison is incomplete. Repeat it with --only ${missing.join()}`);
+  if (all.length === 0 || versions.lacksProgram || missing.length > 0) process.exitCode = 1;
+  else if (results.rows.some(hasRisen)) process.exitCode = RISEN_EXIT_CODE;
 }
 
-async function measure({ workload, contender, stages }: Match, effort: Effort): Promise<Cost> {
-  const pairOn = async (chosen: Match["stages"], warmSeconds: number, label: string): Promise<Pair> => {
-    const entries = chosen.map((stage) => ({ contender, stage }));
-    const [before, after] = await runTogether(workload, entries, { ...effort, warmSeconds });
-    const pair = [usageOf(before?.turns ?? []), usageOf(after?.turns ?? [])] as const;
-    console.log(`  after / before, on ${label}: ${figure(ratioOf(pair), 2)}`);
-    const rested = ["before", "after"].filter((_, side) => pair[side]?.hasRested).join(" and ");
-    if (rested !== "") console.log(`  This pair does not count, because a near cache has rested (${rested}).`);
-    return pair;
-  };
-  return costOf(await pairOn(stages, effort.warmSeconds, "the first pair of clusters"), async () => {
-    await using before = stages[0].fresh();
-    await using after = stages[1].fresh();
-    return await pairOn([before, after], FURTHER_WARM_UPS * effort.warmSeconds, "a further pair");
-  });
+async function measurePair(versions: TwoVersions, match: Match): Promise<Pair> {
+  const [before, after] = await versions.run(match, runTogether);
+  const pair = [usageOf(before?.turns ?? []), usageOf(after?.turns ?? [])] as const;
+  console.log(`  after / before: ${figure(ratioOf(pair), 2)}`);
+  if (pair.some(({ hasRested }) => hasRested))
+    console.log("  This pair does not count, because a near cache has rested.");
+  return pair;
+}
+
+function isMissing(measured: Measured): boolean {
+  return countedPairs(measured).length === 0;
+}
+
+function resultsOf({ circumstances, skipped }: TwoVersions, all: readonly Measured[]): Costs {
+  const rows = all
+    .filter((each) => !isMissing(each))
+    .map(({ match, attempts }) => ({ name: match.workload.name, title: match.title, attempts }));
+  const missing = all
+    .filter(isMissing)
+    .map(
+      ({ match, attempts }) =>
+        `${match.title}: ${attempts.length === 0 ? "the run ended before it" : "a near cache rested in every pair"}`,
+    );
+  return { ...circumstances, rows, skipped: [...skipped, ...missing] };
 }
 
 /** The release of that version, or the last one. */

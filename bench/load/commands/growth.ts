@@ -7,7 +7,7 @@ import { type Growth, type GrowthRow, growthText } from "../report/growth.ts";
 import type { Effort } from "../rounds/rounds.ts";
 import { Stage } from "../rounds/stage.ts";
 import { median, summarize } from "../rounds/summary.ts";
-import { loopbackUrl } from "../servers/cluster.ts";
+import { loopbackUrl } from "../servers/loopback.ts";
 import { CpuCaps } from "../servers/cpu-caps.ts";
 import { startMufakat } from "../servers/mufakat.ts";
 import { slowDisk } from "../servers/slow-disk.ts";

@@ -3,20 +3,20 @@ import type { Effort } from "../rounds/rounds.ts";
 
 export const USAGE = `npm run bench:load -- COMMAND [FLAGS]
 
-  compare [--write]            mufakat beside etcd, Redis, BullMQ, NATS and ElasticMQ
+  compare [--write]            mufakat beside etcd, Redis, BullMQ, NATS, ElasticMQ and CometBFT
   jobs [--write]               BullMQ's Queue and Worker on mufakat, Redis and PostgreSQL
   serverless [--write]         push and rate limits, beside BullMQ and rate-limiter-flexible
   tags [--write]               cache tags beside Keyv on Redis, and pages of Next.js
   python [--write]             the Python client beside the JavaScript one and redis-py
   versions --before CHECKOUT   this checkout beside another one; build both first
-  costs [--against VERSION]    processor time per operation beside a release, by default the last; build first
+  costs [--against VERSION]    CPU time per operation beside a release, by default the last; build first
   sizing [--write]             memory, disk and restart time of a node
   growth [--write]             what three, five and seven nodes with their own cores can carry
 
   --only A,B    the workloads to run, or "all"
   --rounds N    turns of each contender (not for sizing)
   --seconds S   length of a turn
-  --warm S      unmeasured load before the first turn
+  --warm S      time limit of a contender's warm-up (for sizing and growth, its length)
   --disk-ms MS  delay added to every server's syncs, like a cloud volume
   --mb MB       the size of the backlogs of 10 kB messages (only for sizing; default 5000)
   --quick       a smoke test, whose figures mean nothing
@@ -65,6 +65,7 @@ export function readOptions(args: readonly string[], defaults: Defaults): Option
   return {
     only: values.only === undefined ? defaults.only : chosen(values.only, defaults.known),
     rounds: parseNumberFlag("rounds", values.rounds, 1) ?? effort.rounds,
+    coldRounds: values.rounds === undefined ? effort.coldRounds : undefined,
     seconds: parseNumberFlag("seconds", values.seconds, 0.01) ?? effort.seconds,
     warmSeconds: parseNumberFlag("warm", values.warm, 0) ?? effort.warmSeconds,
     diskMs: parseNumberFlag("disk-ms", values["disk-ms"], 0) ?? 0,

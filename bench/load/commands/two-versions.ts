@@ -2,22 +2,23 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { projectRoot } from "../../../test/support/source-files.ts";
 import { findPeers } from "../peers/installed.ts";
-import { type Circumstances, recordCircumstances, versionOfBuild } from "../report/circumstances.ts";
+import { type Circumstances, nodeVersion, recordCircumstances, versionOfBuild } from "../report/circumstances.ts";
+import type { Result, takeTurns } from "../rounds/rounds.ts";
 import { Stage } from "../rounds/stage.ts";
 import type { Contender, Workload } from "../rounds/workload.ts";
 import { slowDisk } from "../servers/slow-disk.ts";
 import { workloadGroups } from "../workloads/list.ts";
 import { type Options, UsageError } from "./options.ts";
 
-/** A load that both versions can take, and their stages. */
+/** A load that both versions can take. */
 export interface Match {
   readonly title: string;
   readonly workload: Workload;
-  readonly contender: Contender;
-  readonly stages: readonly [before: Stage, after: Stage];
+  readonly before: Contender;
+  readonly after: Contender;
 }
 
-/** This checkout's executable, and another checkout's. This checkout's clients drive both, except under Node. */
+/** This checkout's executable, and another checkout's. Each is driven through its own client library. */
 export class TwoVersions {
   readonly circumstances: Circumstances;
   /** The loads that `matches` has passed over, each with its reason. */
@@ -25,6 +26,7 @@ export class TwoVersions {
   /** Whether one of them only lacked a program on this machine. */
   lacksProgram = false;
   private readonly programs: Record<"before" | "after", [string]>;
+  private readonly disk: readonly string[];
 
   /** @param commit the commit of the other checkout, if that has no history of its own */
   constructor(
@@ -37,26 +39,41 @@ export class TwoVersions {
       after: [builtExecutable(projectRoot)],
     });
     const builds = { before: versionOfBuild(before, checkout, commit), after: versionOfBuild(after) };
-    this.circumstances = recordCircumstances(builds, options);
+    this.circumstances = recordCircumstances({ ...builds, node: nodeVersion() }, options);
+    this.disk = slowDisk(options.diskMs);
   }
 
-  async *matches(): AsyncGenerator<Match> {
-    const { options, programs, circumstances } = this;
-    const disk = slowDisk(options.diskMs);
-    for (const group of workloadGroups(options.only)) {
-      await using before = new Stage(programs.before, disk, options.isQuick, this.checkout);
-      await using after = new Stage(programs.after, disk, options.isQuick);
-      for (const workload of group) {
-        for (const contender of workload.contenders.filter(({ isOurs }) => isOurs)) {
-          const title = `${workload.title}; ${contender.name}`;
-          const tooOld = reasonOfAge(contender, circumstances.versions["before"] ?? "");
-          const obstacle = tooOld ?? reasonOfNeeds(contender);
-          if (obstacle === undefined) yield { title, workload, contender, stages: [before, after] };
-          else this.skipped.push(`${title}: ${obstacle}`);
-          this.lacksProgram ||= obstacle !== tooOld;
-        }
+  /** The chosen contenders of each workload, as far as both versions can run them on this machine. */
+  matches(choose: (workload: Workload) => readonly Contender[]): Match[] {
+    const olderBuild = this.circumstances.versions["before"] ?? "";
+    const matches: Match[] = [];
+    for (const workload of workloadGroups(this.options.only).flat()) {
+      for (const after of choose(workload)) {
+        const before = reasonOfAge(after, olderBuild) === undefined ? after : (after.predecessor ?? after);
+        const title = `${workload.title}; ${after.name}${before === after ? "" : ` (before: ${before.name})`}`;
+        const tooOld = reasonOfAge(before, olderBuild);
+        const obstacle = tooOld ?? reasonOfNeeds(after);
+        if (obstacle === undefined) matches.push({ title, workload, before, after });
+        else this.skipped.push(`${title}: ${obstacle}`);
+        this.lacksProgram ||= obstacle !== tooOld;
       }
     }
+    return matches;
+  }
+
+  /** Measures on new servers of each version. The older version's result comes first. */
+  async run({ workload, before, after }: Match, measure: typeof takeTurns): Promise<Result[]> {
+    const { options, programs, disk } = this;
+    await using older = new Stage(programs.before, disk, options.isQuick, this.checkout);
+    await using newer = new Stage(programs.after, disk, options.isQuick);
+    return await measure(
+      workload,
+      [
+        { contender: before, stage: older },
+        { contender: after, stage: newer },
+      ],
+      options,
+    );
   }
 }
 

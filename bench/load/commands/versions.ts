@@ -10,18 +10,19 @@ import { TwoVersions } from "./two-versions.ts";
 export async function versions(flags: readonly string[]): Promise<void> {
   const options = readOptions(flags, {
     known: WORKLOAD_NAMES,
-    only: ["locks", "messages", "cache-100", "cache-get", "cache-hits"],
+    only: ["locks", "messages-1k", "cache-20", "cache-get"],
     flags: ["rounds", "before"],
-    warmSeconds: 8,
+    warmSeconds: 60,
+    coldRounds: 3,
     rounds: 5,
     seconds: 2,
   });
   if (options.before === undefined) throw new UsageError("versions needs --before CHECKOUT, another version's folder.");
   const both = new TwoVersions(resolve(options.before), options);
   const changes: Change[] = [];
-  for await (const { title, workload, contender, stages } of both.matches()) {
-    const entries = stages.map((stage) => ({ contender, stage }));
-    const [before, after] = await takeTurns(workload, entries, options);
+  for (const match of both.matches(({ contenders }) => contenders.filter(({ isOurs }) => isOurs))) {
+    const { title, workload } = match;
+    const [before, after] = await both.run(match, takeTurns);
     changes.push(...compareTurns(title, workload.unit, before?.turns ?? [], after?.turns ?? []));
   }
   const results = { ...both.circumstances, changes, skipped: both.skipped };

@@ -4,8 +4,7 @@ import { backend } from "../../../src/library/bullmq/index.ts";
 import type { Cluster as Client } from "../../../src/library/client/index.ts";
 import { repeat } from "../clients/closed-loop.ts";
 import { Credits } from "../clients/credits.ts";
-import { libraryPairs } from "../clients/library.ts";
-import { JOB_OPTIONS } from "../peers/bullmq.ts";
+import { JOB_OPTIONS } from "../drivers/bullmq.ts";
 import { DATA, QUEUE } from "../workloads/messages/pass.ts";
 
 const OUTSTANDING = 256;
@@ -26,7 +25,13 @@ export interface GrowthLoad {
 const locks: GrowthLoad = {
   name: "locks",
   title: "lock + unlock",
-  prepare: async (client) => async (seconds) => (await libraryPairs(client, OUTSTANDING, seconds)).operations,
+  async prepare(client) {
+    const pair = async (id: number): Promise<void> => {
+      const lock = await client.lock(`bench-${id}`, { ttlMs: 60_000, waitMs: 0 });
+      await lock.release();
+    };
+    return async (seconds) => (await repeat(OUTSTANDING, seconds, pair)).operations;
+  },
 };
 
 const messages: GrowthLoad = {

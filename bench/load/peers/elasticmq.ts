@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { eventually } from "../../../test/support/eventually.ts";
 import { freePorts } from "../../../test/support/free-ports.ts";
 import type { Stage } from "../rounds/stage.ts";
-import { HOST, loopbackUrl } from "../servers/cluster.ts";
+import { HOST, loopbackUrl } from "../servers/loopback.ts";
 
 /** The server's jar, such as `elasticmq-server-all-1.6.14.jar`, or a class path that begins with it. */
 export const ELASTICMQ_JAR: string = process.env["ELASTICMQ_JAR"] ?? "";

@@ -8,7 +8,7 @@ import { ELASTICMQ_JAR } from "./elasticmq.ts";
 /** Figures need the `current` version, since an old peer would flatter mufakat. A smoke test needs a `working` one. */
 const PEERS = [
   { program: "etcd", name: "etcd", current: "3.7", working: "3.4", clients: ["@grpc/grpc-js"] },
-  { program: "go", name: "etcd's Go client", current: "1.26", working: "1.26", clients: [] },
+  { program: "go", name: "the Go clients of etcd and NATS", current: "1.26", working: "1.26", clients: [] },
   {
     program: "redis-server",
     name: "Redis, Redlock and BullMQ",
@@ -17,6 +17,8 @@ const PEERS = [
     clients: ["redlock", "bullmq"],
   },
   { program: "nats-server", name: "NATS", current: "2.15", working: "2.11", clients: ["@nats-io/jetstream"] },
+  { program: "cometbft", name: "CometBFT", current: "0.38", working: "0.38", clients: [] },
+  { program: "cc", name: "the slow disk", current: "0", working: "0", clients: [] },
   { program: "elasticmq", name: "ElasticMQ", current: "1.6", working: "1.5", clients: [] },
   { program: "postgres", name: "PostgreSQL", current: "15", working: "14", clients: ["pg", "bullmq"] },
   { program: "python3", name: "Python, with access to PyPI", current: "3.11", working: "3.11", clients: [] },
@@ -62,6 +64,11 @@ function installedVersion(program: string): string | undefined {
       : /elasticmq-server[^/]*-(\d+\.\d+\.\d+)\.jar/.exec(ELASTICMQ_JAR)?.[1];
   }
   if (program === "python3" && pythonTools.missing() !== false) return undefined;
+  if (program === "cometbft") {
+    // Its own version can lag behind that of its module: 0.40.1 reports 0.39.0.
+    const built = commandOutput(["go", "version", "-m", Bun.which(program) ?? program]);
+    return /\smod\s+\S+\s+v([\d.]+)/.exec(built)?.[1] ?? /[\d.]+/.exec(commandOutput([program, "version"]))?.[0];
+  }
   const path = program === "postgres" ? join(postgresFolder() ?? "", program) : program;
   return /\d+\.\d+(\.\d+)?/.exec(commandOutput([path, program === "go" ? "version" : "--version"]))?.[0];
 }

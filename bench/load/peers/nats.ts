@@ -1,57 +1,24 @@
-import {
-  AckPolicy,
-  type JetStreamClient,
-  type JsMsg,
-  jetstream,
-  jetstreamManager,
-  RetentionPolicy,
-  StorageType,
-} from "@nats-io/jetstream";
+import { AckPolicy, jetstreamManager, RetentionPolicy, StorageType } from "@nats-io/jetstream";
 import { connect } from "@nats-io/transport-node";
 import { eventually } from "../../../test/support/eventually.ts";
-import { Credits } from "../clients/credits.ts";
 import type { Stage } from "../rounds/stage.ts";
-import type { Load } from "../rounds/workload.ts";
-import { Cluster, fetchStatus, HOST, type System } from "../servers/cluster.ts";
-import { BODY, QUEUE, repeatPasses } from "../workloads/messages/pass.ts";
+import { Cluster, fetchStatus, type System } from "../servers/cluster.ts";
+import { HOST } from "../servers/loopback.ts";
 
 const NODES = 3;
-const CONSUMER = "workers";
 /** The cap on unacked messages, above the workload's need. */
 const MAX_UNACKED = 100_000;
-const PREFETCHED = 100;
 
 /**
- * JetStream as it is normally used: a file-backed work queue with three replicas, a connection per node, confirmed
- * `publish` and prefetching `consume`. Unlike the other contenders it does not wait for acks to be confirmed; `ackAck`
- * costs up to 40 % of its rate.
+ * Creates a file-backed work queue with three replicas, and a consumer of the same name. Resolves with the ports of their
+ * leaders, so that clients reach them directly, as those of mufakat do.
  *
  * @param syncsAlways by default, NATS confirms a message that is in a majority's page cache, and syncs every two minutes
  */
-export function natsMessages(syncsAlways: boolean): Load {
-  return async (stage, seconds) => {
-    const cluster = await stage.once(`NATS, syncs always: ${syncsAlways}`, () => startNats(stage, syncsAlways));
-    await using opened = new AsyncDisposableStack();
-    const acked = new Credits();
-    const callback = (message: JsMsg): void => {
-      message.ack();
-      acked.give();
-    };
-    const streams: JetStreamClient[] = [];
-    for (const port of cluster.ports) {
-      const connection = opened.adopt(await connect({ servers: `${HOST}:${port}` }), (open) => open.drain());
-      const stream = jetstream(connection);
-      const consumer = await stream.consumers.get(QUEUE, CONSUMER);
-      const messages = await consumer.consume({ max_messages: PREFETCHED, callback });
-      opened.defer(async () => void (await messages.close()));
-      streams.push(stream);
-    }
-    const body = new TextEncoder().encode(BODY);
-    return await repeatPasses(1, seconds, async (client) => {
-      await streams[client % NODES]?.publish(QUEUE, body);
-      await acked.take(1);
-    });
-  };
+export async function natsPorts(stage: Stage, syncsAlways: boolean, queue: string): Promise<number[]> {
+  const key = `NATS, syncs always: ${syncsAlways}`;
+  const cluster = await stage.once(key, () => startNats(stage, syncsAlways));
+  return stage.once(`${key}, ${queue}`, () => createQueue(cluster, queue));
 }
 
 async function startNats(stage: Stage, syncsAlways: boolean): Promise<Cluster> {
@@ -77,28 +44,33 @@ async function startNats(stage: Stage, syncsAlways: boolean): Promise<Cluster> {
     },
   };
   const cluster = await Cluster.start(stage, system, NODES);
-  const { clientPort, statusPort } = await cluster.leader();
+  const { statusPort } = await cluster.leader();
   const { config } = await fetchStatus<{ config?: { sync_always?: boolean } }>(statusPort, "/jsz");
   if (syncsAlways && config?.sync_always !== true) throw new Error("NATS did not apply `sync_interval: always`");
-  await createQueue(clientPort);
   return cluster;
 }
 
-async function createQueue(port: number): Promise<void> {
-  const connection = await connect({ servers: `${HOST}:${port}` });
+async function createQueue({ members, ports }: Cluster, queue: string): Promise<number[]> {
+  const connection = await connect({ servers: `${HOST}:${ports[0]}` });
   const { streams, consumers } = await jetstreamManager(connection);
   const stream = {
-    name: QUEUE,
-    subjects: [QUEUE],
+    name: queue,
+    subjects: [queue],
     retention: RetentionPolicy.Workqueue,
     storage: StorageType.File,
     num_replicas: NODES,
   };
   // A new leader refuses three replicas until it has heard from all nodes.
   await eventually(() => streams.add(stream), { intervalMs: 200, what: "a stream of NATS" });
-  await consumers.add(QUEUE, { durable_name: CONSUMER, ack_policy: AckPolicy.Explicit, max_ack_pending: MAX_UNACKED });
-  await eventually(async () => (await consumers.info(QUEUE, CONSUMER)).cluster?.leader, {
-    what: "a leader of the consumer",
-  });
+  await consumers.add(queue, { durable_name: queue, ack_policy: AckPolicy.Explicit, max_ack_pending: MAX_UNACKED });
+  const leaderPort = (read: () => Promise<{ cluster?: { leader?: string } }>): Promise<number> => {
+    const find = async (): Promise<number | undefined> => {
+      const leader = (await read()).cluster?.leader;
+      return members.find(({ name }) => name === leader)?.clientPort;
+    };
+    return eventually(find, { what: "a leader in NATS" });
+  };
+  const leaders = [await leaderPort(() => streams.info(queue)), await leaderPort(() => consumers.info(queue, queue))];
   await connection.close();
+  return leaders;
 }

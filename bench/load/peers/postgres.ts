@@ -4,10 +4,9 @@ import { eventually } from "../../../test/support/eventually.ts";
 import { freePorts } from "../../../test/support/free-ports.ts";
 import { createDatabase } from "../../../test/support/postgres/postgres-server.ts";
 import type { Stage } from "../rounds/stage.ts";
-import { HOST } from "../servers/cluster.ts";
 
-/** Resolves with the URL of a server that syncs before each commit, once it is ready. */
-export async function startPostgres(stage: Stage): Promise<string> {
+/** Resolves with the port of a server that syncs before each commit, once it is ready. */
+export async function startPostgres(stage: Stage): Promise<number> {
   const [port = 0] = freePorts(1);
   const directory = stage.newDirectory();
   // The server may run as another user, which must reach its directory.
@@ -20,5 +19,5 @@ export async function startPostgres(stage: Stage): Promise<string> {
   });
   const output = (): string => stage.commandOutput(server);
   await eventually(() => output().includes("ready to accept"), { what: () => `PostgreSQL to start\n${output()}` });
-  return `postgres://test@${HOST}:${port}/postgres`;
+  return port;
 }

@@ -2,7 +2,7 @@ import { Redis } from "ioredis";
 import { eventually } from "../../../test/support/eventually.ts";
 import { freePorts } from "../../../test/support/free-ports.ts";
 import type { Stage } from "../rounds/stage.ts";
-import { HOST } from "../servers/cluster.ts";
+import { HOST } from "../servers/loopback.ts";
 
 /** No persistence, or an append-only file that is synced before each reply. */
 export type Persistence = "nothing" | "always";
@@ -46,9 +46,16 @@ export class RedisServer {
   }
 }
 
-/** Resolves with the port once the server answers. Give each contender its own, so that leftovers slow no other. */
+/** Resolves with the port once the server answers. */
 export async function startRedis(stage: Stage, persistence: Persistence): Promise<number> {
   const redis = new RedisServer(stage, persistence);
   await redis.start();
   return redis.port;
+}
+
+/** The ports of independent servers that the stage's workloads share. */
+export function redisPorts(stage: Stage, persistence: Persistence, length = 1): Promise<number[]> {
+  return stage.once(`${length} Redis, ${persistence}`, () =>
+    Promise.all(Array.from({ length }, () => startRedis(stage, persistence))),
+  );
 }

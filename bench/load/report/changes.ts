@@ -2,6 +2,7 @@ import type { Turn } from "../rounds/rounds.ts";
 import { ratioByRound, type Summary, summarize } from "../rounds/summary.ts";
 import type { Unit } from "../rounds/workload.ts";
 import { type Circumstances, circumstancesText } from "./circumstances.ts";
+import { DETAILS } from "./details.ts";
 import { notMeasured, range, table } from "./markdown.ts";
 
 /** Compares one measured figure between two versions. */
@@ -22,10 +23,7 @@ export interface Changes extends Circumstances {
 export function compareTurns(workload: string, unit: Unit, before: readonly Turn[], after: readonly Turn[]): Change[] {
   const figures: Record<string, (turn: Turn) => number | undefined> = {
     [unit === "/s" ? "per second" : unit]: ({ value }) => value,
-    "p99 ms": ({ p99Ms }) => p99Ms,
-    // Other work on the machine disturbs this figure less than the rate.
-    "CPU µs each, all nodes": ({ cpuSeconds, operations }) => operations && (1e6 * cpuSeconds) / operations,
-    "MiB per node": ({ residentMiB }) => residentMiB,
+    ...Object.fromEntries(Object.values(DETAILS).map((detail) => [`${detail.label}, ${detail.unit}`, detail.read])),
   };
   return Object.entries(figures).flatMap(([figure, read]) => {
     const older = before.flatMap((turn) => read(turn) ?? []);

@@ -15,7 +15,7 @@ export function drawBars(rows: readonly Row[]): string {
   });
   return renderSvg(heightPx + BAR_PX, {
     title: panels.map(({ text, top }) => ({ text, top: top - 28, left: 10, textStyle: { fontSize: 14 } })),
-    grid: panels.map(({ bars, top }) => ({ top, height: bars.length * BAR_PX, left: 220, right: 70 })),
+    grid: panels.map(({ bars, top }) => ({ top, height: bars.length * BAR_PX, left: 240, right: 70 })),
     xAxis: panels.map((_, gridIndex) => ({ gridIndex, type: "value", show: false, max: "dataMax" })),
     yAxis: panels.map(({ bars }, gridIndex) => ({
       gridIndex,

@@ -48,6 +48,11 @@ export function versionOfBuild(
   return `${commandOutput([...program, "--version"])} (${commit}, ${program.length === 1 ? "executable" : "sources"})`;
 }
 
+/** The version of the `node` on the PATH, which runs every JavaScript client. */
+export function nodeVersion(): string {
+  return commandOutput(["node", "--print", "process.versions.node"]);
+}
+
 /** A command's standard output, or nothing if its program is not installed. */
 export function commandOutput(command: readonly string[]): string {
   if (Bun.which(command[0] ?? "") === null) return "";

@@ -2,6 +2,7 @@ import type { Result, Turn } from "../rounds/rounds.ts";
 import { median, ratioByRound, type Summary, summarize } from "../rounds/summary.ts";
 import type { Unit, Workload } from "../rounds/workload.ts";
 import { type Circumstances, circumstancesText } from "./circumstances.ts";
+import { type Detail, DETAILS } from "./details.ts";
 import { figure, notMeasured, range, table } from "./markdown.ts";
 
 /** One contender's results in one workload. */
@@ -15,6 +16,8 @@ export interface Row {
   /** This count and `staleReads` are sums over all rounds. */
   readonly operations?: number | undefined;
   readonly staleReads?: number | undefined;
+  /** The medians of the further figures that the workload names. */
+  readonly details?: Partial<Record<Detail, number>> | undefined;
   /** How many times as fast mufakat is. A row of mufakat has this only if its contender sets `against`. */
   readonly lead?: number | undefined;
 }
@@ -38,7 +41,7 @@ export function failuresIn({ title }: Workload, results: readonly Result[]): Fai
   );
 }
 
-export function comparisonRows({ title, unit }: Workload, results: readonly Result[]): Row[] {
+export function comparisonRows({ title, unit, details }: Workload, results: readonly Result[]): Row[] {
   const valuesOf = (result: Result | undefined): number[] => result?.turns.map(({ value }) => value) ?? [];
   return results
     .filter(({ failure }) => failure === undefined)
@@ -58,9 +61,15 @@ export function comparisonRows({ title, unit }: Workload, results: readonly Resu
         p99Ms: combine(turns, "p99Ms", median),
         operations: combine(turns, "operations", sum),
         staleReads: combine(turns, "staleReads", sum),
+        details: details && mediansOf(details, turns),
         lead: hasLead ? lead.median : undefined,
       };
     });
+}
+
+function mediansOf(details: readonly Detail[], turns: readonly Turn[]): Row["details"] {
+  const measured = details.map((name) => [name, turns.flatMap((turn) => DETAILS[name].read(turn) ?? [])] as const);
+  return Object.fromEntries(measured.filter(([, all]) => all.length > 0).map(([name, all]) => [name, median(all)]));
 }
 
 /** Returns nothing if the workload does not measure the field. */
@@ -79,16 +88,16 @@ function sum(values: readonly number[]): number {
 
 export function comparisonText(comparison: Comparison): string {
   const { rows, failures = [], skipped } = comparison;
-  const head = ["workload", "system", "median (range)", "p50 ms", "p99 ms", "mufakat's speed", "stale reads"];
-  const columns = rows.some(({ staleReads }) => staleReads !== undefined) ? head.length : -1;
-  const measured = rows.map(({ workload, system, result, unit, p50Ms, p99Ms, lead, staleReads, operations }) => [
-    workload,
-    system,
-    range(result, { unit: unit === "/s" ? unit : ` ${unit}` }),
-    latency(p50Ms),
-    latency(p99Ms),
-    lead === undefined ? "" : `${figure(lead, 2)}×`,
-    staleReads === undefined ? "" : `${figure(staleReads)} in ${figure(operations)}`,
+  const head = ["workload", "system", "median (range)", "p50 ms", "p99 ms", "mufakat's speed", "details"];
+  const columns = rows.some((row) => detailsText(row) !== "") ? head.length : -1;
+  const measured = rows.map((row) => [
+    row.workload,
+    row.system,
+    range(row.result, { unit: row.unit === "/s" ? row.unit : ` ${row.unit}` }),
+    latency(row.p50Ms),
+    latency(row.p99Ms),
+    row.lead === undefined ? "" : `${figure(row.lead, 2)}×`,
+    detailsText(row),
   ]);
   const failed = failures.map(({ workload, system, reason }) => {
     return [workload, system, `failed: ${reason.replaceAll("|", "\\|")}`, "", "", "", ""];
@@ -97,6 +106,15 @@ export function comparisonText(comparison: Comparison): string {
     group.map((cells, at) => (at === 0 ? cells : cells.with(0, "")).slice(0, columns)),
   );
   return [circumstancesText(comparison), table(head.slice(0, columns), lines), ...notMeasured(skipped)].join("\n\n");
+}
+
+function detailsText({ details = {}, staleReads, operations }: Row): string {
+  const parts = Object.entries(details).map(([name, value]) => {
+    const { label, unit } = DETAILS[name as Detail];
+    return `${label} ${figure(value, unit === "%" ? 1 : 0)} ${unit}`;
+  });
+  if (staleReads !== undefined) parts.push(`${figure(staleReads)} stale reads in ${figure(operations)}`);
+  return parts.join(", ");
 }
 
 function latency(ms: number | undefined): string {

@@ -26,18 +26,19 @@ export interface Costs extends Circumstances {
   readonly skipped: readonly string[];
 }
 
-/** The table of processor times, and then the workloads whose time has risen. */
+/** The table of CPU times, and then the workloads whose time has risen. */
 export function costsText(results: Costs, release: string): string {
   const { rows, skipped, loadBefore, machine } = results;
-  const head = ["workload", "`--only`", "CPU µs each", "MiB per node", "after / before", "first pair", "further pairs"];
+  const head = ["workload", "`--only`", "CPU µs each", "MiB per node", "after / before", "each pair"];
   const lines = rows.map((row) => [
     row.title,
     row.name,
     beforeAndAfter(row, "microsEach"),
     beforeAndAfter(row, "residentMiB"),
     figure(medianRatio(row), 2),
-    figure(ratioOf(row.first), 2),
-    row.further.map((pair) => figure(ratioOf(pair), 2)).join(", "),
+    countedPairs(row)
+      .map((pair) => figure(ratioOf(pair), 2))
+      .join(", "),
   ]);
   const warning = `The machine had other work, with a load of ${figure(loadBefore, 1)}, so these figures may be wrong.`;
   const warnings = loadBefore > machine.processors ? [warning] : [];
@@ -52,9 +53,9 @@ function beforeAndAfter(cost: Cost, name: Exclude<keyof Usage, "hasRested">): st
 
 function verdictText(rows: readonly CostRow[], release: string): string {
   if (rows.length === 0) return "No workload was measured.";
-  const rise = `more than ${MAX_RISE_PERCENT} % more processor time per operation than in ${release}`;
+  const rise = `more than ${MAX_RISE_PERCENT} % more CPU time per operation than in ${release}`;
   const lines = rows.filter(hasRisen).map((row) => {
-    const pairs = `${row.further.filter(isDearer).length} of ${row.further.length} pairs were above the limit`;
+    const pairs = `${countedPairs(row).filter(isDearer).length} of ${countedPairs(row).length} pairs were above the limit`;
     return `- ${row.title}: ${figure(100 * (medianRatio(row) - 1))} % more; ${pairs}`;
   });
   return lines.length === 0 ? `No measured workload takes ${rise}.` : `These take ${rise}:\n\n${lines.join("\n")}`;

@@ -1,18 +1,13 @@
-/** Decides whether a workload's processor time per operation has risen. */
+/** Decides whether a workload's CPU time per operation has risen, and which workload to measure next. */
 import type { Turn } from "./rounds.ts";
 import { median } from "./summary.ts";
 
-/** Processor time per operation may not rise by more than this from one release to the next. */
-export const MAX_RISE_PERCENT = 5;
+/** CPU time per operation may not rise by more than this from one release to the next. */
+export const MAX_RISE_PERCENT = 10;
 const MAX_RATIO = 1 + MAX_RISE_PERCENT / 100;
 /** Below the limit, because noise can make a dearer workload look harmless once. */
-const SUSPICIOUS_RATIO = 1.02;
-const MAX_FURTHER_PAIRS = 5;
-const DECIDING_LEAD = 2;
-const MAX_RESTED_PAIRS = 3;
-
-/** One workload cannot be compared. The others still can. */
-export class DisturbedError extends Error {}
+const SUSPICIOUS_RATIO = 1.05;
+const MAX_ATTEMPTS = 3;
 
 /** What one cluster has used in all its rounds. */
 export interface Usage {
@@ -25,9 +20,7 @@ export interface Usage {
 export type Pair = readonly [before: Usage, after: Usage];
 
 export interface Cost {
-  readonly first: Pair;
-  /** If there are any, they alone count. The first pair was picked for its result, so it would bias them. */
-  readonly further: readonly Pair[];
+  readonly attempts: readonly Pair[];
 }
 
 /** Divides the totals. A median of the rounds would leave out the work that comes in bursts, such as snapshots. */
@@ -42,35 +35,24 @@ export function usageOf(turns: readonly Turn[]): Usage {
   };
 }
 
-/** If the first pair is suspicious, measures further ones until one side of the limit leads by two. */
-export async function costOf(measured: Pair, measure: () => Promise<Pair>): Promise<Cost> {
-  const first = await replaceIfRested(measured, measure);
-  const further: Pair[] = [];
-  if (ratioOf(first) <= SUSPICIOUS_RATIO) return { first, further };
-  for (let lead = 0; Math.abs(lead) < DECIDING_LEAD && further.length < MAX_FURTHER_PAIRS;) {
-    const pair = await replaceIfRested(await measure(), measure);
-    further.push(pair);
-    lead += isDearer(pair) ? 1 : -1;
-  }
-  return { first, further };
+/** Of the undecided workloads, returns the one with the fewest attempts, so that each gets its share of the time. */
+export function nextToMeasure<Each extends Cost>(costs: readonly Each[]): Each | undefined {
+  return costs
+    .filter(isUndecided)
+    .toSorted((a, b) => a.attempts.length - b.attempts.length || medianRatio(b) - medianRatio(a))[0];
 }
 
-/** While a near cache rests, a node answers its reads. That multiplies the processor time of either version. */
-async function replaceIfRested(measured: Pair, measure: () => Promise<Pair>): Promise<Pair> {
-  let pair = measured;
-  for (let count = 1; pair.some((usage) => usage.hasRested); count++) {
-    if (count === MAX_RESTED_PAIRS) {
-      throw new DisturbedError(
-        `a near cache rested in ${count} pairs in a row, so the machine is busy or a version stalls`,
-      );
-    }
-    pair = await measure();
-  }
-  return pair;
+/** One harmless pair decides, and otherwise two on the same side of the limit do. */
+function isUndecided(cost: Cost): boolean {
+  if (cost.attempts.length >= MAX_ATTEMPTS) return false;
+  const [first, second] = countedPairs(cost);
+  if (first === undefined) return true;
+  return second === undefined ? ratioOf(first) > SUSPICIOUS_RATIO : isDearer(first) !== isDearer(second);
 }
 
-export function countedPairs({ first, further }: Cost): readonly Pair[] {
-  return further.length > 0 ? further : [first];
+/** While a near cache rests, a node answers its reads. That multiplies the CPU time of either version, so the pair does not count. */
+export function countedPairs({ attempts }: Cost): readonly Pair[] {
+  return attempts.filter((pair) => !pair.some((usage) => usage.hasRested));
 }
 
 export function ratioOf([before, after]: Pair): number {

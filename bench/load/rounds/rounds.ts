@@ -1,11 +1,13 @@
-import { cpuSecondsOf, residentMiBOf, untilQuiet } from "../servers/usage.ts";
+import { cpuSecondsOf, loopSecondsOf, untilQuiet, watchBusiest } from "../servers/usage.ts";
 import type { Stage } from "./stage.ts";
 import type { Contender, Sample, Workload } from "./workload.ts";
 
 export interface Effort {
-  /** The unmeasured load on each of our contenders, for JIT compilation. */
+  /** The time limit of a warm-up. For `sizing` and `growth`, it is its length. */
   readonly warmSeconds: number;
   readonly rounds: number;
+  /** The rounds of a workload that starts cold, whose turns are long. The default is `rounds`. */
+  readonly coldRounds?: number | undefined;
   /** The length of a turn. */
   readonly seconds: number;
 }
@@ -19,6 +21,10 @@ export interface Entry {
 export interface Turn extends Sample {
   readonly cpuSeconds: number;
   readonly residentMiB: number;
+  /** The CPU time of the busiest server. For one queue, that is its leader, which receives the client's requests. */
+  readonly busiestCpuSeconds?: number;
+  /** The CPU time of the busiest main thread among mufakat's nodes. */
+  readonly busiestLoopSeconds?: number;
 }
 
 export interface Result {
@@ -36,8 +42,8 @@ interface Progress extends Entry {
 
 /** A turn that overruns by this much has lost a message or a reply. */
 const STALLED_MS = 600_000;
-/** Most peers' servers are compiled ahead of time, so only their clients need a warm-up. */
-const PEER_WARM_SHARE = 1 / 3;
+/** A turn that starts cold may first have to add a million jobs. */
+const COLD_STALLED_MS = 1_800_000;
 
 /**
  * Warms up each entry, then lets the entries take turns. Every second round runs in reverse order, so that no entry
@@ -49,11 +55,11 @@ export async function takeTurns(workload: Workload, entries: readonly Entry[], e
   announce(workload, entries);
   const results = entries.map((entry): Progress => ({ ...entry, turns: [] }));
   if (effort.warmSeconds > 0 && workload.startsCold !== true) {
-    for (const result of results) await unlessFailed(result, () => warmUp(result, effort));
+    for (const result of results) await unlessFailed(result, () => warmUp(workload, result, effort));
   }
-  for (let round = 0; round < effort.rounds; round++) {
+  for (let round = 0; round < roundsOf(workload, effort); round++) {
     for (const result of round % 2 === 0 ? results : results.toReversed()) {
-      await unlessFailed(result, async () => result.turns.push(await takeTurn(result, effort.seconds)));
+      await unlessFailed(result, async () => result.turns.push(await takeTurn(workload, result, effort.seconds)));
     }
   }
   return results;
@@ -69,11 +75,11 @@ export async function runTogether(workload: Workload, entries: readonly Entry[],
   announce(workload, entries);
   const results = entries.map((entry): Progress => ({ ...entry, turns: [] }));
   if (effort.warmSeconds > 0 && workload.startsCold !== true) {
-    await allEnded(results.map((result) => warmUp(result, effort)));
+    await allEnded(results.map((result) => warmUp(workload, result, effort)));
   }
-  for (let round = 0; round < effort.rounds; round++) {
+  for (let round = 0; round < roundsOf(workload, effort); round++) {
     const ordered = round % 2 === 0 ? results : results.toReversed();
-    await allEnded(ordered.map(async (result) => result.turns.push(await takeTurn(result, effort.seconds))));
+    await allEnded(ordered.map(async (result) => result.turns.push(await takeTurn(workload, result, effort.seconds))));
   }
   return results;
 }
@@ -106,32 +112,56 @@ function reasonOf(error: unknown): string {
   return (error instanceof Error ? error.message || error.name : String(error)).split("\n")[0] ?? "";
 }
 
-/** A contender that has run an earlier workload on its stage needs only a short warm-up. */
-async function warmUp(entry: Entry, { warmSeconds, seconds }: Effort): Promise<void> {
-  const { contender, stage } = entry;
-  let lengthSeconds = Math.min(seconds, warmSeconds);
-  await stage.once(`warm-up of ${contender.name}`, async () => {
-    lengthSeconds = contender.warmSeconds ?? (contender.isOurs ? warmSeconds : warmSeconds * PEER_WARM_SHARE);
-  });
-  await takeTurn(entry, lengthSeconds);
+function roundsOf({ startsCold }: Workload, { rounds, coldRounds = rounds }: Effort): number {
+  return startsCold === true ? coldRounds : rounds;
 }
 
-async function takeTurn({ contender, stage }: Entry, seconds: number): Promise<Turn> {
-  const cpuBefore = cpuSecondsOf(stage.nodePids);
+/**
+ * Warms up by count, because a JIT compiles a function after a number of calls: in equal times, the slower contender would
+ * stay colder. A load that has reached its count on this stage need not reach it again.
+ */
+async function warmUp(workload: Workload, { contender, stage }: Entry, effort: Effort): Promise<void> {
+  const { warmOperations = 0 } = workload;
+  const { name, load, warmLoad = load } = contender;
+  const seconds = Math.min(effort.seconds, effort.warmSeconds);
+  await stage.once(warmLoad, async () => {
+    let operations = 0;
+    for (let spent = 0; operations < warmOperations && spent < effort.warmSeconds; spent += seconds) {
+      operations +=
+        (await runLoad(workload, { contender: { ...contender, load: warmLoad }, stage }, seconds)).operations ?? 0;
+    }
+    if (operations < warmOperations) {
+      console.log(
+        `  ${name} has warmed up with only ${operations} of ${warmOperations} operations. --warm allows more time.`,
+      );
+    }
+  });
+  await takeTurn(workload, { contender, stage }, seconds / 2);
+}
+
+function runLoad({ startsCold }: Workload, { contender, stage }: Entry, seconds: number): Promise<Sample> {
+  const limitMs = seconds * 1000 + (startsCold === true ? COLD_STALLED_MS : STALLED_MS);
   const stalled = Promise.withResolvers<never>();
-  const timer = setTimeout(() => stalled.reject(new Error(`${contender.name} stalled`)), seconds * 1000 + STALLED_MS);
-  const sample = await Promise.race([contender.load(stage, seconds), stalled.promise]).finally(() => {
+  const timer = setTimeout(() => stalled.reject(new Error(`${contender.name} stalled`)), limitMs);
+  return Promise.race([contender.load(stage, seconds), stalled.promise]).finally(() => {
     clearTimeout(timer);
     stage.checkNodes();
   });
+}
+
+async function takeTurn(workload: Workload, { contender, stage }: Entry, seconds: number): Promise<Turn> {
+  const cpuBefore = cpuSecondsOf(stage.nodePids);
+  const busiest = watchBusiest(stage.serverPids, (pid) => cpuSecondsOf([pid]));
+  const busiestLoop = watchBusiest(stage.nodePids, loopSecondsOf);
+  const sample = await runLoad(workload, { contender, stage }, seconds);
   // A snapshot that outlasts the turn counts towards it. Otherwise it would slow down the next contender.
   if (contender.isOurs) await untilQuiet(stage.nodePids, seconds);
-  stage.checkNodes();
-  const pids = stage.nodePids;
-  const usage = { cpuSeconds: cpuSecondsOf(pids) - cpuBefore, residentMiB: residentMiBOf(pids) };
-  const turn = { ...usage, ...sample };
+  const usage = stage.nodeUsage(cpuBefore);
+  // Servers that started during the turn were not watched.
+  const watched = busiest() > 0 ? { busiestCpuSeconds: busiest(), busiestLoopSeconds: busiestLoop() } : {};
+  const turn = { ...usage, ...watched, ...sample };
   // Processor time comes in steps of 10 ms, and a short turn on a busy machine may get less. Without /proc, memory is 0 too.
   const isTooShort =
     contender.isOurs && turn.operations !== undefined && turn.cpuSeconds === 0 && usage.residentMiB > 0;
-  return isTooShort && sample.cpuSeconds === undefined ? takeTurn({ contender, stage }, 2 * seconds) : turn;
+  return isTooShort && sample.cpuSeconds === undefined ? takeTurn(workload, { contender, stage }, 2 * seconds) : turn;
 }

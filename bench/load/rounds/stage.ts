@@ -5,6 +5,7 @@ import { jitSettings } from "../../../src/cli/commands/up/jit-settings.ts";
 import { cleanEnvironment, type Program } from "../../../test/support/cluster/process-cluster.ts";
 import { projectRoot } from "../../../test/support/source-files.ts";
 import { onExit } from "../servers/on-exit.ts";
+import { cpuSecondsOf, peakMiBOf, residentMiBOf } from "../servers/usage.ts";
 
 /** A smoke test divides the sizes of states by this number. */
 const QUICK_DIVISOR = 100;
@@ -21,7 +22,7 @@ export class Stage implements AsyncDisposable {
   private readonly root = mkdtempSync(join(tmpdir(), "mufakat-bench-"));
   private readonly logs = new Map<Bun.Subprocess, string>();
   private readonly nodes: Bun.Subprocess[] = [];
-  private readonly started = new Map<string, Promise<unknown>>();
+  private readonly started = new Map<unknown, Promise<unknown>>();
   private directories = 0;
   private readonly remove = onExit(() => {
     for (const server of this.logs.keys()) server.kill("SIGKILL");
@@ -31,7 +32,7 @@ export class Stage implements AsyncDisposable {
   /** @param disk the prefix of every server's command: see `slowDisk` */
   constructor(
     private readonly program: Program,
-    private readonly disk: readonly string[],
+    private disk: readonly string[],
     private readonly isQuick: boolean,
     readonly checkout: string = projectRoot,
   ) {}
@@ -42,7 +43,7 @@ export class Stage implements AsyncDisposable {
   }
 
   /** Calls `start` on the first use of the key, so that turns, contenders and workloads can share its result. */
-  once<Value>(key: string, start: () => Promise<Value>): Promise<Value> {
+  once<Value>(key: unknown, start: () => Promise<Value>): Promise<Value> {
     if (!this.started.has(key)) this.started.set(key, start());
     return this.started.get(key) as Promise<Value>;
   }
@@ -73,6 +74,29 @@ export class Stage implements AsyncDisposable {
     const node = this.spawn([...this.program, "serve", ...flags], jitSettings(process.env));
     this.nodes.push(node);
     return node;
+  }
+
+  /** Gives another disk to the servers that `start` spawns before it returns. */
+  withDisk(disk: readonly string[], start: () => void): void {
+    const usual = this.disk;
+    this.disk = disk;
+    try {
+      start();
+    } finally {
+      this.disk = usual;
+    }
+  }
+
+  /** The process ids of all running servers, including the peers'. */
+  get serverPids(): number[] {
+    return [...this.logs.keys()].filter(isRunning).map(({ pid }) => pid);
+  }
+
+  /** The nodes' memory, and their CPU time beyond `cpuBefore`. @throws if a node has ended by itself */
+  nodeUsage(cpuBefore: number): Record<"cpuSeconds" | "residentMiB" | "peakMiB", number> {
+    this.checkNodes();
+    const pids = this.nodePids;
+    return { cpuSeconds: cpuSecondsOf(pids) - cpuBefore, residentMiB: residentMiBOf(pids), peakMiB: peakMiBOf(pids) };
   }
 
   /** The process ids of mufakat's running nodes. */

@@ -1,4 +1,5 @@
 import type { PeerProgram } from "../peers/installed.ts";
+import type { Detail } from "../report/details.ts";
 import type { Stage } from "./stage.ts";
 
 /** A rate and a share of the entries are better when they are higher, and the other units when they are lower. */
@@ -12,6 +13,10 @@ export interface Workload {
   readonly unit: Unit;
   /** Each turn starts its own servers and takes as long as its work, so there is no warm-up. */
   readonly startsCold?: boolean;
+  /** Each contender completes this many operations before it is measured. Without a count, it takes one unmeasured turn. */
+  readonly warmOperations?: number;
+  /** The further figures that its rows show beside other systems. */
+  readonly details?: readonly Detail[];
   /** Each peer is compared with the first contender, unless it sets `against`. */
   readonly contenders: readonly Contender[];
 }
@@ -23,6 +28,12 @@ export interface Sample {
   readonly operations?: number;
   readonly p50Ms?: number;
   readonly p99Ms?: number;
+  readonly longestMs?: number;
+  /** The smallest and the largest part of a contended lock's grants that one process got, from 0 to 1. */
+  readonly leastShare?: number;
+  readonly mostShare?: number;
+  /** The CPU time of all client processes together. */
+  readonly clientCpuSeconds?: number;
   /** Reads that started after a write had returned, and saw an older value. */
   readonly staleReads?: number;
   /** A node has found a near cache too slow, in this turn or an earlier one, and lent it nothing for a minute. */
@@ -31,6 +42,8 @@ export interface Sample {
   readonly cpuSeconds?: number;
   /** The median node's memory after such a turn. */
   readonly residentMiB?: number;
+  /** The most memory that any node has had. */
+  readonly peakMiB?: number;
 }
 
 /** Runs the load for one turn. It gets its servers from the stage, which starts them on first use. */
@@ -44,8 +57,10 @@ export interface Contender {
   readonly needs: readonly PeerProgram[];
   /** The first release of mufakat that can take the load. */
   readonly since?: string;
-  /** The length of its first warm-up, if the usual one is too short. */
-  readonly warmSeconds?: number;
+  /** The contender that an earlier release runs in its place. The row's title says so. */
+  readonly predecessor?: Contender;
+  /** A faster load on the same servers and processes, if its own would take minutes to reach `warmOperations`. */
+  readonly warmLoad?: Load | undefined;
   /** The name of our contender that this one is compared with. */
   readonly against?: string;
 }
@@ -53,7 +68,7 @@ export interface Contender {
 export function ours(
   variant: string,
   load: Load,
-  options: Partial<Pick<Contender, "since" | "needs" | "against">> = {},
+  options: Partial<Pick<Contender, "since" | "needs" | "against" | "predecessor" | "warmLoad">> = {},
 ): Contender {
   return { name: variant === "" ? "mufakat" : `mufakat, ${variant}`, load, isOurs: true, needs: [], ...options };
 }
@@ -62,7 +77,13 @@ export function peer(name: string, load: Load, options: Pick<Contender, "needs" 
   return { name, load, isOurs: false, ...options };
 }
 
-/** Takes half a turn, which is enough for a steady rate. */
-export function halved(contender: Contender): Contender {
-  return { ...contender, load: (stage, seconds) => contender.load(stage, seconds / 2) };
+/** Warms each contender up with the load of its namesake. */
+export function warmedBy(faster: readonly Contender[], contenders: readonly Contender[]): Contender[] {
+  return contenders.map((each) => ({ ...each, warmLoad: faster.find(({ name }) => name === each.name)?.load }));
+}
+
+/** Triples the turns of a contender whose operations can wait for a large part of a usual turn. */
+export function lengthened(contender: Contender): Contender {
+  const { load, warmLoad = load } = contender;
+  return { ...contender, warmLoad, load: (stage, seconds) => load(stage, 3 * seconds) };
 }

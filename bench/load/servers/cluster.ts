@@ -1,12 +1,7 @@
 import { eventually } from "../../../test/support/eventually.ts";
 import { freePorts } from "../../../test/support/free-ports.ts";
 import { endOnPurpose, isRunning, type Stage } from "../rounds/stage.ts";
-
-export const HOST = "127.0.0.1";
-
-export function loopbackUrl(port: number): string {
-  return `http://${HOST}:${port}`;
-}
+import { loopbackUrl } from "./loopback.ts";
 
 export interface Member {
   readonly name: string;

@@ -1,11 +1,11 @@
-import { type Cluster as Client, connect } from "../../../src/library/client/index.ts";
 import { eventually } from "../../../test/support/eventually.ts";
 import type { Stage } from "../rounds/stage.ts";
-import { Cluster, fetchStatus, HOST, type Member, type System, loopbackUrl } from "./cluster.ts";
+import { Cluster, fetchStatus, type Member, type System } from "./cluster.ts";
+import { HOST, loopbackUrl } from "./loopback.ts";
 
 export const CLUSTER_NAME = "bench";
-/** The first release that serves the client's WebSocket connection. */
-export const CONNECTION_SINCE = "0.2.0";
+/** The first release whose package has an entry for Node. */
+export const LIBRARY_SINCE = "0.3.0";
 
 /** Returns a node's further flags for `serve`. */
 type Flags = (member: Member, all: readonly Member[]) => readonly string[];
@@ -43,12 +43,12 @@ export function threeNodes(stage: Stage): Promise<Cluster> {
   return stage.once("mufakat", () => startMufakat(stage, 3));
 }
 
-/** The client library, over the connection to {@link threeNodes}. */
-export function sharedClient(stage: Stage): Promise<Client> {
-  return stage.once("mufakat's client", async () => {
+/** The client ports of {@link threeNodes}. When the stage ends, it prints the requests that they have refused. */
+export function ourPorts(stage: Stage): Promise<number[]> {
+  return stage.once("mufakat's ports", async () => {
     const cluster = await threeNodes(stage);
     stage.clients.defer(() => reportRefusals(cluster));
-    return stage.clients.use(connect(cluster.ports.map(loopbackUrl), { transport: "connection" }));
+    return cluster.ports;
   });
 }
 

@@ -10,7 +10,7 @@ import { onExit } from "./on-exit.ts";
  */
 export function slowDisk(delayMs: number): string[] {
   if (delayMs === 0) return [];
-  if (Bun.which("cc") === null) throw new UsageError("--disk-ms needs a C compiler: there is no `cc` on the PATH");
+  if (Bun.which("cc") === null) throw new UsageError("A slow disk needs a C compiler: there is no `cc` on the PATH");
   const directory = mkdtempSync(join(tmpdir(), "mufakat-bench-"));
   onExit(() => rmSync(directory, { recursive: true, force: true }));
   const program = join(directory, "slow-disk");
@@ -18,7 +18,7 @@ export function slowDisk(delayMs: number): string[] {
   const compile = ["cc", "-O2", "-o", program, join(import.meta.dir, "slow-disk.c")];
   for (const command of [compile, [...prefix, "true"]]) {
     const { success, stderr } = Bun.spawnSync(command);
-    if (!success) throw new UsageError(`--disk-ms needs Linux 5.19 and its headers: ${stderr.toString()}`);
+    if (!success) throw new UsageError(`A slow disk needs Linux 5.19 and its headers: ${stderr.toString()}`);
   }
   return prefix;
 }

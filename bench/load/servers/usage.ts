@@ -30,6 +30,12 @@ export function loopSecondsOf(pid: number): number {
   return Number(readProc(pid, `task/${pid}/schedstat`).split(" ")[0]) / 1e9;
 }
 
+/** Returns a function that tells the most that `secondsOf` has grown since now for any one of the processes. */
+export function watchBusiest(pids: readonly number[], secondsOf: (pid: number) => number): () => number {
+  const before = pids.map((pid) => ({ pid, seconds: secondsOf(pid) }));
+  return () => Math.max(0, ...before.map(({ pid, seconds }) => secondsOf(pid) - seconds));
+}
+
 /** The resident memory of the median process. It includes the executable's pages, which processes share. */
 export function residentMiBOf(pids: readonly number[]): number {
   return median(pids.map((pid) => statusMiB(pid, "VmRSS")));
@@ -37,7 +43,7 @@ export function residentMiBOf(pids: readonly number[]): number {
 
 /** The most resident memory that any of the processes has had. */
 export function peakMiBOf(pids: readonly number[]): number {
-  return Math.max(...pids.map((pid) => statusMiB(pid, "VmHWM")));
+  return Math.max(0, ...pids.map((pid) => statusMiB(pid, "VmHWM")));
 }
 
 function statusMiB(pid: number, field: string): number {

@@ -1,7 +1,7 @@
 import { jsonBodyOfSize } from "../clients/body.ts";
 import { HttpClients } from "../clients/http-clients.ts";
 import { figure } from "../report/markdown.ts";
-import { loopbackUrl } from "../servers/cluster.ts";
+import { loopbackUrl } from "../servers/loopback.ts";
 import { threeNodes } from "../servers/mufakat.ts";
 import { consumeBatch, queueRoutes } from "../workloads/messages/http-pass.ts";
 import { QUEUE } from "../workloads/messages/pass.ts";

@@ -2,7 +2,7 @@ import { eventually } from "../../../test/support/eventually.ts";
 import { HttpClients } from "../clients/http-clients.ts";
 import type { HttpConnection } from "../clients/http-connection.ts";
 import { figure } from "../report/markdown.ts";
-import { loopbackUrl } from "../servers/cluster.ts";
+import { loopbackUrl } from "../servers/loopback.ts";
 import { startMufakat } from "../servers/mufakat.ts";
 import { peakMiBOf } from "../servers/usage.ts";
 import { QUEUE } from "../workloads/messages/pass.ts";

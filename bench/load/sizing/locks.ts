@@ -3,7 +3,8 @@ import { eventually } from "../../../test/support/eventually.ts";
 import { HttpClients } from "../clients/http-clients.ts";
 import { figure } from "../report/markdown.ts";
 import type { Stage } from "../rounds/stage.ts";
-import { type Cluster, loopbackUrl } from "../servers/cluster.ts";
+import type { Cluster } from "../servers/cluster.ts";
+import { loopbackUrl } from "../servers/loopback.ts";
 import { scrapeMetrics, threeNodes } from "../servers/mufakat.ts";
 import { restartAll, type Sizer, measureSize } from "./sizer.ts";
 

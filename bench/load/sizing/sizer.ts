@@ -3,7 +3,8 @@ import type { Size } from "../report/sizes.ts";
 import type { Effort } from "../rounds/rounds.ts";
 import type { Stage } from "../rounds/stage.ts";
 import { median } from "../rounds/summary.ts";
-import { type Cluster, loopbackUrl } from "../servers/cluster.ts";
+import type { Cluster } from "../servers/cluster.ts";
+import { loopbackUrl } from "../servers/loopback.ts";
 import { diskMiBOf, residentMiBOf } from "../servers/usage.ts";
 
 /** Brings nodes into some states and measures them. It may add SVG charts to `pictures`, by file name. */

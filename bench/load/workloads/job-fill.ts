@@ -1,25 +1,23 @@
-/** Fills an empty store with jobs, kills it, and times its return. One fill gives the figures of both workloads. */
-import { type ConnectionOptions, Queue } from "bullmq";
-import { backend } from "../../../src/library/bullmq/index.ts";
-import { connect } from "../../../src/library/client/index.ts";
+/** Fills an empty store with jobs, and times its return after `kill -9`. */
 import { eventually } from "../../../test/support/eventually.ts";
-import { jsonBodyOfSize } from "../clients/body.ts";
+import { structuredBody } from "../clients/body.ts";
+import { driven } from "../clients/driven.ts";
+import type { JobSetup } from "../drivers/jobs.ts";
 import { RedisServer } from "../peers/redis.ts";
 import { figure } from "../report/markdown.ts";
 import type { Stage } from "../rounds/stage.ts";
 import { type Contender, type Load, ours, peer, type Sample, type Workload } from "../rounds/workload.ts";
-import { HOST, loopbackUrl } from "../servers/cluster.ts";
-import { startMufakat } from "../servers/mufakat.ts";
-import { cpuSecondsOf, residentMiBOf } from "../servers/usage.ts";
-import { QUEUE } from "./messages/pass.ts";
+import { loopbackUrl } from "../servers/loopback.ts";
+import { LIBRARY_SINCE, startMufakat } from "../servers/mufakat.ts";
+import { cpuSecondsOf } from "../servers/usage.ts";
+import { wholeMs, wholeRate } from "./jobs.ts";
 
-const DATA: unknown = JSON.parse(jsonBodyOfSize(1_000));
-const BULK = 1_000;
+const data = structuredBody(1_000);
 const RETURN_MS = 300_000;
+/** The share of its first size that a store gains before each further kill. */
+const TOP_UP = 0.03;
 
-interface Store {
-  /** Opens the queue as a new process of the application would. */
-  open(): Queue;
+interface Store extends Pick<JobSetup, "store" | "ports"> {
   /** Kills every server with SIGKILL. */
   kill(): Promise<void>;
   /** Starts them again. Resolves when they no longer refuse requests, so that no client's back-off counts. */
@@ -28,112 +26,97 @@ interface Store {
   settle?(): Promise<unknown>;
 }
 
-interface Filled {
-  readonly fill: Sample;
-  readonly restart: Sample;
-}
+type Start = (stage: Stage) => Promise<Store>;
 
 async function onMufakat(stage: Stage): Promise<Store> {
   const cluster = await startMufakat(stage, 3);
-  const urls = cluster.ports.map(loopbackUrl);
   let readiness: Promise<unknown>[] = [];
   return {
-    open() {
-      const client = stage.clients.use(connect(urls, { timeoutMs: RETURN_MS }));
-      return new Queue(QUEUE, { connection: {} as ConnectionOptions }, backend(client)) as Queue;
-    },
+    store: "mufakat",
+    ports: cluster.ports,
     kill: () => cluster.killAll(),
     async start() {
       for (const member of cluster.members) cluster.startNode(member);
-      await Promise.any((readiness = urls.map(untilReady)));
+      await Promise.any((readiness = cluster.ports.map(untilReady)));
     },
     settle: () => Promise.all(readiness),
   };
 }
 
-function untilReady(url: string): Promise<unknown> {
-  return eventually(async () => (await fetch(`${url}/readyz`)).ok, { deadlineMs: RETURN_MS, what: "a ready node" });
+function untilReady(port: number): Promise<unknown> {
+  const isReady = async (): Promise<boolean> => (await fetch(`${loopbackUrl(port)}/readyz`)).ok;
+  return eventually(isReady, { deadlineMs: RETURN_MS, what: "a ready node" });
 }
 
 async function onRedis(stage: Stage): Promise<Store> {
   const redis = new RedisServer(stage, "always");
   await redis.start();
-  return {
-    open: () => new Queue(QUEUE, { connection: { host: HOST, port: redis.port } }),
-    kill: () => redis.kill(),
-    start: () => redis.start(),
+  return { store: "redis", ports: [redis.port], kill: () => redis.kill(), start: () => redis.start() };
+}
+
+function run(stage: Stage, { store, ports }: Store, name: "fill" | "firstAdd", count: number): Promise<Sample> {
+  const setup = async (): Promise<JobSetup> => ({ store, ports, data, count });
+  const sample = name === "fill" ? wholeRate : wholeMs;
+  return driven({ driver: `jobs.${name}`, variant: store, setup, sample })(stage, 0);
+}
+
+function bulk(start: Start, size: number): Load {
+  return async (outer) => {
+    await using stage = outer.fresh();
+    const store = await start(stage);
+    const cpuBefore = cpuSecondsOf(stage.nodePids);
+    return { ...(await run(stage, store, "fill", stage.sized(size))), ...stage.nodeUsage(cpuBefore) };
   };
 }
 
-async function fillAndRestart(outer: Stage, storeOf: (stage: Stage) => Promise<Store>, size: number): Promise<Filled> {
-  await using stage = outer.fresh();
-  const store = await storeOf(stage);
-  const operations = stage.sized(size);
-  const filling = store.open();
-  await filling.waitUntilReady();
-  const cpuBefore = cpuSecondsOf(stage.nodePids);
-  const fillStartMs = performance.now();
-  for (let left = operations; left > 0; left -= BULK) {
-    await filling.addBulk(Array.from({ length: Math.min(left, BULK) }, () => ({ name: "job", data: DATA })));
-  }
-  const value = (1000 * operations) / (performance.now() - fillStartMs);
-  const fill = { value, operations, ...usageOf(stage, cpuBefore) };
-  await filling.close();
-
-  await store.kill();
-  const startMs = performance.now();
-  await store.start();
-  const queue = store.open();
-  await queue.add("job", DATA);
-  const restartMs = performance.now() - startMs;
-  await store.settle?.();
-  const restart = { value: restartMs, operations, ...usageOf(stage, 0) };
-  const count = await queue.getWaitingCount();
-  await queue.close();
-  if (count !== operations + 1) throw new Error(`${count} of ${operations + 1} confirmed jobs are there`);
-  return { fill, restart };
-}
-
-function usageOf(stage: Stage, cpuBefore: number): Pick<Sample, "cpuSeconds" | "residentMiB"> {
-  stage.checkNodes();
-  const { nodePids } = stage;
-  return { cpuSeconds: cpuSecondsOf(nodePids) - cpuBefore, residentMiB: residentMiBOf(nodePids) };
-}
-
-function contenders(size: number, part: keyof Filled): Contender[] {
-  const loadOf = (storeOf: (stage: Stage) => Promise<Store>): Load => {
-    return async (stage) => {
-      const restarts = await stage.once(`restarts of ${storeOf.name} with ${size}`, async (): Promise<Sample[]> => []);
-      const measured = part === "restart" ? restarts.shift() : undefined;
-      if (measured !== undefined) return measured;
-      const filled = await fillAndRestart(stage, storeOf, size);
-      if (part === "fill") restarts.push(filled.restart);
-      return filled[part];
-    };
+/**
+ * A fill takes minutes, so all turns restart the same store. Each adds further jobs and kills it straight after the last, so
+ * that every restart has a log to replay. Between its turns the store is down, and takes nothing from the other contender.
+ */
+function restart(start: Start, size: number): Load {
+  return async (stage) => {
+    const filled = await stage.once(start, async () => {
+      const store = await start(stage);
+      await run(stage, store, "fill", stage.sized(size));
+      await store.kill();
+      return { store, jobs: stage.sized(size) };
+    });
+    const { store, jobs } = filled;
+    const startMs = performance.now();
+    await store.start();
+    const readyMs = performance.now() - startMs;
+    const { value: addMs } = await run(stage, store, "firstAdd", jobs);
+    await store.settle?.();
+    const sample = { value: readyMs + addMs, operations: jobs, ...stage.nodeUsage(0) };
+    const further = stage.sized(Math.round(size * TOP_UP));
+    await run(stage, store, "fill", further);
+    await store.kill();
+    filled.jobs += 1 + further;
+    return sample;
   };
+}
+
+function contenders(loadOf: typeof bulk, size: number): Contender[] {
   return [
-    ours("", loadOf(onMufakat), { since: "0.3.0" }),
-    peer("Redis, appendfsync always", loadOf(onRedis), { needs: ["redis-server"] }),
+    ours("", loadOf(onMufakat, size), { since: LIBRARY_SINCE }),
+    peer("Redis, appendfsync always", loadOf(onRedis, size), { needs: ["redis-server"] }),
   ];
 }
 
-function workloadsOf(size: number, suffix: string): Workload[] {
-  return [
-    {
-      name: `job-bulk${suffix}`,
-      title: `addBulk of ${figure(size)} jobs of 1 kB`,
-      unit: "/s",
-      startsCold: true,
-      contenders: contenders(size, "fill"),
-    },
-    {
-      name: `job-restart${suffix}`,
-      title: `the first add after kill -9, with ${figure(size)} jobs`,
-      unit: "ms",
-      startsCold: true,
-      contenders: contenders(size, "restart"),
-    },
-  ];
+function restartWith(name: string, size: number): Workload {
+  const title = `the first add after kill -9, with ${figure(size)} jobs`;
+  return { name, title, unit: "ms", startsCold: true, contenders: contenders(restart, size) };
 }
 
-export const jobFillWorkloads: readonly Workload[] = [...workloadsOf(100_000, ""), ...workloadsOf(1_000_000, "-large")];
+/** Each needs a stage of its own. */
+export const jobFillWorkloads: readonly Workload[] = [
+  {
+    name: "job-bulk",
+    title: "addBulk of 100,000 jobs of 1 kB",
+    unit: "/s",
+    startsCold: true,
+    contenders: contenders(bulk, 100_000),
+  },
+  restartWith("job-restart", 100_000),
+  restartWith("job-restart-large", 1_000_000),
+];

@@ -1,13 +1,17 @@
 import { join } from "node:path";
 import { GENESIS_FILE, secretsFile, writeGenesis } from "../../../src/node/server/ledger/genesis.ts";
 import { eventually } from "../../../test/support/eventually.ts";
-import { jsonBodyOfSize } from "../clients/body.ts";
+import { jsonBodyOfSize, structuredBody } from "../clients/body.ts";
 import type { Rate } from "../clients/closed-loop.ts";
+import { driven, type DriverName } from "../clients/driven.ts";
 import { HttpClients } from "../clients/http-clients.ts";
+import type { LedgerSetup } from "../drivers/setups.ts";
+import { startCometBft } from "../peers/cometbft.ts";
 import type { Stage } from "../rounds/stage.ts";
-import { ours, type Workload } from "../rounds/workload.ts";
-import { type Cluster, HOST, loopbackUrl } from "../servers/cluster.ts";
-import { CLUSTER_NAME, startMufakat } from "../servers/mufakat.ts";
+import { lengthened, type Load, ours, peer, type Workload } from "../rounds/workload.ts";
+import type { Cluster } from "../servers/cluster.ts";
+import { HOST, loopbackUrl } from "../servers/loopback.ts";
+import { CLUSTER_NAME, LIBRARY_SINCE, startMufakat } from "../servers/mufakat.ts";
 
 const OUTSTANDING = 256;
 const PATH = "/pbft/request";
@@ -41,11 +45,33 @@ export async function appendEntries(stage: Stage, seconds: number): Promise<Rate
   return await clients.repeat(seconds, (connection) => connection.call("POST", PATH, BODY));
 }
 
-export const ledgerWorkloads: readonly Workload[] = [
-  {
-    name: "ledger",
-    title: "ledger entries, 256 outstanding",
+function withOutstanding(name: string, title: string, callers: number): Workload {
+  const entries = (driver: DriverName, portsOf: (stage: Stage) => Promise<number[]>): Load =>
+    driven<LedgerSetup>({
+      driver,
+      setup: async (stage) => ({
+        ports: await portsOf(stage),
+        callers: stage.sized(callers),
+        data: structuredBody(128),
+      }),
+    });
+  const onMufakat = entries("mufakat.entries", async (stage) => (await sharedValidators(stage)).ports);
+  const onCometBft = entries("cometbft.entries", (stage) => stage.once("CometBFT", () => startCometBft(stage)));
+  const contenders = [
+    ours("", onMufakat, { since: LIBRARY_SINCE }),
+    peer("CometBFT, tuned", onCometBft, { needs: ["cometbft"] }),
+  ];
+  return {
+    name,
+    title,
     unit: "/s",
-    contenders: [ours("HTTP", appendEntries)],
-  },
+    warmOperations: 25_000,
+    contenders: callers > OUTSTANDING ? contenders.map(lengthened) : contenders,
+  };
+}
+
+/** Each needs a stage of its own. CometBFT pays mostly for each block, so it is faster with more entries outstanding. */
+export const ledgerWorkloads: readonly Workload[] = [
+  withOutstanding("ledger", "ledger entries, 256 outstanding", OUTSTANDING),
+  withOutstanding("ledger-peak", "ledger entries, 2,048 outstanding", 2_048),
 ];

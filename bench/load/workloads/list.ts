@@ -1,32 +1,38 @@
 import type { Workload } from "../rounds/workload.ts";
 import { cacheWorkloads } from "./cache/workloads.ts";
 import { failoverWorkloads } from "./failover/workloads.ts";
-import { idlePushWorkload, idleWorkloads } from "./idle.ts";
+import { idleWorkloads } from "./idle.ts";
 import { jobFillWorkloads } from "./job-fill.ts";
 import { jobWorkloads } from "./jobs.ts";
 import { ledgerWorkloads } from "./ledger.ts";
-import { lockWorkloads } from "./locks.ts";
+import { lockGroups } from "./locks.ts";
+import { fillWorkloads } from "./messages/fills.ts";
 import { messageWorkloads, redisStoreWorkloads, sqsWorkloads } from "./messages/workloads.ts";
 import { mixedWorkloads } from "./mixed/crowd.ts";
-import { nodeWorkloads } from "./on-node.ts";
 import { pythonWorkload } from "./python.ts";
 import { serverlessWorkloads } from "./serverless.ts";
 import { tagWorkloads } from "./tags/workloads.ts";
 
+function eachAlone(workloads: readonly Workload[]): Workload[][] {
+  return workloads.map((workload) => [workload]);
+}
+
 /** The workloads of a group share their servers, which stop before the next group starts. */
 const GROUPS: readonly (readonly Workload[])[] = [
-  lockWorkloads,
-  [...messageWorkloads, ...sqsWorkloads],
+  ...lockGroups,
+  ...eachAlone(messageWorkloads),
+  sqsWorkloads,
+  fillWorkloads,
   jobWorkloads,
-  jobFillWorkloads,
+  ...eachAlone(jobFillWorkloads),
   serverlessWorkloads,
-  [...nodeWorkloads, pythonWorkload],
+  [pythonWorkload],
   redisStoreWorkloads,
-  [...cacheWorkloads, ...mixedWorkloads],
+  ...eachAlone(cacheWorkloads),
+  mixedWorkloads,
   tagWorkloads,
-  ledgerWorkloads,
+  ...eachAlone(ledgerWorkloads),
   idleWorkloads,
-  [idlePushWorkload],
   failoverWorkloads,
 ];
 

@@ -1,65 +1,114 @@
-import { backgroundPairs, libraryPairs, pair } from "../clients/library.ts";
-import { connectHttpLocks, repeatPairs } from "../clients/lock-client.ts";
-import { arrive } from "../clients/open-loop.ts";
-import { gatewayPairs, goPairs, grpcPairs } from "../peers/etcd.ts";
-import { redlockPairs } from "../peers/redlock.ts";
-import { type Contender, halved, type Load, ours, peer, type Workload } from "../rounds/workload.ts";
-import { sharedClient, CONNECTION_SINCE, threeNodes } from "../servers/mufakat.ts";
+import { join } from "node:path";
+import { rateOf, type Tally } from "../clients/closed-loop.ts";
+import { driven, type DriverName } from "../clients/driven.ts";
+import type { EtcdSetup } from "../drivers/etcd.ts";
+import type { Callers, LockSetup } from "../drivers/setups.ts";
+import { sharedEtcd } from "../peers/etcd.ts";
+import { type Persistence, redisPorts } from "../peers/redis.ts";
+import type { Stage } from "../rounds/stage.ts";
+import {
+  type Contender,
+  lengthened,
+  type Load,
+  ours,
+  peer,
+  type Sample,
+  warmedBy,
+  type Workload,
+} from "../rounds/workload.ts";
+import { LIBRARY_SINCE, ourPorts } from "../servers/mufakat.ts";
 
-const PEAK_OUTSTANDING = 64;
+type Shape = Callers & Pick<LockSetup, "holdMs"> & { readonly processes: number };
+type LockServers = (stage: Stage) => Promise<Omit<LockSetup, keyof Callers>>;
 
-function connectionPairs(outstanding: number): Load {
-  return async (stage, seconds) => libraryPairs(await sharedClient(stage), outstanding, seconds);
-}
+const ONE_CLIENT: Shape = { processes: 1, clients: 1, callers: 64 };
+const ONE_CALLER: Shape = { processes: 1, clients: 1, callers: 1 };
+/** With a process for each client, the benchmark would mostly measure the scheduler and 64 JIT compilers. */
+const SEPARATE_CLIENTS: Shape = { processes: 2, clients: 32, callers: 32 };
+const CONTENDED: Shape = { processes: 8, clients: 1, callers: 1, holdMs: 1 };
+const WARM_PAIRS = 25_000;
 
-function httpPairs(outstanding: number): Load {
-  return async (stage, seconds) => {
-    const leader = await (await threeNodes(stage)).leader();
-    return repeatPairs(connectHttpLocks, leader.clientPort, outstanding, seconds);
+/**
+ * The handoffs of one lock. The turn ends when the first process stops. Each other process then still waits for one grant,
+ * which counts only towards the waits: it may come after a long pause between attempts, while the lock is free.
+ */
+export function handoffs(tallies: readonly Tally[]): Sample {
+  const seconds = Math.min(...tallies.map((tally) => tally.seconds));
+  const grants = tallies.map((tally) => tally.operations - (tally.seconds === seconds ? 0 : 1));
+  const total = grants.reduce((sum, each) => sum + each, 0);
+  return {
+    ...rateOf(tallies),
+    value: total / seconds,
+    leastShare: Math.min(...grants) / total,
+    mostShare: Math.max(...grants) / total,
+    longestMs: tallies.flatMap((tally) => tally.latenciesMs).reduce((a, b) => Math.max(a, b), 0),
   };
 }
 
-/** Each turn measures the peak rate first, because it depends on the machine and on how warm the nodes are. */
-const arrivingPairs: Load = async (stage, seconds) => {
-  const client = await sharedClient(stage);
-  const peak = await libraryPairs(client, PEAK_OUTSTANDING, seconds / 2);
-  const sample = await arrive(peak.value / 2, seconds, (slot) => pair(client, slot));
-  return { ...sample, operations: sample.operations + peak.operations };
-};
-
-const releasedInBackground: Load = async (stage, seconds) => backgroundPairs(await sharedClient(stage), seconds);
-
-function syncedRedlock(outstanding: number): Contender {
-  return peer("Redlock, appendfsync always", redlockPairs("always", outstanding), { needs: ["redis-server"] });
+function pairs(driver: DriverName, servers: LockServers, { processes, ...callers }: Shape): Load {
+  const setup = async (stage: Stage): Promise<LockSetup> => ({ ...callers, ...(await servers(stage)) });
+  return driven({ driver, processes, setup, sample: callers.holdMs === undefined ? rateOf : handoffs });
 }
 
+const onMufakat: LockServers = async (stage) => ({ ports: await ourPorts(stage) });
+
 /** Clients of mufakat and of etcd talk to the leader, which is the fastest way for both. */
-function contenders(outstanding: number): Contender[] {
-  const http = ours("HTTP", httpPairs(outstanding));
+async function onEtcd(stage: Stage): Promise<Omit<EtcdSetup, keyof Callers>> {
+  const { cluster, lease } = await sharedEtcd(stage);
+  return { ports: [(await cluster.leader()).clientPort], lease, proto: join(import.meta.dir, "../drivers/etcd.proto") };
+}
+
+function redlock(
+  name: string,
+  persistence: Persistence,
+  shape: Shape,
+  retries: Pick<LockSetup, "retryMs"> = {},
+): Contender {
+  const servers: LockServers = async (stage) => ({ ...retries, ports: await redisPorts(stage, persistence, 3) });
+  return peer(`Redlock, ${name}`, pairs("redlock.locks", servers, shape), { needs: ["redis-server"] });
+}
+
+function uncontended(shape: Shape): Contender[] {
   return [
-    ours("connection", connectionPairs(outstanding), { since: CONNECTION_SINCE }),
-    http,
-    peer("etcd, its Go client", goPairs(outstanding), { needs: ["etcd", "go"] }),
-    peer("etcd, grpc-js under Bun", grpcPairs(outstanding), { needs: ["etcd"] }),
-    peer("etcd, HTTP gateway", gatewayPairs(outstanding), { needs: ["etcd"], against: http.name }),
-    syncedRedlock(outstanding),
-    peer("Redlock, no persistence", redlockPairs("nothing", outstanding), { needs: ["redis-server"] }),
+    ours("", pairs("mufakat.locks", onMufakat, shape), { since: LIBRARY_SINCE }),
+    peer("etcd, its Go client", pairs("go.etcdPairs", onEtcd, shape), { needs: ["etcd", "go"] }),
+    peer("etcd, grpc-js", pairs("etcd.locks", onEtcd, shape), { needs: ["etcd"] }),
+    redlock("appendfsync always", "always", shape),
+    redlock("no persistence", "nothing", shape),
   ];
 }
 
-export const lockWorkloads: readonly Workload[] = [
-  { name: "locks", title: "lock + unlock, 64 outstanding", unit: "/s", contenders: contenders(PEAK_OUTSTANDING) },
-  { name: "one-lock", title: "lock + unlock, 1 outstanding", unit: "/s", contenders: contenders(1).map(halved) },
-  {
-    name: "background-release",
-    title: "withLock with background release, 1 outstanding",
-    unit: "/s",
-    contenders: [ours("connection", releasedInBackground, { since: CONNECTION_SINCE }), syncedRedlock(1)].map(halved),
-  },
-  {
-    name: "open-loop",
-    title: "lock + unlock, open loop",
-    unit: "/s",
-    contenders: [ours("connection", arrivingPairs, { since: CONNECTION_SINCE })],
-  },
+function contended(shape: Shape): Contender[] {
+  return [
+    ours("", pairs("mufakat.locks", onMufakat, shape), { since: LIBRARY_SINCE }),
+    peer("etcd, its Go mutex", pairs("go.etcdMutex", onEtcd, shape), { needs: ["etcd", "go"] }),
+    redlock("synced, its default delays", "always", shape),
+    redlock("synced, retries after 10 ms", "always", shape, { retryMs: 10 }),
+  ];
+}
+
+const pipelined = uncontended(ONE_CLIENT);
+const common = { unit: "/s", warmOperations: WARM_PAIRS } as const;
+
+export const lockGroups: readonly (readonly Workload[])[] = [
+  [
+    { ...common, name: "locks", title: "lock + unlock, 64 outstanding", contenders: pipelined },
+    {
+      ...common,
+      name: "one-lock",
+      title: "lock + unlock, 1 outstanding",
+      contenders: warmedBy(pipelined, uncontended(ONE_CALLER)),
+    },
+  ],
+  [{ ...common, name: "lock-clients", title: "lock + unlock, 64 clients", contenders: uncontended(SEPARATE_CLIENTS) }],
+  [
+    {
+      name: "contended-lock",
+      title: "one lock, 8 processes",
+      unit: "/s",
+      warmOperations: 10_000,
+      details: ["leastShare", "mostShare", "longestMs"],
+      contenders: warmedBy(contended({ ...CONTENDED, callers: 16 }), contended(CONTENDED)).map(lengthened),
+    },
+  ],
 ];

@@ -42,6 +42,7 @@ async function release([version, flag, ...rest]: readonly string[]): Promise<voi
 /** Runs the comparison with the last release, which prints its own findings. */
 function compareCosts(): void {
   output(process.execPath, "deploy/build/build.ts");
+  output(process.execPath, "deploy/build/npm/bundle.ts");
   const command = [process.execPath, "bench/load/main.ts", "costs"];
   const { exitCode } = Bun.spawnSync(command, { cwd: root, stdio: ["ignore", "inherit", "inherit"] });
   if (exitCode === 0) return;

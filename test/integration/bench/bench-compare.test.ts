@@ -1,7 +1,8 @@
-import { existsSync, mkdtempSync, rmSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { afterAll, expect, test } from "bun:test";
+import { driven } from "../../../bench/load/clients/driven.ts";
 import { growthLoads } from "../../../bench/load/growth/loads.ts";
 import type { Changes } from "../../../bench/load/report/changes.ts";
 import type { Comparison } from "../../../bench/load/report/comparison.ts";
@@ -9,6 +10,7 @@ import type { Costs } from "../../../bench/load/report/costs.ts";
 import type { Growth } from "../../../bench/load/report/growth.ts";
 import type { Sizes } from "../../../bench/load/report/sizes.ts";
 import { hasRisen } from "../../../bench/load/rounds/costs.ts";
+import { Stage } from "../../../bench/load/rounds/stage.ts";
 import { slowDisk } from "../../../bench/load/servers/slow-disk.ts";
 import { workloadGroups, WORKLOAD_NAMES } from "../../../bench/load/workloads/list.ts";
 import { root } from "../../../deploy/build/command.ts";
@@ -19,13 +21,12 @@ const directory = mkdtempSync(join(tmpdir(), "mufakat-compare-"));
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
 /** Catches a hang. The longest test alone takes minutes of processor time. */
 const DEADLINE_MS = 900_000;
-/** The test of `versions` runs these workloads, that of `sizing` the ledger's, and that of `compare` all others. */
+/** The test of `versions` runs these workloads, and that of `compare` all others. */
 const IDLE = ["idle", "idle-queues"];
-const ON_NODE = ["node-locks", "node-messages"];
 /** Each starts several clusters of its own. `next.test.ts` and `cache-namespaces.test.ts` run the same scenarios. */
 const SLOW_TO_SET_UP = ["tags-crash", "next-cached", "next-outage"];
-/** They differ from `job-bulk` and `job-restart` only in their size. */
-const LARGE = ["job-bulk-large", "job-restart-large"];
+/** They differ from another workload only in their size. */
+const LARGE = ["job-restart-large", "fill", "fill-slow", "fill-delayed", "messages-10k", "ledger-peak"];
 
 async function bench(...words: string[]): Promise<[code: number, errors: string]> {
   const child = Bun.spawn([process.execPath, "bench/load/main.ts", ...words], {
@@ -45,9 +46,7 @@ async function smoke<Results>(command: string, ...flags: string[]): Promise<Resu
 test(
   "compare measures mufakat and every installed peer",
   async () => {
-    const names = WORKLOAD_NAMES.filter(
-      (name) => ![...IDLE, ...ON_NODE, "ledger", ...SLOW_TO_SET_UP, ...LARGE].includes(name),
-    );
+    const names = WORKLOAD_NAMES.filter((name) => ![...IDLE, ...SLOW_TO_SET_UP, ...LARGE].includes(name));
     const { rows, skipped, versions } = await smoke<Comparison>("compare", "--only", names.join());
     for (const line of skipped) console.warn(`SKIPPED in test/integration/bench/bench-compare.test.ts: ${line}`);
     for (const { title, contenders } of workloadGroups(names).flat()) {
@@ -63,7 +62,7 @@ test(
     const neverStale = rows.filter(
       ({ system, staleReads }) => system.startsWith("mufakat") && staleReads !== undefined,
     );
-    expect(neverStale.map(({ staleReads }) => staleReads)).toEqual([0, 0, 0, 0, 0, 0, 0]);
+    expect(neverStale.map(({ staleReads }) => staleReads)).toEqual([0, 0, 0, 0, 0]);
   },
   DEADLINE_MS,
 );
@@ -72,8 +71,10 @@ test.if(has("linux") && existsSync(join(root, "dist/mufakat")))(
   "versions measures two checkouts",
   async () => {
     const { changes } = await smoke<Changes>("versions", "--before", root, "--only", IDLE.join());
-    expect(changes.map(({ figure }) => figure)).toEqual(IDLE.flatMap(() => ["% of a core", "MiB per node"]));
-    for (const { ratio } of changes.filter(({ figure }) => figure === "MiB per node")) {
+    expect(changes.map(({ figure }) => figure)).toEqual(
+      IDLE.flatMap(() => ["% of a core", "memory per node, MiB", "peak memory, MiB"]),
+    );
+    for (const { ratio } of changes.filter(({ figure }) => figure === "memory per node, MiB")) {
       expect(ratio.median).toBeWithin(0.5, 2);
     }
   },
@@ -89,19 +90,8 @@ test.if(has("linux") && hasHistory() && existsSync(join(root, "dist/mufakat")))(
     const { rows, versions } = (await Bun.file(json).json()) as Costs;
     expect(versions["before"]).toStartWith(`${releases.at(-1)!.version} (${releases.at(-1)!.commit}`);
     expect(rows.map(({ name }) => name)).toEqual(["rate-limit", "cache-get"]);
-    for (const { microsEach } of rows.flatMap(({ first }) => first)) expect(microsEach).toBeGreaterThan(0);
+    for (const { microsEach } of rows.flatMap(({ attempts }) => attempts.flat())) expect(microsEach).toBeGreaterThan(0);
     expect(code).toBe(rows.some(hasRisen) ? 2 : 0);
-  },
-  DEADLINE_MS,
-);
-
-test.if(has("linux") && hasHistory() && existsSync(join(root, "dist/mufakat")) && existsSync(join(root, "dist/npm")))(
-  "costs builds the release's own client for the loads under Node",
-  async () => {
-    const json = join(directory, "costs-node.json");
-    const [, errors] = await bench("costs", "--only", "node-locks", "--quick", "--json", json);
-    expect(errors).toBe("");
-    expect(((await Bun.file(json).json()) as Costs).rows).toHaveLength(1);
   },
   DEADLINE_MS,
 );
@@ -134,15 +124,6 @@ test.if(has("linux"))(
   DEADLINE_MS,
 );
 
-test.if(has("linux") && existsSync(join(root, "dist/npm")))(
-  "the built package takes loads under Node",
-  async () => {
-    const { rows } = await smoke<Comparison>("compare", "--only", ON_NODE.join());
-    expect(rows.map(({ result }) => result.median > 0)).toEqual([true, true]);
-  },
-  DEADLINE_MS,
-);
-
 test.if(has("linux"))(
   "sizing measures every state",
   async () => {
@@ -166,6 +147,23 @@ test.if(has("linux"))(
       ["mixed load, 5 nodes", false],
     ]);
     for (const { memoryMiB, diskMiB } of sizes) expect(Math.min(memoryMiB, diskMiB)).toBeGreaterThan(0);
+  },
+  DEADLINE_MS,
+);
+
+test.if(has("linux"))(
+  "a driver runs under Node, with its checkout's own package, and demands the WebSocket",
+  async () => {
+    const checkout = join(directory, "checkout");
+    mkdirSync(join(checkout, "dist/npm/library/client"), { recursive: true });
+    writeFileSync(join(checkout, "package.json"), '{ "exports": "./index.mjs" }');
+    writeFileSync(
+      join(checkout, "index.mjs"),
+      'export function connect(_, { transport }) { throw new Error(transport + ", Bun is " + typeof Bun); }',
+    );
+    await using stage = new Stage([], [], true, checkout);
+    const load = driven({ driver: "mufakat.locks", setup: async () => ({ ports: [], clients: 1, callers: 0 }) });
+    await expect(load(stage, 0)).rejects.toThrow("connection, Bun is undefined");
   },
   DEADLINE_MS,
 );

@@ -1,5 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { readdirSync } from "node:fs";
+import { structuredBody } from "../../../bench/load/clients/body.ts";
 import { reasonOfAge } from "../../../bench/load/commands/two-versions.ts";
 import { findPeers } from "../../../bench/load/peers/installed.ts";
 import { compareTurns, changesText } from "../../../bench/load/report/changes.ts";
@@ -18,6 +19,7 @@ import { runTogether, takeTurns, type Turn } from "../../../bench/load/rounds/ro
 import { Stage } from "../../../bench/load/rounds/stage.ts";
 import { type Load, ours, peer, type Workload } from "../../../bench/load/rounds/workload.ts";
 import { longestGapMs } from "../../../bench/load/workloads/failover/probe.ts";
+import { handoffs } from "../../../bench/load/workloads/locks.ts";
 
 const circumstances = {
   at: "2026-01-02T03:04:05.000Z",
@@ -60,18 +62,31 @@ describe("the gap between grants", () => {
   });
 });
 
-test("contenders warm up once for each stage, then take turns in alternating order", async () => {
+test("contenders warm up to a count or a time limit, once for each stage, then take turns in alternating order", async () => {
   await using stage = new Stage([], [], true);
-  const calls: string[] = [];
-  const recorded =
-    (name: string): Load =>
-    async (_stage, seconds) => ({ value: calls.push(`${name} ${seconds}`) });
-  const contenders = [ours("", recorded("ours")), peer("peer", recorded("peer"), { needs: [] })];
-  const entries = contenders.map((contender) => ({ contender, stage }));
-  const [first] = await takeTurns(pairs, entries, { warmSeconds: 9, rounds: 2, seconds: 1 });
-  await takeTurns(pairs, entries, { warmSeconds: 9, rounds: 0, seconds: 2 });
-  expect(calls).toEqual(["ours 9", "peer 3", "ours 1", "peer 1", "peer 1", "ours 1", "ours 2", "peer 2"]);
-  expect(first?.turns.map(({ value }) => value)).toEqual([3, 6]);
+  let calls = "";
+  const entries = Object.entries({ a: 100, b: 40, c: 1 }).map(([name, operations]) => {
+    const recorded: Load = async () => ({ value: (calls += name).length, operations });
+    return { contender: peer(name, recorded, { needs: [] }), stage };
+  });
+  const counted = { ...pairs, warmOperations: 100 };
+  const [first] = await takeTurns(counted, entries, { warmSeconds: 4, rounds: 2, seconds: 1 });
+  await takeTurns(counted, entries, { warmSeconds: 4, rounds: 0, seconds: 1 });
+  // Each warm-up ends with one short turn.
+  expect(calls).toBe(["aa", "bbbb", "ccccc", "abc", "cba", "abc"].join(""));
+  expect(first?.turns.map(({ value }) => value)).toEqual([12, 17]);
+});
+
+test("a process that gets a contended lock only after the turn has no share, and does not lower the rate", () => {
+  const busy = { operations: 100, seconds: 2, latenciesMs: [20] };
+  const starved = { operations: 1, seconds: 2.5, latenciesMs: [2_500] };
+  expect(handoffs([busy, starved])).toMatchObject({ value: 50, leastShare: 0, mostShare: 1, longestMs: 2_500 });
+});
+
+test.each([100, 1_000, 10_000])("a structured body has exactly %d bytes, and little padding", (bytes) => {
+  const body = structuredBody(bytes);
+  expect(Buffer.byteLength(JSON.stringify(body))).toBe(bytes);
+  expect(body.note.length).toBeLessThan(160);
 });
 
 describe("entries that run together", () => {
@@ -88,7 +103,7 @@ describe("entries that run together", () => {
     });
     const entries = [older, newer].map((stage) => ({ contender, stage }));
     const measured = await runTogether(pairs, entries, effort);
-    expect(calls.join()).toBe("older 9,newer 9,end,end,older 1,newer 1,end,end,newer 1,older 1,end,end");
+    expect(calls.join()).toBe("older 0.5,newer 0.5,end,end,older 1,newer 1,end,end,newer 1,older 1,end,end");
     expect(measured.map(({ turns }) => turns.map(({ value }) => value))).toEqual([
       [7, 12],
       [8, 11],
@@ -152,7 +167,16 @@ describe("the report", () => {
   test("counts the stale reads of all rounds", () => {
     const stale = turns(1_000, 2_000).map((turn) => ({ ...turn, staleReads: 4 }));
     const counted = comparisonRows(pairs, [{ contender: peer("Redis", load, { needs: [] }), turns: stale }]);
-    expect(comparisonText({ ...circumstances, rows: counted, skipped: [] })).toContain("| 8 in 3,000 |");
+    expect(comparisonText({ ...circumstances, rows: counted, skipped: [] })).toContain("| 8 stale reads in 3,000 |");
+  });
+
+  test("shows the details that a workload names, as far as a contender has measured them", () => {
+    const timed = turns(1_000, 2_000, 4_000).map((turn) => ({ ...turn, clientCpuSeconds: 1, leastShare: 0 }));
+    const workload: Workload = { ...pairs, details: ["clientMicros", "longestMs", "leastShare"] };
+    const detailed = comparisonRows(workload, [{ contender: ours("", load), turns: timed }]);
+    expect(comparisonText({ ...circumstances, rows: detailed, skipped: [] })).toEndWith(
+      "| client 500 CPU µs, smallest share 0.0 % |",
+    );
   });
 
   test("of two versions has the median and the range of the rounds' ratios", () => {

@@ -1,6 +1,6 @@
 import { expect, spyOn, test } from "bun:test";
 import { costsText } from "../../../bench/load/report/costs.ts";
-import { costOf, DisturbedError, hasRisen, type Pair, usageOf } from "../../../bench/load/rounds/costs.ts";
+import { countedPairs, hasRisen, nextToMeasure, type Pair, usageOf } from "../../../bench/load/rounds/costs.ts";
 import { takeTurns } from "../../../bench/load/rounds/rounds.ts";
 import { endOnPurpose, Stage } from "../../../bench/load/rounds/stage.ts";
 import { ours, type Workload } from "../../../bench/load/rounds/workload.ts";
@@ -16,8 +16,7 @@ const pairOf = (ratio: number): Pair => [
   { microsEach: 10, residentMiB: 100, hasRested: false },
   { microsEach: 10 * ratio, residentMiB: 101, hasRested: false },
 ];
-const judged = ([first = 1, ...further]: readonly number[]) =>
-  costOf(pairOf(first), async () => pairOf(further.shift() ?? Number.NaN));
+const costOf = (...ratios: number[]) => ({ attempts: ratios.map(pairOf) });
 
 test("work that comes in bursts counts in full, and a cluster that did nothing is not cheap", () => {
   const turns = (operations: number, ...times: number[]) =>
@@ -27,39 +26,43 @@ test("work that comes in bursts counts in full, and a cluster that did nothing i
 });
 
 test.each([
-  [[1.01, 2, 2], 0, false],
-  [[1.03, 1.08, 1.09, 1], 2, true],
-  [[1.5, 1, 1.04, 2], 2, false],
-  [[1.1, 1.2, 1, 1, 1.04, 2], 4, false],
-  [[1.1, 1, 1.1, 1.1, 1, 1.07, 1], 5, true],
-])("the ratios %j need %d further pairs, and a rise is %p", async (ratios, pairs, isRisen) => {
-  const cost = await judged(ratios);
-  expect([cost.further.length, hasRisen(cost)]).toEqual([pairs, isRisen]);
+  [[1.04, 2, 2], 1, false],
+  [[1.08, 1.09, 2], 2, false],
+  [[1.2, 1.15, 1], 2, true],
+  [[1.5, 1, 1.04, 2], 3, false],
+  [[1.07, 1.2, 1.12, 1], 3, true],
+])("the ratios %j need %d pairs, and a rise is %p", (ratios, pairs, isRisen) => {
+  const cost = costOf();
+  while (nextToMeasure([cost]) !== undefined) cost.attempts.push(pairOf(ratios[cost.attempts.length]!));
+  expect([cost.attempts.length, hasRisen(cost)]).toEqual([pairs, isRisen]);
 });
 
-test("a pair in which a near cache has rested is replaced, whichever version it favours", async () => {
+test("every workload gets a pair before any gets a further one, and then the dearest is first", () => {
+  const [split, dearer, dearest, unmeasured] = [costOf(3, 1), costOf(1.2), costOf(1.5), costOf()];
+  expect(nextToMeasure([split, dearer, dearest, unmeasured])).toBe(unmeasured);
+  expect(nextToMeasure([split, dearer, dearest])).toBe(dearest);
+});
+
+test("a pair in which a near cache has rested is replaced, whichever version it favours", () => {
   const turn = { value: 1, operations: 1e5, cpuSeconds: 1, residentMiB: 100 };
   const usual = usageOf([turn]);
   const rested = usageOf([turn, { ...turn, cpuSeconds: 9, hasRested: true }]);
-  const pairs: Pair[] = [pairOf(1.2), [usual, rested], pairOf(1.1), [rested, usual], pairOf(1.3)];
-  expect(await costOf([rested, usual], async () => pairs.shift()!)).toEqual({
-    first: pairOf(1.2),
-    further: [pairOf(1.1), pairOf(1.3)],
-  });
-  const disturbed = costOf([usual, rested], async () => [usual, rested]);
-  await expect(disturbed).rejects.toThrow("in 3 pairs in a row");
-  await expect(disturbed).rejects.toBeInstanceOf(DisturbedError);
+  const attempts: Pair[] = [
+    [usual, rested],
+    [rested, usual],
+  ];
+  expect(nextToMeasure([{ attempts }])).toBeDefined();
+  expect(countedPairs({ attempts: [...attempts, pairOf(1)] })).toEqual([pairOf(1)]);
+  expect(nextToMeasure([{ attempts: [...attempts, [usual, rested]] }])).toBeUndefined();
 });
 
-test("the text names what has risen, and is no all-clear for an empty or a disturbed run", async () => {
-  const dearer = { name: "a", title: "dearer", ...(await judged([1.2, 1.08, 1, 1.08, 1.1])) };
-  const cheaper = { name: "b", title: "cheaper", ...(await judged([0.9])) };
+test("the text names what has risen, and is no all-clear for an empty or a disturbed run", () => {
+  const dearer = { name: "a", title: "dearer", ...costOf(1.2, 1, 1.15) };
+  const cheaper = { name: "b", title: "cheaper", ...costOf(0.9) };
   const text = (rows: (typeof dearer)[], loadBefore = 0.5) =>
     costsText({ ...circumstances, loadBefore, rows, skipped: [] }, "0.3.0");
-  expect(text([dearer, cheaper])).toContain(
-    "| dearer | a | 10.0 → 10.8 | 100 → 101 | 1.08 | 1.20 | 1.08, 1.00, 1.08, 1.10 |",
-  );
-  expect(text([dearer, cheaper])).toEndWith("in 0.3.0:\n\n- dearer: 8 % more; 3 of 4 pairs were above the limit");
+  expect(text([dearer, cheaper])).toContain("| dearer | a | 10.0 → 11.5 | 100 → 101 | 1.15 | 1.20, 1.00, 1.15 |");
+  expect(text([dearer, cheaper])).toEndWith("in 0.3.0:\n\n- dearer: 15 % more; 2 of 3 pairs were above the limit");
   expect(text([cheaper])).toContain("|\n\nNo measured workload takes more");
   expect(text([cheaper], 6)).toContain("The machine had other work");
   expect(text([])).toEndWith("No workload was measured.");

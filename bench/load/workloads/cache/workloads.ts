@@ -1,90 +1,113 @@
+import { join } from "node:path";
 import { eventually } from "../../../../test/support/eventually.ts";
-import { jsonBodyOfSize } from "../../clients/body.ts";
-import { HttpClients } from "../../clients/http-clients.ts";
-import { startRedis } from "../../peers/redis.ts";
-import { startRoutes } from "../../peers/routes.ts";
+import { jsonBodyOfSize, structuredBody } from "../../clients/body.ts";
+import { driven } from "../../clients/driven.ts";
+import type { StoreName } from "../../drivers/cache-stores.ts";
+import type { CacheSetup } from "../../drivers/cache.ts";
+import { redisPorts } from "../../peers/redis.ts";
 import type { Stage } from "../../rounds/stage.ts";
-import { type Contender, halved, type Load, ours, peer, type Workload } from "../../rounds/workload.ts";
-import { type Cluster, loopbackUrl } from "../../servers/cluster.ts";
-import { CONNECTION_SINCE, threeNodes } from "../../servers/mufakat.ts";
-import { Applications, type Mix, OUTSTANDING, PROCESSES } from "./applications.ts";
-import type { StoreName } from "./stores.ts";
+import { type Contender, type Load, ours, peer, type Workload } from "../../rounds/workload.ts";
+import type { Cluster } from "../../servers/cluster.ts";
+import { loopbackUrl } from "../../servers/loopback.ts";
+import { LIBRARY_SINCE, threeNodes } from "../../servers/mufakat.ts";
+import { StaleReads } from "./stale-reads.ts";
 
-const KEYS = 10_000;
-const HOT_PATH = "/cache/hot";
+type Mix = Pick<CacheSetup, "keys" | "data" | "processes" | "writeEvery">;
+
+const SMALL = { keys: 10_000, data: structuredBody(100) };
+const READS: Mix = { keys: 1_000, data: structuredBody(1_000), processes: 1 };
+const WARM_OPERATIONS = 200_000;
+const since = LIBRARY_SINCE;
 
 /** Writes one key through each node until all have joined the cache. Resolves with their ports. */
 export async function untilCacheServes({ ports }: Cluster): Promise<number[]> {
   const write = { method: "POST", body: `{"data":${jsonBodyOfSize(100)}}` };
   for (const port of ports) {
-    await eventually(async () => (await fetch(`${loopbackUrl(port)}${HOT_PATH}`, write)).ok, { what: "a cache write" });
+    await eventually(async () => (await fetch(`${loopbackUrl(port)}/cache/hot`, write)).ok, { what: "a cache write" });
   }
   return ports;
 }
 
-function ourNodes(stage: Stage): Promise<number[]> {
+function portsOf(stage: Stage, store: StoreName): Promise<number[]> {
+  if (store.startsWith("redis")) return redisPorts(stage, "nothing");
   return stage.once("mufakat's cache", async () => untilCacheServes(await threeNodes(stage)));
 }
 
-/** One HTTP process that repeats mufakat's reply. */
-function constantRoutes(stage: Stage): Promise<number[]> {
-  return stage.once("a constant route", async () => {
-    const [port = 0] = await ourNodes(stage);
-    const reply = await (await fetch(`${loopbackUrl(port)}${HOT_PATH}`)).text();
-    return [await startRoutes(stage, "constant-routes.ts", reply)];
-  });
-}
-
 function mixOn(store: StoreName, mix: Mix): Load {
-  const start = async (stage: Stage): Promise<Applications> => {
-    const ports = store === "near" || store === "plain" ? await ourNodes(stage) : [await startRedis(stage, "nothing")];
-    return Applications.start(stage, store, ports, stage.sized(KEYS));
+  const { processes, keys, writeEvery } = mix;
+  const key = Symbol(store);
+  return async (stage, seconds) => {
+    const { directory, stale } = await stage.once(key, async () => ({
+      directory: stage.newDirectory(),
+      stale: new StaleReads(),
+    }));
+    const setup = async (): Promise<CacheSetup> => ({
+      ...mix,
+      store,
+      directory,
+      keys: stage.sized(keys),
+      ports: await portsOf(stage, store),
+    });
+    const sample = await driven({ driver: "cache.mix", variant: store, processes, setup })(stage, seconds);
+    if (writeEvery === undefined) return sample;
+    stale.addWrites(await takeRecords(join(directory, "writes"), processes));
+    const reads = await takeRecords(join(directory, "reads"), processes);
+    return { ...sample, staleReads: reads.reduce((sum, each) => sum + stale.countIn(each), 0) };
   };
-  return async (stage, seconds) => (await stage.once(`applications on ${store}`, () => start(stage))).run(mix, seconds);
 }
 
-function plainClient(mix: Mix, options: Pick<Contender, "against"> = {}): Contender {
-  return ours("no near cache", mixOn("plain", mix), { since: CONNECTION_SINCE, ...options });
+/** Deletes the files before the system writes them out, which would delay the servers' syncs. */
+function takeRecords(prefix: string, processes: number): Promise<Float64Array[]> {
+  const take = async (index: number): Promise<Float64Array> => {
+    const file = Bun.file(`${prefix}-${index}`);
+    const numbers = new Float64Array(await file.arrayBuffer());
+    await file.delete();
+    return numbers;
+  };
+  return Promise.all(Array.from({ length: processes }, (_, index) => take(index)));
 }
 
-function redisGet(mix: Mix): Contender {
-  return peer("Redis GET, auto-pipelining", mixOn("redis", mix), { needs: ["redis-server"] });
+function redis(name: string, store: StoreName, mix: Mix, options: Pick<Contender, "against"> = {}): Contender {
+  return peer(name, mixOn(store, mix), { needs: ["redis-server"], ...options });
 }
 
 function withWrites(name: string, share: string, writeEvery: number): Workload {
-  const mix = { processes: PROCESSES, writeEvery };
-  const near = ours("near cache", mixOn("near", mix), { since: "0.3.0" });
+  const mix = { ...SMALL, processes: 3, writeEvery };
+  const near = ours("near cache", mixOn("near", mix), { since });
   const contenders = [
     near,
-    plainClient(mix, { against: near.name }),
-    redisGet(mix),
-    peer("Redis, client-side caching", mixOn("tracking", mix), { needs: ["redis-server"] }),
+    ours("no near cache", mixOn("plain", mix), { since, against: near.name }),
+    redis("Redis GET, auto-pipelining", "redis", mix),
+    redis("Redis, client-side caching", "redisTracking", mix),
   ];
-  return { name, title: `cache, 3 processes, ${share}`, unit: "/s", contenders: contenders.map(halved) };
+  return { name, title: `cache, 3 processes, ${share}`, unit: "/s", warmOperations: WARM_OPERATIONS, contenders };
 }
 
-/** Reads one key at one process. In mufakat, the HTTP fast path answers these. */
-function hitsOn(portsOf: (stage: Stage) => Promise<number[]>): Load {
-  return async (stage, seconds) => {
-    using clients = await HttpClients.open((await portsOf(stage)).slice(0, 1), OUTSTANDING);
-    return await clients.repeat(seconds, (connection) => connection.call("GET", HOT_PATH));
-  };
-}
+const parsingHits = ours("near cache", mixOn("near", READS), { since });
 
 export const cacheWorkloads: readonly Workload[] = [
   withWrites("cache-1000", "1 write in 1,000", 1_000),
-  withWrites("cache-100", "1 write in 100", 100),
   withWrites("cache-20", "5 writes in 100", 20),
   {
     name: "cache-get",
-    title: "cache, 1 process, only reads",
+    title: "cache, 1 process, reads of 1 kB",
     unit: "/s",
-    contenders: [plainClient({ processes: 1 }), redisGet({ processes: 1 })].map(halved),
+    warmOperations: WARM_OPERATIONS / 2,
+    contenders: [
+      ours("no near cache", mixOn("plain", READS), { since }),
+      redis("Redis GET, auto-pipelining", "redis", READS),
+    ],
   },
   {
-    name: "cache-hits",
-    title: "cache, local hits",
+    name: "near-hits",
+    title: "cache, 1 process, local hits of 1 kB",
     unit: "/s",
-    contenders: [ours("HTTP", hitsOn(ourNodes)), peer("a constant Hono route", hitsOn(constantRoutes), { needs: [] })],
+    warmOperations: WARM_OPERATIONS,
+    contenders: [
+      ours("frozen near cache", mixOn("frozen", READS), { since: "0.6.0", predecessor: parsingHits }),
+      parsingHits,
+      redis("Redis, frozen client-side caching", "redisFrozen", READS),
+      redis("Redis, client-side caching", "redisTracking", READS, { against: parsingHits.name }),
+    ],
   },
 ];

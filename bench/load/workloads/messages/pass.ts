@@ -18,6 +18,9 @@ export async function repeatPasses(
   seconds: number,
   pass: (client: number) => Promise<void>,
 ): Promise<Rate> {
-  const passes = await repeat(OUTSTANDING, seconds, pass);
+  return inMessages(await repeat(OUTSTANDING, seconds, pass), batch);
+}
+
+export function inMessages(passes: Rate, batch: number): Rate {
   return { ...passes, value: passes.value * batch, operations: passes.operations * batch };
 }

@@ -1,23 +1,72 @@
+import { structuredBody } from "../../clients/body.ts";
+import { rateOf } from "../../clients/closed-loop.ts";
+import { driven, type DriverName } from "../../clients/driven.ts";
 import { HttpClients } from "../../clients/http-clients.ts";
-import { libraryMessages } from "../../clients/library.ts";
-import { bullmqMessages } from "../../peers/bullmq.ts";
+import type { MessageSetup } from "../../drivers/setups.ts";
 import { startElasticMq } from "../../peers/elasticmq.ts";
-import { natsMessages } from "../../peers/nats.ts";
-import { startRedis } from "../../peers/redis.ts";
-import { startRoutes } from "../../peers/routes.ts";
+import { natsPorts } from "../../peers/nats.ts";
+import { redisPorts, startRedis } from "../../peers/redis.ts";
 import type { Stage } from "../../rounds/stage.ts";
 import { type Contender, type Load, ours, peer, type Workload } from "../../rounds/workload.ts";
-import { HOST } from "../../servers/cluster.ts";
-import { sharedClient, CONNECTION_SINCE, startMufakat, threeNodes } from "../../servers/mufakat.ts";
+import { HOST } from "../../servers/loopback.ts";
+import { LIBRARY_SINCE, ourPorts, startMufakat } from "../../servers/mufakat.ts";
 import { httpPass, queueRoutes } from "./http-pass.ts";
-import { OUTSTANDING, repeatPasses } from "./pass.ts";
+import { inMessages, OUTSTANDING, repeatPasses } from "./pass.ts";
 import { createSqsQueue, SQS_SINCE, sqsRoutes } from "./sqs-pass.ts";
 
-function workerMessages(batch: number): Load {
-  return async (stage, seconds) => libraryMessages(await sharedClient(stage), batch, seconds);
+type Ports = (stage: Stage) => Promise<readonly number[]>;
+
+interface Shape {
+  readonly bytes: number;
+  readonly clients?: number;
+  readonly batch?: number;
 }
 
-function httpMessages(batch: number, portsOf: (stage: Stage) => Promise<readonly number[]>): Load {
+/** A driver's worker stays between the turns, so each driver has a queue of its own. */
+function worked(
+  driver: DriverName,
+  portsOf: (stage: Stage, queue: string) => ReturnType<Ports>,
+  { bytes, clients = 1, batch = 1 }: Shape,
+): Load {
+  const queue = driver.replace(".", "-");
+  return driven<MessageSetup>({
+    driver,
+    setup: async (stage) => ({
+      ports: await portsOf(stage, queue),
+      queue,
+      clients,
+      callers: OUTSTANDING,
+      batch,
+      data: structuredBody(bytes),
+    }),
+    sample: (tallies) => inMessages(rateOf(tallies), batch),
+  });
+}
+
+function besideBullmq(shape: Shape): Contender[] {
+  const redis: Ports = (stage) => redisPorts(stage, "always");
+  return [
+    ours("", worked("mufakat.messages", ourPorts, shape), { since: LIBRARY_SINCE }),
+    peer("BullMQ, appendfsync always", worked("bullmq.messages", redis, shape), { needs: ["redis-server"] }),
+  ];
+}
+
+function nats(syncsAlways: boolean, shape: Shape): Contender[] {
+  const name = syncsAlways ? "NATS, sync_interval: always" : "NATS, its defaults";
+  const ports = (stage: Stage, queue: string): Promise<number[]> => natsPorts(stage, syncsAlways, queue);
+  return [
+    peer(`${name}, Go`, worked("go.natsMessages", ports, shape), { needs: ["nats-server", "go"] }),
+    peer(`${name}, Node`, worked("nats.messages", ports, shape), { needs: ["nats-server"] }),
+  ];
+}
+
+function singles(name: string, title: string, shape: Shape, further: readonly Contender[] = []): Workload {
+  const contenders = [...besideBullmq(shape), ...nats(true, shape), ...further];
+  const warmOperations = shape.bytes > 1_000 ? 10_000 : 20_000;
+  return { name, title, unit: "/s", warmOperations, details: ["clientMicros", "busiestMicros"], contenders };
+}
+
+function httpMessages(batch: number, portsOf: Ports): Load {
   const routes = queueRoutes(batch);
   return async (stage, seconds) => {
     using clients = await HttpClients.open(await portsOf(stage), OUTSTANDING);
@@ -25,56 +74,24 @@ function httpMessages(batch: number, portsOf: (stage: Stage) => Promise<readonly
   };
 }
 
-async function embeddedStore(stage: Stage): Promise<number[]> {
-  return (await threeNodes(stage)).ports;
-}
-
-/** One node, to match BullMQ's single HTTP process. */
-function redisStore(stage: Stage): Promise<number[]> {
-  return stage.once("mufakat on Redis", async () => {
-    const flags = ["--queue-store=redis", `--redis=redis://${HOST}:${await startRedis(stage, "always")}`];
-    return (await startMufakat(stage, 1, () => flags)).ports;
-  });
-}
-
-function bullmqRoutes(stage: Stage): Promise<number[]> {
-  return stage.once("BullMQ's routes", async () => [
-    await startRoutes(stage, "bullmq-routes.ts", await startRedis(stage, "always")),
-  ]);
-}
-
+/** Each needs a stage of its own. */
 export const messageWorkloads: readonly Workload[] = [
-  {
-    name: "messages",
-    title: "single messages, 64 outstanding",
-    unit: "/s",
-    contenders: [
-      ours("connection", workerMessages(1), { since: CONNECTION_SINCE }),
-      ours("HTTP", httpMessages(1, embeddedStore)),
-      peer("BullMQ, appendfsync always", bullmqMessages(1), { needs: ["redis-server"] }),
-      peer("NATS, its defaults", natsMessages(false), { needs: ["nats-server"] }),
-      peer("NATS, sync_interval: always", natsMessages(true), { needs: ["nats-server"] }),
-    ],
-  },
+  singles("messages", "messages of 100 B, 64 outstanding", { bytes: 100 }, [ours("HTTP", httpMessages(1, ourPorts))]),
+  singles("messages-1k", "messages of 1 kB, 64 outstanding", { bytes: 1_000 }, nats(false, { bytes: 1_000 })),
+  singles("messages-10k", "messages of 10 kB, 64 outstanding", { bytes: 10_000 }),
+  singles("message-clients", "messages of 1 kB, 64 clients", { bytes: 1_000, clients: OUTSTANDING }),
   {
     name: "batches",
     title: "messages in 64 batches of 10",
     unit: "/s",
-    contenders: [
-      ours("connection", workerMessages(10), { since: CONNECTION_SINCE }),
-      peer("BullMQ, appendfsync always", bullmqMessages(10), { needs: ["redis-server"] }),
-    ],
+    warmOperations: 50_000,
+    contenders: besideBullmq({ bytes: 100, batch: 10 }),
   },
 ];
 
-/** Java compiles its hot code slowly on two cores. */
-const JAVA_WARM_SECONDS = 60;
+const elasticMq: Ports = async (stage) => [await stage.once("ElasticMQ", () => startElasticMq(stage))];
 
-async function elasticMq(stage: Stage): Promise<number[]> {
-  return [await stage.once("ElasticMQ", () => startElasticMq(stage))];
-}
-
-function sqsMessages(batch: number, portsOf: (stage: Stage) => Promise<readonly number[]>): Load {
+function sqsMessages(batch: number, portsOf: Ports): Load {
   const routes = sqsRoutes(batch);
   return async (stage, seconds) => {
     const ports = await portsOf(stage);
@@ -84,29 +101,32 @@ function sqsMessages(batch: number, portsOf: (stage: Stage) => Promise<readonly 
   };
 }
 
-function bothProtocols(batch: number): Contender[] {
-  const sqs = ours("SQS", sqsMessages(batch, embeddedStore), { since: SQS_SINCE });
-  const java = peer("ElasticMQ, in memory", sqsMessages(batch, elasticMq), { needs: ["elasticmq"] });
-  return [
-    sqs,
-    ours("HTTP", httpMessages(batch, embeddedStore), { against: sqs.name }),
-    { ...java, warmSeconds: JAVA_WARM_SECONDS },
+function throughSqs(name: string, title: string, batch: number): Workload {
+  const contenders = [
+    ours("SQS", sqsMessages(batch, ourPorts), { since: SQS_SINCE }),
+    peer("ElasticMQ, in memory", sqsMessages(batch, elasticMq), { needs: ["elasticmq"] }),
   ];
+  // Java needs this many passes to compile its hot code.
+  return { name, title, unit: "/s", warmOperations: 25_000 * batch, contenders };
 }
 
 export const sqsWorkloads: readonly Workload[] = [
-  { name: "sqs", title: "single messages through SQS", unit: "/s", contenders: bothProtocols(1) },
-  { name: "sqs-batches", title: "batches of 10 through SQS", unit: "/s", contenders: bothProtocols(10) },
+  throughSqs("sqs", "single messages through SQS", 1),
+  throughSqs("sqs-batches", "batches of 10 through SQS", 10),
 ];
 
-function onRedis(batch: number): Contender[] {
-  return [
-    ours("HTTP", httpMessages(batch, redisStore), { needs: ["redis-server"] }),
-    peer("BullMQ, HTTP", httpMessages(batch, bullmqRoutes), { needs: ["redis-server"] }),
-  ];
+const redisStore: Ports = (stage) =>
+  stage.once("mufakat on Redis", async () => {
+    const flags = ["--queue-store=redis", `--redis=redis://${HOST}:${await startRedis(stage, "always")}`];
+    return (await startMufakat(stage, 1, () => flags)).ports;
+  });
+
+function onRedis(name: string, title: string, batch: number): Workload {
+  const contenders = [ours("HTTP", httpMessages(batch, redisStore), { needs: ["redis-server"] })];
+  return { name, title, unit: "/s", warmOperations: 10_000 * batch, contenders };
 }
 
 export const redisStoreWorkloads: readonly Workload[] = [
-  { name: "redis-store", title: "single messages on Redis", unit: "/s", contenders: onRedis(1) },
-  { name: "redis-batches", title: "batches of 10 on Redis", unit: "/s", contenders: onRedis(10) },
+  onRedis("redis-store", "single messages on Redis", 1),
+  onRedis("redis-batches", "batches of 10 on Redis", 10),
 ];

@@ -2,7 +2,7 @@ import { Prng } from "../../../../src/core/kernel/prng.ts";
 import { type Rate, summarizeLatencies } from "../../clients/closed-loop.ts";
 import { HttpConnection } from "../../clients/http-connection.ts";
 import { type Load, ours, type Workload } from "../../rounds/workload.ts";
-import { HOST } from "../../servers/cluster.ts";
+import { HOST } from "../../servers/loopback.ts";
 import { threeNodes } from "../../servers/mufakat.ts";
 import { type Send, TASKS } from "./tasks.ts";
 
@@ -61,5 +61,11 @@ export async function crowd(ports: readonly number[], seconds: number): Promise<
 const mixedRequests: Load = async (stage, seconds) => crowd((await threeNodes(stage)).ports, seconds);
 
 export const mixedWorkloads: readonly Workload[] = [
-  { name: "mixed", title: "mixed requests, 64 users", unit: "/s", contenders: [ours("HTTP", mixedRequests)] },
+  {
+    name: "mixed",
+    title: "mixed requests, 64 users",
+    unit: "/s",
+    warmOperations: 50_000,
+    contenders: [ours("HTTP", mixedRequests)],
+  },
 ];

@@ -14,7 +14,7 @@ import {
 import { repeat } from "../../clients/closed-loop.ts";
 import type { Stage } from "../../rounds/stage.ts";
 import type { Load } from "../../rounds/workload.ts";
-import { loopbackUrl } from "../../servers/cluster.ts";
+import { loopbackUrl } from "../../servers/loopback.ts";
 import { startMufakat, threeNodes } from "../../servers/mufakat.ts";
 
 const PAGE = "/products/7";

@@ -1,4 +1,4 @@
-import { Prng } from "../../../../src/core/kernel/prng.ts";
+import { Prng } from "../../../src/core/kernel/prng.ts";
 
 const SKEW = 0.99;
 

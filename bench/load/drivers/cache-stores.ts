@@ -1,8 +1,9 @@
 import { Redis } from "ioredis";
-import { type Cluster as Client, connect } from "../../../../src/library/client/index.ts";
-import { HOST, loopbackUrl } from "../../servers/cluster.ts";
+import type { ConnectOptions } from "mufakat";
+import { HOST } from "../servers/loopback.ts";
+import { connectTo, hasRested } from "./mufakat.ts";
 
-/** A cache as an application sees it. Each read returns its own parsed value. */
+/** A cache as an application sees it. Each read returns its own parsed value, unless the store is a frozen one. */
 export interface Store {
   get(key: string): Promise<unknown>;
   set(key: string, value: unknown): Promise<unknown>;
@@ -11,29 +12,28 @@ export interface Store {
 
 /** The near cache is large enough for every key, so it evicts nothing. */
 const NEAR_CACHE = { maxBytes: 64 << 20 };
-/** A run of this many hits takes less than the 4 ms after which our near cache lets the event loop turn. */
+const FROZEN_NEAR_CACHE = { ...NEAR_CACHE, freeze: true };
+/** Our near cache lets the event loop turn after 4 ms. This many hits on small values take less. */
 const HITS_PER_TURN = 1_000;
 
 export const STORES = {
-  near: (ports: readonly number[]): Store => mufakat(ports, { nearCache: NEAR_CACHE }),
-  plain: (ports: readonly number[]): Store => mufakat(ports, {}),
-  redis: ([port = 0]: readonly number[]): Store => redisGet(port),
-  tracking: ([port = 0]: readonly number[]): Promise<Store> => redisTracking(port),
-};
+  near: (ports) => mufakat(ports, { nearCache: NEAR_CACHE }),
+  frozen: (ports) => mufakat(ports, { nearCache: FROZEN_NEAR_CACHE }),
+  plain: (ports) => mufakat(ports, {}),
+  redis: ([port = 0]) => redisGet(port),
+  redisTracking: ([port = 0]) => redisTracking(port, false),
+  redisFrozen: ([port = 0]) => redisTracking(port, true),
+} satisfies Record<string, (ports: readonly number[]) => Store | Promise<Store>>;
 
 export type StoreName = keyof typeof STORES;
 
-function mufakat(ports: readonly number[], options: { nearCache?: typeof NEAR_CACHE }): Store {
-  const cluster = connect(ports.map(loopbackUrl), { transport: "connection", ...options });
+function mufakat(ports: readonly number[], options: ConnectOptions): Store {
+  const cluster = connectTo(ports, options);
   return {
     get: (key) => cluster.cache(key).get(),
     set: (key, value) => cluster.cache(key).set(value),
-    hasRested: () => hasRested(cluster),
+    hasRested: () => options.nearCache !== undefined && hasRested(cluster),
   };
-}
-
-export function hasRested(client: Client): boolean {
-  return (client.nearCacheStats()?.slowPeriods ?? 0) > 0;
 }
 
 function redisGet(port: number): Store {
@@ -45,12 +45,12 @@ function redisGet(port: number): Store {
 }
 
 /** Redis's client-side caching. ioredis passes invalidations on only in RESP2, where they need a second connection. */
-async function redisTracking(port: number): Promise<Store> {
+async function redisTracking(port: number, isFrozen: boolean): Promise<Store> {
   const options = { host: HOST, port, protocol: 2 } as const;
   const redis = new Redis({ ...options, enableAutoPipelining: true });
   const invalidations = new Redis(options);
-  /** A key's JSON, or its GET in flight. An invalidation can overtake that GET, whose reply must then not be kept. */
-  const copies = new Map<string, string | Promise<unknown>>();
+  /** A key's JSON or frozen value, or its GET in flight. An invalidation can overtake that GET, whose reply must then not be kept. */
+  const copies = new Map<string, unknown>();
   const id = await invalidations.client("ID");
   invalidations.on("message", (_channel, keys: string) => {
     for (const key of keys.split(",")) copies.delete(key);
@@ -68,15 +68,18 @@ async function redisTracking(port: number): Promise<Store> {
         [hits, turn] = [0, undefined];
       }
       const copy = copies.get(key);
-      if (typeof copy === "string") {
+      if (copy !== undefined && !(copy instanceof Promise)) {
         hits++;
-        return JSON.parse(copy) as unknown;
+        return isFrozen ? copy : (JSON.parse(copy as string) as unknown);
       }
       const reply = redis.get(key);
       if (copy === undefined) copies.set(key, reply);
       const json = (await reply) ?? "null";
-      if (copies.get(key) === reply) copies.set(key, json);
-      return JSON.parse(json) as unknown;
+      const value: unknown = isFrozen
+        ? JSON.parse(json, (_name, part: unknown) => Object.freeze(part))
+        : JSON.parse(json);
+      if (copies.get(key) === reply) copies.set(key, isFrozen ? value : json);
+      return value;
     },
     async set(key, value) {
       await redis.set(key, JSON.stringify(value));

@@ -12,7 +12,7 @@ const VALIDATORS = 4;
  * The settings that CometBFT's manual advises for a private network, under "Configuration parameters" in "Running in
  * production". Beyond that, the application does nothing, and no transaction is indexed. Both favour CometBFT.
  */
-function settings(rpcPort: number, peerPort: number, peers: readonly string[]): string {
+function settings(rpcPort: number, peerPort: number, peers: readonly string[], gossips: boolean): string {
   return `
 proxy_app = "noop"
 log_level = "error"
@@ -33,7 +33,7 @@ max_packet_msg_payload_size = 10240
 
 [mempool]
 recheck = false
-broadcast = true
+broadcast = ${gossips}
 
 [consensus]
 skip_timeout_commit = true
@@ -41,6 +41,8 @@ timeout_commit = "0s"
 peer_gossip_sleep_duration = "10ms"
 # Empty blocks would take CPU time from the other contenders' turns.
 create_empty_blocks = false
+# Without gossip, only empty blocks pass the turn on to a validator that has transactions.
+create_empty_blocks_interval = "${gossips ? "0s" : "200ms"}"
 
 [storage]
 discard_abci_responses = true
@@ -56,8 +58,12 @@ function cometbft(home: string, ...words: string[]): string {
   return stdout.toString().trim();
 }
 
-/** Starts four validators. Resolves with their RPC ports once each has committed a block. */
-export async function startCometBft(stage: Stage): Promise<number[]> {
+/**
+ * Starts four validators. Resolves with their RPC ports once each has committed a block.
+ *
+ * @param gossips whether they relay transactions, which is faster with hundreds outstanding, and slower with thousands
+ */
+export async function startCometBft(stage: Stage, gossips: boolean): Promise<number[]> {
   const root = stage.newDirectory();
   cometbft(root, "testnet", `--v=${VALIDATORS}`, `--o=${root}`, "--populate-persistent-peers=false");
   const validators = Array.from({ length: VALIDATORS }, (_, index) => {
@@ -67,7 +73,7 @@ export async function startCometBft(stage: Stage): Promise<number[]> {
   });
   const start = async ({ home, rpcPort, peerPort }: (typeof validators)[number]): Promise<number> => {
     const peers = validators.filter((other) => other.home !== home).map(({ address }) => address);
-    writeFileSync(join(home, "config/config.toml"), settings(rpcPort, peerPort, peers));
+    writeFileSync(join(home, "config/config.toml"), settings(rpcPort, peerPort, peers, gossips));
     const server = stage.spawn(["cometbft", "start", "--home", home]);
     const what = (): string => `a block of CometBFT\n${stage.commandOutput(server)}`;
     await eventually(() => hasCommitted(rpcPort), { deadlineMs: 60_000, intervalMs: 200, what });

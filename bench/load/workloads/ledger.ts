@@ -56,7 +56,9 @@ function withOutstanding(name: string, title: string, callers: number): Workload
       }),
     });
   const onMufakat = entries("mufakat.entries", async (stage) => (await sharedValidators(stage)).ports);
-  const onCometBft = entries("cometbft.entries", (stage) => stage.once("CometBFT", () => startCometBft(stage)));
+  const onCometBft = entries("cometbft.entries", (stage) =>
+    stage.once("CometBFT", () => startCometBft(stage, callers <= OUTSTANDING)),
+  );
   const contenders = [
     ours("", onMufakat, { since: LIBRARY_SINCE }),
     peer("CometBFT, tuned", onCometBft, { needs: ["cometbft"] }),

@@ -89,6 +89,24 @@ def test_crowds_on_a_few_locks_leave_sockets_for_another(run, other, name, monke
     run(main)
 
 
+def test_a_wait_that_ends_behind_a_crowd_names_the_limit(run, other, name, monkeypatch):
+    async def main(cluster):
+        async def refused(wait):
+            with pytest.raises(mufakat.LockHeldError) as raised:
+                await cluster.lock(name, wait=wait)
+            return str(raised.value)
+
+        other.lock(name)
+        assert "ulimit" not in await refused(0.1)
+        first = asyncio.ensure_future(token(cluster, name))
+        await until(lambda: waiters(other, name))
+        assert "ulimit -n" in await refused(0.1)
+        await cancel(first)
+
+    monkeypatch.setattr("mufakat._nodes.read_budget", lambda: read_budget()._replace(crowds=1))
+    run(main)
+
+
 def test_a_slow_release_is_not_overtaken_by_its_own_repetition(other, name, monkeypatch):
     send, repeated, calls = Hold._send_release, Signal(), []
 

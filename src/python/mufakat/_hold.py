@@ -21,6 +21,10 @@ CLOSING_ATTEMPT = 0.5
 """A closing client tries the next node after this long, so that a paused node does not delay the exit."""
 INTERRUPTED_WAIT = 1.0
 """How long a cancellation or Ctrl-C waits for the release, which then goes on in the background."""
+CROWDED = (
+    "This process had more callers than sockets for them, so other processes may have overtaken this call. "
+    "A higher `ulimit -n` lets up to 128 callers wait in the cluster."
+)
 _counter = itertools.count(1)
 
 
@@ -132,11 +136,17 @@ class Hold(Lease):
         """
         sharing = self._fields.get("limit") or self._fields.get("lock_type")
         lines, key, place = self.caller.lines.get(waiter), (self.name, sharing), Signal()
+        is_admitted = True
         try:
-            await lines.enter(
+            is_admitted = await lines.enter(
                 waiter, key, self.caller.nodes.budget.crowds, place, wait_end - monotonic(), is_shared=True
             )
             await self._wait_for_grant(waiter, max(wait_end, monotonic()))
+        except MufakatError as error:
+            # A place is set only if it had to wait for its admission.
+            if error.code == "lock_held" and (place.is_set or not is_admitted):
+                raise copy_error(error, message=f"{error.message} {CROWDED}") from error.__cause__
+            raise
         finally:
             try:
                 lines.leave(key, place, has_given_up=not self.grant)

@@ -79,6 +79,9 @@ export const LEVEL_0_4 = 14;
 /** The level of release 0.5.0. From this level on, restarts are bounded (rule D11) and queues can be (rule U9). */
 export const LEVEL_0_5 = 15;
 
+/** The level of release 0.6.0. From this level on, one replica's lagging snapshots pause no writer (rule D11). */
+export const LEVEL_0_6 = 16;
+
 /** The control group's level until an entry raises it. */
 export const FIRST_FEATURE_LEVEL = 1;
 

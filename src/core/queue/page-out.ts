@@ -1,3 +1,5 @@
+import { LEVEL_0_6 } from "../kernel/feature-level.ts";
+import type { PagedList } from "./paged-list.ts";
 import type { Queue } from "./queue.ts";
 import type { QueueState } from "./state.ts";
 
@@ -12,19 +14,31 @@ const BODY_SLACK = 1.25;
  */
 const SMALL_PAGE_SHARE = 1 / 8;
 
-/** While too many messages are in memory, moves those that this queue will not need soon into pages. */
+/** Moves the messages that this queue will not need soon into pages. */
 export function pageOut(state: QueueState, queue: Queue): void {
-  const { maxHotMessages, maxHotBytes, pageMessages, pageBytes } = state.limits;
-  if (state.hotMessages <= maxHotMessages && state.hotBytes <= maxHotBytes) return;
+  if (state.messages === state.hotMessages && !isCrowded(state)) return;
+  const { pageMessages, pageBytes } = state.limits;
   const lists = [...queue.ready.lanes.map((lane) => lane?.fresh), queue.dead];
   let pages = 0;
   for (const list of lists) {
-    while (list !== undefined && (state.hotMessages > maxHotMessages || state.hotBytes > maxHotBytes)) {
+    while (list !== undefined && (isCrowded(state) || isLong(state, list))) {
       if (pages >= MAX_LIST_PAGES || !list.pageOut(pageMessages, pageBytes)) break;
       pages += 1;
     }
   }
   pageOutBodies(state, queue);
+}
+
+function isCrowded({ hotMessages, hotBytes, limits }: QueueState): boolean {
+  return hotMessages > limits.maxHotMessages || hotBytes > limits.maxHotBytes;
+}
+
+/**
+ * A long list keeps only its two ends in memory, since its new messages would pass through a page anyway. The shard's
+ * snapshots can then be captured, which spares them a replay of every publish.
+ */
+function isLong({ featureLevel, limits }: QueueState, list: PagedList): boolean {
+  return featureLevel >= LEVEL_0_6 && list.pageCount * limits.pageMessages > limits.maxHotMessages;
 }
 
 /** Pages out the bodies that no list can: those of delayed, expiring, grouped and returned messages, and of heads. */

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { DecodeError } from "../../../../src/core/kernel/bytes.ts";
-import { CONTINUITY_LEVEL } from "../../../../src/core/kernel/feature-level.ts";
+import { CONTINUITY_LEVEL, LEVEL_0_5, LEVEL_0_6 } from "../../../../src/core/kernel/feature-level.ts";
 import { pageSum, type KeptPages, type SnapshotPage } from "../../../../src/core/kernel/snapshot-pages.ts";
 import type { MemoryPages } from "../../../../src/core/queue/pages.ts";
 import { QueueMachine } from "../../../../src/core/queue/queue-machine.ts";
@@ -68,6 +68,21 @@ function restoredWithPages(machine: QueueMachine, limits = bounds): { copy: Queu
 }
 
 describe("a long backlog", () => {
+  test("keeps only its ends in memory from level 16 on, while a short one stays there whole", () => {
+    const bytesInMemory = (level: number, count: number): number => {
+      const harness = new Harness(
+        { ...bounds, maxHotMessages: 50, maxHotBytes: 1_000, pageMessages: 2, maxMessages: 1_000 },
+        1,
+        level,
+      );
+      for (let i = 0; i < count; i++) harness.publish("jobs", "x");
+      return harness.machine.bodyBytes;
+    };
+    expect([bytesInMemory(LEVEL_0_6, 50), bytesInMemory(LEVEL_0_6, 200), bytesInMemory(LEVEL_0_5, 200)]).toEqual([
+      50, 2, 50,
+    ]);
+  });
+
   test("has most of its snapshot in pages, which stay the same while it grows", () => {
     const harness = backlog(40);
     const idsOf = (): number[] =>

@@ -261,7 +261,7 @@ export const documentedLimits: Readonly<Record<string, Rows>> = {
   Nodes: {
     maxReplayWork: [
       "changes of state after which a node asks for a snapshot",
-      "from twice as many, writers are slowed",
+      "from twice as many on a majority, writers are slowed",
     ],
     maxWritePauseMs: ["one pause of slowed writers", "their writes pass for a moment"],
     maxConnections: ["connections", `${REFUSED} at the upgrade`],

@@ -118,10 +118,19 @@ export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
   /** See `StateMachine.records`. A page counts as one record, and a queue with its many lists as four. */
   get records(): number {
     const { state } = this;
-    const pages = Math.ceil((state.messages - state.hotMessages) / this.bounds.pageMessages);
     const remembered = state.ingresses.results + state.keys.size + state.dedupeIds + state.requestResults;
     const consumers = state.clients.size + state.subscriptions + state.receivers;
-    return 4 * state.queues.size + state.hotMessages + pages + remembered + consumers + this.frozenRecords;
+    return 4 * state.queues.size + state.hotMessages + this.pageRecords + remembered + consumers + this.frozenRecords;
+  }
+
+  /** See `StateMachine.pageRecords`. */
+  get pageRecords(): number {
+    return Math.ceil((this.state.messages - this.state.hotMessages) / this.bounds.pageMessages);
+  }
+
+  /** See `StateMachine.backlog`. Jobs do not count, because their snapshots are captured at any size. */
+  get backlog(): Pick<QueueState, "messages" | "bytes"> {
+    return this.state;
   }
 
   /** See `StateMachine.frozenRecords`. */

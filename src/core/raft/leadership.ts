@@ -188,11 +188,11 @@ export class Leadership {
     return progress.matchIndex >= this.committedBefore;
   }
 
-  /** Like {@link isCaughtUp}, but also true once the replica has this term's no-op, and so all earlier entries. */
+  /** Like {@link isCaughtUp}, but also true once the replica has this term's no-op, and so all earlier entries, unless it is held. */
   isInSync(replica: ReplicaId): boolean {
     const progress = this.followers.get(replica);
     if (progress?.state !== "replicate" || progress.repairing) return false;
-    return progress.matchIndex >= Math.min(this.committedBefore, this.noopIndex);
+    return progress.matchIndex >= Math.min(this.committedBefore, progress.held ? this.log.commitIndex : this.noopIndex);
   }
 
   read(id: ReadId): void {

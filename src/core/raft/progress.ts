@@ -28,7 +28,7 @@ export class Progress {
   sender: SnapshotSender | undefined;
   /** In probe: an append is in flight. No other is sent until it is answered or times out. */
   probeSent = false;
-  /** The follower's disk has no space for entries. */
+  /** The follower gets no entries: its disk has no space for them, or it is suspended (rule D11). */
   held = false;
   /** The last turn that served the follower left no entry unsent. */
   wasSentAll = false;

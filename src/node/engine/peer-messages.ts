@@ -101,7 +101,16 @@ type ReplayMessage =
   /** Asks the leader for a `point` entry, unless the log has one after this index. */
   | { readonly type: "pointRequest"; readonly group: GroupId; readonly after: number }
   /** Asks a node to hold its clients' writes to the group back. */
-  | { readonly type: "writePause"; readonly group: GroupId; readonly pauseMs: number };
+  | { readonly type: "writePause"; readonly group: GroupId; readonly pauseMs: number }
+  /** From `LEVEL_0_6` on: tells the leader that the sender's snapshots lag. */
+  | {
+      readonly type: "snapshotLag";
+      readonly group: GroupId;
+      readonly pauseMs: number;
+      readonly wantsSuspension: boolean;
+    }
+  /** From `LEVEL_0_6` on: between a leader and a follower that is suspended, or has not caught up since. */
+  | { readonly type: "suspension"; readonly group: GroupId };
 
 export type CacheHostMessage = Extract<PeerMessage, { type: "cache" | "leaseRequest" | "leaseGrant" }>;
 type LedgerMessage = Extract<PeerMessage, { type: "ledger" | "pastLedger" | "validator" }>;
@@ -193,6 +202,8 @@ const DISK_WITH_RESERVE = 38;
 const LEDGER = 40;
 const VALIDATOR = 41;
 const PAST_LEDGER = 42;
+const SNAPSHOT_LAG = 43;
+const SUSPENSION = 44;
 const ADD_NODE = 0;
 const REMOVE_REPLICA = 1;
 const REMOVE_LOST = 2;
@@ -260,13 +271,32 @@ export function writePeerMessage(writer: ByteWriter, message: PeerMessage): void
     case "knowsStop":
       return writePeerMessage(writer, KNOWS_STOP);
     case "pointRequest":
-      return writeHead(writer, POINT_REQUEST, { group: message.group, id: message.after });
     case "writePause":
-      return writeHead(writer, WRITE_PAUSE, { group: message.group, id: message.pauseMs });
+    case "snapshotLag":
+    case "suspension":
+      return writeReplayMessage(writer, message);
     case "stateHash":
       return writeStateHash(writer, message);
     default:
       writeShardMessage(writer, message);
+  }
+}
+
+function writeReplayMessage(writer: ByteWriter, message: ReplayMessage): void {
+  const { group } = message;
+  switch (message.type) {
+    case "pointRequest":
+      return writeHead(writer, POINT_REQUEST, { group, id: message.after });
+    case "writePause":
+      return writeHead(writer, WRITE_PAUSE, { group, id: message.pauseMs });
+    case "snapshotLag":
+      writeHead(writer, SNAPSHOT_LAG, { group, id: message.pauseMs });
+      writer.u8(message.wantsSuspension ? 1 : 0);
+      return;
+    case "suspension":
+      writer.u8(SUSPENSION);
+      writer.varint(group);
+      return;
   }
 }
 
@@ -441,17 +471,33 @@ function readPeerMessage(reader: ByteReader): PeerMessage {
       return { type: "memoryShort", holders: reader.string() };
     case STOP:
       return readStopMessage(reader);
+    case STATE_HASH:
+      return readStateHash(reader);
+    default: {
+      const message = readReplayMessage(type, reader) ?? readShardMessage(type, reader);
+      if (message === undefined) throw new DecodeError("unknown peer message type");
+      return message;
+    }
+  }
+}
+
+function readReplayMessage(type: number, reader: ByteReader): ReplayMessage | undefined {
+  switch (type) {
     case POINT_REQUEST:
       return { type: "pointRequest", group: reader.varint(), after: reader.varint() };
     case WRITE_PAUSE:
       return { type: "writePause", group: reader.varint(), pauseMs: reader.varint() };
-    case STATE_HASH:
-      return readStateHash(reader);
-    default: {
-      const message = readShardMessage(type, reader);
-      if (message === undefined) throw new DecodeError("unknown peer message type");
-      return message;
-    }
+    case SNAPSHOT_LAG:
+      return {
+        type: "snapshotLag",
+        group: reader.varint(),
+        pauseMs: reader.varint(),
+        wantsSuspension: readFlag(reader),
+      };
+    case SUSPENSION:
+      return { type: "suspension", group: reader.varint() };
+    default:
+      return undefined;
   }
 }
 

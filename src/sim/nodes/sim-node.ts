@@ -77,7 +77,7 @@ export class SimNode {
   repairs = 0;
   /** Totals over all processes. */
   readonly crashes = { process: 0, power: 0 };
-  readonly snapshots = { taken: 0, captured: 0, failed: 0, installed: 0, refused: 0 };
+  readonly snapshots = { taken: 0, captured: 0, failed: 0, installed: 0, refused: 0, suspended: 0 };
   readonly loanMark = new SimLoanMark();
   private readonly journal = new MemoryJournal();
   private readonly machines: SimMachines;

@@ -26,6 +26,7 @@ export class Totals {
     this.count("snapshots", snapshots.taken);
     this.count("captured snapshots", snapshots.captured);
     this.count("snapshot installs", snapshots.installed);
+    this.count("suspended replicas", snapshots.suspended);
     this.count("configuration changes", configurationChanges);
     this.count("joins", changes.joins);
     this.count("leaves", changes.leaves);

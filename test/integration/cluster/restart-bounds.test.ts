@@ -1,6 +1,6 @@
 import { Database } from "bun:sqlite";
 import { expect, test } from "bun:test";
-import { readdirSync } from "node:fs";
+import { readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { Queue } from "bullmq";
 import { backend } from "../../../src/library/bullmq/index.ts";
@@ -90,6 +90,39 @@ test("a large table of jobs is captured instead of replayed, and a damaged old p
   const jobs = await withQueue(cluster, (queue) => queue.getJobs("waiting", 0, -1, true));
   expect(jobs.length).toBe(count);
   expect(jobs.filter(({ data }, n) => data !== dataOf(n, 300))).toEqual([]);
+}, 600_000);
+
+test("a follower whose builds hang stops its log, serves its clients meanwhile, and catches up afterwards", async () => {
+  await using cluster = await ProcessCluster.start({ size: 3, program: programWith("held-builds.ts") });
+  await cluster.featureLevelRaised();
+  const { groups } = (
+    await cluster.client("node1").call<{ groups: { ring_order: string[] }[] }>("GET", "/cluster?detail=all")
+  ).body;
+  const [first, , slow] = groups[SHARD]!.ring_order as [string, string, string];
+  const hold = `${cluster.node(slow).dataDirectory}.hold-builds`;
+  await Bun.write(hold, "");
+  await using client = connect(cluster.url(slow), { discover: false, timeoutMs: 120_000 });
+  const queue = client.queue<string>("bull");
+  const received: string[] = [];
+  await using _worker = queue.work((data) => void received.push(data), { concurrency: 50 });
+  const sent: string[] = [];
+  async function passMessages(): Promise<void> {
+    const batch = Array.from({ length: 100 }, (_, n) => dataOf(sent.length + n, 2_000));
+    sent.push(...batch);
+    await queue.publishBatch(batch.map((data) => ({ data })));
+    await eventually(() => received.length >= sent.length, { ...PATIENT, what: "the batch" });
+    expect((await queue.stats()).published).toBe(sent.length);
+  }
+  const passUntil = (what: string, holds: () => Promise<boolean> | boolean) =>
+    eventually(() => passMessages().then(holds), { ...PATIENT, what });
+  const applied = (id: string) => metric(cluster, id, "raft_applied_index");
+
+  await passUntil("the suspension", () => cluster.node(slow).output.includes("gets no entries"));
+  await passUntil("the others to go on", async () => (await applied(first)) > (await applied(slow)) + 100);
+  const missed = await applied(first);
+  rmSync(hold);
+  await passUntil("the follower to catch up", async () => (await applied(slow)) >= missed);
+  expect(received.toSorted()).toEqual(sent.toSorted());
 }, 600_000);
 
 test("a quiet group does not keep the segments that a busy one fills", async () => {

@@ -3,7 +3,7 @@ import type { GroupHost } from "../../../src/node/engine/consensus/group-host.ts
 import type { GroupStop } from "../../../src/node/engine/consensus/group-stop.ts";
 import type { Members } from "../../../src/node/engine/consensus/members.ts";
 import type { Outcome } from "../../../src/core/machine/types.ts";
-import type { StateMachine, StateRestoration } from "../../../src/node/engine/consensus/state-machine.ts";
+import type { Backlog, StateMachine, StateRestoration } from "../../../src/node/engine/consensus/state-machine.ts";
 import type { TransferResult } from "../../../src/node/engine/consensus/transfers.ts";
 import type { DiskState } from "../../../src/node/engine/disk-report.ts";
 import type { EngineEvents } from "../../../src/node/engine/engine-host.ts";
@@ -176,6 +176,7 @@ export class EchoMachine implements StateMachine<string> {
   deadlineMs: number | undefined;
   featureLevel = 1;
   records: number | undefined;
+  backlog: Backlog | undefined;
   changes = 0;
   /** Called for each entry, before it is applied. */
   onApply: (entry: Entry) => void = () => {};
@@ -331,8 +332,13 @@ export class FakeNode {
   }
 
   /** Adds a group. With no voters, this node has no replica of it. */
-  addGroup(group: number, voters: readonly ReplicaId[], machine = new EchoMachine()): GroupHost<string, string> {
-    return this.createGroup(group, { voters, learners: [] }, machine, undefined);
+  addGroup(
+    group: number,
+    voters: readonly ReplicaId[],
+    machine = new EchoMachine(),
+    snapshotLimits?: SnapshotLimits & SnapshotPace,
+  ): GroupHost<string, string> {
+    return this.createGroup(group, { voters, learners: [] }, machine, snapshotLimits);
   }
 
   private createGroup(

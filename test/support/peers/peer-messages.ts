@@ -107,4 +107,6 @@ export const peerMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
   fc.record({ type: fc.constant("stateHash" as const), group: whole, formula: whole, index: whole, hash: whole }),
   fc.record({ type: fc.constant("pointRequest" as const), group: whole, after: whole }),
   fc.record({ type: fc.constant("writePause" as const), group: whole, pauseMs: whole }),
+  fc.record({ type: fc.constant("snapshotLag" as const), group: whole, pauseMs: whole, wantsSuspension: fc.boolean() }),
+  fc.record({ type: fc.constant("suspension" as const), group: whole }),
 );

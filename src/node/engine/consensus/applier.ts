@@ -19,12 +19,12 @@ export interface ApplierOptions<Result> {
   readonly log: RaftLog;
   readonly machine: StateMachine<Result>;
   readonly journal: ApplyJournal;
-  /** {@link ApplierOptions.onCheckpoint} is called at each index that is a multiple of this. */
-  readonly checkpointEvery: number;
+  /** {@link ApplierOptions.onHashDue} is called at each index that is a multiple of this. */
+  readonly stateHashEvery: number;
   /** The highest feature level that this release supports. */
   readonly supportedLevel: number;
   /** Called after the entry at `index` is applied. May call {@link Applier.stop}. */
-  onCheckpoint(index: number): void;
+  onHashDue(index: number): void;
   /** Called after each entry, with {@link Applier.appliedBytes}. */
   onApplied?(entry: Entry, appliedBytes: number): void;
   onStopped(stop: GroupStop): void;
@@ -114,7 +114,7 @@ export class Applier<Result> {
   }
 
   private apply(entries: readonly Entry[]): void {
-    const { log, machine, checkpointEvery } = this.options;
+    const { log, machine, stateHashEvery } = this.options;
     try {
       for (const entry of entries) {
         assert(entry.index === log.appliedIndex + 1, "entries are applied in order, each once");
@@ -123,8 +123,8 @@ export class Applier<Result> {
         this.appliedBytes += ENTRY_BYTES + entry.payload.length;
         if (entry.kind === "feature" && this.isOutdated(entry.index)) return;
         this.options.onApplied?.(entry, this.appliedBytes);
-        if (entry.index % checkpointEvery !== 0) continue;
-        this.options.onCheckpoint(entry.index);
+        if (entry.index % stateHashEvery !== 0) continue;
+        this.options.onHashDue(entry.index);
         if (this.stopped !== undefined) return;
       }
     } catch (error) {

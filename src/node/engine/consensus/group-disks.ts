@@ -81,13 +81,19 @@ export class GroupDisks {
   }
 
   /**
-   * Called periodically on the leader. Halts lease time during a stall, and pauses replication to exhausted followers.
+   * Called periodically on the leader. Halts lease time during a stall, and pauses replication to exhausted and
+   * suspended followers.
    *
    * @returns the replica that should take over because of this node's disk, or 0
    */
-  check(raft: Raft, nowMs: number, isConnected: (replica: ReplicaId) => boolean): ReplicaId {
+  check(
+    raft: Raft,
+    nowMs: number,
+    isConnected: (replica: ReplicaId) => boolean,
+    isSuspended: (replica: ReplicaId) => boolean,
+  ): ReplicaId {
     raft.leaseTime.halted = this.isStalled;
-    this.node.forEachPeer((peer, state) => raft.hold(peer, state === "exhausted"));
+    this.node.forEachPeer((peer, state) => raft.hold(peer, state === "exhausted" || isSuspended(peer)));
     if (raft.transferee !== 0) return 0;
     return this.betterLeader(raft, nowMs, isConnected);
   }

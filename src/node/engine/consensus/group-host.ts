@@ -1,10 +1,10 @@
-import { LEVEL_0_5 } from "../../../core/kernel/feature-level.ts";
 import { generationOf } from "../../../core/raft/group-generation.ts";
 import type { ChunkOrder, Effects } from "../../../core/raft/outbox.ts";
 import type { FlushMark, Raft } from "../../../core/raft/raft.ts";
 import type { GroupId, ReplicaId, Snapshot, SnapshotChunk } from "../../../core/raft/types.ts";
 import type { GroupMessage } from "../peer-messages.ts";
 import { GroupSnapshots } from "../snapshots/group-snapshots.ts";
+import { LaggingReplicas } from "../snapshots/lagging-replicas.ts";
 import type { SnapshotMade } from "../snapshots/snapshot-maker.ts";
 import type { SnapshotMark } from "../snapshots/snapshot-marks.ts";
 import type { SnapshotPace } from "../snapshots/snapshot-points.ts";
@@ -66,6 +66,7 @@ export class GroupHost<Command, Result> {
   private hasLeftovers = false;
   private readonly applier: Applier<Result>;
   readonly snapshots: GroupSnapshots;
+  private readonly lagging: LaggingReplicas;
   private readonly exchange: StateExchange;
   private readonly captures: StateCaptures;
   private readonly membership: Membership;
@@ -91,6 +92,7 @@ export class GroupHost<Command, Result> {
     this.entries = new LeaderEntries(raft, machine, this.disks, services);
     const replica = new GroupReplica(group, raft, machine, this.disks, this.entries, services);
     this.router = new Router(ingress, barriers, replica, services);
+    this.lagging = new LaggingReplicas(group, raft, this.router, services);
     this.refilling = raft.repairing;
     const link: Pick<ExchangeOptions, "group" | "self" | "send"> = {
       group,
@@ -109,10 +111,10 @@ export class GroupHost<Command, Result> {
       log: raft.log,
       machine,
       journal,
-      checkpointEvery: every,
+      stateHashEvery: every,
       supportedLevel: services.features.own,
       onOutcome: this.router.deliverOutcome,
-      onCheckpoint: (index) => this.exchange.checkpoint(index, machine.stateHash(), raft.log.commitIndex),
+      onHashDue: (index) => this.exchange.announce(index, machine.stateHash(), raft.log.commitIndex),
       onApplied: (entry, appliedBytes) => this.snapshots.applied(entry, appliedBytes),
       onStopped: (stop) => this.stop(stop),
       nowMs: () => services.nowMs(),
@@ -138,7 +140,7 @@ export class GroupHost<Command, Result> {
       isOutside: () => this.isOutside,
       news: (news) => services.snapshotEvent(group, news),
       askForPoint: (after) => this.askForPoint(after),
-      pauseWriters: (pauseMs) => this.pauseWriters(pauseMs),
+      lagging: this.lagging,
       jumped: () => this.jumped(),
       failed: (error) => services.fail(error),
     });
@@ -225,7 +227,13 @@ export class GroupHost<Command, Result> {
         this.proposePoint(message.after);
         return;
       case "writePause":
-        this.router.pause(message.pauseMs, this.services.nowMs());
+        this.lagging.pause(message.pauseMs);
+        return;
+      case "snapshotLag":
+        this.lagging.heard(peer, message);
+        return;
+      case "suspension":
+        this.lagging.heardOfSuspension(peer);
         return;
       case "transferRequest":
         this.transferFor(peer, message.id, message.to);
@@ -250,6 +258,7 @@ export class GroupHost<Command, Result> {
 
   /** Housekeeping that is not latency-sensitive. Runs less often than {@link tick}. */
   tidy(nowMs: number): void {
+    this.lagging.tick(nowMs);
     this.checkDisks(nowMs);
     this.router.sweep(nowMs);
     this.transfers.sweep(nowMs);
@@ -262,7 +271,12 @@ export class GroupHost<Command, Result> {
   /** Makes a leader react to full or slow disks, its own or its peers' (rule D9). */
   checkDisks(nowMs: number): void {
     if (this.raft.role !== "leader") return;
-    const to = this.disks.check(this.raft, nowMs, (replica) => this.services.isConnected(replica));
+    const to = this.disks.check(
+      this.raft,
+      nowMs,
+      (replica) => this.services.isConnected(replica),
+      this.lagging.isSuspended,
+    );
     if (to !== 0) this.handOver(to, nowMs, () => {});
   }
 
@@ -284,9 +298,14 @@ export class GroupHost<Command, Result> {
     this.router.readBarrier(nowMs, done);
   }
 
-  /** Whether this node is not a voter of the group, and so must ask the leader about its state. */
+  /** Whether this node is not a voter of the group. */
   get isOutside(): boolean {
     return this.router.isOutside;
+  }
+
+  /** Whether this node must ask the leader about the state, because it is outside or its replica is suspended. */
+  get isRelayed(): boolean {
+    return this.router.isRelayed;
   }
 
   /** Queries the state on the leader; see {@link StateMachine.answer}. */
@@ -470,15 +489,6 @@ export class GroupHost<Command, Result> {
 
   private proposePoint(after: number): void {
     if (this.stopped === undefined && after >= this.snapshots.pointIndex) this.entries.proposePoint(after);
-  }
-
-  private pauseWriters(pauseMs: number): void {
-    const { services, group } = this;
-    if (this.isOutside || !this.router.pause(pauseMs, services.nowMs())) return;
-    services.statistics.writePauseMs += pauseMs;
-    for (const peer of services.peers()) {
-      if (services.features.knows(peer, LEVEL_0_5)) services.send(peer, { type: "writePause", group, pauseMs });
-    }
   }
 
   /** Called when a snapshot from the leader has replaced the state. */

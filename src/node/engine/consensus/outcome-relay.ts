@@ -5,6 +5,8 @@ import type { RelayedOutcome } from "../shards/shard-messages.ts";
 
 /** A message of outcomes is sent once its results reach this size. */
 const MESSAGE_BYTES = 256 * 1024;
+/** A peer that needs the relay asks for it before all its proposals, and one that may soon need it asks regularly. */
+const FOLLOW_MS = 10_000;
 
 /**
  * Sends outcomes from the leader to nodes outside the group, which cannot learn them by applying entries. The relay
@@ -14,6 +16,7 @@ const MESSAGE_BYTES = 256 * 1024;
 export class OutcomeRelay<Result> {
   /** The peer of each subscribed ingress. Only a peer's latest ingress is kept. */
   private readonly followers = new Map<number, ReplicaId>();
+  private readonly askedAtMs = new Map<ReplicaId, number>();
   private readonly waiting = new Map<number, RelayedOutcome[]>();
 
   constructor(
@@ -22,13 +25,19 @@ export class OutcomeRelay<Result> {
     private readonly send: (peer: ReplicaId, message: PeerMessage) => void,
   ) {}
 
-  follow(peer: ReplicaId, ingress: number): void {
-    if (this.followers.get(ingress) === peer) return;
-    this.forget(peer);
+  follow(peer: ReplicaId, ingress: number, nowMs: number): void {
+    if (this.followers.get(ingress) !== peer) this.forget(peer);
     this.followers.set(ingress, peer);
+    this.askedAtMs.set(peer, nowMs);
+  }
+
+  /** Ends the relay for a peer that learns its outcomes from its own replica again. */
+  proposed(peer: ReplicaId, nowMs: number): void {
+    if (nowMs - (this.askedAtMs.get(peer) ?? nowMs) > FOLLOW_MS) this.forget(peer);
   }
 
   forget(peer: ReplicaId): void {
+    this.askedAtMs.delete(peer);
     for (const [ingress, follower] of this.followers) if (follower === peer) this.followers.delete(ingress);
   }
 

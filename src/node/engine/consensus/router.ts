@@ -31,8 +31,8 @@ const BETWEEN_PAUSES_MS = 50;
  * - **Here.** This node leads, so proposals go straight to its replica.
  * - **To the leader.** This node follows. It forwards proposals to the leader's router, which hands them to the replica
  *   there. It learns the outcomes by applying the entries itself.
- * - **From outside.** This node is not a voter of the shard. It learns the leader from shard reports and forwards in
- *   the same way, but the leader relays the outcomes and answers questions about the state.
+ * - **Relayed.** This node is not a voter of the shard, and learns the leader from shard reports. Or its replica is
+ *   suspended (rule D11). It forwards in the same way, but the leader relays the outcomes and answers questions.
  *
  * While no leader is reachable, proposals stay in the ingress, which owns their retries and timeouts.
  */
@@ -44,8 +44,12 @@ export class Router<Command, Result> {
   private readonly attempts = new Map<ReplicaId, { readonly ingress: number; last: number }>();
   /** Forwarded proposals that arrived during a pause. A refusal would delay them until the peer's next retry. */
   private held: { readonly peer: ReplicaId; readonly proposals: readonly Proposal[] }[] = [];
-  /** The reported leader. Set only while this node is outside the group. */
-  private outside: ShardLeader | undefined;
+  /** Whether this node is not a voter of the shard. */
+  isOutside = false;
+  /** The leader, while this node's requests are relayed. */
+  private relayer: ShardLeader | undefined;
+  /** Until then, a voter relies on the leader instead of its own replica. */
+  relayedUntilMs = Number.NEGATIVE_INFINITY;
   /** Until then, only reserved proposals leave the ingress. */
   private pausedUntilMs = Number.NEGATIVE_INFINITY;
 
@@ -62,8 +66,8 @@ export class Router<Command, Result> {
     });
   }
 
-  get isOutside(): boolean {
-    return this.outside !== undefined;
+  get isRelayed(): boolean {
+    return this.relayer !== undefined;
   }
 
   /** Whether a caller of {@link ask} is still waiting. */
@@ -96,11 +100,16 @@ export class Router<Command, Result> {
     return true;
   }
 
+  /** Asks the leader to relay this node's outcomes. */
+  follow(leader: ReplicaId): void {
+    this.services.send(leader, { type: "follow", group: this.replica.group, ingress: this.ingress.identity });
+  }
+
   pump(nowMs: number): void {
     const { services, replica } = this;
-    this.updateOutside(nowMs);
+    this.updateRoute(nowMs);
     if (!this.ingress.hasUnsent && !this.barriers.hasUnasked && !this.questions.isAsking) return;
-    const leader = this.outside?.leader ?? replica.raft.leader;
+    const leader = this.relayer?.leader ?? replica.raft.leader;
     if (leader === services.self) this.pumpHere(nowMs);
     else if (leader !== 0 && services.isConnected(leader)) this.pumpTo(leader, nowMs);
   }
@@ -125,13 +134,13 @@ export class Router<Command, Result> {
   };
 
   private pumpTo(leader: ReplicaId, nowMs: number): void {
-    const { services, isOutside } = this;
+    const { services, isRelayed } = this;
     const { group } = this.replica;
     let proposals: Proposal[] = [];
     let bytes = 0;
     const flush = (): void => {
       if (proposals.length === 0) return;
-      if (isOutside) services.send(leader, { type: "follow", group, ingress: this.ingress.identity });
+      if (isRelayed) this.follow(leader);
       services.send(leader, { type: "proposals", group, proposals });
       proposals = [];
       bytes = 0;
@@ -148,7 +157,7 @@ export class Router<Command, Result> {
     this.ingress.pump(nowMs, forward, nowMs < this.pausedUntilMs);
     flush();
     this.questions.pump(nowMs, (id, question) => services.send(leader, { type: "question", group, id, question }));
-    if (isOutside) return;
+    if (isRelayed) return;
     this.barriers.pump(nowMs, (id) => {
       services.send(leader, { type: "readRequest", group, id });
       return true;
@@ -161,6 +170,7 @@ export class Router<Command, Result> {
     const { ingress, services } = this;
     switch (message.type) {
       case "proposals":
+        this.relay.proposed(peer, services.nowMs());
         if (this.replica.raft.isPaused || this.held.length > 0) this.held.push({ peer, proposals: message.proposals });
         else this.proposeFor(peer, message.proposals);
         return;
@@ -168,7 +178,7 @@ export class Router<Command, Result> {
         if (message.ingress === ingress.identity) ingress.refused(message.attempts, message.reason, services.nowMs());
         return;
       case "follow":
-        this.relay.follow(peer, message.ingress);
+        this.relay.follow(peer, message.ingress, services.nowMs());
         return;
       case "outcomes":
         if (message.ingress === ingress.identity) for (const outcome of message.outcomes) this.relayed(outcome);
@@ -222,7 +232,7 @@ export class Router<Command, Result> {
   private answerFor(peer: ReplicaId, id: number, question: Uint8Array): void {
     const { replica, services } = this;
     this.barriers.add(services.nowMs(), (index) => {
-      const canAnswer = index !== undefined && !this.isOutside;
+      const canAnswer = index !== undefined && !this.isRelayed;
       const answer = canAnswer ? unlessMalformed(() => replica.answer(question)) : undefined;
       if (peer === services.self) this.questions.answered(id, answer, services.nowMs());
       else services.send(peer, { type: "answer", group: replica.group, id, answer });
@@ -274,7 +284,7 @@ export class Router<Command, Result> {
   // Timeouts and changes of route.
 
   sweep(nowMs: number): void {
-    if (this.isOutside) this.ingress.askOverdue(nowMs);
+    if (this.isRelayed) this.ingress.askOverdue(nowMs);
     this.recalls.sweep(nowMs);
     this.ingress.sweep(nowMs);
     this.barriers.sweep(nowMs);
@@ -283,7 +293,7 @@ export class Router<Command, Result> {
 
   /** Messages sent over an earlier connection to the peer may have been lost. */
   connected(peer: ReplicaId, nowMs: number): void {
-    if (peer === this.outside?.leader) this.resendFromOutside(nowMs);
+    if (peer === this.relayer?.leader) this.resendRelayed(nowMs);
     else if (peer === this.replica.raft.leader) this.resend(nowMs);
   }
 
@@ -315,13 +325,16 @@ export class Router<Command, Result> {
     this.barriers.giveUp();
   }
 
-  private updateOutside(nowMs: number): void {
-    const { outside } = this;
-    const now = this.services.shards.leaderOutside(this.replica);
-    if (now?.leader === outside?.leader && now?.term === outside?.term) return;
-    this.outside = now;
+  private updateRoute(nowMs: number): void {
+    const { relayer } = this;
+    const { role, leader, term } = this.replica.raft;
+    const reported = this.services.shards.leaderOutside(this.replica);
+    this.isOutside = reported !== undefined;
+    const now = reported ?? (nowMs < this.relayedUntilMs && role !== "leader" ? { leader, term } : undefined);
+    if (now?.leader === relayer?.leader && now?.term === relayer?.term) return;
+    this.relayer = now;
     if (now === undefined) this.resend(nowMs);
-    else this.resendFromOutside(nowMs);
+    else this.resendRelayed(nowMs);
   }
 
   /**
@@ -329,7 +342,7 @@ export class Router<Command, Result> {
    * their ids, including those queued in the state machine. Read barriers need local state: they fail, and their
    * callers fall back to {@link ask}.
    */
-  private resendFromOutside(nowMs: number): void {
+  private resendRelayed(nowMs: number): void {
     this.ingress.outcomesSkipped(nowMs);
     this.questions.askAgain(nowMs);
     this.barriers.giveUp();

@@ -127,7 +127,7 @@ export class StateExchange {
   }
 
   /** Records and sends a local hash. During replay, skips indexes for which the peers no longer keep hashes. */
-  checkpoint(index: number, hash: number, commitIndex: number): void {
+  announce(index: number, hash: number, commitIndex: number): void {
     const { every, self } = this.options;
     if (index <= commitIndex - every * nodeLimits.maxStateHashes) return;
     for (const replica of this.others) this.tell(replica, index, hash);

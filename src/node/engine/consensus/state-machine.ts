@@ -5,6 +5,12 @@ import type { Entry } from "../../../core/raft/types.ts";
 /** Re-exported for the simulator, which may not import `core/machine`. */
 export type { Outcome };
 
+/** The messages that a state holds, in memory or in pages. */
+export interface Backlog {
+  readonly messages: number;
+  readonly bytes: number;
+}
+
 /**
  * A deterministic state machine: the same entries give the same state and the same outcomes on every
  * replica. It sees no clock but the entry's lease time (rules T2, R7).
@@ -34,6 +40,9 @@ export interface StateMachine<Result> {
   readonly records?: number | undefined;
   /** Those of the {@link records} that {@link freeze} leaves to be encoded later. */
   readonly frozenRecords?: number | undefined;
+  /** Those of the other {@link records} that only refer to a page. */
+  readonly pageRecords?: number | undefined;
+  readonly backlog?: Backlog | undefined;
   /** Grows with each change of the state, and so with the time that a replay takes. It starts anywhere. */
   readonly changes?: number | undefined;
   /** The bytes of clients' data that the state keeps in memory beside its records. */

@@ -110,7 +110,7 @@ export class Cut {
     if (this.phase === "new") return false;
     if (this.phase === "pausing") return answer === "none";
     // The paused leader's last entry need not be committed yet.
-    return answer !== "confirmed" || (isHere && mark?.checkpoint === undefined);
+    return answer !== "confirmed" || (isHere && mark?.position === undefined);
   }
 
   private fail({ group }: Part): void {

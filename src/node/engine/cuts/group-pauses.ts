@@ -75,7 +75,7 @@ export class GroupPauses {
       const leads = host.raft.role === "leader" && host.raft.term === pause.term;
       const isAwaited = nowMs < pause.untilMs && this.ports.reaches(owner);
       if (!leads || !isAwaited || mark?.failure !== undefined) this.refuse(pause);
-      else if (pause.phase === "led" && (mark === undefined || mark.checkpoint !== undefined)) {
+      else if (pause.phase === "led" && (mark === undefined || mark.position !== undefined)) {
         this.end(pause);
         this.ports.send(owner, cut, host.group, { step: "confirmed" });
       }

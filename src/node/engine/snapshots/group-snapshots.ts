@@ -1,4 +1,31 @@
-import { LEVEL_0_5 } from "../../../core/kernel/feature-level.ts";
+/**
+ * Snapshots keep the log short, and with it a restart. docs/internals/storage.md has the formats and the figures.
+ *
+ * Terms:
+ *
+ * - A *snapshot* is a group's whole state at one entry. Every replica writes the same bytes for it.
+ * - A *page* is an immutable part of a state that lives on disk. A *record* is a part that lives in memory.
+ * - A *checkpoint* is a snapshot that is stored in a database, where it shares pages with the previous one.
+ * - A *point* is an entry of which every replica takes a snapshot. A *mark* is one that only a backup wants.
+ * - A *position* is an applied entry with its state hash and counters.
+ * - A *build* writes one snapshot, on the worker thread. Its input is either a *capture*, the state as the loop has
+ *   encoded it, or a *replay* of the log on top of the previous snapshot, its *base*.
+ * - *Work* estimates the time that entries take to apply. A *budget* is `maxReplayWork` of it, and the *lag* is the work
+ *   that no snapshot covers yet.
+ *
+ * The life of a snapshot:
+ *
+ * 1. A replica asks the leader for a point: after a budget of work (`replay-budget.ts`), after enough bytes
+ *    (`snapshot-points.ts`), or to free disk space (`reclaiming.ts`). A growing backlog asks less often.
+ * 2. At the point, each replica captures its state if that has few records, and sends its checksum to the others
+ *    (`state-captures.ts`). The capture is used only if a majority agrees (rule R8).
+ * 3. `snapshot-scheduler.ts` orders the build, from the capture or else by replay. `snapshot-build.ts` runs it.
+ * 4. Raft compacts the log. A follower that needs compacted entries gets the snapshot instead (`snapshot-installer.ts`).
+ *
+ * If builds do not keep up (rule D11), they first hurry. Writers are paused when a majority lags. A single follower is
+ * *suspended* instead: it gets no entries until its build is done (`lagging-replicas.ts`).
+ */
+import { LEVEL_0_5, LEVEL_0_6 } from "../../../core/kernel/feature-level.ts";
 import { limits } from "../../../core/kernel/limits.ts";
 import type { Effects } from "../../../core/raft/outbox.ts";
 import type { Raft } from "../../../core/raft/raft.ts";
@@ -9,8 +36,10 @@ import type { SnapshotStore } from "../../../core/wal/snapshot-store.ts";
 import { nodeLimits } from "../../limits.ts";
 import type { StateMachine } from "../consensus/state-machine.ts";
 import type { EngineStatistics } from "../statistics.ts";
+import { BacklogGrowth } from "./backlog-growth.ts";
+import type { LaggingReplicas } from "./lagging-replicas.ts";
 import { type CheckpointSize, Reclaiming } from "./reclaiming.ts";
-import { type BudgetedGroup, LiveWork, WritePacer } from "./replay-budget.ts";
+import { type BudgetedGroup, decideOnLag, isLagging, type Lag, LiveWork, WritePacer } from "./replay-budget.ts";
 import { SnapshotInstaller } from "./snapshot-installer.ts";
 import type { SnapshotFailure, SnapshotMaker } from "./snapshot-maker.ts";
 import type { SnapshotMark } from "./snapshot-marks.ts";
@@ -28,6 +57,8 @@ export type SnapshotEvent =
   | { readonly type: "taken"; readonly snapshot: Snapshot; readonly durationMs: number; readonly isCaptured: boolean }
   | { readonly type: "failed"; readonly index: number; readonly failure: SnapshotFailure }
   | { readonly type: "installed"; readonly snapshot: Snapshot }
+  /** The leader sends this replica no entries until its snapshots have caught up. */
+  | { readonly type: "suspended" }
   /** A snapshot from the leader was rejected. */
   | { readonly type: "refused"; readonly snapshot: Snapshot; readonly error: Error };
 
@@ -49,25 +80,26 @@ export interface GroupSnapshotsOptions extends SnapshotPorts {
   readonly news: (news: SnapshotEvent) => void;
   /** Asks the leader for a point, unless it knows one after this index. */
   readonly askForPoint: (after: number) => void;
-  /** Asks all nodes to hold the group's writes back. */
-  readonly pauseWriters: (pauseMs: number) => void;
+  readonly lagging: Pick<LaggingReplicas, "report" | "demandPause">;
   /** Called when an installed snapshot has replaced the state. */
   readonly jumped: () => void;
   /** The disk failed (rule D9). */
   readonly failed: (error: Error) => void;
 }
 
+const CONTROL_GROUP = 0;
 /** After its replay, a replica asks for no point for this long, so that no build delays the replicas that still replay. */
 const AFTER_REPLAY_MS = 3_000;
 /** The estimated size of a record in a snapshot. */
 const RECORD_BYTES = 128;
 /** More segments than `maxTrailingBytes` can span. */
 const TRAILING_SEGMENTS = 4;
+/** Loading and writing one record takes a build about as long as the replay of this much work. */
+const WORK_PER_RECORD = 4;
+/** The log reaches back two snapshots, so postponed points lengthen it by about a segment for this many records. */
+const RECORDS_PER_SEGMENT = 16_000;
 
-/**
- * One group's snapshots on one node. {@link SnapshotScheduler} has local snapshots built off the loop so that the log
- * can be compacted. {@link SnapshotInstaller} installs the leader's snapshot when this replica is too far behind.
- */
+/** One group's snapshots on one node. */
 export class GroupSnapshots implements BudgetedGroup {
   readonly budget: number;
   /** The newest point that this replica has applied, or 0. A snapshot that it has restored may be of another entry. */
@@ -78,6 +110,7 @@ export class GroupSnapshots implements BudgetedGroup {
   private readonly installer: SnapshotInstaller;
   private readonly pacer: WritePacer;
   private readonly live = new LiveWork();
+  private readonly growth = new BacklogGrowth();
   private counted = { stateHash: Number.NaN, records: 0 };
   /** The last entry to replay: the log's end at the start, lowered if a leader cuts the log. */
   private startIndex: number;
@@ -123,6 +156,7 @@ export class GroupSnapshots implements BudgetedGroup {
     // A leader may have replaced uncommitted entries with fewer. In a quiet group, the replay would then never end.
     this.startIndex = Math.min(this.startIndex, lastIndex);
     if (appliedIndex < this.startIndex) this.asksFromMs = nowMs + AFTER_REPLAY_MS;
+    this.growth.count(this.options.machine.backlog, nowMs);
     // Work that was done without a budget must not count, or a rise of the feature level would stop the writers.
     this.live.count(this.appliedSoFar.work, nowMs, appliedIndex > this.startIndex && this.isBudgeted);
     if (this.unfitBytes !== undefined) this.replaceUnfitPoint(this.unfitBytes, nowMs);
@@ -131,7 +165,7 @@ export class GroupSnapshots implements BudgetedGroup {
     this.installer.tidy();
     // Ask only when no build runs. Otherwise the capture would be replaced before it is written.
     if (!this.scheduler.isFree(nowMs)) return;
-    const hasEnoughBytes = this.points.hasEnoughBytes(this.options.appliedBytes());
+    const hasEnoughBytes = this.points.hasEnoughBytes(this.options.appliedBytes()) && !this.postponesPoint;
     if (this.needsPointForSpace(nowMs) || hasEnoughBytes || this.needsPointForLog()) this.askForPoint();
   }
 
@@ -162,23 +196,62 @@ export class GroupSnapshots implements BudgetedGroup {
   }
 
   get workSincePoint(): number {
-    return this.canGetPoint ? this.beyondRecords(this.appliedSoFar.work - this.points.previous.work) : 0;
+    if (!this.canGetPoint || this.postponesPoint) return 0;
+    return this.beyondRecords(this.appliedSoFar.work - this.points.previous.work);
   }
 
   get workSinceSnapshot(): number {
     const { scheduler, options } = this;
     if (!this.canGetPoint || scheduler.isStuck(options.nowMs())) return 0;
-    return this.beyondRecords(this.live.total - scheduler.covered.liveWork);
+    return this.beyondRecords(this.live.total - scheduler.covered.liveWork - this.excusedWork);
+  }
+
+  get workToBuild(): number {
+    const { scheduler } = this;
+    if (!scheduler.isCatchingUp || !this.canGetPoint) return 0;
+    return this.beyondRecords(this.appliedSoFar.work - scheduler.covered.work - this.excusedWork);
+  }
+
+  /** A nearly full disk has no room to keep a new backlog in the log as well. */
+  private get excusedWork(): number {
+    return this.hasRoom ? this.growth.total - this.scheduler.covered.growthWork : 0;
+  }
+
+  private get hasRoom(): boolean {
+    return this.reclaiming.wantedBytes === 0;
+  }
+
+  /**
+   * Each build writes all records again. So while most work goes into a growing backlog, the distance between two points
+   * grows with the records. Otherwise the cost of a fill would be quadratic.
+   */
+  private get postponesPoint(): boolean {
+    if (!this.growth.isGrowing(this.options.nowMs()) || !this.hasRoom) return false;
+    const { previous } = this.points;
+    const work = this.appliedSoFar.work - previous.work;
+    return work < WORK_PER_RECORD * this.records && this.growth.total - previous.growthWork > work / 2;
   }
 
   askForPoint(): void {
     if (this.canGetPoint) this.options.askForPoint(this.points.previousIndex);
   }
 
-  limitRate(workPerSecond: number, nowMs: number): void {
-    this.scheduler.isUrgent = workPerSecond !== Infinity;
-    const pauseMs = this.pacer.pauseMs(this.live.total, workPerSecond, nowMs);
-    if (pauseMs > 0 && this.isBudgeted) this.options.pauseWriters(pauseMs);
+  boundLag(node: Lag, nowMs: number): void {
+    const { pacer, budget } = this;
+    const { machine, raft, lagging, isOutside } = this.options;
+    pacer.look(this.live.total, nowMs);
+    this.scheduler.isUrgent = isLagging(node);
+    if (!this.scheduler.isUrgent || !this.isBudgeted || isOutside()) return;
+    const mayReport = machine.featureLevel >= LEVEL_0_6;
+    const { demandedRate, reportedRate, wantsSuspension } = decideOnLag({
+      node,
+      group: { ofWriters: this.workSinceSnapshot / budget, toBuild: this.workToBuild / budget },
+      mayLagAlone: mayReport && this.hasRoom,
+      canBeSuspended: this.options.group !== CONTROL_GROUP && raft.role !== "leader",
+    });
+    const demandedMs = pacer.pauseMs(demandedRate);
+    if (demandedMs > 0) lagging.demandPause(demandedMs);
+    if (mayReport) lagging.report({ pauseMs: pacer.pauseMs(reportedRate), wantsSuspension });
   }
 
   /** Earlier releases know neither `point` entries nor pauses. */
@@ -198,12 +271,18 @@ export class GroupSnapshots implements BudgetedGroup {
   private get appliedSoFar(): Applied {
     const bytes = this.options.appliedBytes();
     const { changes = 0, pageFile } = this.options.machine;
-    return { bytes, work: workOf(changes, bytes), liveWork: this.live.total, pageBytes: pageFile?.writtenBytes };
+    return {
+      bytes,
+      work: workOf(changes, bytes),
+      liveWork: this.live.total,
+      growthWork: this.growth.total,
+      pageBytes: pageFile?.writtenBytes,
+    };
   }
 
   /** A larger state makes a snapshot cost more, so every four records allow one more unit of work. */
   private beyondRecords(work: number): number {
-    return work === 0 ? 0 : Math.max(0, work - this.records / 4);
+    return work <= 0 ? 0 : Math.max(0, work - this.records / 4);
   }
 
   /** Counting visits every table of a shard, and the housekeeping asks many times a second, also for idle groups. */
@@ -234,7 +313,8 @@ export class GroupSnapshots implements BudgetedGroup {
    * compact, and asks for one with each new segment.
    */
   private needsPointForLog(): boolean {
-    return this.holdsLog && this.heldSegments !== this.pointedSegments;
+    if (!this.holdsLog || this.heldSegments === this.pointedSegments) return false;
+    return !this.postponesPoint || this.heldSegments >= this.maxHeldSegments + this.records / RECORDS_PER_SEGMENT;
   }
 
   private needsPointForSpace(nowMs: number): boolean {
@@ -266,6 +346,7 @@ export class GroupSnapshots implements BudgetedGroup {
   }
 
   private countFromHere(): void {
+    this.growth.forgetPeak(this.options.machine.backlog);
     this.live.count(this.appliedSoFar.work, this.options.nowMs(), false);
     this.points.restart(this.options.raft.log.appliedIndex, this.appliedSoFar);
     this.scheduler.restart();
@@ -326,6 +407,8 @@ export class GroupSnapshots implements BudgetedGroup {
   private taken(snapshot: Snapshot, durationMs: number, isCaptured: boolean): void {
     const { statistics, news, wake } = this.options;
     statistics.snapshotsTaken++;
+    this.growth.count(this.options.machine.backlog, this.options.nowMs());
+    this.growth.forgetPeak(this.options.machine.backlog);
     this.unfitBytes = undefined;
     this.reclaiming.taken(snapshot.totalBytes, this.options.nowMs());
     this.prune();

@@ -6,37 +6,82 @@ export interface BudgetedGroup {
   readonly workSincePoint: number;
   /** The writers' work that no snapshot covers. It is 0 while slower writers would not help, as when builds fail. */
   readonly workSinceSnapshot: number;
+  /** The work that no snapshot covers, also that of a catch-up. It is 0 unless a snapshot is on its way. */
+  readonly workToBuild: number;
   /** `maxReplayWork`. */
   readonly budget: number;
   askForPoint(): void;
-  /** @param workPerSecond the rate to which its writers are slowed, or Infinity */
-  limitRate(workPerSecond: number, nowMs: number): void;
+  boundLag(node: Lag, nowMs: number): void;
+}
+
+/** `workSinceSnapshot` and `workToBuild` in budgets, of one group or of all. */
+export interface Lag {
+  readonly ofWriters: number;
+  readonly toBuild: number;
 }
 
 /** Writers are slowed from this many budgets on, at first to one budget a second. Each further budget quarters that. */
 const SLOW_FROM = 2;
 const SLOWDOWN = 4;
+/** A replica that its majority can spare may lag by this many budgets. */
+const SPARE_LAG = 8;
 
 /**
  * Bounds what a restart of this node would replay, over all its groups (rule D11). At one budget, the group with the most
- * work gets a point. If snapshots do not keep up, the writers are slowed, which also leaves the processor to the builds.
+ * work gets a point. If snapshots do not keep up, each group takes the steps of {@link decideOnLag}.
  */
 export function keepReplayBudget(groups: readonly BudgetedGroup[], nowMs: number): void {
   let sincePoints = 0;
-  let sinceSnapshots = 0;
+  const lag = { ofWriters: 0, toBuild: 0 };
   let largest: BudgetedGroup | undefined;
   let largestWork = 0;
   for (const group of groups) {
     const { workSincePoint, budget } = group;
     sincePoints += workSincePoint / budget;
-    sinceSnapshots += group.workSinceSnapshot / budget;
+    lag.ofWriters += group.workSinceSnapshot / budget;
+    lag.toBuild += group.workToBuild / budget;
     if (workSincePoint <= largestWork) continue;
     largest = group;
     largestWork = workSincePoint;
   }
   if (sincePoints >= 1) largest?.askForPoint();
-  const share = sinceSnapshots < SLOW_FROM ? Infinity : SLOWDOWN ** (SLOW_FROM - sinceSnapshots);
-  for (const group of groups) group.limitRate(share * group.budget, nowMs);
+  for (const group of groups) group.boundLag(lag, nowMs);
+}
+
+export function isLagging({ ofWriters, toBuild }: Lag): boolean {
+  return ofWriters >= SLOW_FROM || toBuild >= SPARE_LAG;
+}
+
+export interface LagFacts {
+  readonly node: Lag;
+  readonly group: Lag;
+  /** False if the leader would not understand a report, or the disk has no room for a longer log. */
+  readonly mayLagAlone: boolean;
+  /** Only a shard's follower can do without its own replica. */
+  readonly canBeSuspended: boolean;
+}
+
+/** The rates are in budgets a second. Infinity is no limit. */
+export interface LagSteps {
+  /** The writers are slowed to this rate in any case. */
+  readonly demandedRate: number;
+  /** They are slowed to this one if the majority needs this replica. */
+  readonly reportedRate: number;
+  readonly wantsSuspension: boolean;
+}
+
+export function decideOnLag({ node, group, mayLagAlone, canBeSuspended }: LagFacts): LagSteps {
+  const rate = rateBeyond(SLOW_FROM, node.ofWriters);
+  if (!mayLagAlone) return { demandedRate: rate, reportedRate: Infinity, wantsSuspension: false };
+  return {
+    demandedRate: canBeSuspended ? Infinity : rateBeyond(SPARE_LAG, group.ofWriters),
+    reportedRate: rate,
+    wantsSuspension: canBeSuspended && node.toBuild >= SPARE_LAG && group.toBuild >= 1,
+  };
+}
+
+function rateBeyond(allowed: number, lag: number): number {
+  return lag < allowed ? Infinity : SLOWDOWN ** (allowed - lag);
 }
 
 /** A shorter pause is not worth a message. */
@@ -48,17 +93,24 @@ const LIGHT_SHARE = 1 / 1_000;
 export class WritePacer {
   private lastWork = 0;
   private lastMs = 0;
+  /** The budgets of work between the last two looks, and the time between them. */
+  private done = 0;
+  private elapsedMs = 0;
 
   constructor(private readonly budget: number) {}
 
-  /** @param work the group's work since the start @returns how long its writers must pause now, or 0 */
-  pauseMs(work: number, workPerSecond: number, nowMs: number): number {
-    const done = work - this.lastWork;
-    const elapsedMs = nowMs - this.lastMs;
+  /** @param work the group's work since the start */
+  look(work: number, nowMs: number): void {
+    this.done = (work - this.lastWork) / this.budget;
+    this.elapsedMs = nowMs - this.lastMs;
     this.lastWork = work;
     this.lastMs = nowMs;
-    if (done < LIGHT_SHARE * this.budget) return 0;
-    const pauseMs = Math.min((1000 * done) / workPerSecond - elapsedMs, nodeLimits.maxWritePauseMs);
+  }
+
+  /** @param rate in budgets a second @returns how long the writers must pause now, or 0 */
+  pauseMs(rate: number): number {
+    if (this.done < LIGHT_SHARE) return 0;
+    const pauseMs = Math.min((1000 * this.done) / rate - this.elapsedMs, nodeLimits.maxWritePauseMs);
     return pauseMs >= MIN_PAUSE_MS ? Math.round(pauseMs) : 0;
   }
 }

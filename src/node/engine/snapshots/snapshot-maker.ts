@@ -28,6 +28,8 @@ export interface SnapshotOrder {
   readonly stateHash: number;
   /** How much disk space the node wants back (rule D12). The target gives up to this much of its unused space. */
   readonly wantedBytes?: number;
+  /** The node's snapshots lag (rule D11), so the build must not give way to other work. */
+  readonly isUrgent?: boolean;
 }
 
 /**

@@ -3,7 +3,7 @@ import type { SnapshotFailure, SnapshotMade } from "./snapshot-maker.ts";
 import type { Applied } from "./snapshot-points.ts";
 
 /** An applied index with a known state hash. */
-export interface Checkpoint {
+export interface Position {
   readonly index: number;
   readonly stateHash: number;
   /** What was applied from startup to this index. */
@@ -18,7 +18,7 @@ export const OVERTAKEN: SnapshotFailure = { reason: "overtaken", message: "the r
  */
 export class SnapshotMark {
   /** Set when the replica has applied the entry. */
-  checkpoint: Checkpoint | undefined;
+  position: Position | undefined;
   failure: SnapshotFailure | undefined;
   isOpen = true;
   private done: SnapshotMade | undefined;

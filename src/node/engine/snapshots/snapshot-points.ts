@@ -22,6 +22,8 @@ export interface Applied {
   readonly work: number;
   /** The part of it that `LiveWork` has counted. */
   readonly liveWork: number;
+  /** The part of it that `BacklogGrowth` has counted. */
+  readonly growthWork: number;
   /** `PageFile.writtenBytes`. */
   readonly pageBytes?: number | undefined;
 }
@@ -44,7 +46,7 @@ export function workOf(changes: number, bytes: number): number {
  */
 export class SnapshotPoints {
   /** What had been applied at the previous point. */
-  previous: Applied = { bytes: 0, work: 0, liveWork: 0 };
+  previous: Applied = { bytes: 0, work: 0, liveWork: 0, growthWork: 0 };
 
   /** @param previousIndex the previous point, or the snapshot from which the replica has started */
   constructor(

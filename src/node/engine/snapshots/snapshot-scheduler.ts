@@ -8,12 +8,12 @@ import type { SnapshotStore } from "../../../core/wal/snapshot-store.ts";
 import { nodeLimits } from "../../limits.ts";
 import type { Capture } from "./capture.ts";
 import type { CapturedState, SnapshotFailure, SnapshotMaker, SnapshotOrder } from "./snapshot-maker.ts";
-import { type Checkpoint, OVERTAKEN, SnapshotMark } from "./snapshot-marks.ts";
+import { type Position, OVERTAKEN, SnapshotMark } from "./snapshot-marks.ts";
 import type { Applied, SnapshotPace } from "./snapshot-points.ts";
 import type { StateCaptures } from "./state-captures.ts";
 
 /** A point that has no snapshot yet. */
-interface Pending extends Checkpoint {
+interface Pending extends Position {
   capture: Capture | undefined;
   /** When this replica starts to replay, unless a capture has been confirmed by then. */
   replayAtMs: number;
@@ -32,8 +32,8 @@ export interface SchedulerOptions {
   readonly store: SnapshotStore;
   readonly maker: SnapshotMaker;
   readonly pace: SnapshotPace;
-  /** The checkpoint at the last applied entry. */
-  readonly present: () => Checkpoint;
+  /** The position at the last applied entry. */
+  readonly present: () => Position;
   /** Whether the group's entries keep too many segments of the node's log on disk. */
   readonly holdsLog: () => boolean;
   /** How much disk space the node wants back. */
@@ -63,10 +63,10 @@ const ENCODING_SLOTS = 10;
  * that falls behind skips to the newest point.
  */
 export class SnapshotScheduler {
-  /** Set while the node's writers wait for its snapshots. A build then starts without a rest. */
+  /** Set while the node's snapshots lag. A build then starts without a rest, and hurries. */
   isUrgent = false;
   /** What had been applied at the newest snapshot. */
-  covered: Applied = { bytes: 0, work: 0, liveWork: 0 };
+  covered: Applied = { bytes: 0, work: 0, liveWork: 0, growthWork: 0 };
   /** The newest point, until a majority has confirmed its capture or a build has begun. */
   private pending: Pending | undefined;
   /** The newest point with a confirmed capture. */
@@ -95,7 +95,16 @@ export class SnapshotScheduler {
 
   /** Whether every point so far has its snapshot, and the rest after the last build is over. */
   isFree(nowMs: number): boolean {
-    return !this.making && this.pending === undefined && this.confirmed === undefined && this.isRested(nowMs);
+    return !this.hasPoint && this.isRested(nowMs);
+  }
+
+  private get hasPoint(): boolean {
+    return this.making || this.pending !== undefined || this.confirmed !== undefined;
+  }
+
+  /** Whether a snapshot can be expected even if no further entry arrives. */
+  get isCatchingUp(): boolean {
+    return this.hasPoint && !this.hasFailed && !this.hasMarks;
   }
 
   /** Whether the rest or the backoff after the last build is over. */
@@ -203,7 +212,7 @@ export class SnapshotScheduler {
     const { raft, present } = this.options;
     for (const mark of this.marks) {
       if (mark.index !== appliedIndex) continue;
-      if (raft.log.term(appliedIndex) === mark.term) mark.checkpoint = present();
+      if (raft.log.term(appliedIndex) === mark.term) mark.position = present();
       else mark.end(OVERTAKEN);
     }
   }
@@ -233,14 +242,14 @@ export class SnapshotScheduler {
     for (const mark of this.marks) if (mark.isWanted && mark.index === newest?.index) mark.end(undefined, newest);
     this.marks = this.marks.filter(({ isOpen }) => isOpen);
     const [first] = this.marks;
-    if (first?.checkpoint === undefined) return false;
-    if (first.isWanted) this.make(first.checkpoint, nowMs);
+    if (first?.position === undefined) return false;
+    if (first.isWanted) this.make(first.position, nowMs);
     return true;
   }
 
-  private make(checkpoint: Checkpoint, startMs: number, capture?: Capture): void {
+  private make(position: Position, startMs: number, capture?: Capture): void {
     const { group, raft, log, store, maker } = this.options;
-    const { index, stateHash, applied } = checkpoint;
+    const { index, stateHash, applied } = position;
     const base = this.base();
     const pinned = capture === undefined ? log.pin(group, (base?.index ?? 0) + 1, index) : undefined;
     const excerpt = pinned?.excerpt ?? { group, from: index + 1, to: index, segments: [], positions: [] };
@@ -262,6 +271,7 @@ export class SnapshotScheduler {
       point,
       stateHash,
       wantedBytes,
+      isUrgent: this.isUrgent,
     };
     const covered = [this.pending, this.confirmed].find((each) => each !== undefined && each.index <= index);
     // The build has the capture now.

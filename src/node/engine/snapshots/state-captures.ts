@@ -10,6 +10,8 @@ import type { SnapshotPace } from "./snapshot-points.ts";
 const CAPTURE_FORMULA = 1_000;
 /** Release 0.4.0 captures no larger state, and none with pages, so its nodes would never confirm such a capture. */
 const SMALL_STATE_BYTES = 1024 * 1024;
+/** The reference to a page counts as this share of a record, because it is quicker to encode. */
+const PAGE_SHARE = 1 / 8;
 
 export interface CaptureOptions extends Pick<ExchangeOptions, "group" | "self" | "send"> {
   readonly machine: StateMachine<unknown>;
@@ -44,7 +46,7 @@ export class StateCaptures {
   proceed(capture: Capture): boolean {
     const isEncoded = unlessThrown(() => {
       capture.encodeFrozen();
-      if (capture.isComplete) this.exchange.checkpoint(capture.index, capture.checksum, capture.index);
+      if (capture.isComplete) this.exchange.announce(capture.index, capture.checksum, capture.index);
       return true;
     });
     return isEncoded === true;
@@ -58,12 +60,13 @@ export class StateCaptures {
   /** The records are counted first, because the encoder sorts whole tables before it yields (rule D10). */
   private freeze(): FrozenState | undefined {
     const { machine, pace } = this.options;
-    const { records = Infinity, frozenRecords = 0, bodyBytes = 0 } = machine;
+    const { records = Infinity, frozenRecords = 0, pageRecords = 0, bodyBytes = 0 } = machine;
     const { maxCaptureRecords = nodeLimits.maxCaptureRecords } = pace;
     if (machine.featureLevel < LEVEL_0_5) {
       return records > maxCaptureRecords ? undefined : encodeSmallState(machine, SMALL_STATE_BYTES);
     }
-    if (records - frozenRecords > maxCaptureRecords || bodyBytes > nodeLimits.maxCaptureBytes) return undefined;
+    const liveRecords = records - frozenRecords - (1 - PAGE_SHARE) * pageRecords;
+    if (liveRecords > maxCaptureRecords || bodyBytes > nodeLimits.maxCaptureBytes) return undefined;
     return freezeState(machine);
   }
 }

@@ -141,7 +141,7 @@ export class HostedGroups {
       const isControl = group === this.control.group;
       return {
         group,
-        isHere: () => isControl || (!host().isOutside && roleIn(host().raft.configuration, self) !== "none"),
+        isHere: () => isControl || (!host().isRelayed && roleIn(host().raft.configuration, self) !== "none"),
         leader: () => this.reachableLeader(host()),
         readBarrier: () => (isControl ? control.readBarrier() : this.readBarrier(host())),
         take: (done) => host().takeSnapshot(done),

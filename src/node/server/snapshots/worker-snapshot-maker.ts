@@ -65,7 +65,7 @@ export class WorkerSnapshotMaker implements SnapshotMaker {
     // At a low priority, a large capture's build falls behind under load, and a restart replays the difference.
     const isLargeCapture = order.captured !== undefined && (order.base?.totalBytes ?? 0) > MAX_KEPT_BYTES;
     // On a nearly full disk, the builds must keep up with the log of the drain.
-    const hurries = isLargeCapture || (order.wantedBytes ?? 0) > 0;
+    const hurries = isLargeCapture || order.isUrgent === true || (order.wantedBytes ?? 0) > 0;
     // A thread that has lowered its priority may not raise it again.
     if (hurries && this.maker?.hasLowPriority === true) this.shrink();
     const maker = (this.maker ??= this.start());

@@ -69,6 +69,12 @@ function logSnapshotEvent(log: Logger, group: number, news: SnapshotEvent): void
       else log.error(facts, text);
       return;
     }
+    case "suspended":
+      log.warn(
+        { group },
+        "this replica gets no entries until its snapshots catch up: give the node a faster disk or more CPU",
+      );
+      return;
     case "refused":
       log.warn(
         { group, index: news.snapshot.index, error: news.error.message },

@@ -65,7 +65,7 @@ class Machine {
       group: 0,
       log,
       journal: unseen,
-      checkpointEvery: 1_000,
+      stateHashEvery: 1_000,
       supportedLevel: 1,
       machine: {
         apply,
@@ -78,7 +78,7 @@ class Machine {
         restore: () => ({ take: () => {}, refer: () => {}, finish: () => {} }),
       },
       onOutcome: () => {},
-      onCheckpoint: () => {},
+      onHashDue: () => {},
       onStopped: () => {},
       nowMs: () => 0,
     });

@@ -1,8 +1,8 @@
 import { describe, expect, test } from "bun:test";
-import { LEVEL_0_5 } from "../../../../src/core/kernel/feature-level.ts";
+import { LEVEL_0_5, LEVEL_0_6 } from "../../../../src/core/kernel/feature-level.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import { nodeLimits } from "../../../../src/node/limits.ts";
-import { type FakeNode, FakeNodes } from "../../../support/engine/engine-fakes.ts";
+import { EchoMachine, type FakeNode, FakeNodes } from "../../../support/engine/engine-fakes.ts";
 
 const BUDGET = 10_000;
 const CHANGES_PER_ENTRY = 100;
@@ -17,7 +17,7 @@ const pace = {
 };
 
 function started(level = LEVEL_0_5, maxTrailingEntries = 0) {
-  const nodes = new FakeNodes(3, [LEVEL_0_5, LEVEL_0_5, LEVEL_0_5], { ...pace, maxTrailingEntries });
+  const nodes = new FakeNodes(3, Array(3).fill(Math.max(level, LEVEL_0_5)), { ...pace, maxTrailingEntries });
   const held = { hold: level, controlLevel: () => level, isFirstLevelDue: () => false, wallMs: () => 0 };
   if (level < LEVEL_0_5) for (const { engine } of nodes.nodes) engine.features.policy = held;
   nodes.pass(2_000);
@@ -34,12 +34,13 @@ function write(
   writers: readonly FakeNode[],
   builders: readonly FakeNode[],
   forMs: number,
+  hostOf = (node: FakeNode) => node.host,
 ): string[][] {
   const ends = writers.map((): string[] => []);
   const sent = writers.map(() => 0);
   for (let ms = 0; ms < forMs; ms += 10) {
     for (const [at, writer] of writers.entries())
-      if (ends[at]!.length === sent[at]) writer.submit(`${sent[at]!++}`, ends[at]);
+      if (ends[at]!.length === sent[at]) writer.submit(`${sent[at]!++}`, ends[at], hostOf(writer));
     nodes.pass(10);
     for (const { maker } of builders) while (maker.orders.length > 0) maker.complete();
   }
@@ -63,7 +64,7 @@ describe("the replay budget", () => {
     }
   });
 
-  test("slows the writers of all nodes alike while one replica's snapshot takes long, and fails none", () => {
+  test("at level 15, slows the writers of all nodes alike while one replica's snapshot takes long, and fails none", () => {
     const { nodes, leader, follower, other } = started();
     const ends = write(nodes, [leader, other], [leader, other], 15_000);
     expect(ends.flat().filter((end) => !end.startsWith("did"))).toEqual([]);
@@ -184,5 +185,124 @@ describe("the replay budget", () => {
     expect(nodes.nodes.map(({ maker, engine }) => maker.orders.length + engine.statistics.writePauseMs)).toEqual([
       0, 0, 0,
     ]);
+  });
+});
+
+function startedShard() {
+  const { nodes } = started(LEVEL_0_6);
+  const hosts = nodes.nodes.map((node) => {
+    const machine = new EchoMachine();
+    machine.onApply = () => void (machine.changes += CHANGES_PER_ENTRY);
+    return node.addGroup(1, [1, 2, 3], machine, pace);
+  });
+  nodes.pass(5_000);
+  const shardOf = ({ self }: FakeNode) => hosts[self - 1]!;
+  const leader = nodes.nodes.find((node) => shardOf(node).raft.role === "leader")!;
+  const [follower, other] = nodes.nodes.filter((node) => node !== leader) as [FakeNode, FakeNode];
+  return { nodes, leader, follower, other, shardOf };
+}
+
+const paused = ({ nodes }: FakeNodes) =>
+  nodes.filter(({ engine }) => engine.statistics.writePauseMs > 0).map(({ self }) => self);
+const isDone = (end: string, at: number) => end === `did ${at}`;
+
+describe("lagging snapshots", () => {
+  test("of one follower delay no writer, even on that node, and its log stays bounded until it fetches a snapshot", () => {
+    const { nodes, leader, follower, other, shardOf } = startedShard();
+    const ends = write(nodes, [leader, follower], [leader, other], 12_000, shardOf);
+    for (const each of ends) expect(each.filter(isDone).length).toBeGreaterThan(1_150);
+    expect(paused(nodes)).toEqual([]);
+    expect(shardOf(follower).raft.log.lastIndex * CHANGES_PER_ENTRY).toBeLessThan(9 * BUDGET);
+    expect(follower.news).toEqual([{ type: "suspended" }]);
+
+    expect(write(nodes, [follower], nodes.nodes, 7_000, shardOf)[0]!.filter(isDone).length).toBeGreaterThan(650);
+    nodes.pass(500);
+    expect([follower.engine.statistics.snapshotsInstalled, shardOf(follower).isRelayed]).toEqual([1, false]);
+    expect(shardOf(follower).machine.digest()).toBe(shardOf(leader).machine.digest());
+  });
+
+  test.each(["leader", "other"] as const)("keep no follower suspended when the %s node fails", (lost) => {
+    const { nodes, follower, shardOf, ...sound } = startedShard();
+    write(nodes, [sound.leader], [sound.leader, sound.other], 12_000, shardOf);
+    expect(shardOf(follower).isRelayed).toBe(true);
+    nodes.isolate(sound[lost].self);
+    expect(write(nodes, [follower], [], 1_500, shardOf)[0]!.filter(isDone).length).toBeGreaterThan(10);
+  });
+
+  test("keep a follower's requests relayed under a new leader, until it has caught up", () => {
+    const { nodes, leader, follower, other, shardOf } = startedShard();
+    write(nodes, [leader], [leader, other], 12_000, shardOf);
+    expect(shardOf(leader).raft.isInSync(follower.self)).toBe(false);
+    for (const node of [leader, other]) shardOf(node).snapshotChunk = () => undefined;
+    write(nodes, [leader], nodes.nodes, 3_000, shardOf);
+    shardOf(leader).transferLeadership(other.self, leader.nowMs, () => {});
+    nodes.pass(4_000);
+    expect([shardOf(other).raft.role, shardOf(follower).isRelayed]).toEqual(["leader", true]);
+    expect(write(nodes, [follower], nodes.nodes, 1_000, shardOf)[0]!.filter(isDone).length).toBeGreaterThan(90);
+  });
+
+  test("of a second replica slow the writers only as far as that one needs", () => {
+    const { nodes, leader, other, shardOf } = startedShard();
+    write(nodes, [leader], [leader, other], 4_500, shardOf);
+    expect(write(nodes, [leader], [leader], 3_000, shardOf)[0]!.length).toBeGreaterThan(200);
+  });
+
+  test("of a majority slow the writers, and hurry the next builds", () => {
+    const { nodes, leader, follower, other, shardOf } = startedShard();
+    write(nodes, [leader], [leader], 15_000, shardOf);
+    expect(paused(nodes)).toEqual([follower.self, other.self]);
+    expect(shardOf(follower).raft.log.lastIndex * CHANGES_PER_ENTRY).toBeLessThan(6 * BUDGET);
+    follower.maker.complete();
+    nodes.pass(1_000);
+    expect(follower.maker.orders[0]?.order.isUrgent).toBe(true);
+  });
+
+  test.each(["leader", "follower"] as const)(
+    "of the control group's %s slow the writers only after eight budgets",
+    (role) => {
+      const { nodes, ...by } = started(LEVEL_0_6);
+      const builders = nodes.nodes.filter((node) => node !== by[role]);
+      write(nodes, [by.other], builders, 7_000);
+      expect(paused(nodes)).toEqual([]);
+      write(nodes, [by.other], builders, 15_000);
+      expect(paused(nodes)).toEqual([by[role].self]);
+      expect(replayed(by[role])).toBeLessThan(12 * BUDGET);
+    },
+  );
+});
+
+describe("a growing backlog", () => {
+  /** Each entry adds ten messages of 1 kB, which stay in memory. */
+  function filling(emptiedAt = Infinity) {
+    const cluster = started(LEVEL_0_6);
+    for (const { machine } of cluster.nodes.nodes) {
+      machine.onApply = () => {
+        machine.changes += CHANGES_PER_ENTRY;
+        machine.records = ((machine.records ?? 0) + 10) % emptiedAt;
+        machine.backlog = { messages: machine.records, bytes: 1_000 * machine.records };
+      };
+    }
+    return cluster;
+  }
+
+  test("is written a few times in all, and gets a snapshot soon after the fill", () => {
+    const { nodes, leader } = filling();
+    write(nodes, [leader], nodes.nodes, 30_000);
+    const entriesWritten = taken(leader).reduce((sum, index) => sum + index, 0);
+    expect(entriesWritten / leader.host.raft.log.lastIndex).toBeWithin(1, 3);
+    write(nodes, [], nodes.nodes, 12_000);
+    expect(replayed(leader)).toBeLessThan(2 * BUDGET);
+  });
+
+  test("pauses no writer, however slow the builds are", () => {
+    const { nodes, leader } = filling();
+    write(nodes, [leader], [], 15_000);
+    expect(paused(nodes)).toEqual([]);
+  });
+
+  test("counts only once if it is emptied and filled in turns", () => {
+    const { nodes, leader } = filling(1_000);
+    write(nodes, [leader], [], 20_000);
+    expect(replayed(leader)).toBeLessThan(7 * BUDGET);
   });
 });

@@ -10,7 +10,7 @@ function pointsAfter(start: number, bytesOf: (index: number) => number, records 
   for (let index = start + 1, bytes = 0; index <= 400; index++) {
     bytes += bytesOf(index);
     if (!points.isPoint({ index, kind: index === 333 && featureLevel > 14 ? "point" : "command" }, bytes)) continue;
-    points.restart(index, { bytes, work: 0, liveWork: 0 });
+    points.restart(index, { bytes, work: 0, liveWork: 0, growthWork: 0 });
     found.push(index);
   }
   return found;

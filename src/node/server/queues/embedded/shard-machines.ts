@@ -32,7 +32,7 @@ const SHARD_BOUNDS = { maxLogCacheBytes: 4 * 1024 * 1024 };
 /** A shard with its local state machine, which may be empty. */
 export interface HostedShard extends QueueShard {
   readonly machine: QueueMachine;
-  /** True if this node is not a replica, in which case the local machine is stale. */
+  /** True if this node has no replica, or a suspended one. The local machine is stale then. */
   isElsewhere(): boolean;
   /** The present lease time, for reads of the local machine. */
   leaseTimeMs(): number;
@@ -139,7 +139,7 @@ function shardFrom(engine: Engine, groups: HostedGroups, group: GroupId, machine
     read: (question) => reader.read(question),
     hasLevel: (level) => reader.hasLevel(level),
     awaitLevel: (level) => (gates.get(level) ?? addGate(level)).pass(),
-    isElsewhere: () => client.host.isOutside,
+    isElsewhere: () => client.host.isRelayed,
     leaseTimeMs: () => Math.max(client.host.raft.leaseTime.nowMs, machine.leaseTimeMs),
   };
 }
@@ -157,13 +157,13 @@ class ShardReader {
 
   async read(question: QueueQuestion): Promise<QueueAnswer> {
     const { client, machine } = this;
-    if (client.host.isOutside) return this.query(question);
+    if (client.host.isRelayed) return this.query(question);
     try {
       await client.readBarrier();
       return answerTo(machine, question, client.host.raft.leaseTime.nowMs);
     } catch (error) {
-      // Read remotely if this node left the shard during the barrier.
-      if (!client.host.isOutside) throw error;
+      // Read remotely if this node left the shard, or was suspended, during the barrier.
+      if (!client.host.isRelayed) throw error;
       return this.query(question);
     }
   }

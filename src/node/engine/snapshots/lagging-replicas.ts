@@ -1,0 +1,127 @@
+import { LEVEL_0_5 } from "../../../core/kernel/feature-level.ts";
+import { majority } from "../../../core/raft/quorum.ts";
+import type { Raft } from "../../../core/raft/raft.ts";
+import type { GroupId, ReplicaId } from "../../../core/raft/types.ts";
+import type { GroupServices } from "../consensus/group-services.ts";
+import type { Router } from "../consensus/router.ts";
+
+/** What a replica tells its leader, again and again while its snapshots lag. */
+export interface LagReport {
+  /** The pause of the writers that would let its snapshots catch up, or 0. */
+  readonly pauseMs: number;
+  readonly wantsSuspension: boolean;
+}
+
+/** A report, and the leader's notice of a suspension, count for this long. Both are repeated several times a second. */
+const VALID_MS = 2_000;
+
+/**
+ * Deals with the replicas of one group whose snapshots lag (rule D11). The leader pauses the writers only for a replica
+ * that its majority needs. It suspends any other that asks for it, and that node's requests are then answered by the leader.
+ */
+export class LaggingReplicas {
+  private readonly reports = new Map<ReplicaId, LagReport & { readonly atMs: number }>();
+  /** The followers that are suspended, or have not caught up since. */
+  private readonly behind = new Set<ReplicaId>();
+  private askedAtMs = Number.NEGATIVE_INFINITY;
+
+  constructor(
+    private readonly group: GroupId,
+    private readonly raft: Raft,
+    private readonly router: Pick<Router<unknown, unknown>, "pause" | "relayedUntilMs" | "follow">,
+    private readonly services: GroupServices,
+  ) {}
+
+  // On every replica.
+
+  report(report: LagReport): void {
+    const { group, raft, services } = this;
+    if (report.pauseMs > 0) this.askedAtMs = services.nowMs();
+    if (raft.leader === services.self) this.heard(services.self, report);
+    else if (raft.leader !== 0) {
+      // The leader must relay outcomes well before a suspension, or those of waiting requests would be lost.
+      this.router.follow(raft.leader);
+      services.send(raft.leader, { type: "snapshotLag", group, ...report });
+    }
+  }
+
+  /** Pauses the writers for this replica's sake, whatever the others can do. */
+  demandPause(pauseMs: number): void {
+    this.askedAtMs = this.services.nowMs();
+    this.pauseAll(pauseMs);
+  }
+
+  /** Holds this node's writes back. Only a node that has asked for a pause counts it. @returns false if it is too soon */
+  pause(pauseMs: number): boolean {
+    const nowMs = this.services.nowMs();
+    if (!this.router.pause(pauseMs, nowMs)) return false;
+    if (nowMs - this.askedAtMs < VALID_MS) this.services.statistics.writePauseMs += pauseMs;
+    return true;
+  }
+
+  /** The leader and the follower both repeat a suspension, so that a new leader learns of it. */
+  heardOfSuspension(peer: ReplicaId): void {
+    const { raft, router, services } = this;
+    if (raft.role === "leader") this.behind.add(peer);
+    else if (peer === raft.leader) {
+      if (services.nowMs() >= router.relayedUntilMs) services.snapshotEvent(this.group, { type: "suspended" });
+      router.relayedUntilMs = services.nowMs() + VALID_MS;
+    }
+  }
+
+  tick(nowMs: number): void {
+    const { group, raft, router, services } = this;
+    this.tickFollowers(nowMs);
+    if (nowMs >= router.relayedUntilMs || raft.role === "leader") return;
+    if (raft.leader === 0) router.relayedUntilMs = nowMs + VALID_MS;
+    else services.send(raft.leader, { type: "suspension", group });
+  }
+
+  private pauseAll(pauseMs: number): void {
+    const { services, group } = this;
+    if (!this.pause(pauseMs)) return;
+    for (const peer of services.peers()) {
+      if (services.features.knows(peer, LEVEL_0_5)) services.send(peer, { type: "writePause", group, pauseMs });
+    }
+  }
+
+  // On the leader.
+
+  heard(replica: ReplicaId, report: LagReport): void {
+    if (this.raft.role !== "leader") return;
+    this.reports.set(replica, { ...report, atMs: this.services.nowMs() });
+    if (report.pauseMs === 0) return;
+    const pauseMs = Math.min(report.pauseMs, this.pauseOfBestMajority());
+    if (pauseMs > 0) this.pauseAll(pauseMs);
+  }
+
+  /** Whether the follower is to get no entries. That ends as soon as the majority or a transfer needs it. */
+  readonly isSuspended = (replica: ReplicaId): boolean =>
+    this.reports.get(replica)?.wantsSuspension === true &&
+    this.raft.transferee !== replica &&
+    this.pauseOfBestMajority() < Infinity;
+
+  private tickFollowers(nowMs: number): void {
+    const { group, raft, services, reports, behind } = this;
+    for (const [replica, { atMs }] of reports) {
+      if (nowMs - atMs >= VALID_MS || raft.role !== "leader") reports.delete(replica);
+      else if (this.isSuspended(replica)) behind.add(replica);
+    }
+    for (const replica of behind) {
+      const isBack = !this.isSuspended(replica) && raft.isCaughtUp(replica);
+      if (isBack || raft.follower(replica) === undefined) behind.delete(replica);
+      else services.send(replica, { type: "suspension", group });
+    }
+  }
+
+  /** The pause that the majority with the least lag asks for. Infinity if too few voters keep up with the log. */
+  private pauseOfBestMajority(): number {
+    const { raft, services } = this;
+    const pauses = raft.configuration.voters.map((voter) => {
+      const { pauseMs = 0, wantsSuspension = false } = this.reports.get(voter) ?? {};
+      const keepsUp = voter === services.self || (services.isConnected(voter) && raft.isCaughtUp(voter));
+      return keepsUp && !wantsSuspension ? pauseMs : Infinity;
+    });
+    return pauses.toSorted((one, other) => one - other)[majority(pauses.length) - 1] ?? Infinity;
+  }
+}

@@ -108,7 +108,7 @@ export class HttpQueues implements QueueBackend {
     const fields = { wait: seconds(waitMs), visibility: seconds(visibilityMs), with_failures: true };
     if (max === 1) {
       const { output, bytes } = await this.ask(receiveMessage, "GET", path(queue), { ...options, fields });
-      return output.status === "empty" ? [] : [deliveryOf(output, bytes)];
+      return output.status === "empty" ? [] : [deliveryOf(output, bodyIn(bytes))];
     }
     const body = { max, ...fields };
     const { output, bytes } = await this.ask(receiveBatch, "POST", path(queue, "receive"), { ...options, body });
@@ -177,7 +177,7 @@ export class HttpQueues implements QueueBackend {
 
   async message(queue: string, id: string, options?: QueryOptions): Promise<MessageView | undefined> {
     const found = await this.unlessMissing(this.ask(showMessage, "GET", path(queue, "messages", id), options));
-    return found === undefined ? undefined : viewOf(found.output, found.bytes);
+    return found === undefined ? undefined : viewOf(found.output, bodyIn(found.bytes));
   }
 
   async dropMessage(queue: string, id: string, options?: ChangeOptions): Promise<DropResult> {
@@ -396,6 +396,11 @@ function endOf(result: string): SettlementResult {
 
 function isEnd(code: string): code is "stale_attempt" | "unknown_receipt" {
   return code === "stale_attempt" || code === "unknown_receipt";
+}
+
+/** The source of a reply's `data`. */
+function bodyIn(bytes: Uint8Array): Uint8Array {
+  return (JsonSplit.document(bytes, { data: true }).parse((body) => body) as { data: Uint8Array }).data;
 }
 
 /** The source of `data` in each element of a list. */

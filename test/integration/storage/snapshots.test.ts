@@ -117,9 +117,13 @@ describe("snapshots of a cluster under load", () => {
     damageNewest(cluster, other, 1);
     // On a slow machine `late` may have taken its own snapshots by now, so damage them all.
     damageNewest(cluster, late, 3);
-    for (const id of cluster.ids) cluster.startNode(id);
+    // Without a leader, `other` cannot take the snapshot that resets this gauge.
+    cluster.startNode(other);
+    await eventually(async () => (await metric(cluster, other, "mufakat_snapshots_damaged")) === 1, {
+      what: "the damage to be found",
+    });
+    for (const id of cluster.ids) if (id !== other) cluster.startNode(id);
     for (const id of cluster.ids) await cluster.ready(id);
-    expect(await metric(cluster, other, "mufakat_snapshots_damaged")).toBe(1);
     expect(await metric(cluster, other, "mufakat_repairs_total")).toBe(0);
     expect(await metric(cluster, late, "mufakat_repairs_total")).toBe(1);
     expect(await metric(cluster, late, "mufakat_snapshots_installed_total")).toBe(1);

@@ -3,8 +3,11 @@
  * Ongaro, "Consensus: Bridging Theory and Practice", 2014, cited as "thesis").
  */
 
-/** Identifies a consensus group. 0 is the control group; queue shards follow. */
+/** Identifies a consensus group. */
 export type GroupId = number;
+
+/** Every node replicates the control group. The queue shards follow it. */
+export const CONTROL_GROUP: GroupId = 0;
 
 /** Identifies a replica. A small positive integer; 0 means "none". */
 export type ReplicaId = number;

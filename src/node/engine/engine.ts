@@ -1,7 +1,7 @@
 import { assert } from "../../core/kernel/assert.ts";
 import { FEATURE_LEVEL } from "../../core/kernel/feature-level.ts";
 import { NO_EFFECTS, onlySends } from "../../core/raft/outbox.ts";
-import type { GroupId, NodeFacts, ReplicaId } from "../../core/raft/types.ts";
+import { CONTROL_GROUP, type GroupId, type NodeFacts, type ReplicaId } from "../../core/raft/types.ts";
 import type { WriteAheadLog } from "../../core/wal/records.ts";
 import { AddressGossip } from "./address-gossip.ts";
 import { CommitNotices } from "./commit-notices.ts";
@@ -38,8 +38,6 @@ import { EngineStatistics } from "./statistics.ts";
 import { TickSchedule } from "./tick-schedule.ts";
 import { type TurnKind, turnKinds } from "./turn-kind.ts";
 import { type TurnPhase, TurnWatch } from "./turn-watch.ts";
-
-const CONTROL_GROUP = 0;
 
 const hasWork = (group: AnyGroup): boolean => group.hasWork;
 const isWaiting = (group: AnyGroup): boolean => group.isWaiting;

@@ -1,6 +1,4 @@
-import type { Configuration, GroupId, ReplicaId } from "../../../core/raft/types.ts";
-
-const CONTROL_GROUP = 0;
+import { CONTROL_GROUP, type Configuration, type GroupId, type ReplicaId } from "../../../core/raft/types.ts";
 
 /** Ties the levels of a node's groups together, so that one node can hold them all. */
 export interface LevelPolicy {

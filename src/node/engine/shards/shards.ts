@@ -2,7 +2,7 @@ import { PLACEMENT_LEVEL } from "../../../core/kernel/feature-level.ts";
 import { generationOf } from "../../../core/raft/group-generation.ts";
 import { roleIn } from "../../../core/raft/configuration.ts";
 import type { RaftLog } from "../../../core/raft/log.ts";
-import type { GroupId, ReplicaId } from "../../../core/raft/types.ts";
+import { CONTROL_GROUP, type GroupId, type ReplicaId } from "../../../core/raft/types.ts";
 import type { AnyGroup } from "../consensus/group-host.ts";
 import type { ShardPolicy } from "../consensus/group-services.ts";
 import type { Acceptance } from "../consensus/membership-change.ts";
@@ -21,7 +21,6 @@ export interface ShardServices extends ShardMoveServices {
   renew(shard: GroupId): void;
 }
 
-const CONTROL_GROUP = 0;
 /** A shard's leader repeats its report at this interval, and sends changes at once. */
 const REPORT_EVERY_MS = 500;
 const FORGET_AFTER_MS = 10_000;

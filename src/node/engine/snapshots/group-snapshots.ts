@@ -29,7 +29,7 @@ import { LEVEL_0_5, LEVEL_0_6 } from "../../../core/kernel/feature-level.ts";
 import { limits } from "../../../core/kernel/limits.ts";
 import type { Effects } from "../../../core/raft/outbox.ts";
 import type { Raft } from "../../../core/raft/raft.ts";
-import type { Entry, GroupId, ReplicaId, Snapshot } from "../../../core/raft/types.ts";
+import { CONTROL_GROUP, type Entry, type GroupId, type ReplicaId, type Snapshot } from "../../../core/raft/types.ts";
 import { LogDamageError } from "../../../core/wal/errors.ts";
 import type { WriteAheadLog } from "../../../core/wal/records.ts";
 import type { SnapshotStore } from "../../../core/wal/snapshot-store.ts";
@@ -87,7 +87,6 @@ export interface GroupSnapshotsOptions extends SnapshotPorts {
   readonly failed: (error: Error) => void;
 }
 
-const CONTROL_GROUP = 0;
 /** After its replay, a replica asks for no point for this long, so that no build delays the replicas that still replay. */
 const AFTER_REPLAY_MS = 3_000;
 /** The estimated size of a record in a snapshot. */

@@ -1,6 +1,6 @@
 import { CORRECTIONS_LEVEL, FIRST_FEATURE_LEVEL, LEVEL_0_4 } from "../../../core/kernel/feature-level.ts";
 import { majority } from "../../../core/raft/quorum.ts";
-import type { GroupId, ReplicaId } from "../../../core/raft/types.ts";
+import { CONTROL_GROUP, type GroupId, type ReplicaId } from "../../../core/raft/types.ts";
 import type { AnyGroup } from "../consensus/group-host.ts";
 import type { Engine } from "../engine.ts";
 import type { LedgerHost } from "../ledger/ledger-host.ts";
@@ -8,7 +8,6 @@ import type { LoopComponent } from "../loop-component.ts";
 import type { StopPeer, StopQuorum, StopView } from "./stop-decision.ts";
 import type { StopMessage, StopPhase } from "./stop-messages.ts";
 
-const CONTROL_GROUP = 0;
 /** A peer counts only if its last answer, and its commit indexes, are at most this old. */
 const FRESH_MS = 2_000;
 /** The smallest cluster that survives a stop. */

@@ -16,13 +16,20 @@ import { StartError } from "../../../core/kernel/start-error.ts";
 import type { EarlierTokens } from "../../../core/control/generation.ts";
 import type { ControlMachine } from "../../../core/control/control-machine.ts";
 import { QueueMachine } from "../../../core/queue/queue-machine.ts";
-import type { Configuration, GroupId, LogPoint, NodeAddress, ReplicaId, Snapshot } from "../../../core/raft/types.ts";
+import {
+  CONTROL_GROUP,
+  type Configuration,
+  type GroupId,
+  type LogPoint,
+  type NodeAddress,
+  type ReplicaId,
+  type Snapshot,
+} from "../../../core/raft/types.ts";
 import type { SegmentedLog } from "../../../core/wal/log.ts";
 import { openLog } from "../../../core/wal/open-log.ts";
 import type { LogRecord } from "../../../core/wal/records.ts";
 import { SnapshotWriter } from "../../../core/wal/snapshot-writer.ts";
 import { adminToken, generateToken } from "../access/secret.ts";
-import { CONTROL_GROUP } from "../cluster/group-kinds.ts";
 import { notePresentLedger } from "../ledger/ledger-files.ts";
 import { closedRecords, type KeptLedger, type LedgerExtent, mayHaveHadLedger } from "./kept-ledger.ts";
 

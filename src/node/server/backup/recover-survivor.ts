@@ -14,9 +14,9 @@ import { StartError } from "../../../core/kernel/start-error.ts";
 import { runAtOnce } from "../../../core/kernel/steps.ts";
 import type { ControlMachine } from "../../../core/control/control-machine.ts";
 import { roleIn } from "../../../core/raft/configuration.ts";
-import type { Floor, GroupId, LogPoint, ReplicaId } from "../../../core/raft/types.ts";
+import { CONTROL_GROUP, type Floor, type GroupId, type LogPoint, type ReplicaId } from "../../../core/raft/types.ts";
 import { nodeLimits } from "../../limits.ts";
-import { CONTROL_GROUP, type MachineFor } from "../cluster/group-kinds.ts";
+import { type MachineFor } from "../cluster/group-kinds.ts";
 import { databaseFiles } from "../ledger/ledger-files.ts";
 import {
   foundCluster,

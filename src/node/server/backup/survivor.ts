@@ -14,7 +14,14 @@ import { StartError } from "../../../core/kernel/start-error.ts";
 import { runAtOnce } from "../../../core/kernel/steps.ts";
 import { ControlMachine } from "../../../core/control/control-machine.ts";
 import { RaftLog } from "../../../core/raft/log.ts";
-import type { Configuration, Floor, GroupId, LogPoint, Snapshot } from "../../../core/raft/types.ts";
+import {
+  CONTROL_GROUP,
+  type Configuration,
+  type Floor,
+  type GroupId,
+  type LogPoint,
+  type Snapshot,
+} from "../../../core/raft/types.ts";
 import type { Checkpoints } from "../../../core/wal/checkpoints.ts";
 import { LogDamageError, LogFormatError, SnapshotFormatError, SnapshotLostError } from "../../../core/wal/errors.ts";
 import { HardStateCopy } from "../../../core/wal/hard-state-copy.ts";
@@ -24,14 +31,7 @@ import { ScratchVolume } from "../../../core/wal/scratch-volume.ts";
 import { readKept } from "../../../core/wal/snapshot-content.ts";
 import { scanSnapshots } from "../../../core/wal/snapshot-scan.ts";
 import { type FoundStore, scanStore } from "../../../core/wal/snapshot-store.ts";
-import {
-  CONTROL_GROUP,
-  groupsOf,
-  kindOf,
-  type MachineFor,
-  machineOf,
-  openCheckpoints,
-} from "../cluster/group-kinds.ts";
+import { groupsOf, kindOf, type MachineFor, machineOf, openCheckpoints } from "../cluster/group-kinds.ts";
 import type { Progress } from "./found-cluster.ts";
 import { type SurvivingLedger, readKeptLedger } from "./kept-ledger.ts";
 

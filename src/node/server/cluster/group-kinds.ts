@@ -5,16 +5,13 @@ import { unreachable } from "../../../core/kernel/assert.ts";
 import { limits } from "../../../core/kernel/limits.ts";
 import { ControlMachine } from "../../../core/control/control-machine.ts";
 import { QueueMachine } from "../../../core/queue/queue-machine.ts";
-import type { GroupId } from "../../../core/raft/types.ts";
+import { CONTROL_GROUP, type GroupId } from "../../../core/raft/types.ts";
 import type { CheckpointDatabases } from "../../../core/wal/checkpoint-rows.ts";
 import { Checkpoints } from "../../../core/wal/checkpoints.ts";
 import { randomId } from "../random-id.ts";
 
 /** The `control` group holds membership and locks. Each `queue` group is one shard of the queues. */
 export type GroupKind = "control" | "queue";
-
-/** Every node replicates the control group. */
-export const CONTROL_GROUP: GroupId = 0;
 
 export function kindOf(group: GroupId): GroupKind {
   return group === CONTROL_GROUP ? "control" : "queue";

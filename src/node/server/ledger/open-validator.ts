@@ -1,3 +1,4 @@
+import { CONTROL_GROUP } from "../../../core/raft/types.ts";
 import { existsSync, statSync } from "node:fs";
 import { join } from "node:path";
 import type { Logger } from "../../../core/kernel/logger.ts";
@@ -13,7 +14,6 @@ import { limits } from "../../../core/kernel/limits.ts";
 import { appendProgram } from "../../../core/ledger/appending.ts";
 import { keyOf, type ValidatorSet } from "../../../core/ledger/validator-sets.ts";
 import type { ControlMachine } from "../../../core/control/control-machine.ts";
-import { CONTROL_GROUP } from "../cluster/group-kinds.ts";
 import { clusterId as idOfCluster, firstConfiguration } from "../cluster/membership.ts";
 import type { OnClose } from "../running-node.ts";
 import type { LedgerGenesis, LedgerIdentity } from "./genesis.ts";

@@ -1,7 +1,7 @@
+import { CONTROL_GROUP } from "../../../core/raft/types.ts";
 import type { CacheHost } from "../../engine/cache/cache-host.ts";
 import { BackgroundCollector, blockingCollector, GarbageLimit } from "../../io/garbage-limit.ts";
 import { nodeLimits } from "../../limits.ts";
-import { CONTROL_GROUP } from "../cluster/group-kinds.ts";
 import { DEFAULT_CACHE, type NodeConfiguration } from "../configuration.ts";
 import type { NodeContext, Subsystem } from "../subsystem.ts";
 import { MemoryBudget, type ProcessMemory } from "./budget.ts";

@@ -4,8 +4,7 @@ import type { EngineEvents } from "../../engine/engine-host.ts";
 import type { SnapshotEvent } from "../../engine/snapshots/group-snapshots.ts";
 import { systemClock } from "../../io/clocks.ts";
 import { unreachable } from "../../../core/kernel/assert.ts";
-import type { ReplicaId } from "../../../core/raft/types.ts";
-import { CONTROL_GROUP } from "../cluster/group-kinds.ts";
+import { CONTROL_GROUP, type ReplicaId } from "../../../core/raft/types.ts";
 import type { NodeConfiguration } from "../configuration.ts";
 import { TurnWarnings } from "./logging.ts";
 

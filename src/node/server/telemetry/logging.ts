@@ -1,6 +1,6 @@
+import { CONTROL_GROUP } from "../../../core/raft/types.ts";
 import type { Logger } from "../../../core/kernel/logger.ts";
 import type { LongTurn } from "../../engine/turn-watch.ts";
-import { CONTROL_GROUP } from "../cluster/group-kinds.ts";
 
 export interface LeaderChange {
   readonly group: number;

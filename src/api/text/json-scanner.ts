@@ -26,7 +26,11 @@ export class JsonScanner {
   /** The closing brackets of the outer containers. The size of the input bounds their number. */
   private readonly closers: number[] = [];
 
-  constructor(private readonly json: Uint8Array) {
+  /** @param maxDepth a value with deeper nesting counts as invalid, which spares the rest of its scan */
+  constructor(
+    private readonly json: Uint8Array,
+    private readonly maxDepth: number = Infinity,
+  ) {
     this.words = new DataView(json.buffer, json.byteOffset, json.length);
   }
 
@@ -54,7 +58,7 @@ export class JsonScanner {
       if (byte === QUOTE) at = skipString(json, words, at);
       else if (byte === OPEN_OBJECT || byte === OPEN_LIST) {
         closers[depth++] = closer;
-        if (depth > this.deepest) this.deepest = depth;
+        if (depth > this.deepest && (this.deepest = depth) > this.maxDepth) throw invalid(at);
         closer = byte === OPEN_LIST ? CLOSE_LIST : CLOSE_OBJECT;
         at = skipSpace(json, at + 1);
         if (json[at] !== closer) continue;

@@ -59,12 +59,13 @@ export class JsonSplit {
   private constructor(
     private readonly json: Uint8Array,
     private readonly places?: JsonPlaces,
+    maxDepth?: number,
   ) {
-    this.scanner = new JsonScanner(json);
+    this.scanner = new JsonScanner(json, maxDepth);
   }
 
-  static document(json: Uint8Array, places?: JsonPlaces): JsonSplit {
-    const split = new JsonSplit(json, places);
+  static document(json: Uint8Array, places?: JsonPlaces, maxDepth?: number): JsonSplit {
+    const split = new JsonSplit(json, places, maxDepth);
     split.value(places);
     return split.finish();
   }

@@ -46,7 +46,7 @@ export function readJson(bytes: Uint8Array, { firstLine = 1, bounds = REQUEST } 
 export function scanJson(json: Uint8Array, places?: JsonPlaces, firstLine = 1): JsonSplit {
   let split: JsonSplit;
   try {
-    split = JsonSplit.document(json, places);
+    split = JsonSplit.document(json, places, REQUEST.maxDepth);
   } catch {
     checkBounds(json);
     throw new TextError(`is not JSON: ${whyNot(decodeText(json, firstLine), firstLine)}`);

@@ -1,6 +1,6 @@
 import { setPush } from "../../../api/queues/push.ts";
 import type { Output } from "../../../library/client/operations.ts";
-import { decodeText, TextError, withoutMark } from "../../../api/text/decode.ts";
+import { decodeText, TextError } from "../../../api/text/decode.ts";
 import { readFileWithin } from "../../../api/text/read-file.ts";
 import { nodeLimits } from "../../../node/limits.ts";
 import { CliError } from "../../support/cli-error.ts";
@@ -53,7 +53,7 @@ function readLines(flag: string, path: string): string[] {
   if (path.startsWith("whsec_"))
     throw new CliError("usage", `${flag} must be the path of a file, not the secret itself.`);
   try {
-    const text = decodeText(withoutMark(readFileWithin(path, nodeLimits.maxSettingsFileBytes)));
+    const text = decodeText(readFileWithin(path, nodeLimits.maxSettingsFileBytes));
     return text
       .split("\n")
       .map((line) => line.trim())

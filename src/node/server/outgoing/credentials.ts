@@ -2,7 +2,7 @@
 import { statSync } from "node:fs";
 import { rootCertificates } from "node:tls";
 import { StartError } from "../../../core/kernel/start-error.ts";
-import { decodeText, TextError, withoutMark } from "../../../api/text/decode.ts";
+import { decodeText, TextError } from "../../../api/text/decode.ts";
 import { readFileWithin, STANDARD_STREAM } from "../../../api/text/read-file.ts";
 import { nodeLimits } from "../../limits.ts";
 import { NO_SECURITY, type NodeConfiguration, type SecurityConfiguration } from "../configuration.ts";
@@ -63,7 +63,7 @@ export function readTokenFile(path: string): string {
     throw new StartError("The token file must be a path, not a token: put a token in MUFAKAT_TOKEN.");
   }
   try {
-    const text = decodeText(withoutMark(readFileWithin(path, nodeLimits.maxSettingsFileBytes)));
+    const text = decodeText(readFileWithin(path, nodeLimits.maxSettingsFileBytes));
     const token = checkToken(text, `The token file ${path}`);
     checkKeyFileMode(path, "token");
     return token;

@@ -1,6 +1,7 @@
 /** The scanner and its users, with `JSON.parse` as the reference. */
 import { expect, test } from "bun:test";
 import fc from "fast-check";
+import { checkJson } from "../../../../src/api/json-text.ts";
 import { memberSlices } from "../../../../src/api/text/json-slices.ts";
 import { type JsonPlaces, JsonSplit } from "../../../../src/api/text/json-split.ts";
 import { checkBounds, isObject, readJson, scanJson } from "../../../../src/api/text/json.ts";
@@ -146,6 +147,17 @@ test("the slices of an object parse to its members", () => {
     }),
     RUNS,
   );
+});
+
+test("a repeated byte order mark is dropped, as a single one is", () => {
+  expect(textOf(checkJson(bytes("\ufeff\ufeff[1]")))).toBe("[1]");
+});
+
+test("a scan gives up at the limit on nesting, however long the document is", () => {
+  expect(() => JsonSplit.document(bytes("[".repeat(100_000)), undefined, 1_000)).toThrow("at byte 1000.");
+  const nested = (depth: number) => bytes("[".repeat(depth) + "]".repeat(depth));
+  expect(() => scanJson(nested(limits.maxJsonDepth))).not.toThrow();
+  expect(() => scanJson(nested(limits.maxJsonDepth + 1))).toThrow("has more than 1000 levels of nesting");
 });
 
 test("the bounds count no bracket inside a string, and every one after it", () => {

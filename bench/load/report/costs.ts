@@ -2,7 +2,7 @@ import {
   type Cost,
   countedPairs,
   hasRisen,
-  isDearer,
+  isAboveLimit,
   MAX_RISE_PERCENT,
   medianRatio,
   ratioOf,
@@ -55,7 +55,7 @@ function verdictText(rows: readonly CostRow[], release: string): string {
   if (rows.length === 0) return "No workload was measured.";
   const rise = `more than ${MAX_RISE_PERCENT} % more CPU time per operation than in ${release}`;
   const lines = rows.filter(hasRisen).map((row) => {
-    const pairs = `${countedPairs(row).filter(isDearer).length} of ${countedPairs(row).length} pairs were above the limit`;
+    const pairs = `${countedPairs(row).filter(isAboveLimit).length} of ${countedPairs(row).length} pairs were above the limit`;
     return `- ${row.title}: ${figure(100 * (medianRatio(row) - 1))} % more; ${pairs}`;
   });
   return lines.length === 0 ? `No measured workload takes ${rise}.` : `These take ${rise}:\n\n${lines.join("\n")}`;

@@ -5,7 +5,7 @@ import { median } from "./summary.ts";
 /** CPU time per operation may not rise by more than this from one release to the next. */
 export const MAX_RISE_PERCENT = 10;
 const MAX_RATIO = 1 + MAX_RISE_PERCENT / 100;
-/** Below the limit, because noise can make a dearer workload look harmless once. */
+/** Below the limit, because noise can hide a rise once. */
 const SUSPICIOUS_RATIO = 1.05;
 const MAX_ATTEMPTS = 3;
 
@@ -47,7 +47,7 @@ function isUndecided(cost: Cost): boolean {
   if (cost.attempts.length >= MAX_ATTEMPTS) return false;
   const [first, second] = countedPairs(cost);
   if (first === undefined) return true;
-  return second === undefined ? ratioOf(first) > SUSPICIOUS_RATIO : isDearer(first) !== isDearer(second);
+  return second === undefined ? ratioOf(first) > SUSPICIOUS_RATIO : isAboveLimit(first) !== isAboveLimit(second);
 }
 
 /** While a near cache rests, a node answers its reads. That multiplies the CPU time of either version, so the pair does not count. */
@@ -59,7 +59,7 @@ export function ratioOf([before, after]: Pair): number {
   return after.microsEach / before.microsEach;
 }
 
-export function isDearer(pair: Pair): boolean {
+export function isAboveLimit(pair: Pair): boolean {
   return ratioOf(pair) > MAX_RATIO;
 }
 

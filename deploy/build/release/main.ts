@@ -49,7 +49,7 @@ function compareCosts(): void {
   process.exitCode = 1;
   console.error(
     exitCode === RISEN_EXIT_CODE
-      ? "\nMend what has become dearer, or name it in CHANGELOG.md before you publish."
+      ? "\nFix each rise in CPU time, or name it in CHANGELOG.md before you publish."
       : "\nNot all costs were compared. Before you publish, compare the others with `npm run bench:load -- costs`, and look into each rise above.",
   );
 }

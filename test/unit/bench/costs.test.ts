@@ -37,10 +37,10 @@ test.each([
   expect([cost.attempts.length, hasRisen(cost)]).toEqual([pairs, isRisen]);
 });
 
-test("every workload gets a pair before any gets a further one, and then the dearest is first", () => {
-  const [split, dearer, dearest, unmeasured] = [costOf(3, 1), costOf(1.2), costOf(1.5), costOf()];
-  expect(nextToMeasure([split, dearer, dearest, unmeasured])).toBe(unmeasured);
-  expect(nextToMeasure([split, dearer, dearest])).toBe(dearest);
+test("every workload gets a pair before any gets a further one, and then the largest rise is first", () => {
+  const [split, risen, worst, unmeasured] = [costOf(3, 1), costOf(1.2), costOf(1.5), costOf()];
+  expect(nextToMeasure([split, risen, worst, unmeasured])).toBe(unmeasured);
+  expect(nextToMeasure([split, risen, worst])).toBe(worst);
 });
 
 test("a pair in which a near cache has rested is replaced, whichever version it favours", () => {
@@ -57,12 +57,12 @@ test("a pair in which a near cache has rested is replaced, whichever version it 
 });
 
 test("the text names what has risen, and is no all-clear for an empty or a disturbed run", () => {
-  const dearer = { name: "a", title: "dearer", ...costOf(1.2, 1, 1.15) };
+  const risen = { name: "a", title: "risen", ...costOf(1.2, 1, 1.15) };
   const cheaper = { name: "b", title: "cheaper", ...costOf(0.9) };
-  const text = (rows: (typeof dearer)[], loadBefore = 0.5) =>
+  const text = (rows: (typeof risen)[], loadBefore = 0.5) =>
     costsText({ ...circumstances, loadBefore, rows, skipped: [] }, "0.3.0");
-  expect(text([dearer, cheaper])).toContain("| dearer | a | 10.0 → 11.5 | 100 → 101 | 1.15 | 1.20, 1.00, 1.15 |");
-  expect(text([dearer, cheaper])).toEndWith("in 0.3.0:\n\n- dearer: 15 % more; 2 of 3 pairs were above the limit");
+  expect(text([risen, cheaper])).toContain("| risen | a | 10.0 → 11.5 | 100 → 101 | 1.15 | 1.20, 1.00, 1.15 |");
+  expect(text([risen, cheaper])).toEndWith("in 0.3.0:\n\n- risen: 15 % more; 2 of 3 pairs were above the limit");
   expect(text([cheaper])).toContain("|\n\nNo measured workload takes more");
   expect(text([cheaper], 6)).toContain("The machine had other work");
   expect(text([])).toEndWith("No workload was measured.");

@@ -15,6 +15,11 @@ export function nodeNetwork(ca: string | undefined): Network {
         super(url, protocol, options);
       }
 
+      /** Given a string, `ws` would count its bytes twice, and write the frame in two parts. */
+      override send(text: string): void {
+        super.send(Buffer.from(text), { binary: false });
+      }
+
       /** Passes on the bytes of a frame. The client scans bytes, and would have to encode a string again. */
       override addEventListener(type: string, listener: (event: never) => void): void {
         if (type === "message") this.on(type, (data) => listener({ data } as never));

@@ -2,7 +2,7 @@
 declare module "ws" {
   export class WebSocket {
     constructor(url: string, protocol: string, options?: object);
-    send(text: string): void;
+    send(data: string | Uint8Array, options?: { binary: boolean }): void;
     close(code?: number): void;
     terminate(): void;
     on(type: "message", listener: (data: Uint8Array) => void): void;

@@ -119,6 +119,7 @@ test("a follower whose builds hang stops its log, serves its clients meanwhile, 
 
   await passUntil("the suspension", () => cluster.node(slow).output.includes("gets no entries"));
   await passUntil("the others to go on", async () => (await applied(first)) > (await applied(slow)) + 100);
+  expect(await metric(cluster, slow, "queues")).toBe(1);
   const missed = await applied(first);
   rmSync(hold);
   await passUntil("the follower to catch up", async () => (await applied(slow)) >= missed);

@@ -65,6 +65,10 @@ export class LocalShard implements QueueShard {
     return this.machine.featureLevel >= level;
   }
 
+  isOutside(): boolean {
+    return false;
+  }
+
   isElsewhere(): boolean {
     return false;
   }

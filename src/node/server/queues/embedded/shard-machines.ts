@@ -32,6 +32,8 @@ const SHARD_BOUNDS = { maxLogCacheBytes: 4 * 1024 * 1024 };
 /** A shard with its local state machine, which may be empty. */
 export interface HostedShard extends QueueShard {
   readonly machine: QueueMachine;
+  /** True if this node has no replica. */
+  isOutside(): boolean;
   /** True if this node has no replica, or a suspended one. The local machine is stale then. */
   isElsewhere(): boolean;
   /** The present lease time, for reads of the local machine. */
@@ -94,10 +96,11 @@ export class QueueShards {
     }));
   }
 
+  /** A suspended replica counts with the state that it has. */
   count(): QueueCounts {
     const sum = { queues: 0, messages: 0, bytes: 0, inFlight: 0, receivers: 0 };
     for (const shard of this.shards) {
-      if (shard.isElsewhere()) continue;
+      if (shard.isOutside()) continue;
       const { counts } = shard.machine;
       sum.queues += counts.queues;
       sum.messages += counts.messages;
@@ -139,6 +142,7 @@ function shardFrom(engine: Engine, groups: HostedGroups, group: GroupId, machine
     read: (question) => reader.read(question),
     hasLevel: (level) => reader.hasLevel(level),
     awaitLevel: (level) => (gates.get(level) ?? addGate(level)).pass(),
+    isOutside: () => client.host.isOutside,
     isElsewhere: () => client.host.isRelayed,
     leaseTimeMs: () => Math.max(client.host.raft.leaseTime.nowMs, machine.leaseTimeMs),
   };

@@ -81,6 +81,7 @@ export class World {
       client: { submit, close() {} },
       read: () => Promise.reject(new Error("a pusher reads only its replica")),
       hasLevel: async (wanted) => wanted <= harness.machine.featureLevel,
+      isOutside: () => false,
       isElsewhere: () => false,
       leads: () => true,
       leaseTimeMs: () => this.nowMs,

@@ -86,7 +86,8 @@ export async function costs(flags: readonly string[]): Promise<void> {
 
 async function measurePair(versions: TwoVersions, match: Match): Promise<Pair> {
   const [before, after] = await versions.run(match, runTogether);
-  const pair = [usageOf(before?.turns ?? []), usageOf(after?.turns ?? [])] as const;
+  const { unit } = match.workload;
+  const pair = [usageOf(before?.turns ?? [], unit), usageOf(after?.turns ?? [], unit)] as const;
   console.log(`  after / before: ${figure(ratioOf(pair), 2)}`);
   if (pair.some(({ hasRested }) => hasRested))
     console.log("  This pair does not count, because a near cache has rested.");

@@ -6,7 +6,6 @@ import {
   MAX_RISE_PERCENT,
   medianRatio,
   ratioOf,
-  type Usage,
 } from "../rounds/costs.ts";
 import { median } from "../rounds/summary.ts";
 import { type Circumstances, circumstancesText } from "./circumstances.ts";
@@ -46,7 +45,7 @@ export function costsText(results: Costs, release: string): string {
   return [...parts, verdictText(rows, release)].join("\n\n");
 }
 
-function beforeAndAfter(cost: Cost, name: Exclude<keyof Usage, "hasRested">): string {
+function beforeAndAfter(cost: Cost, name: "microsEach" | "residentMiB"): string {
   const medians = ([0, 1] as const).map((side) => median(countedPairs(cost).map((pair) => pair[side][name])));
   return medians.map((value) => figure(value, value < 100 ? 1 : 0)).join(" → ");
 }
@@ -56,7 +55,8 @@ function verdictText(rows: readonly CostRow[], release: string): string {
   const rise = `more than ${MAX_RISE_PERCENT} % more CPU time per operation than in ${release}`;
   const lines = rows.filter(hasRisen).map((row) => {
     const pairs = `${countedPairs(row).filter(isAboveLimit).length} of ${countedPairs(row).length} pairs were above the limit`;
-    return `- ${row.title}: ${figure(100 * (medianRatio(row) - 1))} % more; ${pairs}`;
+    const isTimed = row.attempts[0]?.[0].elapsedMs !== undefined;
+    return `- ${row.title}: ${figure(100 * (medianRatio(row) - 1))} % more${isTimed ? ", or as much longer" : ""}; ${pairs}`;
   });
   return lines.length === 0 ? `No measured workload takes ${rise}.` : `These take ${rise}:\n\n${lines.join("\n")}`;
 }

@@ -1,6 +1,7 @@
 /** Decides whether a workload's CPU time per operation has risen, and which workload to measure next. */
 import type { Turn } from "./rounds.ts";
 import { median } from "./summary.ts";
+import type { Unit } from "./workload.ts";
 
 /** CPU time per operation may not rise by more than this from one release to the next. */
 export const MAX_RISE_PERCENT = 10;
@@ -14,6 +15,8 @@ export interface Usage {
   readonly microsEach: number;
   readonly residentMiB: number;
   readonly hasRested: boolean;
+  /** The duration of work that is timed as a whole, such as a fill. Paused writers show only here, because they use no CPU. */
+  readonly elapsedMs?: number | undefined;
 }
 
 /** A cluster of each version. Two clusters of one version can differ by a tenth for as long as they run, so a pair is one sample. */
@@ -24,7 +27,7 @@ export interface Cost {
 }
 
 /** Divides the totals. A median of the rounds would leave out the work that comes in bursts, such as snapshots. */
-export function usageOf(turns: readonly Turn[]): Usage {
+export function usageOf(turns: readonly Turn[], unit: Unit = "/s"): Usage {
   const operations = turns.reduce((sum, turn) => sum + (turn.operations ?? 0), 0);
   const cpuSeconds = turns.reduce((sum, turn) => sum + turn.cpuSeconds, 0);
   if (operations === 0) throw new Error("A cluster has completed no operation.");
@@ -32,6 +35,7 @@ export function usageOf(turns: readonly Turn[]): Usage {
     microsEach: (1e6 * cpuSeconds) / operations,
     residentMiB: median(turns.map((turn) => turn.residentMiB)),
     hasRested: turns.some((turn) => turn.hasRested === true),
+    elapsedMs: unit === "ms" ? median(turns.map((turn) => turn.value)) : undefined,
   };
 }
 
@@ -55,8 +59,9 @@ export function countedPairs({ attempts }: Cost): readonly Pair[] {
   return attempts.filter((pair) => !pair.some((usage) => usage.hasRested));
 }
 
+/** The ratio of the CPU times, or that of the durations if it is larger. */
 export function ratioOf([before, after]: Pair): number {
-  return after.microsEach / before.microsEach;
+  return Math.max(after.microsEach / before.microsEach, (after.elapsedMs ?? 0) / (before.elapsedMs ?? 1));
 }
 
 export function isAboveLimit(pair: Pair): boolean {

@@ -25,6 +25,12 @@ test("work that comes in bursts counts in full, and a cluster that did nothing i
   expect(() => usageOf(turns(0, 1, 1))).toThrow("no operation");
 });
 
+test("a fill that takes longer has risen, even with the same CPU time", () => {
+  const fill = (value: number) => usageOf([{ value, operations: 1, cpuSeconds: 1, residentMiB: 1 }], "ms");
+  expect(hasRisen({ attempts: [[fill(10_000), fill(16_000)]] })).toBe(true);
+  expect(hasRisen({ attempts: [[fill(16_000), fill(10_000)]] })).toBe(false);
+});
+
 test.each([
   [[1.04, 2, 2], 1, false],
   [[1.08, 1.09, 2], 2, false],

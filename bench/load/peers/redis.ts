@@ -8,6 +8,9 @@ import { HOST } from "../servers/loopback.ts";
 export type Persistence = "nothing" | "always";
 
 const LOAD_MS = 300_000;
+/** By default, Redis rewrites an append-only file of this size once it has grown by this factor. */
+const MIN_REWRITTEN_BYTES = 64 * 2 ** 20;
+const REWRITTEN_GROWTH = 2;
 
 /** One Redis, which keeps its port and its data when it is started again. */
 export class RedisServer {
@@ -26,12 +29,26 @@ export class RedisServer {
   }
 
   /** Resolves once the server has loaded its data. */
-  async start(): Promise<void> {
+  start(): Promise<void> {
     this.server = this.stage.spawn(this.command);
+    return this.until("Redis to load", (redis) => redis.dbsize().then(() => true));
+  }
+
+  /** Resolves once no rewrite of the append-only file runs or is due. */
+  settle(): Promise<void> {
+    return this.until("Redis to rewrite its file", async (redis) => {
+      const info = await redis.info("persistence");
+      const field = (name: string): number => Number(new RegExp(`^aof_${name}:(\\d+)`, "m").exec(info)?.[1]);
+      const isDue = field("current_size") > Math.max(MIN_REWRITTEN_BYTES, REWRITTEN_GROWTH * field("base_size"));
+      return !isDue && field("rewrite_in_progress") + field("rewrite_scheduled") === 0;
+    });
+  }
+
+  private async until(what: string, holds: (redis: Redis) => Promise<boolean>): Promise<void> {
     // With its own check, ioredis would sleep for as long as Redis expects the loading to take.
     const redis = new Redis({ host: HOST, port: this.port, enableReadyCheck: false, retryStrategy: () => 10 });
     redis.on("error", () => {});
-    await eventually(() => redis.dbsize().then(() => true), { deadlineMs: LOAD_MS, what: "Redis to load" });
+    await eventually(() => holds(redis), { deadlineMs: LOAD_MS, what });
     redis.disconnect();
   }
 

@@ -22,8 +22,8 @@ interface Store extends Pick<JobSetup, "store" | "ports"> {
   kill(): Promise<void>;
   /** Starts them again. Resolves when they no longer refuse requests, so that no client's back-off counts. */
   start(): Promise<void>;
-  /** Resolves when the servers that were still starting then are ready too. */
-  settle?(): Promise<unknown>;
+  /** Resolves when the servers have finished what their start has begun. */
+  settle(): Promise<unknown>;
 }
 
 type Start = (stage: Stage) => Promise<Store>;
@@ -51,7 +51,13 @@ function untilReady(port: number): Promise<unknown> {
 async function onRedis(stage: Stage): Promise<Store> {
   const redis = new RedisServer(stage, "always");
   await redis.start();
-  return { store: "redis", ports: [redis.port], kill: () => redis.kill(), start: () => redis.start() };
+  return {
+    store: "redis",
+    ports: [redis.port],
+    kill: () => redis.kill(),
+    start: () => redis.start(),
+    settle: () => redis.settle(),
+  };
 }
 
 function run(stage: Stage, { store, ports }: Store, name: "fill" | "firstAdd", count: number): Promise<Sample> {
@@ -86,7 +92,7 @@ function restart(start: Start, size: number): Load {
     await store.start();
     const readyMs = performance.now() - startMs;
     const { value: addMs } = await run(stage, store, "firstAdd", jobs);
-    await store.settle?.();
+    await store.settle();
     const sample = { value: readyMs + addMs, operations: jobs, ...stage.nodeUsage(0) };
     const further = stage.sized(Math.round(size * TOP_UP));
     await run(stage, store, "fill", further);

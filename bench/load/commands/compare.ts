@@ -50,8 +50,8 @@ const PUBLISHED = [
 export async function compare(flags: readonly string[]): Promise<void> {
   const comparison = await measure(flags, PUBLISHED);
   if (comparison === undefined) return;
-  writePicture("compare", drawBars(comparison.rows));
   publish("compare", "benchmarks", comparison, comparisonPage(comparison));
+  writePicture("compare", drawBars(comparison.rows));
 }
 
 /** Measures BullMQ's Queue and Worker on each store, for the separate table of jobs. */
@@ -110,6 +110,7 @@ async function measure(flags: readonly string[], only: readonly string[]): Promi
   const wanted = groups.flat().flatMap(({ contenders }) => contenders.flatMap(({ needs }) => needs));
   const { versions, skipped } = findPeers(wanted, options.isQuick ? "working" : "current");
   for (const line of skipped) console.log(`SKIPPED, ${line}`);
+  if (options.write && skipped.length > 0) throw new UsageError("--write needs every peer: install those named above.");
   const circumstances = recordCircumstances({ mufakat: versionOfBuild(program), node, ...versions }, options);
 
   // A peer's client that has timed out may reject further promises, which would end the process before the table.
@@ -119,6 +120,7 @@ async function measure(flags: readonly string[], only: readonly string[]): Promi
   });
   const rows: Row[] = [];
   const failures: Failure[] = [];
+  const comparison: Comparison = { ...circumstances, rows, failures, skipped };
   for (const group of groups) {
     await using stage = new Stage(program, disk, options.isQuick);
     for (const workload of group) {
@@ -127,12 +129,12 @@ async function measure(flags: readonly string[], only: readonly string[]): Promi
       const results = await takeTurns(workload, entries, options);
       rows.push(...comparisonRows(workload, results));
       failures.push(...failuresIn(workload, results));
+      // A failure late in the run must not lose the rows before it.
+      if (options.json !== undefined) writeJson(options.json, comparison);
     }
   }
 
-  const comparison: Comparison = { ...circumstances, rows, failures, skipped };
   if (failures.length > 0) process.exitCode = 1;
   console.log(`\n${comparisonText(comparison)}`);
-  if (options.json !== undefined) writeJson(options.json, comparison);
   return options.write ? comparison : undefined;
 }

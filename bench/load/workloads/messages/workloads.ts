@@ -76,7 +76,9 @@ function httpMessages(batch: number, portsOf: Ports): Load {
 
 /** Each needs a stage of its own. */
 export const messageWorkloads: readonly Workload[] = [
-  singles("messages", "messages of 100 B, 64 outstanding", { bytes: 100 }, [ours("HTTP", httpMessages(1, ourPorts))]),
+  singles("messages", "messages of 100 B, 64 outstanding", { bytes: 100 }, [
+    ours("HTTP, a flat body", httpMessages(1, ourPorts)),
+  ]),
   singles("messages-1k", "messages of 1 kB, 64 outstanding", { bytes: 1_000 }, nats(false, { bytes: 1_000 })),
   singles("messages-10k", "messages of 10 kB, 64 outstanding", { bytes: 10_000 }),
   singles("message-clients", "messages of 1 kB, 64 clients", { bytes: 1_000, clients: OUTSTANDING }),

@@ -6,7 +6,7 @@ import { Credits } from "../clients/credits.ts";
 import { HOST } from "../servers/loopback.ts";
 import { type MessageSetup, openClients, type Run } from "./setups.ts";
 
-/** With one worker, this was the fastest concurrency of 32…256 with 1…16 workers, with and without `enableAutoPipelining`. */
+/** For batches, one worker with this concurrency was the fastest of 32…256 with 1…16 workers, with and without `enableAutoPipelining`. */
 const MAX_CONCURRENCY = 128;
 
 /** Removes finished jobs, which would otherwise accumulate and distort the measurement. */

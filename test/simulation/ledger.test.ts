@@ -18,6 +18,10 @@ describe("a simulated ledger", () => {
     });
   }
 
+  test("ends no view without a fault, although slow disks order one bundle at a time", () => {
+    for (const seed of [187, 383]) expect(runLedger({ seed, isCalm: true }).figures.view).toBe(0);
+  });
+
   test.each([...adversaryNames])("keeps every invariant against the adversary %s", (adversary) => {
     for (const seed of variedSeeds(1, Math.ceil(seeds / 25))) runLedger({ seed, adversary });
   });

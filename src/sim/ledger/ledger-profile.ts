@@ -57,8 +57,10 @@ export function drawLedgerProfile(random: Prng, overrides: LedgerOverrides): Led
     ...(isCalm ? calm : {}),
   };
   const roundMs = ROUNDS * (base.diskMs.max + base.latencyMs.max + 1);
-  // A batch may hold only one bundle, so each node may have to wait for all others.
-  const requestTimeoutMs = Math.max(300, (replicas + 1) * roundMs);
+  const isUndisturbed = isCalm && adversary === undefined;
+  // A batch may hold only one bundle, so each node may have to wait for all others. Each write may also wait for the one
+  // in progress. That causes a view change now and then, which only an undisturbed run forbids.
+  const requestTimeoutMs = Math.max(300, (isUndisturbed ? 2 : 1) * (replicas + 1) * roundMs);
   const checkpointEvery = random.pick([1, 2, 4, 8]);
   return {
     base,
@@ -66,8 +68,7 @@ export function drawLedgerProfile(random: Prng, overrides: LedgerOverrides): Led
     machines: changes ? replicas + SPARES : replicas,
     hasChanges: changes,
     isCalm,
-    adversaries:
-      isCalm && adversary === undefined ? [] : drawAdversaries(random, replicas, requestTimeoutMs, adversary),
+    adversaries: isUndisturbed ? [] : drawAdversaries(random, replicas, requestTimeoutMs, adversary),
     bounds: {
       checkpointEvery,
       maxBatchesAhead: checkpointEvery * random.pick([2, 4, 8]),

@@ -76,6 +76,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The p99 of fdatasync on {{ $labels.instance }} is above 100 ms."
+      - alert: MufakatUnfitToLead
+        expr: mufakat_unfit_to_lead > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} is unfit to lead: {{ $labels.reason }}."
       - alert: MufakatSlowReplication
         expr: histogram_quantile(0.99, rate(mufakat_replication_duration_seconds_bucket[5m])) > 0.5
         for: 10m

@@ -41,6 +41,13 @@ export const RedisIdentity = z.strictObject({
   shards: z.array(z.array(z.strictObject({ host: z.string(), port: z.int(), node_id: z.string().optional() }))),
 });
 
+/** Why a node hands its leadership to fitter nodes. */
+export const UnfitToLead = z.strictObject({
+  /** `slow_disk`, `cut_link`, `not_ready` or `full_disk`. Later releases may add others. */
+  reason: z.string(),
+  message: z.string(),
+});
+
 export const clusterStatus = operation({
   name: "cluster.status",
   summary: "List the members and consensus groups of the cluster.",
@@ -72,6 +79,8 @@ export const clusterStatus = operation({
     memory_short: z.boolean().optional(),
     /** Present while this node's disk has no space for new data: how much must become free. Only with `detail=all`. */
     disk_missing_bytes: z.int().optional(),
+    /** Present while this node is unfit to lead. Only with `detail=all`. */
+    unfit_to_lead: UnfitToLead.optional(),
     /** Present while `--stop-wait` delays this node's stop. Only with `detail=all`. */
     waiting_to_stop: z.boolean().optional(),
     /** This node's `--peer-tls`, `--client-tls` and `--tokens`. Only with `detail=all`. */
@@ -202,7 +211,7 @@ export const clusterStatus = operation({
             )
             .readonly()
             .optional(),
-          /** The node that should lead this shard. It takes over after it has been up for 5 s. */
+          /** The node that should lead this shard. It takes over after it has been fit to lead for 5 s. */
           preferred_leader: z.string().optional(),
           /**
            * The desired replicas in ring order. Nodes before the preferred leader already lead their share of shards.

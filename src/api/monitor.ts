@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { CacheKey } from "./cache/fields.ts";
 import { cacheStatistics } from "./cache/statistics.ts";
-import { clusterStatus } from "./cluster.ts";
+import { clusterStatus, UnfitToLead } from "./cluster.ts";
 import { ledgerStatus } from "./ledger/operations.ts";
 import { listLocks } from "./locks.ts";
 import { NamePart } from "./names.ts";
@@ -27,6 +27,8 @@ export const nodeFigures = operation({
     /** The id of the timeline's newest event. */
     last_event: z.int(),
     cluster: clusterStatus.output,
+    /** Present while this node is unfit to lead. */
+    unfit_to_lead: UnfitToLead.optional(),
     /** The members' client addresses as a browser reaches them. */
     published: z.record(z.string(), z.string()),
     requests: z.array(

@@ -1,5 +1,3 @@
-import { lowerMedian } from "./sync-times.ts";
-
 /**
  * `full`: the next segment could not be allocated, and the rest of the current one is reserved for keepalive, release,
  * cancel and time entries (rule R9). `exhausted`: that reserve is used up too, and only terms, votes and a new leader's
@@ -26,17 +24,4 @@ export interface DiskReport {
   readonly medianSyncUs: number;
   /** Absent for `kept`. Only a cluster at `LEVEL_0_5` has another state, so no earlier release receives one. */
   readonly reserve?: ReserveState | undefined;
-}
-
-/** A leader transfers leadership if its median exceeds its peers' by this factor (rule D9). */
-const SLOW_FACTOR = 5;
-/** The difference must also be this large: 0.5 ms against 0.1 ms is not worth an election. */
-const SLOW_LEAST_US = 5_000;
-
-/** @param peersUs the peers' medians in µs, 0 where unknown */
-export function isSlowDisk(ownUs: number, peersUs: readonly number[]): boolean {
-  const known = peersUs.filter((median) => median > 0);
-  if (ownUs === 0 || known.length === 0) return false;
-  const peers = lowerMedian(known);
-  return ownUs > SLOW_FACTOR * peers && ownUs - peers >= SLOW_LEAST_US;
 }

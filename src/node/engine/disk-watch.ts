@@ -1,7 +1,7 @@
 import type { EntryRoom } from "../../core/raft/options.ts";
 import type { Configuration, EntryKind, ReplicaId } from "../../core/raft/types.ts";
 import type { LogRoom } from "../../core/wal/records.ts";
-import { type DiskReport, type DiskState, isSlowDisk, type ReserveState } from "./disk-report.ts";
+import type { DiskReport, DiskState, ReserveState } from "./disk-report.ts";
 import type { SyncTimes } from "./sync-times.ts";
 
 /** An upper bound on an entry's overhead in a flush. */
@@ -12,8 +12,7 @@ const LAST_RETRY_MS = 4_000;
 /** Reports are repeated because they can be lost. A peer's report is dropped after `STALE_MS`. */
 const REPORT_MS = 1_000;
 const STALE_MS = 5_000;
-/** A disk counts as slow only after it has been slow continuously for this long. */
-const SLOW_FOR_MS = 3_000;
+
 /**
  * Tracks this node's disk and its peers' reports, and decides whether an entry fits (rule D9). Only reports from
  * members of the control group count. `GroupDisks` acts on them for each group.
@@ -21,6 +20,8 @@ const SLOW_FOR_MS = 3_000;
 export class DiskWatch implements EntryRoom {
   /** The host measures the free space, and sets this (rule D12). */
   reserve: { readonly state: ReserveState; readonly missingBytes: number } = { state: "kept", missingBytes: 0 };
+  /** The other members of the control group. */
+  peerIds: readonly ReplicaId[] = [];
   private readonly peers = new Map<ReplicaId, DiskReport & { readonly heardAtMs: number }>();
   /** True unless a peer has reported a full disk. */
   private peersHaveRoom = true;
@@ -34,8 +35,6 @@ export class DiskWatch implements EntryRoom {
   private reported: DiskState = "ok";
   private reportedReserve: ReserveState = "kept";
   private reportedAtMs: number | undefined;
-  private slowSinceMs: number | undefined;
-  private peerIds: readonly ReplicaId[] = [];
 
   constructor(
     private readonly self: ReplicaId,
@@ -118,9 +117,6 @@ export class DiskWatch implements EntryRoom {
   tick(nowMs: number): void {
     for (const [peer, { heardAtMs }] of this.peers) if (nowMs - heardAtMs >= STALE_MS) this.forget(peer);
     this.askForRoom(nowMs);
-    const medians = [...this.peers.values()].map(({ medianSyncUs }) => medianSyncUs);
-    if (!isSlowDisk(this.syncs.medianUs, medians)) this.slowSinceMs = undefined;
-    else this.slowSinceMs ??= nowMs;
   }
 
   /** The report to send now, if any. Reports go out periodically, and at once when the state changes. */
@@ -133,11 +129,6 @@ export class DiskWatch implements EntryRoom {
     this.reportedReserve = this.reserve.state;
     this.reportedAtMs = nowMs;
     return this.report;
-  }
-
-  /** Whether this disk has been much slower than the peers' for `SLOW_FOR_MS`. */
-  isSlow(nowMs: number): boolean {
-    return this.slowSinceMs !== undefined && nowMs - this.slowSinceMs >= SLOW_FOR_MS;
   }
 
   fits(bytes: number): boolean {

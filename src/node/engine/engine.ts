@@ -14,6 +14,7 @@ import type { Members } from "./consensus/members.ts";
 import { Cuts } from "./cuts/cuts.ts";
 import { DiskWatch } from "./disk-watch.ts";
 import type { EngineEvents, EnginePorts } from "./engine-host.ts";
+import { FitnessWatch } from "./fitness/fitness-watch.ts";
 import { Flushes } from "./flushes.ts";
 import type { LoopComponent } from "./loop-component.ts";
 import { MemoryReports } from "./memory-reports.ts";
@@ -49,6 +50,7 @@ const isWaiting = (group: AnyGroup): boolean => group.isWaiting;
 export class Engine implements PeerEvents, GroupServices {
   readonly statistics = new EngineStatistics();
   readonly disk: DiskWatch;
+  readonly fitness: FitnessWatch;
   readonly memory: MemoryReports;
   readonly features: FeatureLevels;
   readonly turns: TurnWatch;
@@ -86,6 +88,7 @@ export class Engine implements PeerEvents, GroupServices {
     private readonly events: EngineEvents,
   ) {
     this.disk = new DiskWatch(self, ports.log.room, ports.syncTimes);
+    this.fitness = new FitnessWatch(this);
     this.memory = new MemoryReports(self);
     this.features = new FeatureLevels(ports.featureLevel ?? FEATURE_LEVEL);
     this.turns = new TurnWatch(() => this.nowMs());
@@ -188,6 +191,7 @@ export class Engine implements PeerEvents, GroupServices {
 
   private deliver(peer: ReplicaId, message: PeerMessage, nowMs: number): void {
     if (message.type === "disk") this.reports.heardDisk(peer, message, nowMs);
+    else if (message.type === "fitness") this.fitness.heard(peer, message);
     else if (message.type === "features") this.features.heard(peer, message.level);
     else if (message.type === "memoryShort") this.memory.heard(peer, nowMs, message.holders);
     else if (message.type === "places") this.gossip.heard(message.places);
@@ -232,7 +236,10 @@ export class Engine implements PeerEvents, GroupServices {
       this.cuts.turn(nowMs);
       const hasDiskChange = this.reports.takeDiskChange();
       if (kind === turnKinds.tidyTick) this.tidy(nowMs);
-      else if (hasDiskChange) for (const group of this.hosts) group.checkDisks(nowMs);
+      else if (hasDiskChange) {
+        this.fitness.update(nowMs);
+        for (const group of this.hosts) group.checkFitness(nowMs);
+      }
     }
     if (kind.isTick) this.components.tick();
   }
@@ -251,6 +258,7 @@ export class Engine implements PeerEvents, GroupServices {
   /** Housekeeping that is not latency-sensitive. */
   private tidy(nowMs: number): void {
     this.reports.tick(nowMs);
+    this.fitness.update(nowMs);
     for (const group of this.hosts) group.tidy(nowMs);
     keepReplayBudget(
       this.hosts.map(({ snapshots }) => snapshots),
@@ -485,6 +493,7 @@ export class Engine implements PeerEvents, GroupServices {
     this.announcements.delete(peer);
     this.chunks.forget(peer);
     this.disk.forget(peer);
+    this.fitness.forget(peer);
     this.features.forget(peer);
     this.components.disconnected(peer);
     if (this.members?.replicas.has(peer) === false) this.frames.close(peer);

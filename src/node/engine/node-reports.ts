@@ -1,20 +1,22 @@
-import { CONTINUITY_LEVEL, LEVEL_0_4 } from "../../core/kernel/feature-level.ts";
+import { CONTINUITY_LEVEL, LEVEL_0_4, LEVEL_0_6 } from "../../core/kernel/feature-level.ts";
 import type { ReplicaId } from "../../core/raft/types.ts";
 import type { GroupServices } from "./consensus/group-services.ts";
 import type { DiskReport, DiskState } from "./disk-report.ts";
+import type { FitnessReport } from "./fitness/fitness-report.ts";
 import type { MemoryReports } from "./memory-reports.ts";
 import type { EngineEvents } from "./engine-host.ts";
 
-interface ReportServices extends Pick<GroupServices, "disk" | "features" | "send" | "wake"> {
+interface ReportServices extends Pick<GroupServices, "disk" | "fitness" | "features" | "send" | "wake"> {
   readonly memory: MemoryReports;
   peers(): Iterable<ReplicaId>;
 }
 
-/** Tells the peers about this node's disk, memory and feature level, and notices when any node's disk changes state. */
+/** Tells the peers about this node's disk, fitness, memory and feature level, and notices when any node's disk changes state. */
 export class NodeReports {
   /** Newly connected peers that still need this node's disk report and feature level. */
   private readonly newPeers = new Set<ReplicaId>();
   private diskState: DiskState = "ok";
+  private sentFitness: FitnessReport | undefined;
   private hasDiskChange = false;
 
   constructor(
@@ -56,7 +58,7 @@ export class NodeReports {
     }
   }
 
-  /** Sends the disk report and feature level periodically, when the disk's state changes, and to new peers. */
+  /** Sends the reports and the feature level periodically and when they change. New peers get the disk and the level. */
   sendDue(nowMs: number): void {
     const { services } = this;
     const { disk, features } = services;
@@ -66,12 +68,20 @@ export class NodeReports {
       this.events.diskChanged(disk.state, disk.refusal);
     }
     const due = disk.due(nowMs);
+    if (due !== undefined || services.fitness.report !== this.sentFitness) this.sendFitness();
     if (due === undefined && this.newPeers.size === 0) return;
     for (const peer of due === undefined ? this.newPeers : services.peers()) {
       services.send(peer, { type: "disk", ...(due ?? disk.report) });
       services.send(peer, { type: "features", level: features.announced });
     }
     this.newPeers.clear();
+  }
+
+  private sendFitness(): void {
+    const { services } = this;
+    const { report } = services.fitness;
+    this.sentFitness = report;
+    for (const peer of services.peers()) if (services.features.knows(peer, LEVEL_0_6)) services.send(peer, report);
   }
 
   private diskChanged(): void {

@@ -25,6 +25,7 @@ import {
 import { type TransferRefusal, transferRefusals } from "./consensus/transfers.ts";
 import { type CutMessage, readCutMessage, writeCutMessage } from "./cuts/cut-messages.ts";
 import { type DiskReport, diskStates, reserveStates } from "./disk-report.ts";
+import { FITNESS, type FitnessReport, readFitnessReport, writeFitnessReport } from "./fitness/fitness-report.ts";
 import { readShardMessage, type ShardMessage, writeShardMessage } from "./shards/shard-messages.ts";
 import { readStopMessage, type StopMessage, writeStopMessage } from "./stopping/stop-messages.ts";
 
@@ -84,6 +85,7 @@ export type PeerMessage =
   | { readonly type: "validator"; readonly signs: boolean }
   /** The state of the sender's disk, which all its groups share. */
   | ({ readonly type: "disk" } & DiskReport)
+  | FitnessReport
   /** The sender is short of memory. The receiver must support `CONTINUITY_LEVEL`, and `LEVEL_0_4` for `holders`. */
   | { readonly type: "memoryShort"; readonly holders?: string }
   | ReplayMessage
@@ -137,7 +139,7 @@ export type ComponentMessage = Extract<PeerMessage, { type: (typeof componentTyp
 export type GroupMessage = Exclude<
   PeerMessage,
   | ComponentMessage
-  | { type: "disk" | "memoryShort" | "features" | "places" | "shardReport" | "inSync" | "remnant" | "cut" }
+  | { type: "disk" | "fitness" | "memoryShort" | "features" | "places" | "shardReport" | "inSync" | "remnant" | "cut" }
 >;
 
 export function isForComponent(message: PeerMessage): message is ComponentMessage {
@@ -159,6 +161,7 @@ const routineTypes: ReadonlySet<PeerMessage["type"]> = new Set([
   "ledger",
   "validator",
   "disk",
+  "fitness",
   "features",
   "places",
   "shardReport",
@@ -256,6 +259,8 @@ export function writePeerMessage(writer: ByteWriter, message: PeerMessage): void
       return writeCacheMessage(writer, message);
     case "disk":
       return writeDiskReport(writer, message);
+    case "fitness":
+      return writeFitnessReport(writer, message);
     case "memoryShort":
       return writeMemoryShort(writer, message.holders);
     case "ledger":
@@ -465,6 +470,8 @@ function readPeerMessage(reader: ByteReader): PeerMessage {
     case DISK:
     case DISK_WITH_RESERVE:
       return readDiskReport(reader, type === DISK_WITH_RESERVE);
+    case FITNESS:
+      return readFitnessReport(reader);
     case MEMORY_SHORT:
       return { type: "memoryShort" };
     case MEMORY_HOLDERS:

@@ -3,6 +3,7 @@ import { openAccess } from "./access/open.ts";
 import { openLastBackup } from "./backup/last-backup.ts";
 import { type CacheSubsystem, openCache } from "./cache/open.ts";
 import { openCluster } from "./cluster/open.ts";
+import { openUnfitness } from "./cluster/unfitness.ts";
 import { openJobs } from "./jobs/open.ts";
 import { type LedgerSubsystem, openLedger } from "./ledger/open.ts";
 import { openLocks } from "./locks/open.ts";
@@ -30,6 +31,7 @@ export class Subsystems {
   /** Pauses while it loads the queues' shards. */
   *open(context: NodeContext): Steps<OpenSubsystems> {
     this.add(openCluster(context, (nodeId) => this.beforeRemoval(nodeId)));
+    this.add(openUnfitness(context));
     this.add(openLocks(context));
     const queues = this.add(yield* openQueues(context));
     this.add(openJobs(context, queues.shards));

@@ -51,5 +51,6 @@ function* memberFaults({ id, state, facts, feed }: Member, all: readonly Member[
   );
   if (cutOff.length > 0) yield `${id} cannot reach ${cutOff.map(({ node_id }) => node_id).join(", ")}.`;
   if (groups.some(({ repair }) => repair)) yield `${id} is repairing its log.`;
+  if (feed.figures.unfit_to_lead) yield `${id} is unfit to lead: ${feed.figures.unfit_to_lead.message}.`;
   for (const { stopped } of groups) if (stopped) yield `${id}: ${stopped.message}`;
 }

@@ -1,6 +1,7 @@
 /* A generator for the messages that engines exchange. */
 import fc from "fast-check";
 import { type PeerMessage } from "../../../src/node/engine/peer-messages.ts";
+import { standings } from "../../../src/node/engine/fitness/fitness-rule.ts";
 import { diskStates, reserveStates } from "../../../src/node/engine/disk-report.ts";
 import { membershipEnds } from "../../../src/node/engine/consensus/membership-change.ts";
 import { transferRefusals } from "../../../src/node/engine/consensus/transfers.ts";
@@ -103,6 +104,11 @@ export const peerMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
     state: fc.constantFrom(...diskStates),
     medianSyncUs: whole,
     reserve: fc.constantFrom(...reserveStates),
+  }),
+  fc.record({
+    type: fc.constant("fitness" as const),
+    standing: fc.constantFrom(...standings),
+    hears: fc.array(whole, { maxLength: 9 }),
   }),
   fc.record({ type: fc.constant("stateHash" as const), group: whole, formula: whole, index: whole, hash: whole }),
   fc.record({ type: fc.constant("pointRequest" as const), group: whole, after: whole }),

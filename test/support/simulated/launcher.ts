@@ -65,6 +65,11 @@ export class SimulatedLauncher implements Launcher {
     return this.computerOf(id).clock;
   }
 
+  /** Makes each sync of a node's log take `delayMs` longer, also after a restart. */
+  slowDisk(id: string, delayMs: number): void {
+    this.computerOf(id).directory.syncDelayMs = delayMs;
+  }
+
   launch({ id, inputs, environment, write }: Launch): NodeChild {
     const { world, peers } = this;
     const { directory, clock } = this.computerOf(id);

@@ -36,6 +36,7 @@ import { HardStateCopy } from "../../../src/core/wal/hard-state-copy.ts";
 import type { SegmentedLog } from "../../../src/core/wal/log.ts";
 import { openLog } from "../../../src/core/wal/open-log.ts";
 import { SnapshotStore } from "../../../src/core/wal/snapshot-store.ts";
+import type { Volume } from "../../../src/core/wal/volume.ts";
 import { simulatedEndpoints } from "./endpoints.ts";
 import type { SimProcess } from "./world.ts";
 
@@ -51,6 +52,8 @@ export class DataDirectory {
   readonly loanMark = new SimLoanMark();
   readonly incarnation = systemRandom.identity();
   hasMet = false;
+  /** Makes each sync of the log take this much longer. */
+  syncDelayMs = 0;
   /** The process that has the directory open. */
   owner: SimProcess | undefined;
 
@@ -167,6 +170,22 @@ function refuseUnsimulated(configuration: NodeConfiguration): void {
   if (lacking !== undefined) throw new Error(`A simulated node has no ${lacking}. Use real processes for that.`);
 }
 
+function slowed(directory: DataDirectory, process: SimProcess): Volume {
+  const { log } = directory.disk;
+  return {
+    list: () => log.list(),
+    size: (name) => log.size(name),
+    read: (name, offset, length) => log.read(name, offset, length),
+    write: (name, offset, bytes) => log.write(name, offset, bytes),
+    sync(name, done) {
+      if (directory.syncDelayMs === 0) log.sync(name, done);
+      else process.after(directory.syncDelayMs, () => log.sync(name, done));
+    },
+    create: (name, size, done) => log.create(name, size, done),
+    remove: (name, done) => log.remove(name, done),
+  };
+}
+
 async function openStorage({
   process,
   directory,
@@ -176,7 +195,7 @@ async function openStorage({
   const checkpoints = (): ReturnType<typeof openCheckpoints> => openCheckpoints(disk.checkpoints);
   const store = new SnapshotStore(disk.snapshots, undefined, checkpoints());
   const syncTimes = new SyncTimes();
-  const volume = timedVolume(disk.log, syncTimes, () => world.scheduler.nowMs);
+  const volume = timedVolume(slowed(directory, process), syncTimes, () => world.scheduler.nowMs);
   const options = {
     identity: () => systemRandom.identity(),
     segmentBytes: SEGMENT_BYTES,

@@ -12,6 +12,7 @@ type ClusterStatus = {
   queue_replicas?: number;
   memory_short?: boolean;
   disk_missing_bytes?: number;
+  unfit_to_lead?: { reason: string; message: string };
   waiting_to_stop?: boolean;
   security?: { peer_tls: string; client_tls: string; tokens: string };
   feature_level?: { current: number; supported: number; hold: number | null };
@@ -201,6 +202,7 @@ export interface ClusterOperations {
       connections: number;
       last_event: number;
       cluster: ClusterStatus;
+      unfit_to_lead?: { reason: string; message: string };
       published: Record<string, string>;
       requests: readonly {
         bounds_ms: readonly number[];

@@ -1,29 +1,24 @@
 import { majority } from "../../../core/raft/quorum.ts";
 import type { Raft } from "../../../core/raft/raft.ts";
 import type { Configuration, ReplicaId } from "../../../core/raft/types.ts";
-import { type DiskState, isSlowDisk } from "../disk-report.ts";
+import type { DiskState } from "../disk-report.ts";
 import { type DiskWatch, ENTRY_BYTES } from "../disk-watch.ts";
 
 /** Whether this leader should append. `elsewhere`: its own disk is full, but a majority has room and will take over. */
 export type Admission = "yes" | "elsewhere" | "diskFull";
 
-/** The intervals between leadership transfers attempted because of a full or a slow disk. */
-const FULL_PAUSE_MS = 1_000;
-const SLOW_PAUSE_MS = 60_000;
 /** A peer that is up has connected and reported within this time. */
 const UNHEARD_MS = 2_000;
 
 /**
- * Decides from the disks of a group's voters which proposals the leader accepts, whether lease time runs, and where to
- * transfer leadership (rule D9). Each group decides separately. Otherwise a shard whose own replicas lack room would
- * accept entries that never commit, as long as most other nodes had room.
+ * Decides from the disks of a group's voters which proposals the leader accepts, and whether lease time runs (rule D9).
+ * Each group decides separately. Otherwise a shard whose own replicas lack room would accept entries that never commit,
+ * as long as most other nodes had room.
  */
 export class GroupDisks {
   /** The voters other than this node. */
   private voters: readonly ReplicaId[] = [];
   private selfVotes = true;
-  /** Kept per group. With one pause per node, a node with a slow disk would transfer only one group a minute. */
-  private handOverNotBeforeMs = Number.NEGATIVE_INFINITY;
   private unheardSinceMs = Infinity;
 
   constructor(
@@ -83,40 +78,10 @@ export class GroupDisks {
   /**
    * Called periodically on the leader. Halts lease time during a stall, and pauses replication to exhausted and
    * suspended followers.
-   *
-   * @returns the replica that should take over because of this node's disk, or 0
    */
-  check(
-    raft: Raft,
-    nowMs: number,
-    isConnected: (replica: ReplicaId) => boolean,
-    isSuspended: (replica: ReplicaId) => boolean,
-  ): ReplicaId {
+  check(raft: Raft, isSuspended: (replica: ReplicaId) => boolean): void {
     raft.leaseTime.halted = this.isStalled;
     this.node.forEachPeer((peer, state) => raft.hold(peer, state === "exhausted" || isSuspended(peer)));
-    if (raft.transferee !== 0) return 0;
-    return this.betterLeader(raft, nowMs, isConnected);
-  }
-
-  /** The connected voter that could take over soonest, preferring those with disk space. 0 if there is none. */
-  successor(raft: Raft, isConnected: (replica: ReplicaId) => boolean): ReplicaId {
-    const hasRoom = (replica: ReplicaId): boolean => (this.node.peerReport(replica)?.state ?? "ok") === "ok";
-    const best = raft.successor((replica) => isConnected(replica) && hasRoom(replica));
-    return best !== 0 ? best : raft.successor(isConnected);
-  }
-
-  private betterLeader(raft: Raft, nowMs: number, isConnected: (replica: ReplicaId) => boolean): ReplicaId {
-    const { node } = this;
-    const isFull = node.state !== "ok";
-    if ((!isFull && !node.isSlow(nowMs)) || nowMs < this.handOverNotBeforeMs) return 0;
-    const { medianSyncUs } = node.report;
-    const to = raft.successor((replica) => {
-      const peer = node.peerReport(replica);
-      const isBetter = peer?.state === "ok" && (isFull || isSlowDisk(medianSyncUs, [peer.medianSyncUs]));
-      return isBetter && isConnected(replica);
-    });
-    if (to !== 0) this.handOverNotBeforeMs = nowMs + (isFull ? FULL_PAUSE_MS : SLOW_PAUSE_MS);
-    return to;
   }
 
   /** Whether `takes` holds for a majority of voters. @param unheard the state assumed for a voter without a report */

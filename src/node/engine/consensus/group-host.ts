@@ -2,6 +2,7 @@ import { generationOf } from "../../../core/raft/group-generation.ts";
 import type { ChunkOrder, Effects } from "../../../core/raft/outbox.ts";
 import type { FlushMark, Raft } from "../../../core/raft/raft.ts";
 import type { GroupId, ReplicaId, Snapshot, SnapshotChunk } from "../../../core/raft/types.ts";
+import { Successors } from "../fitness/successors.ts";
 import type { GroupMessage } from "../peer-messages.ts";
 import { GroupSnapshots } from "../snapshots/group-snapshots.ts";
 import { LaggingReplicas } from "../snapshots/lagging-replicas.ts";
@@ -59,6 +60,7 @@ export class GroupHost<Command, Result> {
   /** The most recent known leader. Unlike `seenLeader`, it is not reset during elections. */
   private lastLeader: ReplicaId = 0;
   readonly disks: GroupDisks;
+  private readonly successors: Successors;
   private readonly entries: LeaderEntries;
   private readonly router: Router<Command, Result>;
   private refilling: boolean;
@@ -89,6 +91,7 @@ export class GroupHost<Command, Result> {
     this.inForce = new MembersInForce(raft);
     this.members = this.inForce.current;
     this.disks = new GroupDisks(services.self, services.disk);
+    this.successors = new Successors(raft, services);
     this.entries = new LeaderEntries(raft, machine, this.disks, services);
     const replica = new GroupReplica(group, raft, machine, this.disks, this.entries, services);
     this.router = new Router(ingress, barriers, replica, services);
@@ -259,7 +262,7 @@ export class GroupHost<Command, Result> {
   /** Housekeeping that is not latency-sensitive. Runs less often than {@link tick}. */
   tidy(nowMs: number): void {
     this.lagging.tick(nowMs);
-    this.checkDisks(nowMs);
+    this.checkFitness(nowMs);
     this.router.sweep(nowMs);
     this.transfers.sweep(nowMs);
     this.membership.tick(nowMs);
@@ -268,15 +271,11 @@ export class GroupHost<Command, Result> {
     else this.entries.raiseFeatureLevel(this.group);
   }
 
-  /** Makes a leader react to full or slow disks, its own or its peers' (rule D9). */
-  checkDisks(nowMs: number): void {
+  /** Makes a leader react to full disks, its own or its peers' (rule D9), and hand over if it is unfit (rule R10). */
+  checkFitness(nowMs: number): void {
     if (this.raft.role !== "leader") return;
-    const to = this.disks.check(
-      this.raft,
-      nowMs,
-      (replica) => this.services.isConnected(replica),
-      this.lagging.isSuspended,
-    );
+    this.disks.check(this.raft, this.lagging.isSuspended);
+    const to = this.successors.fitter(nowMs);
     if (to !== 0) this.handOver(to, nowMs, () => {});
   }
 
@@ -474,7 +473,7 @@ export class GroupHost<Command, Result> {
       acceptLoss: (shard) => services.shards.acceptLoss(shard),
       promotesLearners: () => services.shards.promotesLearners(group),
       giveWay: () => {
-        const to = this.successor();
+        const to = this.successors.best();
         if (to !== 0) this.handOver(to, services.nowMs(), () => {});
         return to !== 0;
       },
@@ -525,7 +524,7 @@ export class GroupHost<Command, Result> {
   private handOver(to: ReplicaId, nowMs: number, done: (end: TransferResult) => void): void {
     const { raft, services } = this;
     const before = raft.transferee;
-    const target = to !== 0 ? to : before !== 0 ? before : this.successor();
+    const target = to !== 0 ? to : before !== 0 ? before : this.successors.best();
     if (raft.role !== "leader") done("notLeader");
     else if (to === services.self) done("transferred");
     else if (target === 0 || !services.isConnected(target)) done("unreachable");
@@ -538,10 +537,6 @@ export class GroupHost<Command, Result> {
         this.transfers.add(to, nowMs, done);
       }
     }
-  }
-
-  private successor(): ReplicaId {
-    return this.disks.successor(this.raft, (replica) => this.services.isConnected(replica));
   }
 
   private noticeLeader(): void {

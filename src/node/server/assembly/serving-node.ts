@@ -16,8 +16,9 @@ import { type AssembledNode, assembleNode, type NodeCore, type NodePorts, type N
 import { CatchUp, describeBehind } from "../cluster/catch-up.ts";
 import { warnOfLargeNumbers } from "../cluster/first-numbers.ts";
 import { logLevelHold } from "../cluster/level-log.ts";
-import { nodeStatistics } from "../cluster/node-report.ts";
+import { isReady, nodeStatistics } from "../cluster/node-report.ts";
 import { StopWait } from "../cluster/stop-wait.ts";
+import { unfitnessOf } from "../cluster/unfitness.ts";
 import type { NodeConfiguration } from "../configuration.ts";
 import { Absences, TICK_MS } from "../dispatch/absences.ts";
 import type { Run } from "../dispatch/handler.ts";
@@ -122,6 +123,7 @@ export class ServingNode {
         ...ports.report(core),
         levels: core.engine.features,
         isShortOfMemory: core.engine.memory.isShort,
+        unfitness: unfitnessOf(core.engine.fitness, (replica) => core.group.nodeIdOf(replica)),
         missingDiskBytes: core.engine.disk.reserve.missingBytes,
         isWaitingToStop: this.running?.stopWait.isWaiting === true,
         behind: this.running?.catchUp.behind(systemClock.monotonicMs()),
@@ -256,6 +258,7 @@ export class ServingNode {
     const { configuration, progress, onClose } = this.ports;
     const isUp = (replica: ReplicaId): boolean => replica === groups.control.raft.self || engine.isConnected(replica);
     const catchUp = new CatchUp(() => groups.all, isUp, ELECTIONS_OF_PATIENCE * configuration.electionTimeoutMs);
+    engine.fitness.isReady = () => isReady(groups.control, catchUp.behind(systemClock.monotonicMs()));
     progress.begin(() => {
       const behind = catchUp.behind(systemClock.monotonicMs());
       const { control } = groups;

@@ -1,6 +1,7 @@
 import type { CancelSignal, Sender } from "../../../core/kernel/interrupt.ts";
 import { ApiError } from "../../../api/errors.ts";
 import type { MembershipChange, MembershipResult } from "../../engine/consensus/membership-change.ts";
+import type { Unfitness } from "./unfitness.ts";
 import type { TransferResult } from "../../engine/consensus/transfers.ts";
 import type { DiskReport, DiskState } from "../../engine/disk-report.ts";
 import type { ShardTarget } from "../../engine/shards/desired-placement.ts";
@@ -178,6 +179,7 @@ export interface NodeStatus extends GroupStatus {
   /** The value of `--hold-level`. */
   readonly holdLevel?: number | undefined;
   readonly isShortOfMemory?: boolean | undefined;
+  readonly unfitness?: Unfitness | undefined;
   readonly missingDiskBytes?: number | undefined;
   /** The node was told to stop, and keeps serving because a majority needs it. */
   readonly isWaitingToStop?: boolean | undefined;

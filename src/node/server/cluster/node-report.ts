@@ -52,6 +52,7 @@ export interface ReportSources {
   readonly groups: readonly GroupSources[];
   readonly disk: Pick<DiskWatch, "report" | "peerReport">;
   readonly isShortOfMemory?: boolean;
+  readonly unfitness?: NodeStatus["unfitness"];
   readonly missingDiskBytes?: number;
   readonly isWaitingToStop?: boolean;
   readonly behind?: readonly ShardBehind[] | undefined;
@@ -86,12 +87,7 @@ export function nodeStatus(sources: ReportSources): NodeStatus {
     disk: sources.disk.report,
     members: members.map((member) => memberStatus(sources, raft, member)),
     nextReplica: raft.configuration.facts?.nextReplica ?? 0,
-    ready:
-      raft.leader !== 0 &&
-      ingress.isRegistered &&
-      control.stopped === undefined &&
-      !raft.repairing &&
-      behind.length === 0,
+    ready: isReady({ raft, ingress, stopped: control.stopped }, behind),
     behind,
     startedAtMs: sources.startedAtMs,
     tls: sources.tls,
@@ -99,10 +95,20 @@ export function nodeStatus(sources: ReportSources): NodeStatus {
     security: sources.security,
     supportedLevel: sources.levels?.own,
     isShortOfMemory: sources.isShortOfMemory,
+    unfitness: sources.unfitness,
     missingDiskBytes: sources.missingDiskBytes,
     isWaitingToStop: sources.isWaitingToStop,
     holdLevel: sources.levels?.policy?.hold,
   };
+}
+
+/** What `GET /readyz` answers. */
+export function isReady(
+  control: Pick<GroupSources["host"], "raft" | "ingress"> & { readonly stopped: object | undefined },
+  behind: readonly ShardBehind[],
+): boolean {
+  const { raft, ingress, stopped } = control;
+  return raft.leader !== 0 && ingress.isRegistered && stopped === undefined && !raft.repairing && behind.length === 0;
 }
 
 function groupStatus(

@@ -160,6 +160,7 @@ function allView(status: NodeStatus, lastBackupAtMs: number) {
     security: { peer_tls: peerTls, client_tls: clientTls, tokens },
     ...(status.isShortOfMemory === true && { memory_short: true }),
     ...(Boolean(status.missingDiskBytes) && { disk_missing_bytes: status.missingDiskBytes }),
+    ...(status.unfitness && { unfit_to_lead: status.unfitness }),
     ...(status.isWaitingToStop === true && { waiting_to_stop: true }),
     feature_level: { current: featureLevel, supported: supportedLevel, hold: holdLevel },
     ...(featureLevel >= CONTINUITY_LEVEL && { last_backup_at_ms: lastBackupAtMs === 0 ? null : lastBackupAtMs }),

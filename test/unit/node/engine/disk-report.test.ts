@@ -1,8 +1,8 @@
 import { describe, expect, test } from "bun:test";
-import { isSlowDisk } from "../../../../src/node/engine/disk-report.ts";
+import { problemsOf, typicalSyncUs } from "../../../../src/node/engine/fitness/fitness-rule.ts";
 import { SyncTimes, lowerMedian } from "../../../../src/node/engine/sync-times.ts";
 
-// Rule D9.
+// Rule R10.
 describe("a disk is slow", () => {
   test.each([
     { ownUs: 10_100, peersUs: [2_000, 2_000], slow: true, why: "more than five times its peers'" },
@@ -16,7 +16,9 @@ describe("a disk is slow", () => {
     { ownUs: 50_000, peersUs: [], slow: false, why: "no peers" },
     { ownUs: 0, peersUs: [1_000], slow: false, why: "too few local samples" },
   ])("$slow with $ownUs µs against $peersUs: $why", ({ ownUs, peersUs, slow }) => {
-    expect(isSlowDisk(ownUs, peersUs)).toBe(slow);
+    const diskOf = (medianSyncUs: number) => ({ state: "ok", medianSyncUs }) as const;
+    const facts = { disk: diskOf(ownUs), othersSyncUs: typicalSyncUs(peersUs.map(diskOf)), cutOff: [], isReady: true };
+    expect(problemsOf(facts)).toEqual(slow ? ["slow_disk"] : []);
   });
 });
 

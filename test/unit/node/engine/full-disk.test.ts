@@ -175,50 +175,6 @@ describe("followers whose disks are full (D9)", () => {
   });
 });
 
-describe("a leader whose disk is slow (D9)", () => {
-  const syncs = (node: FakeNode, durationMs: number): void => {
-    for (let i = 0; i < 64; i++) node.syncTimes.observe(durationMs);
-  };
-
-  // Rule D9.
-  test("transfers leadership to a faster node once, after being slow for a while", () => {
-    const nodes = cluster();
-    syncs(nodes.node(1), 30);
-    syncs(nodes.node(2), 29);
-    syncs(nodes.node(3), 1);
-    nodes.pass(2_000);
-    expect(leader(nodes).self).toBe(1);
-    nodes.pass(4_000);
-    expect(leader(nodes).self).toBe(3);
-    expect(nodes.node(1).handedTo).toEqual([3]);
-    // An operator transfers leadership back. The node does not try again for a minute.
-    nodes.node(3).transfer(1);
-    nodes.pass(30_000);
-    expect(leader(nodes).self).toBe(1);
-    nodes.pass(40_000);
-    expect(leader(nodes).self).toBe(3);
-  });
-
-  // Rule D9.
-  test("keeps leading if its disk recovers in time, all disks are as slow, or the faster one is full", () => {
-    const nodes = cluster();
-    syncs(nodes.node(1), 30);
-    for (const id of [2, 3]) syncs(nodes.node(id), 1);
-    nodes.pass(3_000);
-    syncs(nodes.node(1), 1);
-    nodes.pass(5_000);
-    expect(leader(nodes).self).toBe(1);
-    for (const node of nodes.nodes) syncs(node, 40);
-    nodes.pass(5_000);
-    expect(leader(nodes).self).toBe(1);
-    syncs(nodes.node(3), 1);
-    fill(nodes.node(3));
-    nodes.pass(10_000);
-    expect(leader(nodes).self).toBe(1);
-    expect(nodes.node(1).handedTo).toEqual([]);
-  });
-});
-
 // Rule D12.
 describe("a disk that has only its reserve left", () => {
   test("is needed once the others with room are no majority, and its refusal reaches them", () => {

@@ -86,8 +86,10 @@ export class Monitor {
 
   figures(): Omit<Figures, "cluster" | "cache"> {
     const { http, cache, ledger } = this.sources;
+    const { unfitness } = this.sources.status();
     return {
       ...this.processCounters(),
+      ...(unfitness && { unfit_to_lead: unfitness }),
       connections: http.connections,
       last_event: this.timeline.lastId,
       published: this.addresses(),

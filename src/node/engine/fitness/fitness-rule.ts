@@ -1,0 +1,59 @@
+/**
+ * Whether a node is fit to lead (rule R10). One verdict, the node's *standing*, holds for all its groups.
+ *
+ * A node judges itself by its disk, its links and its readiness. Its standing is its worst *problem* at this moment, and
+ * it tells its peers. Once a problem has lasted, the node is *unfit*, and hands each group that it leads to a replica with
+ * a better standing. Afterwards it is `recovering` for a while, and the ring gives a shard back only to a node that is
+ * `fit`. Elections and an operator's transfers ignore all of this.
+ */
+import type { ReplicaId } from "../../../core/raft/types.ts";
+import type { DiskReport } from "../disk-report.ts";
+import { lowerMedian } from "../sync-times.ts";
+
+/** From the best to the worst. The positions are also the codes on the wire. */
+export const standings = ["fit", "recovering", "slow_disk", "cut_link", "not_ready", "full_disk"] as const;
+export type Standing = (typeof standings)[number];
+export type Problem = Exclude<Standing, "fit" | "recovering">;
+
+/** How long a problem must last before the node is unfit. A full disk counts at once, because its leader accepts no write. */
+export const COUNTS_AFTER_MS: Readonly<Record<Problem, number>> = {
+  full_disk: 0,
+  not_ready: 3_000,
+  // Together with the silence that reveals the cut, this is less than a request waits for its leader.
+  cut_link: 2_000,
+  slow_disk: 3_000,
+};
+
+export interface FitnessFacts {
+  readonly disk: DiskReport;
+  /** The median sync time of the other nodes in µs, or 0 if none has reported one. */
+  readonly othersSyncUs: number;
+  /** The members to which another node has a working link, and this one has none. A member that is down is not among them. */
+  readonly cutOff: readonly ReplicaId[];
+  readonly isReady: boolean;
+}
+
+/** A disk is slow if its median exceeds the others' by this factor. */
+const SLOW_FACTOR = 5;
+/** The difference must also be this large: 0.5 ms against 0.1 ms is not worth an election. */
+const SLOW_LEAST_US = 5_000;
+
+/** The node's problems at this moment, the worst first. */
+export function problemsOf({ disk, othersSyncUs, cutOff, isReady }: FitnessFacts): Problem[] {
+  const problems: Problem[] = [];
+  if (disk.state !== "ok") problems.push("full_disk");
+  if (!isReady) problems.push("not_ready");
+  if (cutOff.length > 0) problems.push("cut_link");
+  const leastSlowUs = Math.max(SLOW_FACTOR * othersSyncUs + 1, othersSyncUs + SLOW_LEAST_US);
+  if (othersSyncUs > 0 && disk.medianSyncUs >= leastSlowUs) problems.push("slow_disk");
+  return problems;
+}
+
+/** The median of the disks that have enough samples, in µs, or 0 if none has. */
+export function typicalSyncUs(disks: readonly DiskReport[]): number {
+  return lowerMedian(disks.map(({ medianSyncUs }) => medianSyncUs).filter((medianUs) => medianUs > 0));
+}
+
+export function isProblem(standing: Standing): standing is Problem {
+  return standing !== "fit" && standing !== "recovering";
+}

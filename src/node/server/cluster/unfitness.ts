@@ -1,0 +1,56 @@
+/** Tells the operator why this node is unfit to lead (rule R10): in its status, its log and its metrics. */
+import type { ReplicaId } from "../../../core/raft/types.ts";
+import { isProblem, type Problem, standings } from "../../engine/fitness/fitness-rule.ts";
+import type { FitnessWatch } from "../../engine/fitness/fitness-watch.ts";
+import type { NodeContext, Subsystem } from "../subsystem.ts";
+import { seriesBy } from "../telemetry/exposition.ts";
+
+export interface Unfitness {
+  readonly reason: Problem;
+  readonly message: string;
+}
+
+type NameOf = (replica: ReplicaId) => string | undefined;
+
+/** Returns undefined unless the node has a lasting problem. */
+export function unfitnessOf({ problem: reason, facts }: FitnessWatch, nameOf: NameOf): Unfitness | undefined {
+  if (reason === undefined) return undefined;
+  const inMs = (us: number): string => `${Number((us / 1000).toPrecision(2))} ms`;
+  const cutOff = facts.cutOff.map((replica) => nameOf(replica) ?? `replica ${replica}`);
+  const messages: Record<Problem, string> = {
+    slow_disk: `its disk takes ${inMs(facts.disk.medianSyncUs)} to sync, and the others' take ${inMs(facts.othersSyncUs)}`,
+    cut_link: `its link to ${cutOff.join(", ")} is cut`,
+    not_ready: "it is not ready; GET /readyz says why",
+    full_disk: "its disk is full",
+  };
+  return { reason, message: messages[reason] };
+}
+
+export function openUnfitness({ engine: { fitness }, group, log }: NodeContext): Subsystem {
+  let logged: Problem | undefined;
+  return {
+    tick() {
+      const { problem, report } = fitness;
+      // A full disk and a lack of readiness have their own lines in the log.
+      if ((problem === "slow_disk" || problem === "cut_link") && problem !== logged) {
+        logged = problem;
+        const why = unfitnessOf(fitness, (replica) => group.nodeIdOf(replica))?.message;
+        log.warn({ reason: problem }, `this node is unfit to lead: ${why}`);
+      } else if (report.standing === "fit" && logged !== undefined) {
+        logged = undefined;
+        log.info({}, "this node is fit to lead again");
+      }
+    },
+    metrics: {
+      text(page) {
+        const values = standings.filter(isProblem).map((each) => [each, Number(each === fitness.problem)] as const);
+        page.add(
+          "mufakat_unfit_to_lead",
+          "gauge",
+          "1 for the reason why this node hands its leadership to fitter nodes, else 0.",
+          seriesBy("reason", values),
+        );
+      },
+    },
+  };
+}

@@ -1,0 +1,102 @@
+/** One node of a simulated cluster is sick. The clients of the others must keep their service (rule R10). */
+import { simulate, simulatedLauncher } from "../support/simulated/simulate.ts";
+import { expect, test } from "bun:test";
+import { lowerMedian } from "../../src/node/engine/sync-times.ts";
+import { success } from "../support/cluster/node-client.ts";
+import { ProcessCluster } from "../support/cluster/process-cluster.ts";
+import { variedSeed } from "../support/seed.ts";
+
+const QUEUES = Array.from({ length: 16 }, (_, at) => `orders-${at}`);
+const FLAGS = ["--heartbeat-ms", "100", "--election-timeout-ms", "500"];
+const PACE_MS = 200;
+
+interface Service {
+  readonly errors: string[];
+  /** The median latency of the slowest queue or lock. */
+  readonly medianMs: number;
+}
+
+/** Publishes to every shard and takes a lock, through each of the nodes in turn. It lasts `ms` of virtual time. */
+async function use(cluster: ProcessCluster, ids: readonly string[], ms: number): Promise<Service> {
+  const errors: string[] = [];
+  const latencies = new Map<string, number[]>();
+  const calls: Promise<void>[] = [];
+  const call = async (id: string, subject: string, path: string, body?: object): Promise<void> => {
+    const startMs = performance.now();
+    const { status } = await cluster.client(id).call("POST", path, { body });
+    if (status !== 200) errors.push(`${status} from ${id} for ${path}`);
+    latencies.set(subject, [...(latencies.get(subject) ?? []), performance.now() - startMs]);
+  };
+  for (let round = 0; round < ms / PACE_MS; round++) {
+    const queue = QUEUES[round % QUEUES.length]!;
+    for (const id of ids) calls.push(call(id, queue, `/queue/${queue}`, { round }));
+    const id = ids[round % ids.length]!;
+    calls.push(call(id, "lock", `/lock/${crypto.randomUUID()}?ttl=1`));
+    await Bun.sleep(PACE_MS);
+  }
+  await Promise.all(calls);
+  return { errors, medianMs: Math.max(...[...latencies.values()].map(lowerMedian)) };
+}
+
+async function statusOf(cluster: ProcessCluster, id: string) {
+  type Status = { unfit_to_lead?: { reason: string; message: string }; groups: { leader: string; term: number }[] };
+  const status = success(await cluster.client(id).call<Status>("GET", "/cluster?detail=all&consistency=local"));
+  return {
+    ...status,
+    leaders: new Set(status.groups.map(({ leader }) => leader)),
+    terms: status.groups.map(({ term }) => term),
+  };
+}
+
+test("a node with a slow disk leads nothing until it has recovered", () =>
+  simulate(variedSeed(1), async () => {
+    const launcher = simulatedLauncher();
+    await using cluster = await ProcessCluster.start({ size: 3, launcher, flags: FLAGS });
+    const sick = await cluster.leader();
+    const others = cluster.others(sick);
+    await use(cluster, others, 8_000);
+    const healthy = await use(cluster, others, 10_000);
+
+    launcher.slowDisk(sick, 40);
+    expect((await use(cluster, others, 10_000)).errors).toEqual([]);
+    const { terms } = await statusOf(cluster, sick);
+    const degraded = await use(cluster, others, 20_000);
+    expect(degraded.errors).toEqual([]);
+    expect(degraded.medianMs / healthy.medianMs).toBeLessThan(1.5);
+    const status = await statusOf(cluster, sick);
+    expect(status.terms).toEqual(terms);
+    expect(status.unfit_to_lead).toEqual({
+      reason: "slow_disk",
+      message: expect.stringMatching(/takes 4\d ms to sync/),
+    });
+    expect(await cluster.client(sick).metrics()).toContain('mufakat_unfit_to_lead{reason="slow_disk"} 1\n');
+
+    launcher.slowDisk(sick, 0);
+    await use(cluster, others, 10_000);
+    expect((await statusOf(cluster, sick)).leaders).not.toContain(sick);
+    await use(cluster, others, 12_000);
+    expect((await statusOf(cluster, sick)).leaders).toContain(sick);
+  }));
+
+test.each(["a leader's link", "the link between two followers", "one direction of a link"])(
+  "requests through every node succeed while %s is cut",
+  (what) =>
+    simulate(variedSeed(2), async () => {
+      await using cluster = await ProcessCluster.start({ size: 3, launcher: simulatedLauncher(), flags: FLAGS });
+      const leader = await cluster.leader();
+      const [one = "", other = "", third = ""] = what.includes("followers")
+        ? [...cluster.others(leader), leader]
+        : [leader, ...cluster.others(leader)];
+      await use(cluster, cluster.ids, 8_000);
+      const healthy = await use(cluster, cluster.ids, 7_000);
+
+      cluster.blockOneWay(one, other);
+      if (!what.includes("direction")) cluster.blockOneWay(other, one);
+      expect((await use(cluster, cluster.ids, 10_000)).errors).toEqual([]);
+      const degraded = await use(cluster, cluster.ids, 10_000);
+      expect(degraded.errors).toEqual([]);
+      expect(degraded.medianMs / healthy.medianMs).toBeLessThan(1.5);
+      expect((await statusOf(cluster, third)).leaders).toEqual(new Set([third]));
+      expect((await statusOf(cluster, other)).unfit_to_lead?.message).toBe(`its link to ${one} is cut`);
+    }),
+);

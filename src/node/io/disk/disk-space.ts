@@ -1,4 +1,4 @@
-import { statfsSync } from "node:fs";
+import { type StatsFs, statfsSync } from "node:fs";
 
 /** The size of a file system, and the part that an unprivileged process may still use. */
 export interface DiskSpace {
@@ -9,9 +9,18 @@ export interface DiskSpace {
 /** @returns undefined if the file system does not tell, as some in user space do not */
 export function diskSpaceOf(directory: string): DiskSpace | undefined {
   try {
-    const { blocks, bavail, bsize } = statfsSync(directory);
-    return blocks > 0 ? { freeBytes: bavail * bsize, totalBytes: blocks * bsize } : undefined;
+    return toDiskSpace(statfsSync(directory));
   } catch {
     return undefined;
   }
+}
+
+/**
+ * The counts are in fragments. `bsize` is only the preferred size of a transfer, which is 256 times as large on Docker
+ * Desktop's bind mounts. `frsize` is 0 where a file system leaves it out.
+ */
+export function toDiskSpace(found: Pick<StatsFs, "blocks" | "bavail" | "bsize" | "frsize">): DiskSpace | undefined {
+  const { blocks, bavail } = found;
+  const unitBytes = found.frsize || found.bsize;
+  return blocks > 0 ? { freeBytes: bavail * unitBytes, totalBytes: blocks * unitBytes } : undefined;
 }

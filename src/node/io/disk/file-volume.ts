@@ -20,6 +20,7 @@ import { isNoRoom } from "../../../core/wal/errors.ts";
 import type { Volume } from "../../../core/wal/volume.ts";
 import { copiesOnWrite, overwriteInPlace } from "./copy-on-write.ts";
 import { UNFINISHED } from "./durable-file.ts";
+import { toDiskSpace } from "./disk-space.ts";
 import { FileDescriptors } from "./file-descriptors.ts";
 import type { SyncPlacement } from "./sync-placement.ts";
 import { syncOpenDirectory } from "../platform.ts";
@@ -229,7 +230,7 @@ export class FileVolume implements Volume {
  */
 function requireRoom(directory: string, size: number, done: (error: Error | undefined) => void): void {
   statfs(directory, (error, found) => {
-    const isShort = error === null && found.blocks > 0 && found.bavail * found.bsize < size;
+    const isShort = error === null && (toDiskSpace(found)?.freeBytes ?? Infinity) < size;
     if (!isShort) done(undefined);
     else done(Object.assign(new Error(`ENOSPC: no space for ${size} bytes in ${directory}`), { code: "ENOSPC" }));
   });

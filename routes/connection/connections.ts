@@ -31,6 +31,8 @@ export function connectionRouter(front: Front, connections: Connections): Router
       const message = `This node already has ${nodeLimits.maxConnections} connections: use one client per process.`;
       throw new ApiError("limit", { message, details: { limit: "maxConnections" } });
     }
+    const refusal = front.dispatcher.sockets?.refusalOfConnection(front.dispatcher.heldSockets);
+    if (refusal !== undefined) throw refusal;
     const offered = (request.headers.get("sec-websocket-protocol") ?? "").split(",").map((name) => name.trim());
     const isEncrypted = hasTls(request);
     const accept = (socket: ClientSocket): SocketHandler => connections.accept(socket, isEncrypted);

@@ -268,7 +268,18 @@ export class HttpExchange implements Exchange<Response> {
     return closeIfSurplus(this.endpoint.front.dispatcher, this.request, this.controls, response);
   }
 
+  /** @throws {ApiError} if the node cannot spare the socket for a wait */
+  private claimSocket(): void {
+    const { sockets, heldSockets } = this.endpoint.front.dispatcher;
+    if (sockets === undefined) return;
+    const socket = this.controls?.socketOf?.(this.request);
+    const refusal = socket && sockets.refusalOfWait(heldSockets, `${socket.address} ${socket.port}`);
+    if (refusal !== undefined) throw refusal;
+  }
+
   private prepareToWait(): void {
+    // An operator's slow request is no wait, and may be the remedy.
+    if (this.endpoint.route.takesMs === undefined) this.claimSocket();
     this.interrupt = new Interrupt();
     this.endpoint.front.dispatcher.waits?.add(this.interrupt);
     // The request's signal is dear to create, and work that cannot be cancelled has no use for it.

@@ -1,4 +1,4 @@
-import { type ApiError, suggestsRetry } from "../../src/api/errors.ts";
+import { type ApiError, closesSocket, suggestsRetry } from "../../src/api/errors.ts";
 import type { Dispatcher } from "../../src/node/server/dispatch/dispatcher.ts";
 import { bearerToken, challengeOf } from "./guard.ts";
 import type { Controls } from "./route.ts";
@@ -16,9 +16,8 @@ function headersOf(error: ApiError): Record<string, string> {
   if (error.code === "method_not_allowed") return { Allow: String(error.details?.["allow"]) };
   const challenge = challengeOf(error);
   if (challenge !== undefined) return { ...NO_STORE, "WWW-Authenticate": challenge };
-  // The rest of the body is unread, so the connection cannot be reused.
-  if (error.code === "too_large") return { Connection: "close" };
-  return suggestsRetry(error) ? { ...NO_STORE, "Retry-After": RETRY_AFTER_SECONDS } : NO_STORE;
+  const headers = suggestsRetry(error) ? { ...NO_STORE, "Retry-After": RETRY_AFTER_SECONDS } : NO_STORE;
+  return closesSocket(error) ? { ...headers, Connection: "close" } : headers;
 }
 
 /** Makes the response close its socket if the request has no valid token and too many such sockets are open. */

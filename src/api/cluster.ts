@@ -79,6 +79,8 @@ export const clusterStatus = operation({
     memory_short: z.boolean().optional(),
     /** Present while this node's disk has no space for new data: how much must become free. Only with `detail=all`. */
     disk_missing_bytes: z.int().optional(),
+    /** Present while this node refuses new waits to save file descriptors. Only with `detail=all`. */
+    descriptors_short: z.strictObject({ limit: z.int() }).optional(),
     /** Present while this node is unfit to lead. Only with `detail=all`. */
     unfit_to_lead: UnfitToLead.optional(),
     /** Present while `--stop-wait` delays this node's stop. Only with `detail=all`. */

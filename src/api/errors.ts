@@ -392,3 +392,8 @@ export function suggestsRetry({ code, details }: ApiError): boolean {
       return false;
   }
 }
+
+/** Whether the reply must close its HTTP socket: the rest of the body is unread, or the node needs the descriptor. */
+export function closesSocket({ code, details }: ApiError): boolean {
+  return code === "too_large" || details?.["limit"] === "spareDescriptors";
+}

@@ -81,6 +81,8 @@ export const nodeLimits = {
 
   /** WebSocket connections per node. */
   maxConnections: 20_000,
+  /** The file descriptors that waiting HTTP requests leave free, or a quarter of all. WebSockets leave half as many. */
+  spareDescriptors: 1_024,
   /** A connection's first frame, in bytes, and the time allowed for it, in ms. */
   maxHelloBytes: 4096,
   helloTimeoutMs: 5_000,

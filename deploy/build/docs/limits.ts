@@ -265,6 +265,10 @@ export const documentedLimits: Readonly<Record<string, Rows>> = {
     ],
     maxWritePauseMs: ["one pause of slowed writers", "their writes pass for a moment"],
     maxConnections: ["connections", `${REFUSED} at the upgrade`],
+    spareDescriptors: [
+      "file descriptors that waiting HTTP requests leave free, at most a quarter of `ulimit -n`",
+      `${REFUSED} for a wait on a new socket; with half as many left, also for a new connection`,
+    ],
     maxGreetingConnections: [
       "connections whose required token is not accepted yet",
       `${REFUSED}, then close 4429, for the oldest one of the busiest address`,

@@ -1,5 +1,5 @@
 /** The HTTP replies of the SQS protocol. */
-import type { ApiError } from "../errors.ts";
+import { type ApiError, closesSocket } from "../errors.ts";
 import { inSqsTerms } from "./errors.ts";
 
 const NO_CREDENTIALS = "This request needs the credentials of a token: `mufakat token env` prints them.";
@@ -19,8 +19,7 @@ export function sqsErrorResponse(error: ApiError): Response {
   const headers = {
     ...commonHeaders(),
     "x-amzn-query-error": `${code};${status < 500 ? "Sender" : "Receiver"}`,
-    // The rest of the body is unread, so the connection cannot be reused.
-    ...(error.code === "too_large" && { Connection: "close" }),
+    ...(closesSocket(error) && { Connection: "close" }),
   };
   return new Response(JSON.stringify({ __type: `com.amazonaws.sqs#${type}`, message }), { status, headers });
 }

@@ -45,6 +45,7 @@ interface NodeRow extends NodeModes {
   readonly disk_missing_bytes: number | undefined;
   /** Present while the node is near its memory budget. */
   readonly memory_short: boolean | undefined;
+  readonly descriptors_short: ClusterStatus["descriptors_short"];
   readonly unfit_to_lead: ClusterStatus["unfit_to_lead"];
   readonly waiting_to_stop: boolean | undefined;
   readonly version: string | null;
@@ -93,7 +94,7 @@ export const statusCommand = clientCommand({
   },
   json:
     "{cluster_name, cluster_id, leader, feature_level, last_backup_at_ms, spare_nodes: {locks, cache, queues, ledger}, shards, nodes: [{node_id, address, peer_address, membership, " +
-    "up, reachable, seen_through, error: {code, message}, role, term, commit_index, applied_index, disk, disk_missing_bytes, memory_short, unfit_to_lead: {reason, message}, waiting_to_stop, " +
+    "up, reachable, seen_through, error: {code, message}, role, term, commit_index, applied_index, disk, disk_missing_bytes, memory_short, descriptors_short: {limit}, unfit_to_lead: {reason, message}, waiting_to_stop, " +
     "version, repairing, damaged_snapshots, stopped, unreached, security: {peer_tls, client_tls, tokens}, feature_level: {current, supported, hold}, " +
     "tls, client_certificate, redis}]}, with null for unknown values",
   exitCodes: "0 there is a leader and a serving node, 1 there is not or --wait-for timed out, 69 node unavailable",
@@ -166,6 +167,7 @@ function row({ member, node, answer, relayed }: MemberAnswer, survey: Survey): N
     disk: status?.members.find((each) => each.node_id === nodeId)?.disk ?? (isSeen ? member.disk : null),
     disk_missing_bytes: status?.disk_missing_bytes,
     memory_short: status?.memory_short,
+    descriptors_short: status?.descriptors_short,
     unfit_to_lead: status?.unfit_to_lead,
     waiting_to_stop: status?.waiting_to_stop,
     version: status?.version ?? null,
@@ -240,7 +242,7 @@ function statusText(asked: ClusterStatus, leader: string | null, nodes: readonly
     .join("");
   const verb = nodes.some((node) => node.up && !node.reachable) ? "are up" : "answer";
   const answering = plain`cluster ${asked.cluster_name}: ${up} of ${nodes.length} nodes ${verb}, ${led}\n`;
-  return `${table.toString()}\n${answering}${nodes.map(noAnswerText).join("")}${behind}${repair}${damaged}${nodes.map(missingSpaceText).join("")}${short}${nodes.map(unfitText).join("")}${stopping}${why}${partitionText(nodes)}`;
+  return `${table.toString()}\n${answering}${nodes.map(noAnswerText).join("")}${behind}${repair}${damaged}${nodes.map(missingSpaceText).join("")}${short}${nodes.map(descriptorsText).join("")}${nodes.map(unfitText).join("")}${stopping}${why}${partitionText(nodes)}`;
 }
 
 /** The field `disk` tells only whether the log can be written. */
@@ -248,6 +250,11 @@ function diskText({ disk, disk_missing_bytes: missingBytes, unfit_to_lead: unfit
   if (disk !== "ok") return disk;
   if (missingBytes !== undefined) return "full";
   return unfit?.reason === "slow_disk" ? "slow" : disk;
+}
+
+function descriptorsText({ node_id: id, descriptors_short: short }: NodeRow): string {
+  if (short === undefined) return "";
+  return plain`${id} refuses new waits, because clients hold most of its ${short.limit} file descriptors: raise its \`ulimit -n\`\n`;
 }
 
 function unfitText({ node_id: id, unfit_to_lead: unfit }: NodeRow): string {

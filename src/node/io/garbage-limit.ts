@@ -1,5 +1,6 @@
 import { edenGC } from "bun:jsc";
 import { nodeLimits } from "../limits.ts";
+import { heapUsage, residentBytes } from "./process-memory.ts";
 
 const MIB = 2 ** 20;
 /** The growth of the process after which new objects are collected. */
@@ -59,8 +60,8 @@ export class GarbageLimit {
 
 /** Collects while the calling thread waits. A full collection takes about half a second for a million records. */
 export const blockingCollector: Collector = {
-  residentBytes: () => process.memoryUsage.rss(),
-  heapBytes: () => process.memoryUsage().heapUsed,
+  residentBytes,
+  heapBytes: () => heapUsage().heapUsed,
   collectYoung: edenGC,
   collectAll: () => Bun.gc(true),
 };

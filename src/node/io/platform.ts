@@ -10,7 +10,7 @@
  *   SIGSTOP throw. A process receives only the events of its console, as do all others on that console.
  * - A negative process id does not name a process group. job-object.ts has the replacement.
  */
-import { fsync, fsyncSync, statSync } from "node:fs";
+import { existsSync, fsync, fsyncSync, readFileSync, statSync } from "node:fs";
 import { errorCode } from "../../core/kernel/thrown.ts";
 
 const isLinux = process.platform === "linux";
@@ -89,4 +89,11 @@ export function signalIfPossible(target: number, signal: NodeJS.Signals): void {
     // macOS and Windows also answer EPERM for a process that is exiting.
     if (!["ESRCH", "EPERM"].includes(errorCode(error) ?? "")) throw error;
   }
+}
+
+/** The most file descriptors that this process may have. Undefined if there is no limit, or the system does not tell. */
+export function descriptorLimit(): number | undefined {
+  if (!isLinux || !existsSync("/proc/self/limits")) return undefined;
+  const [, soft] = /^Max open files +(\d+)/m.exec(readFileSync("/proc/self/limits", "utf8")) ?? [];
+  return soft === undefined ? undefined : Number(soft);
 }

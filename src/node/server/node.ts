@@ -6,12 +6,15 @@ import { watchValidators } from "../engine/ledger/announced-validators.ts";
 import { systemClock } from "../io/clocks.ts";
 import { SUSPECTS_FILE } from "../io/disk/apply-journal-file.ts";
 import { type DataDirectory, explainFailure } from "../io/disk/data-directory.ts";
+import { lossOf } from "../io/disk/directory-loss.ts";
+import { descriptorLimit } from "../io/platform.ts";
 import type { HostPort } from "../../api/text/addresses.ts";
 import { withPublishedPorts } from "./cluster/published-ports.ts";
 import type { CreateApplication } from "./application.ts";
 import type { NodeCore, NodeReport } from "./assembly/assemble-node.ts";
 import { loanMarkIn } from "./cache/loan-mark.ts";
 import type { NodeConfiguration } from "./configuration.ts";
+import { SocketBudget } from "./dispatch/socket-budget.ts";
 import { type HttpServer, startHttpServer } from "./http-server.ts";
 import type { Adversaries } from "./ledger/ledger-service.ts";
 import { openPastLedgers } from "./ledger/open-past-ledgers.ts";
@@ -29,6 +32,8 @@ import { canRepair, explaining, type Opening, openJournal, openStorage, type Sto
 import { StartProgress } from "./startup/start-progress.ts";
 import { answerStarting } from "./startup/starting.ts";
 import { logInternalError } from "./telemetry/logging.ts";
+
+const DIRECTORY_CHECK_MS = 1_000;
 
 export interface NodeParts {
   readonly createApp: CreateApplication;
@@ -74,6 +79,7 @@ class Node implements RunningNode {
   private readonly onClose: OnClose = (close) => void this.closers.push(close);
   private readonly bootstrap: ClusterBootstrap;
   private readonly files: NodeFiles;
+  private readonly sockets: SocketBudget | undefined;
   private peers: NodePeers | undefined;
   private http: HttpServer | undefined;
   private serving: ServingNode | undefined;
@@ -88,6 +94,8 @@ class Node implements RunningNode {
     this.bootstrap = new ClusterBootstrap(configuration, parts.log, parts.signal);
     this.files = new NodeFiles(configuration, parts.log);
     this.onClose(this.files.follow());
+    const limit = descriptorLimit();
+    this.sockets = limit === undefined ? undefined : new SocketBudget(limit, configuration.nodeId, parts.log);
   }
 
   get address(): HostPort {
@@ -132,7 +140,7 @@ class Node implements RunningNode {
       tracer,
       hosting: (engine) => this.hosting(opened, engine),
       services: (core) => this.services(opened, core),
-      application: (node) => openApplication(node, configuration, files, peers),
+      application: (node) => ({ ...openApplication(node, configuration, files, peers), sockets: this.sockets }),
       report: () => this.report(peers),
       fail: (error, source) => {
         if (source === "disk") this.fail(explainFailure(directory.path, error));
@@ -141,6 +149,7 @@ class Node implements RunningNode {
     });
     this.serving = serving;
     const node = await explaining(directory, () => serving.load());
+    node.subsystems.add({ tick: () => this.checkDirectory(directory), tickMs: DIRECTORY_CHECK_MS });
     serving.serve(node);
     peers.start(node.context.engine);
   }
@@ -182,6 +191,7 @@ class Node implements RunningNode {
       tls: this.files.tls?.status(),
       clientPort: this.files.clientPort.status(),
       security: this.configuration.security,
+      shortDescriptors: this.sockets?.isShort === true ? this.sockets.limit : undefined,
       queueStore: peers.stores.own,
       queueStoreOf: (replica) => peers.network.queueStoreOf(replica),
     };
@@ -203,6 +213,11 @@ class Node implements RunningNode {
   private async shutDown(): Promise<void> {
     await this.serving?.stop(() => this.isBroken);
     for (const close of this.closers.toReversed()) await close();
+  }
+
+  private checkDirectory(directory: DataDirectory): void {
+    const loss = lossOf(directory);
+    if (loss !== undefined) this.fail(loss);
   }
 
   private fail(error: Error): void {

@@ -12,6 +12,7 @@ type ClusterStatus = {
   queue_replicas?: number;
   memory_short?: boolean;
   disk_missing_bytes?: number;
+  descriptors_short?: { limit: number };
   unfit_to_lead?: { reason: string; message: string };
   waiting_to_stop?: boolean;
   security?: { peer_tls: string; client_tls: string; tokens: string };

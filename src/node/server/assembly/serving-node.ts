@@ -63,7 +63,7 @@ export interface ServingPorts extends Omit<Ports, "configuration" | "clock" | "e
 /** The part of the HTTP application that depends on the node's files and sockets. */
 export interface OwnApplication extends Pick<
   ApplicationOptions,
-  "allowedHosts" | "intake" | "backups" | "assets" | "dashboard"
+  "allowedHosts" | "intake" | "sockets" | "backups" | "assets" | "dashboard"
 > {
   readonly sqs?: Pick<SqsParts, "key" | "keyConflict">;
   readonly wrapRun?: (run: Run) => Run;

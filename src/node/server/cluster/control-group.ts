@@ -179,6 +179,8 @@ export interface NodeStatus extends GroupStatus {
   /** The value of `--hold-level`. */
   readonly holdLevel?: number | undefined;
   readonly isShortOfMemory?: boolean | undefined;
+  /** The limit on file descriptors, while it makes the node refuse waits. */
+  readonly shortDescriptors?: number | undefined;
   readonly unfitness?: Unfitness | undefined;
   readonly missingDiskBytes?: number | undefined;
   /** The node was told to stop, and keeps serving because a majority needs it. */

@@ -52,6 +52,7 @@ export interface ReportSources {
   readonly groups: readonly GroupSources[];
   readonly disk: Pick<DiskWatch, "report" | "peerReport">;
   readonly isShortOfMemory?: boolean;
+  readonly shortDescriptors?: number | undefined;
   readonly unfitness?: NodeStatus["unfitness"];
   readonly missingDiskBytes?: number;
   readonly isWaitingToStop?: boolean;
@@ -95,6 +96,7 @@ export function nodeStatus(sources: ReportSources): NodeStatus {
     security: sources.security,
     supportedLevel: sources.levels?.own,
     isShortOfMemory: sources.isShortOfMemory,
+    shortDescriptors: sources.shortDescriptors,
     unfitness: sources.unfitness,
     missingDiskBytes: sources.missingDiskBytes,
     isWaitingToStop: sources.isWaitingToStop,

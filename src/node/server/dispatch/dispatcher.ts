@@ -12,6 +12,7 @@ import { hasSpans, parseTraceparent, type RequestTrace, type Tracer } from "../t
 import { type Absences, lateError } from "./absences.ts";
 import type { Requester, Run } from "./handler.ts";
 import type { Endpoint, Exchange } from "./exchange.ts";
+import type { SocketBudget } from "./socket-budget.ts";
 import { validated } from "./validate.ts";
 
 export interface DispatcherOptions {
@@ -22,6 +23,8 @@ export interface DispatcherOptions {
   readonly statistics?: HttpStatistics;
   /** Bounds the bytes of the requests under way. The transports consult it, because they know the sizes. */
   readonly intake?: Intake | undefined;
+  /** Bounds the sockets that clients hold. The transports consult it too. */
+  readonly sockets?: SocketBudget | undefined;
   /** Enables the refusal of late writes. */
   readonly absences?: Absences | undefined;
   /** Is kept equal to the HTTP requests that may wait. A connection ends its own requests when the node stops. */
@@ -52,6 +55,7 @@ export class Dispatcher {
   readonly access: AccessGate | undefined;
   readonly statistics: HttpStatistics;
   readonly intake: Intake | undefined;
+  readonly sockets: SocketBudget | undefined;
   readonly absences: Absences | undefined;
   readonly waits: ChurnSet<Interrupt> | undefined;
   private readonly run: Run;
@@ -61,6 +65,7 @@ export class Dispatcher {
     this.absences = options.absences;
     this.waits = options.waits;
     this.intake = options.intake;
+    this.sockets = options.sockets;
     this.statistics = options.statistics ?? new HttpStatistics();
     this.run = this.guard(options.run);
   }
@@ -72,6 +77,11 @@ export class Dispatcher {
   /** Whether only the reserved capacity is left. */
   get isBusy(): boolean {
     return this.statistics.inFlight > UNRESERVED_REQUESTS;
+  }
+
+  /** The waiting HTTP requests and the WebSockets. */
+  get heldSockets(): number {
+    return (this.waits?.size ?? 0) + this.statistics.connections;
   }
 
   /** Whether the node has capacity for a request that is already counted as in flight. */

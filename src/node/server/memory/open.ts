@@ -1,6 +1,7 @@
 import { CONTROL_GROUP } from "../../../core/raft/types.ts";
 import type { CacheHost } from "../../engine/cache/cache-host.ts";
 import { BackgroundCollector, blockingCollector, GarbageLimit } from "../../io/garbage-limit.ts";
+import { heapUsage } from "../../io/process-memory.ts";
 import { nodeLimits } from "../../limits.ts";
 import { DEFAULT_CACHE, type NodeConfiguration } from "../configuration.ts";
 import type { NodeContext, Subsystem } from "../subsystem.ts";
@@ -180,7 +181,7 @@ class MemoryWatch {
   private groupBytes(): Map<number, number> {
     const groups = this.context.engine.allGroups();
     const records = groups.reduce((sum, { machine }) => sum + (machine.records ?? 0), 1);
-    const recordBytes = Math.min(process.memoryUsage().heapTotal / records, MAX_RECORD_BYTES);
+    const recordBytes = Math.min(heapUsage().heapTotal / records, MAX_RECORD_BYTES);
     return new Map(
       groups.map(({ group, machine }) => [group, (machine.records ?? 0) * recordBytes + (machine.bodyBytes ?? 0)]),
     );
@@ -216,7 +217,7 @@ function toProcessMemory(collector: BackgroundCollector): ProcessMemory {
     residentBytes: () => collector.residentBytes(),
     isCollecting: () => collector.isCollecting(),
     collectAll(isUrgent) {
-      if (isUrgent && process.memoryUsage().heapTotal <= MAX_BLOCKING_HEAP_BYTES) blockingCollector.collectAll();
+      if (isUrgent && heapUsage().heapTotal <= MAX_BLOCKING_HEAP_BYTES) blockingCollector.collectAll();
       else collector.collectAll();
     },
   };

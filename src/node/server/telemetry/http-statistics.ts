@@ -24,6 +24,7 @@ export const CLIENT_LIMITS = [
   "maxUnverifiedBytes",
   "maxConnections",
   "maxPendingRequests",
+  "spareDescriptors",
 ] as const satisfies readonly (keyof typeof limits | keyof typeof nodeLimits)[];
 export type ClientLimit = (typeof CLIENT_LIMITS)[number];
 

@@ -1,5 +1,6 @@
 /** The metrics of the node itself. Each subsystem has its own in its folder. */
 import { diskStates } from "../../engine/disk-report.ts";
+import { residentBytes } from "../../io/process-memory.ts";
 import type { GroupStatus, NodeStatistics, NodeStatus } from "../cluster/control-group.ts";
 import type { Figure } from "./exposition.ts";
 import type { HttpStatistics } from "./http-statistics.ts";
@@ -165,7 +166,7 @@ function processFigures(status: NodeStatus, http: HttpStatistics): Figure[] {
       "WebSocket connections closed for a protocol error or a limit.",
       http.rejectedConnections,
     ],
-    ["process_resident_memory_bytes", "gauge", "Resident memory of the process in bytes.", process.memoryUsage.rss()],
+    ["process_resident_memory_bytes", "gauge", "Resident memory of the process in bytes.", residentBytes()],
     [
       "process_cpu_seconds_total",
       "counter",

@@ -3,6 +3,7 @@ import type { Access, OperationOutput } from "../../../../api/operation.ts";
 import { lineStates } from "../../../../core/cache/line-table.ts";
 import { formatHostPort, type HostPort } from "../../../../api/text/addresses.ts";
 import type { Counters, RouteCounts } from "../../../../core/kernel/rates.ts";
+import { residentBytes } from "../../../io/process-memory.ts";
 import type { CacheSubsystem } from "../../cache/open.ts";
 import type { Histogram, NodeStatistics, NodeStatus } from "../../cluster/control-group.ts";
 import type { HttpStatistics, RequestDurations, RouteStatistics } from "../http-statistics.ts";
@@ -125,7 +126,7 @@ export class Monitor {
       started_at_ms: Math.round(performance.timeOrigin),
       uptime_ms: Math.round(performance.now()),
       cpu_ms: (user + system) / 1000,
-      resident_bytes: process.memoryUsage.rss(),
+      resident_bytes: residentBytes(),
       requests: [...this.sources.http.routes].flatMap(requestFigures),
       fsync: durations(flushMs),
       turns: durations(turnMs),

@@ -1,0 +1,48 @@
+import { expect, test } from "bun:test";
+import { connect as dial } from "node:net";
+import { connect } from "../../../src/library/client/index.ts";
+import { cli } from "../../support/cli/cli-context.ts";
+import { defaultProgram, ProcessCluster } from "../../support/cluster/process-cluster.ts";
+import { eventually } from "../../support/eventually.ts";
+import { has } from "../../support/needs.ts";
+
+/** Sends long polls on a socket each, and collects the replies. */
+function flood(url: string, count: number) {
+  const { hostname, port } = new URL(url);
+  const replies: string[] = [];
+  const sockets = Array.from({ length: count }, () => {
+    const socket = dial(Number(port), hostname).on("error", () => {});
+    socket.write("POST /queue/empty/receive?wait=60 HTTP/1.1\r\nHost: localhost\r\nContent-Length: 0\r\n\r\n");
+    return socket.once("data", (data) => replies.push(String(data)));
+  });
+  return { replies, [Symbol.dispose]: () => sockets.forEach((socket) => socket.destroy()) };
+}
+
+test.if(has("linux"))(
+  "2,000 long polls under ulimit -n 1024 harm neither connected clients nor health checks",
+  async () => {
+    const program = ["sh", "-c", 'ulimit -n 1024 && exec "$@"', "sh", ...defaultProgram()];
+    await using cluster = await ProcessCluster.start({ size: 1, program });
+    const url = cluster.url("node1");
+    const client = connect(url);
+    const work = async (): Promise<void> => {
+      await client.withLock("report", () => client.queue("orders").publish("x".repeat(500_000)));
+    };
+    try {
+      await work();
+      using polls = flood(url, 2_000);
+      // This also makes the log open further segments.
+      for (let round = 0; round < 100; round++) await work();
+      await eventually(() => polls.replies.length >= 2_000 - 768, { what: "the surplus polls are refused" });
+      expect(polls.replies.filter((reply) => !/^HTTP\/1.1 429.*spareDescriptors/s.test(reply))).toEqual([]);
+      for (const path of ["/healthz", "/readyz", "/metrics"]) {
+        expect((await fetch(url + path, { keepalive: false })).status).toBe(200);
+      }
+      expect((await cli(["status", "--url", url])).stdout).toContain("node1 refuses new waits");
+    } finally {
+      await client.close();
+    }
+    const lines = cluster.node("node1").output.trim().split("\n");
+    expect(lines.map((line) => JSON.parse(line).msg).filter((text) => text.includes("descriptors"))).toHaveLength(1);
+  },
+);

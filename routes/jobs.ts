@@ -1,4 +1,4 @@
-import { askJobs, executeJobs, listJobFailures, listJobQueues } from "../src/api/jobs.ts";
+import { askJobs, changeJobBound, executeJobs, listJobFailures, listJobQueues, readJobBound } from "../src/api/jobs.ts";
 import type { Front } from "./http/exchange.ts";
 import { type Route, route } from "./http/route.ts";
 import { type Router, routerOf } from "./http/router.ts";
@@ -6,6 +6,8 @@ import { type Router, routerOf } from "./http/router.ts";
 export const jobRoutes: readonly Route[] = [
   route("GET", "/jobs", listJobQueues),
   route("GET", "/jobs/:queue/failures", listJobFailures, ["queue"]),
+  route("GET", "/jobs/bound", readJobBound),
+  route("PUT", "/jobs/bound", changeJobBound),
   route("POST", "/jobs/execute", executeJobs),
   route("POST", "/jobs/ask", askJobs),
 ];

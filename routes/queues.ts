@@ -14,7 +14,14 @@ import { readPush, setPush, stopPush } from "../src/api/queues/push.ts";
 import { dropMessage, redriveMessage, showMessage } from "../src/api/queues/single-messages.ts";
 import { listSchedules, removeSchedule, setSchedule } from "../src/api/queues/schedules.ts";
 import { ackMessages, extendMessages, nackMessages } from "../src/api/queues/settlements.ts";
-import { browseMessages, deadMessages, listQueues, listWorkers, queueStatistics } from "../src/api/queues/views.ts";
+import {
+  browseMessages,
+  deadMessages,
+  largestQueues,
+  listQueues,
+  listWorkers,
+  queueStatistics,
+} from "../src/api/queues/views.ts";
 import type { Front } from "./http/exchange.ts";
 import { type Route, route } from "./http/route.ts";
 import { type Router, routerOf } from "./http/router.ts";
@@ -39,6 +46,7 @@ export const queueRoutes: readonly Route[] = [
   route("GET", "/queue/:name/browse", browseMessages, ["queue"]),
   route("GET", "/queues", listQueues),
 
+  route("GET", "/queues/largest", largestQueues),
   route("GET", "/queues/defaults", readDefaults),
   route("PUT", "/queues/defaults", changeDefaults),
   route("GET", "/queue/:name/settings", readSettings, ["queue"]),

@@ -64,7 +64,7 @@ groups:
         expr: max_over_time(mufakat_memory_short[1m]) > 0
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} is short of memory, so publishes and new locks are refused."
+          summary: "{{ $labels.instance }} is short of memory, so publishes and new jobs are refused."
       - alert: MufakatDiskDamaged
         expr: max by (job, instance) (mufakat_repairs_total > 0 or mufakat_repairing > 0 or mufakat_snapshots_damaged > 0)
         labels: { severity: warning }

@@ -4,13 +4,13 @@ import { mayOverwrite, OPERATOR_COMMANDS, queuesOf } from "../core/jobs/commands
 import { splitQueueKey } from "../core/jobs/fields.ts";
 import { jobQuestion } from "../core/jobs/questions.ts";
 import { DecodeError } from "../core/kernel/bytes.ts";
-import { JOBS_LEVEL } from "../core/kernel/feature-level.ts";
+import { JOBS_LEVEL, LEVEL_0_6 } from "../core/kernel/feature-level.ts";
 import { limits } from "../core/kernel/limits.ts";
 import { utf8Length } from "../core/kernel/utf8.ts";
 import type { Field } from "../core/machine/fields.ts";
 import { decode } from "../core/machine/variants.ts";
-import { duration, Name, NamePart, PageLimit, text } from "./names.ts";
-import { operation } from "./operation.ts";
+import { duration, integer, Name, NamePart, PageLimit, text } from "./names.ts";
+import { EVERY_NAME, operation } from "./operation.ts";
 import { numbered, numberedErrors, readErrors } from "./queues/fields.ts";
 
 // `mufakat/bullmq` sends commands and questions in the formats of src/core/jobs, as base64, so
@@ -176,4 +176,35 @@ export const listJobFailures = operation({
   retry: "read",
   audit: false,
   since: JOBS_LEVEL,
+});
+
+const JobBound = z.strictObject({
+  /** 0 stands for no bound. */
+  max_bytes: z.int(),
+  /** Present if an interrupted change has reached only some shards. Repeat that change. */
+  partial: z.literal(true).optional(),
+});
+
+export const readJobBound = operation({
+  name: "jobs.bound",
+  summary: "Get the size at which a job queue refuses new jobs.",
+  input: z.strictObject({}),
+  output: JobBound,
+  errors: readErrors,
+  access: { role: "reader", scope: "jobs", names: () => [] },
+  retry: "read",
+  audit: false,
+});
+
+export const changeJobBound = operation({
+  name: "jobs.setBound",
+  summary: "Bound the bytes of each job queue's jobs, in any state. 0 removes the bound.",
+  input: z.strictObject({ max_bytes: integer(0, limits.maxKeptJobBytes) }),
+  output: JobBound,
+  errors: numberedErrors.filter((code) => code !== "stale_request"),
+  access: { role: "operator", scope: "jobs", names: () => [EVERY_NAME] },
+  retry: "unsafe",
+  overwrites: true,
+  audit: ["max_bytes"],
+  since: LEVEL_0_6,
 });

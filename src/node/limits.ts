@@ -81,6 +81,10 @@ export const nodeLimits = {
 
   /** WebSocket connections per node. */
   maxConnections: 20_000,
+  /** By how many holds, waiters, sessions and remembered results the locks may grow while memory or a disk is short. */
+  reservedLockRecords: 50_000,
+  /** The newest events that a job queue keeps while a disk is short, in bytes. */
+  keptEventBytes: 1024 * 1024,
   /** The file descriptors that waiting HTTP requests leave free, or a quarter of all. WebSockets leave half as many. */
   spareDescriptors: 1_024,
   /** A connection's first frame, in bytes, and the time allowed for it, in ms. */

@@ -144,6 +144,7 @@ export const documentedLimits: Readonly<Record<string, Rows>> = {
     maxJobs: ["jobs per shard, including finished ones", THROWS],
     maxKeptJobBytes: ["their size", THROWS],
     maxJobRecords: ["log rows, children, deduplication ids, schedulers and groups per shard", THROWS],
+    maxLargestQueues: ["queues that `mufakat status` names as the largest", "the smaller ones are left out"],
     maxJobQueues: ["job queues per shard", THROWS],
     maxJobSchedulers: ["schedulers per job queue", THROWS],
     maxJobMetaFields: ["fields of its metadata", THROWS],
@@ -265,6 +266,11 @@ export const documentedLimits: Readonly<Record<string, Rows>> = {
     ],
     maxWritePauseMs: ["one pause of slowed writers", "their writes pass for a moment"],
     maxConnections: ["connections", `${REFUSED} at the upgrade`],
+    reservedLockRecords: [
+      "growth of the locks' holds, waiters, sessions and remembered results while memory or a disk is short",
+      "new locks are refused like publishes",
+    ],
+    keptEventBytes: ["the events of one job queue while a disk is short", "older ones are dropped after a second"],
     spareDescriptors: [
       "file descriptors that waiting HTTP requests leave free, at most a quarter of `ulimit -n`",
       `${REFUSED} for a wait on a new socket; with half as many left, also for a new connection`,
@@ -344,7 +350,7 @@ export function limitsPage(): string {
 ${generatedFrom("the files limits.ts in src, and deploy/build/docs/limits.ts")}
 
 These numbers are fixed. Only the cache's size and the memory budget are [settings](settings.md). A full cache evicts, and a value that
-is larger than the whole cache gets ${REFUSED}. So do publishes, ledger entries and new locks while a node is
+is larger than the whole cache gets ${REFUSED}. So do publishes, new jobs and ledger entries while a node is
 [short of memory](../operating/troubleshoot.md#short-of-memory). Text is measured in bytes of UTF-8.
 
 A refused request has no effect, and a 429 names the limit in \`details.limit\`. The client retries if the cause is temporary. The

@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { WORKER_LEVEL } from "../../core/kernel/feature-level.ts";
+import { LEVEL_0_6, WORKER_LEVEL } from "../../core/kernel/feature-level.ts";
 import { NamePart } from "../names.ts";
 import { operation } from "../operation.ts";
 import {
@@ -155,4 +155,30 @@ export const deadMessages = operation({
   retry: "read",
   audit: false,
   returnsPayload: true,
+});
+
+export const largestQueues = operation({
+  name: "queues.largest",
+  summary: "List the queues and job queues that take the most space on the nodes, the largest first.",
+  input: z.strictObject({}),
+  output: z.strictObject({
+    queues: z
+      .array(
+        z.strictObject({
+          /** A job queue's name is `PREFIX:NAME`. */
+          queue: z.string(),
+          kind: z.enum(["messages", "jobs"]),
+          /** Includes a job queue's events. */
+          bytes: z.int(),
+          /** Its largest part: `live` or `dead` messages, `events`, or the jobs of a state. */
+          mostly: z.string(),
+        }),
+      )
+      .readonly(),
+  }),
+  errors: [...readErrors, "feature_level"],
+  access: { role: "reader", scope: "all" },
+  retry: "read",
+  audit: false,
+  since: LEVEL_0_6,
 });

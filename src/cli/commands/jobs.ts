@@ -6,6 +6,8 @@ import { allPages } from "../support/cluster/cluster-client.ts";
 import { clientCommand } from "../support/definition/client-command.ts";
 import { fieldFlag, numberFlag } from "../support/definition/flags.ts";
 import { plain, shortDuration, tableText } from "../support/streams/output.ts";
+import { jobQueueParameter, withPrefix } from "./jobs/queue-key.ts";
+import { boundCommand, purgeCommand } from "./jobs/space.ts";
 import { truncateCell, onOneLine } from "./queue/inspect.ts";
 
 const PAGE = 500;
@@ -24,18 +26,18 @@ const lsCommand = clientCommand({
 const failuresCommand = clientCommand({
   brief: "List a job queue's latest failures",
   details: ["Lists the failed jobs that the queue keeps. Use bull-board to see a job's data, or to retry it."],
-  args: [{ brief: "The job queue: PREFIX:NAME, or NAME if its prefix is bull", placeholder: "QUEUE" }],
+  args: [jobQueueParameter],
   flags: { limit: numberFlag(listJobFailures.input, "limit", "Maximum number of jobs, up to 1000 (default 20)", "N") },
   async run(context, name) {
-    const queue = name.includes(":") ? name : `bull:${name}`;
+    const queue = withPrefix(name);
     const output = await context.call("jobs.failures", { queue, limit: context.flags.limit });
     context.print(output, () => failuresText(context, output));
   },
 });
 
 export const jobRoutes = buildRouteMap({
-  routes: { ls: lsCommand, failures: failuresCommand },
-  docs: { brief: "Inspect the job queues of BullMQ applications" },
+  routes: { ls: lsCommand, failures: failuresCommand, bound: boundCommand, purge: purgeCommand },
+  docs: { brief: "Inspect, bound and purge the job queues of BullMQ applications" },
 });
 
 function queuesText(context: CliContext, queues: Output<"jobs.list">["queues"]): string {

@@ -13,6 +13,7 @@ import { exitCode } from "../support/exit-code.ts";
 import { jsonText, plain, printable } from "../support/streams/output.ts";
 import { featureLevelOf, modesText, type NodeModes } from "./status/modes.ts";
 import { redisText } from "./status/redis.ts";
+import { type LargestQueues, largestText, queryLargest } from "./status/space.ts";
 import { countSpareNodes, type SpareNodes, spareNodesText } from "./status/spare-nodes.ts";
 import { type OutsideReport, type TlsReport, tlsText } from "./status/tls.ts";
 import { waitForCluster } from "./status/wait.ts";
@@ -93,7 +94,7 @@ export const statusCommand = clientCommand({
     ),
   },
   json:
-    "{cluster_name, cluster_id, leader, feature_level, last_backup_at_ms, spare_nodes: {locks, cache, queues, ledger}, shards, nodes: [{node_id, address, peer_address, membership, " +
+    "{cluster_name, cluster_id, leader, feature_level, last_backup_at_ms, spare_nodes: {locks, cache, queues, ledger}, largest_queues, shards, nodes: [{node_id, address, peer_address, membership, " +
     "up, reachable, seen_through, error: {code, message}, role, term, commit_index, applied_index, disk, disk_missing_bytes, memory_short, descriptors_short: {limit}, unfit_to_lead: {reason, message}, waiting_to_stop, " +
     "version, repairing, damaged_snapshots, stopped, unreached, security: {peer_tls, client_tls, tokens}, feature_level: {current, supported, hold}, " +
     "tls, client_certificate, redis}]}, with null for unknown values",
@@ -116,11 +117,15 @@ export const statusCommand = clientCommand({
     const ledgerNodes = await queryLedgers(survey);
     const ledgers = ledgerNodes.map(({ ledger }) => ledger);
     const spare = countSpareNodes(statuses, ledgers);
+    const isShort = nodes.some((node) => node.memory_short === true || node.disk_missing_bytes !== undefined);
+    const [first] = survey.answering;
+    const largest = isShort && first !== undefined ? await queryLargest(first.node) : undefined;
     const colour = usesColour(context.process.stdout, context.environment);
     context.process.stdout.write(
       context.json
-        ? statusJson(asked, leader, nodes, shards, spare)
+        ? statusJson(asked, leader, nodes, shards, spare, largest)
         : statusText(asked, leader, nodes, colour) +
+            largestText(largest) +
             spareNodesText(spare, ledgers) +
             modesText(reporting) +
             (await validatorsText(ledgerNodes.map(({ node }) => node))) +
@@ -189,6 +194,7 @@ function statusJson(
   nodes: readonly NodeRow[],
   shards: readonly ShardRow[],
   spare: SpareNodes,
+  largest: LargestQueues | null | undefined,
 ): string {
   return jsonText({
     cluster_name,
@@ -197,6 +203,7 @@ function statusJson(
     feature_level: featureLevelOf(nodes),
     last_backup_at_ms,
     spare_nodes: spare,
+    largest_queues: largest,
     nodes,
     ...(shards.length > 0 && { shards }),
   });
@@ -234,7 +241,7 @@ function statusText(asked: ClusterStatus, leader: string | null, nodes: readonly
     .join("");
   const short = nodes
     .filter((node) => node.memory_short === true)
-    .map(({ node_id: id }) => plain`${id} is short of memory, so publishes and new locks are refused\n`)
+    .map(({ node_id: id }) => plain`${id} is short of memory, so publishes and new jobs are refused\n`)
     .join("");
   const stopping = nodes
     .filter((node) => node.waiting_to_stop === true)

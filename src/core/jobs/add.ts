@@ -7,7 +7,7 @@ import { isReleasable, isSame, link, linkId, locate, release } from "./flows.ts"
 import { byOption, delay, enqueue, place, type Unplaced, update } from "./moves.ts";
 import type { Queue, Queues } from "./queue.ts";
 import { type Job, jobBody, type JobHead } from "./records.ts";
-import { beyond, type JobResult, refuse, type ResultOf } from "./results.ts";
+import { beyond, BOUND_LIMIT, type JobResult, refuse, type ResultOf } from "./results.ts";
 
 type Added = ResultOf<"added">["jobs"][number];
 
@@ -17,6 +17,7 @@ export function add(queues: Queues, { jobs, wallMs }: CommandOf<"add">): JobResu
   const opened = new Set(jobs.map((job) => queues.open(job.queue)));
   if (!queues.fit) return beyond("maxJobQueues");
   for (const queue of opened) queue.deleteExpired();
+  for (const queue of opened) if (queue.isFull) return beyond(BOUND_LIMIT);
   const refusal = checkLimits(queues, jobs);
   if (refusal !== undefined) return refusal;
 

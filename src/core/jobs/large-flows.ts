@@ -9,7 +9,7 @@ import { isReleasable, keyOfLink, linkId, locate, release } from "./flows.ts";
 import { beginGrace, scheduleGraceEnd } from "./lock-grace.ts";
 import { type Queue, Queues } from "./queue.ts";
 import type { ChoreOf } from "./records.ts";
-import { beyond, counted, type JobResult, jobResult, refuse } from "./results.ts";
+import { beyond, BOUND_LIMIT, counted, type JobResult, jobResult, refuse } from "./results.ts";
 import type { JobTable } from "./table.ts";
 
 // A flow that exceeds one command (rule J9). Its parts are stored apart from the jobs, and the last one commits it. The shard
@@ -65,7 +65,7 @@ function awaitSender(table: JobTable, id: string, flow: Flow): void {
 
 /** @param bytes the size of the new part. The store's size already includes the earlier parts. */
 function checkSizes(
-  { table, limits }: Queue,
+  { table, limits, siblings }: Queue,
   flow: Flow,
   jobs: readonly NewJob[],
   bytes: number,
@@ -73,6 +73,7 @@ function checkSizes(
   if (jobs.some((job) => payloadBytes(job) > limits.maxJobBytes)) return beyond("maxJobBytes");
   if (flow.jobs > limits.maxLargeFlowJobs) return beyond("maxLargeFlowJobs");
   if (flow.bytes > limits.maxLargeFlowBytes) return beyond("maxLargeFlowBytes");
+  if (jobs.some((job) => siblings.open(job.queue).isFull)) return beyond(BOUND_LIMIT);
   return table.lacksRoom({ jobs: flow.jobs, records: flow.records + 1, bytes });
 }
 

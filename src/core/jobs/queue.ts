@@ -105,6 +105,12 @@ export class Queue {
     return this.head.concurrency !== undefined && this.count("active") >= this.head.concurrency;
   }
 
+  /** Whether the queue refuses new jobs (rule J10). The request that crosses the bound is still taken whole. */
+  get isFull(): boolean {
+    const { jobBoundBytes } = this.table.host;
+    return jobBoundBytes > 0 && this.tables.jobs.bytesOf(this.scope) >= jobBoundBytes;
+  }
+
   /** The caller has checked `Queues.fit`. */
   create(): void {
     if (this.exists) return;

@@ -40,6 +40,9 @@ const jobLimit = oneOf([
 ]);
 export type JobLimit = ValueOf<typeof jobLimit>;
 
+/** How a job queue at its bound refuses. Released clients could not decode a limit of its own. */
+export const BOUND_LIMIT: JobLimit = "maxKeptJobBytes";
+
 const refused = variant({ type: "refused", code: 0, fields: { reason: refusalReason } });
 
 export const jobResult = union([

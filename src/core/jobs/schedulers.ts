@@ -5,7 +5,7 @@ import { erase } from "./moves.ts";
 import type { Queue } from "./queue.ts";
 import type { Job } from "./records.ts";
 import { discard } from "./remove.ts";
-import { beyond, counted, type JobResult, refuse } from "./results.ts";
+import { beyond, BOUND_LIMIT, counted, type JobResult, refuse } from "./results.ts";
 
 // A scheduler has one next job. The worker that takes it asks for the one after it, so nothing here has a timer.
 
@@ -24,6 +24,7 @@ export function setScheduler(queue: Queue, command: CommandOf<"setScheduler">): 
     return beyond("maxJobSchedulers");
   }
   // Applications set their schedulers at each start, which a full shard must not prevent.
+  if (old === undefined && queue.isFull) return beyond(BOUND_LIMIT);
   const refusal = queue.table.lacksRoom({ jobs: 1, records: 1, bytes: 2 * bytes }, old !== undefined);
   if (refusal !== undefined) return refusal;
 

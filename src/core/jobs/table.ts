@@ -31,6 +31,8 @@ export interface JobHost extends StoreHost {
   readonly nowMs: number;
   /** The automatic ids of a new queue begin above this number. */
   readonly jobIdFloor: number;
+  /** The size at which a job queue refuses new jobs, or 0 for no bound. */
+  readonly jobBoundBytes: number;
 }
 
 const noHead = struct({});
@@ -42,7 +44,7 @@ function declareTables(store: JobStore) {
     queues: store.table(queueHead, ["all"]),
     meta: store.table(string, ["all"]),
     /** A job's list is its state. `moves.ts` says what its score is. */
-    jobs: store.table(jobHead, JOB_STATES),
+    jobs: store.table(jobHead, JOB_STATES).weighScopes(),
     /** In the scope of a job. The body is the row. */
     logs: store.table(noHead, ["all"]),
     /** In the scope of a parent, by `QUEUE:ID`. The body is the child's return value or reason. */
@@ -124,10 +126,12 @@ export class JobTable {
     this.putChore(`litter:${scope}`, { type: "litter", scope }, 0);
   }
 
-  /** The largest share that the shard uses of its limits on jobs, records and bytes. */
+  /** The largest share that the shard uses of its limits on jobs, records and bytes, or a job queue of its bound. */
   get fill(): number {
     const { maxJobs, maxJobRecords, maxKeptJobBytes } = this.host.limits;
-    return Math.max(this.tables.jobs.size / maxJobs, this.records / maxJobRecords, this.store.bytes / maxKeptJobBytes);
+    const { jobs } = this.tables;
+    const ofBound = jobs.largestScopeBytes / (this.host.jobBoundBytes || Infinity);
+    return Math.max(jobs.size / maxJobs, this.records / maxJobRecords, this.store.bytes / maxKeptJobBytes, ofBound);
   }
 
   private get records(): number {

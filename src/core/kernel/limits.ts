@@ -176,6 +176,8 @@ export const limits = {
   maxJobStepGapMs: 120_000,
   /** Jobs that one command claims, moves or removes, approximately, and items in one answer (rule D10). */
   maxJobsPerStep: 1_000,
+  /** The queues that a report of the largest ones names. */
+  maxLargestQueues: 5,
   /** Per shard: job queues, jobs in any state, and their bytes. */
   maxJobQueues: 10_000,
   maxJobs: 2_000_000,

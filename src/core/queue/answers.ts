@@ -15,6 +15,7 @@ import {
 import { decode, encode, union, variant } from "../machine/variants.ts";
 import { sentAttributes } from "./attributes.ts";
 import { queueBounds } from "./bounds.ts";
+import { jobBound, spaceHolders } from "./space.ts";
 import { schedule, storedRecord } from "./fields.ts";
 import { moveTasks } from "./move-fields.ts";
 import { pushHealth, pushState } from "./push-fields.ts";
@@ -149,6 +150,8 @@ const answers = union([
     code: 40,
     fields: { ...described, view: fullView, firstClusterId: optional(string) },
   }),
+  variant({ type: "jobBound", code: 41, fields: { maxBytes: jobBound } }),
+  variant({ type: "largest", code: 42, fields: { queues: spaceHolders } }),
   variant({ type: "jobs", code: 64, fields: { answer: jobAnswer } }),
 ]);
 

@@ -17,10 +17,11 @@ import type { QueueResult } from "./results.ts";
 import { scheduleCommands } from "./schedules.ts";
 import { settleCommands } from "./settle.ts";
 import { singleMessageCommands } from "./single.ts";
+import { setJobBound } from "./space.ts";
 import { endsDeliveries, type Subscribe, subscribe, subscribeWithReport } from "./subscribe.ts";
 import { isReservedBatch, type JobBatch, runJobs } from "./jobs.ts";
 
-/** The commands that do one thing, mostly to one queue. Codes up to 37 are taken; a duplicate code fails at start. */
+/** The commands that do one thing, mostly to one queue. Codes up to 38 are taken; a duplicate code fails at start. */
 const basicCommands = [
   publish,
   send,
@@ -31,6 +32,7 @@ const basicCommands = [
   ...deleteCommands,
   ...settleCommands,
   ...configureCommands,
+  setJobBound,
   ...purgeCommands,
   ...scheduleCommands,
   ...singleMessageCommands,

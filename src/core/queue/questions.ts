@@ -3,6 +3,7 @@ import {
   JOBS_LEVEL,
   LEVEL_0_4,
   LEVEL_0_5,
+  LEVEL_0_6,
   SQS_LEVEL,
   WORKER_LEVEL,
 } from "../kernel/feature-level.ts";
@@ -12,6 +13,7 @@ import { decode, encode, union, variant } from "../machine/variants.ts";
 import { type FoundPush, messageState, type QueueAnswer } from "./answers.ts";
 import type { QueueBounds } from "./bounds.ts";
 import type { MoveTask } from "./move-fields.ts";
+import type { SpaceHolder } from "./space.ts";
 import type { MessageState, StoredRecord, WorkerView } from "./types.ts";
 import type { QueueView, ScheduleState, StoredMessageView } from "./views.ts";
 import { type JobAnswer, type JobQuestion, jobQuestion } from "../jobs/questions.ts";
@@ -51,6 +53,8 @@ const questions = union([
   variant({ type: "moveTasks", code: 34, since: LEVEL_0_4, fields: { queue: string } }),
   variant({ type: "push", code: 35, since: LEVEL_0_4, fields: { queue: string } }),
   variant({ type: "defaultBounds", code: 36, since: LEVEL_0_5, fields: {} }),
+  variant({ type: "jobBound", code: 37, since: LEVEL_0_6, fields: {} }),
+  variant({ type: "largest", code: 38, since: LEVEL_0_6, fields: {} }),
   variant({ type: "jobs", code: 64, since: JOBS_LEVEL, fields: { prefix: string, question: jobQuestion } }),
 ]);
 
@@ -77,6 +81,8 @@ interface ShardReader {
   readonly leaseTimeMs: number;
   readonly featureLevel: number;
   readonly defaultBounds: QueueBounds;
+  readonly jobBoundBytes: number;
+  largest(): SpaceHolder[];
   view(name: string): QueueView;
   page(options: { prefix: string; after: string; limit: number }): QueueView[];
   messages(name: string, where: MessageState, after: number, limit: number): StoredMessageView[];
@@ -124,6 +130,10 @@ export function answerTo(machine: ShardReader, question: QueueQuestion, nowMs: n
       return { type: "push", found: machine.describePush(question.queue) };
     case "defaultBounds":
       return { type: "defaultBounds", bounds: machine.defaultBounds };
+    case "jobBound":
+      return { type: "jobBound", maxBytes: machine.jobBoundBytes };
+    case "largest":
+      return { type: "largest", queues: machine.largest() };
     case "recorded":
       return { type: "names", names: machine.recorded(question, question.deadLetterQueue) };
     case "jobs":

@@ -25,6 +25,7 @@ import type { Queue } from "./queue.ts";
 import { adoptRateLog } from "./rate-limit.ts";
 import { findMessage } from "./single.ts";
 import { queueSnapshot } from "./snapshot/content.ts";
+import { largestQueues, type SpaceHolder } from "./space.ts";
 import { type QueueLimits, QueueState, type QueueTypes } from "./state.ts";
 import { changes, QUEUE_FORMULA } from "./transitions.ts";
 import type { MessageState, StoredRecord, WorkerView } from "./types.ts";
@@ -50,6 +51,14 @@ export type DueMove = { readonly queue: string } & (
   | { readonly target: string }
   | { readonly task: MoveTask }
 );
+
+/** The events of one job queue. The difference of two events' numbers is the bytes between them. */
+export interface EventRing {
+  /** `PREFIX:QUEUE`. */
+  readonly queue: string;
+  readonly last: number;
+  countAfter(number: number): number;
+}
 
 const rules: MachineRules<QueueTypes, QueueState> = {
   hashFormula: QUEUE_FORMULA,
@@ -216,6 +225,28 @@ export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
 
   get defaultBounds(): QueueBounds {
     return this.state.defaultBounds;
+  }
+
+  get jobBoundBytes(): number {
+    return this.state.jobBoundBytes;
+  }
+
+  largest(): SpaceHolder[] {
+    return largestQueues(this.state);
+  }
+
+  /** The job queues whose events take more than `bytes`. */
+  eventRings(bytes: number): EventRing[] {
+    const { queues, events } = this.state.jobs.tables;
+    if (events.bytes <= bytes) return [];
+    return queues
+      .range({ scope: 0 }, { limit: Infinity })
+      .filter(({ head }) => events.bytesOf(head.serial) > bytes)
+      .map(({ id, head: { serial } }) => ({
+        queue: id,
+        last: events.last(serial),
+        countAfter: (number) => events.countAfter(serial, number),
+      }));
   }
 
   /** An unknown queue appears empty. */

@@ -7,6 +7,7 @@ import {
   LEVEL_0_2,
   LEVEL_0_4,
   LEVEL_0_5,
+  LEVEL_0_6,
   MEMBERSHIP_LEVEL,
   SQS_LEVEL,
   WORKER_LEVEL,
@@ -96,6 +97,8 @@ export class QueueState extends MachineState<QueueTypes> implements PageHost, Jo
   requestResults = 0;
   /** The bounds of the queues that have none of their own. Every shard has a copy. */
   defaultBounds: QueueBounds = NO_BOUNDS;
+  /** See `JobHost`. Every shard has a copy. */
+  jobBoundBytes = 0;
   /** Set by the first restore or recovery. The ids of SQS messages derive from it, and so outlast the cluster. */
   firstClusterId: string | undefined = undefined;
 
@@ -212,6 +215,11 @@ export class QueueState extends MachineState<QueueTypes> implements PageHost, Jo
   /** Whether the shard has reached {@link LEVEL_0_5}, from which it tells SQS receivers from native ones. */
   get knowsSqsReceivers(): boolean {
     return this.featureLevel >= LEVEL_0_5;
+  }
+
+  /** Whether the shard has reached {@link LEVEL_0_6}, from which its job queues can have a bound. */
+  get keepsJobBound(): boolean {
+    return this.featureLevel >= LEVEL_0_6;
   }
 
   get minPagedBodyBytes(): number {

@@ -57,6 +57,7 @@ export const changes = {
   push: 57,
   defaultBounds: 58,
   released: 59,
+  jobBound: 60,
   jobs: 64,
 } as const;
 export type Change = (typeof changes)[keyof typeof changes];

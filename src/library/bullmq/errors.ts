@@ -68,7 +68,9 @@ const LIMIT_MESSAGES: Readonly<Record<JobLimit | "maxFlowJobs" | "maxJobRequestB
   maxLargeFlowJobs: `A flow has at most ${limits.maxLargeFlowJobs} jobs. Divide it into several flows.`,
   maxLargeFlowBytes: `A flow has at most ${limits.maxLargeFlowBytes} bytes. Store its data elsewhere, and pass references.`,
   maxJobs: `The shard of this prefix is full: it has too many jobs. ${FREE_ROOM}`,
-  maxKeptJobBytes: `The shard of this prefix is full: its jobs have too many bytes. ${FREE_ROOM}`,
+  maxKeptJobBytes:
+    "The job queue is full: its jobs have reached the bound that `mufakat jobs bound` shows, or else the limit of its shard. " +
+    "Let the workers catch up, remove finished jobs with `queue.clean` or `removeOnComplete`, or raise the bound.",
   maxJobRecords: `The shard of this prefix is full: it has too many log rows, children or deduplication ids. ${FREE_ROOM}`,
   maxJobQueues: "The shard of this prefix has too many job queues. Remove unused ones with `queue.obliterate`.",
   maxJobChildren: "The parent has too many children. Divide them among several parents.",

@@ -10,18 +10,18 @@ export const diskStates = ["ok", "full", "exhausted"] as const;
 
 /**
  * `reached`: only the reserve for draining is free. `refusing`: all nodes refuse new data because of
- * that (rule D12).
+ * that, except locks (rule D12). `spent`: so little of the reserve is left that they refuse new locks too.
  */
 export type ReserveState = (typeof reserveStates)[number];
 
 /** Codes on the wire: append only, never renumber. */
-export const reserveStates = ["kept", "reached", "refusing"] as const;
+export const reserveStates = ["kept", "reached", "refusing", "spent"] as const;
 
 /** A node's report to its peers about its disk. */
 export interface DiskReport {
   readonly state: DiskState;
   /** The median duration of recent fdatasyncs in µs, or 0 if there are too few samples. */
   readonly medianSyncUs: number;
-  /** Absent for `kept`. Only a cluster at `LEVEL_0_5` has another state, so no earlier release receives one. */
+  /** Absent for `kept`. Only a cluster at `LEVEL_0_5` has another state, and only one at `LEVEL_0_6` has `spent`. */
   readonly reserve?: ReserveState | undefined;
 }

@@ -61,11 +61,18 @@ export class DiskWatch implements EntryRoom {
 
   /** Whether {@link refusingReplicas} has any. Every publish asks. */
   get isAnyRefusing(): boolean {
-    return this.reserve.state === "refusing" || this.refusingPeers.length > 0;
+    return isRefusing(this.reserve.state) || this.refusingPeers.length > 0;
+  }
+
+  /** Whether a disk has too little of its reserve left even for locks. */
+  get isAnySpent(): boolean {
+    return (
+      this.reserve.state === "spent" || this.refusingPeers.some((peer) => this.peers.get(peer)?.reserve === "spent")
+    );
   }
 
   get refusingReplicas(): readonly ReplicaId[] {
-    return this.reserve.state === "refusing" ? [this.self, ...this.refusingPeers] : this.refusingPeers;
+    return isRefusing(this.reserve.state) ? [this.self, ...this.refusingPeers] : this.refusingPeers;
   }
 
   /** The out-of-space error, or undefined while there is room. */
@@ -140,7 +147,7 @@ export class DiskWatch implements EntryRoom {
     this.refusingPeers = [];
     for (const [peer, { state, reserve }] of this.peers) {
       if (state !== "ok") this.peersHaveRoom = false;
-      if (reserve === "refusing") this.refusingPeers.push(peer);
+      if (isRefusing(reserve)) this.refusingPeers.push(peer);
     }
   }
 
@@ -155,4 +162,8 @@ export class DiskWatch implements EntryRoom {
       this.room.retry();
     }
   }
+}
+
+function isRefusing(state: ReserveState | undefined): boolean {
+  return state === "refusing" || state === "spent";
 }

@@ -113,6 +113,8 @@ const cases: Readonly<Record<string, string | (() => Promise<string[]>)>> = {
   "queue push stop": "pushed",
   "jobs ls": "",
   "jobs failures": "q",
+  "jobs bound": "",
+  "jobs purge": "q",
   "cache set": "k 1",
   "cache get": "k",
   "cache watch": "k",

@@ -33,7 +33,7 @@ test(
 
     const publishStatus = async (): Promise<number> => (await post(cluster, "/queue/other", {})).status;
     await eventually(async () => (await publishStatus()) === 429, { what: "a refused publish" });
-    for (const path of ["/queue/jobs", "/lock/new?owner=a", "/semaphore/pool?owner=a&limit=2", "/pbft/request"]) {
+    for (const path of ["/queue/jobs", "/pbft/request"]) {
       const reply = await post(cluster, path, {});
       const details = { limit: "memoryBudget", nodes: ["node3"] };
       const message: unknown = expect.stringMatching(
@@ -41,6 +41,9 @@ test(
       );
       expect([reply.status, await reply.json()]).toMatchObject([429, { error: { code: "limit", message, details } }]);
     }
+    success(await client.acquire("new", { owner: "a" }));
+    success(await client.acquirePermits("pool", { owner: "a", limit: 2 }));
+    success(await client.openSession(60));
     success(await client.acquire("held", { owner: "a", ttl: 3_600 }));
     success(await client.keepalive(session));
     // An application sets its job schedulers as it starts, and only then runs the workers that free memory.
@@ -70,7 +73,7 @@ test(
     const messages = Array.from({ length: 1_000 }, () => ({ data: 1, delay: 3_600 }));
     const publishStatus = async (): Promise<number> => (await post(cluster, "/queue/jobs/batch", { messages })).status;
     await eventually(async () => (await publishStatus()) === 429, { intervalMs: 0, deadlineMs: 60_000, what: "429" });
-    expect(await (await post(cluster, "/lock/new?owner=a", {})).text()).toMatch(/\d+ MiB for messages and jobs/);
+    expect(await (await post(cluster, "/queue/other", {})).text()).toMatch(/\d+ MiB for messages and jobs/);
     expect((await post(cluster, "/queue/jobs/purge", {})).status).toBe(200);
     await eventually(async () => (await publishStatus()) === 200, { deadlineMs: 50_000, what: "an accepted publish" });
   },

@@ -97,10 +97,18 @@ describe.if(has("tmpfs"))("disks that fill up", () => {
 
     disks.of("node2").fill(20);
     await eventually(async () => (await publish()).status === 507, { what: "a refusal" });
-    expect((await client.acquire("new", { owner: "a" })).status).toBe(507);
+    // A quarter of the reserve is kept from locks.
+    success(await client.acquire("new", { owner: "a" }));
+    disks.of("node2").clear();
+    disks.of("node2").fill(10);
+    const acquire = () => client.acquire(crypto.randomUUID(), { owner: "a" });
+    await eventually(async () => (await acquire()).status === 507, { what: "a refused lock" });
+    disks.of("node2").clear();
+    disks.of("node2").fill(20);
     success(await client.acquire("held", { owner: "a", ttl: 600 }));
     expect(success(await client.call("GET", "/queue/orders"))).toHaveProperty("ack_token");
 
+    await eventually(async () => (await acquire()).status === 200, { what: "a lock" });
     const mib = await eventually(() => missingMib("node2"), { what: "node2 lacks space" });
     disks.of("node2").clear();
     // The first checkpoints of the idle shards may still take a little.

@@ -84,7 +84,7 @@ function encodeAndDecode<Value>(field: Field<Value>, value: Value): Value {
 /** A job table under the prefix `bull`. Everything that enters or leaves it passes through its encoding. */
 export class TestTable {
   readonly hash = new TransitionHash<0>();
-  readonly host: JobHost & { nowMs: number; pageCounter: number; featureLevel: number };
+  readonly host: JobHost & { nowMs: number; pageCounter: number; featureLevel: number; jobBoundBytes: number };
   readonly table: JobTable;
 
   constructor(
@@ -93,7 +93,14 @@ export class TestTable {
   ) {
     const all = { ...limits, ...bounds };
     const note = (a: number, b: number, c: number): void => this.hash.note(0, a, b, c);
-    this.host = Object.assign(memoryHost(all), { limits: all, nowMs: 1, jobIdFloor: 0, featureLevel, note });
+    this.host = Object.assign(memoryHost(all), {
+      limits: all,
+      nowMs: 1,
+      jobIdFloor: 0,
+      jobBoundBytes: 0,
+      featureLevel,
+      note,
+    });
     this.table = new JobTable(this.host);
   }
 
@@ -151,6 +158,7 @@ export class TestTable {
   restored(): TestTable {
     const copy = new TestTable(this.bounds, this.host.featureLevel);
     copy.host.pageCounter = this.host.pageCounter;
+    copy.host.jobBoundBytes = this.host.jobBoundBytes;
     copy.host.nowMs = this.host.nowMs;
     copy.hash.resume(this.hash.lanes);
     const restoration = new BlockRestoration(

@@ -77,6 +77,7 @@ export const MOVE_COMMANDS: readonly QueueCommand[] = [
 export const BOUNDS_COMMANDS: readonly QueueCommand[] = [
   { type: "configure", queue: "q", changes: { maxMessages: 12 } },
   { type: "configure", queue: "q", changes: { maxDeliveries: 2, maxBytes: 0 } },
+  { type: "setJobBound", maxBytes: limits.maxKeptJobBytes },
   { type: "setDefaultBounds", maxMessages: 20, maxBytes: undefined },
   { type: "setDefaultBounds", maxMessages: 0, maxBytes: limits.maxQueuedBytes },
 ];

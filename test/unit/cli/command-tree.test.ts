@@ -63,6 +63,8 @@ describe("every command", () => {
       "queue schedule rm",
       "jobs ls",
       "jobs failures",
+      "jobs bound",
+      "jobs purge",
       "cache get",
       "cache set",
       "cache del",

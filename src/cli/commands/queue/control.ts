@@ -119,7 +119,9 @@ export const settingsCommand = clientCommand({
 
 export const defaultsCommand = clientCommand({
   brief: "Show or change the bounds of all queues that have none of their own",
-  details: ["A full queue refuses publishes, and loses nothing. Job queues are not bounded."],
+  details: [
+    "A full queue refuses publishes, and loses nothing. Job queues have their own bound: see `mufakat jobs bound`.",
+  ],
   flags: {
     maxMessages: numberFlag(changeDefaults.input, "max_messages", "Messages per queue, in any state; 0: no bound", "N"),
     maxBytes: numberFlag(changeDefaults.input, "max_bytes", "Bytes of all messages per queue; 0: no bound", "N"),

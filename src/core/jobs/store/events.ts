@@ -104,6 +104,16 @@ export class Events<Event> {
     return this.extentOf(scope)?.count ?? 0;
   }
 
+  countAfter(scope: number, number: number): number {
+    return this.rows.count({ scope, list: "ring", minScore: number + 1 });
+  }
+
+  /** The size of a ring without its oldest event. */
+  bytesOf(scope: number): number {
+    const extent = this.extentOf(scope);
+    return extent === undefined ? 0 : extent.last - extent.first;
+  }
+
   /** Drops up to `limit` of the oldest events, and leaves at least `keep`. @returns how many it dropped */
   trim(scope: number, keep: number, limit: number): number {
     const excess = this.count(scope) - keep;

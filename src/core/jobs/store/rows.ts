@@ -79,6 +79,8 @@ export class Rows<Head, List extends string = string> {
   /** The row that was read last, or 0. It is usually the next to change. */
   private recentSlot: Slot = 0;
   private recentId = "";
+  /** Follows from the rows, so no snapshot has it. Undefined unless {@link weighScopes} was called. */
+  private scopeBytes: Map<number, number> | undefined;
 
   constructor(
     private readonly host: StoreHost,
@@ -97,6 +99,21 @@ export class Rows<Head, List extends string = string> {
   /** The size of all ids, heads and bodies. */
   get bytes(): number {
     return this.heads.bytes + this.bodies.bytes;
+  }
+
+  /** Makes an empty table keep the size of each scope. */
+  weighScopes(): this {
+    this.scopeBytes = new Map();
+    return this;
+  }
+
+  /** The part of {@link bytes} that a scope has. Needs {@link weighScopes}. */
+  bytesOf(scope: number): number {
+    return this.scopeBytes?.get(scope) ?? 0;
+  }
+
+  get largestScopeBytes(): number {
+    return Math.max(0, ...(this.scopeBytes?.values() ?? []));
   }
 
   get pageCount(): number {
@@ -280,8 +297,10 @@ export class Rows<Head, List extends string = string> {
       demand(slot === 0 || order.isBefore(slot, line, score, sequence), "rows are out of order");
       slot = this.slots.add(bytes.u32() | 0);
       order.insert(slot, line, score, sequence, order.end);
+      const bytesBefore = this.bytes;
       demand(heads.readReference(bytes, slot), "a row has no head");
       bodies.readReference(bytes, slot);
+      this.weigh(slot, bytesBefore);
     }
     const sharedHashKeys = new Set<string>();
     yield* heads.readContents(input, (owner, value) => this.checkHead(owner, value, sharedHashKeys));
@@ -359,8 +378,10 @@ export class Rows<Head, List extends string = string> {
 
   /** `scratch` has the row's id and head. */
   private store(slot: Slot, body: Uint8Array | undefined): void {
+    const bytesBefore = this.bytes;
     this.heads.set(slot, scratch.buffer, scratch.length);
     if (body !== undefined) this.bodies.set(slot, body);
+    this.weigh(slot, bytesBefore);
     this.host.note(this.slots.hashOf(slot), checksum(scratch), body?.length ?? -1);
   }
 
@@ -368,9 +389,21 @@ export class Rows<Head, List extends string = string> {
   private clear(slot: Slot): void {
     this.host.note(this.slots.hashOf(slot), -1, -1);
     if (slot === this.recentSlot) this.recentSlot = 0;
+    const bytesBefore = this.bytes;
     this.heads.delete(slot);
     this.bodies.delete(slot);
+    this.weigh(slot, bytesBefore);
     this.slots.remove(slot);
+  }
+
+  /** Books the table's change in size to the row's scope. A row that has left the order still has its line. */
+  private weigh(slot: Slot, bytesBefore: number): void {
+    const { scopeBytes } = this;
+    if (scopeBytes === undefined) return;
+    const scope = scopeOf(this.order.lines.get(slot));
+    const bytes = (scopeBytes.get(scope) ?? 0) + this.bytes - bytesBefore;
+    if (bytes === 0) scopeBytes.delete(scope);
+    else scopeBytes.set(scope, bytes);
   }
 
   /** Needs one search, where a slice needs two. */

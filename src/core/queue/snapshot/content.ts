@@ -10,12 +10,14 @@ import { queueBounds } from "../bounds.ts";
 import { nodeId } from "../fields.ts";
 import { QueueKey } from "../records.ts";
 import { readResult, writeResult } from "../results.ts";
+import { jobBound } from "../space.ts";
 import type { QueueState, QueueTypes } from "../state.ts";
 import { readClients, writeClients } from "./clients.ts";
 import { readShardMoves, writeShardMoves } from "./moves.ts";
 import { readQueues, writeQueues } from "./queues.ts";
 
-const FORMAT = 10;
+const FORMAT = 11;
+const FORMAT_OF_0_5 = 10;
 const FORMAT_OF_0_4 = 9;
 const SQS_FORMAT = 8;
 const JOBS_FORMAT = 7;
@@ -40,7 +42,8 @@ export const queueSnapshot: SnapshotCodec<QueueTypes, QueueState> = {
 
 /** A shard writes the format of its feature level, so that every replica's release can read it. */
 function formatOf(state: QueueState): number {
-  if (state.keepsBounds) return FORMAT;
+  if (state.keepsJobBound) return FORMAT;
+  if (state.keepsBounds) return FORMAT_OF_0_5;
   if (state.keepsMoves) return FORMAT_OF_0_4;
   if (state.keepsRecords) return SQS_FORMAT;
   if (state.keepsJobs) return JOBS_FORMAT;
@@ -55,6 +58,7 @@ function* writeTables(out: BlockWriter, state: QueueState): Pieces<SnapshotPiece
   if (state.tracksClients) yield* writeClients(out, state);
   if (state.keepsMoves) yield* writeShardMoves(out, state);
   if (state.keepsBounds) queueBounds.write(out.bytes, state.defaultBounds);
+  if (state.keepsJobBound) jobBound.write(out.bytes, state.jobBoundBytes);
   yield* writeQueues(out, state);
 }
 
@@ -63,6 +67,7 @@ function* readTables(input: BlockReader, state: QueueState): Steps {
   if (state.tracksClients) yield* readClients(input, state);
   if (state.keepsMoves) yield* readShardMoves(input, state);
   if (state.keepsBounds) state.defaultBounds = queueBounds.read(input.bytes);
+  if (state.keepsJobBound) state.jobBoundBytes = jobBound.read(input.bytes);
   yield* readQueues(input, state);
   if (state.keepsJobs) yield* state.jobs.store.read(input);
 }

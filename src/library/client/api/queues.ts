@@ -373,6 +373,11 @@ export interface QueueOperations {
       durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
     };
   };
+  /** List the queues and job queues that take the most space on the nodes, the largest first. */
+  "queues.largest": {
+    input: Record<string, never>;
+    output: { queues: readonly { queue: string; kind: "messages" | "jobs"; bytes: number; mostly: string }[] };
+  };
   /** Get the bounds of the queues that have none of their own. */
   "queues.defaults": {
     input: Record<string, never>;
@@ -687,6 +692,16 @@ export interface QueueOperations {
       failures: readonly { id: string; name: string; reason: string; attempts: number; failed_at_ms: number }[];
     };
   };
+  /** Get the size at which a job queue refuses new jobs. */
+  "jobs.bound": {
+    input: Record<string, never>;
+    output: { max_bytes: number; partial?: true };
+  };
+  /** Bound the bytes of each job queue's jobs, in any state. 0 removes the bound. */
+  "jobs.setBound": {
+    input: { max_bytes: number };
+    output: { max_bytes: number; partial?: true };
+  };
   /** Run commands of `mufakat/bullmq` in order. The reply has the results of those that ran; send the others again. */
   "jobs.execute": {
     input: { key_prefix: string; commands: string; request_id?: string | undefined };
@@ -778,6 +793,7 @@ export const queueRoutes: Record<keyof QueueOperations, Route> = {
     returns: { messages: { data: true } },
   },
   "queues.list": { method: "GET", path: "/queues", isRead: true },
+  "queues.largest": { method: "GET", path: "/queues/largest", isRead: true },
   "queues.defaults": { method: "GET", path: "/queues/defaults", isRead: true },
   "queues.setDefaults": { method: "PUT", path: "/queues/defaults" },
   "queues.settings": { method: "GET", path: "/queue/{queue}/settings", isRead: true },
@@ -803,6 +819,8 @@ export const queueRoutes: Record<keyof QueueOperations, Route> = {
   "queues.redriveMessage": { method: "POST", path: "/queue/{queue}/messages/{id}/redrive", takesId: true },
   "jobs.list": { method: "GET", path: "/jobs", isRead: true },
   "jobs.failures": { method: "GET", path: "/jobs/{queue}/failures", isRead: true },
+  "jobs.bound": { method: "GET", path: "/jobs/bound", isRead: true },
+  "jobs.setBound": { method: "PUT", path: "/jobs/bound" },
   "jobs.execute": { method: "POST", path: "/jobs/execute", takesId: true },
   "jobs.ask": { method: "POST", path: "/jobs/ask", wait: ["wait", 0], isRead: true },
   "queues.overview": { method: "GET", path: "/monitor/queues", isRead: true },

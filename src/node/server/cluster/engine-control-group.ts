@@ -2,6 +2,7 @@ import { ApiError } from "../../../api/errors.ts";
 import type { Engine } from "../../engine/engine.ts";
 import type { GroupHost } from "../../engine/consensus/group-host.ts";
 import { operationOptions } from "../../engine/consensus/control-protocol.ts";
+import { LEVEL_0_6 } from "../../../core/kernel/feature-level.ts";
 import { limits } from "../../../core/kernel/limits.ts";
 import type { MembershipChange, MembershipResult } from "../../engine/consensus/membership-change.ts";
 import type { TransferResult } from "../../engine/consensus/transfers.ts";
@@ -18,6 +19,7 @@ import {
   type ObserveOptions,
   type SubmitOptions,
 } from "./control-group.ts";
+import { LockShare } from "./lock-share.ts";
 import { GroupClient } from "./group-client.ts";
 import { type NodeClock, systemClock } from "../../io/clocks.ts";
 import { Observers } from "./observers.ts";
@@ -35,6 +37,7 @@ export class EngineControlGroup implements ControlGroup {
   private readonly client: GroupClient<ControlCommand, ControlResult>;
   private keepalives = new Map<string, WaitingKeepalive[]>();
   private readonly observers: Observers;
+  private readonly lockShare = new LockShare();
 
   constructor(
     readonly nodeId: string,
@@ -102,7 +105,7 @@ export class EngineControlGroup implements ControlGroup {
 
   submit(command: ControlCommand, options: SubmitOptions = {}): Promise<ControlResult> {
     if (!("principal" in command)) return this.client.submit(command, options);
-    const refusal = options.isBusy === true ? new GroupError("limit") : this.refusalOfNewData();
+    const refusal = options.isBusy === true ? new GroupError("limit") : this.refusalOfNewLocks();
     const isRefused = refusal !== undefined && !this.state.isRenewal(command, options.idempotencyKey);
     const submitted = isRefused ? Promise.reject(refusal) : this.client.submit(command, options);
     return submitted.catch((error: unknown) => this.submitRenewal(command, options, error));
@@ -140,6 +143,23 @@ export class EngineControlGroup implements ControlGroup {
     return this.memoryRefusal() ?? this.diskRefusal();
   }
 
+  /** Call regularly. */
+  followShortage(): void {
+    this.lockShare.follow(this.isShort, this.state.records);
+  }
+
+  private get isShort(): boolean {
+    return !this.engine.memory.allHaveRoom || this.engine.disk.isAnyRefusing;
+  }
+
+  /** Below `LEVEL_0_6`, a node cannot report that its reserve is spent, so locks get no share of it. */
+  private refusalOfNewLocks(): ApiError | undefined {
+    if (!this.isShort) return undefined;
+    const { state, engine, lockShare } = this;
+    const hasShare = state.featureLevel >= LEVEL_0_6 && !engine.disk.isAnySpent && lockShare.hasRoom(state.records);
+    return hasShare ? undefined : this.refusalOfNewData();
+  }
+
   /** The refusal of new work while a member is short of memory. Every release's client knows its code, and retries. */
   private memoryRefusal(): ApiError | undefined {
     const reports = this.engine.memory;
@@ -159,7 +179,8 @@ export class EngineControlGroup implements ControlGroup {
     const disks = this.engine.disk;
     if (!disks.isAnyRefusing) return undefined;
     const nodes = disks.refusingReplicas.flatMap((replica) => this.nodeIdOf(replica) ?? []).toSorted();
-    const remedy = "consume or purge messages, or free as much space there as `mufakat status` says";
+    const remedy =
+      "consume or purge messages and jobs, or free space there. `mufakat status` says how much, and what holds it";
     return new ApiError("disk_full", {
       message: `The disk is full on ${nodes.join(", ")}: ${remedy}. The request had no effect.`,
       details: { nodes },

@@ -16,6 +16,7 @@ export function openCluster(
       memberOperations(register, group, loopbackOnly, beforeRemoval);
     },
     apiError: (error) => apiErrorOf(error, group),
+    tick: () => group.followShortage(),
     refuse: () => group.close(),
   };
 }

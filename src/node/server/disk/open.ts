@@ -1,9 +1,9 @@
 import { diskSpaceOf } from "../../io/disk/disk-space.ts";
-import { LEVEL_0_5 } from "../../../core/kernel/feature-level.ts";
+import { LEVEL_0_5, LEVEL_0_6 } from "../../../core/kernel/feature-level.ts";
 import type { NodeContext, Subsystem } from "../subsystem.ts";
 import { fitsCheckpoint, type Reserve, reserveOf } from "./reserve.ts";
 
-const NO_RESERVE: Reserve = { bytes: 0, missingBytes: 0, wantedBytes: 0, isBacklogLarge: false };
+const NO_RESERVE: Reserve = { bytes: 0, missingBytes: 0, wantedBytes: 0, isBacklogLarge: false, isSpent: false };
 
 /** Keeps a part of the disk free, so that a backlog which fills it can still be drained (rule D12). */
 export function openDiskReserve(context: NodeContext, directory: string): Subsystem {
@@ -31,7 +31,8 @@ export function openDiskReserve(context: NodeContext, directory: string): Subsys
     const needing = hosts.filter(({ disks, raft }) => disks.needsThisDisk(raft.leader !== 0, engine.nowMs()));
     // A majority goes on without a disk that other files have filled, but waits for one that a drain would free.
     const canDrain = isBacklogLarge && engine.disk.state === "ok";
-    const stateIfMissing = needing.length > 0 || canDrain ? "refusing" : "reached";
+    const refusal = reserve.isSpent && groups.control.machine.featureLevel >= LEVEL_0_6 ? "spent" : "refusing";
+    const stateIfMissing = needing.length > 0 || canDrain ? refusal : "reached";
     engine.disk.reserve = { state: missingBytes > 0 ? stateIfMissing : "kept", missingBytes };
     const fields = { directory, reserve_bytes: bytes, missing_bytes: missingBytes };
     if (missingBytes > 0 && !wasMissing)

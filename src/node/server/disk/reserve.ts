@@ -10,12 +10,16 @@ export interface Reserve {
   readonly wantedBytes: number;
   /** Whether the queues take so much of the disk that a drain would free it. */
   readonly isBacklogLarge: boolean;
+  /** Whether what is left must be kept for the drain, so that locks get none of it. */
+  readonly isSpent: boolean;
 }
 
 /** Two checkpoints are kept while the next is written. They share their pages, but each has its own copy of the rest. */
 const STATE_COPIES = 3;
 /** Without this cap, a very small volume would never take any data. */
 const MAX_DRAIN_SHARE = 1 / 4;
+/** Locks may use this much of the space for the log of a drain. */
+const LOCK_SHARE = 3 / 4;
 const LARGE_BACKLOG_SHARE = 1 / 4;
 /** A refusal ends only this far above the reserve, so that it does not begin and end with every check. */
 const RESUME_FACTOR = 1.125;
@@ -37,7 +41,8 @@ export function reserveOf(
   const missingBytes = wasMissing || freeBytes < bytes ? Math.max(0, Math.ceil(RESUME_FACTOR * bytes) - freeBytes) : 0;
   const wantedBytes = freeBytes < RECLAIM_FROM_FACTOR * bytes ? RECLAIM_TO_FACTOR * bytes - freeBytes : 0;
   const backlogBytes = groups.reduce((sum, size) => sum + size.backlogBytes, 0);
-  return { bytes, missingBytes, wantedBytes, isBacklogLarge: backlogBytes >= LARGE_BACKLOG_SHARE * totalBytes };
+  const isBacklogLarge = backlogBytes >= LARGE_BACKLOG_SHARE * totalBytes;
+  return { bytes, missingBytes, wantedBytes, isBacklogLarge, isSpent: freeBytes < (1 - LOCK_SHARE) * drainBytes };
 }
 
 /**

@@ -41,7 +41,7 @@ export function jobMetrics(shards: readonly TimedShard[], limit: number, wallMs:
       [
         "mufakat_jobs_fill_ratio",
         "gauge",
-        "How full of jobs the fullest shard that this node leads is. At 1 it refuses new jobs.",
+        "How full of jobs the fullest shard that this node leads is, or a job queue in it that has a bound. At 1 it refuses new jobs.",
         Math.max(0, ...shards.map((shard) => (shard.leads() ? shard.machine.jobsFill : 0))),
       ],
     ],

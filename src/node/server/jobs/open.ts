@@ -5,9 +5,11 @@ import { QueueError } from "../queues/backend.ts";
 import type { QueueSubsystem } from "../queues/open.ts";
 import { queueApiError } from "../queues/operations/store.ts";
 import type { NodeContext, Subsystem } from "../subsystem.ts";
+import { EventTrimmer, TRIM_EVERY_MS } from "./event-trimmer.ts";
 import { JobShards } from "./job-shards.ts";
 import { jobMetrics } from "./metrics.ts";
 import { jobOperations } from "./operations.ts";
+import { spaceOperations } from "./space-operations.ts";
 
 /** BullMQ's job queues, which live in the shards of the queues. */
 export function openJobs(context: NodeContext, hosted: QueueSubsystem["shards"]): Subsystem {
@@ -23,8 +25,14 @@ export function openJobs(context: NodeContext, hosted: QueueSubsystem["shards"])
     });
   };
   const admit = (): void => group.admit();
+  const trimmer = new EventTrimmer(hosted, context.log);
   return {
-    handlers: (register) => jobOperations(register, { shards, admit, wallMs }),
+    handlers(register) {
+      jobOperations(register, { shards, admit, wallMs });
+      spaceOperations(register, hosted, shards);
+    },
+    tick: () => trimmer.tick(context.engine.disk.isAnyRefusing, clock.monotonicMs()),
+    tickMs: TRIM_EVERY_MS,
     apiError: (error) => queueApiError(error instanceof GroupError ? new QueueError(error.code) : error),
     metrics: jobMetrics(hosted, context.configuration.metricsQueues ?? DEFAULT_METRICS_QUEUES, wallMs),
     refuse: () => jobs.close(),

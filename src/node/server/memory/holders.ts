@@ -43,7 +43,7 @@ export function tooSmallBudget(budgetBytes: number): string | undefined {
   if (budgetBytes >= nodeLimits.minMemoryBytes) return undefined;
   return (
     `A memory budget of ${Math.floor(budgetBytes / MIB)} MiB is too small, so the node can exceed it and stop ` +
-    `publishes and new locks: raise --memory-mib or the container's limit to at least ${mib(nodeLimits.minMemoryBytes)}.`
+    `publishes and new jobs: raise --memory-mib or the container's limit to at least ${mib(nodeLimits.minMemoryBytes)}.`
   );
 }
 

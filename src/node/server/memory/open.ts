@@ -53,7 +53,7 @@ export function openMemory(
         [
           "mufakat_memory_short",
           "gauge",
-          "1 if this node is so near its memory budget that the cluster refuses publishes, ledger entries and new locks, else 0.",
+          "1 if this node is so near its memory budget that the cluster refuses publishes, new jobs and ledger entries, else 0.",
           Number(budget.isShort),
         ],
         [
@@ -206,7 +206,7 @@ class MemoryWatch {
     if (budget.isShort === engine.memory.isShort) return;
     engine.memory.isShort = budget.isShort;
     const fields = { resident_bytes: residentBytes, budget_bytes: budget.bytes };
-    if (budget.isShort) log.warn({ ...fields, holders }, "memory is short; refusing publishes and new locks");
+    if (budget.isShort) log.warn({ ...fields, holders }, "memory is short; refusing publishes and new jobs");
     else log.info(fields, "memory is no longer short");
   }
 }

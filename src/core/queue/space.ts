@@ -1,0 +1,61 @@
+import { JOB_STATES } from "../jobs/fields.ts";
+import { LEVEL_0_6 } from "../kernel/feature-level.ts";
+import { limits } from "../kernel/limits.ts";
+import { list, oneOf, string, struct, upTo, type ValueOf, varint } from "../machine/fields.ts";
+import { command } from "./command.ts";
+import { done } from "./results.ts";
+import type { QueueState } from "./state.ts";
+import { changes } from "./transitions.ts";
+
+// What takes a shard's space, and the bound of its job queues (rule J10).
+
+/** 0 stands for no bound. */
+export const jobBound = upTo(limits.maxKeptJobBytes);
+
+export const setJobBound = command({
+  type: "setJobBound",
+  code: 38,
+  since: LEVEL_0_6,
+  keyed: false,
+  fields: { maxBytes: jobBound },
+  result: done,
+  execute(state, { maxBytes }) {
+    state.transitions.note(changes.jobBound, maxBytes, 0);
+    state.jobBoundBytes = maxBytes;
+    return { type: "done" };
+  },
+});
+
+const holder = struct({
+  /** A job queue's name is `PREFIX:QUEUE`. */
+  queue: string,
+  kind: oneOf(["messages", "jobs"]),
+  /** Includes a job queue's events. */
+  bytes: varint,
+  /** The part with the most messages or jobs. */
+  mostly: oneOf(["live", "dead", "events", ...JOB_STATES]),
+});
+export type SpaceHolder = ValueOf<typeof holder>;
+export const spaceHolders = list(holder, 0, limits.maxLargestQueues);
+
+export function largestOf(holders: readonly SpaceHolder[]): SpaceHolder[] {
+  return holders
+    .filter(({ bytes }) => bytes > 0)
+    .toSorted((a, b) => b.bytes - a.bytes)
+    .slice(0, limits.maxLargestQueues);
+}
+
+/** The shard's largest queues of either kind, the largest first. */
+export function largestQueues({ queues, jobs: { tables } }: QueueState): SpaceHolder[] {
+  const ofMessages = [...queues.values()].map(({ key, bytes, dead, messageCount }): SpaceHolder => {
+    return { queue: key, kind: "messages", bytes, mostly: 2 * dead.size > messageCount ? "dead" : "live" };
+  });
+  const ofJobs = tables.queues.range({ scope: 0 }, { limit: Infinity }).map(({ id, head }): SpaceHolder => {
+    const scope = head.serial;
+    const [jobBytes, eventBytes] = [tables.jobs.bytesOf(scope), tables.events.bytesOf(scope)];
+    const counts = jobBytes > eventBytes ? JOB_STATES.map((state) => tables.jobs.count({ scope, list: state })) : [];
+    const mostly = JOB_STATES[counts.indexOf(Math.max(...counts))] ?? "events";
+    return { queue: id, kind: "jobs", bytes: jobBytes + eventBytes, mostly };
+  });
+  return largestOf([...ofMessages, ...ofJobs]);
+}

@@ -170,6 +170,14 @@ export interface OutageRecord {
   readonly to_us: number;
 }
 
+/** A time in which the test's own process did not run, so that its endpoints read and sent nothing. */
+export interface StallRecord {
+  readonly type: "stall";
+  readonly n: number;
+  readonly from_us: number;
+  readonly to_us: number;
+}
+
 /** A linearizable read of a pushed queue. It shows that the queue's shard had a leader. */
 export interface ShardRecord {
   readonly type: "shard";
@@ -414,6 +422,7 @@ export type HistoryRecord =
   | BurstRecord
   | PushRecord
   | OutageRecord
+  | StallRecord
   | ShardRecord
   | DrainRecord
   | DrainedRecord

@@ -29,6 +29,7 @@ import { Recovery } from "./recovery.ts";
 import { keptFolder, runFolder } from "./run-folders.ts";
 import type { Simulation } from "./simulation.ts";
 import type { NemesisTools } from "./strikes/strike.ts";
+import { recordStalls } from "./stalls.ts";
 import { Supervisor } from "./supervisor.ts";
 import { verdictOn } from "./verdict.ts";
 import { JobApplications } from "./workload/jobs.ts";
@@ -113,6 +114,7 @@ export async function torture(options: TortureOptions): Promise<TortureReport> {
     await using cluster = await run.start();
     // The disks are unmounted before their parent folder is removed.
     using _disks = await run.mountDisks(cluster);
+    using _stalls = options.simulation === undefined ? recordStalls(history) : undefined;
     using supervisor = new Supervisor(history);
     const watching = supervisor.watch(run.go(cluster, supervisor));
     try {

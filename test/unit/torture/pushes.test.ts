@@ -141,6 +141,7 @@ test("a verdict stands, unless it was late or a fault of a node came between", (
   expect(found(request(1, 1, 2), again, fault("client-kill", 1, 3))).toEqual(ignored);
   expect(found(request(1, 1, 2), again, fault("kill", 1, 3))).toEqual([]);
   expect(found(request(1, 1, 120), again)).toEqual([]);
+  expect(found(request(1, 1, 2), again, { type: "stall", ...span(0, 1) })).toEqual([]);
 });
 
 test("a message runs a bounded number of times while others are answered under one leader", () => {

@@ -16,6 +16,8 @@ const IDLE_MS = 4_000;
 const NEXT_ADDRESS_MS = 1_500;
 /** How long a reply's body may take after its status, which already decides. */
 const BODY_MS = 1_000;
+/** After a stall, timers run before sockets are read. So a request waits this much longer, for an answer that has arrived. */
+const LAST_READ_MS = 20;
 /** How long the check of a new target waits for DNS. */
 const CHECK_MS = 2_000;
 
@@ -92,7 +94,8 @@ export class NetworkEndpoints implements Endpoints {
       if (request.destroyed || performance.now() >= startByMs) return tooLate();
       status = "cut";
       clearTimeout(timer);
-      timer = setTimeout(() => fail(`The endpoint did not answer within ${timeoutMs} ms.`, "late"), timeoutMs);
+      const giveUp = (): void => fail(`The endpoint did not answer within ${timeoutMs} ms.`, "late");
+      timer = setTimeout(() => (timer = setTimeout(giveUp, LAST_READ_MS)), timeoutMs);
       request.end(body);
     });
     request.on("error", (error: NodeJS.ErrnoException) => {

@@ -40,6 +40,8 @@ export class PushedQueue {
   readonly isWhole: boolean;
   /** The record that says that messages were left at the end, if some were. */
   readonly unfinished: RecoveryRecord | undefined;
+  /** The times in which a node or the endpoint stood still, or a node's clock jumped. */
+  private readonly stalls: readonly Span[];
   private readonly verdicts: readonly PushRecord[];
 
   constructor(queue: string, events: readonly PushRecord[], records: readonly HistoryRecord[]) {
@@ -59,12 +61,14 @@ export class PushedQueue {
     this.shards = records.filter((record) => record.type === "shard").filter((each) => each.queue === queue);
     this.faults = nodeFaults(records);
     this.steps = clockSteps(records);
+    const pauses = this.faults.filter(({ fault }) => fault === "pause");
+    this.stalls = [...this.steps, ...pauses, ...records.filter((record) => record.type === "stall")];
     const elections = this.shards.slice(1).flatMap(({ term, to_us }, at) => {
       const before = this.shards[at]!;
       return before.term === term ? [] : [{ from_us: before.from_us, to_us }];
     });
     const unwatched = { from_us: this.shards.at(-1)?.from_us ?? 0, to_us: Infinity };
-    this.changes = [...elections, ...this.faults.filter(({ fault }) => fault === "pause"), unwatched];
+    this.changes = [...elections, ...pauses, unwatched];
     this.unfinished = records
       .filter((record) => record.type === "recovery")
       .find(({ what, done }) => !done && what.startsWith(emptied(queue)));
@@ -84,9 +88,9 @@ export class PushedQueue {
   /** Whether the node's time limit may have ended before it read the answer. */
   mayBeLate(request: PushRecord): boolean {
     const { from_us, to_us, timeout_us = 0 } = request;
-    const stalls = [...this.steps, ...this.faults.filter(({ fault }) => fault === "pause")];
     return (
-      to_us - from_us >= SURE_SHARE * timeout_us || stalls.some((fault) => overlaps(fault, widened(request, 50_000)))
+      to_us - from_us >= SURE_SHARE * timeout_us ||
+      this.stalls.some((fault) => overlaps(fault, widened(request, 50_000)))
     );
   }
 

@@ -1,9 +1,10 @@
-/** One node of a simulated cluster is sick. The clients of the others must keep their service (rule R10). */
+/** One node or one client of a simulated cluster misbehaves. The other clients must keep their service. */
 import { simulate, simulatedLauncher } from "../support/simulated/simulate.ts";
 import { expect, test } from "bun:test";
 import { lowerMedian } from "../../src/node/engine/sync-times.ts";
 import { success } from "../support/cluster/node-client.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";
+import { add, commands } from "../support/jobs/sample-jobs.ts";
 import { variedSeed } from "../support/seed.ts";
 
 const QUEUES = Array.from({ length: 16 }, (_, at) => `orders-${at}`);
@@ -100,3 +101,34 @@ test.each(["a leader's link", "the link between two followers", "one direction o
       expect((await statusOf(cluster, other)).unfit_to_lead?.message).toBe(`its link to ${one} is cut`);
     }),
 );
+
+/** Sends the request from several loops without a pause, until the result is disposed of. */
+function flood(cluster: ProcessCluster, path: string, body: object) {
+  let isOver = false;
+  const loops = Array.from({ length: 6 }, async (_, at) => {
+    const client = cluster.client(cluster.ids[at % cluster.ids.length]!);
+    while (!isOver) await client.call("POST", path, { body });
+  });
+  return { [Symbol.asyncDispose]: async () => void (await Promise.all([(isOver = true), ...loops])) };
+}
+
+test("a client that floods a queue and a job queue meets their bounds, and the others go on", () =>
+  simulate(variedSeed(3), async () => {
+    await using cluster = await ProcessCluster.start({ size: 3, launcher: simulatedLauncher(), flags: FLAGS });
+    const operator = cluster.client("node1");
+    const bound = { max_bytes: 200_000 };
+    for (const path of ["/queues/defaults", "/jobs/bound"]) success(await operator.call("PUT", path, { body: bound }));
+    await use(cluster, cluster.ids, 8_000);
+    const healthy = await use(cluster, cluster.ids, 4_000);
+
+    const data = "x".repeat(2_000);
+    await using _messages = flood(cluster, "/queue/runaway", { data });
+    await using _jobs = flood(cluster, "/jobs/execute", commands(add("runaway", { data: Buffer.from(data) })));
+    const flooded = await use(cluster, cluster.ids, 4_000);
+    expect(flooded.errors).toEqual([]);
+    // Every write now waits for a sync of the flood, besides its own.
+    expect(flooded.medianMs / healthy.medianMs).toBeLessThan(2);
+    const { queues } = success(await operator.call<{ queues: { bytes: number }[] }>("GET", "/queues/largest"));
+    expect(queues.slice(0, 2)).toMatchObject([{ queue: "bull:runaway" }, { queue: "runaway" }]);
+    expect(queues[0]!.bytes).toBeLessThan(1.1 * bound.max_bytes);
+  }));

@@ -8,7 +8,7 @@ import { eventually } from "../../support/eventually.ts";
 import { BullmqApp } from "../../support/jobs/bullmq-app.ts";
 import { has } from "../../support/needs.ts";
 
-const DEADLINE = { deadlineMs: 180_000 };
+const awaiting = (what: string | (() => string)) => ({ deadlineMs: 180_000, what });
 const LARGE = "x".repeat(500_000);
 
 async function smallCluster(size: number, sizeMib: number) {
@@ -67,7 +67,7 @@ describe.if(has("tmpfs"))("on small disks", () => {
       expect((await runAway(app)).code).toBe("disk_full");
       const text = await run("status");
       return text.includes("hold the most space") && text;
-    }, DEADLINE);
+    }, awaiting("a status with the largest queues"));
     const { calls } = load;
     await eventually(() => load.calls > calls + 20, { what: "further locks" });
     const [, command = ""] = /bull:runaway: \d+ MiB, mostly waiting jobs.*: mufakat (.*)/.exec(status) ?? [];
@@ -78,7 +78,7 @@ describe.if(has("tmpfs"))("on small disks", () => {
           .queue("orders")
           .publish(1)
           .catch(() => false),
-      DEADLINE,
+      awaiting("a publish"),
     );
     expect(load.errors).toEqual([]);
   }, 400_000);
@@ -111,15 +111,18 @@ describe.if(has("tmpfs"))("on small disks", () => {
     );
     let completed = 0;
     app.worker(async () => LARGE, { concurrency: 4 }).on("completed", () => completed++);
-    await eventually(() => cluster.outputs().includes("oldest events are dropped"), DEADLINE);
-    await eventually(() => completed === count, { ...DEADLINE, what: () => `the drain, after ${completed} jobs` });
+    await eventually(() => cluster.outputs().includes("oldest events are dropped"), awaiting("the warning"));
+    await eventually(
+      () => completed === count,
+      awaiting(() => `the drain, after ${completed} jobs`),
+    );
     await eventually(
       () =>
         client
           .queue("orders")
           .publish(1)
           .catch(() => false),
-      DEADLINE,
+      awaiting("a publish"),
     );
     expect(app.errors).toEqual([]);
   }, 400_000);

@@ -122,9 +122,7 @@ export class GroupHost<Command, Result> {
       onStopped: (stop) => this.stop(stop),
       nowMs: () => services.nowMs(),
     });
-    this.exchange.follow(this.members.configuration);
-    this.captures.exchange.follow(this.members.configuration);
-    this.disks.follow(this.members.configuration);
+    this.follow(this.members);
     this.membership = new Membership(raft, this.membershipServices(), ingress.identity);
     const { log, snapshots, statistics } = services;
     this.snapshots = new GroupSnapshots({
@@ -155,9 +153,7 @@ export class GroupHost<Command, Result> {
     if (current.configuration !== this.members.configuration) {
       this.services.statistics.configurationChanges++;
       this.services.clusterChanged();
-      this.exchange.follow(current.configuration);
-      this.captures.exchange.follow(current.configuration);
-      this.disks.follow(current.configuration);
+      this.follow(current);
     }
     this.members = current;
     return current;
@@ -456,6 +452,12 @@ export class GroupHost<Command, Result> {
 
   readFailed(id: number): void {
     this.router.readEnded(id, 0);
+  }
+
+  private follow({ configuration }: Members): void {
+    this.exchange.follow(configuration);
+    this.captures.exchange.follow(configuration);
+    this.disks.follow(configuration);
   }
 
   private membershipServices(): MembershipServices {

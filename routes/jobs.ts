@@ -6,8 +6,9 @@ import { type Router, routerOf } from "./http/router.ts";
 export const jobRoutes: readonly Route[] = [
   route("GET", "/jobs", listJobQueues),
   route("GET", "/jobs/:queue/failures", listJobFailures, ["queue"]),
-  route("GET", "/jobs/bound", readJobBound),
-  route("PUT", "/jobs/bound", changeJobBound),
+  // Below `/jobs`, these would clash with `:queue`, and force Hono onto a slower router.
+  route("GET", "/job-bound", readJobBound),
+  route("PUT", "/job-bound", changeJobBound),
   route("POST", "/jobs/execute", executeJobs),
   route("POST", "/jobs/ask", askJobs),
 ];

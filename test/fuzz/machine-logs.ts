@@ -5,6 +5,7 @@ import {
   LEVEL_0_2,
   LEVEL_0_4,
   LEVEL_0_5,
+  LEVEL_0_6,
   SQS_LEVEL,
   WORKER_LEVEL,
 } from "../../src/core/kernel/feature-level.ts";
@@ -19,6 +20,7 @@ import {
   COMMANDS,
   MOVE_COMMANDS,
   RECEIVE_SQS,
+  SET_JOB_BOUND,
   SQS_COMMANDS,
 } from "../support/queues/queue-commands.ts";
 import { JobClient } from "../../src/sim/workloads/job-client.ts";
@@ -93,6 +95,7 @@ export function queueRun(level: number, seed: number, length: number = LENGTH): 
     ...(level >= SQS_LEVEL ? SQS_COMMANDS : []),
     ...(level >= LEVEL_0_4 ? MOVE_COMMANDS : []),
     ...(level >= LEVEL_0_5 ? [...BOUNDS_COMMANDS, RECEIVE_SQS] : []),
+    ...(level >= LEVEL_0_6 ? [SET_JOB_BOUND] : []),
   ];
   while (harness.index < length) {
     const isFixed = level >= CORRECTIONS_LEVEL && random.chance(0.2);

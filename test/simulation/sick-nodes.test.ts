@@ -117,7 +117,7 @@ test("a client that floods a queue and a job queue meets their bounds, and the o
     await using cluster = await ProcessCluster.start({ size: 3, launcher: simulatedLauncher(), flags: FLAGS });
     const operator = cluster.client("node1");
     const bound = { max_bytes: 200_000 };
-    for (const path of ["/queues/defaults", "/jobs/bound"]) success(await operator.call("PUT", path, { body: bound }));
+    for (const path of ["/queues/defaults", "/job-bound"]) success(await operator.call("PUT", path, { body: bound }));
     await use(cluster, cluster.ids, 8_000);
     const healthy = await use(cluster, cluster.ids, 4_000);
 

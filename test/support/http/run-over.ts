@@ -28,6 +28,7 @@ import { emptyStatistics } from "../engine/scripted-control-group.ts";
 import { systemClock } from "../../../src/node/io/clocks.ts";
 import { JobShards } from "../../../src/node/server/jobs/job-shards.ts";
 import { jobOperations } from "../../../src/node/server/jobs/operations.ts";
+import { spaceOperations } from "../../../src/node/server/jobs/space-operations.ts";
 import { LocalShard } from "../queues/local-shard.ts";
 
 interface Backends {
@@ -62,8 +63,9 @@ export function metricsOver({ group, cache, ledger }: Backends, http: HttpStatis
 /** Runs the handlers of every subsystem over backends that a test supplies in place of an engine. */
 export function runOver({ group, queues, cache, ledger, tokens }: Backends, ...more: Handlers[]) {
   const { nodeId } = group;
+  const shard = new LocalShard(1);
   let jobs: JobShards | undefined;
-  const shards = () => (jobs ??= new JobShards([new LocalShard(1)], systemClock));
+  const shards = () => (jobs ??= new JobShards([shard], systemClock));
   const all: Handlers = {
     handlers(register, run) {
       lockOperations(register, group);
@@ -71,6 +73,7 @@ export function runOver({ group, queues, cache, ledger, tokens }: Backends, ...m
       memberOperations(register, group, false);
       queueOperations(register, queueStore({ nodeId, queues }));
       jobOperations(register, { shards, admit() {}, wallMs: Date.now });
+      spaceOperations(register, [shard], () => {});
       if (cache !== undefined) cacheOperations(register, cache, nodeId);
       if (cache !== undefined) loanOperations(register, cache, lendsNothing, { hits: 0 }, new SlowClients(systemClock));
       ledgerOperations(register, { group, ledger });

@@ -77,12 +77,14 @@ export const MOVE_COMMANDS: readonly QueueCommand[] = [
 export const BOUNDS_COMMANDS: readonly QueueCommand[] = [
   { type: "configure", queue: "q", changes: { maxMessages: 12 } },
   { type: "configure", queue: "q", changes: { maxDeliveries: 2, maxBytes: 0 } },
-  { type: "setJobBound", maxBytes: limits.maxKeptJobBytes },
   { type: "setDefaultBounds", maxMessages: 20, maxBytes: undefined },
   { type: "setDefaultBounds", maxMessages: 0, maxBytes: limits.maxQueuedBytes },
 ];
 
-/** It needs `LEVEL_0_5` too. */
+/** It needs `LEVEL_0_6`. */
+export const SET_JOB_BOUND: QueueCommand = { type: "setJobBound", maxBytes: 300 };
+
+/** It needs `LEVEL_0_5`. */
 export const RECEIVE_SQS = {
   type: "receiveSqs",
   queue: "q",

@@ -9,13 +9,14 @@ import { bytesOf, Harness, message, small } from "./harness.ts";
 import {
   BOUNDS_COMMANDS,
   RECEIVE_SQS,
+  SET_JOB_BOUND,
   COMMANDS as EARLIER,
   MOVE_COMMANDS,
   plain,
   SQS_COMMANDS,
 } from "../../../support/queues/queue-commands.ts";
 
-const COMMANDS = [...EARLIER, ...SQS_COMMANDS, ...MOVE_COMMANDS, ...BOUNDS_COMMANDS, RECEIVE_SQS];
+const COMMANDS = [...EARLIER, ...SQS_COMMANDS, ...MOVE_COMMANDS, ...BOUNDS_COMMANDS, RECEIVE_SQS, SET_JOB_BOUND];
 
 function encoded(command: QueueCommand): Uint8Array {
   return encodeCommand({ ingress: 5, sequence: 6, floor: 6, idempotencyKey: "k", command });

@@ -1,10 +1,10 @@
 /** A shard at level 14 shares its log, snapshots and answers with nodes of release 0.4.0 (rule R7). */
 import { describe, expect, test } from "bun:test";
 import { crc32c } from "../../../../src/core/kernel/crc32c.ts";
-import { LEVEL_0_4, LEVEL_0_5 } from "../../../../src/core/kernel/feature-level.ts";
+import { LEVEL_0_4, LEVEL_0_5, LEVEL_0_6 } from "../../../../src/core/kernel/feature-level.ts";
 import { decodeAnswer, encodeAnswer } from "../../../../src/core/queue/answers.ts";
 import { answerTo, levelOfQuestion, type QueueQuestion } from "../../../../src/core/queue/questions.ts";
-import { BOUNDS_COMMANDS } from "../../../support/queues/queue-commands.ts";
+import { BOUNDS_COMMANDS, SET_JOB_BOUND } from "../../../support/queues/queue-commands.ts";
 import { bytesOf, Harness, message, small } from "./harness.ts";
 
 /** An SQS queue with pages and a message in flight, and a plain queue whose schedule has fired. */
@@ -77,6 +77,16 @@ describe("a shard that has risen from level 14 to 15", () => {
     shard.machine = shard.restored();
     expect(shard.machine.view("plain").bounds).toEqual({ maxMessages: 30, maxBytes: 100 });
     expect(() => shard.publish("sqs", "one too many")).toThrow("queueMaxMessages");
+  });
+
+  test("takes a bound for jobs only from level 16 on, and keeps it in queue state 11", () => {
+    const shard = bounded();
+    expect(shard.ask(SET_JOB_BOUND)).toBeUndefined();
+    shard.raise(LEVEL_0_6);
+    expect(shard.machine.jobBoundBytes).toBe(0);
+    shard.ask(SET_JOB_BOUND);
+    expect(formatOf(shard)).toBe(11);
+    expect(shard.restored()).toMatchObject({ jobBoundBytes: 300, defaultBounds: { maxMessages: 30 } });
   });
 
   test("reports them in answers with new codes", () => {

@@ -8,7 +8,6 @@
  */
 import type { ReplicaId } from "../../../core/raft/types.ts";
 import type { DiskReport } from "../disk-report.ts";
-import { lowerMedian } from "../sync-times.ts";
 
 /** From the best to the worst. The positions are also the codes on the wire. */
 export const standings = ["fit", "recovering", "slow_disk", "cut_link", "not_ready", "full_disk"] as const;
@@ -26,7 +25,7 @@ export const COUNTS_AFTER_MS: Readonly<Record<Problem, number>> = {
 
 export interface FitnessFacts {
   readonly disk: DiskReport;
-  /** The median sync time of the other nodes in µs, or 0 if none has reported one. */
+  /** See {@link typicalSyncUs}. */
   readonly othersSyncUs: number;
   /** The members to which another node has a working link, and this one has none. A member that is down is not among them. */
   readonly cutOff: readonly ReplicaId[];
@@ -49,9 +48,14 @@ export function problemsOf({ disk, othersSyncUs, cutOff, isReady }: FitnessFacts
   return problems;
 }
 
-/** The median of the disks that have enough samples, in µs, or 0 if none has. */
-export function typicalSyncUs(disks: readonly DiskReport[]): number {
-  return lowerMedian(disks.map(({ medianSyncUs }) => medianSyncUs).filter((medianUs) => medianUs > 0));
+/**
+ * The sync time with which a node compares its own, in µs: that of the second slowest of the others, or 0 if none has
+ * enough samples. Two others write what its busiest shard writes, and large writes take longer on any disk.
+ */
+export function typicalSyncUs(others: readonly DiskReport[]): number {
+  const known = others.map(({ medianSyncUs }) => medianSyncUs).filter((medianUs) => medianUs > 0);
+  const [slowest = 0, second = slowest] = known.toSorted((a, b) => b - a);
+  return second;
 }
 
 export function isProblem(standing: Standing): standing is Problem {

@@ -1,4 +1,6 @@
+import { LEVEL_0_6 } from "../../../core/kernel/feature-level.ts";
 import type { ReplicaId } from "../../../core/raft/types.ts";
+import type { FeatureLevels } from "../consensus/feature-levels.ts";
 import type { DiskWatch } from "../disk-watch.ts";
 import type { FitnessReport } from "./fitness-report.ts";
 import {
@@ -18,6 +20,7 @@ const PROBATION_MS = 10_000;
 export interface FitnessServices {
   readonly self: ReplicaId;
   readonly disk: DiskWatch;
+  readonly features: FeatureLevels;
   isConnected(peer: ReplicaId): boolean;
   heardAtMs(peer: ReplicaId): number;
 }
@@ -55,11 +58,13 @@ export class FitnessWatch {
     const hears = disk.peerIds.filter(
       (peer) => services.isConnected(peer) && nowMs - services.heardAtMs(peer) < SILENT_MS,
     );
+    // A node below that level gets no report, so it would give back what this node hands over for these reasons.
+    const judgesOnlyDisks = services.features.hasNodeBelow(LEVEL_0_6);
     this.facts = {
       disk: disk.report,
       othersSyncUs: typicalSyncUs(disk.peerIds.flatMap((peer) => disk.peerReport(peer) ?? [])),
-      cutOff: disk.peerIds.filter((member) => this.isCutOff(member, hears)),
-      isReady: this.isReady(),
+      cutOff: judgesOnlyDisks ? [] : disk.peerIds.filter((member) => this.isCutOff(member, hears)),
+      isReady: judgesOnlyDisks || this.isReady(),
     };
     const standing = this.judge(problemsOf(this.facts), nowMs);
     const isSame = standing === this.report.standing && String(hears) === String(this.report.hears);
@@ -68,9 +73,7 @@ export class FitnessWatch {
 
   /**
    * Returns undefined for a peer that is silent, since its last report says nothing about the present.
-   *
-   * An earlier release reports only its disk. It is taken to share this node's links and readiness, or two nodes with the
-   * same problem would hand leadership back and forth.
+   * A peer that sends no report is judged by its disk.
    */
   standingOf(peer: ReplicaId): Standing | undefined {
     if (!this.report.hears.includes(peer)) return undefined;
@@ -80,7 +83,7 @@ export class FitnessWatch {
     const ownDisk = disk.peerReport(peer);
     if (ownDisk === undefined) return undefined;
     const others = disk.peerIds.flatMap((other) => (other === peer ? disk.report : (disk.peerReport(other) ?? [])));
-    return problemsOf({ ...this.facts, disk: ownDisk, othersSyncUs: typicalSyncUs(others) })[0] ?? "fit";
+    return problemsOf({ disk: ownDisk, othersSyncUs: typicalSyncUs(others), cutOff: [], isReady: true })[0] ?? "fit";
   }
 
   /** Whether a direction of the link to the member fails, although that direction works for another node. */

@@ -11,6 +11,8 @@ describe("a disk is slow", () => {
     { ownUs: 5_100, peersUs: [100, 100], slow: true, why: "5 ms slower" },
     { ownUs: 50_000, peersUs: [100, 40_000], slow: true, why: "the faster of two peers counts" },
     { ownUs: 50_000, peersUs: [100, 40_000, 40_000, 40_000], slow: false, why: "most peers are as slow" },
+    { ownUs: 10_000, peersUs: [500, 500, 10_000, 10_000], slow: false, why: "two peers share its busy shard" },
+    { ownUs: 40_000, peersUs: [500, 500, 500, 40_000], slow: true, why: "only one of four peers is as slow" },
     { ownUs: 50_000, peersUs: [0, 0], slow: false, why: "no peer has reported" },
     { ownUs: 50_000, peersUs: [0, 1_000], slow: true, why: "one peer has reported" },
     { ownUs: 50_000, peersUs: [], slow: false, why: "no peers" },

@@ -56,7 +56,6 @@ describe.each([LEVEL_0_5, LEVEL_0_6])("with peers at level %d", (level) => {
     const nodes = cluster([LEVEL_0_6, level, level]);
     for (const node of nodes.nodes) node.engine.fitness.isReady = () => false;
     nodes.pass(30_000);
-    expect(standings(nodes)).toEqual(["not_ready", "not_ready", "not_ready"]);
     expect(transfers(nodes)).toEqual([]);
   });
 });
@@ -76,6 +75,13 @@ test("both ends of a cut link are unfit, and the node that all can reach takes o
   expect(standings(nodes)).toEqual(["cut_link", "cut_link", "fit"]);
   expect(nodes.node(1).engine.fitness.facts.cutOff).toEqual([2]);
   expect(transfers(nodes)).toEqual([3]);
+});
+
+test("a cut link moves nothing while a node below level 16 could give the leadership back", () => {
+  const nodes = cluster([LEVEL_0_6, LEVEL_0_6, LEVEL_0_5]);
+  cutLink(nodes, 1, 2);
+  nodes.pass(10_000);
+  expect(transfers(nodes)).toEqual([]);
 });
 
 test("a node that is down makes no other unfit", () => {

@@ -97,6 +97,8 @@ export class HttpExchange implements Exchange<Response> {
   private interrupt: Interrupt | undefined;
   /** Counts the body towards the node's memory for requests. Only a body that may be large is counted. */
   private upload: Upload | undefined;
+  /** Set for an acquire whose socket the node cannot spare. It then succeeds only as a renewal (rule R9). */
+  private shortage: ApiError | undefined;
 
   /** @param path as `routedPath` gives it */
   constructor(
@@ -134,7 +136,7 @@ export class HttpExchange implements Exchange<Response> {
   }
 
   get isBusy(): boolean {
-    return this.endpoint.front.dispatcher.isBusy;
+    return this.shortage !== undefined || this.endpoint.front.dispatcher.isBusy;
   }
 
   get idempotencyKey(): string | undefined {
@@ -244,7 +246,8 @@ export class HttpExchange implements Exchange<Response> {
     return isPublic && operation !== upgradeConnection ? this.limitSockets(response) : response;
   }
 
-  fail(error: ApiError, traceId: string | undefined): Response {
+  fail(thrown: ApiError, traceId: string | undefined): Response {
+    const error = thrown.code === "limit" ? (this.shortage ?? thrown) : thrown;
     const isStopped = error.code === "outcome_unknown" && isEndedByStop(this.interrupt);
     const stopped = this.endpoint.route.takesMs === undefined ? STOPPED_WAIT : STOPPED_WORK;
     return this.limitSockets(errorResponse(isStopped ? new ApiError(error.code, stopped) : error, traceId));
@@ -274,7 +277,8 @@ export class HttpExchange implements Exchange<Response> {
     if (sockets === undefined) return;
     const socket = this.controls?.socketOf?.(this.request);
     const refusal = socket && sockets.refusalOfWait(heldSockets, `${socket.address} ${socket.port}`);
-    if (refusal !== undefined) throw refusal;
+    if (this.endpoint.operation.keepsPlace === true) this.shortage = refusal;
+    else if (refusal !== undefined) throw refusal;
   }
 
   private prepareToWait(): void {

@@ -97,3 +97,8 @@ export function descriptorLimit(): number | undefined {
   const [, soft] = /^Max open files +(\d+)/m.exec(readFileSync("/proc/self/limits", "utf8")) ?? [];
   return soft === undefined ? undefined : Number(soft);
 }
+
+/** How many file descriptors this process has, or 0 before Linux 6.2. It needs no descriptor itself. */
+export function openDescriptors(): number {
+  return statSync("/proc/self/fd", { throwIfNoEntry: false })?.size ?? 0;
+}

@@ -7,7 +7,7 @@ import { systemClock } from "../io/clocks.ts";
 import { SUSPECTS_FILE } from "../io/disk/apply-journal-file.ts";
 import { type DataDirectory, explainFailure } from "../io/disk/data-directory.ts";
 import { lossOf } from "../io/disk/directory-loss.ts";
-import { descriptorLimit } from "../io/platform.ts";
+import { descriptorLimit, openDescriptors } from "../io/platform.ts";
 import type { HostPort } from "../../api/text/addresses.ts";
 import { withPublishedPorts } from "./cluster/published-ports.ts";
 import type { CreateApplication } from "./application.ts";
@@ -95,7 +95,8 @@ class Node implements RunningNode {
     this.files = new NodeFiles(configuration, parts.log);
     this.onClose(this.files.follow());
     const limit = descriptorLimit();
-    this.sockets = limit === undefined ? undefined : new SocketBudget(limit, configuration.nodeId, parts.log);
+    this.sockets =
+      limit === undefined ? undefined : new SocketBudget(limit, openDescriptors, configuration.nodeId, parts.log);
   }
 
   get address(): HostPort {

@@ -2,6 +2,7 @@ import { expect, test } from "bun:test";
 import { connect as dial } from "node:net";
 import { connect } from "../../../src/library/client/index.ts";
 import { cli } from "../../support/cli/cli-context.ts";
+import { success } from "../../support/cluster/node-client.ts";
 import { defaultProgram, ProcessCluster } from "../../support/cluster/process-cluster.ts";
 import { eventually } from "../../support/eventually.ts";
 import { has } from "../../support/needs.ts";
@@ -30,11 +31,15 @@ test.if(has("linux"))(
     };
     try {
       await work();
+      success(await cluster.client("node1").acquire("held", { owner: "a", ttl: 600 }));
       using polls = flood(url, 2_000);
       // This also makes the log open further segments.
       for (let round = 0; round < 100; round++) await work();
       await eventually(() => polls.replies.length >= 2_000 - 768, { what: "the surplus polls are refused" });
       expect(polls.replies.filter((reply) => !/^HTTP\/1.1 429.*spareDescriptors/s.test(reply))).toEqual([]);
+      const acquire = (lock: string) =>
+        fetch(`${url}/lock/${lock}?owner=a&ttl=600`, { method: "POST", keepalive: false });
+      expect((await acquire("held")).status).toBe(200);
       for (const path of ["/healthz", "/readyz", "/metrics"]) {
         expect((await fetch(url + path, { keepalive: false })).status).toBe(200);
       }

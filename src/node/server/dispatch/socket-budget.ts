@@ -4,6 +4,9 @@ import { nodeLimits } from "../../limits.ts";
 
 /** A shortage lasts until nothing has been refused for this long, so that the log has one line for it. */
 const QUIET_MS = 30_000;
+const RECOUNT_MS = 100;
+/** Most remembered sockets have closed long ago, and `ulimit -n` can be a billion. */
+const MAX_KNOWN_SOCKETS = 16_384;
 
 /**
  * Keeps file descriptors for the node's files, its peers and short requests, such as health checks. The runtime accepts
@@ -15,10 +18,16 @@ export class SocketBudget {
   /** The sockets on which a request has waited, the least recent first. The runtime does not report closed ones. */
   private readonly known = new Set<string>();
   private refusedAtMs = Number.NEGATIVE_INFINITY;
+  private open = 0;
+  private countedAtMs = Number.NEGATIVE_INFINITY;
 
-  /** @param limit the most descriptors that the process may have */
+  /**
+   * @param limit the most descriptors that the process may have
+   * @param countOpen how many it has, or 0 if the system does not tell. Only this count includes idle sockets
+   */
   constructor(
     readonly limit: number,
+    private readonly countOpen: () => number,
     private readonly nodeId: string,
     private readonly log: Logger,
   ) {
@@ -39,19 +48,28 @@ export class SocketBudget {
    */
   refusalOfWait(held: number, socket: string): ApiError | undefined {
     const { known } = this;
-    if (!known.delete(socket) && held >= this.maxForWaits) return this.refusal();
+    if (!known.delete(socket) && this.inUse(held) >= this.maxForWaits) return this.refusal();
     known.add(socket);
-    if (known.size > this.limit) known.delete(known.values().next().value as string);
+    if (known.size > MAX_KNOWN_SOCKETS) known.delete(known.values().next().value as string);
     return undefined;
   }
 
   refusalOfConnection(held: number): ApiError | undefined {
-    return held >= this.maxForConnections ? this.refusal() : undefined;
+    return this.inUse(held) >= this.maxForConnections ? this.refusal() : undefined;
+  }
+
+  private inUse(held: number): number {
+    const nowMs = performance.now();
+    if (nowMs - this.countedAtMs >= RECOUNT_MS) {
+      this.countedAtMs = nowMs;
+      this.open = this.countOpen();
+    }
+    return Math.max(held, this.open);
   }
 
   private refusal(): ApiError {
     const { limit, nodeId } = this;
-    const cause = `waiting clients hold most of its ${limit} file descriptors`;
+    const cause = `clients hold most of its ${limit} file descriptors`;
     if (!this.isShort) this.log.warn({ limit }, `this node refuses new waits, because ${cause}: raise \`ulimit -n\``);
     this.refusedAtMs = performance.now();
     return new ApiError("limit", {

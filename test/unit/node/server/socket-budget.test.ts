@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { SocketBudget } from "../../../../src/node/server/dispatch/socket-budget.ts";
 
-function budgetOf(limit: number) {
+function budgetOf(limit: number, open = 0) {
   const warnings: string[] = [];
   const ignore = () => {};
   const log = {
@@ -10,7 +10,7 @@ function budgetOf(limit: number) {
     error: ignore,
     warn: (_: object, text: string) => void warnings.push(text),
   };
-  return { budget: new SocketBudget(limit, "node1", log), warnings };
+  return { budget: new SocketBudget(limit, () => open, "node1", log), warnings };
 }
 
 test.each([
@@ -24,6 +24,10 @@ test.each([
   expect(budget.refusalOfWait(waits, "b")?.details).toEqual({ limit: "spareDescriptors", nodes: ["node1"] });
   expect(budget.refusalOfConnection(connections)?.code).toBe("limit");
   expect(budget.isShort).toBe(true);
+});
+
+test("idle sockets count too, where the system tells", () => {
+  expect(budgetOf(1_024, 800).budget.refusalOfWait(10, "new")).toBeDefined();
 });
 
 test("a client may wait again on its socket, and many refusals make one warning", () => {

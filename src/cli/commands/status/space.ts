@@ -31,7 +31,7 @@ function remedyOf({ queue, kind, mostly }: LargestQueues[number]): string {
     if (mostly === "dead") return `mostly dead letters; to delete them: mufakat queue purge ${name} --dead`;
     return `mostly waiting messages; to delete them: mufakat queue purge ${name}`;
   }
-  if (mostly === "events") return "mostly job events, which the cluster drops while a disk is full";
+  if (mostly === "events") return `mostly job events; to delete them: mufakat jobs purge ${name} --events`;
   if (mostly === "active") return "mostly running jobs";
   const state = mostly === "prioritized" ? "waiting" : mostly;
   return `mostly ${state} jobs; to delete them: mufakat jobs purge ${name} --state ${state}`;

@@ -24,7 +24,11 @@ export function queueOperationOptions(command: QueueCommand, idempotencyKey: str
   ) {
     return { cancellable: true, waitMs: command.waitMs };
   }
-  // A purge frees a full disk. It is reserved only here, because `usesReserve` also decides replicated limits.
-  const isPurge = (command.type === "numbered" ? command.command : command).type === "purge";
-  return { idempotencyKey, reserved: isPurge || usesReserve(command) };
+  return { idempotencyKey, reserved: freesSpace(command) || usesReserve(command) };
+}
+
+/** These free a full disk. They are reserved only here, because `usesReserve` also decides replicated limits. */
+function freesSpace(command: QueueCommand): boolean {
+  const inner = command.type === "numbered" ? command.command : command;
+  return inner.type === "jobs" ? inner.commands.every(({ type }) => type === "trimEvents") : inner.type === "purge";
 }

@@ -9,7 +9,7 @@ const EXPECTED_SKIPS = [
   /^File permissions do not apply to root\./,
   /data-directory\.test\.ts: .*a directory without permission$/,
   // These benchmark peers are optional, and `.ci/full` does not install them.
-  /^(NATS|ElasticMQ|etcd's Go client): /,
+  /^(NATS|CometBFT|ElasticMQ|etcd's Go client): /,
 ];
 
 export interface Report {

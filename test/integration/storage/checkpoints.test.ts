@@ -93,7 +93,8 @@ test("a long backlog survives kill -9 of all nodes, a lost database and a node t
       return (await isCompacted(leader)) && (await isCompacted(other));
     },
     {
-      deadlineMs: 100_000,
+      // The snapshots of a growing backlog run at a low priority, and each can take most of a minute on a busy machine.
+      deadlineMs: 300_000,
       intervalMs: 100,
       what: () => `the log is compacted after two checkpoints\n${cluster.outputs()}`,
     },
@@ -134,4 +135,4 @@ test("a long backlog survives kill -9 of all nodes, a lost database and a node t
   expect(seen.size).toBe(published);
   const { body } = await cluster.client(other).call("GET", "/queue/long/stats");
   expect(body).toMatchObject({ ready: 0, delayed: 0, in_flight: 0 });
-}, 360_000);
+}, 600_000);

@@ -15,8 +15,8 @@ const used = new Set(
 describe("a limit error", () => {
   test("names the cause and the remedy for every limit", () => {
     expect(used.size).toBeGreaterThan(15);
-    // The first three have their own messages, and `maxGenerations` never fails a request.
-    const elsewhere = ["maxNodes", "maxJobBytes", "memoryBudget", "maxGenerations"];
+    // The first four have their own messages, and `maxGenerations` never fails a request.
+    const elsewhere = ["maxNodes", "maxJobBytes", "memoryBudget", "spareDescriptors", "maxGenerations"];
     const unexplained = [...used].filter((limit) => limitAdvice({ limit }) === undefined && !elsewhere.includes(limit));
     expect(unexplained).toEqual([]);
   });

@@ -1,16 +1,9 @@
 /** The commands that bound job queues, and free their space. */
 import { z } from "zod";
+import { cleanJobs, dropEvents, type SendCommands } from "../../../api/job-purges.ts";
 import { changeJobBound } from "../../../api/jobs.ts";
-import { base64Of } from "../../../api/text/base64.ts";
-import { jobCommands } from "../../../core/jobs/batch.ts";
-import type { CommandOf, JobCommand } from "../../../core/jobs/commands.ts";
-import { type JobState, splitQueueKey } from "../../../core/jobs/fields.ts";
-import { type JobResult, jobResult } from "../../../core/jobs/results.ts";
-import { assert } from "../../../core/kernel/assert.ts";
-import { limits } from "../../../core/kernel/limits.ts";
-import { decode, encode } from "../../../core/machine/variants.ts";
 import { CliError } from "../../support/cli-error.ts";
-import { type ClientContext, clientCommand } from "../../support/definition/client-command.ts";
+import { clientCommand } from "../../support/definition/client-command.ts";
 import { defaultedFlag, fieldParser, numberFlag, switchFlag } from "../../support/definition/flags.ts";
 import { plain } from "../../support/streams/output.ts";
 import { jobQueueKey, jobQueueParameter } from "./queue-key.ts";
@@ -58,47 +51,14 @@ export const purgeCommand = clientCommand({
   },
   async run(context, name) {
     const queue = jobQueueKey(name);
+    const send: SendCommands = (input) => context.call("jobs.execute", input, { repeatable: true });
     if (context.flags.events) {
-      const purged = await dropEvents(context, queue);
+      const purged = await dropEvents(send, queue);
       return context.print({ queue, purged }, plain`deleted ${purged} events from ${queue}\n`);
     }
-    const state = context.flags.state as JobState;
-    let purged = await clean(context, queue, state);
-    if (state === "waiting") purged += await clean(context, queue, "prioritized");
+    const state = context.flags.state as (typeof PURGEABLE)[number];
+    let purged = await cleanJobs(send, queue, state);
+    if (state === "waiting") purged += await cleanJobs(send, queue, "prioritized");
     context.print({ queue, state, purged }, plain`deleted ${purged} ${state} jobs from ${queue}\n`);
   },
 });
-
-/** @returns how many jobs it deleted */
-async function clean(context: ClientContext, key: string, state: JobState): Promise<number> {
-  const { prefix, queue } = splitQueueKey(key);
-  const sweep = { type: "sweep", queue, action: "clean", state, untilMs: undefined, limit: undefined } as const;
-  let count = 0;
-  for (let cursor: CommandOf<"sweep">["cursor"]; ;) {
-    const result = await runStep(context, prefix, { ...sweep, cursor });
-    assert(result.type === "swept", "a shard never refuses to clean");
-    count += result.ids.length;
-    if (result.cursor === undefined) return count;
-    cursor = result.cursor;
-  }
-}
-
-/** Ends with the first step that is not full, so that it does not follow a busy queue indefinitely. */
-async function dropEvents(context: ClientContext, key: string): Promise<number> {
-  const { prefix, queue } = splitQueueKey(key);
-  for (let count = 0; ;) {
-    const result = await runStep(context, prefix, { type: "trimEvents", queue, keep: 0 });
-    assert(result.type === "count", "a shard never refuses to trim");
-    count += result.count;
-    if (result.count < limits.maxJobsPerStep) return count;
-  }
-}
-
-/** Repeats the command while other work of the shard comes first (rule J5). */
-async function runStep(context: ClientContext, prefix: string, command: JobCommand): Promise<JobResult> {
-  const input = { key_prefix: prefix, commands: base64Of(encode(jobCommands, [command])) };
-  for (;;) {
-    const { results } = await context.call("jobs.execute", input, { repeatable: true });
-    if (results !== "") return decode(jobResult, Buffer.from(results, "base64"));
-  }
-}

@@ -12,7 +12,7 @@ export interface SuccessorServices {
   isConnected(peer: ReplicaId): boolean;
 }
 
-/** Chooses to whom the leader of one group hands over (rule R10). */
+/** Chooses the successor of one group's leader (rule R10). */
 export class Successors {
   private triedAtMs = Number.NEGATIVE_INFINITY;
 

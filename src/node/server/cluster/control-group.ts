@@ -1,7 +1,7 @@
 import type { CancelSignal, Sender } from "../../../core/kernel/interrupt.ts";
 import { ApiError } from "../../../api/errors.ts";
 import type { MembershipChange, MembershipResult } from "../../engine/consensus/membership-change.ts";
-import type { Unfitness } from "./unfitness.ts";
+import type { Problem } from "../../engine/fitness/fitness-rule.ts";
 import type { TransferResult } from "../../engine/consensus/transfers.ts";
 import type { DiskReport, DiskState } from "../../engine/disk-report.ts";
 import type { ShardTarget } from "../../engine/shards/desired-placement.ts";
@@ -166,6 +166,11 @@ export interface GroupStatus extends Leadership {
   readonly generation: number;
   /** The placement that the ring assigns to a shard. */
   readonly wish: ShardTarget | undefined;
+}
+
+export interface Unfitness {
+  readonly reason: Problem;
+  readonly message: string;
 }
 
 /** The inherited fields describe the control group. */

@@ -4,11 +4,7 @@ import { isProblem, type Problem, standings } from "../../engine/fitness/fitness
 import type { FitnessWatch } from "../../engine/fitness/fitness-watch.ts";
 import type { NodeContext, Subsystem } from "../subsystem.ts";
 import { seriesBy } from "../telemetry/exposition.ts";
-
-export interface Unfitness {
-  readonly reason: Problem;
-  readonly message: string;
-}
+import type { Unfitness } from "./control-group.ts";
 
 type NameOf = (replica: ReplicaId) => string | undefined;
 

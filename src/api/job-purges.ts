@@ -1,0 +1,45 @@
+/** Deletes a job queue's jobs or events through `jobs.execute`, step by step. */
+import { jobCommands } from "../core/jobs/batch.ts";
+import type { CommandOf, JobCommand } from "../core/jobs/commands.ts";
+import { type JobState, splitQueueKey } from "../core/jobs/fields.ts";
+import { type JobResult, jobResult } from "../core/jobs/results.ts";
+import { assert } from "../core/kernel/assert.ts";
+import { limits } from "../core/kernel/limits.ts";
+import { decode, encode } from "../core/machine/variants.ts";
+import { base64Of } from "./text/base64.ts";
+
+export type SendCommands = (input: { key_prefix: string; commands: string }) => Promise<{ readonly results: string }>;
+
+/** @returns how many jobs it deleted */
+export async function cleanJobs(send: SendCommands, key: string, state: JobState): Promise<number> {
+  const { prefix, queue } = splitQueueKey(key);
+  const sweep = { type: "sweep", queue, action: "clean", state, untilMs: undefined, limit: undefined } as const;
+  let count = 0;
+  for (let cursor: CommandOf<"sweep">["cursor"]; ;) {
+    const result = await runStep(send, prefix, { ...sweep, cursor });
+    assert(result.type === "swept", "a shard never refuses to clean");
+    count += result.ids.length;
+    if (result.cursor === undefined) return count;
+    cursor = result.cursor;
+  }
+}
+
+/** Ends with the first step that is not full, so that it does not follow a busy queue indefinitely. */
+export async function dropEvents(send: SendCommands, key: string): Promise<number> {
+  const { prefix, queue } = splitQueueKey(key);
+  for (let count = 0; ;) {
+    const result = await runStep(send, prefix, { type: "trimEvents", queue, keep: 0 });
+    assert(result.type === "count", "a shard never refuses to trim");
+    count += result.count;
+    if (result.count < limits.maxJobsPerStep) return count;
+  }
+}
+
+/** Repeats the command while other work of the shard comes first (rule J5). */
+async function runStep(send: SendCommands, prefix: string, command: JobCommand): Promise<JobResult> {
+  const input = { key_prefix: prefix, commands: base64Of(encode(jobCommands, [command])) };
+  for (;;) {
+    const { results } = await send(input);
+    if (results !== "") return decode(jobResult, Buffer.from(results, "base64"));
+  }
+}

@@ -341,10 +341,10 @@ const adviceByLimit: Readonly<Record<string, LimitAdvice>> = {
   maxMessages: persistent(`The shard has ${limits.maxMessages} messages: consume or purge some first.`),
   maxQueuedBytes: persistent(`The shard has ${limits.maxQueuedBytes} bytes of messages: consume or purge some first.`),
   queueMaxMessages: persistent(
-    "The queue is full: these messages would exceed its `max_messages` or the cluster's default. Dead letters count too, such as expired messages, and stay until you redrive them or run `mufakat queue purge QUEUE --dead`. Otherwise consume messages, or raise the bound. A request that alone exceeds the bound never fits.",
+    "The queue is full: these messages would exceed its `max_messages` or the cluster's default. Messages in flight and dead letters count too. Dead letters, such as expired messages, stay until you redrive them or run `mufakat queue purge QUEUE --dead`. Otherwise consume messages, or raise the bound. A request that alone exceeds the bound never fits.",
   ),
   queueMaxBytes: persistent(
-    "The queue is full: these messages would exceed its `max_bytes` or the cluster's default. Dead letters count too, such as expired messages, and stay until you redrive them or run `mufakat queue purge QUEUE --dead`. Otherwise consume messages, or raise the bound. A request that alone exceeds the bound never fits.",
+    "The queue is full: these messages would exceed its `max_bytes` or the cluster's default. Messages in flight and dead letters count too. Dead letters, such as expired messages, stay until you redrive them or run `mufakat queue purge QUEUE --dead`. Otherwise consume messages, or raise the bound. A request that alone exceeds the bound never fits.",
   ),
   maxSchedulesPerQueue: persistent(
     `The queue has the maximum of ${limits.maxSchedulesPerQueue} schedules: remove one first, or use another queue.`,

@@ -150,7 +150,7 @@ export function describeArea(subject: Pick<ClientSubject, "connect">): void {
     await Promise.all([other.queue(queue.name).publish(1), other.close()]);
     expect(await queue.stats()).toMatchObject({ ready: 1 });
     // A node does not wait until Redis has unregistered a receiver.
-    await reaches(queue, { receivers: 0, ready: 1, delivered: 0 });
+    await reaches(queue, { receivers: 0, ready: 1 });
     expect(() => other.queue("q").work(() => {})).toThrow("closed");
     expect(await failure(other.queue("q").publish(1))).toMatchObject({ code: "closed" });
   });

@@ -4,7 +4,6 @@ import type { CommandOf, JobCommand } from "../core/jobs/commands.ts";
 import { type JobState, splitQueueKey } from "../core/jobs/fields.ts";
 import { type JobResult, jobResult } from "../core/jobs/results.ts";
 import { assert } from "../core/kernel/assert.ts";
-import { limits } from "../core/kernel/limits.ts";
 import { decode, encode } from "../core/machine/variants.ts";
 import { base64Of } from "./text/base64.ts";
 
@@ -24,14 +23,15 @@ export async function cleanJobs(send: SendCommands, key: string, state: JobState
   }
 }
 
-/** Ends with the first step that is not full, so that it does not follow a busy queue indefinitely. */
+/** Ends with the first step that drops fewer than the last, so that it does not follow a busy queue indefinitely. */
 export async function dropEvents(send: SendCommands, key: string): Promise<number> {
   const { prefix, queue } = splitQueueKey(key);
-  for (let count = 0; ;) {
+  for (let count = 0, most = 1; ;) {
     const result = await runStep(send, prefix, { type: "trimEvents", queue, keep: 0 });
     assert(result.type === "count", "a shard never refuses to trim");
     count += result.count;
-    if (result.count < limits.maxJobsPerStep) return count;
+    if (result.count < most) return count;
+    most = result.count;
   }
 }
 

@@ -9,12 +9,19 @@ export const LIBRARY_SINCE = "0.3.0";
 
 /** Returns a node's further flags for `serve`. */
 type Flags = (member: Member, all: readonly Member[]) => readonly string[];
+/** Returns the HOST:PORT at which the others dial a node. */
+type PeerAddress = (member: Member, all: readonly Member[]) => string;
 
 /** Starts mufakat with its defaults, and waits until it has all its features. */
-export async function startMufakat(stage: Stage, size: number, flags: Flags = () => []): Promise<Cluster> {
+export async function startMufakat(
+  stage: Stage,
+  size: number,
+  flags: Flags = () => [],
+  peerAddress: PeerAddress = ({ peerPort }) => `${HOST}:${peerPort}`,
+): Promise<Cluster> {
   const system: System = {
     start(member, all) {
-      const peers = all.map(({ name, peerPort }) => `${name}=${HOST}:${peerPort}`);
+      const peers = all.map((each) => `${each.name}=${peerAddress(each, all)}`);
       return stage.serve([
         `--id=${member.name}`,
         `--cluster=${CLUSTER_NAME}`,

@@ -1,5 +1,6 @@
 import type { Workload } from "../rounds/workload.ts";
 import { cacheWorkloads } from "./cache/workloads.ts";
+import { sickNodeWorkloads } from "./failover/sick-node.ts";
 import { failoverWorkloads } from "./failover/workloads.ts";
 import { idleWorkloads } from "./idle.ts";
 import { jobFillWorkloads } from "./job-fill.ts";
@@ -34,6 +35,7 @@ const GROUPS: readonly (readonly Workload[])[] = [
   ...eachAlone(ledgerWorkloads),
   idleWorkloads,
   failoverWorkloads,
+  ...eachAlone(sickNodeWorkloads),
 ];
 
 export const WORKLOAD_NAMES: readonly string[] = GROUPS.flat().map(({ name }) => name);

@@ -1,5 +1,6 @@
 import Table from "cli-table3";
 import { firstTermOf, generationOf } from "../../core/raft/group-generation.ts";
+import { LEVEL_0_6 } from "../../core/kernel/feature-level.ts";
 import { limits } from "../../core/kernel/limits.ts";
 import { nodeLimits } from "../../node/limits.ts";
 import { callNode, type NodeTarget } from "../../node/server/outgoing/node-client.ts";
@@ -239,9 +240,11 @@ function statusText(asked: ClusterStatus, leader: string | null, nodes: readonly
         plain`${id} found a damaged snapshot and is writing new ones: see its log for the file name\n`,
     )
     .join("");
+  const refused =
+    (featureLevelOf(nodes) ?? 0) < LEVEL_0_6 ? "publishes, new jobs and new locks" : "publishes and new jobs";
   const short = nodes
     .filter((node) => node.memory_short === true)
-    .map(({ node_id: id }) => plain`${id} is short of memory, so publishes and new jobs are refused\n`)
+    .map(({ node_id: id }) => plain`${id} is short of memory, so ${refused} are refused\n`)
     .join("");
   const stopping = nodes
     .filter((node) => node.waiting_to_stop === true)

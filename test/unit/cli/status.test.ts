@@ -196,6 +196,16 @@ describe("status", () => {
     expect(nodes).toMatchObject([{ disk: "ok", unfit_to_lead: unfit }]);
   });
 
+  test.each([
+    [15, "publishes, new jobs and new locks"],
+    [16, "publishes and new jobs"],
+  ])("at feature level %d, says that a shortage of memory refuses %s", async (current, refused) => {
+    const ports = { node1: freePort() };
+    const short = { memory_short: true, feature_level: { current, supported: 16, hold: null } };
+    const url = serve(ports.node1, () => Response.json({ ...cluster("node1", "node1", ports), ...short }));
+    expect((await cli(["status", "--url", url])).stdout).toContain(`so ${refused} are refused`);
+  });
+
   test("prints JSON", async () => {
     const ports = { node1: freePort() };
     const url = serve(ports.node1, () => Response.json(cluster("node1", "node1", ports)));

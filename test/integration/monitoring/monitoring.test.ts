@@ -126,6 +126,15 @@ test("every metric and label of the alerts, the dashboard and the manual exists"
   expect(metricsIn(pages).filter((name) => !names.has(name))).toEqual([]);
 });
 
+test("every alert has a panel with one of its metrics", () => {
+  const shown = new Set(grafana.panels.flatMap(({ targets = [] }) => targets.flatMap(({ expr }) => metricsIn(expr))));
+  // The alerts without a metric of ours are about `up`, for which the panel "Nodes" counts.
+  const lacking = rules.filter(
+    ({ expr }) => metricsIn(expr).length > 0 && !metricsIn(expr).some((name) => shown.has(name)),
+  );
+  expect(lacking.map(({ alert }) => alert)).toEqual([]);
+});
+
 test("every alert has a line in the runbook", () => {
   const lines = read("docs/operating/alerts.md").matchAll(/^- `(Mufakat\w+)`: .+$/gm);
   expect([...lines].map(([, alert]) => alert)).toEqual(rules.map(({ alert }) => alert));

@@ -4,6 +4,8 @@
 #   sudo chown 65532 keys-five/node* keys-five/access.json keys-five/genesis.json
 #   docker-compose -p mufakat-five -f deploy/compose.five.yaml up -d
 #
+# For queues to survive two failed nodes as well, then run `mufakat cluster replicas all`.
+#
 # `-p` gives this cluster its own volumes. Without it, the Compose files here share volumes and nodes reject the data.
 x-cluster: &cluster
   MUFAKAT_PEERS: node1=node1:9001,node2=node2:9001,node3=node3:9001,node4=node4:9001,node5=node5:9001

@@ -2,7 +2,7 @@ import { parseAccept } from "hono/utils/accept";
 import { clusterStatus, health, nodeStatus, readiness, recordBackup, transferLeadership } from "../src/api/cluster.ts";
 import { downloadBackup, readMetrics } from "../src/api/documents.ts";
 import { readsOnlyFirstBackups } from "../src/api/first-release.ts";
-import { addNode, recoverShard, removeNode } from "../src/api/members.ts";
+import { addNode, recoverShard, removeNode, setReplicas } from "../src/api/members.ts";
 import type { ApplicationOptions } from "../src/node/server/application.ts";
 import { MOMENT_HEADER, UNAUDITED_HEADER } from "../src/node/server/backup/backup-caveats.ts";
 import { contentTypes, type TextFormat } from "../src/node/server/telemetry/exposition.ts";
@@ -32,6 +32,7 @@ export const clusterRoutes: readonly Route[] = [
   route("POST", "/cluster/backups", recordBackup),
   route("POST", "/cluster/nodes", addNode),
   route("DELETE", "/cluster/nodes/:node", removeNode, ["node_id"]),
+  route("PUT", "/cluster/replicas", setReplicas),
   route("POST", "/cluster/shards/:shard/recover", recoverShard, ["shard"]),
 ];
 

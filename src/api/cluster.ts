@@ -48,6 +48,8 @@ export const UnfitToLead = z.strictObject({
   message: z.string(),
 });
 
+export const QueueReplicas = z.union([z.int(), z.literal("all")]);
+
 export const clusterStatus = operation({
   name: "cluster.status",
   summary: "List the members and consensus groups of the cluster.",
@@ -73,8 +75,19 @@ export const clusterStatus = operation({
     /** The members that were added or replaced, and have not connected yet. Only with `detail=all`, and if there are any. */
     expected_nodes: z.array(z.string()).readonly().optional(),
     version: z.string(),
-    /** The replication factor of queues, given enough nodes. Earlier releases omit it. */
+    /** The replication factor of queues that the cluster was created with. Earlier releases omit it. */
     queue_replicas: z.int().optional(),
+    /** The replication factor in force, given enough nodes. Only with `detail=all`. */
+    current_queue_replicas: QueueReplicas.optional(),
+    /** This node's use of its disk. Only with `detail=all`. */
+    space: z
+      .strictObject({
+        /** The free space beyond the reserve, if it is known. */
+        spare_bytes: z.int().optional(),
+        /** The approximate size of this node's replica of each shard, from shard 1 on. */
+        shard_bytes: z.array(z.int()).readonly(),
+      })
+      .optional(),
     /** Present while this node is near its memory budget. Only with `detail=all`. */
     memory_short: z.boolean().optional(),
     /** Present while this node's disk has no space for new data: how much must become free. Only with `detail=all`. */

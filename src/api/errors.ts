@@ -104,6 +104,7 @@ export const errorCodes = {
     message: "The client has already used this timestamp for a different request.",
   },
   transfer_refused: { status: 409, outcome: "definite", message: "Leadership was not transferred." },
+  replicas_refused: { status: 409, outcome: "definite", message: "The replication factor was not changed." },
   loss_not_accepted: {
     status: 409,
     outcome: "definite",

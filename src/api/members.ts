@@ -1,7 +1,8 @@
 import { z } from "zod";
-import { CORRECTIONS_LEVEL, MEMBERSHIP_LEVEL } from "../core/kernel/feature-level.ts";
+import { CORRECTIONS_LEVEL, LEVEL_0_6, MEMBERSHIP_LEVEL } from "../core/kernel/feature-level.ts";
 import { isWildcard, readHostPort } from "./text/addresses.ts";
 import { limits } from "../core/kernel/limits.ts";
+import { QueueReplicas } from "./cluster.ts";
 import { integer, Switch } from "./names.ts";
 import { operation } from "./operation.ts";
 
@@ -107,4 +108,23 @@ export const removeNode = operation({
   overwrites: true,
   audit: ["node_id", "status"],
   since: MEMBERSHIP_LEVEL,
+});
+
+export const setReplicas = operation({
+  name: "cluster.setReplicas",
+  summary: "Change the replication factor of queues. The cluster then copies or deletes replicas while it serves.",
+  input: z.strictObject({
+    /** With `all`, every node has every queue. */
+    queue_replicas: z.literal([3, 5, "3", "5", "all"], { error: 'must be 3, 5 or "all"' }),
+  }),
+  output: z.strictObject({ status: z.enum(["changed", "unchanged"]), queue_replicas: QueueReplicas }),
+  errors: [
+    ...(["replicas_refused", "feature_level", "change_under_way", "no_leader"] as const),
+    ...(["group_stopped", "outcome_unknown", "disk_full"] as const),
+  ],
+  access: { role: "admin", scope: "all" },
+  retry: "unsafe",
+  overwrites: true,
+  audit: ["queue_replicas", "status"],
+  since: LEVEL_0_6,
 });

@@ -35,6 +35,8 @@ import { Trace } from "./report/trace.ts";
 import { Violation } from "./checks/violation.ts";
 import { Workload } from "./workloads/lock-workload.ts";
 import type { Checks, ShardChecks, World } from "./world.ts";
+import type { FaultSchedule } from "./faults/fault-schedule.ts";
+import { changeReplicas } from "./faults/replica-changes.ts";
 
 /** The share of a run's events that precede its upgrade. */
 const BEFORE_UPGRADE = 0.4;
@@ -91,6 +93,7 @@ export class Simulation implements World {
   readonly replicas = new Map<ReplicaId, SimNode>();
   readonly administrator: Administrator;
   readonly nemesis: Nemesis;
+  readonly replicaChanges: FaultSchedule | undefined;
   readonly workload: Workload;
   /** Undefined in runs without queues. */
   readonly queues: QueueWorkload | undefined;
@@ -165,6 +168,10 @@ export class Simulation implements World {
       this.add(replica, origin).start();
     });
     this.nemesis = new Nemesis(this, this.nodes, this.administrator, stream(3));
+    // The loss of a shard assumes three replicas, and no change commits after a poison entry.
+    if (this.shardChecks !== undefined && !this.losesShard && this.hooks.poisonIndex === undefined) {
+      this.replicaChanges = changeReplicas(this.scheduler, this.administrator, new Prng(stream(3).uint32()));
+    }
     this.workload = new Workload(this, this.nodes, stream(4));
     if (this.shardChecks !== undefined) {
       this.queues = new QueueWorkload(this, this.shardChecks.applied, this.nodes, stream(6), { workers, jobs });

@@ -3,7 +3,7 @@ import type { Prng } from "../../src/core/kernel/prng.ts";
 export const processFaults = ["kill", "pause", "restart-all", "rolling", "transfer"] as const;
 export const networkFaults = ["partition", "one-way"] as const;
 export const clockFaults = ["clock-step", "clock-drift"] as const;
-export const memberFaults = ["grow", "shrink", "wipe"] as const;
+export const memberFaults = ["grow", "shrink", "wipe", "replicas"] as const;
 /** These damage one node's files at a time. */
 export const dataFaults = ["bit-flip", "truncate-file", "lose-file", "amnesia"] as const;
 /** Faults that cost a node its data. None may start while another node is still missing data. */

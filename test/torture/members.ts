@@ -42,6 +42,7 @@ interface Status {
 export class Members {
   /** The nodes that clients use. The list changes in place during the run. */
   readonly known: TargetNode[] = [];
+  replicaCount = "3";
   private current: readonly string[];
 
   /** @param log receives the reply to each membership request */
@@ -101,6 +102,12 @@ export class Members {
       const now = await this.replicaOf(id);
       return before !== undefined && now !== undefined && now !== before;
     });
+  }
+
+  /** The request is refused while a node is down, and repeated until then. @throws if it does not succeed in time */
+  async setReplicas(count: string, prng: Prng): Promise<void> {
+    await this.carryOut(prng, "PUT", "/cluster/replicas", { queue_replicas: count }, () => false);
+    this.replicaCount = count;
   }
 
   /** Removes the node from the clients' list after a delay. */

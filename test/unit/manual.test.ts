@@ -27,7 +27,8 @@ test.each(["docs/concepts/guarantees.md", "docs/operating/checklist.md"])(
       nodes: (size) => size,
       "locks, semaphores, elections and the cache": (size) => size - quorum(size),
       "queues and jobs, by default": (size) => failuresThatShardsSurvive(size, 3),
-      "queues and jobs, with `--queue-replicas 5`": (size) => failuresThatShardsSurvive(size, 5),
+      "queues and jobs, with 5 replicas": (size) => failuresThatShardsSurvive(size, 5),
+      "queues and jobs, with `all`": (size) => failuresThatShardsSurvive(size, size),
       "the ledger, if every node is a validator": (size) => size - byzantineQuorum(size),
     };
     const expected = Object.entries(rows).map(([name, cell]) => `| ${name} | ${[3, 4, 5, 7].map(cell).join(" | ")} |`);

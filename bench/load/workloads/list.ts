@@ -8,6 +8,7 @@ import { jobWorkloads } from "./jobs.ts";
 import { ledgerWorkloads } from "./ledger.ts";
 import { lockGroups } from "./locks.ts";
 import { fillWorkloads } from "./messages/fills.ts";
+import { replicaChangeWorkload } from "./messages/replica-change.ts";
 import { messageWorkloads, redisStoreWorkloads, sqsWorkloads } from "./messages/workloads.ts";
 import { mixedWorkloads } from "./mixed/crowd.ts";
 import { pythonWorkload } from "./python.ts";
@@ -24,6 +25,7 @@ const GROUPS: readonly (readonly Workload[])[] = [
   ...eachAlone(messageWorkloads),
   sqsWorkloads,
   fillWorkloads,
+  [replicaChangeWorkload],
   jobWorkloads,
   ...eachAlone(jobFillWorkloads),
   serverlessWorkloads,

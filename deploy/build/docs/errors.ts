@@ -19,6 +19,7 @@ const notes: Partial<Readonly<Record<ErrorCode, string>>> = {
   version_mismatch: "Read the value again.",
   lock_held: "The wait timed out, and `details` lists the holders.",
   limit: "`details.limit` has its name in [limits](limits.md).",
+  replicas_refused: "`details.reason` is `down`, `disk`, `memory` or `redis`, and `details.nodes` names the nodes.",
   no_quorum: "`details` has the numbers `reachable` and `needed`.",
   cannot_sign: "The message says whether the ledger is closed.",
   disk_full: "`details.nodes` may name the nodes. See [a full disk](../operating/troubleshoot.md#a-full-disk).",

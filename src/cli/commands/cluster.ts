@@ -17,6 +17,8 @@ import { exitCode } from "../support/exit-code.ts";
 import { fieldParser, optionalFlag, switchFlag } from "../support/definition/flags.ts";
 import { pause } from "../support/pause.ts";
 import { plain } from "../support/streams/output.ts";
+import { weakQueuesOf } from "../support/cluster/queue-replicas.ts";
+import { clusterReplicasCommand } from "./cluster/replicas.ts";
 import { validatorWarning } from "./cluster/validator-warning.ts";
 import { clientCommand } from "../support/definition/client-command.ts";
 
@@ -48,6 +50,8 @@ const clusterAddCommand = clientCommand({
         ? plain`${id} was already added as replica ${replica}`
         : plain`${id} was added as replica ${replica}: start it with --join ${await joinUrl(target)} and an empty --data`;
     context.print(added, `${text}\n`);
+    const weakness = await queryStatus(target, ANSWER_MS).then(weakQueuesOf, () => "");
+    if (weakness !== "") context.warn(weakness.trimEnd());
   },
 });
 
@@ -225,9 +229,10 @@ export const clusterRoutes = buildRouteMap({
     remove: clusterRemoveCommand,
     recover: clusterRecoverCommand,
     replace: clusterReplaceCommand,
+    replicas: clusterReplicasCommand,
     transfer: clusterTransferCommand,
   },
-  docs: { brief: "Add, remove and replace nodes; transfer leadership" },
+  docs: { brief: "Add, remove and replace nodes; set the replicas of queues; transfer leadership" },
 });
 
 /** The node's URL for `--join`. The local end of a port forward would be of no use to a node on another machine. */

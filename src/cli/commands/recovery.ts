@@ -29,6 +29,7 @@ import { shellWord } from "../../api/text/shell-word.ts";
 import { plain, printable, programName, progressBar } from "../support/streams/output.ts";
 import { dataDirectoryOf, readNodeId } from "../../node/settings/node-configuration.ts";
 import { command, type FlagValues, warnOfUnused } from "../support/definition/command.ts";
+import { type ReplicaCount, replicaCountOf } from "../../core/raft/replica-count.ts";
 
 /** Flags of the commands that create a data directory. They mean the same as for `serve`. */
 const dataFlags = {
@@ -68,9 +69,9 @@ function nodeAndData(flags: FlagValues<typeof dataFlags>, environment: Environme
 }
 
 /** Reads the flag, or else the variable or the configuration file, as `serve` would. @throws {StartError} */
-function chosenReplicas(queueReplicas: string | undefined, environment: Environment): number | undefined {
+function chosenReplicas(queueReplicas: string | undefined, environment: Environment): ReplicaCount | undefined {
   const chosen = loadSettings("serve", { queueReplicas }, environment).settings.value("queueReplicas");
-  return chosen === undefined ? undefined : Number(chosen);
+  return chosen === undefined ? undefined : replicaCountOf(chosen);
 }
 
 /** Describes a new cluster and the commands that start its nodes. @param program see {@link programName} */
@@ -89,7 +90,9 @@ function foundedText(founded: Founded, listen: HostPort, program: string): strin
       ? []
       : ["access    all client tokens are void. This new admin token is not shown again:", `          ${adminToken}`]),
     ...ledger,
-    `replicas  ${queueReplicas} of each queue, once that many nodes have joined`,
+    queueReplicas === "all"
+      ? "replicas  all: every node that joins gets every queue"
+      : `replicas  ${queueReplicas} of each queue, once that many nodes have joined`,
     `data      ${path}`,
     "",
     `If the nodes had settings for ${ledger.length > 0 ? "TLS, tokens or the ledger" : "TLS or tokens"}, add them to the commands below.`,
@@ -196,10 +199,8 @@ export const restoreCommand = command({
     ledger: textFlag('Output of "mufakat ledger export", for a backup without a ledger; needs --genesis', "FILE"),
     ...dataFlags,
     cluster: nameFlag("--cluster", "Name of the new cluster (default: unchanged)", "NAME"),
-    queueReplicas: optionalFlag(
-      "Replicas per queue: 3 or 5 (default: 5 if the backup's queues were on five nodes, else 3)",
-      "N",
-      (input) => chosenReplicas(input, {}),
+    queueReplicas: optionalFlag("Replicas per queue: 3, 5 or all (default: as in the backup's cluster)", "N", (input) =>
+      chosenReplicas(input, {}),
     ),
     tokensAbove: tokensAboveFlag,
     keepAccessTokens: keepAccessTokensFlag,
@@ -227,9 +228,19 @@ export const restoreCommand = command({
         return context.print(checkedJson(checked), checkedText(checked));
       }
       const { nodeId, dataDirectory, listen } = nodeAndData(context.flags, context.environment);
-      const queueReplicas = context.flags.queueReplicas ?? chosenReplicas(undefined, context.environment);
+      const { queueReplicas } = context.flags;
+      const configuredReplicas = chosenReplicas(undefined, context.environment);
       const restored = await restoreBackup(
-        { ...source, dataDirectory, nodeId, clusterName, queueReplicas, tokensAbove, keepAccessTokens },
+        {
+          ...source,
+          dataDirectory,
+          nodeId,
+          clusterName,
+          queueReplicas,
+          configuredReplicas,
+          tokensAbove,
+          keepAccessTokens,
+        },
         bar.update,
       );
       bar.end();

@@ -7,6 +7,7 @@ import { callNode, type NodeTarget } from "../../node/server/outgoing/node-clien
 import { CliError } from "../support/cli-error.ts";
 import { type ClusterStatus, START_ADVICE } from "../support/cluster/cluster-client.ts";
 import { queryLedgers } from "../support/cluster/find-ledger.ts";
+import { countOf, weakQueuesOf } from "../support/cluster/queue-replicas.ts";
 import { type MemberAnswer, type Survey, surveyCluster, witnessesOf } from "../support/cluster/survey.ts";
 import { integerBetween, optionalFlag, secondsBetween } from "../support/definition/flags.ts";
 import { usesColour } from "../context.ts";
@@ -95,7 +96,7 @@ export const statusCommand = clientCommand({
     ),
   },
   json:
-    "{cluster_name, cluster_id, leader, feature_level, last_backup_at_ms, spare_nodes: {locks, cache, queues, ledger}, largest_queues, shards, nodes: [{node_id, address, peer_address, membership, " +
+    "{cluster_name, cluster_id, leader, feature_level, last_backup_at_ms, queue_replicas, spare_nodes: {locks, cache, queues, ledger}, largest_queues, shards, nodes: [{node_id, address, peer_address, membership, " +
     "up, reachable, seen_through, error: {code, message}, role, term, commit_index, applied_index, disk, disk_missing_bytes, memory_short, descriptors_short: {limit}, unfit_to_lead: {reason, message}, waiting_to_stop, " +
     "version, repairing, damaged_snapshots, stopped, unreached, security: {peer_tls, client_tls, tokens}, feature_level: {current, supported, hold}, " +
     "tls, client_certificate, redis}]}, with null for unknown values",
@@ -128,6 +129,7 @@ export const statusCommand = clientCommand({
         : statusText(asked, leader, nodes, colour) +
             largestText(largest) +
             spareNodesText(spare, ledgers) +
+            weakQueuesOf(asked) +
             modesText(reporting) +
             (await validatorsText(ledgerNodes.map(({ node }) => node))) +
             tlsText(reporting, Date.now()) +
@@ -190,19 +192,21 @@ function row({ member, node, answer, relayed }: MemberAnswer, survey: Survey): N
 }
 
 function statusJson(
-  { cluster_name, cluster_id, last_backup_at_ms = null }: ClusterStatus,
+  asked: ClusterStatus,
   leader: string | null,
   nodes: readonly NodeRow[],
   shards: readonly ShardRow[],
   spare: SpareNodes,
   largest: LargestQueues | null | undefined,
 ): string {
+  const { cluster_name, cluster_id, last_backup_at_ms = null } = asked;
   return jsonText({
     cluster_name,
     cluster_id,
     leader,
     feature_level: featureLevelOf(nodes),
     last_backup_at_ms,
+    queue_replicas: countOf(asked),
     spare_nodes: spare,
     largest_queues: largest,
     nodes,

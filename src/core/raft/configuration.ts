@@ -10,6 +10,7 @@ import type {
   ReplicaId,
   Revival,
 } from "./types.ts";
+import { readReplicaCount, type ReplicaCount, writeReplicaCount } from "./replica-count.ts";
 
 /** A configuration and the index of its entry. The initial configuration has index 0. */
 export interface ConfigurationAt {
@@ -57,11 +58,12 @@ export function decodeConfiguration(payload: Uint8Array): Configuration {
 }
 
 export function writeConfiguration(writer: ByteWriter, { voters, learners, facts, asOf = 0 }: Configuration): void {
-  const { leaving = [], revived = [] } = facts ?? {};
-  // Empty marks signal that revivals follow. They need feature level 6, because older programs reject empty marks.
-  if (revived.length > 0) writeMarks(writer, 0, []);
-  if (revived.length > 0 || asOf > 0 || leaving.length > 0) writeMarks(writer, asOf, leaving);
-  if (revived.length > 0) writeRevived(writer, revived);
+  const { leaving = [], revived = [], replicaCount } = facts ?? {};
+  const hasShardFacts = revived.length > 0 || replicaCount !== undefined;
+  // Empty marks signal that facts about shards follow. They need feature level 6, because older programs reject empty marks.
+  if (hasShardFacts) writeMarks(writer, 0, []);
+  if (hasShardFacts || asOf > 0 || leaving.length > 0) writeMarks(writer, asOf, leaving);
+  if (hasShardFacts) writeShardFacts(writer, revived, replicaCount);
   for (const replicas of [voters, learners]) writeReplicas(writer, replicas);
   writer.varint(facts?.nextReplica ?? 0);
   if (facts === undefined) return;
@@ -75,11 +77,11 @@ export function writeConfiguration(writer: ByteWriter, { voters, learners, facts
 export function readConfiguration(reader: ByteReader): Configuration {
   const first = readReplicas(reader);
   let marks = first.length === MARKED ? readMarks(reader) : undefined;
-  const hasRevived = marks?.asOf === 0 && marks.leaving.length === 0;
-  if (hasRevived && readReplicas(reader).length !== MARKED)
+  const hasShardFacts = marks?.asOf === 0 && marks.leaving.length === 0;
+  if (hasShardFacts && readReplicas(reader).length !== MARKED)
     throw new DecodeError("empty marks must be followed by revivals");
-  if (hasRevived) marks = readMarks(reader);
-  const revived = hasRevived ? readRevived(reader) : [];
+  if (hasShardFacts) marks = readMarks(reader);
+  const shardFacts = hasShardFacts ? readShardFacts(reader) : {};
   const voters = marks === undefined ? first : readReplicas(reader);
   const learners = readReplicas(reader);
   const all = new Set([...voters, ...learners]);
@@ -89,13 +91,13 @@ export function readConfiguration(reader: ByteReader): Configuration {
   const nextReplica = reader.varint();
   const canLeave = leaving.every((replica) => nextReplica > 0 && all.has(replica));
   if (!canLeave) throw new DecodeError("leaving replica is not a member");
-  if (hasRevived && nextReplica === 0) throw new DecodeError("configuration has revivals but no facts");
+  if (hasShardFacts && nextReplica === 0) throw new DecodeError("configuration has revivals but no facts");
   const members = { voters, learners, ...(asOf > 0 && { asOf }) };
   if (nextReplica === 0) return members;
   if (Math.max(...all) >= nextReplica) throw new DecodeError("replica id has not been allocated");
   const nodes = new Map<ReplicaId, NodeFacts>();
   for (const replica of all) nodes.set(replica, readNode(reader));
-  const facts = { nextReplica, nodes, ...(leaving.length > 0 && { leaving }), ...(revived.length > 0 && { revived }) };
+  const facts = { nextReplica, nodes, ...(leaving.length > 0 && { leaving }), ...shardFacts };
   return { ...members, facts };
 }
 
@@ -112,16 +114,27 @@ function readMarks(reader: ByteReader): { readonly asOf: number; readonly leavin
   return { asOf: reader.varint(), leaving: readReplicas(reader) };
 }
 
-function writeRevived(writer: ByteWriter, revived: readonly Revival[]): void {
+/** A revival count of 0, which earlier programs reject, signals that the replica count precedes the revivals. */
+function writeShardFacts(
+  writer: ByteWriter,
+  revived: readonly Revival[],
+  replicaCount: ReplicaCount | undefined,
+): void {
+  if (replicaCount !== undefined) {
+    writer.varint(0);
+    writeReplicaCount(writer, replicaCount);
+  }
   writer.varint(revived.length);
   for (const { group, generation, replica } of revived) {
     for (const value of [group, generation, replica]) writer.varint(value);
   }
 }
 
-function readRevived(reader: ByteReader): Revival[] {
-  const count = reader.varint();
-  if (count === 0 || count > limits.maxShards) throw new DecodeError("invalid number of revived shards");
+function readShardFacts(reader: ByteReader): Pick<ConfigurationFacts, "revived" | "replicaCount"> {
+  const first = reader.varint();
+  const replicaCount = first === 0 ? readReplicaCount(reader) : undefined;
+  const count = first === 0 ? reader.varint() : first;
+  if (count > limits.maxShards) throw new DecodeError("invalid number of revived shards");
   const revived: Revival[] = [];
   for (let i = 0; i < count; i++) {
     const revival = { group: reader.varint(), generation: reader.varint(), replica: reader.varint() };
@@ -129,7 +142,7 @@ function readRevived(reader: ByteReader): Revival[] {
       throw new DecodeError("revival group and generation must be positive");
     revived.push(revival);
   }
-  return revived;
+  return { ...(count > 0 && { revived }), ...(replicaCount !== undefined && { replicaCount }) };
 }
 
 export function writeNode(writer: ByteWriter, { nodeId, incarnation, peerAddress, clientAddress }: NodeFacts): void {

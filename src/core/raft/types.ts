@@ -1,3 +1,5 @@
+import type { ReplicaCount } from "./replica-count.ts";
+
 /**
  * The types of Raft (Ongaro & Ousterhout, "In Search of an Understandable Consensus Algorithm", 2014;
  * Ongaro, "Consensus: Bridging Theory and Practice", 2014, cited as "thesis").
@@ -70,6 +72,8 @@ export interface ConfigurationFacts {
   readonly leaving?: readonly ReplicaId[];
   /** The latest revival of each shard that has permanently lost its majority, if any. */
   readonly revived?: readonly Revival[];
+  /** Replaces the replica count that the cluster was created with. Needs `LEVEL_0_6`. */
+  readonly replicaCount?: ReplicaCount;
 }
 
 /** An operator has accepted the loss of a shard's majority. */

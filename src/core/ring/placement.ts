@@ -150,3 +150,23 @@ function preferredLeaders(shards: readonly Placed[], cap: number): string[] {
   for (const shard of shards.keys()) assert(place(shard, new Set()), "no leader found for a shard");
   return leaders.map((leader) => leader ?? "");
 }
+
+/**
+ * The shards that each node would have to copy for a placement with this many replicas. A node that gains none is absent.
+ *
+ * @param holders the nodes that have each shard now, from shard 1 on
+ */
+export function gainedShards(
+  nodes: readonly string[],
+  holders: readonly (readonly string[])[],
+  replicas: number,
+): Map<string, number[]> {
+  const gained = new Map<string, number[]>();
+  if (holders.length === 0) return gained;
+  for (const { shard, replicas: wanted } of placeShards({ nodes, shards: holders.length, replicas }).shards) {
+    for (const node of wanted) {
+      if (holders[shard - 1]?.includes(node) !== true) gained.set(node, [...(gained.get(node) ?? []), shard]);
+    }
+  }
+  return gained;
+}

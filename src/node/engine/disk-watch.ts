@@ -20,6 +20,8 @@ const STALE_MS = 5_000;
 export class DiskWatch implements EntryRoom {
   /** The host measures the free space, and sets this (rule D12). */
   reserve: { readonly state: ReserveState; readonly missingBytes: number } = { state: "kept", missingBytes: 0 };
+  /** The free space beyond the reserve, if the host has measured it. */
+  spareBytes: number | undefined;
   /** The other members of the control group. */
   peerIds: readonly ReplicaId[] = [];
   private readonly peers = new Map<ReplicaId, DiskReport & { readonly heardAtMs: number }>();
@@ -69,6 +71,12 @@ export class DiskWatch implements EntryRoom {
     return (
       this.reserve.state === "spent" || this.refusingPeers.some((peer) => this.peers.get(peer)?.reserve === "spent")
     );
+  }
+
+  /** Whether the node, which may be this one, has no more than its reserve left. */
+  lacksRoom(replica: ReplicaId): boolean {
+    const report = replica === this.self ? this.report : this.peers.get(replica);
+    return report !== undefined && (report.state !== "ok" || report.reserve !== undefined);
   }
 
   get refusingReplicas(): readonly ReplicaId[] {

@@ -28,6 +28,7 @@ import { type DiskReport, diskStates, reserveStates } from "./disk-report.ts";
 import { FITNESS, type FitnessReport, readFitnessReport, writeFitnessReport } from "./fitness/fitness-report.ts";
 import { readShardMessage, type ShardMessage, writeShardMessage } from "./shards/shard-messages.ts";
 import { readStopMessage, type StopMessage, writeStopMessage } from "./stopping/stop-messages.ts";
+import { readReplicaCount, writeReplicaCount } from "../../core/raft/replica-count.ts";
 
 export interface ReplicaAddress {
   readonly replica: ReplicaId;
@@ -211,6 +212,7 @@ const ADD_NODE = 0;
 const REMOVE_REPLICA = 1;
 const REMOVE_LOST = 2;
 const ACCEPT_LOSS = 3;
+const SET_REPLICAS = 4;
 /**
  * A `knowsStop` travels as a refused transfer in a group that cannot exist, which earlier releases parse and ignore. It
  * cannot be gated by level, because a peer that holds a level looks like an earlier release.
@@ -572,6 +574,11 @@ function writeChange(writer: ByteWriter, change: MembershipChange): void {
       writer.varint(change.group);
       writer.varint(change.generation);
       return;
+    case "replicas":
+      writer.u8(SET_REPLICAS);
+      writeReplicaCount(writer, change.count);
+      writer.u8(Number(change.isDefault));
+      return;
     default:
       unreachable(change);
   }
@@ -588,6 +595,7 @@ function readChange(reader: ByteReader): MembershipChange {
   if (type === REMOVE_REPLICA) return { type: "remove", replica: reader.varint() };
   if (type === REMOVE_LOST) return { type: "remove", replica: reader.varint(), isLost: true };
   if (type === ACCEPT_LOSS) return { type: "acceptLoss", group: reader.varint(), generation: reader.varint() };
+  if (type === SET_REPLICAS) return { type: "replicas", count: readReplicaCount(reader), isDefault: readFlag(reader) };
   throw new DecodeError("unknown membership change");
 }
 

@@ -4,6 +4,7 @@ import type { RedisAddress } from "../io/redis/address.ts";
 import type { HostPort } from "../../api/text/addresses.ts";
 import type { AllowedTargets } from "./push/allowed-targets.ts";
 import type { OutsideFiles } from "./tls/outside-certificate.ts";
+import type { ReplicaCount } from "../../core/raft/replica-count.ts";
 
 export const DEFAULT_CLUSTER_NAME = "mufakat";
 
@@ -72,7 +73,7 @@ export interface NodeConfiguration {
   /** If undefined, the name in the data directory or the default name applies. */
   readonly clusterName: string | undefined;
   /** The replication factor of queue shards. Defaults to the cluster's, or to 3 for a new cluster. */
-  readonly queueReplicas?: number;
+  readonly queueReplicas?: ReplicaCount;
   readonly listen: HostPort;
   readonly peerListen: HostPort;
   /** The client address announced to others. */
@@ -126,4 +127,9 @@ export interface NodeConfiguration {
   readonly heartbeatIntervalMs: number;
   /** Election timeouts are drawn from [this, 2 × this). */
   readonly electionTimeoutMs: number;
+}
+
+/** The count that a new cluster's id contains. `all` is set through the log instead. Undefined means the default. */
+export function foundingCount({ queueReplicas }: Pick<NodeConfiguration, "queueReplicas">): number | undefined {
+  return queueReplicas === "all" ? undefined : queueReplicas;
 }

@@ -46,7 +46,7 @@ export interface Subsystem extends Partial<Handlers> {
 export interface NodeContext {
   readonly configuration: Pick<
     NodeConfiguration,
-    "nodeId" | "ledger" | "cache" | "insecure" | "security" | "metricsQueues" | "published"
+    "nodeId" | "ledger" | "cache" | "insecure" | "security" | "metricsQueues" | "published" | "queueReplicas"
   >;
   readonly identity: DirectoryIdentity;
   /** The members that the cluster was created with. */

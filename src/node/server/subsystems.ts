@@ -3,6 +3,7 @@ import { openAccess } from "./access/open.ts";
 import { openLastBackup } from "./backup/last-backup.ts";
 import { type CacheSubsystem, openCache } from "./cache/open.ts";
 import { openCluster } from "./cluster/open.ts";
+import { openReplicaCount } from "./cluster/replica-count.ts";
 import { openUnfitness } from "./cluster/unfitness.ts";
 import { openJobs } from "./jobs/open.ts";
 import { type LedgerSubsystem, openLedger } from "./ledger/open.ts";
@@ -31,6 +32,7 @@ export class Subsystems {
   /** Pauses while it loads the queues' shards. */
   *open(context: NodeContext): Steps<OpenSubsystems> {
     this.add(openCluster(context, (nodeId) => this.beforeRemoval(nodeId)));
+    this.add(openReplicaCount(context));
     this.add(openUnfitness(context));
     this.add(openLocks(context));
     const queues = this.add(yield* openQueues(context));

@@ -112,12 +112,12 @@ export const nodeSettings = {
   queueReplicas: {
     type: "choice",
     placeholder: "N",
-    choices: ["3", "5"],
+    choices: ["3", "5", "all"],
     unset: "the cluster's, else 3",
     example: "3",
     up: "flag",
-    brief: "Replicas per queue, fixed at cluster creation",
-    note: "Must match on all nodes of a new cluster.",
+    brief: "Replicas per queue",
+    note: "Must match on all nodes of a new cluster. Of its values, only all also changes an existing cluster. It has no effect once `cluster replicas` has set a count.",
   },
   numbersFrom: {
     type: "choice",

@@ -29,6 +29,7 @@ import { LEVEL_0_2 } from "../../core/kernel/feature-level.ts";
 import { isPresent } from "../../api/text/read-file.ts";
 import { unusedNodeSettings } from "./unused-settings.ts";
 import { misplacedVariables, unknownVariables } from "./variables.ts";
+import { replicaCountOf } from "../../core/raft/replica-count.ts";
 
 /** The flags of `serve` that configure the node. */
 export type NodeFlags = SettingFlags<typeof nodeSettings> & { readonly config?: string | undefined };
@@ -83,7 +84,7 @@ export function nodeConfiguration(flags: NodeFlags, environment: Environment): C
     ...fields,
     nodeId,
     clusterName,
-    ...(replicas !== undefined && { queueReplicas: Number(replicas) }),
+    ...(replicas !== undefined && { queueReplicas: replicaCountOf(replicas) }),
     listen,
     peerListen,
     advertise,

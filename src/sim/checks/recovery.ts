@@ -12,6 +12,7 @@ import type { SimNode } from "../nodes/sim-node.ts";
 import type { SimGroup, SimProcess, SimShard } from "../nodes/sim-process.ts";
 import type { Simulation } from "../simulation.ts";
 import { check, Violation } from "./violation.ts";
+import { replicasAmong } from "../../core/raft/replica-count.ts";
 
 /** The budget for each recovery step, in virtual ms and in events. */
 const WITHIN_MS = 40_000;
@@ -50,6 +51,7 @@ export class Recovery {
   demand(): void {
     const { simulation } = this;
     simulation.nemesis.heal();
+    simulation.replicaChanges?.stop();
     this.finishUpgrade();
     simulation.workload.stop();
     simulation.caches?.stop();
@@ -283,15 +285,16 @@ export class Recovery {
 
   /** The nodes on which the ring places the shard. */
   private placed(): ReplicaId[] {
-    const { nodes } = this.simulation;
+    const { nodes, checks } = this.simulation;
+    const count = replicasAmong(nodes.length, checks.raft.members.committed.facts?.replicaCount ?? SIM_REPLICAS);
     const names = nodes.map(({ name }) => name).toSorted();
     // Cached, since this runs after every event and building a ring is slow.
-    const key = names.join();
+    const key = `${count} of ${names.join()}`;
     if (this.ring?.key !== key) {
       const [shard] = placeShards({
         nodes: names,
         shards: 1,
-        replicas: SIM_REPLICAS,
+        replicas: count,
       }).shards;
       this.ring = { key, replicas: shard?.replicas ?? [] };
     }

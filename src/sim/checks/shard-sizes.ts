@@ -3,6 +3,7 @@ import type { Configuration, ReplicaId } from "../../core/raft/types.ts";
 import { SIM_REPLICAS } from "../profile.ts";
 import type { SimProcess } from "../nodes/sim-process.ts";
 import { check } from "./violation.ts";
+import { replicasAmong } from "../../core/raft/replica-count.ts";
 
 /** Checks that a shard removes a reachable replica only after its replacement has become a voter (rule R6). */
 export class ShardSizes {
@@ -22,7 +23,8 @@ export class ShardSizes {
     const gone = voters.filter((replica) => roleIn(configuration, replica) === "none");
     const [needed] = gone.filter((replica) => replica === self || engine.isConnected(replica));
     if (needed === undefined) return;
-    const most = Math.min(SIM_REPLICAS, staying(control.raft.log.configurations.at(configuration.asOf)));
+    const cluster = control.raft.log.configurations.at(configuration.asOf);
+    const most = replicasAmong(staying(cluster), cluster.facts?.replicaCount ?? SIM_REPLICAS);
     check(configuration.voters.length >= most, "R6 a replica is replaced before it is removed", () => {
       return `node${self} removes replica ${needed}, leaving ${configuration.voters.length} of ${most} replicas`;
     });

@@ -31,6 +31,7 @@ export class Totals {
     this.count("joins", changes.joins);
     this.count("leaves", changes.leaves);
     this.count("lost disks", changes.replacements);
+    this.count("replica counts", changes.replicaCounts);
     this.count("repairs", repairs);
     this.count("lost votes", amnesiacs);
     this.count("misdirected reads", misreads);

@@ -5,6 +5,7 @@ import { factsOf, type NodeOrigin, toldToJoiner } from "../nodes/node-origin.ts"
 import type { SimNode } from "../nodes/sim-node.ts";
 import type { SimProcess } from "../nodes/sim-process.ts";
 import type { World } from "../world.ts";
+import type { ReplicaCount } from "../../core/raft/replica-count.ts";
 
 /** Timeout of one attempt: the node may be dead. */
 const TIMEOUT_MS = 3_000;
@@ -21,10 +22,11 @@ const DEFINITE = new Set<MembershipResult["type"]>(["done", "exists", "tooMany",
  * node and retries until the outcome is definite.
  */
 export class Administrator {
-  readonly counts = { joins: 0, leaves: 0, replacements: 0, refusals: 0 };
+  readonly counts = { joins: 0, leaves: 0, replacements: 0, refusals: 0, replicaCounts: 0 };
   /** Number of changes in flight. */
   pending = 0;
   private newcomers = 0;
+  private isSettingReplicas = false;
 
   /** @param begin starts a node that has been admitted */
   constructor(
@@ -56,6 +58,16 @@ export class Administrator {
   /** Tells a shard that lost its majority to continue with the surviving replicas. */
   acceptLoss(group: GroupId): void {
     this.submit({ type: "acceptLoss", group, generation: 1 }, () => {});
+  }
+
+  /** Changes the shard's replica count, unless the last such change is still in flight. */
+  setReplicas(count: ReplicaCount): void {
+    if (this.isSettingReplicas) return;
+    this.isSettingReplicas = true;
+    this.submit({ type: "replicas", count, isDefault: false }, () => {
+      this.isSettingReplicas = false;
+      this.counts.replicaCounts++;
+    });
   }
 
   private admit(nodeId: string, done: () => void): void {

@@ -136,6 +136,7 @@ const cases: Readonly<Record<string, string | (() => Promise<string[]>)>> = {
   "bench queue": BENCH,
   "bench cache": BENCH,
   "bench ledger": BENCH,
+  "cluster replicas": "",
   "cluster transfer": "node1",
   "cluster add": `node2 ${new URL(dead).host}`,
   "cluster replace": "node2",

@@ -33,6 +33,11 @@ async function addNode(deployment: Deployment, section: Section): Promise<void> 
   await deployment.operator.runUntil(section.command("ring show"), hasFiveNodes);
 }
 
+async function changeReplicas({ operator }: Deployment, section: Section): Promise<void> {
+  await operator.run(section.command("replicas all"));
+  await operator.runUntil("mufakat status", (output) => output.includes("queues: 2 further nodes may fail"));
+}
+
 /** Repeats the status until the ledger has these validators, and all of them sign. */
 async function allSign({ operator }: Deployment, count: number, command = "mufakat ledger status"): Promise<void> {
   await operator.runUntil(command, (output) => output.includes(`node${count}: ${count} reached`));
@@ -144,6 +149,7 @@ test("an operator adds, removes, moves and replaces a node, and changes the vali
     await check.everything();
   };
   await follow("Add a node", checked(addNode));
+  await follow("Change the replication factor", checked(changeReplicas));
   await follow("Add or remove a validator", (section) => addAndRemoveValidator(deployment, section, check));
   await follow("Remove a node", checked(removeNode));
   await follow("Change a node's address", checked(moveNode));

@@ -85,6 +85,7 @@ export class ScriptedControlGroup implements ControlGroup {
     incarnation: "i1",
     version: "0.0.0",
     queueReplicas: 3,
+    replicaCount: 3,
     address: "127.0.0.1:8001",
     peerAddress: "127.0.0.1:9001",
     ...groupStatus(0),

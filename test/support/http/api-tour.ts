@@ -162,6 +162,7 @@ const stops: readonly (readonly [string, (earlier: Outputs) => Example["input"]]
   ["tokens.create", () => ({ role: "writer", label: "billing", allow: ["locks:billing.*"], expires: 7_776_000 })],
   ["tokens.list", () => ({})],
   ["tokens.revoke", (earlier) => ({ id: text(earlier["tokens.create"], "id") })],
+  ["cluster.setReplicas", () => ({ queue_replicas: "all" })],
   ["cluster.transfer", () => ({})],
   ["cluster.add", () => ({ node_id: "node4", peer_address: "127.0.0.1:9004" })],
   ["cluster.remove", () => ({ node_id: "node4" })],

@@ -55,6 +55,11 @@ export const peerMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
     change: fc.oneof(
       fc.record({ type: fc.constant("remove" as const), replica: whole }),
       fc.record({ type: fc.constant("remove" as const), replica: whole, isLost: fc.constant(true) }),
+      fc.record({
+        type: fc.constant("replicas" as const),
+        count: fc.constantFrom(3, 5, "all" as const),
+        isDefault: fc.boolean(),
+      }),
       fc.record({ type: fc.constant("acceptLoss" as const), group: whole, generation: whole }),
       fc.constant({ type: "add" as const, node: nodeFactsOf(4) }),
     ),

@@ -39,6 +39,7 @@ import { SnapshotStore } from "../../../src/core/wal/snapshot-store.ts";
 import type { Volume } from "../../../src/core/wal/volume.ts";
 import { simulatedEndpoints } from "./endpoints.ts";
 import type { SimProcess } from "./world.ts";
+import { foundingCount } from "../../../src/node/server/configuration.ts";
 
 /** The time that a write or a sync takes. */
 const DISK_MS = { min: 0.5, max: 4 };
@@ -94,7 +95,7 @@ export async function startSimulatedNode(
   const self = replicaOf(founders, nodeId);
   assert(self !== undefined, "a simulated node is a founder");
   const { incarnation } = directory;
-  const shape = { shards: NEW_CLUSTER_SHARDS, shardReplicas: configuration.queueReplicas };
+  const shape = { shards: NEW_CLUSTER_SHARDS, shardReplicas: foundingCount(configuration) };
   const cluster = {
     ...shape,
     clusterName,

@@ -28,6 +28,18 @@ export const shrink: Strike = async (striker, _fault, prng) => {
   return { nodes: [id], detail, without: [], members: members.ids, may_end: [id], renewed: [...joined, id] };
 };
 
+/** Changes the queues' replica count, on more than three nodes. The moves go on during the next faults. */
+export const replicas: Strike = async (striker, _fault, prng) => {
+  const { members } = striker.tools;
+  const joined = members.ids.length <= MIN_MEMBERS ? [(await enter(striker, prng)).id] : [];
+  const count = members.replicaCount === "3" ? prng.pick(["5", "all"]) : "3";
+  const detail = striker.announce("replicas", `${count} on ${members.ids.length} nodes`);
+  await withLeaderCrash(striker, prng, () =>
+    demand(striker, `the replica count becomes ${count}`, () => members.setReplicas(count, prng)),
+  );
+  return { nodes: joined, detail, without: [], members: members.ids, renewed: joined };
+};
+
 async function enter(striker: Striker, prng: Prng): Promise<{ readonly id: string; readonly detail: string }> {
   const { members } = striker.tools;
   const [id] = members.spare;

@@ -3,7 +3,7 @@ import { cutClient, killClient, pauseClient } from "./clients.ts";
 import { clockDrift, clockStep } from "./clocks.ts";
 import { amnesia, bitFlip, lose, truncate } from "./damage.ts";
 import { diskFull } from "./disk-full.ts";
-import { grow, replace, shrink } from "./membership.ts";
+import { grow, replace, replicas, shrink } from "./membership.ts";
 import { oneWay, partition } from "./network.ts";
 import { kill, pause, restartAll, rolling, transfer } from "./processes.ts";
 import { restore } from "./restore.ts";
@@ -23,6 +23,7 @@ export const strikes: Readonly<Record<FaultKind, Strike>> = {
   grow,
   shrink,
   wipe: replace,
+  replicas,
   "bit-flip": bitFlip,
   "truncate-file": truncate,
   "lose-file": lose,

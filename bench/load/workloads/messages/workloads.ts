@@ -12,6 +12,7 @@ import { HOST } from "../../servers/loopback.ts";
 import { LIBRARY_SINCE, ourPorts, startMufakat } from "../../servers/mufakat.ts";
 import { httpPass, queueRoutes } from "./http-pass.ts";
 import { inMessages, OUTSTANDING, repeatPasses } from "./pass.ts";
+import { untilReplicas } from "./replica-change.ts";
 import { createSqsQueue, SQS_SINCE, sqsRoutes } from "./sqs-pass.ts";
 
 type Ports = (stage: Stage) => Promise<readonly number[]>;
@@ -75,7 +76,26 @@ function httpMessages(batch: number, portsOf: Ports): Load {
 }
 
 /** Each needs a stage of its own. */
+function onFiveNodes(count: "3" | "all"): Load {
+  const start = async (stage: Stage): Promise<number[]> => {
+    const cluster = await startMufakat(stage, 5, () => [`--queue-replicas=${count}`]);
+    await untilReplicas(cluster, count === "all" ? 5 : 3);
+    return cluster.ports;
+  };
+  return worked("mufakat.messages", (stage) => stage.once(start, () => start(stage)), { bytes: 1_000 });
+}
+
 export const messageWorkloads: readonly Workload[] = [
+  {
+    name: "messages-five",
+    title: "messages of 1 kB on five nodes, 64 outstanding",
+    unit: "/s",
+    warmOperations: 20_000,
+    contenders: [
+      ours("3 replicas", onFiveNodes("3"), { since: "0.4.0" }),
+      ours("all", onFiveNodes("all"), { since: "0.6.0", against: "mufakat, 3 replicas" }),
+    ],
+  },
   singles("messages", "messages of 100 B, 64 outstanding", { bytes: 100 }, [
     ours("HTTP, a flat body", httpMessages(1, ourPorts)),
   ]),

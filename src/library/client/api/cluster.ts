@@ -10,6 +10,8 @@ type ClusterStatus = {
   expected_nodes?: readonly string[];
   version: string;
   queue_replicas?: number;
+  current_queue_replicas?: number | "all";
+  space?: { spare_bytes?: number; shard_bytes: readonly number[] };
   memory_short?: boolean;
   disk_missing_bytes?: number;
   descriptors_short?: { limit: number };
@@ -144,6 +146,11 @@ export interface ClusterOperations {
   "cluster.remove": {
     input: { node_id: string };
     output: { status: "removed"; node_id: string; replica: number };
+  };
+  /** Change the replication factor of queues. The cluster then copies or deletes replicas while it serves. */
+  "cluster.setReplicas": {
+    input: { queue_replicas: 3 | 5 | "3" | "5" | "all" };
+    output: { status: "changed" | "unchanged"; queue_replicas: number | "all" };
   };
   /** Recover a queue shard that has permanently lost its majority, from its most complete replica. This may lose acknowledged messages. */
   "cluster.recoverShard": {
@@ -338,6 +345,7 @@ export const clusterRoutes: Record<keyof ClusterOperations, Route> = {
   "cluster.recordBackup": { method: "POST", path: "/cluster/backups" },
   "cluster.add": { method: "POST", path: "/cluster/nodes" },
   "cluster.remove": { method: "DELETE", path: "/cluster/nodes/{node_id}" },
+  "cluster.setReplicas": { method: "PUT", path: "/cluster/replicas", sends: { queue_replicas: true } },
   "cluster.recoverShard": { method: "POST", path: "/cluster/shards/{shard}/recover" },
   "tokens.create": { method: "POST", path: "/tokens" },
   "tokens.list": { method: "GET", path: "/tokens", isRead: true },

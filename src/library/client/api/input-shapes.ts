@@ -90,6 +90,7 @@ export const inputShapes: Readonly<Record<string, Shape>> = {
   "cluster.recordBackup": { cluster_id: "text", taken_at_ms: "number" },
   "cluster.add": { node_id: "text", peer_address: "text", address: "text", incarnation: "number", cluster_id: "text", replace: "switch" },
   "cluster.remove": { node_id: "text" },
+  "cluster.setReplicas": { queue_replicas: "json" },
   "cluster.recoverShard": { shard: "number", accept_loss: "switch" },
   "tokens.create": { role: "text", label: "text", allow: ["text"], expires: "number", rate: "number" },
   "tokens.list": {},

@@ -3,6 +3,7 @@ import { withLeaving, withNode, withoutNode } from "../../../core/raft/configura
 import { majority } from "../../../core/raft/quorum.ts";
 import type { Configuration, GroupId, NodeFacts, ReplicaId, Revival } from "../../../core/raft/types.ts";
 import { replicaOf } from "./members.ts";
+import type { ReplicaCount } from "../../../core/raft/replica-count.ts";
 
 /** A requested change. Replacing a node takes two: remove its replica, then add the node (rule M1). */
 export type MembershipChange =
@@ -11,7 +12,9 @@ export type MembershipChange =
   /** `isLost`: an operator has written off the replica's data. The flag requires a leader with `CORRECTIONS_LEVEL`. */
   | { readonly type: "remove"; readonly replica: ReplicaId; readonly isLost?: boolean }
   /** Revives a shard that permanently lost its majority, as the given `generation`. Requires `CORRECTIONS_LEVEL`. */
-  | { readonly type: "acceptLoss"; readonly group: GroupId; readonly generation: number };
+  | { readonly type: "acceptLoss"; readonly group: GroupId; readonly generation: number }
+  /** Sets the shards' replica count. `isDefault`: only if none was ever set. Requires `LEVEL_0_6`. */
+  | { readonly type: "replicas"; readonly count: ReplicaCount; readonly isDefault: boolean };
 
 /** Codes on the wire: append only, never renumber. */
 export const membershipEnds = [
@@ -79,7 +82,7 @@ export type MembershipStep =
  * @param isSound whether a replica is the leader itself, or is connected and not under repair
  */
 export function nextStep(
-  change: Exclude<MembershipChange, { readonly type: "acceptLoss" }>,
+  change: Extract<MembershipChange, { readonly type: "add" | "remove" }>,
   configuration: Configuration,
   isSound: (replica: ReplicaId) => boolean,
 ): MembershipStep {

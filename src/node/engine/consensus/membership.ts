@@ -1,4 +1,4 @@
-import { CORRECTIONS_LEVEL, MEMBERSHIP_LEVEL } from "../../../core/kernel/feature-level.ts";
+import { CORRECTIONS_LEVEL, LEVEL_0_6, MEMBERSHIP_LEVEL } from "../../../core/kernel/feature-level.ts";
 import { revivalOf, withLeaving, withRevival } from "../../../core/raft/configuration.ts";
 import type { Raft } from "../../../core/raft/raft.ts";
 import type { Configuration, GroupId, NodeFacts, ReplicaId } from "../../../core/raft/types.ts";
@@ -238,6 +238,7 @@ export class Membership {
       return { type: "outdated", replica: services.features.lagging(raft.configuration, self, MEMBERSHIP_LEVEL) };
     }
     if (change.type === "acceptLoss") return this.acceptLoss(work, change, isLate);
+    if (change.type === "replicas") return this.setReplicas(work, change, isLate);
     // A voter under repair does not count. If one of two remaining voters were under repair and the other restarted, no
     // leader could ever be elected (rule D7).
     const isSound = (replica: ReplicaId): boolean =>
@@ -286,6 +287,27 @@ export class Membership {
     if (work.gaveWay) return false;
     work.gaveWay = true;
     return this.services.giveWay();
+  }
+
+  private setReplicas(
+    work: Work,
+    { count, isDefault }: Extract<MembershipChange, { readonly type: "replicas" }>,
+    isLate: boolean,
+  ): MembershipResult | undefined {
+    const { raft, services } = this;
+    const { configuration } = raft;
+    const { facts } = configuration;
+    const before = facts?.replicaCount;
+    // An idle leader's proposal has committed. Proposing it again could undo the change of a concurrent request.
+    if (work.proposed || before === count || (isDefault && before !== undefined)) return { type: "done", replica: 0 };
+    if (isLate) return unfinished(work.question, false);
+    if (facts === undefined || services.featureLevel() < LEVEL_0_6) {
+      return { type: "outdated", replica: services.features.lagging(configuration, services.self, LEVEL_0_6) };
+    }
+    if (facts.leaving !== undefined) return undefined;
+    work.proposed =
+      raft.proposeConfiguration({ ...configuration, facts: { ...facts, replicaCount: count } }) === "accepted";
+    return undefined;
   }
 
   private acceptLoss(
@@ -411,6 +433,7 @@ function unfinished({ triedFrom }: MembershipQuestion, proposed: boolean): Membe
 
 /** The feature level that the leader must support to understand the change. */
 function levelOf({ type }: MembershipChange): number {
+  if (type === "replicas") return LEVEL_0_6;
   return type === "acceptLoss" ? CORRECTIONS_LEVEL : MEMBERSHIP_LEVEL;
 }
 

@@ -1,5 +1,6 @@
 import type { Configuration, GroupId, ReplicaId } from "../../../core/raft/types.ts";
 import { type Offer, type Placement, placeShards } from "../../../core/ring/placement.ts";
+import { replicasAmong } from "../../../core/raft/replica-count.ts";
 
 /** Where a shard should live, and why. */
 export interface ShardTarget {
@@ -19,8 +20,8 @@ export class DesiredPlacement {
   private placement: Placement | undefined;
   private replicas = new Map<string, ReplicaId>();
 
-  /** @param replicationFactor replicas per shard, if the cluster has that many nodes */
-  constructor(private readonly replicationFactor: number) {}
+  /** @param foundingCount replicas per shard, unless the configuration has another count */
+  constructor(private readonly foundingCount: number) {}
 
   /** Recomputes the placement if the control group's configuration or the number of shards has changed. */
   update(control: Configuration, shards: number): void {
@@ -29,7 +30,8 @@ export class DesiredPlacement {
     const staying = control.voters.filter((replica) => control.facts?.leaving?.includes(replica) !== true);
     this.replicas = new Map(staying.map((replica) => [nameOf(control, replica), replica]));
     const nodes = [...this.replicas.keys()];
-    this.placement = nodes.length === 0 ? undefined : placeShards({ nodes, shards, replicas: this.replicationFactor });
+    const replicas = replicasAmong(nodes.length, control.facts?.replicaCount ?? this.foundingCount);
+    this.placement = nodes.length === 0 ? undefined : placeShards({ nodes, shards, replicas });
   }
 
   /** Returns undefined if the group is not a shard, or no voters of the cluster are known yet. */

@@ -13,6 +13,7 @@ import { ShardLosses } from "./shard-losses.ts";
 import type { Remnant } from "./shard-messages.ts";
 import { type ClusterView, ShardMoves, type ShardMoveServices, viewFrom } from "./shard-moves.ts";
 import { type ShardLeader, type ShardMembers, type ShardReport, ShardReports } from "./shard-reports.ts";
+import { type ReplicaCount, replicasAmong } from "../../../core/raft/replica-count.ts";
 
 export interface ShardServices extends ShardMoveServices {
   nowMs(): number;
@@ -26,7 +27,7 @@ const REPORT_EVERY_MS = 500;
 const FORGET_AFTER_MS = 10_000;
 
 export interface ShardOptions {
-  /** Replicas per shard, if the cluster has that many nodes. Must be the same on all nodes. */
+  /** The replica count that the cluster was created with. Must be the same on all nodes. */
   readonly replicas: number;
   /** How long a node keeps its copy of a shard that it has left, so that a quick return is cheap. Defaults to 10 s. */
   readonly forgetAfterMs?: number;
@@ -93,6 +94,11 @@ export class Shards implements ShardPolicy {
     this.reported.clear();
   }
 
+  /** The count in the control group's newest configuration. */
+  get replicaCount(): ReplicaCount {
+    return this.control?.raft.configuration.facts?.replicaCount ?? this.options.replicas;
+  }
+
   /** The shard's ring placement. Undefined if the group is not a shard or the placement is not known yet. */
   wishFor(group: GroupId): ShardTarget | undefined {
     return this.placement.of(group);
@@ -103,10 +109,10 @@ export class Shards implements ShardPolicy {
    * `inSync` is undefined without a recent report.
    */
   replicationOf(group: GroupId): Replication {
-    const { control, options, health, services } = this;
+    const { control, health, services } = this;
     const { voters = [], learners = [], facts } = control?.raft.configuration ?? {};
     const staying = [...voters, ...learners].filter((replica) => facts?.leaving?.includes(replica) !== true).length;
-    const wanted = group === CONTROL_GROUP ? staying : Math.min(staying, options.replicas);
+    const wanted = group === CONTROL_GROUP ? staying : replicasAmong(staying, this.replicaCount);
     return { wanted, inSync: health.inSyncOf(group, services.nowMs()) };
   }
 

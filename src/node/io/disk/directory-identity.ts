@@ -30,7 +30,7 @@ export interface DirectoryIdentity {
    * The number of groups besides the control group, numbered from 1. Fixed at cluster creation; 0 if the file omits it.
    */
   readonly shards: number;
-  /** Replicas per shard, given enough nodes. Fixed at cluster creation; defaults to {@link SHARD_REPLICAS}. */
+  /** The replica count that the cluster was created with, which its id contains. Defaults to {@link SHARD_REPLICAS}. */
   readonly shardReplicas?: number | undefined;
 }
 
@@ -38,8 +38,6 @@ export interface DirectoryIdentity {
 export interface WantedIdentity {
   readonly nodeId: string;
   readonly clusterName: string | undefined;
-  /** Replicas per shard; undefined accepts the stored value. */
-  readonly shardReplicas?: number | undefined;
   /** The id of the cluster that the configured nodes would create on their first start. */
   readonly clusterId: string | undefined;
 }
@@ -114,12 +112,6 @@ function refuseOther(path: string, found: DirectoryIdentity, wanted: WantedIdent
   if (found.nodeId !== wanted.nodeId) {
     throw new StartError(
       `The data directory ${path} belongs to node "${found.nodeId}", not to "${wanted.nodeId}": choose another --data or node id.`,
-    );
-  }
-  const { shardReplicas = SHARD_REPLICAS } = found;
-  if (wanted.shardReplicas !== undefined && wanted.shardReplicas !== shardReplicas) {
-    throw new StartError(
-      `The cluster in ${path} was created with ${shardReplicas} replicas per queue, not ${wanted.shardReplicas}: drop --queue-replicas.`,
     );
   }
   // A stored membership takes precedence over the command line.

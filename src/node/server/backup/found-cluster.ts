@@ -32,6 +32,7 @@ import { SnapshotWriter } from "../../../core/wal/snapshot-writer.ts";
 import { adminToken, generateToken } from "../access/secret.ts";
 import { notePresentLedger } from "../ledger/ledger-files.ts";
 import { closedRecords, type KeptLedger, type LedgerExtent, mayHaveHadLedger } from "./kept-ledger.ts";
+import type { ReplicaCount } from "../../../core/raft/replica-count.ts";
 
 /** Reports the progress of a step. `total` may be an estimate. */
 export type Progress = (
@@ -63,6 +64,8 @@ export interface InheritedState extends InheritedGroup {
   readonly nodeId: string;
   /** See `DirectoryIdentity`. */
   readonly shardReplicas?: number | undefined;
+  /** See `ConfigurationFacts`. */
+  readonly replicaCount?: ReplicaCount | undefined;
   /** Its databases are already in the new directory. */
   readonly ledger?: KeptLedger | undefined;
 }
@@ -73,7 +76,7 @@ export interface Founded {
   readonly identity: DirectoryIdentity;
   readonly point: LogPoint;
   readonly generation: number;
-  readonly queueReplicas: number;
+  readonly queueReplicas: ReplicaCount;
   /** All tokens of the new cluster are above this value, and none of the old cluster's are. */
   readonly tokenFloor: number;
   /** Why the token floor could not be recorded for the next restore from the same source. */
@@ -207,20 +210,21 @@ function foundedOf(path: string, identity: DirectoryIdentity, point: LogPoint, m
     tokenFloor,
     counts,
     mayHaveHadLedger: mayHaveHadLedger(machine),
-    queueReplicas: identity.shardReplicas ?? SHARD_REPLICAS,
+    queueReplicas: identity.membership?.facts?.replicaCount ?? identity.shardReplicas ?? SHARD_REPLICAS,
   };
 }
 
 /** A placeholder until the node announces its address. No other node reads it. */
 const NOWHERE: NodeAddress = { host: "127.0.0.1", port: 0 };
 
-function alone({ configuration: old, nodeId }: InheritedState, incarnation: number) {
+function alone({ configuration: old, nodeId, replicaCount }: InheritedState, incarnation: number) {
   const known = [...old.voters, ...old.learners];
   const replica: ReplicaId = Math.max(old.facts?.nextReplica ?? 1, ...known.map((each) => each + 1));
   const before = [...(old.facts?.nodes.values() ?? [])].find((node) => node.nodeId === nodeId);
   const { peerAddress = NOWHERE, clientAddress } = before ?? {};
   const nodes = new Map([[replica, { nodeId, incarnation, peerAddress, clientAddress }]]);
-  const configuration: Configuration = { voters: [replica], learners: [], facts: { nextReplica: replica + 1, nodes } };
+  const facts = { nextReplica: replica + 1, nodes, ...(replicaCount !== undefined && { replicaCount }) };
+  const configuration: Configuration = { voters: [replica], learners: [], facts };
   return { replica, configuration };
 }
 

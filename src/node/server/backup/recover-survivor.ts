@@ -202,7 +202,11 @@ function inheritedFrom({
 }: Survivor): InheritedState {
   const { nodeId, clusterName, shardReplicas } = identity;
   const inherited = { machine, point: last, configuration, nodeId, clusterName, shardReplicas, stateBytes, ledger };
-  return { ...inherited, shards: shards.map((shard) => ({ ...shard, point: shard.last })) };
+  return {
+    ...inherited,
+    replicaCount: configuration.facts?.replicaCount,
+    shards: shards.map((shard) => ({ ...shard, point: shard.last })),
+  };
 }
 
 function shardSurveys({ shards, identity, configuration }: Survivor): ShardSurvey[] {

@@ -34,10 +34,12 @@ import {
 } from "./found-cluster.ts";
 import { whyLedgerHasGaps } from "./ledger-gaps.ts";
 import { type RestoredLedger, RestoredParts } from "./restored-parts.ts";
+import { LEVEL_0_6 } from "../../../core/kernel/feature-level.ts";
+import type { ReplicaCount } from "../../../core/raft/replica-count.ts";
 
 export interface BackupInput {
   readonly file: string;
-  /** The bytes of the backup, if `file` is standard input. */
+  /** The bytes of the backup, if `file` is standard input or encrypted. */
   readonly input?: AsyncIterable<Uint8Array> | undefined;
   /** The genesis that the ledger must have. */
   readonly genesis?: LedgerGenesis | undefined;
@@ -54,7 +56,9 @@ export interface RestoreOptions extends BackupInput {
   /** Defaults to the name in the backup. */
   readonly clusterName: string | undefined;
   /** Defaults to the number that the backup's shards had. */
-  readonly queueReplicas?: number | undefined;
+  readonly queueReplicas?: ReplicaCount | undefined;
+  /** The setting of the nodes. It counts only if no operator has changed the count of the backup's cluster. */
+  readonly configuredReplicas?: ReplicaCount | undefined;
   /** The largest fencing token that resources are known to have seen. All new tokens will be larger. */
   readonly tokensAbove?: number | undefined;
   /** Keeps the bearer tokens instead of voiding them. */
@@ -71,7 +75,7 @@ export interface Restored extends Founded, Pick<ReadBackup, "backlog" | "audited
 
 /** The suffix of the file that records the token floor: see {@link notedToken}. */
 const NOTE = ".tokens";
-/** A backup does not record `--queue-replicas`. A shard of three replicas has four voters during a move, but not five. */
+/** A backup records only a count that was changed. A shard of three replicas has four voters during a move, but not five. */
 const MORE_REPLICAS = 5;
 
 /** The contents of a verified backup. */
@@ -125,6 +129,7 @@ export async function restoreBackup(options: RestoreOptions, progress: Progress)
   const adminToken = options.keepAccessTokens === true ? undefined : voidAccessTokens(backup.machine, wallMs);
   try {
     const { head, snapshot, machine, shards, backlog, ledger, audited, warnings } = backup;
+    const { caveats, ...replicas } = replicasOf(backup, options);
     const inherited: InheritedState = {
       ...inheritedFrom(machine, snapshot),
       machine,
@@ -132,7 +137,7 @@ export async function restoreBackup(options: RestoreOptions, progress: Progress)
       nodeId,
       configuration: snapshot.configuration,
       clusterName: clusterName ?? head.clusterName,
-      shardReplicas: options.queueReplicas ?? backup.shardReplicas,
+      ...replicas,
       ledger,
     };
     const founded = await foundCluster(opened(), inherited, progress);
@@ -146,7 +151,7 @@ export async function restoreBackup(options: RestoreOptions, progress: Progress)
       backup: head,
       backlog,
       audited,
-      warnings: [...warnings, ...unservedWarnings(ledger, nodeId)],
+      warnings: [...warnings, ...caveats, ...unservedWarnings(ledger, nodeId)],
       auditPath: join(founded.path, RESTORED_AUDIT),
     };
   } finally {
@@ -234,6 +239,22 @@ function unservedWarnings(ledger: RestoredLedger | undefined, nodeId: string): s
 function inheritedFrom(machine: StateMachine<unknown>, snapshot: Snapshot): InheritedGroup {
   const { index, term, leaseTimeMs, totalBytes: stateBytes } = snapshot;
   return { machine, point: { index, term, leaseTimeMs }, stateBytes };
+}
+
+/** A backup below `LEVEL_0_6` must keep its level, so it cannot record `all`. */
+function replicasOf({ machine, snapshot, shardReplicas }: ReadBackup, options: RestoreOptions) {
+  const changed = snapshot.configuration.facts?.replicaCount;
+  const count = options.queueReplicas ?? changed ?? options.configuredReplicas ?? shardReplicas;
+  const isRecorded = changed !== undefined || (count === "all" && machine.featureLevel >= LEVEL_0_6);
+  const isLowered = count === "all" && !isRecorded;
+  const remedy = 'run "mufakat cluster replicas all" once it has risen';
+  return {
+    shardReplicas: count === "all" ? MORE_REPLICAS : count,
+    replicaCount: isRecorded ? count : undefined,
+    caveats: isLowered
+      ? [`each queue gets five replicas, because the backup is below feature level ${LEVEL_0_6}: ${remedy}`]
+      : [],
+  };
 }
 
 /** Restores state machines from the records of a backup. */

@@ -14,6 +14,7 @@ import type { StoppedGroup } from "./stopped-group.ts";
 import type { ClientPortStatus } from "../tls/client-port.ts";
 import type { TlsStatus } from "../tls/node-tls.ts";
 import type { EngineStatistics } from "../../engine/statistics.ts";
+import type { ReplicaCount } from "../../../core/raft/replica-count.ts";
 
 /** A request ended without a result from the state machine. */
 export class GroupError extends Error {
@@ -195,8 +196,9 @@ export interface NodeStatus extends GroupStatus {
   readonly clusterId: string;
   readonly incarnation: string;
   readonly version: string;
-  /** The replication factor of queue shards, given enough nodes. */
+  /** The replica count that the cluster was created with, and the one in force. */
   readonly queueReplicas: number;
+  readonly replicaCount: ReplicaCount;
   /** The advertised client address. */
   readonly address: string;
   readonly peerAddress: string;

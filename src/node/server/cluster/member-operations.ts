@@ -35,10 +35,10 @@ export function memberOperations(
     }
     if (replace && before !== undefined && !isPrepared(node, before)) {
       await beforeRemoval?.(before.nodeId);
-      await change(group, { type: "remove", replica: before.replica, isLost: true });
+      await changeMembers(group, { type: "remove", replica: before.replica, isLost: true });
     }
     const wanted = { type: "add", node: nodeFacts(node, replace ? before : undefined) } as const;
-    const { replica } = replace ? await addInPlace(group, wanted, before?.replica) : await change(group, wanted);
+    const { replica } = replace ? await addInPlace(group, wanted, before?.replica) : await changeMembers(group, wanted);
     // The member list in the reply must include the change.
     await group.readBarrier();
     const { members, nextReplica } = group.status();
@@ -62,7 +62,7 @@ export function memberOperations(
     const member = members.find((each) => each.nodeId === nodeId);
     if (member === undefined) throw unknownNode(nodeId, members);
     await beforeRemoval?.(nodeId);
-    const { replica } = await change(group, { type: "remove", replica: member.replica });
+    const { replica } = await changeMembers(group, { type: "remove", replica: member.replica });
     return { status: "removed" as const, node_id: nodeId, replica };
   });
   shardOperations(register, group);
@@ -144,7 +144,7 @@ function nodeFacts(node: NewNode, before: MemberStatus | undefined) {
 }
 
 /** @throws {ApiError} */
-async function change(group: ControlGroup, wanted: MembershipChange): Promise<MembershipResult> {
+export async function changeMembers(group: ControlGroup, wanted: MembershipChange): Promise<MembershipResult> {
   const end = await group.changeMembers(wanted);
   const why = end.type === "busy" && wanted.type === "remove" ? removalBlocker(wanted.replica, group) : undefined;
   const error = why ?? errorOf(end, group);

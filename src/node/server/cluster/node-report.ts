@@ -61,7 +61,7 @@ export interface ReportSources {
   /** The peer's queue store, or undefined until it reports one. */
   queueStoreOf(replica: ReplicaId): string | undefined;
   readonly queueStore: string;
-  readonly shards: Pick<Shards, "wishFor" | "seenFromOutside" | "replicationOf" | "remnantsOf">;
+  readonly shards: Pick<Shards, "wishFor" | "seenFromOutside" | "replicationOf" | "remnantsOf" | "replicaCount">;
 }
 
 export function nodeStatus(sources: ReportSources): NodeStatus {
@@ -81,6 +81,7 @@ export function nodeStatus(sources: ReportSources): NodeStatus {
     incarnation: String(incarnation),
     version,
     queueReplicas: identity.shardReplicas ?? SHARD_REPLICAS,
+    replicaCount: sources.shards.replicaCount,
     address: formatHostPort(sources.advertised),
     peerAddress: formatHostPort(sources.peerAddress),
     groups,

@@ -6,13 +6,20 @@ import { clusterOperations } from "./operations.ts";
 
 /** Status, leadership and membership. The control group serves them. */
 export function openCluster(
-  { configuration, group, redisHealth }: NodeContext,
+  { configuration, engine, group, redisHealth }: NodeContext,
   beforeRemoval: BeforeRemoval,
 ): Subsystem {
   const loopbackOnly = !configuration.insecure && !isProtected(configuration.security);
+  const space = () => ({
+    ...(engine.disk.spareBytes !== undefined && { spare_bytes: engine.disk.spareBytes }),
+    shard_bytes: engine
+      .allGroups()
+      .slice(1)
+      .map(({ snapshots, machine }) => snapshots.checkpointSize.stateBytes + (machine.pageFile?.usedBytes ?? 0)),
+  });
   return {
     handlers(register) {
-      clusterOperations(register, group, redisHealth);
+      clusterOperations(register, group, redisHealth, space);
       memberOperations(register, group, loopbackOnly, beforeRemoval);
     },
     apiError: (error) => apiErrorOf(error, group),

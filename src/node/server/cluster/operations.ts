@@ -1,5 +1,6 @@
 import { clusterStatus, health, nodeStatus, readiness, transferLeadership } from "../../../api/cluster.ts";
 import { ApiError, badField } from "../../../api/errors.ts";
+import type { OperationOutput } from "../../../api/operation.ts";
 import type { TransferResult } from "../../engine/consensus/transfers.ts";
 import type { RedisHealth } from "../../io/redis/health.ts";
 import { unreachable } from "../../../core/kernel/assert.ts";
@@ -18,6 +19,7 @@ export function clusterOperations(
   register: Register,
   group: ControlGroup,
   redisHealth: readonly RedisHealth[] = [],
+  space?: () => OperationOutput<typeof clusterStatus>["space"],
 ): void {
   register(nodeStatus, async () => {
     const { nodeId, role, leader, term, version, address, members, stopped } = group.status();
@@ -46,7 +48,13 @@ export function clusterOperations(
     const status = group.status();
     const details = detail && (detail === "all" ? allView(status, group.state.lastBackupAtMs) : fullView(status));
     const redis = detail === "all" && redisStatus(redisHealth);
-    return { ...clusterView(status), ...details, ...redis, as_of_index: index };
+    return {
+      ...clusterView(status),
+      ...details,
+      ...redis,
+      ...(detail === "all" && space && { space: space() }),
+      as_of_index: index,
+    };
   });
 
   register(transferLeadership, async ({ to }) => {
@@ -156,6 +164,7 @@ function allView(status: NodeStatus, lastBackupAtMs: number) {
   return {
     ...fullView(status),
     incarnations: incarnationsOf(status),
+    current_queue_replicas: status.replicaCount,
     ...(expectedNodes.length > 0 && { expected_nodes: expectedNodes }),
     security: { peer_tls: peerTls, client_tls: clientTls, tokens },
     ...(status.isShortOfMemory === true && { memory_short: true }),

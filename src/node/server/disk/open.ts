@@ -34,6 +34,7 @@ export function openDiskReserve(context: NodeContext, directory: string): Subsys
     const refusal = reserve.isSpent && groups.control.machine.featureLevel >= LEVEL_0_6 ? "spent" : "refusing";
     const stateIfMissing = needing.length > 0 || canDrain ? refusal : "reached";
     engine.disk.reserve = { state: missingBytes > 0 ? stateIfMissing : "kept", missingBytes };
+    engine.disk.spareBytes = Math.max(0, space.freeBytes - bytes);
     const fields = { directory, reserve_bytes: bytes, missing_bytes: missingBytes };
     if (missingBytes > 0 && !wasMissing)
       log.warn(fields, "the disk has no space for new data: drain queues, or free some");

@@ -19,7 +19,7 @@ import { type HostPort, isLoopback, readHostPort } from "../../../api/text/addre
 import { assert } from "../../../core/kernel/assert.ts";
 import { StartError } from "../../../core/kernel/start-error.ts";
 import type { Configuration, NodeFacts, ReplicaId } from "../../../core/raft/types.ts";
-import { DEFAULT_CLUSTER_NAME, type NodeConfiguration } from "../configuration.ts";
+import { foundingCount, DEFAULT_CLUSTER_NAME, type NodeConfiguration } from "../configuration.ts";
 import { joinCredentials } from "../outgoing/credentials.ts";
 import { type ClusterStatus, ExistingCluster } from "../cluster/join-cluster.ts";
 import { missingKeys } from "../ledger/open-validator.ts";
@@ -30,6 +30,7 @@ import { hasNodeData } from "./data-survey.ts";
 
 /** The configuration of a node that has not joined yet. */
 const NO_MEMBERS: Configuration = { voters: [], learners: [], facts: { nextReplica: 1, nodes: new Map() } };
+const OTHER_COUNT = 'drop --queue-replicas. "mufakat cluster replicas" changes the number.';
 /** A new cluster gets more shards than nodes, so that every node leads some. */
 export const NEW_CLUSTER_SHARDS = 8;
 
@@ -145,6 +146,7 @@ export class ClusterBootstrap {
     const { join: url } = this.configuration;
     const known = new KnownNodes(directory, members);
     this.checkNamed(directory, known);
+    this.checkReplicas(directory, members);
     if (url !== undefined && !this.isNew) await this.checkJoined(url, directory, known);
   }
 
@@ -177,15 +179,16 @@ export class ClusterBootstrap {
   }
 
   private wanted(): WantedIdentity {
-    const { nodeId, clusterName, queueReplicas: shardReplicas, join: url } = this.configuration;
+    const { nodeId, clusterName, join: url } = this.configuration;
     // The id is needed only for a directory in the format that predates shards.
     const id = url === undefined ? clusterId(clusterName ?? DEFAULT_CLUSTER_NAME, this.first, 0) : undefined;
-    return { nodeId, clusterName, shardReplicas, clusterId: id };
+    return { nodeId, clusterName, clusterId: id };
   }
 
   /** This node's identity in a new cluster. */
   private founder(): FreshIdentity {
-    const { nodeId, clusterName = DEFAULT_CLUSTER_NAME, queueReplicas: shardReplicas } = this.configuration;
+    const { nodeId, clusterName = DEFAULT_CLUSTER_NAME } = this.configuration;
+    const shardReplicas = foundingCount(this.configuration);
     const shards = NEW_CLUSTER_SHARDS;
     const id = clusterId(clusterName, this.first, shards, shardReplicas);
     const replica = replicaOf(this.first, nodeId);
@@ -194,16 +197,17 @@ export class ClusterBootstrap {
 
   /** This node's identity in an existing cluster, which has yet to assign its replica id. */
   private joiner(found: ClusterStatus): FreshIdentity {
-    const { nodeId, clusterName, queueReplicas, join: url = "" } = this.configuration;
+    const { nodeId, clusterName, join: url = "" } = this.configuration;
     const { cluster_name: foundName, cluster_id: id, queue_replicas: replicas = SHARD_REPLICAS } = found;
     if (clusterName !== undefined && clusterName !== foundName) {
       throw new StartError(
         `The node at ${url} belongs to cluster "${foundName}", not to "${clusterName}": check --join and --cluster.`,
       );
     }
-    if (queueReplicas !== undefined && queueReplicas !== replicas) {
+    const wanted = foundingCount(this.configuration);
+    if (wanted !== undefined && wanted !== replicas && (found.current_queue_replicas ?? replicas) === replicas) {
       throw new StartError(
-        `The cluster of the node at ${url} keeps each queue on ${replicas} nodes, not on ${queueReplicas}: drop --queue-replicas.`,
+        `The cluster of the node at ${url} keeps each queue on ${replicas} nodes, not on ${wanted}: ${OTHER_COUNT}`,
       );
     }
     const shardReplicas = replicas === SHARD_REPLICAS ? undefined : replicas;
@@ -211,6 +215,16 @@ export class ClusterBootstrap {
     const shards = found.groups.length - 1;
     const identity = { nodeId, clusterName: foundName, clusterId: id, shards, shardReplicas };
     return { ...identity, replica: undefined, membership: NO_MEMBERS };
+  }
+
+  /** Once the count has been changed, the flag only causes a warning. A node that still joins may not know of a change. */
+  private checkReplicas({ path, identity }: InspectedDirectory, { voters, facts }: Configuration): void {
+    const { replica = 0, shardReplicas = SHARD_REPLICAS } = identity;
+    const wanted = foundingCount(this.configuration) ?? shardReplicas;
+    if (wanted === shardReplicas || facts?.replicaCount !== undefined || !voters.includes(replica)) return;
+    throw new StartError(
+      `The cluster in ${path} was created with ${shardReplicas} replicas per queue, not ${wanted}: ${OTHER_COUNT}`,
+    );
   }
 
   /**

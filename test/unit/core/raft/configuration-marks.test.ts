@@ -17,6 +17,11 @@ describe("a configuration", () => {
       { voters: [1], learners: [2], asOf: 300 },
       { ...plain, facts: { ...facts, revived: [{ group: 3, generation: 1, replica: 2 }] } },
       { ...plain, facts: { ...facts, leaving: [1], revived: [{ group: 8, generation: 2, replica: 1 }] } },
+      { ...plain, facts: { ...facts, replicaCount: 5 } },
+      {
+        ...plain,
+        facts: { ...facts, replicaCount: "all" as const, revived: [{ group: 8, generation: 2, replica: 1 }] },
+      },
     ]) {
       expect(decodeConfiguration(encodeConfiguration(marked))).toEqual(marked);
     }

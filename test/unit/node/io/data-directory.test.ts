@@ -306,7 +306,6 @@ describe("openDataDirectory refuses in one sentence", () => {
       'belongs to cluster "shop", not to "bank"',
     );
     expect(refusal(path, { nodeId: "node2" })).toContain('belongs to node "node1", not to "node2"');
-    expect(refusal(path, { shardReplicas: 5 })).toContain("was created with 3 replicas per queue, not 5");
     openDataDirectory(path, IDENTITY).close();
   });
 

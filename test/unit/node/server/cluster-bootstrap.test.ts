@@ -174,6 +174,7 @@ describe("serve --check", () => {
     expect(await checkOn(data, { cluster: "other" })).toContain('belongs to cluster "mufakat", not to "other"');
     expect(await checkOn(data, { id: "node2" })).toContain('belongs to node "node1", not to "node2"');
     expect(await checkOn(data, { queueReplicas: "5" })).toContain("drop --queue-replicas");
+    expect(await checkOn(data, { queueReplicas: "all" })).toBe("");
     const fresh = join(temporary.path, "none");
     expect(await checkOn(fresh, { join: nowhere })).toBe("");
     expect(await checkOn(fresh, { join: otherUrl, cluster: "shop" })).toContain(

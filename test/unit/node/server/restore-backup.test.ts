@@ -16,6 +16,7 @@ import { folderDigest } from "../../../support/storage/folder-digest.ts";
 import { commandEntries, exclusive, registration, threeNodes } from "../../../support/cluster/node-data.ts";
 import { contentOf, restoreInto } from "../../core/locks/snapshots.ts";
 import { message, Harness } from "../../core/queue/harness.ts";
+import { readMembership } from "../../../../src/node/server/backup/survivor.ts";
 
 const GENERATION_STEP = 2 ** 40;
 const LAST_INDEX = 6;
@@ -175,6 +176,23 @@ describe("restoring a backup", () => {
     const options = { file, dataDirectory: join(folder, "data"), nodeId: "node1", clusterName: undefined };
     const { path } = await restoreBackup({ ...options, queueReplicas }, () => {});
     expect(readBack(path).identity.shardReplicas ?? 3).toBe(kept);
+  });
+
+  test.each([
+    ["all", {}, "all"],
+    ["all", { configuredReplicas: 3 }, "all"],
+    ["all", { queueReplicas: 3 }, 3],
+    // The state is below feature level 16.
+    [undefined, { queueReplicas: "all" }, 5],
+  ] as const)("with the recorded count %p and the wish %j keeps %p replicas", async (replicaCount, wish, kept) => {
+    const facts = { ...threeNodes.facts!, ...(replicaCount && { replicaCount }) };
+    const file = fileOf(
+      backupFile([contentOf(machineWithLocks())], { ...place, configuration: { ...threeNodes, facts } }),
+    );
+    const options = { file, dataDirectory: join(folder, "data"), nodeId: "node1", clusterName: undefined };
+    const { path, queueReplicas, warnings } = await restoreBackup({ ...options, ...wish }, () => {});
+    expect([queueReplicas, readMembership(path)?.facts?.replicaCount ?? 5]).toEqual([kept, kept]);
+    expect(warnings.join().includes("cluster replicas all")).toBe(kept === 5);
   });
 
   test("starts message numbers above the backup's and those of an earlier restore, even if the clock is set back", async () => {

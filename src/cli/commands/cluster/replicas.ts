@@ -1,0 +1,141 @@
+/** `mufakat cluster replicas` shows and changes the queues' replication factor. */
+import { StartError } from "../../../core/kernel/start-error.ts";
+import { type ReplicaCount, replicaChoices, replicaCountOf, replicasAmong } from "../../../core/raft/replica-count.ts";
+import { gainedShards } from "../../../core/ring/placement.ts";
+import { nodeLimits } from "../../../node/limits.ts";
+import { CliError } from "../../support/cli-error.ts";
+import { chooseNode, firstNode } from "../../support/cluster/choose-node.ts";
+import { type ClusterStatus, submitChange } from "../../support/cluster/cluster-client.ts";
+import { countOf, weakQueuesText } from "../../support/cluster/queue-replicas.ts";
+import { surveyCluster } from "../../support/cluster/survey.ts";
+import type { ClusterTarget } from "../../support/cluster/target.ts";
+import { clientCommand } from "../../support/definition/client-command.ts";
+import { switchFlag } from "../../support/definition/flags.ts";
+import { pause } from "../../support/pause.ts";
+import { plain } from "../../support/streams/output.ts";
+
+const POLL_MS = 500;
+const MIB = 2 ** 20;
+/** A new replica keeps the snapshot that it was sent, its working copy and its first own checkpoint. */
+const COPIES = 3;
+
+interface Progress {
+  readonly queue_replicas: ReplicaCount;
+  readonly nodes: number;
+  readonly shards: number;
+  /** The shards that are on exactly their nodes, with every replica in sync. */
+  readonly settled_shards: number;
+}
+
+export const clusterReplicasCommand = clientCommand({
+  brief: "Show or change the replication factor of queues",
+  details: [
+    'With "all", queues and jobs survive the same failures as locks, also after the cluster grows. The cluster ' +
+      "serves while it copies the queues, and goes on copying after a crash. A change is refused while a node is " +
+      "down or lacks room, below feature level 16, and with queues in Redis.",
+  ],
+  json: "{queue_replicas, nodes, shards, settled_shards}, and status with COUNT",
+  exitCodes: "0 done, 1 refused or --wait timed out, 69 node unavailable",
+  args: [{ brief: "3, 5 or all", placeholder: "COUNT", parse: parseCount, optional: true }],
+  flags: { wait: switchFlag("Wait until every replica is in sync, for up to an hour") },
+  async run(context, count) {
+    const target = context.target();
+    const changed = count === undefined ? undefined : await change(target, count);
+    let { status } = await firstNode(target);
+    if (context.flags.wait) {
+      status = await untilSettled(target, changed?.queue_replicas, (line) => {
+        context.process.stderr.write(plain`mufakat: ${line}\n`);
+      });
+    }
+    const progress = progressOf(status, context.flags.wait ? undefined : changed?.queue_replicas);
+    const { queue_replicas: now, nodes, shards, settled_shards: settled } = progress;
+    const follow = settled < shards ? '; "mufakat cluster replicas --wait" follows the others' : "";
+    context.print(
+      { ...changed, ...progress },
+      `replicas: ${now}, so each queue is kept on ${replicasAmong(nodes, now)} of ${nodes} nodes\n` +
+        `${progressText(progress)}${follow}\n${weakQueuesText(nodes, now)}`,
+    );
+  },
+});
+
+function parseCount(text: string): ReplicaCount {
+  const choice = replicaChoices.find((each) => each === text.toLowerCase());
+  if (choice === undefined) throw new StartError(`COUNT must be 3, 5 or all, not "${text}".`);
+  return replicaCountOf(choice);
+}
+
+async function change(target: ClusterTarget, count: ReplicaCount) {
+  const { asked, answering } = await surveyCluster(target);
+  if (asked.current_queue_replicas === undefined) {
+    const message = plain`${asked.node_id} runs release ${asked.version}: upgrade all nodes to 0.6.0 first.`;
+    throw new CliError("feature_level", message);
+  }
+  const statuses = answering.map(({ status }) => status);
+  if (countOf(asked) !== count) refuseSmallDisks(asked, statuses, count);
+  const choice = count as 3 | 5 | "all";
+  return submitChange(await chooseNode(target), "cluster.setReplicas", { queue_replicas: choice });
+}
+
+/** A node knows only whether the others are full now. This also finds those that the new replicas would fill. */
+function refuseSmallDisks(asked: ClusterStatus, statuses: readonly ClusterStatus[], count: ReplicaCount): void {
+  const nodes = asked.members.map(({ node_id: id }) => id);
+  const holders = asked.groups.slice(1).map(({ voters = [] }) => voters);
+  const gained = gainedShards(nodes, holders, replicasAmong(nodes.length, count));
+  const bytesOf = (shard: number): number =>
+    Math.max(...statuses.map(({ space }) => space?.shard_bytes[shard - 1] ?? 0));
+  const small = statuses.flatMap(({ node_id: id, space }) => {
+    const shards = gained.get(id);
+    if (shards === undefined || space?.spare_bytes === undefined) return [];
+    const missingBytes = COPIES * shards.reduce((sum, shard) => sum + bytesOf(shard), 0) - space.spare_bytes;
+    return missingBytes > 0 ? [{ id, missingMib: Math.ceil(missingBytes / MIB) }] : [];
+  });
+  if (small.length === 0) return;
+  const needs = small.map(({ id, missingMib }) => plain`${missingMib} MiB on ${id}`).join(", ");
+  throw new CliError("replicas_refused", `The new replicas need more disk space: ${needs}. Free it, or drain queues.`, {
+    details: { reason: "disk", nodes: small.map(({ id }) => id) },
+  });
+}
+
+/** @param changedTo the count that was just set, which the node may not have applied yet */
+function progressOf(status: ClusterStatus, changedTo: ReplicaCount | undefined): Progress {
+  const count = changedTo ?? countOf(status);
+  const nodes = status.members.length;
+  const shards = status.groups.slice(1);
+  const settled = shards.filter(({ voters = [], learners = [], in_sync: inSync = [], ring_order: wanted = [] }) => {
+    const isPlaced = voters.length === replicasAmong(nodes, count) && learners.length === 0;
+    return isPlaced && wanted.every((node) => voters.includes(node)) && voters.every((node) => inSync.includes(node));
+  });
+  return { queue_replicas: count, nodes, shards: shards.length, settled_shards: settled.length };
+}
+
+function progressText({ shards, settled_shards: settled }: Progress): string {
+  return `${settled} of ${shards} shards have all their replicas in sync`;
+}
+
+/** Reports each step, and outlasts the restart of any node. @throws {CliError} at the deadline */
+async function untilSettled(
+  target: ClusterTarget,
+  changedTo: ReplicaCount | undefined,
+  report: (line: string) => void,
+): Promise<ClusterStatus> {
+  const deadlineMs = performance.now() + nodeLimits.maxRemovalWaitMs;
+  let awaited = changedTo;
+  for (let reported = ""; ; await pause(POLL_MS)) {
+    let line: string;
+    try {
+      const { status } = await firstNode(target);
+      // From then on, the wait follows any later change too.
+      if (countOf(status) === awaited) awaited = undefined;
+      const progress = progressOf(status, awaited);
+      if (progress.settled_shards === progress.shards) return status;
+      const down = status.members.filter(({ connected }) => !connected).map(({ node_id: id }) => id);
+      line = progressText(progress) + (down.length === 0 ? "" : `; waiting for ${down.join(", ")} to be up`);
+    } catch (error) {
+      if (!(error instanceof CliError) || error.code !== "unreachable") throw error;
+      line = error.message;
+    }
+    if (performance.now() >= deadlineMs) throw new CliError("not_ready", `The cluster is still copying: ${line}`);
+    if (line !== reported) report(line);
+    reported = line;
+  }
+}

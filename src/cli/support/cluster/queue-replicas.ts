@@ -1,0 +1,22 @@
+import { majority } from "../../../core/raft/quorum.ts";
+import { type ReplicaCount, replicasAmong } from "../../../core/raft/replica-count.ts";
+import type { ClusterStatus } from "./cluster-client.ts";
+
+/** The count of a node before 0.6.0 is that of the cluster's creation, and before 0.2.0 always 3. */
+export function countOf(status: ClusterStatus): ReplicaCount {
+  return status.current_queue_replicas ?? status.queue_replicas ?? 3;
+}
+
+/** A line that names the remedy if queues survive fewer failures than locks in a cluster of this size, or else "". */
+export function weakQueuesText(nodes: number, count: ReplicaCount): string {
+  const survived = (voters: number): number => voters - majority(voters);
+  const [locks, queues] = [survived(nodes), survived(replicasAmong(nodes, count))];
+  if (queues >= locks) return "";
+  return `with ${nodes} nodes, locks survive ${locks} failures, but queues and jobs only ${queues}: run "mufakat cluster replicas all"\n`;
+}
+
+/** Like {@link weakQueuesText}, for the cluster as it is. Queues in Redis do not depend on the nodes. */
+export function weakQueuesOf(status: ClusterStatus): string {
+  const isInRedis = status.members.some(({ queue_store: store = "embedded" }) => store !== "embedded");
+  return isInRedis || status.groups.length < 2 ? "" : weakQueuesText(status.members.length, countOf(status));
+}

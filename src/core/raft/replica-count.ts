@@ -1,0 +1,29 @@
+import { type ByteReader, type ByteWriter, DecodeError } from "../kernel/bytes.ts";
+
+/** The replication factor of the shards, given enough nodes. With `all`, every voter of the cluster has every shard. */
+export type ReplicaCount = number | "all";
+
+/** What an operator can choose, as it is typed. */
+export const replicaChoices = ["3", "5", "all"] as const;
+
+export function replicaCountOf(choice: string): ReplicaCount {
+  return choice === "all" ? choice : Number(choice);
+}
+
+/** How many replicas each shard has in a cluster of this size. */
+export function replicasAmong(nodes: number, count: ReplicaCount): number {
+  return count === "all" ? nodes : Math.min(nodes, count);
+}
+
+export function writeReplicaCount(writer: ByteWriter, count: ReplicaCount): void {
+  writer.varint(count === "all" ? ALL : count + 1);
+}
+
+/** @throws {DecodeError} */
+export function readReplicaCount(reader: ByteReader): ReplicaCount {
+  const code = reader.varint();
+  if (code < ALL) throw new DecodeError("invalid replica count");
+  return code === ALL ? "all" : code - 1;
+}
+
+const ALL = 1;

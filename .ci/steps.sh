@@ -127,7 +127,7 @@ add_conda_program() {
 install_gate_programs() {
   local status=0
   install_from_debian dockerd=docker.io redis-server openssl mkfs.btrfs=btrfs-progs ensurepip=python3-venv \
-    systemd-analyze=systemd "$@" || status=1
+    systemd-analyze=systemd age rclone "$@" || status=1
   # A new rule in a later version would fail an unchanged commit.
   add_conda_program actionlint actionlint=1.7.12 || status=1
   return $status

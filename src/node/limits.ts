@@ -201,7 +201,10 @@ export const nodeLimits = {
   maxTokenStalenessMs: 10_000,
   /** How long a revocation waits for the confirmations of connected nodes. */
   revocationWaitMs: 3_000,
-  /** How long `cluster remove --wait` keeps trying. */
+  /** The keys in a file of `--recipients` or `--identity`, and its size. */
+  maxAgeKeys: 16,
+  maxAgeKeyFileBytes: 256 * 1024,
+  /** How long `cluster remove --wait` keeps trying, and `cluster replicas --wait` waits. */
   maxRemovalWaitMs: 3_600_000,
   /** How long a failed `restore -` keeps discarding its input, and how long it waits for the next part of it. */
   maxDrainMs: 30_000,

@@ -50,12 +50,17 @@ export class Load {
 
   /** Stops, and checks that every confirmed message is there. */
   async finish(): Promise<void> {
+    await expectStored(await this.stop());
+  }
+
+  /** Stops, and leaves the stored messages in their queues. */
+  async stop(): Promise<readonly number[]> {
     this.#isStopped = true;
     await Promise.all(this.#loops);
     await this.check();
     this.#majority.stop();
     await Promise.all(this.#clients.map((cluster) => cluster.close()));
-    await expectStored(this.stored);
+    return this.stored;
   }
 
   #start(cluster: Cluster, name: string, hasLedger: boolean): void {

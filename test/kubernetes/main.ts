@@ -14,6 +14,7 @@ const SCENARIOS: Record<string, { machines: number; namespace: string }> = {
   namespaces: { machines: 1, namespace: "staging" },
   "old-chart": { machines: 3, namespace: "mufakat" },
   "new-site": { machines: 3, namespace: "mufakat" },
+  "off-site": { machines: 3, namespace: "mufakat" },
   operations: { machines: 5, namespace: "mufakat" },
   upgrade: { machines: 3, namespace: "default" },
   variants: { machines: 3, namespace: "mufakat" },
@@ -26,6 +27,25 @@ async function cluster(...inputs: string[]): Promise<boolean> {
   return (await Bun.spawn([script, ...inputs], { stdio: ["ignore", "inherit", "inherit"] }).exited) === 0;
 }
 
+/** This machine's rclone and its libraries, in place of the public image. */
+function rcloneImage(): string {
+  const tag = `${REGISTRY}/rclone:test`;
+  const program = Bun.which("rclone")!;
+  const libraries = Bun.spawnSync(["ldd", program]).stdout.toString().match(/\/\S+/g) ?? [];
+  const archive = join(scratch, "rclone.tar");
+  output(
+    "tar",
+    "--create",
+    "--dereference",
+    "--file",
+    archive,
+    "--directory=/",
+    ...[program, ...libraries].map((path) => path.slice(1)),
+  );
+  output("docker", "import", "--change", `ENTRYPOINT ["${program}"]`, archive, tag);
+  return tag;
+}
+
 function saveImages(file: string): void {
   const base = baseImage();
   const tags = [`${REGISTRY}/mufakat:${packageJson.version}`];
@@ -35,6 +55,7 @@ function saveImages(file: string): void {
     buildImage({ base, tags: [tag], executable: executableOf(release) });
     tags.push(tag);
   }
+  tags.push(rcloneImage());
   output("docker", "save", "--output", file, ...tags);
   for (const tag of tags) removeImage(tag);
 }
@@ -66,7 +87,7 @@ if (chosen.some((name) => !(name in SCENARIOS))) {
   console.error(`The scenarios are ${Object.keys(SCENARIOS).join(", ")}.`);
   process.exit(64);
 }
-if (!has("namespaces", "docker", "helm", "history", "openssl", "redis-server")) {
+if (!has("namespaces", "age", "rclone", "docker", "helm", "history", "openssl", "redis-server")) {
   console.error("docs/internals/testing.md lists what this test needs.");
   process.exit(1);
 }

@@ -50,6 +50,8 @@ const checks = {
   docker: () => !hasDocker() && "No Docker daemon for Linux containers answers. Install Docker and start it.",
   "docker or redis-server": () =>
     redisServer() !== false && !hasDocker() && "No Redis can be started. Start Docker, or install redis-server.",
+  age: program("age"),
+  rclone: program("rclone"),
   git: program("git"),
   haproxy: program("haproxy"),
   helm: condaProgram("helm"),

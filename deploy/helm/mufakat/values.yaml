@@ -11,7 +11,8 @@ replicas: 3
 # `helm template` and Argo CD cannot remember, so set the number there, and never change it.
 # A new cluster starts only once all its founders run.
 founders: 0
-# The replicas of each queue in a new cluster: 3 or 5. With 0, a new cluster has 3, and an existing one keeps its number.
+# The replicas of each queue in a new cluster: 3, 5 or all. With 0, a new cluster has 3, and an existing one keeps its number.
+# `all` also applies to an existing cluster, unless `mufakat cluster replicas` has set a count.
 queueReplicas: 0
 
 image:
@@ -87,6 +88,14 @@ backup:
   keep: 14
   # The Secret with backup.token and ca.pem. The default is NAME-backup.
   existingSecret: ""
+  # The public keys of age for which each backup is encrypted. See docs/operating/offsite-backups.md.
+  recipients: []
+  # A container that copies /outbox off the site, with at least `image`. A backup counts only once it has succeeded.
+  copy: {}
+  # Volumes for that container's `volumeMounts`.
+  extraVolumes: []
+  # The job's own service account, for a cloud role that the nodes should not have.
+  serviceAccountName: ""
   # Choose a class that outlives the nodes' disks, and room for two backups more than you keep.
   storage:
     size: 20Gi

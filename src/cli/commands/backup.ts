@@ -1,10 +1,14 @@
+import { rmSync } from "node:fs";
+import { dirname, resolve } from "node:path";
 import type { ErrorBody } from "../../api/errors.ts";
-import { BackupError } from "../../core/wal/backup-error.ts";
+import { BackupError, EncryptedBackupError } from "../../core/wal/backup-error.ts";
 import { CONTINUITY_LEVEL } from "../../core/kernel/feature-level.ts";
 import type { NodeTarget } from "../../node/server/outgoing/node-client.ts";
+import { clearBackupWarnings } from "../../node/server/backup/describe-backup.ts";
 import type { Progress } from "../../node/server/backup/found-cluster.ts";
-import { deleteOlderBackups, nameBackup } from "../../node/server/backup/retention.ts";
+import { deleteOlderBackups, nameBackup, takeFromOutbox } from "../../node/server/backup/retention.ts";
 import {
+  type Encoder,
   NoBackupError,
   refuseFile,
   saveBackup,
@@ -13,18 +17,23 @@ import {
   verifyStored,
 } from "../../node/server/backup/save-backup.ts";
 import { STANDARD_STREAM } from "../../api/text/read-file.ts";
+import { encryptWith } from "../support/age/encrypt.ts";
+import { readRecipients } from "../support/age/key-files.ts";
 import { chooseNode } from "../support/cluster/choose-node.ts";
 import { CliError } from "../support/cli-error.ts";
 import { isApiCode, withLeaderAdvice } from "../support/cluster/cluster-client.ts";
 import { exitCode } from "../support/exit-code.ts";
-import { integerBetween, optionalFlag, switchFlag } from "../support/definition/flags.ts";
+import { integerBetween, optionalFlag, switchFlag, textFlag } from "../support/definition/flags.ts";
 import { openOutputStream, type OutputStream } from "../support/streams/output-stream.ts";
 import { jsonText, plain, progressBar } from "../support/streams/output.ts";
 import type { ClusterTarget } from "../support/cluster/target.ts";
 import type { FlagValues } from "../support/definition/command.ts";
 import { clientCommand, type ClientContext } from "../support/definition/client-command.ts";
 
+export const recipientsFlag = textFlag("Encrypt with age, for the public keys in this file", "FILE");
+
 const flags = {
+  recipients: recipientsFlag,
   force: switchFlag("Overwrite an existing file"),
   keep: optionalFlag(
     "Rename FILE after its cluster and time, and keep only N such files of that cluster in its directory",
@@ -33,6 +42,10 @@ const flags = {
   ),
   unconfirmed: switchFlag("Do not record the backup yet, because further checks follow"),
   confirm: switchFlag("Download nothing: verify the stored FILE, or standard input, and record it"),
+  in: textFlag(
+    'With --confirm and --keep: keep the copy that "mufakat backups stage" made for DIR, and delete FILE',
+    "DIR",
+  ),
 };
 
 type Context = ClientContext<FlagValues<typeof flags>>;
@@ -42,8 +55,8 @@ export const backupCommand = clientCommand({
   details: [
     "Downloads the state of the cluster at one moment, with every write that was acknowledged before. The cluster " +
       "keeps serving, and pauses its writes for a few milliseconds. " +
-      "It is written to FILE.partial and renamed once synced and verified. Keep it private: it contains session " +
-      "ids, which are secrets.",
+      "It is written to FILE.partial and renamed once synced and verified. Keep it private, or encrypt it: it contains " +
+      "messages, session ids and the secrets of pushes.",
     "With - the backup goes to standard output, and the status to standard error. That stream, a named pipe or a " +
       "device is verified on the way. It is complete only if the command exits with 0, so use set -o pipefail.",
     "The cluster records the time of a saved file, for its status and metrics. It cannot know what became of a " +
@@ -56,24 +69,25 @@ export const backupCommand = clientCommand({
   args: [{ brief: "Backup file to write, or - for standard output", placeholder: "FILE" }],
   flags,
   async run(context, file) {
-    const { confirm, unconfirmed, keep } = context.flags;
-    if (unconfirmed && (confirm || keep !== undefined)) {
-      throw new CliError("usage", "--unconfirmed leaves --confirm and --keep to a later command: give only one.");
-    }
+    const { confirm, unconfirmed, keep, recipients } = context.flags;
+    refuseFlags(context);
+    const encoder = recipients === undefined ? undefined : encryptWith(await readRecipients(recipients));
     const target = context.target();
     const bar = progressBar(context.process.stderr, "bytes");
     try {
       using stream = confirm ? undefined : openOutputStream(context, file);
       refuseStream(context, file, stream);
-      const saved = await downloadOrVerify(context, target, file, stream, bar.update);
+      const saved = await downloadOrVerify(context, target, { file, stream, encoder }, bar.update);
       bar.end();
-      const named = keep === undefined ? file : nameBackup(file, saved.head);
+      const named = keep === undefined ? file : keptFile(context, file, saved);
       const isRecorded = stream === undefined && !unconfirmed && (await recordBackup(context, saved));
       const deleted = keep === undefined ? [] : deleteOlderBackups(named, keep);
-      const text = formatSavedBackup(context, named, deleted, saved, isRecorded);
+      if (context.flags.in !== undefined && resolve(file) !== resolve(named)) rmSync(file, { force: true });
+      const isSealed = keep !== undefined && named.endsWith(".age");
+      const warnings = [...saved.warnings, ...(isSealed ? clearBackupWarnings(dirname(named)) : [])];
+      const text = formatSavedBackup(context, named, deleted, { ...saved, warnings }, isRecorded);
       context.process[stream?.isStandard === true ? "stderr" : "stdout"].write(text);
-      const warnings = context.json ? [] : saved.warnings;
-      for (const warning of warnings) context.process.stderr.write(plain`mufakat: ${warning}.\n`);
+      for (const warning of context.json ? [] : warnings) context.process.stderr.write(plain`mufakat: ${warning}.\n`);
     } catch (error) {
       throw toBackupCliError(error, file, confirm);
     } finally {
@@ -81,6 +95,22 @@ export const backupCommand = clientCommand({
     }
   },
 });
+
+function refuseFlags({ flags: { confirm, unconfirmed, keep, recipients, in: directory } }: Context): void {
+  if (unconfirmed && (confirm || keep !== undefined)) {
+    throw new CliError("usage", "--unconfirmed leaves --confirm and --keep to a later command: give only one.");
+  }
+  if (confirm && recipients !== undefined) {
+    throw new CliError("usage", '--confirm writes no file, so it cannot encrypt one: use "mufakat backups stage".');
+  }
+  if (directory !== undefined && (!confirm || keep === undefined)) {
+    throw new CliError("usage", "--in needs --confirm and --keep.");
+  }
+}
+
+function keptFile({ flags: { recipients, in: directory } }: Context, file: string, { head }: SavedBackup): string {
+  return directory === undefined ? nameBackup(file, head, recipients !== undefined) : takeFromOutbox(directory, head);
+}
 
 function refuseStream({ flags: { keep } }: Context, file: string, stream: OutputStream | undefined): void {
   if (keep !== undefined && (stream !== undefined || file === STANDARD_STREAM)) {
@@ -99,16 +129,15 @@ export function terminalRefusal(): CliError {
 function downloadOrVerify(
   context: Context,
   target: ClusterTarget,
-  file: string,
-  stream: OutputStream | undefined,
+  { file, stream, encoder }: { file: string; stream: OutputStream | undefined; encoder: Encoder | undefined },
   progress: Progress,
 ): Promise<SavedBackup> {
   const { confirm, force } = context.flags;
   if (confirm) return verifyStored(file === STANDARD_STREAM ? context.input() : file, progress);
   return fromAnyNode(target, (node) =>
     stream === undefined
-      ? saveBackup({ ...node, file, replaces: force }, progress)
-      : sendBackup(node, stream, progress),
+      ? saveBackup({ ...node, file, replaces: force, encoder }, progress)
+      : sendBackup(node, stream, progress, encoder),
   );
 }
 
@@ -159,12 +188,17 @@ async function fromAnyNode(
   }
 }
 
-function sendBackup(node: NodeTarget, stream: OutputStream, progress: Progress): Promise<SavedBackup> {
+function sendBackup(
+  node: NodeTarget,
+  stream: OutputStream,
+  progress: Progress,
+  encoder?: Encoder,
+): Promise<SavedBackup> {
   const write = async (bytes: Uint8Array): Promise<void> => {
     if (await stream.write(bytes)) return;
     throw new CliError("output_closed", "the output takes no more data, so the backup is incomplete.");
   };
-  return streamBackup(node, write, progress);
+  return streamBackup(node, write, progress, encoder);
 }
 
 function formatSavedBackup(
@@ -186,9 +220,15 @@ function formatSavedBackup(
   );
 }
 
-function toBackupCliError(error: unknown, file: string, isStored: boolean): unknown {
+export function toBackupCliError(error: unknown, file: string, isStored: boolean): unknown {
   if (error instanceof BackupError) {
     const source = file === STANDARD_STREAM ? "standard input" : file;
+    if (error instanceof EncryptedBackupError) {
+      return new CliError(
+        error.code,
+        `${source} ${error.message}, but this command reads the clear backup: "age -d" prints that.`,
+      );
+    }
     if (error.code === "foreign_backup") return new CliError(error.code, `${source} ${error.message}: check --url.`);
     if (error.code === "partial_backup") return new CliError(error.code, `${source} ${error.message}: take another.`);
     if (isStored) return new CliError(error.code, `${source} ${error.message}; it is no backup: take another.`);

@@ -1,13 +1,19 @@
-/** Stands in for `ls`, `cat` and `sleep` in the image, which has no other program. */
+/** Works on stored backups. `list`, `cat` and `wait` stand in for `ls`, `cat` and `sleep` in the image, which has no other program. */
 import { readdirSync } from "node:fs";
+import { join } from "node:path";
 import { buildRouteMap } from "@stricli/core";
 import { describeBackup, type ListedBackup } from "../../node/server/backup/describe-backup.ts";
+import { clearOutbox, nameBackup, openOutbox } from "../../node/server/backup/retention.ts";
+import { copyBackup } from "../../node/server/backup/save-backup.ts";
+import { encryptWith } from "../support/age/encrypt.ts";
+import { readRecipients } from "../support/age/key-files.ts";
 import { readFault } from "../../api/text/read-file.ts";
+import { BackupError } from "../../core/wal/backup-error.ts";
 import { CliError } from "../support/cli-error.ts";
 import { command } from "../support/definition/command.ts";
-import { openInput } from "../support/streams/input.ts";
-import { plain, tableText } from "../support/streams/output.ts";
-import { terminalRefusal } from "./backup.ts";
+import { readChunks } from "../support/streams/input.ts";
+import { plain, progressBar, tableText } from "../support/streams/output.ts";
+import { recipientsFlag, terminalRefusal, toBackupCliError } from "./backup.ts";
 
 const IDLE_MS = 3_600_000;
 
@@ -16,8 +22,9 @@ const listCommand = command({
   details: [
     "Reads only the header of each file, which says when it was taken. It skips unfinished downloads and other " +
       'files. "mufakat restore --check" verifies a backup.',
+    "The time of an encrypted file comes from its name, or else is that of its last change.",
   ],
-  json: "{backups: [{name, taken_at, bytes}]}",
+  json: "{backups: [{name, taken_at, bytes, encrypted}]}",
   exitCodes: "0 success, 78 the directory cannot be read",
   args: [{ brief: "Directory with backups", placeholder: "DIR" }],
   run(context, directory) {
@@ -44,14 +51,44 @@ const catCommand = command({
   args: [{ brief: 'File written by "mufakat backup"', placeholder: "FILE" }],
   async run(context, file) {
     if (context.process.stdout.isTTY === true) throw terminalRefusal();
+    for await (const bytes of readChunks(context, file)) {
+      context.outputBytes(bytes);
+      if (await context.outputTaken()) continue;
+      throw new CliError("output_closed", "the output takes no more data, so the copy is incomplete.");
+    }
+  },
+});
+
+const stageCommand = command({
+  brief: "Prepare a backup for copying it off the site",
+  details: [
+    "Verifies FILE, and writes it to DIR/outbox under a name with its cluster and time. It replaces the backup that " +
+      'an earlier run has left there. Copy that folder with your own tool, and then run "mufakat backup FILE ' +
+      '--confirm --keep N --in DIR".',
+  ],
+  json: "{file, bytes}",
+  exitCodes: "0 written, 65 FILE is damaged, 78 a file cannot be read or written",
+  args: [
+    { brief: 'File written by "mufakat backup"', placeholder: "FILE" },
+    { brief: "Directory with backups", placeholder: "DIR" },
+  ],
+  flags: { recipients: recipientsFlag },
+  async run(context, source, directory) {
+    const { recipients } = context.flags;
+    const encoder = recipients === undefined ? undefined : encryptWith(await readRecipients(recipients));
+    const bar = progressBar(context.process.stderr, "bytes");
+    finishedFiles(directory);
     try {
-      for await (const bytes of openInput(context, file)) {
-        context.outputBytes(bytes);
-        if (await context.outputTaken()) continue;
-        throw new CliError("output_closed", "the output takes no more data, so the copy is incomplete.");
-      }
+      const copy = { file: join(openOutbox(directory), "new"), replaces: true, encoder };
+      const { head, bytes } = await copyBackup(readChunks(context, source), copy, bar.update);
+      const file = nameBackup(copy.file, head, encoder !== undefined);
+      clearOutbox(file);
+      bar.end();
+      context.print({ file, bytes }, plain`staged ${file}: ${bytes} bytes\n`);
     } catch (error) {
-      throw error instanceof Error && "syscall" in error ? unreadable(file, error) : error;
+      throw toBackupCliError(error, error instanceof BackupError ? source : directory, true);
+    } finally {
+      bar.end();
     }
   },
 });
@@ -76,8 +113,8 @@ const waitCommand = command({
 });
 
 export const backupsRoutes = buildRouteMap({
-  routes: { list: listCommand, cat: catCommand, wait: waitCommand },
-  docs: { brief: "List and copy stored backups, in a container without a shell" },
+  routes: { list: listCommand, stage: stageCommand, cat: catCommand, wait: waitCommand },
+  docs: { brief: "List, encrypt and copy stored backups, also in a container without a shell" },
 });
 
 function finishedFiles(directory: string): string[] {

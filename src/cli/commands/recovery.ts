@@ -1,7 +1,7 @@
 /** The two commands that create a new cluster from old state: `restore` and `recover`. */
 import { resolve } from "node:path";
 import { formatHostPort, type HostPort, isWildcard } from "../../api/text/addresses.ts";
-import { BackupError } from "../../core/wal/backup-error.ts";
+import { BackupError, EncryptedBackupError } from "../../core/wal/backup-error.ts";
 import { StartError } from "../../core/kernel/start-error.ts";
 import { type Founded, MAX_EARLIER_TOKEN } from "../../node/server/backup/found-cluster.ts";
 import type { LedgerExtent } from "../../node/server/backup/kept-ledger.ts";
@@ -17,7 +17,7 @@ import { NotProvenError } from "../../node/server/ledger/verify-text.ts";
 import { readFault, STANDARD_STREAM } from "../../api/text/read-file.ts";
 import type { CliContext } from "../context.ts";
 import { DrainableInput } from "../support/streams/drainable-input.ts";
-import { openInput } from "../support/streams/input.ts";
+import { openInput, readChunks } from "../support/streams/input.ts";
 import { CliError } from "../support/cli-error.ts";
 import { listenAddress } from "../../node/settings/addresses.ts";
 import { loadSettings } from "../../node/settings/load-settings.ts";
@@ -30,6 +30,8 @@ import { plain, printable, programName, progressBar } from "../support/streams/o
 import { dataDirectoryOf, readNodeId } from "../../node/settings/node-configuration.ts";
 import { command, type FlagValues, warnOfUnused } from "../support/definition/command.ts";
 import { type ReplicaCount, replicaCountOf } from "../../core/raft/replica-count.ts";
+import { decrypt } from "../support/age/decrypt.ts";
+import { readIdentities } from "../support/age/key-files.ts";
 
 /** Flags of the commands that create a data directory. They mean the same as for `serve`. */
 const dataFlags = {
@@ -175,6 +177,7 @@ const remedies: Readonly<Record<BackupError["code"], string>> = {
   not_a_backup: ': pass a file that "mufakat backup" wrote',
   foreign_backup: ": check the file and --genesis",
   other_format: "",
+  wrong_key: "",
   partial_backup: ": take another backup",
 };
 
@@ -191,10 +194,11 @@ export const restoreCommand = command({
     "holds, waiters, sessions, fences, ledger: {closed, batches, proven_batches}, messages, jobs, taken_at, version, audit_logs, warnings}, and " +
     "admin_token if client tokens were voided; with --check, {valid, ledger: {cluster_id, sequence, batches} or null, …}",
   exitCodes:
-    "0 restored or valid, 65 not a valid backup for this version, or with --check only a part of one, 78 --data is not empty, in use or on a full disk",
+    "0 restored or valid, 65 not a valid backup for this version, the wrong key, or with --check only a part of one, 78 --data is not empty, in use or on a full disk",
   args: [{ brief: 'File written by "mufakat backup", or - for standard input', placeholder: "FILE" }],
   flags: {
     check: switchFlag("Only verify the checksums, the state and the ledger's signatures; write nothing"),
+    identity: textFlag('Decrypt with the secret keys in this file, as "age-keygen" writes it', "FILE"),
     genesis: textFlag("Refuse the backup unless it has the ledger of this genesis file", "FILE"),
     ledger: textFlag('Output of "mufakat ledger export", for a backup without a ledger; needs --genesis', "FILE"),
     ...dataFlags,
@@ -213,7 +217,7 @@ export const restoreCommand = command({
     try {
       const source: BackupInput = {
         file,
-        input,
+        input: await decrypted(context, file, input, context.flags.identity),
         genesis: genesis === undefined ? undefined : readGenesis(genesis),
         exported: ledger === undefined ? undefined : readExport(context, ledger),
       };
@@ -270,10 +274,27 @@ export const restoreCommand = command({
       if (error instanceof NotProvenError) throw new CliError("not_proven", `--ledger ${ledger}: ${error.message}`);
       if (!(error instanceof BackupError)) throw error;
       const name = input === undefined ? file : "standard input";
-      throw new CliError(error.code, `${name} ${error.message}; nothing was changed${remedies[error.code]}.`);
+      const remedy =
+        error instanceof EncryptedBackupError ? ": give its key with --identity FILE" : remedies[error.code];
+      throw new CliError(error.code, `${name} ${error.message}; nothing was changed${remedy}.`);
     }
   },
 });
+
+/** The bytes of the backup, or undefined if the file can be read as it is. */
+async function decrypted(
+  context: CliContext,
+  file: string,
+  input: DrainableInput | undefined,
+  identity: string | undefined,
+): Promise<AsyncIterable<Uint8Array> | undefined> {
+  if (identity === undefined) return input;
+  if (identity === STANDARD_STREAM && input !== undefined) {
+    throw new CliError("usage", "the backup and --identity cannot both come from standard input.");
+  }
+  const warn = (): void => void context.process.stderr.write("mufakat: warning: the backup is not encrypted.\n");
+  return decrypt(input ?? readChunks(context, file), await readIdentities(identity), warn);
+}
 
 async function* readExport(context: CliContext, file: string): AsyncGenerator<Uint8Array> {
   try {

@@ -14,6 +14,7 @@ export const ownCodes = {
   damaged_backup: exitCode.badData,
   foreign_backup: exitCode.badData,
   partial_backup: exitCode.badData,
+  wrong_key: exitCode.badData,
   other_format: exitCode.badData,
   unreachable: exitCode.unavailable,
   refused: exitCode.failure,

@@ -1,9 +1,10 @@
 import { assert, unreachable } from "../kernel/assert.ts";
-import { BackupError } from "./backup-error.ts";
+import { BackupError, EncryptedBackupError } from "./backup-error.ts";
 import { crc32c } from "../kernel/crc32c.ts";
 import { limits } from "../kernel/limits.ts";
 import type { GroupId, Snapshot } from "../raft/types.ts";
 import {
+  ageFormOf,
   BACKUP_END_BYTES,
   BACKUP_PREFIX_BYTES,
   type BackupHead,
@@ -113,6 +114,7 @@ export class BackupReader {
 
   /** The prefix contains the header's length. */
   private takePrefix(prefix: Uint8Array): void {
+    if (ageFormOf(prefix) !== undefined) throw new EncryptedBackupError();
     const length = backupHeadBytes(prefix);
     if (length === undefined) throw new BackupError("not_a_backup", NOT_A_BACKUP);
     if (length > MAX_BACKUP_HEAD_BYTES) throw this.damaged("has an invalid header");

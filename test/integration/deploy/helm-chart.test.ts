@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { generatedManifests } from "../../../deploy/build/manifests.ts";
 import { nodeVariables } from "../../../src/node/settings/node-configuration.ts";
 import { runCommand } from "../../support/cli/run-command.ts";
+import type { BackupPod } from "../../support/containers/backup-jobs.ts";
 import { faultsOf, type Manifest } from "../../support/containers/kubernetes-types.ts";
 import { readPage } from "../../support/docs/manual.ts";
 import { has } from "../../support/needs.ts";
@@ -21,7 +22,8 @@ const EVERYTHING = [
   "extraEnv[0].name=TZ,extraVolumes[0].name=a,extraVolumeMounts[0].name=a,extraVolumeMounts[0].mountPath=/a",
   "podAnnotations.a=b,service.annotations.a=b,networkPolicy.extraClients[0].ipBlock.cidr=10.0.0.0/8,podMonitor.labels.a=b",
   "serviceAccountName=own,commonLabels.team=shop,initContainers[0].name=first,readinessProbe.periodSeconds=7",
-  "backup.podLabels.c=d,backup.podAnnotations.e=f",
+  "backup.podLabels.c=d,backup.podAnnotations.e=f,backup.recipients={age1a,age1b}",
+  "backup.copy.image=rclone,backup.copy.volumeMounts[0].name=b,backup.copy.volumeMounts[0].mountPath=/b,backup.extraVolumes[0].name=b",
   `affinity.podAntiAffinity.${PREFERRED}[0].weight=1,affinity.podAntiAffinity.${PREFERRED}[0].podAffinityTerm.topologyKey=rack`,
 ].join();
 
@@ -42,6 +44,21 @@ async function specOf(kind: string, values: string) {
 describe.if(has("helm"))("the chart", () => {
   test("is the source of the plain manifests; run `npm run manifests` if this fails", () => {
     for (const [path, text] of Object.entries(generatedManifests())) expect(readPage(path)).toBe(text);
+  });
+
+  test.each([
+    ["backup.copy.image=rclone", ["download", "check", "stage", "copy"], "/backups/new.backup"],
+    ["backup.recipients={age1a}", ["download", "check", "stage"], "/scratch/new.backup"],
+  ])("with %s, confirms a backup only after the steps %j", async (values, steps, file) => {
+    const job = await specOf("CronJob", `backup.enabled=true,backup.serviceAccountName=uploader,${values}`);
+    const { spec } = (job as { jobTemplate: { spec: { template: BackupPod } } }).jobTemplate.spec.template;
+    const copy = { volumeMounts: [{ name: "backups", subPath: "outbox", readOnly: true }] };
+    expect(spec).toMatchObject({
+      serviceAccountName: "uploader",
+      initContainers: steps.map((name) => ({ name, ...(name === "copy" && copy) })),
+      containers: [{ args: ["backup", file, "--confirm", "--keep", "14", "--in", "/backups"] }],
+    });
+    expect(JSON.stringify(await specOf("StatefulSet", "backup.serviceAccountName=uploader"))).not.toContain("uploader");
   });
 
   test.each([

@@ -16,9 +16,21 @@ env:
   {{- end }}
 volumeMounts:
   - { name: backups, mountPath: /backups }
+  {{- if .Values.backup.recipients }}
+  - { name: scratch, mountPath: /scratch }
+  {{- end }}
   {{- if not .Values.insecure }}
   - { name: keys, mountPath: /etc/mufakat, readOnly: true }
   {{- end }}
+{{- end -}}
+
+{{- /* The operator's own container. It sees only the new backup, and none of the cluster's keys. */ -}}
+{{- define "mufakat.backupCopy" -}}
+{{- $own := .Values.backup.copy | deepCopy -}}
+{{- $outbox := dict "name" "backups" "mountPath" "/outbox" "subPath" "outbox" "readOnly" true -}}
+{{- $_ := set $own "volumeMounts" (append ($own.volumeMounts | default list) $outbox) -}}
+{{- $defaults := dict "securityContext" .Values.securityContext "resources" .Values.backup.resources -}}
+{{- mergeOverwrite (deepCopy $defaults) (omit $own "name") | toYaml -}}
 {{- end -}}
 
 {{- /* The fields of a container that only reads backups. */ -}}
@@ -39,6 +51,18 @@ affinity: {{- toYaml . | nindent 2 }}
 
 {{- if .Values.backup.enabled -}}
 {{- $name := print (include "mufakat.name" .) "-backup" -}}
+{{- $recipients := .Values.backup.recipients -}}
+{{- $isStaged := or $recipients .Values.backup.copy -}}
+{{- /* A clear file that will be encrypted never touches the volume. */ -}}
+{{- $new := ternary "/scratch/new.backup" "/backups/new.backup" (not (empty $recipients)) -}}
+{{- with $recipients -}}
+apiVersion: v1
+kind: ConfigMap
+{{ include "mufakat.metadata" (list $ "-backup") }}
+data:
+  recipients.txt: {{ join "\n" . | quote }}
+---
+{{ end -}}
 apiVersion: v1
 kind: PersistentVolumeClaim
 {{ include "mufakat.metadata" (list . "-backup") }}
@@ -69,22 +93,49 @@ spec:
         spec:
           # A retry is a new pod, which begins with the first step.
           restartPolicy: Never
-          {{- include "mufakat.backupPod" . | nindent 10 }}
+          {{- $account := dict "serviceAccountName" (.Values.backup.serviceAccountName | default .Values.serviceAccountName) }}
+          {{- include "mufakat.backupPod" (dict "Values" (merge $account (deepCopy .Values))) | nindent 10 }}
           # The image has no shell, so each step is a container. Only the last one deletes old backups and tells the
           # cluster of the new one.
           initContainers:
             - name: download
-              args: [backup, /backups/new.backup, --force, --unconfirmed]
+              args: [backup, {{ $new }}, --force, --unconfirmed]
               {{- include "mufakat.backupStep" . | nindent 14 }}
             - name: check
-              args: [restore, /backups/new.backup, --check]
+              args: [restore, {{ $new }}, --check]
               {{- include "mufakat.backupReader" . | nindent 14 }}
+              {{- if $recipients }}
+                - { name: scratch, mountPath: /scratch, readOnly: true }
+              {{- end }}
+            {{- if $isStaged }}
+            - name: stage
+              args: [backups, stage, {{ $new }}, /backups{{ if $recipients }}, --recipients, /recipients/recipients.txt{{ end }}]
+              {{- include "mufakat.container" . | nindent 14 }}
+              resources: {{- toYaml .Values.backup.resources | nindent 16 }}
+              volumeMounts:
+                - { name: backups, mountPath: /backups }
+                {{- if $recipients }}
+                - { name: scratch, mountPath: /scratch, readOnly: true }
+                - { name: recipients, mountPath: /recipients, readOnly: true }
+                {{- end }}
+            {{- end }}
+            {{- if .Values.backup.copy }}
+            - name: copy
+              {{- include "mufakat.backupCopy" . | nindent 14 }}
+            {{- end }}
           containers:
             - name: confirm
-              args: [backup, /backups/new.backup, --confirm, --keep, {{ quote .Values.backup.keep }}]
+              args: [backup, {{ $new }}, --confirm, --keep, {{ quote .Values.backup.keep }}{{ if $isStaged }}, --in, /backups{{ end }}]
               {{- include "mufakat.backupStep" . | nindent 14 }}
           volumes:
             - { name: backups, persistentVolumeClaim: { claimName: {{ $name }} } }
+            {{- if $recipients }}
+            - { name: scratch, emptyDir: {} }
+            - { name: recipients, configMap: { name: {{ $name }} } }
+            {{- end }}
+            {{- with .Values.backup.extraVolumes }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
             {{- if not .Values.insecure }}
             # 288 is mode 0440. The files belong to root and to the fsGroup.
             - { name: keys, secret: { secretName: {{ .Values.backup.existingSecret | default $name | quote }}, defaultMode: 288 } }

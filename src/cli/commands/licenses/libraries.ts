@@ -31,6 +31,7 @@ export const IMPORTED_LIBRARIES: readonly string[] = [
   "@opentelemetry/sdk-trace-base",
   "@peculiar/x509",
   "@stricli/core",
+  "age-encryption",
   "cli-progress",
   "cli-table3",
   "croner",

@@ -3,7 +3,7 @@ import { checkJson } from "../../../api/json-text.ts";
 import { RawJson } from "../../../library/client/json.ts";
 import { limits } from "../../../core/kernel/limits.ts";
 import { TextError } from "../../../api/text/decode.ts";
-import { STANDARD_STREAM } from "../../../api/text/read-file.ts";
+import { readFault, STANDARD_STREAM } from "../../../api/text/read-file.ts";
 import { CliError } from "../cli-error.ts";
 import type { CliContext } from "../../context.ts";
 
@@ -42,4 +42,14 @@ export async function readAll(input: AsyncIterable<Uint8Array>, what: string): P
     chunks.push(chunk.slice());
   }
   return Buffer.concat(chunks);
+}
+
+/** Like {@link openInput}, and explains why a file cannot be read. @throws {CliError} */
+export async function* readChunks(context: CliContext, file: string): AsyncGenerator<Uint8Array> {
+  try {
+    yield* openInput(context, file);
+  } catch (error) {
+    if (!(error instanceof Error && "syscall" in error)) throw error;
+    throw new CliError("configuration", `${file} cannot be read: ${readFault(error)}.`);
+  }
 }

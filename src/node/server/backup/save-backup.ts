@@ -1,4 +1,5 @@
 import { existsSync } from "node:fs";
+import { crc32 } from "node:zlib";
 import type { IncomingHttpHeaders } from "node:http";
 import { dirname } from "node:path";
 import { errorCode, messageOf } from "../../../core/kernel/thrown.ts";
@@ -7,6 +8,7 @@ import { assert } from "../../../core/kernel/assert.ts";
 import { unlessMalformed } from "../../../core/kernel/bytes.ts";
 import { StartError } from "../../../core/kernel/start-error.ts";
 import { CONTROL_GROUP, type Snapshot } from "../../../core/raft/types.ts";
+import { BackupError } from "../../../core/wal/backup-error.ts";
 import type { BackupHead } from "../../../core/wal/backup-format.ts";
 import { BackupReader } from "../../../core/wal/backup-reader.ts";
 import type { LedgerGenesis } from "../ledger/genesis.ts";
@@ -24,7 +26,13 @@ export interface BackupNode extends NodeTarget {
   readonly silenceMs?: number;
 }
 
+/** Turns the bytes of a backup into those of its file, for example by encrypting them. It passes errors on. */
+export type Encoder = (chunks: AsyncIterable<Uint8Array>) => AsyncIterable<Uint8Array>;
+
+type Write = (bytes: Uint8Array) => void | Promise<void>;
+
 export interface SaveOptions extends BackupNode {
+  readonly encoder?: Encoder | undefined;
   readonly file: string;
   /** Whether to overwrite an existing file. */
   readonly replaces: boolean;
@@ -63,29 +71,54 @@ const SILENCE_MS = 300_000;
  * @throws {StartError} if the file cannot be written
  * @throws {BackupError} if the download is damaged
  */
-export async function saveBackup(options: SaveOptions, progress: Progress): Promise<SavedBackup> {
+export function saveBackup(options: SaveOptions, progress: Progress): Promise<SavedBackup> {
+  return writeVerified(options, (write) => streamBackup(options, write, progress, options.encoder), progress);
+}
+
+/** Like {@link saveBackup}, from a stored backup instead of a node. */
+export function copyBackup(
+  chunks: AsyncIterable<Uint8Array>,
+  target: Pick<SaveOptions, "file" | "replaces" | "encoder">,
+  progress: Progress,
+): Promise<SavedBackup> {
+  return writeVerified(target, (write) => passThrough(chunks, write, progress, target.encoder), progress);
+}
+
+/** `fill` verifies the backup. The file is read back by checksum, because only a public key may be at hand. */
+async function writeVerified(
+  target: Pick<SaveOptions, "file" | "replaces">,
+  fill: (write: Write) => Promise<SavedBackup>,
+  progress: Progress,
+): Promise<SavedBackup> {
   try {
-    const file = replaceableFile(options.file);
-    requireNew(options);
+    const file = replaceableFile(target.file);
+    requireNew(target);
     using partial = new PartialFile(file);
-    const saved = await streamBackup(options, (bytes) => partial.write(bytes), progress);
+    let [written, read] = [0, 0];
+    const saved = await fill((bytes) => {
+      partial.write(bytes);
+      written = crc32(bytes, written);
+    });
     partial.sync();
     try {
-      check(partial.path, progress);
-    } catch (error) {
+      forEachPiece(partial.path, (piece, done, total) => {
+        read = crc32(piece, read);
+        progress("checking", done, total);
+      });
+    } finally {
       partial.requireOwn();
-      throw error;
     }
-    requireNew(options);
+    if (read !== written) throw new BackupError("damaged_backup", "has changed on the disk");
+    requireNew(target);
     partial.finish(replaceableFile(file));
     syncDirectory(dirname(file));
     return saved;
   } catch (error) {
-    throw refuseFile(options.file, error);
+    throw refuseFile(target.file, error);
   }
 }
 
-function requireNew({ file, replaces }: SaveOptions): void {
+function requireNew({ file, replaces }: Pick<SaveOptions, "file" | "replaces">): void {
   if (replaces || !existsSync(file)) return;
   throw new StartError(`The file ${file} exists: choose another name, or replace it with --force.`);
 }
@@ -99,18 +132,41 @@ function requireNew({ file, replaces }: SaveOptions): void {
  */
 export async function streamBackup(
   node: BackupNode,
-  write: (bytes: Uint8Array) => void | Promise<void>,
+  write: Write,
   progress: Progress,
+  encoder?: Encoder,
 ): Promise<SavedBackup> {
   // The node makes a snapshot first.
   progress("waiting", 0, 1);
   let warnings: string[] = [];
   const chunks = download(node, (headers) => void (warnings = warningsOf(headers)));
-  const saved = await readThrough(chunks, async (chunk, bytes, total) => {
-    await write(chunk);
-    progress("saving", bytes, total);
-  });
+  const saved = await passThrough(chunks, write, progress, encoder);
   return { ...saved, warnings: [...warnings, ...saved.warnings] };
+}
+
+/** Verifies a backup on its way to `write`. */
+async function passThrough(
+  chunks: AsyncIterable<Uint8Array>,
+  write: Write,
+  progress: Progress,
+  encoder: Encoder = (plain) => plain,
+): Promise<SavedBackup> {
+  const reading = startReading();
+  let saved: SavedBackup | undefined;
+  async function* verified(): AsyncGenerator<Uint8Array> {
+    for await (const chunk of chunks) {
+      progress("saving", ...reading.take(chunk));
+      yield chunk;
+    }
+    saved = reading.finish();
+  }
+  let bytes = 0;
+  for await (const chunk of encoder(verified())) {
+    await write(chunk);
+    bytes += chunk.length;
+  }
+  assert(saved !== undefined, "an encoder reads its whole input");
+  return { ...saved, bytes };
 }
 
 /** A node before release 0.4.0 sends neither header. */
@@ -129,21 +185,16 @@ export async function verifyStored(
   source: string | AsyncIterable<Uint8Array>,
   progress: Progress,
 ): Promise<SavedBackup> {
-  const saved =
-    typeof source === "string"
-      ? check(source, progress)
-      : await readThrough(source, (_, bytes, total) => progress("checking", bytes, total));
+  const reading = startReading();
+  if (typeof source === "string") {
+    forEachPiece(source, (piece, done, total) => {
+      reading.take(piece);
+      progress("checking", done, total);
+    });
+  } else for await (const chunk of source) progress("checking", ...reading.take(chunk));
+  const saved = reading.finish();
   requireWhole(saved.head);
   return saved;
-}
-
-async function readThrough(
-  chunks: AsyncIterable<Uint8Array>,
-  checked: (chunk: Uint8Array, bytes: number, total: number) => void | Promise<void>,
-): Promise<SavedBackup> {
-  const reading = startReading();
-  for await (const chunk of chunks) await checked(chunk, ...reading.take(chunk));
-  return reading.finish();
 }
 
 interface Reading {
@@ -204,16 +255,6 @@ async function* download(
     throw new NoBackupError(tlsFault(url, error) ?? `${url} does not answer, or the connection was lost: ${why}`);
   }
   if (!hasBegun) throw new NoBackupError(`${url} sent an empty reply: it is not a mufakat node`);
-}
-
-/** Verifies the backup by reading it back from the file. */
-function check(file: string, progress: Progress): SavedBackup {
-  const reader = startReading();
-  forEachPiece(file, (piece, done, total) => {
-    reader.take(piece);
-    progress("checking", done, total);
-  });
-  return reader.finish();
 }
 
 /** Explains a system error, and passes any other on. */

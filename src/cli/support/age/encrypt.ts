@@ -1,0 +1,32 @@
+import type { Encrypter } from "age-encryption";
+import type { Encoder } from "../../../node/server/backup/save-backup.ts";
+
+/** Encrypts to the recipients, no faster than the output is taken. After an error, the output lacks its last chunk, so age refuses it. */
+export function encryptWith(encrypter: Encrypter): Encoder {
+  return async function* (chunks) {
+    const source = chunks[Symbol.asyncIterator]();
+    try {
+      // The header waits for the first chunk, so that nothing has been written when a node refuses.
+      const first = await source.next();
+      yield* await encrypter.encrypt(streamOf(source, first));
+    } finally {
+      await source.return?.();
+    }
+  };
+}
+
+/** Continues an iterator whose first result has been taken. */
+export function streamOf(
+  source: AsyncIterator<Uint8Array>,
+  first?: IteratorResult<Uint8Array>,
+): ReadableStream<Uint8Array> {
+  let taken = first;
+  return new ReadableStream({
+    async pull(controller) {
+      const next = taken ?? (await source.next());
+      taken = undefined;
+      if (next.done === true) controller.close();
+      else controller.enqueue(next.value);
+    },
+  });
+}

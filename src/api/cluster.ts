@@ -79,6 +79,8 @@ export const clusterStatus = operation({
     queue_replicas: z.int().optional(),
     /** The replication factor in force, given enough nodes. Only with `detail=all`. */
     current_queue_replicas: QueueReplicas.optional(),
+    /** Present once the replication factor has been set, so that `--queue-replicas` has no effect. Only with `detail=all`. */
+    queue_replicas_set: z.boolean().optional(),
     /** This node's use of its disk. Only with `detail=all`. */
     space: z
       .strictObject({

@@ -1,5 +1,5 @@
-import { rmSync } from "node:fs";
-import { dirname, resolve } from "node:path";
+import { existsSync, realpathSync, rmSync } from "node:fs";
+import { dirname } from "node:path";
 import type { ErrorBody } from "../../api/errors.ts";
 import { BackupError, EncryptedBackupError } from "../../core/wal/backup-error.ts";
 import { CONTINUITY_LEVEL } from "../../core/kernel/feature-level.ts";
@@ -82,7 +82,8 @@ export const backupCommand = clientCommand({
       const named = keep === undefined ? file : keptFile(context, file, saved);
       const isRecorded = stream === undefined && !unconfirmed && (await recordBackup(context, saved));
       const deleted = keep === undefined ? [] : deleteOlderBackups(named, keep);
-      if (context.flags.in !== undefined && resolve(file) !== resolve(named)) rmSync(file, { force: true });
+      const isCopy = context.flags.in !== undefined && existsSync(file) && realpathSync(file) !== realpathSync(named);
+      if (isCopy) rmSync(file);
       const isSealed = keep !== undefined && named.endsWith(".age");
       const warnings = [...saved.warnings, ...(isSealed ? clearBackupWarnings(dirname(named)) : [])];
       const text = formatSavedBackup(context, named, deleted, { ...saved, warnings }, isRecorded);

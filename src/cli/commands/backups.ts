@@ -3,7 +3,7 @@ import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { buildRouteMap } from "@stricli/core";
 import { describeBackup, type ListedBackup } from "../../node/server/backup/describe-backup.ts";
-import { clearOutbox, nameBackup, openOutbox } from "../../node/server/backup/retention.ts";
+import { clearOutbox, nameBackup, openOutbox, OUTBOX } from "../../node/server/backup/retention.ts";
 import { copyBackup } from "../../node/server/backup/save-backup.ts";
 import { encryptWith } from "../support/age/encrypt.ts";
 import { readRecipients } from "../support/age/key-files.ts";
@@ -22,14 +22,16 @@ const listCommand = command({
   details: [
     "Reads only the header of each file, which says when it was taken. It skips unfinished downloads and other " +
       'files. "mufakat restore --check" verifies a backup.',
-    "The time of an encrypted file comes from its name, or else is that of its last change.",
+    "It includes a backup in the outbox. The time of an encrypted file comes from its name, or else is that of its last change.",
   ],
   json: "{backups: [{name, taken_at, bytes, encrypted}]}",
   exitCodes: "0 success, 78 the directory cannot be read",
   args: [{ brief: "Directory with backups", placeholder: "DIR" }],
   run(context, directory) {
     const backups: ListedBackup[] = [];
-    for (const name of finishedFiles(directory)) {
+    const names = finishedFiles(directory);
+    const staged = names.includes(OUTBOX) ? finishedFiles(join(directory, OUTBOX)) : [];
+    for (const name of [...names, ...staged.map((each) => join(OUTBOX, each))]) {
       try {
         const backup = describeBackup(directory, name);
         if (backup !== undefined) backups.push(backup);

@@ -55,6 +55,16 @@ test("three nodes grow to five under load, and every queue survives the loss of 
   }
 }, 300_000);
 
+test("a node joins with a template that names another count, but only once the count has been set", async () => {
+  await using cluster = await ProcessCluster.start({ size: 2, founders: 1 });
+  const start = () => cluster.startNode("node2", { "--join": cluster.url("node1"), "--queue-replicas": "5" });
+  start();
+  expect(await cluster.node("node2").process?.exited).toBe(78);
+  expect((await commandsOf(cluster)("cluster replicas 3")).code).toBe(0);
+  start();
+  await cluster.ready("node2");
+}, 120_000);
+
 test.if(has("tmpfs"))(
   "a change that would fill a disk is refused",
   async () => {

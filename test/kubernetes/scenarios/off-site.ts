@@ -46,7 +46,7 @@ test("a new cluster is restored from that copy, with every message and its repli
   const values = { image: { repository: `${REGISTRY}/mufakat` }, spread: { machines: "preferred" } };
   await Bun.write(join(home, "values.yaml"), JSON.stringify(values));
   await run(`NODES=3\n${block("Install").split(/^mufakat init/m)[0]!}`);
-  await run(block("Restore from the other site"));
+  for (const index of [0, 1]) await run(block("Restore from the other site", index));
   await run(block("Install for a restore"));
   for (const index of [0, 1, 2]) await run(block("Restore", index));
   await run(block("Let pods join"));

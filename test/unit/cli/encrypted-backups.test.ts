@@ -76,10 +76,13 @@ describe("an encrypted backup", () => {
     expect(readdirSync(join(folder.path, "outbox"))).toEqual([]);
   });
 
-  test("is listed with the time in its name", async () => {
+  test("is listed while it is in the outbox, with the time in its name", async () => {
     await encrypted();
-    const { backups } = JSON.parse((await cli(["backups", "list", join(folder.path, "outbox"), "--json"])).stdout);
-    expect(backups).toMatchObject([{ taken_at: expect.stringMatching(/^2025-10-09T.*Z$/), encrypted: true }]);
+    const { backups } = JSON.parse((await cli(["backups", "list", folder.path, "--json"])).stdout);
+    expect(backups).toMatchObject([
+      { name: "clear" },
+      { name: expect.stringMatching(/^outbox/), taken_at: backups[0].taken_at, encrypted: true },
+    ]);
   });
 
   test.if(has("age"))("is opened by the age command, whose files open too", async () => {
@@ -122,6 +125,11 @@ describe("a key file", () => {
     const { code, stdout, stderr } = await stage(text);
     expect([code, stdout + stderr]).toEqual([78, expect.stringContaining(fault)]);
     expect(stdout + stderr).not.toContain(SECRET);
+  });
+
+  test("is not printed if its text is given in place of its name", async () => {
+    const { code, stderr } = await cli(["restore", await encrypted(), "--check", "--identity", KEY_FILE]);
+    expect([code, stderr.includes(SECRET)]).toEqual([78, false]);
   });
 
   test("of an identity must not be the public key", async () => {

@@ -6,7 +6,7 @@ import { nodeLimits } from "../../../node/limits.ts";
 import { CliError } from "../../support/cli-error.ts";
 import { chooseNode, firstNode } from "../../support/cluster/choose-node.ts";
 import { type ClusterStatus, submitChange } from "../../support/cluster/cluster-client.ts";
-import { countOf, weakQueuesText } from "../../support/cluster/queue-replicas.ts";
+import { countOf, hasQueuesInRedis, weakQueuesText } from "../../support/cluster/queue-replicas.ts";
 import { surveyCluster } from "../../support/cluster/survey.ts";
 import type { ClusterTarget } from "../../support/cluster/target.ts";
 import { clientCommand } from "../../support/definition/client-command.ts";
@@ -47,13 +47,15 @@ export const clusterReplicasCommand = clientCommand({
         context.process.stderr.write(plain`mufakat: ${line}\n`);
       });
     }
+    const isInRedis = hasQueuesInRedis(status);
+    if (isInRedis) context.warn("the queues are kept in Redis, so this count has no effect.");
     const progress = progressOf(status, context.flags.wait ? undefined : changed?.queue_replicas);
     const { queue_replicas: now, nodes, shards, settled_shards: settled } = progress;
     const follow = settled < shards ? '; "mufakat cluster replicas --wait" follows the others' : "";
     context.print(
       { ...changed, ...progress },
       `replicas: ${now}, so each queue is kept on ${replicasAmong(nodes, now)} of ${nodes} nodes\n` +
-        `${progressText(progress)}${follow}\n${weakQueuesText(nodes, now)}`,
+        `${progressText(progress)}${follow}\n${isInRedis ? "" : weakQueuesText(nodes, now)}`,
     );
   },
 });

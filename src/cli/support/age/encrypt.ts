@@ -10,7 +10,8 @@ export function encryptWith(encrypter: Encrypter): Encoder {
       const first = await source.next();
       yield* await encrypter.encrypt(streamOf(source, first));
     } finally {
-      await source.return?.();
+      // This waits behind a pending read, which must not delay the report of an error.
+      source.return?.().catch(() => {});
     }
   };
 }

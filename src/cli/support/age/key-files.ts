@@ -5,7 +5,7 @@ import { readFileWithin } from "../../../api/text/read-file.ts";
 import { StartError } from "../../../core/kernel/start-error.ts";
 import { nodeLimits } from "../../../node/limits.ts";
 
-const SECRET = /^AGE-SECRET-KEY-/i;
+const SECRET = /AGE-SECRET-KEY-/i;
 /** `age-keygen -o` prints the public key after this label, and people paste the whole line. */
 const LABEL = /^Public key: */i;
 
@@ -44,7 +44,7 @@ function fails(add: () => void, fault: string): string | undefined {
 /** @param add returns what is wrong with the line, if anything */
 function addKeys(flag: string, path: string, add: (line: string) => string | undefined): void {
   const refusal = (fault: string): StartError => new StartError(`${flag} ${path} ${fault}.`);
-  if (SECRET.test(path)) throw new StartError(`${flag} takes the name of a file, not the key itself.`);
+  if (path.includes("AGE-SECRET-KEY-")) throw new StartError(`${flag} takes the name of a file, not the key itself.`);
   let lines: string[];
   try {
     lines = textOf(readFileWithin(path, nodeLimits.maxAgeKeyFileBytes)).split(/\r\n?|\n/);

@@ -17,6 +17,11 @@ export function weakQueuesText(nodes: number, count: ReplicaCount): string {
 
 /** Like {@link weakQueuesText}, for the cluster as it is. Queues in Redis do not depend on the nodes. */
 export function weakQueuesOf(status: ClusterStatus): string {
-  const isInRedis = status.members.some(({ queue_store: store = "embedded" }) => store !== "embedded");
-  return isInRedis || status.groups.length < 2 ? "" : weakQueuesText(status.members.length, countOf(status));
+  return hasQueuesInRedis(status) || status.groups.length < 2
+    ? ""
+    : weakQueuesText(status.members.length, countOf(status));
+}
+
+export function hasQueuesInRedis({ members }: ClusterStatus): boolean {
+  return members.some(({ queue_store: store = "embedded" }) => store !== "embedded");
 }

@@ -11,6 +11,7 @@ type ClusterStatus = {
   version: string;
   queue_replicas?: number;
   current_queue_replicas?: number | "all";
+  queue_replicas_set?: boolean;
   space?: { spare_bytes?: number; shard_bytes: readonly number[] };
   memory_short?: boolean;
   disk_missing_bytes?: number;

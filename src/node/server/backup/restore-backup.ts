@@ -1,3 +1,4 @@
+import { statSync } from "node:fs";
 import { join } from "node:path";
 import { errorCode } from "../../../core/kernel/thrown.ts";
 import type { StateMachine, StateRestoration } from "../../engine/consensus/state-machine.ts";
@@ -182,8 +183,14 @@ async function readBackup(source: BackupInput, progress: Progress, directory?: (
   const contents = new BackupContents(parts, machineFor);
   const reader = new BackupReader(contents);
   try {
-    if (input !== undefined) for await (const bytes of input) reader.take(bytes);
-    else {
+    if (input !== undefined) {
+      const total = isStoredFile(file) ? statSync(file).size : undefined;
+      let done = 0;
+      for await (const bytes of input) {
+        reader.take(bytes);
+        if (total !== undefined) progress("reading", (done += bytes.length), total);
+      }
+    } else {
       forEachPiece(file, (bytes, done, total) => {
         reader.take(bytes);
         progress("reading", done, total);

@@ -9,7 +9,7 @@ import { StartError } from "../../../core/kernel/start-error.ts";
 import type { BackupHead } from "../../../core/wal/backup-format.ts";
 
 const TIME_AND_END = /(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)(\d{3})Z\.backup(?:\.age)?$/;
-const OUTBOX = "outbox";
+export const OUTBOX = "outbox";
 
 export function backupName({ clusterId, wallMs }: BackupHead, isEncrypted: boolean): string {
   const cluster = clusterId.replaceAll(/\W/g, "").slice(0, 16);

@@ -199,6 +199,7 @@ export interface NodeStatus extends GroupStatus {
   /** The replica count that the cluster was created with, and the one in force. */
   readonly queueReplicas: number;
   readonly replicaCount: ReplicaCount;
+  readonly isReplicaCountSet?: boolean;
   /** The advertised client address. */
   readonly address: string;
   readonly peerAddress: string;

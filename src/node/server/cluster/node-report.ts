@@ -82,6 +82,7 @@ export function nodeStatus(sources: ReportSources): NodeStatus {
     version,
     queueReplicas: identity.shardReplicas ?? SHARD_REPLICAS,
     replicaCount: sources.shards.replicaCount,
+    isReplicaCountSet: raft.configuration.facts?.replicaCount !== undefined,
     address: formatHostPort(sources.advertised),
     peerAddress: formatHostPort(sources.peerAddress),
     groups,

@@ -165,6 +165,7 @@ function allView(status: NodeStatus, lastBackupAtMs: number) {
     ...fullView(status),
     incarnations: incarnationsOf(status),
     current_queue_replicas: status.replicaCount,
+    ...(status.isReplicaCountSet === true && { queue_replicas_set: true }),
     ...(expectedNodes.length > 0 && { expected_nodes: expectedNodes }),
     security: { peer_tls: peerTls, client_tls: clientTls, tokens },
     ...(status.isShortOfMemory === true && { memory_short: true }),

@@ -97,7 +97,7 @@ export class ClusterBootstrap {
   async openDirectory(): Promise<DataDirectory> {
     const { dataDirectory, join: url } = this.configuration;
     const fresh =
-      url !== undefined && this.waitsForCluster ? this.joiner(await this.existing(url).status()) : this.founder();
+      url !== undefined && this.waitsForCluster ? await this.joiner(await this.existing(url).status()) : this.founder();
     return openDataDirectory(dataDirectory, {
       ...this.wanted(),
       fresh: () => fresh,
@@ -170,7 +170,7 @@ export class ClusterBootstrap {
     const own = [nodeId, peerAddress] as const;
     const found = await this.existing(url).probe();
     if (found === undefined) return { clusterName, members: new Map([own]), state: "awaited" };
-    this.joiner(found);
+    await this.joiner(found);
     const others = found.members.flatMap(({ node_id: id, peer_address: address }) => {
       const place = readHostPort(address);
       return place === undefined ? [] : [[id, place] as const];
@@ -196,7 +196,7 @@ export class ClusterBootstrap {
   }
 
   /** This node's identity in an existing cluster, which has yet to assign its replica id. */
-  private joiner(found: ClusterStatus): FreshIdentity {
+  private async joiner(found: ClusterStatus): Promise<FreshIdentity> {
     const { nodeId, clusterName, join: url = "" } = this.configuration;
     const { cluster_name: foundName, cluster_id: id, queue_replicas: replicas = SHARD_REPLICAS } = found;
     if (clusterName !== undefined && clusterName !== foundName) {
@@ -205,7 +205,8 @@ export class ClusterBootstrap {
       );
     }
     const wanted = foundingCount(this.configuration);
-    if (wanted !== undefined && wanted !== replicas && (found.current_queue_replicas ?? replicas) === replicas) {
+    const isOther = wanted !== undefined && wanted !== replicas;
+    if (isOther && (await this.existing(url).detailsIfReachable())?.queue_replicas_set !== true) {
       throw new StartError(
         `The cluster of the node at ${url} keeps each queue on ${replicas} nodes, not on ${wanted}: ${OTHER_COUNT}`,
       );

@@ -41,7 +41,7 @@ export class DiskWatch implements EntryRoom {
   constructor(
     private readonly self: ReplicaId,
     private readonly room: LogRoom,
-    private readonly syncs: SyncTimes,
+    readonly syncs: SyncTimes,
   ) {}
 
   follow({ voters, learners }: Configuration): void {

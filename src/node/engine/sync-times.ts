@@ -17,6 +17,11 @@ export class SyncTimes {
     this.fresh++;
   }
 
+  /** Until then, the median rests on the syncs of the node's start, which compete with the start's other work. */
+  get isWindowFull(): boolean {
+    return this.samplesUs.length === nodeLimits.maxSyncSamples;
+  }
+
   /** The median of the last {@link nodeLimits.maxSyncSamples} samples, or 0 if there are too few. */
   get medianUs(): number {
     if (this.fresh > 0 && this.samplesUs.length >= LEAST_SAMPLES) {

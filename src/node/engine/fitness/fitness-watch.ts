@@ -61,7 +61,7 @@ export class FitnessWatch {
     // A node below that level gets no report, so it would give back what this node hands over for these reasons.
     const judgesOnlyDisks = services.features.hasNodeBelow(LEVEL_0_6);
     this.facts = {
-      disk: disk.report,
+      disk: disk.syncs.isWindowFull ? disk.report : { ...disk.report, medianSyncUs: 0 },
       othersSyncUs: typicalSyncUs(disk.peerIds.flatMap((peer) => disk.peerReport(peer) ?? [])),
       cutOff: judgesOnlyDisks ? [] : disk.peerIds.filter((member) => this.isCutOff(member, hears)),
       isReady: judgesOnlyDisks || this.isReady(),

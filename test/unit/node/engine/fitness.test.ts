@@ -103,6 +103,13 @@ test("a node is fit again only ten seconds after its problem has ended", () => {
   expect(nodes.node(1).engine.fitness.standingOf(2)).toBe("fit");
 });
 
+test("the few slow syncs of a start are no verdict", () => {
+  const nodes = new FakeNodes(3, [LEVEL_0_6, LEVEL_0_6, LEVEL_0_6]);
+  for (const node of nodes.nodes) for (let i = 0; i < 30; i++) node.syncTimes.observe(node.self === 2 ? 12 : 1);
+  nodes.pass(10_000);
+  expect(standings(nodes)).toEqual(["fit", "fit", "fit"]);
+});
+
 test("a node that starts slowly is fit as soon as it is ready", () => {
   const nodes = new FakeNodes(3, [LEVEL_0_6, LEVEL_0_6, LEVEL_0_6]);
   nodes.node(2).engine.fitness.isReady = () => false;

@@ -1,0 +1,33 @@
+/**
+ * As in BullMQ, finished jobs expire only when another job finishes. A queue at its bound gets no further job, so the
+ * shard goes on with the retention of the last finish until the queue has room again (rule J10).
+ */
+import type { CommandOf } from "./commands.ts";
+import { type Queue, Queues } from "./queue.ts";
+import type { ChoreOf } from "./records.ts";
+import { retain } from "./remove.ts";
+import type { JobTable } from "./table.ts";
+
+export function planExpiry(queue: Queue, { state, wallMs, keepMs }: Pick<CommandOf<"finish">, "state" | "wallMs" | "keepMs">): void {
+  if (keepMs === undefined || !queue.isFull) return;
+  const { scope, table, name, siblings } = queue;
+  const oldestMs = table.tables.jobs.firstScore({ scope, list: state });
+  if (oldestMs === undefined) return;
+  const clock = { wallMs, atMs: table.host.nowMs };
+  const expiry = { type: "expiry", prefix: siblings.prefix, queue: name, scope, state, keepMs, ...clock } as const;
+  table.putChore(`expiry:${scope}:${state}`, expiry, Math.max(1, oldestMs + keepMs - wallMs));
+}
+
+export function expire(table: JobTable, id: string, expiry: ChoreOf<"expiry">): void {
+  table.tables.chores.delete(0, id);
+  const { nowMs } = table.host;
+  const queues = new Queues(table, expiry.prefix, nowMs);
+  const queue = queues.open(expiry.queue);
+  // The queue may have been obliterated, and created again.
+  if (queue.scope !== expiry.scope) return;
+  // Lease time never runs faster than real time, so no job expires early.
+  const retention = { state: expiry.state, keepMs: expiry.keepMs, wallMs: expiry.wallMs + nowMs - expiry.atMs };
+  retain(queue, { ...retention, keepLimit: undefined, keepCount: undefined });
+  planExpiry(queue, retention);
+  queues.save();
+}

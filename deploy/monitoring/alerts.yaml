@@ -159,7 +159,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "A shard has used more than 80 % of its room for jobs. `mufakat jobs ls` shows which queues keep them."
+          summary: "A shard, or a job queue with a bound, has used more than 80 % of its room for jobs. `mufakat jobs ls` shows which queues keep them."
       - alert: MufakatQueuesOmitted
         expr: max by (job) (mufakat_queues_omitted + mufakat_job_queues_omitted or mufakat_queues_omitted) > 0
         for: 1h

@@ -172,6 +172,8 @@ export const largestQueues = operation({
           bytes: z.int(),
           /** Its largest part: `live` or `dead` messages, `events`, or the jobs of a state. */
           mostly: z.string(),
+          /** Present if a job queue has reached its bound. Such queues come first. */
+          full: z.boolean().optional(),
         }),
       )
       .readonly(),

@@ -292,7 +292,7 @@ async function decrypted(
   if (identity === STANDARD_STREAM && input !== undefined) {
     throw new CliError("usage", "the backup and --identity cannot both come from standard input.");
   }
-  const warn = (): void => void context.process.stderr.write("mufakat: warning: the backup is not encrypted.\n");
+  const warn = (): void => context.process.stderr.write("mufakat: warning: the backup is not encrypted.\n");
   return decrypt(input ?? readChunks(context, file), await readIdentities(identity), warn);
 }
 

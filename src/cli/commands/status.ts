@@ -15,7 +15,7 @@ import { exitCode } from "../support/exit-code.ts";
 import { jsonText, plain, printable } from "../support/streams/output.ts";
 import { featureLevelOf, modesText, type NodeModes } from "./status/modes.ts";
 import { redisText } from "./status/redis.ts";
-import { type LargestQueues, largestText, queryLargest } from "./status/space.ts";
+import { fullText, type LargestQueues, largestText, queryFull, queryLargest } from "./status/space.ts";
 import { countSpareNodes, type SpareNodes, spareNodesText } from "./status/spare-nodes.ts";
 import { type OutsideReport, type TlsReport, tlsText } from "./status/tls.ts";
 import { waitForCluster } from "./status/wait.ts";
@@ -96,7 +96,7 @@ export const statusCommand = clientCommand({
     ),
   },
   json:
-    "{cluster_name, cluster_id, leader, feature_level, last_backup_at_ms, queue_replicas, spare_nodes: {locks, cache, queues, ledger}, largest_queues, shards, nodes: [{node_id, address, peer_address, membership, " +
+    "{cluster_name, cluster_id, leader, feature_level, last_backup_at_ms, queue_replicas, spare_nodes: {locks, cache, queues, ledger}, largest_queues, full_job_queues, shards, nodes: [{node_id, address, peer_address, membership, " +
     "up, reachable, seen_through, error: {code, message}, role, term, commit_index, applied_index, disk, disk_missing_bytes, memory_short, descriptors_short: {limit}, unfit_to_lead: {reason, message}, waiting_to_stop, " +
     "version, repairing, damaged_snapshots, stopped, unreached, security: {peer_tls, client_tls, tokens}, feature_level: {current, supported, hold}, " +
     "tls, client_certificate, redis}]}, with null for unknown values",
@@ -122,12 +122,14 @@ export const statusCommand = clientCommand({
     const isShort = nodes.some((node) => node.memory_short === true || node.disk_missing_bytes !== undefined);
     const [first] = survey.answering;
     const largest = isShort && first !== undefined ? await queryLargest(first.node) : undefined;
+    const full = first === undefined ? [] : await queryFull(first);
     const colour = usesColour(context.process.stdout, context.environment);
     context.process.stdout.write(
       context.json
-        ? statusJson(asked, leader, nodes, shards, spare, largest)
+        ? statusJson(asked, leader, nodes, shards, spare, largest, full)
         : statusText(asked, leader, nodes, colour) +
             largestText(largest) +
+            fullText(full) +
             spareNodesText(spare, ledgers) +
             weakQueuesOf(asked) +
             modesText(reporting) +
@@ -198,6 +200,7 @@ function statusJson(
   shards: readonly ShardRow[],
   spare: SpareNodes,
   largest: LargestQueues | null | undefined,
+  full: LargestQueues,
 ): string {
   const { cluster_name, cluster_id, last_backup_at_ms = null } = asked;
   return jsonText({
@@ -209,6 +212,7 @@ function statusJson(
     queue_replicas: countOf(asked),
     spare_nodes: spare,
     largest_queues: largest,
+    ...(full.length > 0 && { full_job_queues: full }),
     nodes,
     ...(shards.length > 0 && { shards }),
   });

@@ -13,6 +13,7 @@ import type { Job } from "./records.ts";
 import { leaveParent, retain } from "./remove.ts";
 import { beyond, counted, type JobResult, type RefusalReason, refuse, type ResultOf } from "./results.ts";
 import { withoutStart } from "./windows.ts";
+import { planExpiry } from "./expiry.ts";
 
 // What the holder of a lock does with its job, and what happens if the lock ends first (rule J2).
 
@@ -63,6 +64,7 @@ export function finish(queue: Queue, job: Job, command: CommandOf<"finish">): Jo
   tellParent(queue, job, state, value, wallMs);
   if (command.keepCount === 0) leaveParent(queue, job);
   else retain(queue, command);
+  planExpiry(queue, command);
 
   const jobId = job.id;
   if (state === "completed") queue.emit({ event: state, jobId, returnvalue: value, prev: "active" });

@@ -1,7 +1,7 @@
 import { ByteWriter } from "../kernel/bytes.ts";
 import { utf8Length } from "../kernel/utf8.ts";
 import type { CommandOf } from "./commands.ts";
-import { deduplicate } from "./deduplicate.ts";
+import { deduplicate, findDeduplication } from "./deduplicate.ts";
 import type { JobKey, NewJob } from "./fields.ts";
 import { isReleasable, isSame, link, linkId, locate, release } from "./flows.ts";
 import { byOption, delay, enqueue, place, type Unplaced, update } from "./moves.ts";
@@ -17,7 +17,9 @@ export function add(queues: Queues, { jobs, wallMs }: CommandOf<"add">): JobResu
   const opened = new Set(jobs.map((job) => queues.open(job.queue)));
   if (!queues.fit) return beyond("maxJobQueues");
   for (const queue of opened) queue.deleteExpired();
-  for (const queue of opened) if (queue.isFull) return beyond(BOUND_LIMIT);
+  for (const queue of opened) {
+    if (queue.isFull && jobs.some((job) => job.queue === queue.name && isNew(queue, job))) return beyond(BOUND_LIMIT);
+  }
   const refusal = checkLimits(queues, jobs);
   if (refusal !== undefined) return refusal;
 
@@ -37,6 +39,13 @@ export function add(queues: Queues, { jobs, wallMs }: CommandOf<"add">): JobResu
     if (isWhole && parent !== undefined && isReleasable(parent)) release(parent, wallMs);
   }
   return { type: "added", jobs: results };
+}
+
+/** Whether the job would make the queue longer. A duplicate at most replaces or succeeds the job that stands for it. */
+function isNew(queue: Queue, { id, deduplication }: NewJob): boolean {
+  if (id !== "" && queue.job(id) !== undefined) return false;
+  const held = deduplication && findDeduplication(queue, deduplication.id);
+  return held === undefined || queue.job(held.jobId) === undefined;
 }
 
 export function payloadBytes({ name, data, options }: Pick<NewJob, "name" | "data" | "options">): number {

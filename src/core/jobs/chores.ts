@@ -1,3 +1,4 @@
+import { expire } from "./expiry.ts";
 import { addFlowStep, dropFlow } from "./large-flows.ts";
 import type { JobTable } from "./table.ts";
 import { resumeRemoval } from "./tree-removal.ts";
@@ -14,6 +15,7 @@ export function doChores(table: JobTable): void {
     const { id, head } = row;
     if (head.type === "flow") dropFlow(table, id, head);
     else if (head.type === "removal") resumeRemoval(table, id, head);
+    else if (head.type === "expiry") expire(table, id, head);
     else if (head.type === "grace" || clearScope(table, head.scope)) chores.delete(0, id);
   }
 }

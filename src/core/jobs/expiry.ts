@@ -8,7 +8,10 @@ import type { ChoreOf } from "./records.ts";
 import { retain } from "./remove.ts";
 import type { JobTable } from "./table.ts";
 
-export function planExpiry(queue: Queue, { state, wallMs, keepMs }: Pick<CommandOf<"finish">, "state" | "wallMs" | "keepMs">): void {
+export function planExpiry(
+  queue: Queue,
+  { state, wallMs, keepMs }: Pick<CommandOf<"finish">, "state" | "wallMs" | "keepMs">,
+): void {
   if (keepMs === undefined || !queue.isFull) return;
   const { scope, table, name, siblings } = queue;
   const oldestMs = table.tables.jobs.firstScore({ scope, list: state });

@@ -1,6 +1,6 @@
 import { blob, flag, optional, string, struct, type ValueOf, varint } from "../machine/fields.ts";
 import { union, variant } from "../machine/variants.ts";
-import { jobGroup, jobKey, type JobState, parentLink, priority } from "./fields.ts";
+import { finishedState, jobGroup, jobKey, type JobState, parentLink, priority } from "./fields.ts";
 import type { Row } from "./store/rows.ts";
 
 // The heads and bodies of the rows that `table.ts` lists. They are stored data: a change needs a new format.
@@ -114,6 +114,20 @@ export const chore = union([
   }),
   // No lock has ended since `sinceMs`, because of large flows. The latest of them was committed at `committedMs`.
   variant({ type: "grace", code: 3, fields: { sinceMs: varint, committedMs: varint } }),
+  // A queue at its bound keeps finished jobs for `keepMs`. The wall time was `wallMs` at the lease time `atMs`. Needs `LEVEL_0_6`.
+  variant({
+    type: "expiry",
+    code: 4,
+    fields: {
+      prefix: string,
+      queue: string,
+      scope: varint,
+      state: finishedState,
+      keepMs: varint,
+      wallMs: varint,
+      atMs: varint,
+    },
+  }),
 ]);
 export type Chore = ValueOf<typeof chore>;
 export type ChoreOf<Type extends Chore["type"]> = Extract<Chore, { type: Type }>;

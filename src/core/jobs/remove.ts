@@ -35,8 +35,10 @@ export function discard(queue: Queue, first: Job): void {
   }
 }
 
+type Retention = Pick<CommandOf<"finish">, "state" | "wallMs" | "keepMs" | "keepLimit" | "keepCount">;
+
 /** Removes finished jobs by age, then by count. What exceeds one entry's work is left to the next finishes. */
-export function retain(queue: Queue, { state, wallMs, keepMs, keepLimit, keepCount }: CommandOf<"finish">): void {
+export function retain(queue: Queue, { state, wallMs, keepMs, keepLimit, keepCount }: Retention): void {
   const isSpent = queue.table.budget();
   const drop = (job: Job | undefined): boolean => {
     if (job === undefined) return false;

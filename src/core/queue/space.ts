@@ -1,7 +1,7 @@
 import { JOB_STATES } from "../jobs/fields.ts";
 import { LEVEL_0_6 } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
-import { list, oneOf, string, struct, upTo, type ValueOf, varint } from "../machine/fields.ts";
+import { flag, list, oneOf, string, struct, upTo, type ValueOf, varint } from "../machine/fields.ts";
 import { command } from "./command.ts";
 import { done } from "./results.ts";
 import type { QueueState } from "./state.ts";
@@ -34,6 +34,8 @@ const holder = struct({
   bytes: varint,
   /** The part with the most messages or jobs. */
   mostly: oneOf(["live", "dead", "events", ...JOB_STATES]),
+  /** A job queue has reached its bound. */
+  isFull: flag,
 });
 export type SpaceHolder = ValueOf<typeof holder>;
 export const spaceHolders = list(holder, 0, limits.maxLargestQueues);
@@ -41,21 +43,29 @@ export const spaceHolders = list(holder, 0, limits.maxLargestQueues);
 export function largestOf(holders: readonly SpaceHolder[]): SpaceHolder[] {
   return holders
     .filter(({ bytes }) => bytes > 0)
-    .toSorted((a, b) => b.bytes - a.bytes)
+    .toSorted((a, b) => Number(b.isFull) - Number(a.isFull) || b.bytes - a.bytes)
     .slice(0, limits.maxLargestQueues);
 }
 
-/** The shard's largest queues of either kind, the largest first. */
-export function largestQueues({ queues, jobs: { tables } }: QueueState): SpaceHolder[] {
+/** The shard's largest queues of either kind. Full job queues come first, and then the largest. */
+export function largestQueues({ queues, jobs: { tables }, jobBoundBytes }: QueueState): SpaceHolder[] {
   const ofMessages = [...queues.values()].map(({ key, bytes, dead, messageCount }): SpaceHolder => {
-    return { queue: key, kind: "messages", bytes, mostly: 2 * dead.size > messageCount ? "dead" : "live" };
+    return {
+      queue: key,
+      kind: "messages",
+      bytes,
+      mostly: 2 * dead.size > messageCount ? "dead" : "live",
+      isFull: false,
+    };
   });
   const ofJobs = tables.queues.range({ scope: 0 }, { limit: Infinity }).map(({ id, head }): SpaceHolder => {
     const scope = head.serial;
     const [jobBytes, eventBytes] = [tables.jobs.bytesOf(scope), tables.events.bytesOf(scope)];
-    const counts = jobBytes > eventBytes ? JOB_STATES.map((state) => tables.jobs.count({ scope, list: state })) : [];
+    const isFull = jobBoundBytes > 0 && jobBytes >= jobBoundBytes;
+    const counts =
+      isFull || jobBytes > eventBytes ? JOB_STATES.map((state) => tables.jobs.count({ scope, list: state })) : [];
     const mostly = JOB_STATES[counts.indexOf(Math.max(...counts))] ?? "events";
-    return { queue: id, kind: "jobs", bytes: jobBytes + eventBytes, mostly };
+    return { queue: id, kind: "jobs", bytes: jobBytes + eventBytes, mostly, isFull };
   });
   return largestOf([...ofMessages, ...ofJobs]);
 }

@@ -51,6 +51,9 @@ export const purgeCommand = clientCommand({
   },
   async run(context, name) {
     const queue = jobQueueKey(name);
+    const { queues } = await context.call("jobs.list", { prefix: queue, limit: 1 });
+    if (queues[0]?.queue !== queue)
+      throw new CliError("not_found", `there is no job queue ${queue}: "mufakat jobs ls" lists them.`);
     const send: SendCommands = (input) => context.call("jobs.execute", input, { repeatable: true });
     if (context.flags.events) {
       const purged = await dropEvents(send, queue);

@@ -1,7 +1,9 @@
-/** The lines of `mufakat status` that say which queues hold the space, while memory or a disk is short. */
+/** The lines of `mufakat status` that say which queues hold the space, while memory or a disk is short, and which job queues are full. */
 import { shellWord } from "../../../api/text/shell-word.ts";
 import type { Output } from "../../../library/client/operations.ts";
 import { callNode, type NodeTarget } from "../../../node/server/outgoing/node-client.ts";
+import { LEVEL_0_6 } from "../../../core/kernel/feature-level.ts";
+import { ANSWER_MS, type AnsweringNode } from "../../support/cluster/choose-node.ts";
 import { plain } from "../../support/streams/output.ts";
 
 export type LargestQueues = Output<"queues.largest">["queues"];
@@ -15,6 +17,21 @@ export function queryLargest(node: NodeTarget): Promise<LargestQueues | null> {
     ({ queues }) => queues,
     () => null,
   );
+}
+
+/** The job queues that have reached their bound. It asks only a cluster that can answer at once. */
+export async function queryFull({ node, status }: AnsweringNode): Promise<LargestQueues> {
+  if ((status.feature_level?.current ?? 0) < LEVEL_0_6) return [];
+  if (status.groups.some(({ leader, in_sync: inSync }) => leader === null || inSync === undefined)) return [];
+  const bound = await callNode(node, "jobs.bound", {}, { timeoutMs: ANSWER_MS }).catch(() => undefined);
+  if (bound === undefined || bound.max_bytes === 0) return [];
+  return ((await queryLargest(node)) ?? []).filter(({ full }) => full === true);
+}
+
+export function fullText(queues: LargestQueues): string {
+  return queues
+    .map((each) => plain`${each.queue} refuses new jobs, because it has reached the bound: ${remedyOf(each)}\n`)
+    .join("");
 }
 
 export function largestText(queues: LargestQueues | null | undefined): string {

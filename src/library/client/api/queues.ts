@@ -376,7 +376,9 @@ export interface QueueOperations {
   /** List the queues and job queues that take the most space on the nodes, the largest first. */
   "queues.largest": {
     input: Record<string, never>;
-    output: { queues: readonly { queue: string; kind: "messages" | "jobs"; bytes: number; mostly: string }[] };
+    output: {
+      queues: readonly { queue: string; kind: "messages" | "jobs"; bytes: number; mostly: string; full?: boolean }[];
+    };
   };
   /** Get the bounds of the queues that have none of their own. */
   "queues.defaults": {

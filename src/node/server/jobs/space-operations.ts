@@ -31,7 +31,8 @@ export function spaceOperations(register: Register, shards: readonly QueueShard[
       if (!(await hasLevel(shard, LEVEL_0_6))) throw new ApiError("feature_level");
       return (await query(shard, { type: "largest" }, "largest")).queues;
     });
-    return { queues: largestOf((await Promise.all(asked)).flat()) };
+    const largest = largestOf((await Promise.all(asked)).flat());
+    return { queues: largest.map(({ isFull, ...queue }) => ({ ...queue, ...(isFull && { full: true }) })) };
   });
 }
 

@@ -81,3 +81,35 @@ test("a scheduler of a full queue goes on and can be set again, but a new one is
   }
   expect(jobs.run({ ...set, id: "new" })).toEqual(FULL);
 });
+
+test("a queue that is full of finished jobs gets room when they expire", () => {
+  let jobs = fullQueue();
+  for (const [at, id] of jobs.claim(10).entries()) jobs.run(finishOf(id, { keepMs: 60_000, wallMs: WALL_MS + at }));
+  jobs = jobs.restored();
+  jobs.host.nowMs += 59_000;
+  while (jobs.tick());
+  expect(jobs.add(newJob("early"))).toEqual(FULL);
+  jobs.host.nowMs += 1_000;
+  while (jobs.tick());
+  expect(jobs.ids("completed")).toEqual([]);
+  expect(jobs.add(newJob("late")).type).toBe("added");
+  expect(jobs.table.nextChoreMs).toBeUndefined();
+});
+
+test("a full queue answers a duplicate as usual", () => {
+  const jobs = new TestTable();
+  const deduplication = {
+    id: "d",
+    ttlMs: 0,
+    extend: false,
+    replace: false,
+    keepLastIfActive: false,
+    reschedule: false,
+  };
+  jobs.add(newJob("first", { deduplication }));
+  fullQueue(jobs);
+  for (const job of [newJob("first"), newJob("second", { deduplication })]) {
+    expect(jobs.add(job)).toEqual({ type: "added", jobs: [{ type: "job", id: "first" }] });
+  }
+  expect(jobs.add(newJob("first"), newJob("third"))).toEqual(FULL);
+});

@@ -55,6 +55,7 @@ const GATE_FILES = [
   "test/simulation/cluster.test.ts",
   "test/simulation/ledger.test.ts",
   "test/simulation/queues.test.ts",
+  "test/simulation/replica-count.test.ts",
   "test/simulation/sick-nodes.test.ts",
   "test/simulation/simulated-world.test.ts",
   "test/simulation/torture.test.ts",

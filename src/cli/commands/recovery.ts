@@ -29,7 +29,7 @@ import { shellWord } from "../../api/text/shell-word.ts";
 import { plain, printable, programName, progressBar } from "../support/streams/output.ts";
 import { dataDirectoryOf, readNodeId } from "../../node/settings/node-configuration.ts";
 import { command, type FlagValues, warnOfUnused } from "../support/definition/command.ts";
-import { type ReplicaCount, replicaCountOf } from "../../core/raft/replica-count.ts";
+import { type ReplicaCount, replicaCountOf } from "../../core/kernel/replica-count.ts";
 import { decrypt } from "../support/age/decrypt.ts";
 import { readIdentities } from "../support/age/key-files.ts";
 

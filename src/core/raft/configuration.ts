@@ -10,7 +10,7 @@ import type {
   ReplicaId,
   Revival,
 } from "./types.ts";
-import { readReplicaCount, type ReplicaCount, writeReplicaCount } from "./replica-count.ts";
+import { readReplicaCount, type ReplicaCount, writeReplicaCount } from "../kernel/replica-count.ts";
 
 /** A configuration and the index of its entry. The initial configuration has index 0. */
 export interface ConfigurationAt {

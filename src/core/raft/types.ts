@@ -1,4 +1,4 @@
-import type { ReplicaCount } from "./replica-count.ts";
+import type { ReplicaCount } from "../kernel/replica-count.ts";
 
 /**
  * The types of Raft (Ongaro & Ousterhout, "In Search of an Understandable Consensus Algorithm", 2014;

@@ -147,10 +147,3 @@ export function isBackupEnd(end: Uint8Array, before: { readonly bytes: number; r
     readU32(end, crcAt) === crc32c(end, 0, crcAt, before.crc)
   );
 }
-
-/** Recognizes a file that age has encrypted, by its first {@link BACKUP_PREFIX_BYTES}. */
-export function ageFormOf(start: Uint8Array): "binary" | "armored" | undefined {
-  const text = String.fromCodePoint(...start.subarray(0, BACKUP_PREFIX_BYTES));
-  if (text === "age-encryption.o") return "binary";
-  return text === "-----BEGIN AGE E" ? "armored" : undefined;
-}

@@ -4,7 +4,6 @@ import { crc32c } from "../kernel/crc32c.ts";
 import { limits } from "../kernel/limits.ts";
 import type { GroupId, Snapshot } from "../raft/types.ts";
 import {
-  ageFormOf,
   BACKUP_END_BYTES,
   BACKUP_PREFIX_BYTES,
   type BackupHead,
@@ -18,6 +17,7 @@ import {
 } from "./backup-format.ts";
 import { readU32 } from "./integers.ts";
 import { SNAPSHOT_HEAD_BYTES, decodeSnapshotHead } from "./snapshot-header.ts";
+import { ageFormOf } from "./age-form.ts";
 
 /** Receives the parts of a backup in order. They are verified only once {@link BackupReader.finish} has returned. */
 export interface BackupSink {

@@ -28,7 +28,7 @@ import { type DiskReport, diskStates, reserveStates } from "./disk-report.ts";
 import { FITNESS, type FitnessReport, readFitnessReport, writeFitnessReport } from "./fitness/fitness-report.ts";
 import { readShardMessage, type ShardMessage, writeShardMessage } from "./shards/shard-messages.ts";
 import { readStopMessage, type StopMessage, writeStopMessage } from "./stopping/stop-messages.ts";
-import { readReplicaCount, writeReplicaCount } from "../../core/raft/replica-count.ts";
+import { readReplicaCount, writeReplicaCount } from "../../core/kernel/replica-count.ts";
 
 export interface ReplicaAddress {
   readonly replica: ReplicaId;

@@ -4,7 +4,7 @@ import type { RedisAddress } from "../io/redis/address.ts";
 import type { HostPort } from "../../api/text/addresses.ts";
 import type { AllowedTargets } from "./push/allowed-targets.ts";
 import type { OutsideFiles } from "./tls/outside-certificate.ts";
-import type { ReplicaCount } from "../../core/raft/replica-count.ts";
+import type { ReplicaCount } from "../../core/kernel/replica-count.ts";
 
 export const DEFAULT_CLUSTER_NAME = "mufakat";
 

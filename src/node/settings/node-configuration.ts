@@ -29,7 +29,7 @@ import { LEVEL_0_2 } from "../../core/kernel/feature-level.ts";
 import { isPresent } from "../../api/text/read-file.ts";
 import { unusedNodeSettings } from "./unused-settings.ts";
 import { misplacedVariables, unknownVariables } from "./variables.ts";
-import { replicaCountOf } from "../../core/raft/replica-count.ts";
+import { replicaCountOf } from "../../core/kernel/replica-count.ts";
 
 /** The flags of `serve` that configure the node. */
 export type NodeFlags = SettingFlags<typeof nodeSettings> & { readonly config?: string | undefined };

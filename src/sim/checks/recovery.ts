@@ -12,7 +12,7 @@ import type { SimNode } from "../nodes/sim-node.ts";
 import type { SimGroup, SimProcess, SimShard } from "../nodes/sim-process.ts";
 import type { Simulation } from "../simulation.ts";
 import { check, Violation } from "./violation.ts";
-import { replicasAmong } from "../../core/raft/replica-count.ts";
+import { replicasAmong } from "../../core/kernel/replica-count.ts";
 
 /** The budget for each recovery step, in virtual ms and in events. */
 const WITHIN_MS = 40_000;

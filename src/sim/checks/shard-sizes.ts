@@ -3,7 +3,7 @@ import type { Configuration, ReplicaId } from "../../core/raft/types.ts";
 import { SIM_REPLICAS } from "../profile.ts";
 import type { SimProcess } from "../nodes/sim-process.ts";
 import { check } from "./violation.ts";
-import { replicasAmong } from "../../core/raft/replica-count.ts";
+import { replicasAmong } from "../../core/kernel/replica-count.ts";
 
 /** Checks that a shard removes a reachable replica only after its replacement has become a voter (rule R6). */
 export class ShardSizes {

@@ -1,5 +1,5 @@
 import type { Prng } from "../../core/kernel/prng.ts";
-import type { ReplicaCount } from "../../core/raft/replica-count.ts";
+import type { ReplicaCount } from "../../core/kernel/replica-count.ts";
 import type { Scheduler } from "../scheduler.ts";
 import type { Administrator } from "../workloads/administrator.ts";
 import { FaultSchedule } from "./fault-schedule.ts";

@@ -5,7 +5,7 @@ import { factsOf, type NodeOrigin, toldToJoiner } from "../nodes/node-origin.ts"
 import type { SimNode } from "../nodes/sim-node.ts";
 import type { SimProcess } from "../nodes/sim-process.ts";
 import type { World } from "../world.ts";
-import type { ReplicaCount } from "../../core/raft/replica-count.ts";
+import type { ReplicaCount } from "../../core/kernel/replica-count.ts";
 
 /** Timeout of one attempt: the node may be dead. */
 const TIMEOUT_MS = 3_000;

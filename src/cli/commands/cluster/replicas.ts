@@ -1,6 +1,11 @@
 /** `mufakat cluster replicas` shows and changes the queues' replication factor. */
 import { StartError } from "../../../core/kernel/start-error.ts";
-import { type ReplicaCount, replicaChoices, replicaCountOf, replicasAmong } from "../../../core/raft/replica-count.ts";
+import {
+  type ReplicaCount,
+  replicaChoices,
+  replicaCountOf,
+  replicasAmong,
+} from "../../../core/kernel/replica-count.ts";
 import { gainedShards } from "../../../core/ring/placement.ts";
 import { nodeLimits } from "../../../node/limits.ts";
 import { CliError } from "../../support/cli-error.ts";

@@ -1,6 +1,6 @@
 import type { Decrypter } from "age-encryption";
 import { BackupError } from "../../../core/wal/backup-error.ts";
-import { ageFormOf, BACKUP_PREFIX_BYTES } from "../../../core/wal/backup-format.ts";
+import { AGE_PREFIX_BYTES, ageFormOf } from "../../../core/wal/age-form.ts";
 import { streamOf } from "./encrypt.ts";
 
 /** Far more than the 64 characters of a line of armor. */
@@ -19,7 +19,7 @@ export async function* decrypt(
 ): AsyncGenerator<Uint8Array> {
   const source = input[Symbol.asyncIterator]();
   let start: Uint8Array = new Uint8Array();
-  while (start.length < BACKUP_PREFIX_BYTES) {
+  while (start.length < AGE_PREFIX_BYTES) {
     const next = await source.next();
     if (next.done === true) break;
     start = Buffer.concat([start, next.value]);

@@ -1,5 +1,4 @@
-import { majority } from "../../../core/raft/quorum.ts";
-import { type ReplicaCount, replicasAmong } from "../../../core/raft/replica-count.ts";
+import { type ReplicaCount, replicasAmong } from "../../../core/kernel/replica-count.ts";
 import type { ClusterStatus } from "./cluster-client.ts";
 
 /** The count of a node before 0.6.0 is that of the cluster's creation, and before 0.2.0 always 3. */
@@ -9,7 +8,7 @@ export function countOf(status: ClusterStatus): ReplicaCount {
 
 /** A line that names the remedy if queues survive fewer failures than locks in a cluster of this size, or else "". */
 export function weakQueuesText(nodes: number, count: ReplicaCount): string {
-  const survived = (voters: number): number => voters - majority(voters);
+  const survived = (voters: number): number => Math.floor((voters - 1) / 2);
   const [locks, queues] = [survived(nodes), survived(replicasAmong(nodes, count))];
   if (queues >= locks) return "";
   return `with ${nodes} nodes, locks survive ${locks} failures, but queues and jobs only ${queues}: run "mufakat cluster replicas all"\n`;

@@ -3,7 +3,7 @@ import { withLeaving, withNode, withoutNode } from "../../../core/raft/configura
 import { majority } from "../../../core/raft/quorum.ts";
 import type { Configuration, GroupId, NodeFacts, ReplicaId, Revival } from "../../../core/raft/types.ts";
 import { replicaOf } from "./members.ts";
-import type { ReplicaCount } from "../../../core/raft/replica-count.ts";
+import type { ReplicaCount } from "../../../core/kernel/replica-count.ts";
 
 /** A requested change. Replacing a node takes two: remove its replica, then add the node (rule M1). */
 export type MembershipChange =

@@ -1,6 +1,6 @@
 import type { Configuration, GroupId, ReplicaId } from "../../../core/raft/types.ts";
 import { type Offer, type Placement, placeShards } from "../../../core/ring/placement.ts";
-import { replicasAmong } from "../../../core/raft/replica-count.ts";
+import { replicasAmong } from "../../../core/kernel/replica-count.ts";
 
 /** Where a shard should live, and why. */
 export interface ShardTarget {

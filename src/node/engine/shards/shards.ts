@@ -13,7 +13,7 @@ import { ShardLosses } from "./shard-losses.ts";
 import type { Remnant } from "./shard-messages.ts";
 import { type ClusterView, ShardMoves, type ShardMoveServices, viewFrom } from "./shard-moves.ts";
 import { type ShardLeader, type ShardMembers, type ShardReport, ShardReports } from "./shard-reports.ts";
-import { type ReplicaCount, replicasAmong } from "../../../core/raft/replica-count.ts";
+import { type ReplicaCount, replicasAmong } from "../../../core/kernel/replica-count.ts";
 
 export interface ShardServices extends ShardMoveServices {
   nowMs(): number;

@@ -1,13 +1,13 @@
 import { closeSync, openSync, readdirSync, readSync, statSync } from "node:fs";
 import { join } from "node:path";
 import {
-  ageFormOf,
   backupHeadBytes,
   BACKUP_PREFIX_BYTES,
   decodeBackupHead,
   MAX_BACKUP_HEAD_BYTES,
 } from "../../../core/wal/backup-format.ts";
 import { timeInName } from "./retention.ts";
+import { ageFormOf } from "../../../core/wal/age-form.ts";
 
 export interface ListedBackup {
   readonly name: string;

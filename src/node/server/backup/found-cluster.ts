@@ -32,7 +32,7 @@ import { SnapshotWriter } from "../../../core/wal/snapshot-writer.ts";
 import { adminToken, generateToken } from "../access/secret.ts";
 import { notePresentLedger } from "../ledger/ledger-files.ts";
 import { closedRecords, type KeptLedger, type LedgerExtent, mayHaveHadLedger } from "./kept-ledger.ts";
-import type { ReplicaCount } from "../../../core/raft/replica-count.ts";
+import type { ReplicaCount } from "../../../core/kernel/replica-count.ts";
 
 /** Reports the progress of a step. `total` may be an estimate. */
 export type Progress = (

@@ -36,7 +36,7 @@ import {
 import { whyLedgerHasGaps } from "./ledger-gaps.ts";
 import { type RestoredLedger, RestoredParts } from "./restored-parts.ts";
 import { LEVEL_0_6 } from "../../../core/kernel/feature-level.ts";
-import type { ReplicaCount } from "../../../core/raft/replica-count.ts";
+import type { ReplicaCount } from "../../../core/kernel/replica-count.ts";
 
 export interface BackupInput {
   readonly file: string;

@@ -14,7 +14,7 @@ import type { StoppedGroup } from "./stopped-group.ts";
 import type { ClientPortStatus } from "../tls/client-port.ts";
 import type { TlsStatus } from "../tls/node-tls.ts";
 import type { EngineStatistics } from "../../engine/statistics.ts";
-import type { ReplicaCount } from "../../../core/raft/replica-count.ts";
+import type { ReplicaCount } from "../../../core/kernel/replica-count.ts";
 
 /** A request ended without a result from the state machine. */
 export class GroupError extends Error {

@@ -3,7 +3,7 @@ import { ApiError } from "../../../api/errors.ts";
 import { setReplicas } from "../../../api/members.ts";
 import { LEVEL_0_6 } from "../../../core/kernel/feature-level.ts";
 import { messageOf } from "../../../core/kernel/thrown.ts";
-import { type ReplicaCount, replicaCountOf, replicasAmong } from "../../../core/raft/replica-count.ts";
+import { type ReplicaCount, replicaCountOf, replicasAmong } from "../../../core/kernel/replica-count.ts";
 import { gainedShards } from "../../../core/ring/placement.ts";
 import type { NodeContext, Subsystem } from "../subsystem.ts";
 import { clusterLevel } from "./level-gate.ts";

@@ -16,6 +16,7 @@ const PAGES = [
   "recover",
   "recover-ledger",
   "troubleshoot",
+  "sick-nodes",
 ];
 
 /** The text below each heading of the runbook, by title. */

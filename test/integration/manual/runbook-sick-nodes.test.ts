@@ -1,11 +1,17 @@
+/** Follows the page on sick nodes. */
 import { expect, test } from "bun:test";
 import { connect as dial } from "node:net";
 import { connect } from "../../../src/library/client/index.ts";
 import { cli } from "../../support/cli/cli-context.ts";
 import { success } from "../../support/cluster/node-client.ts";
 import { defaultProgram, ProcessCluster } from "../../support/cluster/process-cluster.ts";
+import { follow } from "../../support/docs/runbook/page.ts";
 import { eventually } from "../../support/eventually.ts";
 import { has } from "../../support/needs.ts";
+
+async function run(command: string, url: string): Promise<string> {
+  return (await cli([...command.split(" ").slice(1), "--url", url])).stdout;
+}
 
 /** Sends long polls on a socket each, and collects the replies. */
 function flood(url: string, count: number) {
@@ -43,7 +49,9 @@ test.if(has("linux"))(
       for (const path of ["/healthz", "/readyz", "/metrics"]) {
         expect((await fetch(url + path, { keepalive: false })).status).toBe(200);
       }
-      expect((await cli(["status", "--url", url])).stdout).toContain("node1 refuses new waits");
+      await follow("Out of file descriptors", async (section) => {
+        expect(await run(section.command("mufakat status"), url)).toContain("node1 refuses new waits");
+      });
     } finally {
       await client.close();
     }
@@ -51,3 +59,24 @@ test.if(has("linux"))(
     expect(lines.map((line) => JSON.parse(line).msg).filter((text) => text.includes("descriptors"))).toHaveLength(1);
   },
 );
+
+test("status names both ends of a cut link, and an operator's transfer to one of them does not last", async () => {
+  await using cluster = await ProcessCluster.start({ size: 3, proxied: true });
+  await cluster.featureLevelRaised();
+  const url = cluster.url("node3");
+  const until = (what: string, probe: () => Promise<boolean>) =>
+    eventually(probe, { what, deadlineMs: 60_000, intervalMs: 300 });
+  const isLedByThird = async () => (await cluster.root("node3"))?.role === "leader";
+  cluster.blockOneWay("node1", "node2");
+  cluster.blockOneWay("node2", "node1");
+  await follow("A node is unfit to lead", async (section) => {
+    await until("both verdicts", async () => {
+      const status = await run(section.command("mufakat status"), url);
+      return ["node1", "node2"].every((id) => status.includes(`${id} is unfit to lead: its link to`));
+    });
+    await until("the third node leads", isLedByThird);
+    const term = (await cluster.root("node3"))!.term;
+    await run(`${section.command("cluster transfer")} node1`, url);
+    await until("it leads again", async () => (await isLedByThird()) && (await cluster.root("node3"))!.term > term);
+  });
+}, 240_000);

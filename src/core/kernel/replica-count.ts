@@ -1,4 +1,4 @@
-import { type ByteReader, type ByteWriter, DecodeError } from "../kernel/bytes.ts";
+import { type ByteReader, type ByteWriter, DecodeError } from "./bytes.ts";
 
 /** The replication factor of the shards, given enough nodes. With `all`, every voter of the cluster has every shard. */
 export type ReplicaCount = number | "all";

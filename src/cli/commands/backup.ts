@@ -1,4 +1,4 @@
-import { existsSync, realpathSync, rmSync } from "node:fs";
+import { existsSync, realpathSync, rmSync, statSync } from "node:fs";
 import { dirname } from "node:path";
 import type { ErrorBody } from "../../api/errors.ts";
 import { BackupError, EncryptedBackupError } from "../../core/wal/backup-error.ts";
@@ -86,7 +86,13 @@ export const backupCommand = clientCommand({
       if (isCopy) rmSync(file);
       const isSealed = keep !== undefined && named.endsWith(".age");
       const warnings = [...saved.warnings, ...(isSealed ? clearBackupWarnings(dirname(named)) : [])];
-      const text = formatSavedBackup(context, named, deleted, { ...saved, warnings }, isRecorded);
+      const text = formatSavedBackup(
+        context,
+        named,
+        deleted,
+        { ...saved, warnings, ...(isCopy && { bytes: statSync(named).size }) },
+        isRecorded,
+      );
       context.process[stream?.isStandard === true ? "stderr" : "stdout"].write(text);
       for (const warning of context.json ? [] : warnings) context.process.stderr.write(plain`mufakat: ${warning}.\n`);
     } catch (error) {

@@ -1,4 +1,4 @@
-import { type ByteReader, type ByteWriter, DecodeError } from "./bytes.ts";
+import { DecodeError } from "./bytes.ts";
 
 /** The replication factor of the shards, given enough nodes. With `all`, every voter of the cluster has every shard. */
 export type ReplicaCount = number | "all";
@@ -15,13 +15,13 @@ export function replicasAmong(nodes: number, count: ReplicaCount): number {
   return count === "all" ? nodes : Math.min(nodes, count);
 }
 
-export function writeReplicaCount(writer: ByteWriter, count: ReplicaCount): void {
-  writer.varint(count === "all" ? ALL : count + 1);
+/** The result is positive. */
+export function encodeReplicaCount(count: ReplicaCount): number {
+  return count === "all" ? ALL : count + 1;
 }
 
 /** @throws {DecodeError} */
-export function readReplicaCount(reader: ByteReader): ReplicaCount {
-  const code = reader.varint();
+export function decodeReplicaCount(code: number): ReplicaCount {
   if (code < ALL) throw new DecodeError("invalid replica count");
   return code === ALL ? "all" : code - 1;
 }

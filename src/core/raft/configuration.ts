@@ -1,6 +1,7 @@
 import { assert } from "../kernel/assert.ts";
 import { ByteReader, ByteWriter, DecodeError } from "../kernel/bytes.ts";
 import { limits } from "../kernel/limits.ts";
+import { decodeReplicaCount, encodeReplicaCount } from "../kernel/replica-count.ts";
 import type {
   Configuration,
   ConfigurationFacts,
@@ -10,7 +11,6 @@ import type {
   ReplicaId,
   Revival,
 } from "./types.ts";
-import { readReplicaCount, type ReplicaCount, writeReplicaCount } from "../kernel/replica-count.ts";
 
 /** A configuration and the index of its entry. The initial configuration has index 0. */
 export interface ConfigurationAt {
@@ -57,13 +57,18 @@ export function decodeConfiguration(payload: Uint8Array): Configuration {
   return configuration;
 }
 
+/**
+ * Only a shard has `asOf`, and only the control group has facts. So the replica count uses the field of `asOf`, which the
+ * `backup` command of every release can read. A new field would make it report a damaged download.
+ */
 export function writeConfiguration(writer: ByteWriter, { voters, learners, facts, asOf = 0 }: Configuration): void {
   const { leaving = [], revived = [], replicaCount } = facts ?? {};
-  const hasShardFacts = revived.length > 0 || replicaCount !== undefined;
-  // Empty marks signal that facts about shards follow. They need feature level 6, because older programs reject empty marks.
-  if (hasShardFacts) writeMarks(writer, 0, []);
-  if (hasShardFacts || asOf > 0 || leaving.length > 0) writeMarks(writer, asOf, leaving);
-  if (hasShardFacts) writeShardFacts(writer, revived, replicaCount);
+  assert(facts === undefined || asOf === 0, "a configuration has both facts and asOf");
+  const mark = replicaCount === undefined ? asOf : encodeReplicaCount(replicaCount);
+  // Empty marks signal that revivals follow. They need feature level 6, because older programs reject empty marks.
+  if (revived.length > 0) writeMarks(writer, 0, []);
+  if (revived.length > 0 || mark > 0 || leaving.length > 0) writeMarks(writer, mark, leaving);
+  if (revived.length > 0) writeRevived(writer, revived);
   for (const replicas of [voters, learners]) writeReplicas(writer, replicas);
   writer.varint(facts?.nextReplica ?? 0);
   if (facts === undefined) return;
@@ -77,11 +82,11 @@ export function writeConfiguration(writer: ByteWriter, { voters, learners, facts
 export function readConfiguration(reader: ByteReader): Configuration {
   const first = readReplicas(reader);
   let marks = first.length === MARKED ? readMarks(reader) : undefined;
-  const hasShardFacts = marks?.asOf === 0 && marks.leaving.length === 0;
-  if (hasShardFacts && readReplicas(reader).length !== MARKED)
+  const hasRevived = marks?.asOf === 0 && marks.leaving.length === 0;
+  if (hasRevived && readReplicas(reader).length !== MARKED)
     throw new DecodeError("empty marks must be followed by revivals");
-  if (hasShardFacts) marks = readMarks(reader);
-  const shardFacts = hasShardFacts ? readShardFacts(reader) : {};
+  if (hasRevived) marks = readMarks(reader);
+  const revived = hasRevived ? readRevived(reader) : [];
   const voters = marks === undefined ? first : readReplicas(reader);
   const learners = readReplicas(reader);
   const all = new Set([...voters, ...learners]);
@@ -91,14 +96,13 @@ export function readConfiguration(reader: ByteReader): Configuration {
   const nextReplica = reader.varint();
   const canLeave = leaving.every((replica) => nextReplica > 0 && all.has(replica));
   if (!canLeave) throw new DecodeError("leaving replica is not a member");
-  if (hasShardFacts && nextReplica === 0) throw new DecodeError("configuration has revivals but no facts");
-  const members = { voters, learners, ...(asOf > 0 && { asOf }) };
-  if (nextReplica === 0) return members;
+  if (hasRevived && nextReplica === 0) throw new DecodeError("configuration has revivals but no facts");
+  if (nextReplica === 0) return { voters, learners, ...(asOf > 0 && { asOf }) };
   if (Math.max(...all) >= nextReplica) throw new DecodeError("replica id has not been allocated");
   const nodes = new Map<ReplicaId, NodeFacts>();
   for (const replica of all) nodes.set(replica, readNode(reader));
-  const facts = { nextReplica, nodes, ...(leaving.length > 0 && { leaving }), ...shardFacts };
-  return { ...members, facts };
+  const facts = { nextReplica, nodes, ...(leaving.length > 0 && { leaving }), ...(revived.length > 0 && { revived }) };
+  return { voters, learners, facts: asOf === 0 ? facts : { ...facts, replicaCount: decodeReplicaCount(asOf) } };
 }
 
 /** A voter count of 0, which is otherwise invalid, signals that the optional marks (`asOf`, `leaving`) follow. */
@@ -114,27 +118,16 @@ function readMarks(reader: ByteReader): { readonly asOf: number; readonly leavin
   return { asOf: reader.varint(), leaving: readReplicas(reader) };
 }
 
-/** A revival count of 0, which earlier programs reject, signals that the replica count precedes the revivals. */
-function writeShardFacts(
-  writer: ByteWriter,
-  revived: readonly Revival[],
-  replicaCount: ReplicaCount | undefined,
-): void {
-  if (replicaCount !== undefined) {
-    writer.varint(0);
-    writeReplicaCount(writer, replicaCount);
-  }
+function writeRevived(writer: ByteWriter, revived: readonly Revival[]): void {
   writer.varint(revived.length);
   for (const { group, generation, replica } of revived) {
     for (const value of [group, generation, replica]) writer.varint(value);
   }
 }
 
-function readShardFacts(reader: ByteReader): Pick<ConfigurationFacts, "revived" | "replicaCount"> {
-  const first = reader.varint();
-  const replicaCount = first === 0 ? readReplicaCount(reader) : undefined;
-  const count = first === 0 ? reader.varint() : first;
-  if (count > limits.maxShards) throw new DecodeError("invalid number of revived shards");
+function readRevived(reader: ByteReader): Revival[] {
+  const count = reader.varint();
+  if (count === 0 || count > limits.maxShards) throw new DecodeError("invalid number of revived shards");
   const revived: Revival[] = [];
   for (let i = 0; i < count; i++) {
     const revival = { group: reader.varint(), generation: reader.varint(), replica: reader.varint() };
@@ -142,7 +135,7 @@ function readShardFacts(reader: ByteReader): Pick<ConfigurationFacts, "revived" 
       throw new DecodeError("revival group and generation must be positive");
     revived.push(revival);
   }
-  return { ...(count > 0 && { revived }), ...(replicaCount !== undefined && { replicaCount }) };
+  return revived;
 }
 
 export function writeNode(writer: ByteWriter, { nodeId, incarnation, peerAddress, clientAddress }: NodeFacts): void {

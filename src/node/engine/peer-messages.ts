@@ -28,7 +28,7 @@ import { type DiskReport, diskStates, reserveStates } from "./disk-report.ts";
 import { FITNESS, type FitnessReport, readFitnessReport, writeFitnessReport } from "./fitness/fitness-report.ts";
 import { readShardMessage, type ShardMessage, writeShardMessage } from "./shards/shard-messages.ts";
 import { readStopMessage, type StopMessage, writeStopMessage } from "./stopping/stop-messages.ts";
-import { readReplicaCount, writeReplicaCount } from "../../core/kernel/replica-count.ts";
+import { decodeReplicaCount, encodeReplicaCount } from "../../core/kernel/replica-count.ts";
 
 export interface ReplicaAddress {
   readonly replica: ReplicaId;
@@ -576,7 +576,7 @@ function writeChange(writer: ByteWriter, change: MembershipChange): void {
       return;
     case "replicas":
       writer.u8(SET_REPLICAS);
-      writeReplicaCount(writer, change.count);
+      writer.varint(encodeReplicaCount(change.count));
       writer.u8(Number(change.isDefault));
       return;
     default:
@@ -595,7 +595,8 @@ function readChange(reader: ByteReader): MembershipChange {
   if (type === REMOVE_REPLICA) return { type: "remove", replica: reader.varint() };
   if (type === REMOVE_LOST) return { type: "remove", replica: reader.varint(), isLost: true };
   if (type === ACCEPT_LOSS) return { type: "acceptLoss", group: reader.varint(), generation: reader.varint() };
-  if (type === SET_REPLICAS) return { type: "replicas", count: readReplicaCount(reader), isDefault: readFlag(reader) };
+  if (type === SET_REPLICAS)
+    return { type: "replicas", count: decodeReplicaCount(reader.varint()), isDefault: readFlag(reader) };
   throw new DecodeError("unknown membership change");
 }
 

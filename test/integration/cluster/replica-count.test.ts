@@ -10,6 +10,8 @@ import { SmallDisks } from "../../support/cluster/small-disk.ts";
 import { queueOn } from "../../support/docs/runbook/health-check.ts";
 import { eventually } from "../../support/eventually.ts";
 import { has } from "../../support/needs.ts";
+import { runCommand } from "../../support/cli/run-command.ts";
+import { executableOf, releases } from "../../support/releases/releases.ts";
 
 const MIB = 2 ** 20;
 const patiently = { deadlineMs: 90_000, intervalMs: 300 };
@@ -100,4 +102,18 @@ test.if(has("tmpfs"))(
     await eventually(async () => (await run("cluster replicas all")).code === 0, { ...patiently, what: "the change" });
   },
   300_000,
+);
+
+test.if(has("history"))(
+  "the backup command of every release still works after a change",
+  async () => {
+    await using cluster = await ProcessCluster.start({ size: 1 });
+    expect((await commandsOf(cluster)("cluster replicas all")).code).toBe(0);
+    for (const release of releases) {
+      const file = join(cluster.directory, release.version);
+      const saved = await runCommand([executableOf(release), "backup", file, "--url", cluster.url("node1")]);
+      expect(saved.code, `${release.version}: ${saved.stderr}`).toBe(0);
+    }
+  },
+  600_000,
 );

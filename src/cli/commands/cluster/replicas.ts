@@ -90,10 +90,11 @@ function refuseSmallDisks(asked: ClusterStatus, statuses: readonly ClusterStatus
   const gained = gainedShards(nodes, holders, replicasAmong(nodes.length, count));
   const bytesOf = (shard: number): number =>
     Math.max(...statuses.map(({ space }) => space?.shard_bytes[shard - 1] ?? 0));
-  const small = statuses.flatMap(({ node_id: id, space }) => {
+  const small = statuses.flatMap(({ node_id: id, space, disk_missing_bytes: belowReserve = 0 }) => {
     const shards = gained.get(id);
     if (shards === undefined || space?.spare_bytes === undefined) return [];
-    const missingBytes = COPIES * shards.reduce((sum, shard) => sum + bytesOf(shard), 0) - space.spare_bytes;
+    const missingBytes =
+      COPIES * shards.reduce((sum, shard) => sum + bytesOf(shard), 0) + belowReserve - space.spare_bytes;
     return missingBytes > 0 ? [{ id, missingMib: Math.ceil(missingBytes / MIB) }] : [];
   });
   if (small.length === 0) return;

@@ -6,6 +6,7 @@ import { cli, type CliRun } from "../../support/cli/cli-context.ts";
 import { commandsUnder } from "../../support/cli/command-tree.ts";
 import { freePorts } from "../../support/free-ports.ts";
 import { ProcessCluster } from "../../support/cluster/process-cluster.ts";
+import { add, commands as jobCommands } from "../../support/jobs/sample-jobs.ts";
 
 /** Members that hold the user's JSON. A ledger operation is recognized by its member `own` or `audit`. */
 const OPAQUE = new Set(["data", "result"]);
@@ -114,7 +115,10 @@ const cases: Readonly<Record<string, string | (() => Promise<string[]>)>> = {
   "jobs ls": "",
   "jobs failures": "q",
   "jobs bound": "",
-  "jobs purge": "q",
+  "jobs purge": async () => {
+    await nodes.client("node1").call("POST", "/jobs/execute", { body: jobCommands(add("purged", {})) });
+    return ["purged"];
+  },
   "cache set": "k 1",
   "cache get": "k",
   "cache watch": "k",

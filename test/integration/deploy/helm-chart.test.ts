@@ -163,7 +163,8 @@ describe.if(has("helm"))("the chart", () => {
     ["extraEnv[0].name=MUFAKAT_STOP_WAIT", "Set stopWaitSeconds"],
     ["redis.wait=1", "redis.wait has no effect"],
     ["insecure=true,tls.issuerRef.name=ca", "tls have no effect"],
-    [EVERYTHING, undefined],
+    ["queueReplicas=all,redis.queues=true,redis.existingSecret=redis", "queueReplicas has no effect"],
+    [`${EVERYTHING},queueReplicas=0`, undefined],
   ])("warns in its notes only of values without their effect, case %#", async (values, text) => {
     // `helm template` leaves out the notes, and Helm 3's dry run needs a cluster.
     using copy = temporaryDirectory();

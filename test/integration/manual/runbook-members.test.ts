@@ -36,6 +36,8 @@ async function addNode(deployment: Deployment, section: Section): Promise<void> 
 async function changeReplicas({ operator }: Deployment, section: Section): Promise<void> {
   await operator.run(section.command("replicas all"));
   await operator.runUntil("mufakat status", (output) => output.includes("queues: 2 further nodes may fail"));
+  // The later steps and their checks assume the default.
+  await operator.run(section.command("replicas all", { all: "3" }));
 }
 
 /** Repeats the status until the ledger has these validators, and all of them sign. */

@@ -119,7 +119,9 @@ describe.if(has("tmpfs"))("on small disks", () => {
     await eventually(() => cluster.outputs().includes("oldest events are dropped"), awaiting("the warning"));
     await eventually(
       () => completed === count,
-      awaiting(() => `the drain, after ${completed} jobs`),
+      awaiting(
+        () => `the drain, after ${completed} jobs: ${String(app.errors.at(-1))}\n${cluster.outputs().slice(-4_000)}`,
+      ),
     );
     await eventually(
       () =>

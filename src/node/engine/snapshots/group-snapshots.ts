@@ -97,6 +97,8 @@ const TRAILING_SEGMENTS = 4;
 const WORK_PER_RECORD = 4;
 /** The log reaches back two snapshots, so postponed points lengthen it by about a segment for this many records. */
 const RECORDS_PER_SEGMENT = 16_000;
+/** The pause is repeated until the snapshot is done. */
+const SPACE_PAUSE_MS = 1_000;
 
 /** One group's snapshots on one node. */
 export class GroupSnapshots implements BudgetedGroup {
@@ -165,7 +167,8 @@ export class GroupSnapshots implements BudgetedGroup {
     // Ask only when no build runs. Otherwise the capture would be replaced before it is written.
     if (!this.scheduler.isFree(nowMs)) return;
     const hasEnoughBytes = this.points.hasEnoughBytes(this.options.appliedBytes()) && !this.postponesPoint;
-    if (this.needsPointForSpace(nowMs) || hasEnoughBytes || this.needsPointForLog()) this.askForPoint();
+    if (this.needsPointForSpace(nowMs) || this.outgrowsDisk || hasEnoughBytes || this.needsPointForLog())
+      this.askForPoint();
   }
 
   get checkpointSize(): CheckpointSize {
@@ -239,8 +242,10 @@ export class GroupSnapshots implements BudgetedGroup {
     const { pacer, budget } = this;
     const { machine, raft, lagging, isOutside } = this.options;
     pacer.look(this.live.total, nowMs);
-    this.scheduler.isUrgent = isLagging(node);
+    const { outgrowsDisk } = this;
+    this.scheduler.isUrgent = isLagging(node) || outgrowsDisk;
     if (!this.scheduler.isUrgent || !this.isBudgeted || isOutside()) return;
+    if (outgrowsDisk) return lagging.demandPause(SPACE_PAUSE_MS);
     const mayReport = machine.featureLevel >= LEVEL_0_6;
     const { demandedRate, reportedRate, wantsSuspension } = decideOnLag({
       node,
@@ -251,6 +256,13 @@ export class GroupSnapshots implements BudgetedGroup {
     const demandedMs = pacer.pauseMs(demandedRate);
     if (demandedMs > 0) lagging.demandPause(demandedMs);
     if (mayReport) lagging.report({ pauseMs: pacer.pauseMs(reportedRate), wantsSuspension });
+  }
+
+  /** Whether a drain writes its log faster than snapshots free it, as with large results. */
+  private get outgrowsDisk(): boolean {
+    const { scheduler, options } = this;
+    if (this.hasRoom || options.appliedBytes() - scheduler.covered.bytes <= this.reclaiming.maxLogBytes) return false;
+    return options.group !== CONTROL_GROUP && this.canGetPoint && !scheduler.isStuck(options.nowMs());
   }
 
   /** Earlier releases know neither `point` entries nor pauses. */

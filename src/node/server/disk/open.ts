@@ -1,7 +1,7 @@
 import { diskSpaceOf } from "../../io/disk/disk-space.ts";
 import { LEVEL_0_5, LEVEL_0_6 } from "../../../core/kernel/feature-level.ts";
 import type { NodeContext, Subsystem } from "../subsystem.ts";
-import { fitsCheckpoint, type Reserve, reserveOf } from "./reserve.ts";
+import { fitsCheckpoint, logAllowance, type Reserve, reserveOf } from "./reserve.ts";
 
 const NO_RESERVE: Reserve = { bytes: 0, missingBytes: 0, wantedBytes: 0, isBacklogLarge: false, isSpent: false };
 
@@ -34,6 +34,9 @@ export function openDiskReserve(context: NodeContext, directory: string): Subsys
     const refusal = reserve.isSpent && groups.control.machine.featureLevel >= LEVEL_0_6 ? "spent" : "refusing";
     const stateIfMissing = needing.length > 0 || canDrain ? refusal : "reached";
     engine.disk.reserve = { state: missingBytes > 0 ? stateIfMissing : "kept", missingBytes };
+    // A disk that the others can do without must not slow them.
+    const maxLogBytes = missingBytes > 0 && stateIfMissing !== "reached" ? logAllowance(space) : Infinity;
+    for (const { snapshots } of hosts) snapshots.reclaiming.maxLogBytes = maxLogBytes;
     engine.disk.spareBytes = Math.max(0, space.freeBytes - bytes);
     const fields = { directory, reserve_bytes: bytes, missing_bytes: missingBytes };
     if (missingBytes > 0 && !wasMissing)

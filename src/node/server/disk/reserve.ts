@@ -26,6 +26,10 @@ const RESUME_FACTOR = 1.125;
 /** Reclaiming begins early, so that unused space rarely causes a refusal, and aims beyond the point at which it began. */
 const RECLAIM_FROM_FACTOR = 2;
 const RECLAIM_TO_FACTOR = 3;
+/** A job's result is on disk several times before it is freed: in the log, the working pages, a replay and the checkpoints. */
+const LOG_SHARE = 1 / 8;
+/** Without this floor, an ordinary drain would pause on the last megabytes of a disk. */
+const MIN_LOG_BYTES = 4 * 1024 * 1024;
 
 /** Decides how much of a disk is kept for draining and for the next checkpoints (rule D12). */
 export function reserveOf(
@@ -52,4 +56,9 @@ export function reserveOf(
  */
 export function fitsCheckpoint({ freeBytes }: DiskSpace, { newPageBytes }: CheckpointSize): boolean {
   return 2 * newPageBytes <= freeBytes;
+}
+
+/** How much a shard may write beyond its newest snapshot, on a disk that has only its reserve left. */
+export function logAllowance({ freeBytes }: DiskSpace): number {
+  return Math.max(MIN_LOG_BYTES, LOG_SHARE * freeBytes);
 }

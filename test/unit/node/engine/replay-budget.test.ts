@@ -306,3 +306,23 @@ describe("a growing backlog", () => {
     expect(replayed(leader)).toBeLessThan(7 * BUDGET);
   });
 });
+
+// Rule D12.
+test.each([
+  ["pauses a shard's writers until a snapshot covers a log that outgrows it", 1, 100, true],
+  ["does not pause them while the log fits", 1, 1_000_000, false],
+  ["never pauses the locks", 0, 100, false],
+])("a nearly full disk %s", (_, group, maxLogBytes, isPaused) => {
+  const { nodes, leader, shardOf } = startedShard();
+  const hostOf = (node: FakeNode) => (group === 0 ? node.host : shardOf(node));
+  const { reclaiming } = hostOf(leader).snapshots;
+  reclaiming.want(1, true);
+  reclaiming.maxLogBytes = maxLogBytes;
+  const [before = []] = write(nodes, [leader], [], 900, hostOf);
+  expect([leader.engine.statistics.writePauseMs > 0, before.length < 40]).toEqual([isPaused, isPaused]);
+
+  write(nodes, [], nodes.nodes, 5_000);
+  const ends = leader.submit("next", [], hostOf(leader));
+  nodes.pass(50);
+  expect(ends).toEqual(["did next"]);
+});

@@ -200,7 +200,7 @@ function statusJson(
   shards: readonly ShardRow[],
   spare: SpareNodes,
   largest: LargestQueues | null | undefined,
-  full: LargestQueues,
+  full: LargestQueues | null,
 ): string {
   const { cluster_name, cluster_id, last_backup_at_ms = null } = asked;
   return jsonText({
@@ -212,7 +212,7 @@ function statusJson(
     queue_replicas: countOf(asked),
     spare_nodes: spare,
     largest_queues: largest,
-    ...(full.length > 0 && { full_job_queues: full }),
+    ...(full?.length !== 0 && { full_job_queues: full }),
     nodes,
     ...(shards.length > 0 && { shards }),
   });

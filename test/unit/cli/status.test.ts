@@ -206,6 +206,20 @@ describe("status", () => {
     expect((await cli(["status", "--url", url])).stdout).toContain(`so ${refused} are refused`);
   });
 
+  test.each([
+    [1_000_000, true],
+    [0, false],
+  ])("with a job bound of %d, admits that it cannot list the full job queues: %p", async (max_bytes, isSaid) => {
+    const ports = { node1: freePort() };
+    const view = { ...cluster("node1", "node1", ports), feature_level: { current: 16, supported: 16, hold: null } };
+    const url = serve(ports.node1, (path) => {
+      if (path === "/queues/largest") return new Response("", { status: 503 });
+      const groups = [{ ...view.groups[0], in_sync: ["node1"] }];
+      return Response.json(path === "/job-bound" ? { max_bytes } : { ...view, groups });
+    });
+    expect((await cli(["status", "--url", url])).stdout.includes("reached the bound is unknown")).toBe(isSaid);
+  });
+
   test("prints JSON", async () => {
     const ports = { node1: freePort() };
     const url = serve(ports.node1, () => Response.json(cluster("node1", "node1", ports)));

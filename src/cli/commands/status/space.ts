@@ -19,16 +19,17 @@ export function queryLargest(node: NodeTarget): Promise<LargestQueues | null> {
   );
 }
 
-/** The job queues that have reached their bound. It asks only a cluster that can answer at once. */
-export async function queryFull({ node, status }: AnsweringNode): Promise<LargestQueues> {
+/** The job queues that have reached their bound, or null if the node does not tell. It asks only while every shard has a leader. */
+export async function queryFull({ node, status }: AnsweringNode): Promise<LargestQueues | null> {
   if ((status.feature_level?.current ?? 0) < LEVEL_0_6) return [];
   if (status.groups.some(({ leader, in_sync: inSync }) => leader === null || inSync === undefined)) return [];
   const bound = await callNode(node, "jobs.bound", {}, { timeoutMs: ANSWER_MS }).catch(() => undefined);
   if (bound === undefined || bound.max_bytes === 0) return [];
-  return ((await queryLargest(node)) ?? []).filter(({ full }) => full === true);
+  return (await queryLargest(node))?.filter(({ full }) => full === true) ?? null;
 }
 
-export function fullText(queues: LargestQueues): string {
+export function fullText(queues: LargestQueues | null): string {
+  if (queues === null) return "whether a job queue has reached the bound is unknown: see `mufakat jobs ls`\n";
   return queues
     .map((each) => plain`${each.queue} refuses new jobs, because it has reached the bound: ${remedyOf(each)}\n`)
     .join("");

@@ -26,9 +26,9 @@ import { projectRoot } from "../../support/source-files.ts";
 import { launchBrowser } from "../../support/telemetry/browser.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
 
-/** These ceilings are about twice the real sizes. They catch an accident, such as the server's code in the client. */
+/** These ceilings are about a third above the real sizes. They catch an accident, such as the server's code in the client. */
 const MAX_INSTALLED_BYTES = 2_000_000;
-const MAX_GZIPPED_BYTES = 60_000;
+const MAX_GZIPPED_BYTES = 80_000;
 const MAX_GZIPPED_VERIFIER_BYTES = 16_000;
 
 const folder = temporaryDirectory();

@@ -147,6 +147,7 @@ test("sim --history - prints only the history on standard output", async () => {
 
 test("no command takes - as a directory", async () => {
   const values: Readonly<Record<string, string[]>> = {
+    backup: ["file"],
     "certs issue": ["node2"],
     "certs secret": ["mufakat"],
     restore: ["file"],

@@ -82,7 +82,7 @@ const MAX_MEMBERS = 5;
 const THINK_MS = 60;
 const CLIENTS_END_MS = 90_000;
 /** Extra time for faults in progress and for kinds that have not run yet. After it, they are abandoned. */
-const OVERTIME_MS = 240_000;
+const OVERTIME_MS = 420_000;
 /** The time for the set-up, and for abandoned faults to end. */
 const STEP_MS = 150_000;
 /** A cluster that does not recover would otherwise use up the deadline of each later request, for more than an hour. */

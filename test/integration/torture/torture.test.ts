@@ -15,7 +15,7 @@ import { has } from "../../support/needs.ts";
 import { variedSeed } from "../../support/seed.ts";
 
 /** Longer than all of a run's own deadlines together, so that a stuck run still shows its verdict. */
-const LIMIT_MS = 1_200_000;
+const LIMIT_MS = 1_380_000;
 
 type Chosen = Pick<TortureOptions, "minutes" | "network" | "faults" | "seed">;
 

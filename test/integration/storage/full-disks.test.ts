@@ -70,9 +70,13 @@ describe.if(has("tmpfs"))("a full disk", () => {
       expect((await call("POST", `${cluster.url(id)}/locks`, { headers, body: all })).status).toBe(200);
       expect((await node.acquirePermits("pool", { limit: 3, owner: "b", timeout: 0 })).status).toBe(507);
     }
-    const metrics = await fetch(`${cluster.url("node1")}/metrics`);
-    expect(await metrics.text()).toMatch(/^mufakat_disk_full [12]$/m);
-    expect(cluster.node("node1").output).toContain("is full: free some space");
+    // Writes stop once a majority is full, so one node may still have room for its log.
+    const metrics = await Promise.all(
+      cluster.ids.map(async (id) => (await fetch(`${cluster.url(id)}/metrics`)).text()),
+    );
+    const full = cluster.nodes.filter((_, i) => /^mufakat_disk_full [12]$/m.test(metrics[i]!));
+    expect(full.length).toBeGreaterThanOrEqual(2);
+    for (const { output } of full) expect(output).toContain("is full: free some space");
 
     // A node can restart, and the cluster can elect a leader, without free space.
     const leader = await cluster.leader();

@@ -116,10 +116,11 @@ test("a long backlog survives kill -9 of all nodes, a lost database and a node t
   expect(await metric(cluster, other, "mufakat_repairs_total")).toBe(1);
 
   const seen = new Set<number>();
-  const untilMs = performance.now() + 120_000;
+  // The slower the machine, the more has been published before the compaction. So only a lack of progress ends the drain.
+  let receivedAtMs = performance.now();
   await inParallel(cluster, cluster.ids, async (connection) => {
     // An empty reply is not the end: a receive whose outcome stayed open hides its messages until their visibility ends.
-    while (seen.size < published && performance.now() < untilMs) {
+    while (seen.size < published && performance.now() - receivedAtMs < 90_000) {
       const order = JSON.stringify({ max: BATCH_SIZE, visibility: 60, wait: 1 });
       const reply = await answered(() => connection.request("POST", "/queue/long/receive", order));
       expect([reply.status, reply.body.slice(0, 300)]).toMatchObject([200, expect.any(String)]);
@@ -127,6 +128,7 @@ test("a long backlog survives kill -9 of all nodes, a lost database and a node t
       for (const { data } of messages) {
         expect(data.text === messageOf(data.n).data.text && !seen.has(data.n)).toBe(true);
         seen.add(data.n);
+        receivedAtMs = performance.now();
       }
       const tokens = messages.map(({ ack_token }) => ack_token);
       if (tokens.length > 0) await change(connection, "/queue/ack", { ack_tokens: tokens });
@@ -135,4 +137,4 @@ test("a long backlog survives kill -9 of all nodes, a lost database and a node t
   expect(seen.size).toBe(published);
   const { body } = await cluster.client(other).call("GET", "/queue/long/stats");
   expect(body).toMatchObject({ ready: 0, delayed: 0, in_flight: 0 });
-}, 600_000);
+}, 900_000);

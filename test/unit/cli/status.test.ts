@@ -209,11 +209,13 @@ describe("status", () => {
   test.each([
     [1_000_000, true],
     [0, false],
-  ])("with a job bound of %d, admits that it cannot list the full job queues: %p", async (max_bytes, isSaid) => {
+    ["unknown", true],
+  ])("with a job bound of %p, admits that it cannot list the full job queues: %p", async (max_bytes, isSaid) => {
     const ports = { node1: freePort() };
     const view = { ...cluster("node1", "node1", ports), feature_level: { current: 16, supported: 16, hold: null } };
     const url = serve(ports.node1, (path) => {
-      if (path === "/queues/largest") return new Response("", { status: 503 });
+      const fails = path === "/queues/largest" || (path === "/job-bound" && max_bytes === "unknown");
+      if (fails) return new Response("", { status: 503 });
       const groups = [{ ...view.groups[0], in_sync: ["node1"] }];
       return Response.json(path === "/job-bound" ? { max_bytes } : { ...view, groups });
     });

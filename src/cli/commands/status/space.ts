@@ -3,6 +3,7 @@ import { shellWord } from "../../../api/text/shell-word.ts";
 import type { Output } from "../../../library/client/operations.ts";
 import { callNode, type NodeTarget } from "../../../node/server/outgoing/node-client.ts";
 import { LEVEL_0_6 } from "../../../core/kernel/feature-level.ts";
+import { errorCode } from "../../../core/kernel/thrown.ts";
 import { ANSWER_MS, type AnsweringNode } from "../../support/cluster/choose-node.ts";
 import { plain } from "../../support/streams/output.ts";
 
@@ -23,8 +24,12 @@ export function queryLargest(node: NodeTarget): Promise<LargestQueues | null> {
 export async function queryFull({ node, status }: AnsweringNode): Promise<LargestQueues | null> {
   if ((status.feature_level?.current ?? 0) < LEVEL_0_6) return [];
   if (status.groups.some(({ leader, in_sync: inSync }) => leader === null || inSync === undefined)) return [];
-  const bound = await callNode(node, "jobs.bound", {}, { timeoutMs: ANSWER_MS }).catch(() => undefined);
-  if (bound === undefined || bound.max_bytes === 0) return [];
+  try {
+    if ((await callNode(node, "jobs.bound", {}, { timeoutMs: ANSWER_MS })).max_bytes === 0) return [];
+  } catch (error) {
+    // A token without access to jobs has no job queue to ask about.
+    return errorCode(error) === "forbidden" ? [] : null;
+  }
   return (await queryLargest(node))?.filter(({ full }) => full === true) ?? null;
 }
 

@@ -9,7 +9,7 @@ import { Terminal } from "../support/docs/terminal.ts";
 import { eventually } from "../support/eventually.ts";
 import { projectRoot } from "../support/source-files.ts";
 
-const PAGES = ["kubernetes", "kubernetes-changes", "kubernetes-stops", "kubernetes-backups", "offsite-backups"];
+const PAGES = ["kubernetes", "kubernetes-changes", "kubernetes-stops", "kubernetes-backups", "backup"];
 const DEADLINE_MS = 300_000;
 export const NODES = "--selector=app.kubernetes.io/name=mufakat";
 export const home = mkdtempSync(join(tmpdir(), "operator-"));

@@ -88,7 +88,7 @@ backup:
   keep: 14
   # The Secret with backup.token and ca.pem. The default is NAME-backup.
   existingSecret: ""
-  # The public keys of age for which each backup is encrypted. See docs/operating/offsite-backups.md.
+  # The public keys of age for which each backup is encrypted. See docs/operating/backup.md.
   recipients: []
   # A container that copies /outbox off the site, with at least `image`. A backup counts only once it has succeeded.
   copy: {}

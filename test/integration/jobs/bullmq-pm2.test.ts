@@ -1,4 +1,4 @@
-/** Moves a NestJS application under pm2 from Redis, with the lines and commands of docs/guides/bullmq-register.md. */
+/** Moves a NestJS application under pm2 from Redis, with the lines and commands of docs/guides/from-bullmq.md. */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { cpSync, rmSync } from "node:fs";
 import { join } from "node:path";

@@ -11,7 +11,7 @@ import { RedisServer } from "../../support/redis/redis-server.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
 
 /** The ledger guide's last section needs a cluster of its own. */
-const CHAOS_SECTION = /^## Watch it catch a liar[^]*/m;
+const CHAOS_SECTION = /^## Test Byzantine fault tolerance[^]*?(?=^## |(?![^]))/m;
 /** Its command needs the guide's project, in which test/python/test_guide.py runs it. */
 const DJANGO_PAGE = "docs/guides/python-django.md";
 

@@ -39,7 +39,7 @@ test.if(has("history", "redis-server"))(
     expect(figures.map(({ queue }) => queue)).toEqual(QUEUES);
     await watched.queues.close();
 
-    const steps = codeBlocks(readPage("docs/operating/redis-replace.md"), "sh")
+    const steps = codeBlocks(readPage("docs/operating/redis.md"), "sh")
       .at(-1)!
       .code.replaceAll("old.example:6379", `127.0.0.1:${primary.port}`)
       .replaceAll("new.example:6379", `127.0.0.1:${cluster.servers[0]!.port}`);

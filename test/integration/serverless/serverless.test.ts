@@ -186,7 +186,7 @@ test.each([
 ])(
   "on workerd, the guide's drain stays within 50 subrequests %s",
   async (_, transport, most) => {
-    const [, recipe = ""] = /```javascript\n(.*?)```/s.exec(readPage("docs/guides/drain.md")) ?? [];
+    const [, recipe = ""] = /```javascript\n(.*?)```/s.exec(readPage("docs/guides/push.md")) ?? [];
     const variant = recipe.replace("left = 40", `left = ${most}`).replace('"connection"', `"${transport}"`);
     writeFileSync(join(folder, "recipe.mjs"), variant);
     writeFileSync(join(folder, "free-plan.mjs"), WITH_FREE_PLAN);

@@ -37,7 +37,7 @@ export function developerPages(): string[] {
 export const NEXT_PAGE = "docs/guides/next.md";
 /** The examples of these two pages need the Python clients. */
 export const SQS_PAGE = "docs/guides/sqs.md";
-export const SQS_DEAD_LETTERS_PAGE = "docs/guides/sqs-dead-letters.md";
+export const SQS_DEAD_LETTERS_PAGE = "docs/guides/sqs-production.md";
 /** Its examples need nodes with {@link ORIGIN_FLAGS}. */
 export const ORIGIN_PAGE = "docs/guides/cache-origins.md";
 export const ORIGIN_FLAGS: string[] = ["--cache-origin", `file:${join(projectRoot, "deploy/sample-origin.json")}`];

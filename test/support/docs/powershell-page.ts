@@ -8,7 +8,7 @@ import { codeBlocks, readPage, withPorts } from "./manual.ts";
 
 /** Runs the blocks of the PowerShell page in one session, and expects exactly the output that they state. */
 export async function followPowerShellPage(ports: readonly number[]): Promise<void> {
-  const blocks = codeBlocks(readPage("docs/guides/powershell.md"), "powershell");
+  const blocks = codeBlocks(readPage("docs/platforms.md"), "powershell");
   using folder = temporaryDirectory();
   const script = join(folder.path, "tour.ps1");
   writeFileSync(

@@ -1,4 +1,4 @@
-/** The promises of docs/guides/drain.md. */
+/** The promises of docs/guides/push.md. */
 import type { DrainedRecord, DrainRecord, HistoryRecord } from "../history.ts";
 import { seconds } from "./spans.ts";
 import type { Violation } from "./violation.ts";

@@ -8,15 +8,12 @@ import { projectRoot } from "../../source-files.ts";
 const PAGES = [
   "alerts",
   "upgrade",
-  "stopping",
   "membership",
   "validators",
   "backup",
   "restore",
   "recover",
-  "recover-ledger",
   "troubleshoot",
-  "sick-nodes",
 ];
 
 /** The text below each heading of the runbook, by title. */

@@ -56,7 +56,9 @@ describe.skipIf(!available)("the page on containers", () => {
     project = new ComposeProject("compose.yaml", UPGRADED);
     buildImage({ tags: [FIRST, UPGRADED], base: baseImage() });
     await project.shell(ON_A_BUSY_MACHINE);
-    expect(await project.shell(commandsUnder("Containers", FIRST).replace(/^npm .*/, "set -e"))).toEndWith("held\n");
+    expect(await project.shell(commandsUnder("Docker and Compose", FIRST).replace(/^npm .*/, "set -e"))).toEndWith(
+      "held\n",
+    );
     success(await project.client(1).acquire("kept", { owner: "a", ttl: 3_600 }));
     success(await project.client(1).call("POST", "/queue/orders", { body: { order_id: 1 } }));
   });

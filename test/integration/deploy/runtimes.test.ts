@@ -24,7 +24,7 @@ const commands = new Map<string, readonly string[]>([
   ["Bun", [process.execPath, "--no-install"]],
   ["Deno", [DENO, "run", "--no-lock", "--allow-net=127.0.0.1"]],
 ]);
-const [workerExample, functionExample] = codeBlocks(readPage("docs/guides/edge.md"), "js");
+const [functionExample, workerExample] = codeBlocks(readPage("docs/guides/edge.md"), "js");
 
 const stack = new AsyncDisposableStack();
 const folder = stack.use(temporaryDirectory()).path;

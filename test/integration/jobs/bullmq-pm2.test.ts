@@ -21,7 +21,7 @@ const WARNING = "pm2's cluster mode ignores";
 setDefaultTimeout(600_000);
 
 /** The first code block of a guide that contains this text. */
-function blockWith(text: string, guide = "bullmq-register"): string {
+function blockWith(text: string, guide = "from-bullmq"): string {
   const blocks = readPage(`docs/guides/${guide}.md`).matchAll(/^```\w+\n(.*?)^```$/gms);
   return blocks.find(([block]) => block.includes(text))![1]!;
 }
@@ -73,7 +73,7 @@ describe.if(has("registry", "redis-server"))("under pm2", () => {
     await shop.shell("pm2 stop api");
 
     addAddress(shop);
-    shop.prepend("dist/queues.js", blockWith("import"));
+    shop.prepend("dist/queues.js", blockWith('import "mufakat/bullmq/register"'));
     shop.prepend("dist/script.cjs", 'require("mufakat/bullmq/register");');
     shop.append("move.mjs", blockWith("moveJobs", "moving-jobs").replace(', "reports"', ""));
     expect(await shop.shell("node -r dotenv/config move.mjs")).toMatch(/mails: [1-9]\d* moved, 0 left/);

@@ -1,4 +1,4 @@
-/** Runs the key of "By address" in the guide to rate limits, with the forms in which proxies write an address. */
+/** Runs the key by IP address from the guide to rate limits, with the forms in which proxies write an address. */
 import { expect, test } from "bun:test";
 import { type Context, Hono } from "hono";
 import { rateLimit } from "../../../../src/library/client/hono.ts";

@@ -118,7 +118,7 @@ describe(EXAMPLES, () => {
     test("prints what it states under Node", () => expectOutput(runtimes.Node, name));
   });
 
-  test.each(developerPages().filter((path) => readPage(path).includes("```js")))(
+  test.each(developerPages().filter((path) => codeBlocks(readPage(path), "js").length > 0))(
     "the code in %s prints what it states",
     (path) => runPage(nodes, path),
   );

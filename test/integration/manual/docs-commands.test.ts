@@ -10,7 +10,7 @@ import { has } from "../../support/needs.ts";
 import { RedisServer } from "../../support/redis/redis-server.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
 
-/** The ledger guide's last section needs a cluster of its own. */
+/** This section of the ledger guide needs a cluster of its own. */
 const CHAOS_SECTION = /^## Test Byzantine fault tolerance[^]*?(?=^## |(?![^]))/m;
 /** Its command needs the guide's project, in which test/python/test_guide.py runs it. */
 const DJANGO_PAGE = "docs/guides/python-django.md";

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { shardOf } from "../../../src/core/ring/shard-of.ts";
 import { success } from "../../support/cluster/node-client.ts";
 import { ProcessCluster } from "../../support/cluster/process-cluster.ts";
-import { codeBlocks, readPage, SQS_DEAD_LETTERS_PAGE, SQS_PAGE, withPorts } from "../../support/docs/manual.ts";
+import { codeBlocks, readPage, SQS_PRODUCTION_PAGE, SQS_PAGE, withPorts } from "../../support/docs/manual.ts";
 import { Terminal } from "../../support/docs/terminal.ts";
 import { cli } from "../../support/cli/cli-context.ts";
 import { eventually } from "../../support/eventually.ts";
@@ -20,7 +20,7 @@ type Environment = Record<string, string>;
 const TASKS = 1_000;
 const page = readPage(SQS_PAGE);
 const [boto, fifo, celery] = codeBlocks(page, "python");
-const [haproxyExample] = codeBlocks(readPage("docs/guides/sqs-production.md"), "haproxy");
+const [haproxyExample] = codeBlocks(readPage(SQS_PRODUCTION_PAGE), "haproxy");
 const folder = temporaryDirectory();
 writeFileSync(join(folder.path, "tasks.py"), celery!.code);
 afterAll(() => folder[Symbol.dispose]());
@@ -76,7 +76,7 @@ describe.if(has("python clients", "haproxy"))("a cluster of three nodes", () => 
   });
 
   test("moves a dead letter back, as the guide shows", async () => {
-    const guide = readPage(SQS_DEAD_LETTERS_PAGE);
+    const guide = readPage(SQS_PRODUCTION_PAGE);
     const example = codeBlocks(guide, "python")[0]!;
     await using run = python(example.code, awsEnvironment(nodes.url("node2")));
     expect(await run.ended()).toEqual({ code: 0, output: `${example.shown.join()}\n` });

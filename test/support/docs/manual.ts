@@ -29,15 +29,15 @@ export function developerPages(): string[] {
   const patterns = ["docs/README.md", "docs/{concepts,guides}/*.md", "docs/reference/{http,client,connection}.md"];
   return patterns
     .flatMap(projectFiles)
-    .filter((path) => ![ORIGIN_PAGE, SQS_PAGE, SQS_DEAD_LETTERS_PAGE, NEXT_PAGE].includes(path))
+    .filter((path) => ![ORIGIN_PAGE, SQS_PAGE, SQS_PRODUCTION_PAGE, NEXT_PAGE].includes(path))
     .toSorted();
 }
 
 /** Its examples are files of a Next.js application. */
 export const NEXT_PAGE = "docs/guides/next.md";
-/** The examples of these two pages need the Python clients. */
+/** The examples of these two pages need the Python clients, so sqs-python.test.ts runs them. */
 export const SQS_PAGE = "docs/guides/sqs.md";
-export const SQS_DEAD_LETTERS_PAGE = "docs/guides/sqs-production.md";
+export const SQS_PRODUCTION_PAGE = "docs/guides/sqs-production.md";
 /** Its examples need nodes with {@link ORIGIN_FLAGS}. */
 export const ORIGIN_PAGE = "docs/guides/cache-origins.md";
 export const ORIGIN_FLAGS: string[] = ["--cache-origin", `file:${join(projectRoot, "deploy/sample-origin.json")}`];

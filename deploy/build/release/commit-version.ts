@@ -10,13 +10,14 @@ export type Mode = "release" | "begin" | "tagged";
  * Sets the version in a clean checkout, and commits the change, if there is one. The commit precedes the build because
  * each executable reports the commit that it was built from.
  */
-export function commitVersion(checkout: string, version: string, mode: Mode): void {
+export function commitVersion(checkout: string, version: string, mode: Mode, now: Date = new Date()): void {
   const git = (...inputs: readonly string[]): string => output("git", "-C", checkout, ...inputs).trim();
   const read = (path: string): string => readFileSync(join(checkout, path), "utf8");
   if (git("status", "--porcelain") !== "") {
     throw new ReleaseRefusal("The checkout has uncommitted changes. Commit or remove them first.");
   }
-  const changelog = (mode === "begin" ? openChangelog : closeChangelog)(read("CHANGELOG.md"), version);
+  const before = read("CHANGELOG.md");
+  const changelog = mode === "begin" ? openChangelog(before, version) : closeChangelog(before, version, now);
   const current = (JSON.parse(read("package.json")) as { version: string }).version;
   const changes = git("ls-files", "-z", "*.json", "*.md", "*.yaml", "*.toml")
     .split("\0")

@@ -1,6 +1,6 @@
 /**
  * `npm run release -- VERSION` commits the version, builds dist/release, tries the result in empty projects, and compares
- * its processor time with the last release's. It never tags, pushes or publishes. See docs/internals/releasing.md.
+ * its CPU time with the last release's. It never tags, pushes or publishes. See docs/internals/releasing.md.
  */
 import { join } from "node:path";
 import { RISEN_EXIT_CODE } from "../../../bench/load/report/costs.ts";

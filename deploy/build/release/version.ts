@@ -29,15 +29,18 @@ function versionPrefix(path: string): string | undefined {
   return undefined;
 }
 
-/** Gives the changelog's section *Unreleased* its version. A second call with the same version changes nothing. */
-export function closeChangelog(changelog: string, version: string): string {
+/**
+ * Gives the changelog's section *Unreleased* its version and the date of `now` in UTC. A second call with the same
+ * version changes nothing, even on a later day.
+ */
+export function closeChangelog(changelog: string, version: string, now: Date): string {
   const heading = UNRELEASED.exec(changelog);
   if (heading === null && lastRelease(changelog) === version) return changelog;
   checkNewVersion(changelog, version);
   if (heading === null || changelog.startsWith("## ", heading.index + heading[0].length)) {
     throw new ReleaseRefusal('CHANGELOG.md lists no changes. Describe them under "## Unreleased".');
   }
-  return changelog.replace(UNRELEASED, `## ${version}\n\n`);
+  return changelog.replace(UNRELEASED, `## ${version} - ${now.toISOString().slice(0, 10)}\n\n`);
 }
 
 /** Adds the section *Unreleased* for the next version. */
@@ -59,5 +62,5 @@ function checkNewVersion(changelog: string, version: string): void {
 }
 
 function lastRelease(changelog: string): string | undefined {
-  return /^## (\d\S*)$/m.exec(changelog)?.[1];
+  return /^## (\d\S*)/m.exec(changelog)?.[1];
 }

@@ -47,7 +47,7 @@ describe.if(has("git"))("the release command", () => {
   beforeEach(() => {
     checkout = temporaryDirectory();
     write("package.json", '{ "name": "mufakat", "version": "0.9.1" }');
-    write("CHANGELOG.md", "# Log\n\n## Unreleased\n\nThe next version is 0.9.1. News.\n\n## 0.9.0\n");
+    write("CHANGELOG.md", "# Log\n\n## Unreleased\n\nThe next version is 0.9.1. News.\n\n## 0.9.0 - 2020-01-02\n");
     git("init", "--quiet");
     write(
       ".git/config",
@@ -58,10 +58,10 @@ describe.if(has("git"))("the release command", () => {
   });
   afterEach(() => checkout[Symbol.dispose]());
 
-  test("commits the version once, sets no tag, and begins the next version", () => {
-    commitVersion(checkout.path, "0.10.0", "release");
-    commitVersion(checkout.path, "0.10.0", "release");
-    expect(read("CHANGELOG.md")).toBe("# Log\n\n## 0.10.0\n\nNews.\n\n## 0.9.0\n");
+  test("commits the version and its date once, sets no tag, and begins the next version", () => {
+    commitVersion(checkout.path, "0.10.0", "release", new Date("2020-03-04T23:59:00Z"));
+    commitVersion(checkout.path, "0.10.0", "release", new Date("2020-03-05T00:01:00Z"));
+    expect(read("CHANGELOG.md")).toBe("# Log\n\n## 0.10.0 - 2020-03-04\n\nNews.\n\n## 0.9.0 - 2020-01-02\n");
     expect(read("package.json")).toContain('"0.10.0"');
     commitVersion(checkout.path, "0.11.0", "begin");
     expect(read("package.json")).toContain('"0.11.0"');
@@ -91,7 +91,7 @@ describe.if(has("git"))("the release command", () => {
   test("accepts a tag only on the commit of its release", () => {
     git("tag", "v0.9.1");
     expect(() => commitVersion(checkout.path, "0.9.1", "tagged")).toThrow("not that release");
-    commitVersion(checkout.path, "1.0.0", "release");
+    commitVersion(checkout.path, "1.0.0", "release", new Date("2020-03-04"));
     git("tag", "v1.0.0");
     commitVersion(checkout.path, "1.0.0", "tagged");
     git("commit", "--allow-empty", "--message=Later");

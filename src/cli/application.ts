@@ -75,7 +75,7 @@ export const commands = buildRouteMap({
     version: versionCommand,
     licenses: licensesCommand,
   },
-  docs: { brief: "A cluster that provides locks, queues, a coherent cache and a Byzantine fault-tolerant ledger" },
+  docs: { brief: "Distributed locks, leader election, queues, a coherent cache and a Byzantine fault-tolerant ledger" },
 });
 
 function applicationFor(routes: RouteMap<CliContext>, asJson: boolean) {

@@ -15,20 +15,23 @@ const INVALID = "400 `bad_request`";
 const TOO_LARGE = "413 `too_large`";
 const REFUSED = "429 `limit`";
 const THROWS = "the call throws";
-const CUT = "the rest is left out";
+const CUT = "the rest is omitted";
 const OVERLOADED = 'mufakat_peer_refusals_total{reason="overloaded"}';
 
 /** The limits that a user can meet. The others only shape the work inside a node. */
 export const documentedLimits: Readonly<Record<string, Rows>> = {
   Requests: {
-    maxBodyBytes: ["a body, and so a message or a cached value", `${TOO_LARGE}; above 16 MiB without a JSON body`],
+    maxBodyBytes: [
+      "a request body, and therefore a message or a cached value",
+      `${TOO_LARGE}; above 16 MiB without a JSON body`,
+    ],
     maxSqsRequestBytes: ["the body of an SQS request", "400 `InvalidParameterValue`"],
     maxOpenMoves: [
       "batches of messages that a shard moves to other queues at once",
       "further moves wait, or get 429 `limit`",
     ],
     maxMoveTasks: ["listed message move tasks of an SQS queue", "the oldest are dropped"],
-    maxMoveSources: ["queues to which one such task returns messages", "the task is refused"],
+    maxMoveSources: ["queues to which one move task returns messages", "the task is refused"],
     maxSqsBatchEntries: ["entries of an SQS batch", "400 `TooManyEntriesInBatchRequest`"],
     maxNameBytes: ["the name of a lock, queue or resource, or a cache key", INVALID],
     maxJsonDepth: ["levels of nesting in JSON", INVALID],
@@ -50,16 +53,16 @@ export const documentedLimits: Readonly<Record<string, Rows>> = {
     maxLocksPerRequest: ["locks in one request", INVALID],
     maxPermits: ["permits of a semaphore", INVALID],
     maxLocks: ["locks and semaphores in use", REFUSED],
-    maxHolds: ["holds of locks and permits", REFUSED],
+    maxHolds: ["held locks and permits", REFUSED],
     maxWaitersPerLock: ["waiters for one name", REFUSED],
     maxWaiters: ["waiters for all names", REFUSED],
-    waiterGraceMs: ["how long a waiter keeps its place after its connection breaks", "it leaves the queue"],
+    waiterGraceMs: ["how long a waiter keeps its position after its connection breaks", "it leaves the queue"],
     maxSessions: ["open sessions", REFUSED],
     maxFences: ["resources with a fence, which never expires", REFUSED],
     maxObservers: ["requests on one node that wait for a lock to change", REFUSED],
     maxShownHolders: ["entries of `holders` and `queue` in a reply", "the oldest are shown"],
     maxListedNames: ["entries of `owners` and `waiters` in a reply", CUT],
-    maxShownWaits: ["waits in a deadlock's `cycle`", "the middle is left out"],
+    maxShownWaits: ["waits in a deadlock's `cycle`", "the middle is omitted"],
   },
   Queues: {
     maxPublishMessages: ["messages in one publish", INVALID],
@@ -72,7 +75,7 @@ export const documentedLimits: Readonly<Record<string, Rows>> = {
     maxPriority: ["`priority`", INVALID],
     maxGroupKeyBytes: ["`group`", INVALID],
     maxDedupeIdBytes: ["`dedupe_id`", INVALID],
-    maxReasonBytes: ["the `reason` of a nack", "the text is truncated"],
+    maxReasonBytes: ["the `reason` of a nack", "the string is truncated"],
     maxDeliveries: ["`max_deliveries`", INVALID],
     maxBackoffMs: ["`backoff` and `max_backoff`", INVALID],
     maxDedupeWindowMs: ["`dedupe_window`", INVALID],
@@ -91,66 +94,75 @@ export const documentedLimits: Readonly<Record<string, Rows>> = {
     maxReceivers: ["waiting receives per shard", REFUSED],
     maxDedupeIds: ["remembered dedupe ids per shard", REFUSED],
     maxRequestClients: ["clients with request ids per shard, and likewise subscriptions", REFUSED],
-    requestClientKeepMs: ["how long a shard remembers a silent client", "a retry executes again"],
-    maxRequestWindow: ["the distance of a request id from its floor", REFUSED],
+    requestClientKeepMs: ["how long a shard remembers an inactive client", "a retry executes again"],
+    maxRequestWindow: ["the distance between the `SEQUENCE` and the `FLOOR` of a request id", REFUSED],
     maxRequestResults: ["remembered results per shard", REFUSED],
     idleQueueKeepMs: ["how long Redis keeps an empty queue without settings", "its counters restart"],
     maxWorkerMessages: ["a worker's `concurrency` plus `prefetch`", "the client throws `bad_request`"],
     drainConfirmMs: ["the wait of a short `drain` for its last acks", "their messages may be delivered again"],
     workerReportMs: ["the time between a worker's reports", "the client sends one"],
-    workerKeepMs: ["how long a queue lists a silent worker", "it leaves the list"],
+    workerKeepMs: ["how long a queue lists a worker that has stopped reporting", "it leaves the list"],
     maxListedWorkers: ["listed workers per queue", "the reply says `truncated`"],
     maxUnconfirmedMessages: ["messages that one client is still publishing", "the client throws `limit`"],
-    maxUnconfirmedBytes: ["their size", "the client throws `limit`"],
+    maxUnconfirmedBytes: ["the total size of those messages", "the client throws `limit`"],
   },
   Push: {
-    maxPushes: ["queues with a push, per shard", REFUSED],
-    maxPushUrlBytes: ["the URL", INVALID],
+    maxPushes: ["queues with a webhook, per shard", REFUSED],
+    maxPushUrlBytes: ["a webhook's URL", INVALID],
     maxPushHeaders: ["fixed headers", INVALID],
     maxPushHeaderBytes: ["their names and values together", INVALID],
     maxPushConcurrency: ["`concurrency`", INVALID],
-    minPushTimeoutMs: ["the shortest time for an answer", INVALID],
-    maxPushTimeoutMs: ["the longest time for an answer", INVALID],
-    maxPushStartMs: ["the time to connect to an endpoint", "the endpoint counts as down"],
-    maxPushPauseMs: ["the wait for `Retry-After`", "the endpoint is probed"],
-    maxPushTroubled: ["the messages of a push whose strikes a node remembers", "the oldest loses its strikes"],
-    maxPushRequests: ["open requests of a node; a queue gets no more than are left", "messages wait"],
+    minPushTimeoutMs: ["the shortest request timeout", INVALID],
+    maxPushTimeoutMs: ["the longest request timeout", INVALID],
+    maxPushStartMs: ["the time to connect to a webhook", "the webhook counts as down"],
+    maxPushPauseMs: ["the wait for `Retry-After`", "the webhook is probed"],
+    maxPushTroubled: ["messages per webhook whose unanswered requests a node counts", "the oldest count is forgotten"],
+    maxPushRequests: [
+      "a node's concurrent webhook requests; a queue gets no more slots than remain free",
+      "messages wait",
+    ],
     maxPushBytes: ["the bodies of those requests", "messages wait"],
-    maxPushReplyBytes: ["what a node reads of an answer's body", "the connection is closed, and the status counts"],
+    maxPushReplyBytes: [
+      "the part of a response body that a node reads",
+      "the connection is closed, and the status counts",
+    ],
     maxPushAgeMs: ["the age of a request that `pushed` accepts", "401"],
   },
   "Rate limits": {
     maxRateLimitCost: ["`limit`", INVALID],
     maxRateLimitWindowMs: ["the window", INVALID],
     maxOwnRateLimitBytes: [
-      "the counts of a middleware while the cluster cannot decide",
-      "the least recently asked are forgotten",
+      "a middleware's local counters while the cluster is unavailable",
+      "the least recently used are evicted",
     ],
     maxRateLimitBytes: [
-      "the counts on one node",
-      "the least recently asked are forgotten",
+      "the counters on one node",
+      "the least recently used are evicted",
       "mufakat_rate_limit_evictions_total",
     ],
   },
   Jobs: {
     maxJobBytes: ["a job's name, data and options, or its return value", THROWS],
-    maxJobNoteBytes: ["progress, a log row, or a failure", `${THROWS}; a reason is truncated, a stack left out`],
+    maxJobNoteBytes: [
+      "progress, a log row, or a failure",
+      `${THROWS}; a failure's reason is truncated, and its stack trace omitted`,
+    ],
     maxJobIdBytes: ["a job's id or deduplication id", THROWS],
     maxLargeFlowJobs: ["jobs in one flow", THROWS],
-    maxLargeFlowBytes: ["their size", THROWS],
+    maxLargeFlowBytes: ["the total size of one flow", THROWS],
     maxJobRequestBytes: ["the job commands of one request", "the client sends several requests"],
     maxJobChildren: ["children of a job", THROWS],
     maxJobLogRows: ["log rows of a job", THROWS],
     maxJobs: ["jobs per shard, including finished ones", THROWS],
-    maxKeptJobBytes: ["their size", THROWS],
+    maxKeptJobBytes: ["the total size of a shard's jobs", THROWS],
     maxJobRecords: ["log rows, children, deduplication ids, schedulers and groups per shard", THROWS],
-    maxLargestQueues: ["queues that `mufakat status` names as the largest", "the smaller ones are left out"],
+    maxLargestQueues: ["queues that `mufakat status` names as the largest", "the smaller ones are omitted"],
     maxJobQueues: ["job queues per shard", THROWS],
     maxJobSchedulers: ["schedulers per job queue", THROWS],
-    maxJobMetaFields: ["fields of its metadata", THROWS],
-    maxJobClients: ["its listed workers and listeners", CUT],
-    maxShardEventBytes: ["the events of all job queues of a shard", "the next limit applies"],
-    maxJobEventBytes: ["the events of one job queue on such a shard", "the oldest are dropped"],
+    maxJobMetaFields: ["metadata fields of a job queue", THROWS],
+    maxJobClients: ["listed workers and listeners of a job queue", CUT],
+    maxShardEventBytes: ["the events of all job queues of a shard", "`maxJobEventBytes` applies to each queue"],
+    maxJobEventBytes: ["the events of one job queue on a shard that is over that limit", "the oldest are dropped"],
     maxJobMetricsPoints: ["`maxDataPoints`", CUT],
   },
   Cache: {
@@ -159,10 +171,10 @@ export const documentedLimits: Readonly<Record<string, Rows>> = {
     maxContentTypeBytes: ["a content type", INVALID],
     maxCacheOperations: ["operations in a batch", INVALID],
     maxCacheReplyBytes: ["values in the reply to a batch", "further reads fail with `limit`"],
-    maxFillMs: ["the lease of a fill", INVALID],
+    maxFillMs: ["the lifetime of a fill token", INVALID],
     maxCacheNamespaceBytes: ["the name of a cache namespace", "its methods throw"],
     maxCacheTags: ["the tags of an entry, or of one invalidation", "the call throws"],
-    maxTaggedTtlMs: ["the life of an entry with tags", "it may be loaded again"],
+    maxTaggedTtlMs: ["the lifetime of an entry with tags", "it may be loaded again"],
     maxRecentEntryReads: ["the tagged entries whose reads a node remembers", "an outdated one may count as a hit"],
     maxRunningKeyvCalls: ["the reads that a Keyv store runs at once; a write counts for four", "further calls wait"],
     maxWaitingKeyvCalls: ["the calls that wait in a Keyv store", "the oldest starts, and may time out"],
@@ -176,11 +188,11 @@ export const documentedLimits: Readonly<Record<string, Rows>> = {
     maxNearCacheBytes: ["the `maxBytes` of a near cache", "`connect` throws"],
     maxBorrowers: ["near caches on a node", "further clients read without one"],
     maxBorrowerRestMs: ["the time for which an idle near cache stays valid", "it drops its copies"],
-    maxLentLines: ["values that a node lends to near caches", "the oldest loans are recalled"],
-    maxLoans: ["copies of them", "the oldest loans are recalled"],
+    maxLentLines: ["distinct values of a node that near caches hold", "the oldest copies are invalidated"],
+    maxLoans: ["copies of those values in all near caches", "the oldest copies are invalidated"],
     maxRecalls: [
-      "recalls in one reply, or while a near cache is idle",
-      "more replies follow; an idle one drops its copies",
+      "invalidations in one reply, or pending for an idle near cache",
+      "more replies follow; an idle near cache drops its copies",
     ],
     slowClientMs: ["the time that a slow client goes without its near cache", "it gets copies again"],
     maxAbsentTtlMs: ["`--cache-absent-ttl`", "exit code 78"],
@@ -192,7 +204,7 @@ export const documentedLimits: Readonly<Record<string, Rows>> = {
   Ledger: {
     maxLedgerOperationBytes: ["an entry", TOO_LARGE],
     maxLedgerClientBytes: ["a client's name", INVALID],
-    maxLedgerRequests: ["requests under way on one node", REFUSED],
+    maxLedgerRequests: ["requests in flight on one node", REFUSED],
     maxClientTimestamps: ["remembered timestamps of one client", "409 `stale_timestamp` for older ones"],
     maxNodeTimestamps: ["remembered timestamps of one node's clients", "409 `stale_timestamp` for older ones"],
     maxNodeClients: ["clients whose first request came through one node", REFUSED],
@@ -203,16 +215,16 @@ export const documentedLimits: Readonly<Record<string, Rows>> = {
     maxProofBytes: ["a file with a proof", "the file is refused"],
   },
   Connections: {
-    helloTimeoutMs: ["time until the hello is accepted", "close 4408"],
-    maxHelloBytes: ["data until then", "close 1009"],
-    maxRequestFrameBytes: ["one frame", "close 1009"],
+    helloTimeoutMs: ["time until a WebSocket's `hello` is accepted", "close 4408"],
+    maxHelloBytes: ["data before the `hello` is accepted", "close 1009"],
+    maxRequestFrameBytes: ["one WebSocket frame", "close 1009"],
     maxReplyFrameLength: ["characters in a frame of several replies", "the next reply starts a new frame"],
     maxConnectionRequests: [
-      "requests under way, a tenth of them reserved",
+      "requests in flight, a tenth of them reserved",
       `${REFUSED}; close 1009 if one frame has more`,
     ],
     maxStallMs: ["time that a reply stays unread", "close 4429"],
-    maxHeldBackBytes: ["requests held back meanwhile", "close 4429"],
+    maxHeldBackBytes: ["requests buffered while a reply stays unread", "close 4429"],
     connectionIdleMs: ["time without a frame or a pong", "dropped"],
   },
   "Access tokens": {
@@ -226,17 +238,17 @@ export const documentedLimits: Readonly<Record<string, Rows>> = {
       `${INVALID}; requests over a token's own rate get ${REFUSED}`,
       'mufakat_access_denials_total{reason="rate"}',
     ],
-    maxTokenRequests: ["a token's requests under way on one node", REFUSED],
-    reservedTokenRequests: ["its further reserved requests", REFUSED],
-    maxTokenConnections: ["its connections to one node", `${REFUSED}, then close 4429`],
-    maxTokenHeldBackBytes: ["requests held back by all these connections", "close 4429"],
+    maxTokenRequests: ["a token's requests in flight on one node", REFUSED],
+    reservedTokenRequests: ["a token's additional reserved requests", REFUSED],
+    maxTokenConnections: ["a token's WebSockets to one node", `${REFUSED}, then close 4429`],
+    maxTokenHeldBackBytes: ["requests buffered for all of a token's WebSockets", "close 4429"],
     maxUnverifiedBytes: [
       "SQS bodies under one key id that await the check of their signatures; each counts at least 64 KiB",
       "403 `RequestThrottled`",
       'mufakat_access_denials_total{reason="unverified"}',
     ],
     maxSignatureAgeMs: [
-      "the distance of an SQS signature's time from the node's",
+      "the clock skew between an SQS signature and the node",
       "403 `SignatureDoesNotMatch`",
       'mufakat_access_denials_total{reason="signature"}',
     ],
@@ -252,38 +264,41 @@ export const documentedLimits: Readonly<Record<string, Rows>> = {
   },
   Addresses: {
     maxAddressLookups: ["unknown tokens per second from one address", `${REFUSED} instead of 401`],
-    maxAddressPageRequests: ["its requests per second for `/ui`, `/docs` and `/openapi.json` without a token", REFUSED],
+    maxAddressPageRequests: [
+      "one address's requests per second for `/ui`, `/docs` and `/openapi.json` without a token",
+      REFUSED,
+    ],
     maxAddressSockets: [
-      "its HTTP sockets kept open after a request without a valid token",
+      "one address's HTTP sockets kept open after a request without a valid token",
       "the usual reply, with `Connection: close`",
     ],
     maxTokenlessSockets: ["such sockets from all addresses", "the same"],
   },
   Nodes: {
     maxReplayWork: [
-      "changes of state after which a node asks for a snapshot",
-      "from twice as many on a majority, writers are slowed",
+      "state changes after which a node requests a snapshot",
+      "writers are throttled once a majority of nodes has twice as many",
     ],
-    maxWritePauseMs: ["one pause of slowed writers", "their writes pass for a moment"],
-    maxConnections: ["connections", `${REFUSED} at the upgrade`],
+    maxWritePauseMs: ["one pause of throttled writers", "writes resume briefly"],
+    maxConnections: ["WebSocket connections", `${REFUSED} at the upgrade`],
     reservedLockRecords: [
-      "growth of the locks' holds, waiters, sessions and remembered results while memory or a disk is short",
+      "growth of the locks' holds, waiters, sessions and remembered results while memory or disk space is low",
       "new locks are refused like publishes",
     ],
-    keptEventBytes: ["the events of one job queue while a disk is short", "older ones are dropped after a second"],
+    keptEventBytes: ["the events of one job queue while disk space is low", "older ones are dropped after a second"],
     spareDescriptors: [
       "file descriptors that waiting HTTP requests leave free, at most a quarter of `ulimit -n`",
-      `${REFUSED} for a wait on a new socket; with half as many left, also for a new connection`,
+      `${REFUSED} for a wait on a new socket; with half as many left, also for a new WebSocket`,
     ],
     maxGreetingConnections: [
-      "connections whose required token is not accepted yet",
+      "WebSockets whose required token is not accepted yet",
       `${REFUSED}, then close 4429, for the oldest one of the busiest address`,
     ],
     maxRelayedRequests: ["requests that one node is relaying to others", REFUSED],
-    maxPendingRequests: ["requests under way, a tenth of them reserved", REFUSED],
+    maxPendingRequests: ["requests in flight, a tenth of them reserved", REFUSED],
     maxIntakeWaitMs: ["time that a large HTTP request waits for [memory](../operating/memory.md)", REFUSED],
     maxPauseMs: [
-      "time that a producer's connection is slowed without a break",
+      "time that a producer's WebSocket is throttled continuously",
       `${REFUSED} for requests that store data`,
     ],
     slowUploadMs: ["time that a large body takes to arrive, if other requests need its memory", REFUSED],
@@ -295,7 +310,7 @@ export const documentedLimits: Readonly<Record<string, Rows>> = {
     maxBackupPauseMs: ["that pause after four such attempts", "the same"],
     maxBackupAttemptsMs: ["time for a backup's attempts", "`backup_failed`"],
     maxOutstandingOperations: ["changes that a node has proposed to one group and not yet applied", REFUSED],
-    maxOperationWindow: ["changes since the oldest of those", REFUSED],
+    maxOperationWindow: ["changes proposed since the oldest unapplied one", REFUSED],
     maxSettingsFileBytes: ["a settings, genesis or ledger key file", "the file is refused"],
     maxCaFileBytes: ["a file of CA certificates", "the file is refused"],
     auditFileBytes: ["a file of the audit log", "a new file starts"],
@@ -313,12 +328,20 @@ export const documentedLimits: Readonly<Record<string, Rows>> = {
     maxShards: ["the number of a shard", INVALID],
     maxIngressNodes: ["node ids that have ever served requests", REFUSED],
     handshakeTimeoutMs: ["time for a peer's handshake", "dropped", 'mufakat_peer_refusals_total{reason="timeout"}'],
-    maxTlsHandshakeBytes: ["data in its TLS handshake", "dropped", 'mufakat_peer_refusals_total{reason="tls_failed"}'],
-    maxTlsHandshakesPerStranger: ["TLS handshakes per second from one unfamiliar address", "dropped", OVERLOADED],
-    maxStrangerTlsHandshakes: ["such handshakes from all unfamiliar addresses", "dropped", OVERLOADED],
+    maxTlsHandshakeBytes: [
+      "data in a peer's TLS handshake",
+      "dropped",
+      'mufakat_peer_refusals_total{reason="tls_failed"}',
+    ],
+    maxTlsHandshakesPerStranger: [
+      "TLS handshakes per second from one address that is not a known peer",
+      "dropped",
+      OVERLOADED,
+    ],
+    maxStrangerTlsHandshakes: ["TLS handshakes per second from all such addresses", "dropped", OVERLOADED],
     maxPendingHandshakes: [
-      "handshakes under way on the peer port",
-      "one of the busiest unfamiliar address is dropped",
+      "handshakes in progress on the peer port",
+      "a handshake from the busiest unknown address is dropped",
       OVERLOADED,
     ],
   },
@@ -341,7 +364,7 @@ function section([title, rows]: readonly [string, Rows]): string {
     const counter = metric === undefined ? "" : ` (${code(metric)})`;
     return [what, shownValue(name, values[name as Name]), `${beyond}${counter}`, `${code(name)}${mark}`];
   });
-  return `## ${title}\n\n${table(["what", "limit", "beyond it", "name"], cells)}`;
+  return `## ${title}\n\n${table(["what", "limit", "when exceeded", "name"], cells)}`;
 }
 
 export function limitsPage(): string {
@@ -351,25 +374,25 @@ ${generatedFrom("the files limits.ts in src, and deploy/build/docs/limits.ts")}
 
 These numbers are fixed. Only the cache's size and the memory budget are [settings](settings.md). A full cache evicts, and a value that
 is larger than the whole cache gets ${REFUSED}. So do publishes, new jobs and ledger entries while a node is
-[short of memory](../operating/troubleshoot.md#short-of-memory). Text is measured in bytes of UTF-8.
+[low on memory](../operating/troubleshoot.md#short-of-memory). Strings are measured in bytes of UTF-8.
 
 A refused request has no effect, and a 429 names the limit in \`details.limit\`. The client retries if the cause is temporary. The
-numbers after "close" are the close codes of a [connection](connection.md). \`mufakat_limit_hits_total{limit="NAME"}\` counts the
+numbers after "close" are the close codes of a [WebSocket](connection.md). \`mufakat_limit_hits_total{limit="NAME"}\` counts the
 limits marked †.
 
 ${Object.entries(documentedLimits).map(section).join("\n\n")}
 
 ## How they apply
 
-- **You set a queue's [bounds](../guides/managing-queues.md#bounds) yourself.** Their names in a 429 are \`queueMaxMessages\` and \`queueMaxBytes\`.
-- **A waiting request is under way.** A fleet with more waiting workers than one token allows needs several tokens.
+- **You set a queue's [size limits](../guides/managing-queues.md) yourself.** Their names in a 429 are \`queueMaxMessages\` and \`queueMaxBytes\`.
+- **A waiting request counts as in flight.** A fleet with more waiting workers than one token allows needs several tokens.
 - **Reserved requests** are renewals, releases, acks and revocations. A client at its limit can still keep and free what it holds.
-- **A valid token counts as itself, not as its address**, so a faulty client cannot lock out others behind the same proxy or NAT. Only a token
+- **A request with a valid token counts against that token, not its address**, so a faulty client cannot lock out others behind the same proxy or NAT. Only a token
   that has not reached the node yet, or a connection that was displaced before its hello, needs a retry.
 - **An address is the socket's IP address.** The node ignores \`X-Forwarded-For\`. If very many addresses arrive in one second, the later ones
   share one rate.
 - **Without \`--tokens require\`**, the limits of tokens and addresses do not apply to clients without a token.
-- **Lists come in pages.** \`/locks\` and \`/sessions\` return up to 1,000 entries, and \`wait_for_graph\` has up to 1,000 edges.
+- **Lists are paginated.** \`/locks\` and \`/sessions\` return up to 1,000 entries, and \`wait_for_graph\` has up to 1,000 edges.
 
 ## What a node does not limit
 
@@ -383,7 +406,7 @@ descriptors. Bun also buffers a whole frame before the node can refuse it as too
 connections per address in a firewall or [load balancer](../operating/proxies.md#load-balancers). Avoid \`--idle-timeout 0\` there, since it
 keeps idle sockets indefinitely.
 
-A token has no limit on its idle HTTP sockets, on the total size of its requests under way, or on the locks, messages and cached values that it
+A token has no limit on its idle HTTP sockets, on the total size of its requests in flight, or on the locks, messages and cached values that it
 stores. Only \`--rate\` limits its CPU time.
 `;
 }

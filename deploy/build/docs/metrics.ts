@@ -16,7 +16,7 @@ const SECTIONS: readonly (readonly [title: string, names: RegExp, text?: string]
   [
     "Requests",
     /^mufakat_(requests?|http|connections|limit|trace)_?/,
-    "An operation's series appear with its first request. Sum them over nodes. `transport` is `http` or `connection`.",
+    "An operation's series appear with its first request. Sum them over nodes. `transport` is `http`, or `connection` for WebSocket.",
   ],
   [
     "Locks",
@@ -28,9 +28,9 @@ const SECTIONS: readonly (readonly [title: string, names: RegExp, text?: string]
     /^mufakat_queue/,
     `**Aggregate the series by queue with \`max by (queue)\`, never \`sum\`.** A shard's leader reports its queues, so their series
 move between nodes. With Redis, every node reports the same queues. A token with grants sees only its own queues among those
-reported. The totals of messages without a label cover the embedded store, where each replica counts its own copy.
+reported. The message totals without a label cover the embedded store, where each replica counts its own copy.
 
-A node reports at most \`--metrics-queues\` queues (default ${nodeSettings.metricsQueues.default}; 0 turns these series off). Beyond that it takes turns among the
+A node reports at most \`--metrics-queues\` queues (default ${nodeSettings.metricsQueues.default}; 0 turns these series off). Beyond that it picks in turn the queues with the
 oldest ready message, the most live messages and the most dead letters, and \`mufakat_queues_omitted\` counts the rest. If you
 scale workers on a backlog, keep that count at 0.
 
@@ -46,7 +46,7 @@ failed survey the node reports no queues.
   [
     "Push",
     /^mufakat_push/,
-    "A shard's leader pushes its queues, so their series move between nodes. `result` is `acked`, `failed`, `throttled`, `unanswered` or `unsent`. `mufakat_push_stall_seconds` has the label `queue`.",
+    "A shard's leader sends its queues' messages to their webhooks, so their series move between nodes. `result` is `acked`, `failed`, `throttled`, `unanswered` or `unsent`. `mufakat_push_stall_seconds` has the label `queue`.",
   ],
   ["Rate limits", /^mufakat_rate_limit/, "Sum them over nodes. `result` is `allowed` or `refused`."],
   [
@@ -62,7 +62,7 @@ failed survey the node reports no queues.
   [
     "Redis",
     /^mufakat_redis/,
-    "`store` is `queues` or `cache`. Each node reports its own view. `mufakat status` names the findings.",
+    "`store` is `queues` or `cache`. Each node reports its own view. `mufakat status` describes any problems.",
   ],
   ["Ledger", /^mufakat_ledger/],
   ["Backups", /^mufakat_backup/, "Every node reports the replicated state, so take the `max`."],

@@ -18,9 +18,9 @@ ${GENERATED}
 \`mufakat serve\` and \`mufakat up\` read their settings from flags, environment variables and a TOML file. The flag
 \`--peer-listen\` is the variable \`MUFAKAT_PEER_LISTEN\` and the key \`peer-listen\`.
 
-\`mufakat serve --check\` reads the settings and every file that they name, asks Redis and the \`join\` node, and prints the
-result with the warnings of a start. It changes nothing and binds no port, so it works beside a running node. Run it as
-the node's user. Only a start finds a taken port or a damaged log. The check does not contact an HTTP origin.
+\`mufakat serve --check\` reads the settings and every file that they name, contacts Redis and the \`join\` node, and prints the
+result with any startup warnings. It changes nothing and binds no port, so it works beside a running node. Run it as
+the node's user. It cannot detect a port in use or a damaged log. The check does not contact an HTTP origin.
 
 Both commands warn of a variable that they ignore, and of a setting that needs another one.
 

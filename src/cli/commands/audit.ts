@@ -111,7 +111,7 @@ const verifyFlags = {
 const verifyCommand = command({
   brief: "Verify a node's audit log offline",
   details: [
-    "Detects edited, removed, reordered and re-signed lines. With --ledger it also detects a removed end, and a log that was rewritten with the node's own key. A rotated or added key needs --ledger too.",
+    "Detects edited, removed, reordered and re-signed lines. With --ledger it also detects a truncated log, and a log that was rewritten with the node's own key. A rotated or added key needs --ledger too.",
   ],
   json: "{valid, node, first, last, anchored, findings: [{kind, message}]}",
   exitCodes: "0 valid, 65 changed, incomplete or unsigned, 78 unusable genesis or CA file",

@@ -51,12 +51,12 @@ const flags = {
 type Context = ClientContext<FlagValues<typeof flags>>;
 
 export const backupCommand = clientCommand({
-  brief: "Save the cluster's state to a file",
+  brief: "Save a point-in-time backup of the cluster to a file",
   details: [
-    "Downloads the state of the cluster at one moment, with every write that was acknowledged before. The cluster " +
+    "Downloads a consistent snapshot of the cluster, with every write that was acknowledged before. The cluster " +
       "keeps serving, and pauses its writes for a few milliseconds. " +
       "It is written to FILE.partial and renamed once synced and verified. Keep it private, or encrypt it: it contains " +
-      "messages, session ids and the secrets of pushes.",
+      "messages, session ids and webhook secrets.",
     "With - the backup goes to standard output, and the status to standard error. That stream, a named pipe or a " +
       "device is verified on the way. It is complete only if the command exits with 0, so use set -o pipefail.",
     "The cluster records the time of a saved file, for its status and metrics. It cannot know what became of a " +
@@ -64,7 +64,7 @@ export const backupCommand = clientCommand({
   ],
   json: "{file, bytes, cluster, cluster_id, last_index, last_term, taken_at, version, recorded, deleted, warnings}",
   exitCodes:
-    "0 saved, 1 refused (for example during another backup) or the reader has gone, 64 the output is a terminal, " +
+    "0 saved, 1 refused (for example during another backup) or the pipe was closed, 64 the output is a terminal, " +
     "65 damaged, partial, or of another cluster, 69 node unavailable, 78 the file exists or cannot be written",
   args: [{ brief: "Backup file to write, or - for standard output", placeholder: "FILE" }],
   flags,

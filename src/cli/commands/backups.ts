@@ -49,7 +49,7 @@ const catCommand = command({
   brief: "Copy a backup to standard output",
   details: ['Use it with "kubectl exec" or "docker exec", without -t. Verify the copy with "mufakat restore --check".'],
   json: "only errors, because the output is the file",
-  exitCodes: "0 success, 1 the reader has gone, 64 the output is a terminal, 78 the file cannot be read",
+  exitCodes: "0 success, 1 the pipe was closed, 64 the output is a terminal, 78 the file cannot be read",
   args: [{ brief: 'File written by "mufakat backup"', placeholder: "FILE" }],
   async run(context, file) {
     if (context.process.stdout.isTTY === true) throw terminalRefusal();
@@ -62,7 +62,7 @@ const catCommand = command({
 });
 
 const stageCommand = command({
-  brief: "Prepare a backup for copying it off the site",
+  brief: "Prepare a backup for off-site storage",
   details: [
     "Verifies FILE, and writes it to DIR/outbox under a name with its cluster and time. It replaces the backup that " +
       'an earlier run has left there. Copy that folder with your own tool, and then run "mufakat backup FILE ' +

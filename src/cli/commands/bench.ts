@@ -14,9 +14,9 @@ const PERMANENT = "Ledger entries are permanent: the entries of this benchmark c
 const exitCodes = "0 no failures, 1 an operation or the cleanup failed, 69 cluster unavailable";
 
 const common = {
-  outstanding: countFlag("--outstanding", "Operations under way", [1, 10_000], 64),
+  outstanding: countFlag("--outstanding", "Concurrent operations", [1, 10_000], 64),
   duration: defaultedFlag("Seconds to run", "SECONDS", secondsBetween("--duration", 0.01, 86_400), "10"),
-  transport: defaultedFlag("http or connection", "NAME", parseTransport, "connection"),
+  transport: defaultedFlag("http, or connection for WebSocket", "NAME", parseTransport, "connection"),
 } as const;
 
 function countFlag(flag: string, brief: string, [min, max]: readonly [number, number], usual: number) {
@@ -91,5 +91,5 @@ const ledgerCommand = clientCommand({
 
 export const benchRoutes = buildRouteMap({
   routes: { locks: locksCommand, queue: queueCommand, cache: cacheCommand, ledger: ledgerCommand },
-  docs: { brief: "Measure a running cluster's rate and latency" },
+  docs: { brief: "Measure a running cluster's throughput and latency" },
 });

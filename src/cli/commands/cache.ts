@@ -50,7 +50,7 @@ const setCommand = clientCommand({
     ifVersion: fieldFlag(
       writeContent.input,
       "if_version",
-      'Write only if the value has this version; "none": only if the key is absent',
+      'Compare-and-set: write only if the value has this version; "none": only if the key is absent',
       "VERSION",
     ),
     type: textFlag("Content type of a non-JSON value, such as text/plain", "TYPE"),
@@ -174,7 +174,7 @@ const statsCommand = clientCommand({
   brief: "Show each node's cache statistics",
   details: [
     "Counters reset when a node restarts. M, E and S count modified, exclusive and shared lines.",
-    "Clients serve the near hits from their own memory, and the hit ratio includes them. Clients whose near caches " +
+    "Near hits are reads that clients serve from their near caches, and the hit ratio includes them. Clients whose near caches " +
       "have delayed a write are named below the table.",
   ],
   async run(context) {

@@ -24,7 +24,7 @@ import { chosenStatefulSet, kubernetesFlags, podDnsNames } from "./certs/statefu
 
 /** The flags of every command that creates certificates. */
 export const certificateFlags = {
-  names: optionalFlag("Further host names and IP addresses that clients use", "NAME,…", checkNames),
+  names: optionalFlag("Additional host names and IP addresses that clients use (SANs)", "NAME,…", checkNames),
   days: optionalFlag(`Days until node certificates expire, 1 to ${CA_DAYS} (default 730)`, "N", parseDays),
 } as const;
 
@@ -34,7 +34,7 @@ const nodeParameter = { parse: (input: string) => checkName(input, "NODE"), brie
 const JSON_OUTPUT = "{certificates: [{file, node, ca, names, issuer, valid_from, expires_at, sha256, problem}]}";
 
 const issueCommand = command({
-  brief: "Create the certificate of a further node",
+  brief: "Issue a certificate for an additional node",
   details: [
     "Signs NODE.tls.pem with ca.key. List the node's own host in --names, or give --kubernetes, so that clients accept it.",
   ],
@@ -96,7 +96,7 @@ const showCommand = command({
 
 export const certsRoutes = buildRouteMap({
   routes: { issue: issueCommand, show: showCommand, renew: renewCommand, secret: secretCommand },
-  docs: { brief: "Issue, show and renew TLS certificates" },
+  docs: { brief: "Issue, show and renew certificates for TLS and mTLS" },
 });
 
 function printCertificates(context: CommandContext, paths: readonly string[], nextStep?: string): void {

@@ -24,7 +24,7 @@ import { clientCommand } from "../support/definition/client-command.ts";
 
 const REPEAT_MS = 500;
 const LEDGER_COST =
-  "If the node is a validator of the ledger, the command says what the ledger still tolerates, and how to repair it.";
+  "If the node is a validator of the ledger, the command says how many faults the ledger still tolerates, and how to repair it.";
 
 const clusterAddCommand = clientCommand({
   brief: "Add a node to the cluster",
@@ -147,7 +147,7 @@ async function replicaIfUp(target: ClusterTarget, node: string): Promise<number 
 }
 
 const clusterTransferCommand = clientCommand({
-  brief: "Transfer leadership to another node",
+  brief: "Transfer Raft leadership to another node",
   details: [
     "Without NODE, picks the node that can take over soonest. Requests wait a few milliseconds during the " +
       "transfer, but do not fail.",
@@ -232,7 +232,7 @@ export const clusterRoutes = buildRouteMap({
     replicas: clusterReplicasCommand,
     transfer: clusterTransferCommand,
   },
-  docs: { brief: "Add, remove and replace nodes; set the replicas of queues; transfer leadership" },
+  docs: { brief: "Add, remove and replace nodes; set the replication factor; transfer leadership" },
 });
 
 /** The node's URL for `--join`. The local end of a port forward would be of no use to a node on another machine. */

@@ -51,18 +51,18 @@ export const initCommand = command({
       "For SQS clients it also needs sqs.key. " +
       "Clients need ca.pem. Keep ca.key, admin.token and operator.secrets.json off the nodes.",
     "The nodes become the ledger's first validators. Four tolerate one Byzantine node, and seven tolerate two.",
-    `Give either --nodes or --kubernetes. The latter certifies all ${limits.maxNodes} possible pods, so that growing needs no new keys.`,
+    `Give either --nodes or --kubernetes. The latter issues certificates for all ${limits.maxNodes} possible pods, so that growing needs no new keys.`,
   ],
   json: "{cluster_id, genesis, ca, ca_key, access, sqs_key, admin_token, nodes: [{node, secrets, tls}]}",
   exitCodes: "0 success, 78 keys already exist or DIR cannot be written",
   args: [{ brief: "Output directory", placeholder: "DIR" }],
   flags: {
-    nodes: optionalFlag("Nodes: node1=HOST:PEERPORT,…", "LIST", (input) =>
+    nodes: optionalFlag("Initial members: node1=HOST:PEERPORT,…", "LIST", (input) =>
       parsePeers({ text: input, source: "--nodes" }),
     ),
     ...kubernetesFlags,
     replicas: optionalFlag(
-      `Pods that found the cluster, with --kubernetes (default ${DEFAULT_REPLICAS})`,
+      `Number of initial members, with --kubernetes (default ${DEFAULT_REPLICAS})`,
       "N",
       integerBetween("--replicas", 1, limits.maxNodes),
     ),

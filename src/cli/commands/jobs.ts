@@ -14,7 +14,9 @@ const PAGE = 500;
 
 const lsCommand = clientCommand({
   brief: "List job queues with their counts",
-  flags: { prefix: fieldFlag(listJobQueues.input, "prefix", "List only names that start so, such as bull:", "TEXT") },
+  flags: {
+    prefix: fieldFlag(listJobQueues.input, "prefix", "List only names with this prefix, such as bull:", "TEXT"),
+  },
   async run(context) {
     const { prefix } = context.flags;
     const pages = await allPages((after = "") => context.call("jobs.list", { prefix, after, limit: PAGE }));
@@ -37,7 +39,7 @@ const failuresCommand = clientCommand({
 
 export const jobRoutes = buildRouteMap({
   routes: { ls: lsCommand, failures: failuresCommand, bound: boundCommand, purge: purgeCommand },
-  docs: { brief: "Inspect, bound and purge the job queues of BullMQ applications" },
+  docs: { brief: "Inspect, limit and purge the job queues of BullMQ applications" },
 });
 
 function queuesText(context: CliContext, queues: Output<"jobs.list">["queues"]): string {

@@ -36,10 +36,10 @@ const lockRunFlags = {
 };
 
 export const lockRunCommand = clientCommand({
-  brief: "Run a command while holding a lock",
+  brief: "Run a command while holding a distributed lock",
   customUsage: ["NAME [--shared] [--ttl SECONDS] [--wait SECONDS] [--url URL,URL…] -- COMMAND [ARG…]"],
   details: [
-    "Waits for the lock, runs the command and releases the lock when the command exits. It keeps its place in " +
+    "Waits for the lock, runs the command and releases the lock when the command exits. It keeps its position in " +
       "the wait queue, but gives up after 30 s if no node answers. Finding a node can take up to 5 s per node, " +
       "even with --wait 0. Listings show it as session-N@HOST:PID.",
     "The command is looked up in PATH and runs without a shell, except that a script without #! runs in sh. " +

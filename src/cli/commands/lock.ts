@@ -19,7 +19,7 @@ const PAGE = 500;
 const SHOWN_HOLDERS = 3;
 
 const lockLsCommand = clientCommand({
-  brief: "List locks that have holders or waiters",
+  brief: "List locks and leader elections that have holders or waiters",
   details: [
     "Each page is a separate linearizable read. Durations are in lease time, which stops while there is no " +
       "leader.",
@@ -231,7 +231,7 @@ function semaphoreText(context: CliContext, semaphore: Output<"semaphores.inspec
 
 export const lockRoutes = buildRouteMap({
   routes: { run: lockRunCommand, ls: lockLsCommand, release: lockReleaseCommand },
-  docs: { brief: "Run a command under a lock; list and release locks" },
+  docs: { brief: "Run a command under a distributed lock; list and release locks" },
 });
 
 export const sessionRoutes = buildRouteMap({

@@ -37,7 +37,7 @@ export const queueRoutes = buildRouteMap({
     resume: resumeCommand,
     push: buildRouteMap({
       routes: { set: pushSetCommand, show: pushShowCommand, stop: pushStopCommand },
-      docs: { brief: "Make the cluster POST a queue's messages to a URL" },
+      docs: { brief: "Push a queue's messages to a webhook" },
     }),
     schedule: buildRouteMap({
       routes: { set: scheduleSetCommand, ls: scheduleLsCommand, rm: scheduleRmCommand },

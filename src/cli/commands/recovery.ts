@@ -192,7 +192,7 @@ export const restoreCommand = command({
   json:
     "{cluster, cluster_id, node_id, data, generation, token_floor, last_index, last_term, locks, semaphores, " +
     "holds, waiters, sessions, fences, ledger: {closed, batches, proven_batches}, messages, jobs, taken_at, version, audit_logs, warnings}, and " +
-    "admin_token if client tokens were voided; with --check, {valid, ledger: {cluster_id, sequence, batches} or null, …}",
+    "admin_token if client tokens were revoked; with --check, {valid, ledger: {cluster_id, sequence, batches} or null, …}",
   exitCodes:
     "0 restored or valid, 65 not a valid backup for this version, the wrong key, or with --check only a part of one, 78 --data is not empty, in use or on a full disk",
   args: [{ brief: 'File written by "mufakat backup", or - for standard input', placeholder: "FILE" }],
@@ -203,8 +203,10 @@ export const restoreCommand = command({
     ledger: textFlag('Output of "mufakat ledger export", for a backup without a ledger; needs --genesis', "FILE"),
     ...dataFlags,
     cluster: nameFlag("--cluster", "Name of the new cluster (default: unchanged)", "NAME"),
-    queueReplicas: optionalFlag("Replicas per queue: 3, 5 or all (default: as in the backup's cluster)", "N", (input) =>
-      chosenReplicas(input, {}),
+    queueReplicas: optionalFlag(
+      "Replication factor of queues: 3, 5 or all (default: as in the backup's cluster)",
+      "N",
+      (input) => chosenReplicas(input, {}),
     ),
     tokensAbove: tokensAboveFlag,
     keepAccessTokens: keepAccessTokensFlag,
@@ -347,7 +349,7 @@ const LOSS =
   "If you can still bring back a majority, do that instead: it loses nothing.\n";
 
 export const recoverCommand = command({
-  brief: "Rebuild a cluster from one node after losing the majority",
+  brief: "Rebuild a cluster from one node after losing the majority (disaster recovery)",
   details: [
     "Creates a one-node cluster from a stopped node's snapshot and log. The old files are kept in " +
       "DIR.before-recovery, or in DIR/before-recovery if DIR is a mount point or its parent is read-only. There a " +

@@ -33,7 +33,7 @@ const STOP_DEADLINE_MS = 10_000;
 export const serveCommand = command({
   brief: "Run one node",
   details: [
-    "Runs in the foreground until SIGTERM or Ctrl-C. Once the node has data, its log determines the members: " +
+    "Runs in the foreground until SIGTERM or Ctrl-C starts a graceful shutdown. Once the node has data, its log determines the members: " +
       "--peers only updates their addresses, and --join can stay set. It refuses to start if they refer to " +
       "another cluster, or if it was removed or wiped.",
     "With --stop-wait, SIGTERM takes effect only once the cluster keeps its majority without this node.",
@@ -47,7 +47,7 @@ export const serveCommand = command({
   flags: {
     ...flagsOf(nodeSettings),
     config: configFlag,
-    check: switchFlag("Read everything that a start reads, print the configuration and exit"),
+    check: switchFlag("Validate the settings and their files, print the configuration and exit"),
     supervised: supervisedFlag,
   },
   checksVariables: true,

@@ -77,7 +77,7 @@ export const statusCommand = clientCommand({
       "its peer port minus 1000. A learner does not vote yet; a leaving node's removal is not yet committed; a " +
       "stopped node serves nothing. Below the table it shows why a node has stopped or is unreachable, the " +
       "feature level, the ledger's validators, the modes of TLS and tokens, the certificates, Redis, and the last backup.",
-    "It also says how many further nodes may fail for locks, queues and the ledger. The weakest shard decides for " +
+    "It also says how many further nodes may fail for locks, queues and the ledger. The least redundant shard sets the count for " +
       "the queues, which include jobs and SQS. Queues in Redis have no count. In JSON, a negative count is the number of nodes that a quorum lacks.",
     "With --wait-for, it first waits until the cluster has exactly N members that all vote and are connected, and " +
       "every shard has a leader and is in sync on the nodes where it belongs. That must hold for 7 s. It retries " +

@@ -28,7 +28,7 @@ const PLACEHOLDER_KEY_PAIR = { access_key_id: "unused", secret_access_key: "unus
 const Refusal = z.object({ error: z.object({ code: z.string(), message: z.string() }) });
 
 export const envCommand = clientCommand({
-  brief: "Print the environment variables with which SQS clients act as your token",
+  brief: "Print your token's SQS credentials as environment variables",
   details: [
     'Run it as: eval "$(mufakat token env)". The token is the one in MUFAKAT_TOKEN or --token-file, and the endpoint is the address in --url.',
     "Version 1 of the aws CLI ignores that endpoint: give each of its commands --endpoint-url.",
@@ -70,7 +70,7 @@ export const sqsKeyCommand = command({
   brief: "Add the key for SQS secrets to a cluster that has none",
   details: [
     `Writes ${SQS_KEY_FILE} unless it exists, prints its fingerprint, and contacts no node. Put the file beside each ` +
-      "node's access.json, and restart the nodes one at a time. A new key ends all former secrets.",
+      "node's access.json, and restart the nodes one at a time. A new key invalidates all earlier secrets.",
   ],
   json: "{sqs_key, fingerprint}",
   exitCodes: "0 success, 78 DIR cannot be written or its key is unusable",

@@ -34,9 +34,9 @@ const DAY_SECONDS = 86_400;
 const UNIT_SECONDS: Readonly<Record<string, number>> = { s: 1, m: 60, h: 3_600, d: DAY_SECONDS };
 
 const createCommand = clientCommand({
-  brief: "Create a token and print it once",
+  brief: "Create an access token with a role (RBAC), and print it once",
   details: [
-    "A reader changes nothing. A writer also changes data. An operator also frees the locks of others, purges, " +
+    "A reader has read-only access. A writer also changes data. An operator also frees the locks of others, purges, " +
       "transfers leadership and takes backups. An admin also manages nodes and tokens. A backup token only takes backups.",
     "To replace a service's token, create one with the same label, role and grants: the service keeps its locks.",
   ],
@@ -83,7 +83,7 @@ function lifeSeconds(input: string): number {
 }
 
 const lsCommand = clientCommand({
-  brief: "List tokens, without their secrets",
+  brief: "List access tokens, without their secrets",
   json: "{tokens: [{id, label, role, allow, rate, created_at_ms, expires_at_ms, expired}]}",
   async run(context) {
     const listed = await context.call("tokens.list", {});
@@ -99,7 +99,7 @@ function tokenRow(token: Output<"tokens.list">["tokens"][number]): string[] {
 }
 
 const revokeCommand = clientCommand({
-  brief: "Revoke a token",
+  brief: "Revoke an access token",
   details: [
     "Returns when all reachable nodes refuse the token, and names the others.",
     "Warns before it revokes the last admin token, and at a terminal asks first.",
@@ -159,7 +159,7 @@ function revokedText({ id, unconfirmed }: Output<"tokens.revoke">): string {
 }
 
 const bootstrapCommand = command({
-  brief: "Create an admin token without having one",
+  brief: "Create an admin token offline, without an existing token",
   details: [
     `Writes ${TOKEN_FILE} and ${ACCESS_FILE}, and contacts no node. The token works once any one node has been ` +
       `restarted with this ${ACCESS_FILE} as --access. Other tokens stay valid.`,
@@ -191,5 +191,5 @@ export const tokenRoutes = buildRouteMap({
     env: envCommand,
     "sqs-key": sqsKeyCommand,
   },
-  docs: { brief: "Create, list and revoke the tokens of clients" },
+  docs: { brief: "Manage access tokens and their roles (RBAC)" },
 });

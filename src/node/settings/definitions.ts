@@ -11,7 +11,7 @@ import {
 import type { SettingDefinitions } from "./setting.ts";
 
 const SAME_EVERYWHERE = "Must match on all nodes.";
-const REQUIRED_IF_EXPOSED = { placeholder: "STEP", unset: "require beyond loopback", example: "off" } as const;
+const REQUIRED_IF_EXPOSED = { placeholder: "STEP", unset: "require, except on loopback", example: "off" } as const;
 
 /** The settings of `serve`. */
 export const nodeSettings = {
@@ -22,7 +22,7 @@ export const nodeSettings = {
     default: "127.0.0.1:8001",
     alias: "PORT",
     brief: "Address for clients",
-    note: "An address beyond loopback needs --tls or --insecure.",
+    note: "A non-loopback address needs --tls or --insecure.",
   },
   peerListen: {
     type: "text",
@@ -53,7 +53,7 @@ export const nodeSettings = {
     type: "text",
     placeholder: "URL",
     unset: "that of the request",
-    brief: "Scheme and host in the URLs of SQS queues, behind a proxy that ends TLS",
+    brief: "Scheme and host in the URLs of SQS queues, behind a proxy that terminates TLS",
   },
   pushTo: {
     type: "text",
@@ -61,15 +61,15 @@ export const nodeSettings = {
     unset: "loopback on a local cluster without tokens, otherwise none",
     example: "https://shop.example",
     up: "flag",
-    brief: "Origins and private addresses that queues may push to",
-    note: `An origin may have a wildcard, as in https://*.example.com. An address that is not global needs its own entry, such as 10.0.0.0/8. ${SAME_EVERYWHERE}`,
+    brief: "Allowlist of origins and private addresses for webhooks",
+    note: `An origin such as https://*.example.com may have a wildcard. A non-public address needs its own entry, such as 10.0.0.0/8. ${SAME_EVERYWHERE}`,
   },
   encryptedDisks: {
     type: "switch",
     field: "hasEncryptedDisks",
     up: "flag",
     brief: "Declare that the disks are encrypted, so that SQS queues accept SqsManagedSseEnabled",
-    note: "mufakat itself encrypts neither its data nor its backups. Give it to all nodes.",
+    note: "This setting itself encrypts neither the data nor the backups. Set it on all nodes.",
   },
   idleTimeout: {
     type: "integer",
@@ -86,12 +86,12 @@ export const nodeSettings = {
     alias: "ALL_NODES",
     unset: "the nodes in --genesis, else only this node",
     example: "node1=127.0.0.1:9001,node2=127.0.0.1:9002,node3=127.0.0.1:9003",
-    brief: "Members of a new cluster: node1=HOST:PEERPORT,…",
+    brief: "Initial members of a new cluster: node1=HOST:PEERPORT,…",
   },
   awaitFounders: {
     type: "switch",
     field: "awaitsFounders",
-    brief: "Create a cluster only with all nodes of --peers, not with a majority",
+    brief: "Wait for all initial members, not just a majority, before creating a cluster",
     note: "Nodes that lost their disks then cannot create a second cluster while the others are down. A node with data ignores it.",
   },
   join: {
@@ -116,8 +116,8 @@ export const nodeSettings = {
     unset: "the cluster's, else 3",
     example: "3",
     up: "flag",
-    brief: "Replicas per queue",
-    note: "Must match on all nodes of a new cluster. Of its values, only all also changes an existing cluster. It has no effect once `cluster replicas` has set a count.",
+    brief: "Replication factor of queues",
+    note: "Must match on all nodes of a new cluster. Only the value `all` also changes an existing cluster. It has no effect once `cluster replicas` has set a count.",
   },
   numbersFrom: {
     type: "choice",
@@ -127,7 +127,7 @@ export const nodeSettings = {
     field: "numbersFrom",
     up: "flag",
     brief: "Where a new cluster's fencing tokens and lock revisions start",
-    note: "Give it to all founders. With 1, they fit a 32-bit column, but repeat those of an earlier cluster.",
+    note: "Set it on all initial members. With 1, they fit a 32-bit column, but repeat those of an earlier cluster.",
   },
   data: { type: "text", placeholder: "DIR", unset: ".mufakat/ID", example: ".mufakat/node1", brief: "Data directory" },
   queueStore: {
@@ -154,7 +154,7 @@ export const nodeSettings = {
     range: [0, 16],
     default: 0,
     up: "flag",
-    brief: "Replicas of Redis that must confirm a publish or cache write",
+    brief: "Redis replicas that must confirm a publish or cache write",
     note: "With fewer replicas, these requests fail. A cache under Sentinel or in a Cluster needs this setting, even if it is 0.",
   },
   redisTlsName: {
@@ -169,7 +169,7 @@ export const nodeSettings = {
     type: "text",
     placeholder: "FILE",
     up: "flag",
-    brief: "Client certificate for Redis and its sentinels",
+    brief: "Client certificate for mTLS with Redis and its sentinels",
     note: "New connections use a renewed file without a restart.",
   },
   redisKey: {
@@ -179,12 +179,12 @@ export const nodeSettings = {
     up: "flag",
     brief: "Private key of --redis-cert",
   },
-  redisSentinelUser: { type: "text", placeholder: "USER", up: "variable", brief: "User at the sentinels" },
+  redisSentinelUser: { type: "text", placeholder: "USER", up: "variable", brief: "User name for Redis Sentinel" },
   redisSentinelPassword: {
     type: "text",
     placeholder: "PASSWORD",
     up: "variable",
-    brief: "Password at the sentinels",
+    brief: "Password for Redis Sentinel",
     note: "Put it in MUFAKAT_REDIS_SENTINEL_PASSWORD. The URL has the credentials for the servers that hold data.",
   },
   memoryMib: {
@@ -279,7 +279,7 @@ export const nodeSettings = {
     type: "choice",
     choices: ["off", "accept", "dial", "require"],
     ...REQUIRED_IF_EXPOSED,
-    brief: "TLS between nodes",
+    brief: "Mutual TLS (mTLS) between nodes",
   },
   clientTls: {
     type: "choice",
@@ -293,7 +293,7 @@ export const nodeSettings = {
     range: [0, 65_535],
     default: 0,
     brief: "Second client port with TLS, for --client-tls accept, or 0 for none",
-    note: "Its distance from the port of --listen must match on all nodes.",
+    note: "Its offset from the port of --listen must match on all nodes.",
   },
   clientCert: {
     type: "text",
@@ -314,7 +314,12 @@ export const nodeSettings = {
     brief: "File with an admin token for --join (or MUFAKAT_TOKEN)",
     note: "It can be deleted once the node has joined.",
   },
-  tokens: { type: "choice", choices: ["off", "accept", "require"], ...REQUIRED_IF_EXPOSED, brief: "Client tokens" },
+  tokens: {
+    type: "choice",
+    choices: ["off", "accept", "require"],
+    ...REQUIRED_IF_EXPOSED,
+    brief: "Access tokens for clients (RBAC)",
+  },
   holdLevel: {
     type: "integer",
     placeholder: "N",
@@ -324,12 +329,12 @@ export const nodeSettings = {
     unset: "no hold",
     example: 7,
     brief:
-      "Hold the feature level, to allow a rollback (5 for 0.1.0, 7 for 0.2.0, 13 for 0.3.0, 14 for 0.4.0, 15 for 0.5.0)",
+      "Hold the feature level, to allow rolling back an upgrade (5 for 0.1.0, 7 for 0.2.0, 13 for 0.3.0, 14 for 0.4.0, 15 for 0.5.0)",
   },
   chaos: {
     type: "switch",
     up: "flag",
-    brief: "Enable POST /pbft/simulate-byzantine (loopback only; discredits the key)",
+    brief: "Enable POST /pbft/simulate-byzantine (loopback only; marks the validator's key as faulty)",
     note: "The evidence against the key is permanent, so use a disposable cluster.",
   },
   insecure: {
@@ -343,7 +348,7 @@ export const nodeSettings = {
     placeholder: "SECONDS",
     range: [0, nodeLimits.maxStopWaitMs / 1000],
     default: 0,
-    brief: "Seconds to keep serving after SIGTERM while a stop would cost a majority",
+    brief: "Seconds to delay a graceful shutdown while it would cost the cluster its quorum",
     note: "SIGINT ends the wait. The supervisor must allow 15 seconds more before it kills the node.",
   },
   heartbeatMs: {
@@ -353,7 +358,7 @@ export const nodeSettings = {
     default: 50,
     field: "heartbeatIntervalMs",
     up: "flag",
-    brief: "Heartbeat interval in ms",
+    brief: "Raft heartbeat interval in ms",
   },
   electionTimeoutMs: {
     type: "integer",
@@ -362,7 +367,7 @@ export const nodeSettings = {
     default: 300,
     field: "electionTimeoutMs",
     up: "flag",
-    brief: "Minimum election timeout in ms, at least three heartbeats",
+    brief: "Minimum Raft election timeout in ms, at least three heartbeats",
   },
   metricsQueues: {
     type: "integer",
@@ -371,14 +376,14 @@ export const nodeSettings = {
     default: DEFAULT_METRICS_QUEUES,
     field: "metricsQueues",
     up: "flag",
-    brief: "Queues with metrics of their own",
+    brief: "Maximum number of queues with per-queue metrics",
   },
   otlpEndpoint: {
     type: "text",
     placeholder: "URL",
     unset: "OTEL_* variables, else none",
     up: "flag",
-    brief: "OTLP/HTTP collector for traces",
+    brief: "OpenTelemetry (OTLP/HTTP) collector for traces",
   },
   logFormat: {
     type: "choice",

@@ -37,7 +37,7 @@ export const clusterReplicasCommand = clientCommand({
   details: [
     'With "all", queues and jobs survive the same failures as locks, also after the cluster grows. The cluster ' +
       "serves while it copies the queues, and goes on copying after a crash. A change is refused while a node is " +
-      "down or lacks room, below feature level 16, and with queues in Redis.",
+      "down or lacks space, below feature level 16, and with queues in Redis.",
   ],
   json: "{queue_replicas, nodes, shards, settled_shards}, and status with COUNT",
   exitCodes: "0 done, 1 refused or --wait timed out, 69 node unavailable",

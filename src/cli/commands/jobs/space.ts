@@ -14,10 +14,12 @@ const parseState = fieldParser("--state", z.enum(PURGEABLE, { error: `must be on
 export const boundCommand = clientCommand({
   brief: "Show or change the size at which a job queue refuses new jobs",
   details: [
-    "The bound holds for each job queue, and counts its jobs in every state, also the finished ones that it keeps. " +
+    "The limit applies to each job queue, and counts its jobs in every state, including the finished ones that it keeps. " +
       "In a full queue, jobs still run, finish and retry, and job schedulers go on.",
   ],
-  flags: { maxBytes: numberFlag(changeJobBound.input, "max_bytes", "Bytes of all jobs per queue; 0: no bound", "N") },
+  flags: {
+    maxBytes: numberFlag(changeJobBound.input, "max_bytes", "Maximum bytes of jobs per queue; 0: no limit", "N"),
+  },
   async run(context) {
     const { maxBytes: max_bytes } = context.flags;
     const call =

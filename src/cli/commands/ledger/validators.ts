@@ -173,8 +173,8 @@ function lines(texts: readonly string[]): string {
 export const validatorRoutes = {
   rotate: changeCommand(
     "rotate",
-    "Give a validator a new key",
-    "Use it after a validator lost its disk, was convicted or leaked its key. The node must be running. Its new " +
+    "Rotate a validator's key",
+    "Use it after a validator lost its disk, was proven faulty or leaked its key. The node must be running. Its new " +
       "key replaces DIR/NODE.secrets.json, and the old one is set aside for you to destroy.",
   ),
   add: changeCommand(
@@ -184,7 +184,7 @@ export const validatorRoutes = {
   ),
   remove: changeCommand(
     "remove",
-    "Take a node out of the validators",
+    "Remove a node from the validator set",
     "The node stays in the cluster, and its key is set aside for you to destroy.",
   ),
 };

@@ -118,13 +118,18 @@ export const settingsCommand = clientCommand({
 });
 
 export const defaultsCommand = clientCommand({
-  brief: "Show or change the bounds of all queues that have none of their own",
+  brief: "Show or change the default size limits of queues",
   details: [
-    "A full queue refuses publishes, and loses nothing. Job queues have their own bound: see `mufakat jobs bound`.",
+    "The defaults apply to queues without limits of their own. A full queue refuses publishes (backpressure), and loses nothing. Job queues have a separate limit: see `mufakat jobs bound`.",
   ],
   flags: {
-    maxMessages: numberFlag(changeDefaults.input, "max_messages", "Messages per queue, in any state; 0: no bound", "N"),
-    maxBytes: numberFlag(changeDefaults.input, "max_bytes", "Bytes of all messages per queue; 0: no bound", "N"),
+    maxMessages: numberFlag(
+      changeDefaults.input,
+      "max_messages",
+      "Maximum messages per queue, in any state; 0: no limit",
+      "N",
+    ),
+    maxBytes: numberFlag(changeDefaults.input, "max_bytes", "Maximum bytes of messages per queue; 0: no limit", "N"),
   },
   async run(context) {
     const { maxMessages: max_messages, maxBytes: max_bytes } = context.flags;

@@ -11,25 +11,25 @@ import { plain } from "../../support/streams/output.ts";
 import { queueParameter } from "./queue-flags.ts";
 
 export const pushSetCommand = clientCommand({
-  brief: "Create or replace a queue's push",
+  brief: "Set the webhook to which a queue's messages are pushed",
   details: [
     "Secrets and headers come from files, so that the process list does not show them. Each call replaces all of them.",
     "The nodes must be allowed to reach the URL: see --push-to of serve.",
   ],
   json: "{status, queue, node, durability, target, concurrency, timeout_ms}",
-  args: [queueParameter, { brief: "The endpoint", placeholder: "URL" }],
+  args: [queueParameter, { brief: "URL of the webhook", placeholder: "URL" }],
   flags: {
     secretFile: requiredFlag(
-      "File with the secret. During a rotation, the previous one is on a second line",
+      "File with the signing secret. During a rotation, the previous one is on a second line",
       "FILE",
       String,
     ),
     headersFile: textFlag('File with a fixed header on each line, as "Name: value"', "FILE"),
-    concurrency: numberFlag(setPush.input, "concurrency", "The most requests at once (default 10)", "N"),
+    concurrency: numberFlag(setPush.input, "concurrency", "Maximum concurrent requests (default 10)", "N"),
     requestTimeout: numberFlag(
       setPush.input,
       "request_timeout",
-      "Seconds for the endpoint to answer (default 30)",
+      "Seconds to wait for the webhook's response (default 30)",
       "SECONDS",
     ),
   },
@@ -70,7 +70,7 @@ function headerOf(line: string): [name: string, value: string] {
 }
 
 export const pushShowCommand = clientCommand({
-  brief: "Show a queue's push and the state of its endpoint",
+  brief: "Show a queue's webhook and its delivery status",
   json: "{queue, node, durability, push: {target, concurrency, timeout_ms, state, since_ms, in_flight, last_failure: {at_ms, reason}}}",
   args: [queueParameter],
   async run(context, queue) {
@@ -92,7 +92,7 @@ function pushText({ queue, push }: Output<"queues.push">): string {
 }
 
 export const pushStopCommand = clientCommand({
-  brief: "Stop a queue's push",
+  brief: "Stop pushing a queue's messages to its webhook",
   details: ["The messages stay in the queue."],
   json: "{status, queue, node, durability}",
   args: [queueParameter],

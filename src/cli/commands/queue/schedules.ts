@@ -15,7 +15,7 @@ export const scheduleSetCommand = clientCommand({
   brief: "Create or replace a schedule that publishes a message",
   details: [
     "Runs missed while there was no leader are made up once, unless --missed is skip.",
-    "With --overlap skip, a run is left out while the last message waits or is in flight.",
+    "With --overlap skip, a run is skipped while the last message waits or is in flight.",
   ],
   args: [queueParameter, scheduleParameter, { brief: "The message", placeholder: "JSON" }],
   flags: {

@@ -37,7 +37,7 @@ export const simFlags = {
   cache: switchFlag("Add the cache and its clients"),
   losses: switchFlag("With --queues: finally destroy a majority of the shard's replicas"),
   upgradeFrom: optionalFlag(
-    `Start at the feature level of this release, and upgrade under load: ${releaseVersions.join(", ")}`,
+    `Start at the feature level of this release, and do a rolling upgrade under load: ${releaseVersions.join(", ")}`,
     "VERSION",
     parseRelease,
   ),

@@ -1,6 +1,6 @@
 /** Ties the runbook to the tests that follow it, test/integration/manual/runbook-*.test.ts. */
 import { expect, test } from "bun:test";
-import { commandsOf, filledIn, follow, sectionsOf } from "../support/docs/runbook/page.ts";
+import { commandsOf, filledIn, follow, Section, sectionsOf } from "../support/docs/runbook/page.ts";
 import { sourceFiles } from "../support/source-files.ts";
 
 test("a test follows each section of the runbook that has commands", () => {
@@ -19,6 +19,12 @@ test("commands are found in code spans, code blocks and pipes", () => {
   const text =
     "Run `mufakat a\nb`, not `mufakat_c` or `d`.\n```sh\nmufakat e \\\n  f # note\ng | mufakat h\ni\n```\n`npm start`";
   expect([...commandsOf(text)]).toEqual(["mufakat a b", "mufakat e f", "g | mufakat h", "npm start"]);
+});
+
+test("a section's script takes the commands of its blocks, and leaves those of its text", () => {
+  const section = new Section("A", "Run `mufakat a`.\n```sh\nmufakat b &&\n  c\n```\n");
+  expect(section.script()).toContain("mufakat b &&\n  c\n");
+  expect([...section.left]).toEqual(["mufakat a"]);
 });
 
 test("a command needs a value for each placeholder, and takes no other", () => {

@@ -12,6 +12,8 @@ import { temporaryDirectory } from "../../support/temporary-directory.ts";
 
 let nodes: ProcessCluster;
 let places: JobPlaces;
+/** The arguments of the command that shows the last backup. */
+let status: string[];
 const target = (token = join(nodes.keys, "backup.token")) => [
   "--url",
   places.urls,
@@ -30,7 +32,8 @@ beforeAll(async () => {
   const urls = nodes.ids.map((id) => nodes.url(id)).join();
   places = { backups: join(nodes.directory, "backups"), keys: nodes.keys, urls };
   mkdirSync(places.backups);
-  const { stdout } = await follow("Every night", (section) => {
+  const { stdout } = await follow("Schedule nightly backups", (section) => {
+    status = argsOf(section.command("mufakat status"));
     // The tests below run the unit's steps, which are those of the manual.
     for (const { args } of systemdSteps(places)) section.command(`mufakat ${args.join(" ").replace(/ --ca .*/, "")}`);
     return cli([...argsOf(section.command("mufakat token create")), ...admin()]);
@@ -73,8 +76,7 @@ async function lastSuccess(): Promise<number> {
 }
 
 test("a stream counts only when its stored copy is confirmed", async () => {
-  const status = await follow("Knowing that it works", async (section) => argsOf(section.command("mufakat status")));
-  const confirming = await follow("Through a pipe", async (section) => argsOf(section.command("--confirm")));
+  const confirming = await follow("Stream a backup", async (section) => argsOf(section.command("--confirm")));
   expect((await cli([...status, ...admin()])).stdout).toContain("last backup: none recorded");
   const chunks: Uint8Array[] = [];
   const piped = await cli(["backup", "-", "--json", ...target()], {

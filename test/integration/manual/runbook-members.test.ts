@@ -151,7 +151,7 @@ test("an operator adds, removes, moves and replaces a node, and changes the vali
     await check.everything();
   };
   await follow("Add a node", checked(addNode));
-  await follow("Change the replication factor", checked(changeReplicas));
+  await follow("Change the number of replicas", checked(changeReplicas));
   await follow("Add or remove a validator", (section) => addAndRemoveValidator(deployment, section, check));
   await follow("Remove a node", checked(removeNode));
   await follow("Change a node's address", checked(moveNode));
@@ -193,7 +193,7 @@ test("an operator recovers a shard that has lost two of its three replicas", asy
   await operator.runUntil("mufakat ring show", hasFiveNodes);
   await check.everything();
 
-  await follow("A shard of the queues is lost", async (section) => {
+  await follow("Recover a lost shard", async (section) => {
     const { groups } = await served(() => deployment.client(node1).cluster());
     const lost = groups
       .slice(1)

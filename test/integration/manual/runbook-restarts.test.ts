@@ -21,7 +21,7 @@ test("an operator stops, kills and starts nodes, moves the leader, and answers a
   const check = new HealthCheck(deployment);
   await check.everything();
 
-  await follow("Stop a node without losing the majority", async (section) => {
+  await follow("Stop a node safely", async (section) => {
     const transfer = (node: string) => operator.run(section.command("cluster transfer", { "[NODE]": node }));
     expect((await transfer("")).stdout).toContain("is now the leader");
     expect((await transfer("node2")).stdout).toMatch(/^node2 is (now|already) the leader/);
@@ -36,7 +36,7 @@ test("an operator stops, kills and starts nodes, moves the leader, and answers a
     await check.everything();
   });
 
-  await follow("Alerts", async (section) => {
+  await follow("Alert runbook", async (section) => {
     expect((await operator.run(section.command("mufakat status"))).stdout).toContain("4 of 4 nodes answer");
     await operator.run(section.command("certs renew"));
     for (const node of nodes) {

@@ -55,7 +55,7 @@ test("an operator restores a backup onto the same machines, and again with a flo
   await check.everything();
   const saved = structuredClone(check.state);
 
-  await follow("Back up", async (section) => {
+  await follow("Point-in-time backups", async (section) => {
     const { url } = deployment.node("node2");
     await operator.run(section.command("mufakat backup FILE", { FILE: "backup", "http://127.0.0.1:8001": url }));
     await operator.run("mufakat ledger export > exported.jsonl");
@@ -91,7 +91,7 @@ test("an operator restores a backup onto the same machines, and again with a flo
   });
 
   // One machine, which has neither TLS nor tokens.
-  await follow("Rehearse it", async (section) => {
+  await follow("Test a restore", async (section) => {
     const laptop = deployment.addMachine("laptop");
     const [port = 0] = freePorts(3);
     await laptop.run(
@@ -111,7 +111,7 @@ test("an operator restores a backup onto the same machines, and again with a flo
     expect(await laptop.stop()).toBe(0);
   });
 
-  await follow("Numbers after a restore", async (section) => {
+  await follow("Fencing tokens after a restore", async (section) => {
     expect(existsSync(node1.path(section.quote("FILE.tokens", { FILE: "backup" })))).toBe(true);
     for (const node of nodes) await node.loseDisk();
     // The old cluster's clock was a year ahead.
@@ -180,7 +180,7 @@ test("an operator recovers from the better of two survivors", async () => {
   const { groups } = await served(() => deployment.client(ahead).cluster());
   for (const id of ["node1", "node3"]) await deployment.node(id).loseDisk();
 
-  await follow("The majority is lost", async (section) => {
+  await follow("Recover from quorum loss", async (section) => {
     await ahead.stop();
     const recover = (node: NodeMachine): string => section.command("--from-survivor", { DIR: node.data });
     const survey = async (node: NodeMachine) => {
@@ -192,9 +192,7 @@ test("an operator recovers from the better of two survivors", async () => {
     const [best] = surveys.toSorted((one, other) => other.term - one.term || other.index - one.index);
     expect(best?.node.id).toBe(ahead.id);
     const { stdout } = await ahead.run(`${recover(ahead)} ${section.quote("--accept-loss")}`);
-    await follow("Where the old files go", async (files) => {
-      expect(existsSync(files.quote("DIR.before-recovery", { DIR: ahead.data }))).toBe(true);
-    });
+    expect(existsSync(section.quote("DIR.before-recovery", { DIR: ahead.data }))).toBe(true);
 
     const lost = groups.filter(({ role }) => role === "none").map(({ group }) => group);
     for (const output of [best!.stdout, stdout])
@@ -226,7 +224,7 @@ test("the rehearsal of a restore pushes no message, even with the settings of th
   await laptop.run(`mufakat backup backup --url ${url}`);
   expect(await laptop.stop()).toBe(0);
 
-  const section = new Section("Rehearse it", sectionsOf().get("Rehearse it")!);
+  const section = new Section("Test a restore", sectionsOf().get("Test a restore")!);
   await laptop.run(section.command("mufakat restore FILE", { FILE: "backup", "DIR/node1": "copy/node1" }));
   laptop.start(`${section.command("mufakat up", { DIR: "copy" })} --port ${port}`);
   await using copy = connect(url, { timeoutMs: 60_000 });

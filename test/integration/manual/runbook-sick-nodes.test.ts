@@ -1,4 +1,4 @@
-/** Follows the page on sick nodes. */
+/** Follows the sections of the runbook about nodes that run but are degraded. */
 import { expect, test } from "bun:test";
 import { connect as dial } from "node:net";
 import { connect } from "../../../src/library/client/index.ts";

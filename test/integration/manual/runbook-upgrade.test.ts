@@ -8,11 +8,18 @@ import { HealthCheck, soon } from "../../support/docs/runbook/health-check.ts";
 import { follow } from "../../support/docs/runbook/page.ts";
 import { has } from "../../support/needs.ts";
 
-async function restartEach(deployment: Deployment, program: Program, flags = ""): Promise<void> {
+/** @param settle runs before the next node stops */
+async function restartEach(
+  deployment: Deployment,
+  program: Program,
+  flags = "",
+  settle?: () => Promise<unknown>,
+): Promise<void> {
   for (const node of deployment.nodes) {
     expect(await node.stop()).toBe(0);
     node.install(program);
     await deployment.startNode(node, `mufakat serve ${flags}`);
+    await settle?.();
   }
 }
 
@@ -31,18 +38,25 @@ test.if(has("history"))(
     };
     await check.everything();
 
-    await follow("Upgrade", async (section) => {
-      await operator.run("mufakat backup before-upgrade");
+    await follow("Rolling upgrade", async (section) => {
+      // The page's commands run with the new executable. The health checks keep using the former one.
+      const laptop = deployment.addMachine("laptop");
+      laptop.install(current);
+      Object.assign(laptop.settings, operator.settings);
+      const status = section.command("mufakat status");
+      const settle = () => laptop.run(section.command("--wait-for", { 3: String(nodes.length) }));
+      await laptop.run(section.command("mufakat backup"));
+      expect((await laptop.run(status)).stdout).toContain(`feature level ${release.level}`);
       await expectLevel(release.level);
       const hold = section.quote("--hold-level N", { N: String(release.level) });
       for (const node of nodes) {
         node.install(current);
-        await node.run(`${section.command("serve --check")} ${hold}`);
+        await node.run(section.command("serve --check"));
       }
-      await restartEach(deployment, current, hold);
+      await restartEach(deployment, current, hold, settle);
       await check.everything();
 
-      await follow("Rolling back", async () => {
+      await follow("Roll back", async () => {
         await expectLevel(release.level);
         await restartEach(deployment, former);
         await check.everything();
@@ -52,6 +66,7 @@ test.if(has("history"))(
       await restartEach(deployment, current);
       expect(section.text).toContain(`has risen to ${FEATURE_LEVEL}`);
       await soon(() => expectLevel(FEATURE_LEVEL));
+      await laptop.runUntil(status, (output) => output.includes(`feature level ${FEATURE_LEVEL}\n`));
     });
 
     // After the rise, the former version exits or stops its groups, and leaves the data fit for the new one.

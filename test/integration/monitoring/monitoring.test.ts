@@ -122,8 +122,7 @@ test("every metric and label of the alerts, the dashboard and the manual exists"
     }
   }
   const names = new Set(samples.map(({ name }) => name.replace(/_bucket$/, "")));
-  const pages = read("docs/operating/monitor.md") + read("docs/operating/monitor.md");
-  expect(metricsIn(pages).filter((name) => !names.has(name))).toEqual([]);
+  expect(metricsIn(read("docs/operating/monitor.md")).filter((name) => !names.has(name))).toEqual([]);
 });
 
 test("every alert has a panel with one of its metrics", () => {

@@ -3,24 +3,22 @@ import { expect } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { projectRoot } from "../../source-files.ts";
+import { codeBlocks } from "../manual.ts";
 
 /** The runbook: the pages of docs/operating/ that tell an operator what to do with a cluster that is already installed. */
-const PAGES = [
-  "alerts",
-  "upgrade",
-  "membership",
-  "validators",
-  "backup",
-  "restore",
-  "recover",
-  "troubleshoot",
-];
+const PAGES = ["alerts", "upgrade", "membership", "validators", "backup", "restore", "recover", "troubleshoot"];
 
-/** The text below each heading of the runbook, by title. */
+/** The text below each heading of the runbook, by title. @throws if a title repeats, which would hide a section */
 export function sectionsOf(): Map<string, string> {
   const pages = PAGES.map((page) => readFileSync(join(projectRoot, `docs/operating/${page}.md`), "utf8"));
   const [, ...parts] = pages.join("").split(/^#+ (.+)$/m);
-  return new Map(parts.flatMap((title, i) => (i % 2 === 0 ? [[title, parts[i + 1] ?? ""] as const] : [])));
+  const sections = new Map<string, string>();
+  for (let i = 0; i < parts.length; i += 2) {
+    const title = parts[i]!;
+    if (sections.has(title)) throw new Error(`the runbook has two sections "${title}"`);
+    sections.set(title, parts[i + 1] ?? "");
+  }
+  return sections;
 }
 
 /** Returns the lines of code blocks and the code spans that run the product. */
@@ -68,6 +66,14 @@ export class Section {
     if (command === undefined) throw new Error(`"${this.title}" has no command with "${part}"`);
     this.left.delete(command);
     return filledIn(command, values);
+  }
+
+  /** Returns the section's shell blocks as one script, which stops at the first command that fails. */
+  script(): string {
+    const blocks = codeBlocks(this.text, "sh").map(({ code }) => code);
+    for (const command of commandsOf(["```", ...blocks, "```"].join("\n"))) this.left.delete(command);
+    // `set -e` alone ignores a failure in the middle of a chain of `&&`.
+    return ["set -e", ...blocks.flatMap((code) => [code, "test $? = 0"])].join("\n");
   }
 
   /** Returns a flag, file name or other code span, after checking that the section has it. */

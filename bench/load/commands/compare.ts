@@ -4,10 +4,11 @@ import { drawBars } from "../report/charts.ts";
 import { nodeVersion, recordCircumstances, versionOfBuild } from "../report/circumstances.ts";
 import {
   type Comparison,
-  comparisonPage,
   comparisonText,
   type Failure,
   failuresIn,
+  pageOf,
+  publishedText,
   type Row,
   comparisonRows,
 } from "../report/comparison.ts";
@@ -50,7 +51,7 @@ const PUBLISHED = [
 export async function compare(flags: readonly string[]): Promise<void> {
   const comparison = await measure(flags, PUBLISHED);
   if (comparison === undefined) return;
-  publish("compare", "benchmarks", comparison, comparisonPage(comparison));
+  publish("compare", comparison);
   writePicture("compare", drawBars(comparison.rows));
 }
 
@@ -60,13 +61,13 @@ export async function jobs(flags: readonly string[]): Promise<void> {
     flags,
     [...jobWorkloads, ...jobFillWorkloads].map(({ name }) => name),
   );
-  if (comparison !== undefined) publish("jobs", "job-benchmarks", comparison, comparisonText(comparison));
+  if (comparison !== undefined) publish("jobs", comparison);
 }
 
 /** Measures push and rate limits, for their separate table. */
 export async function serverless(flags: readonly string[]): Promise<void> {
   const comparison = await measure(flags, ["push", "push-latency", "rate-limit"]);
-  if (comparison !== undefined) publish("serverless", "serverless-benchmarks", comparison, comparisonText(comparison));
+  if (comparison !== undefined) publish("serverless", comparison);
 }
 
 /** Measures cache tags and their adapters, for their separate table. */
@@ -75,18 +76,18 @@ export async function tags(flags: readonly string[]): Promise<void> {
     flags,
     tagWorkloads.map(({ name }) => name),
   );
-  if (comparison !== undefined) publish("tags", "tag-benchmarks", comparison, comparisonText(comparison));
+  if (comparison !== undefined) publish("tags", comparison);
 }
 
 /** Measures the Python client, for its separate table. */
 export async function python(flags: readonly string[]): Promise<void> {
   const comparison = await measure(flags, ["python-lock"]);
-  if (comparison !== undefined) publish("python", "python-benchmarks", comparison, comparisonText(comparison));
+  if (comparison !== undefined) publish("python", comparison);
 }
 
-function publish(command: string, page: string, comparison: Comparison, text: string): void {
+function publish(command: string, comparison: Comparison): void {
   writeJson(`${import.meta.dir}/../../results/${command}.json`, comparison);
-  writeMeasured(`reference/${page}.md`, command, text);
+  writeMeasured(pageOf(command), command, publishedText(comparison));
 }
 
 /** Prints the results, and returns them if `--write` asks to publish them. If a peer has failed, the exit code is 1. */

@@ -86,42 +86,67 @@ function sum(values: readonly number[]): number {
   return values.reduce((total, value) => total + value, 0);
 }
 
-export function comparisonText(comparison: Comparison): string {
-  const { rows, failures = [], skipped } = comparison;
-  const head = ["workload", "system", "median (range)", "p50 ms", "p99 ms", "mufakat's speed", "details"];
-  const columns = rows.some((row) => detailsText(row) !== "") ? head.length : -1;
-  const measured = rows.map((row) => [
-    row.workload,
-    row.system,
-    range(row.result, { unit: row.unit === "/s" ? row.unit : ` ${row.unit}` }),
-    latency(row.p50Ms),
-    latency(row.p99Ms),
-    row.lead === undefined ? "" : `${figure(row.lead, 2)}×`,
-    detailsText(row),
-  ]);
-  const failed = failures.map(({ workload, system, reason }) => {
-    return [workload, system, `failed: ${reason.replaceAll("|", "\\|")}`, "", "", "", ""];
-  });
-  const lines = [...Map.groupBy([...measured, ...failed], ([workload]) => workload).values()].flatMap((group) =>
-    group.map((cells, at) => (at === 0 ? cells : cells.with(0, "")).slice(0, columns)),
-  );
-  return [circumstancesText(comparison), table(head.slice(0, columns), lines), ...notMeasured(skipped)].join("\n\n");
+interface Column {
+  readonly head: string;
+  readonly cell: (row: Row) => string;
 }
 
-function detailsText({ details = {}, staleReads, operations }: Row): string {
-  const parts = Object.entries(details).map(([name, value]) => {
+const MEDIAN: Column = {
+  head: "median (range)",
+  cell: ({ result, unit }) => range(result, { unit: unit === "/s" ? unit : ` ${unit}` }),
+};
+const P50: Column = { head: "p50 ms", cell: ({ p50Ms }) => latency(p50Ms) };
+const P99: Column = { head: "p99 ms", cell: ({ p99Ms }) => latency(p99Ms) };
+const SPEED: Column = {
+  head: "mufakat's speed",
+  cell: ({ lead }) => (lead === undefined ? "" : `${figure(lead, 2)}×`),
+};
+
+/** Formats every figure, for the terminal. */
+export function comparisonText(comparison: Comparison): string {
+  const hasDetails = comparison.rows.some((row) => detailsText(row) !== "");
+  const details = hasDetails ? [{ head: "details", cell: detailsText }] : [];
+  return report(comparison, [MEDIAN, P50, P99, SPEED, ...details]);
+}
+
+/** Formats every row for the manual, which leaves p50 and the details to bench/results/, except for stale reads that occurred. */
+export function publishedText(comparison: Comparison): string {
+  const cell = (row: Row): string => MEDIAN.cell(row) + (row.staleReads ? `, ${staleReadsText(row)}` : "");
+  return report(comparison, [{ ...MEDIAN, cell }, P99, SPEED]);
+}
+
+/** The page under docs/ that has a command's table. */
+export function pageOf(command: string): string {
+  return command === "compare" ? "reference/benchmarks.md" : "reference/feature-benchmarks.md";
+}
+
+/** A peer that failed has its reason in the first of the `columns`. */
+function report(comparison: Comparison, columns: readonly Column[]): string {
+  const { rows, failures = [], skipped } = comparison;
+  const head = ["workload", "system", ...columns.map((column) => column.head)];
+  const measured = rows.map((row) => [row.workload, row.system, ...columns.map(({ cell }) => cell(row))]);
+  const failed = failures.map(({ workload, system, reason }) => {
+    return [workload, system, `failed: ${reason.replaceAll("|", "\\|")}`, ...columns.slice(1).map(() => "")];
+  });
+  const lines = [...Map.groupBy([...measured, ...failed], ([workload]) => workload).values()].flatMap((group) =>
+    group.map((cells, at) => (at === 0 ? cells : cells.with(0, ""))),
+  );
+  return [circumstancesText(comparison), table(head, lines), ...notMeasured(skipped)].join("\n\n");
+}
+
+function detailsText(row: Row): string {
+  const parts = Object.entries(row.details ?? {}).map(([name, value]) => {
     const { label, unit } = DETAILS[name as Detail];
     return `${label} ${figure(value, unit === "%" ? 1 : 0)} ${unit}`;
   });
-  if (staleReads !== undefined) parts.push(`${figure(staleReads)} stale reads in ${figure(operations)}`);
+  if (row.staleReads !== undefined) parts.push(staleReadsText(row));
   return parts.join(", ");
+}
+
+function staleReadsText({ staleReads, operations }: Row): string {
+  return `${figure(staleReads)} stale reads in ${figure(operations)}`;
 }
 
 function latency(ms: number | undefined): string {
   return figure(ms, ms !== undefined && ms < 0.1 ? 3 : 1);
-}
-
-/** The generated part of docs/reference/benchmarks.md. */
-export function comparisonPage(comparison: Comparison): string {
-  return `${comparisonText(comparison)}\n\n![The table's medians as bars](../pictures/compare.svg)`;
 }

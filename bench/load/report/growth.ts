@@ -6,12 +6,12 @@ import { figure, notMeasured, range, table } from "./markdown.ts";
 export interface GrowthRow {
   readonly workload: string;
   readonly nodes: number;
-  /** The processor time of an operation on the main thread of the busiest node, and of the median one. */
+  /** The CPU time of an operation on the main thread of the busiest node, and of the median one. */
   readonly busiestLoopUs: number;
   readonly medianLoopUs: number;
   /** Each node's share of a core in the capped turns. */
   readonly cappedCores: number | undefined;
-  /** The capped turn's rate, divided by the rate that the processor time of the turn before predicts for it. */
+  /** The capped turn's rate, divided by the rate that the CPU time of the turn before predicts for it. */
   readonly measuredToPredicted: Summary | undefined;
 }
 
@@ -22,23 +22,13 @@ export interface Growth extends Circumstances {
 
 export function growthText(growth: Growth): string {
   const { rows, skipped } = growth;
-  const head = [
-    "work",
-    "nodes",
-    "busiest node, µs",
-    "median node, µs",
-    "**projected** per second",
-    "check: cap in cores",
-    "check: measured / predicted",
-  ];
-  const lines = rows.map(({ workload, nodes, busiestLoopUs, medianLoopUs, cappedCores, measuredToPredicted }, at) => [
+  const head = ["workload", "nodes", "CPU µs", "**projected** per second", "measured/predicted"];
+  const lines = rows.map(({ workload, nodes, busiestLoopUs, measuredToPredicted }, at) => [
     workload === rows[at - 1]?.workload ? "" : workload,
     String(nodes),
     figure(busiestLoopUs, 1),
-    figure(medianLoopUs, 1),
     // A projection is no more exact than two digits.
     figure(Number((1e6 / busiestLoopUs).toPrecision(2))),
-    figure(cappedCores, 2),
     measuredToPredicted === undefined ? "" : range(measuredToPredicted, { digits: 2 }),
   ]);
   return [circumstancesText(growth), table(head, lines), ...notMeasured(skipped)].join("\n\n");

@@ -7,10 +7,11 @@ import { compareTurns, changesText } from "../../../bench/load/report/changes.ts
 import { drawBars } from "../../../bench/load/report/charts.ts";
 import {
   type Comparison,
-  comparisonPage,
   comparisonText,
   comparisonRows,
   failuresIn,
+  pageOf,
+  publishedText,
 } from "../../../bench/load/report/comparison.ts";
 import { withMeasured } from "../../../bench/load/report/files.ts";
 import { type Growth, growthText } from "../../../bench/load/report/growth.ts";
@@ -168,6 +169,14 @@ describe("the report", () => {
     const stale = turns(1_000, 2_000).map((turn) => ({ ...turn, staleReads: 4 }));
     const counted = comparisonRows(pairs, [{ contender: peer("Redis", load, { needs: [] }), turns: stale }]);
     expect(comparisonText({ ...circumstances, rows: counted, skipped: [] })).toContain("| 8 stale reads in 3,000 |");
+    expect(publishedText({ ...circumstances, rows: counted, skipped: [] })).toContain(", 8 stale reads in 3,000 |");
+  });
+
+  test("for the manual has the machine and every row, including a peer that is faster", () => {
+    const page = publishedText({ ...circumstances, rows, skipped: [] });
+    expect(page).toStartWith("2 × a model, 24 GiB");
+    for (const { system } of rows) expect(page).toContain(`| ${system} |`);
+    expect(page).toEndWith("|  | Redlock | 4,500/s (3,000–6,000) | 2.0 | 0.10× |");
   });
 
   test("shows the details that a workload names, as far as a contender has measured them", () => {
@@ -195,13 +204,10 @@ describe("the report", () => {
     (name) => name !== "sizing.json" && name !== "growth.json",
   );
   test.each(files)("in the manual matches the stored %s", async (name) => {
-    const prefix =
-      { "jobs.json": "job-", "serverless.json": "serverless-", "tags.json": "tag-", "python.json": "python-" }[name] ??
-      "";
-    const page = await read(`docs/reference/${prefix}benchmarks.md`).text();
+    const command = name.replace(".json", "");
+    const page = await read(`docs/${pageOf(command)}`).text();
     const stored = (await read(`bench/results/${name}`).json()) as Comparison;
-    const text = name === "compare.json" ? comparisonPage(stored) : comparisonText(stored);
-    expect(page).toBe(withMeasured(page, name.replace(".json", ""), text));
+    expect(page).toBe(withMeasured(page, command, publishedText(stored)));
   });
 
   test("of growth matches the stored rows", async () => {

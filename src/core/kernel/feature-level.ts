@@ -73,7 +73,7 @@ export const SQS_LEVEL = 12;
 /** From this level on, no leader lets a restarted node replace its predecessor early, so nodes may lend values (rule C8). */
 export const NEAR_CACHE_LEVEL = 13;
 
-/** The level of release 0.4.0. From this level on, a backup is one moment of the cluster (rule M2). */
+/** The level of release 0.4.0. From this level on, a backup is a point-in-time copy of the cluster (rule M3). */
 export const LEVEL_0_4 = 14;
 
 /** The level of release 0.5.0. From this level on, restarts are bounded (rule D11) and queues can be (rule U9). */

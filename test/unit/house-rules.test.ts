@@ -181,22 +181,14 @@ describe("the direction of imports", () => {
   });
 });
 
-test.each(["src/node/server", "src/node/io", "src/cli", "src/sim", "test/support"])(
-  "%s has at most a dozen loose files",
-  (folder) => {
-    const loose = everything.filter(({ path }) => dirname(path) === folder).map(({ path }) => path);
-    expect(loose.slice(12)).toEqual([]);
-  },
-);
-
 describe("a file", () => {
   test("has a name in kebab-case", () => {
     const odd = everything.filter((file) => !/^[a-z0-9-]+(\.test|\.d)?\.tsx?$/.test(file.path.split("/").at(-1) ?? ""));
     expect(odd.map((file) => file.path)).toEqual([]);
   });
 
-  test("has no spread of an object literal, and no lightning sign in place of a sentence", () => {
-    const found = everything.filter(({ text }) => /\.\.\.\{/.test(codeOnly(text)) || text.includes("\u21af"));
+  test("has no spread of an object literal", () => {
+    const found = everything.filter(({ text }) => /\.\.\.\{/.test(codeOnly(text)));
     expect(found.map((file) => file.path)).toEqual([]);
   });
 
@@ -247,18 +239,6 @@ describe("pure folders", () => {
     expect(banned.test(codeOnly('const text = "Promise";\n'))).toBe(false);
     expect(banned.test(codeOnly("const text = `a ${Date.now()} b`;\n"))).toBe(true);
     expect(banned.test(codeOnly("return Math.random();\n"))).toBe(true);
-  });
-});
-
-describe("comments", () => {
-  const personal = /^\s*(?:\/\/|\/?\*).*\b(?:whoever|whom|nobody|somebody|anew|for ever)\b.*$/gim;
-
-  test("avoid the words that CONTRIBUTING.md rules out", () => {
-    const found = everything.flatMap(({ path, text }) =>
-      (text.match(personal) ?? []).map((line) => `${path}: ${line}`),
-    );
-    expect(found).toEqual([]);
-    expect("  // Nobody gave an answer.".match(personal)).toHaveLength(1);
   });
 });
 

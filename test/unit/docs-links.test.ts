@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
 import { existsSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
+import { files as packed } from "../../package.json" with { type: "json" };
 import { projectRoot } from "../support/source-files.ts";
 import { textFiles } from "../support/text-files.ts";
 
@@ -26,13 +27,14 @@ function resolves(reference: string): boolean {
   return existsSync(target) && (anchor === undefined || anchorsOf(readFileSync(target, "utf8")).has(anchor));
 }
 
+function linksOf(markdown: string): string[] {
+  const text = markdown.replaceAll(/^```[^]*?^```$/gm, "");
+  return [...text.matchAll(/\]\(([^)\s]+)\)/g)].map(([, link = ""]) => link).filter((link) => !/^[a-z]+:/.test(link));
+}
+
 /** A document's links to missing files or headings. */
 function brokenLinks(path: string, markdown: string): string[] {
-  const text = markdown.replaceAll(/^```[^]*?^```$/gm, "");
-  return [...text.matchAll(/\]\(([^)\s]+)\)/g)]
-    .map(([, link = ""]) => link)
-    .filter((link) => !/^[a-z]+:/.test(link))
-    .filter((link) => !resolves(link.startsWith("#") ? path + link : join(dirname(path), link)));
+  return linksOf(markdown).filter((link) => !resolves(link.startsWith("#") ? path + link : join(dirname(path), link)));
 }
 
 /** Missing files and folders that a document names. Skips globs, placeholders and dotfiles, which users create. */
@@ -51,7 +53,29 @@ const files = textFiles().filter(({ path }) => join(projectRoot, path) !== impor
 const documents = files.filter(({ path }) => path.endsWith(".md"));
 
 test.each(documents)("every link and path in $path exists", ({ path, text }) => {
-  expect([...brokenLinks(path, text), ...missingPaths(text)]).toEqual([]);
+  // The READMEs of the npm packages are copied to the top of each package.
+  const place = path.startsWith("deploy/npm/") ? "README.md" : path;
+  expect([...brokenLinks(place, text), ...missingPaths(text)]).toEqual([]);
+});
+
+test.each(["README.md", "README.id.md", "deploy/npm/README.md"])("the npm package has what %s links to", (path) => {
+  // npm always packs the licence and the READMEs.
+  const isPacked = (link: string) => /^(LICENSE|README)/.test(link) || packed.includes(link.split(/[/#]/)[0]!);
+  expect(linksOf(readFileSync(join(projectRoot, path), "utf8")).filter((link) => !isPacked(link))).toEqual([]);
+});
+
+test("the pages that released messages, alerts and deployment files name still exist", () => {
+  const operating = "alerts containers deploy proxies redis secure systemd kubernetes".split(" ");
+  const kubernetes = ["backups", "changes", "stops"].map((topic) => `kubernetes-${topic}`);
+  const pages = [
+    ...[...operating, ...kubernetes].map((page) => `docs/operating/${page}.md`),
+    "docs/configuration.md",
+    "docs/operations.md",
+    "docs/guides/from-bullmq.md#upgrading-from-bullmq-5",
+    "docs/reference/own-client.md",
+    "docs/reference/settings.md",
+  ];
+  expect(pages.filter((page) => !resolves(page))).toEqual([]);
 });
 
 test("every page that the code names exists", () => {

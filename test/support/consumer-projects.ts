@@ -5,7 +5,7 @@
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { runCommand } from "./cli/run-command.ts";
-import { projectRoot } from "./source-files.ts";
+import { isSiteOutput, projectRoot } from "./source-files.ts";
 
 const TESTS = join(projectRoot, "test/consumers");
 /** Each folder here holds the package.json and the lock file of one application. */
@@ -129,9 +129,10 @@ function addTests({ jest, vitest }: ConsumerProjects): void {
 
 /** Copies what a build needs, so that the tests see changes that are not committed yet. */
 export function copyWorkingTree(folder: string): void {
-  const paths = ["deploy", "routes", "src", ".gitignore", ".npmrc", "LICENSE", "README.md", "tsconfig.json"];
-  for (const path of [...paths, "package.json", "package-lock.json"]) {
-    cpSync(join(projectRoot, path), join(folder, path), { recursive: true });
+  const paths = ["deploy", "docs", "routes", "src", ".gitignore", ".npmrc", "LICENSE", "tsconfig.json"];
+  const pages = ["README.md", "README.id.md", "CHANGELOG.md", "CONTRIBUTING.md"];
+  for (const path of [...paths, ...pages, "package.json", "package-lock.json"]) {
+    cpSync(join(projectRoot, path), join(folder, path), { recursive: true, filter: (from) => !isSiteOutput(from) });
   }
 }
 

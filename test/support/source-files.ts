@@ -19,6 +19,11 @@ export interface SourceFile {
   readonly text: string;
 }
 
+/** Whether the documentation site's installation or build has made this path. */
+export function isSiteOutput(path: string): boolean {
+  return /(^|\/)deploy\/site\/(node_modules|pages|dist|\.vitepress\/(cache|\.temp))(\/|$)/.test(withSlashes(path));
+}
+
 /** Returns every TypeScript file under the folders. Skips missing folders. */
 export function sourceFiles(...folders: readonly string[]): SourceFile[] {
   return folders
@@ -28,6 +33,7 @@ export function sourceFiles(...folders: readonly string[]): SourceFile[] {
         .filter((name) => /\.tsx?$/.test(name))
         .map((name) => `${folder}/${withSlashes(name)}`),
     )
+    .filter((path) => !isSiteOutput(path))
     .sort()
     .map((path) => ({ path, text: readFileSync(join(projectRoot, path), "utf8") }));
 }

@@ -1,6 +1,6 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { projectRoot, type SourceFile, withSlashes } from "./source-files.ts";
+import { isSiteOutput, projectRoot, type SourceFile, withSlashes } from "./source-files.ts";
 
 const FOLDERS = ["src", "routes", "test", "bench", "deploy", "docs"];
 const TEXT = /(\.(ts|js|lua|md|sh|toml|ya?ml|service)|Dockerfile)$/;
@@ -13,7 +13,7 @@ export function textFiles(): SourceFile[] {
     ),
   );
   return [...readdirSync(projectRoot), ...nested]
-    .filter((path) => TEXT.test(path))
+    .filter((path) => TEXT.test(path) && !isSiteOutput(path))
     .sort()
     .map((path) => ({ path, text: readFileSync(join(projectRoot, path), "utf8") }));
 }

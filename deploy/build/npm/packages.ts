@@ -45,7 +45,7 @@ export function packLauncher(destination: string): Promise<string> {
   const manifest = { name: "mufakat", ...library, ...entryFields(allEntries), bin, files, optionalDependencies };
   return pack(destination, manifest, async (folder) => {
     await buildBundle(folder);
-    for (const file of files) if (file !== BUNDLE) cpSync(join(root, file), join(folder, file));
+    for (const file of files) if (file !== BUNDLE) cpSync(join(root, file), join(folder, file), { recursive: true });
     copyFileSync(join(root, "deploy/npm/README.md"), join(folder, "README.md"));
   });
 }

@@ -39,7 +39,11 @@ export default defineConfig({
   outDir: "dist",
   // The examples link to the reader's own cluster.
   ignoreDeadLinks: "localhostLinks",
-  markdown: { anchor: { slugify: slug }, config: extendMarkdown, languageAlias: { mjs: "js", cjs: "js", haproxy: "ini", promql: "ini" } },
+  markdown: {
+    anchor: { slugify: slug },
+    config: extendMarkdown,
+    languageAlias: { mjs: "js", cjs: "js", haproxy: "ini", promql: "ini" },
+  },
   themeConfig: {
     nav: [
       { text: "Manual", link: "/docs/" },

@@ -121,6 +121,8 @@ export class GroupSnapshots implements BudgetedGroup {
   private pointedSegments = 0;
   /** {@link buildBytes} when the last build found no room, until its point is replaced or built. */
   private unfitBytes: number | undefined;
+  /** The bytes applied when the disk last had no limit on the log. */
+  private unlimitedBytes = 0;
 
   constructor(private readonly options: GroupSnapshotsOptions) {
     const { machine, raft, pace } = options;
@@ -158,6 +160,7 @@ export class GroupSnapshots implements BudgetedGroup {
     this.startIndex = Math.min(this.startIndex, lastIndex);
     if (appliedIndex < this.startIndex) this.asksFromMs = nowMs + AFTER_REPLAY_MS;
     this.growth.count(this.options.machine.backlog, nowMs);
+    if (this.reclaiming.maxLogBytes === Infinity) this.unlimitedBytes = this.options.appliedBytes();
     // Work that was done without a budget must not count, or a rise of the feature level would stop the writers.
     this.live.count(this.appliedSoFar.work, nowMs, appliedIndex > this.startIndex && this.isBudgeted);
     if (this.unfitBytes !== undefined) this.replaceUnfitPoint(this.unfitBytes, nowMs);
@@ -261,7 +264,9 @@ export class GroupSnapshots implements BudgetedGroup {
   /** Whether a drain writes its log faster than snapshots free it, as with large results. */
   private get outgrowsDisk(): boolean {
     const { scheduler, options } = this;
-    if (this.hasRoom || options.appliedBytes() - scheduler.covered.bytes <= this.reclaiming.maxLogBytes) return false;
+    // The log of the fill does not count, or every drain would begin with a pause.
+    const loggedBytes = options.appliedBytes() - Math.max(scheduler.covered.bytes, this.unlimitedBytes);
+    if (this.hasRoom || loggedBytes <= this.reclaiming.maxLogBytes) return false;
     return options.group !== CONTROL_GROUP && this.canGetPoint && !scheduler.isStuck(options.nowMs());
   }
 

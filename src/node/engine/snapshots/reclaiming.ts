@@ -20,7 +20,7 @@ const LONG_REST_MS = 60_000;
 export class Reclaiming {
   /** How much space the node wants back, or 0. */
   wantedBytes = 0;
-  /** A shard's writers wait while more than this of its log has no snapshot. */
+  /** A shard's writers wait while more than this of the log written since the limit began has no snapshot. */
   maxLogBytes = Infinity;
   private isUrgent = false;
   private quickSnapshots = 0;

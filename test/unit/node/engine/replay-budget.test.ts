@@ -326,3 +326,17 @@ test.each([
   nodes.pass(50);
   expect(ends).toEqual(["did next"]);
 });
+
+// Rule D12.
+test("a nearly full disk does not pause a drain for the log that has filled it", () => {
+  const { nodes, leader, shardOf } = startedShard();
+  write(nodes, [leader], [], 900, shardOf);
+  nodes.pass(200);
+  const { reclaiming } = shardOf(leader).snapshots;
+  reclaiming.want(1, true);
+  reclaiming.maxLogBytes = 100;
+  nodes.pass(500);
+  const ends = leader.submit("next", [], shardOf(leader));
+  nodes.pass(50);
+  expect([ends, leader.engine.statistics.writePauseMs]).toEqual([["did next"], 0]);
+});

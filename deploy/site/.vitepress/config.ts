@@ -12,12 +12,13 @@ const pathOf = (path: string): string => fileURLToPath(new URL(path, import.meta
 const read = (path: string): string => readFileSync(pathOf(path), "utf8");
 const { version, description } = JSON.parse(read("../../../package.json")) as { version: string; description: string };
 const { SITE_URL, GITHUB_SERVER_URL, GITHUB_REPOSITORY } = process.env;
+const repositoryUrl = GITHUB_REPOSITORY ? `${GITHUB_SERVER_URL}/${GITHUB_REPOSITORY}` : undefined;
 const address = SITE_URL ? new URL(SITE_URL) : undefined;
 const base = (address?.pathname ?? "").replace(/\/?$/, "/");
 /** What the search and llms.txt leave out. The manual's index repeats the title of every page. */
 const UNLISTED = [`${FILES_FOLDER}/`, pageOf("docs/README.md"), "README.id.md", ...MOVED_PAGES];
 
-stagePages(pathOf("../../.."), pathOf("../pages"));
+stagePages(pathOf("../../.."), pathOf("../pages"), repositoryUrl);
 
 function extendMarkdown(markdown: MarkdownRenderer): void {
   const { fence, code_inline: inlineCode } = markdown.renderer.rules;
@@ -51,7 +52,7 @@ export default defineConfig({
       { text: version, link: "/CHANGELOG" },
     ],
     sidebar: sidebarOf(read("../../../docs/README.md")),
-    socialLinks: GITHUB_REPOSITORY ? [{ icon: "github", link: `${GITHUB_SERVER_URL}/${GITHUB_REPOSITORY}` }] : [],
+    socialLinks: repositoryUrl === undefined ? [] : [{ icon: "github", link: repositoryUrl }],
     outline: [2, 3],
     search: {
       provider: "local",
@@ -62,8 +63,9 @@ export default defineConfig({
         miniSearch: {
           searchOptions: {
             combineWith: "AND",
-            // The pages for users come before those for contributors. This runs in the browser, and can use no import.
-            boostDocument: (id: string) => (/\/docs\/(?!internals\/)/.test(id) ? 1 : 0.3),
+            // Guides come first, then the reference, then the pages for contributors. This runs in the browser, and can use no import.
+            boostDocument: (id: string) =>
+              id.includes("/docs/reference/") ? 0.5 : /\/docs\/(?!internals\/)/.test(id) ? 1 : 0.2,
           },
         },
       },

@@ -16,9 +16,15 @@ const LANGUAGES = new Set(["ts", "mjs", "yaml", "toml", "sql"]);
 /** No page links to these, but release 0.2.0 names them. */
 export const MOVED_PAGES = ["docs/configuration.md", "docs/operations.md"];
 export const FILES_FOLDER = "files";
+/** Matches a JavaScript example that uses `cluster`. */
+const EXAMPLE = /^```js\n(?:(?!```)[^])*\bcluster\b[^]*?^```$/m;
+const EXAMPLE_HINT = "Most examples leave out the lines that [connect and close `cluster`](/docs/).";
 
-/** @throws if a link leads to a file that does not exist */
-export function stagePages(repository: string, folder: string): void {
+/**
+ * @param repositoryUrl where readers can clone the repository, if that is known
+ * @throws if a link leads to a file that does not exist
+ */
+export function stagePages(repository: string, folder: string, repositoryUrl: string | undefined): void {
   rmSync(folder, { recursive: true, force: true });
   const paths = new Set(["README.md", ...MOVED_PAGES]);
   const isFolder = (path: string): boolean => statSync(join(repository, path)).isDirectory();
@@ -63,8 +69,17 @@ export function stagePages(repository: string, folder: string): void {
       link === undefined ? all : follow(path, link, /!\[[^\]]*\]\($/.test(markdown.slice(0, at)));
     const page = join(folder, pageOf(path));
     mkdirSync(dirname(page), { recursive: true });
-    writeFileSync(page, path.endsWith(".md") || isFolder(path) ? markdown.replace(CODE_OR_LINK, linked) : markdown);
+    const text = path.endsWith(".md") || isFolder(path) ? markdown.replace(CODE_OR_LINK, linked) : markdown;
+    writeFileSync(page, path.endsWith(".md") ? withContext(path, text, repositoryUrl) : text);
   }
+}
+
+/** Adds what a reader who arrives by search has not seen: the repository, and the conventions in the manual's index. */
+function withContext(path: string, markdown: string, repositoryUrl: string | undefined): string {
+  const text = /^docs\/(guides|concepts)\//.test(path)
+    ? markdown.replace(EXAMPLE, (example) => `${example}\n\n> ${EXAMPLE_HINT}`)
+    : markdown;
+  return repositoryUrl === undefined ? text : text.replaceAll("this repository", `[$&](${repositoryUrl})`);
 }
 
 /** Returns the page that shows a path of the repository. */

@@ -13,6 +13,7 @@ import { temporaryDirectory } from "../../support/temporary-directory.ts";
 const BUILD_MS = 900_000;
 /** GitHub Pages serves a project's site under such a path. */
 const SITE_URL = "https://example.com/mufakat/";
+const REPOSITORY = ["GITHUB_SERVER_URL=https://example.com", "GITHUB_REPOSITORY=team/mufakat"];
 const PAGE_FOR_TERM = {
   "distributed lock": "guides/locks",
   "leader election": "guides/leader-election",
@@ -33,6 +34,19 @@ const PAGE_FOR_TERM = {
   webhook: "guides/push",
   "initial members": "operating/deploy",
   "breaking change": "operating/upgrade-programs",
+  // What the users of other products type.
+  DLQ: "guides/managing-queues",
+  SETNX: "guides/from-redlock-or-etcd",
+  "pub/sub": "concepts/faq",
+  mutex: "guides/locks",
+  "lock ttl": "guides/locks",
+  rollback: "operating/upgrade",
+  downgrade: "operating/upgrade",
+  "lease keepalive": "guides/from-redlock-or-etcd",
+  "Go client": "concepts/faq",
+  "long polling": "guides/queues",
+  "delayed job": "guides/jobs",
+  ECONNREFUSED: "operating/troubleshoot",
 };
 
 describe.if(has("registry") && has("chromium"))("the documentation site", () => {
@@ -41,7 +55,7 @@ describe.if(has("registry") && has("chromium"))("the documentation site", () => 
   let site: string;
   let url: string;
   let browser: Browser;
-  const build = () => runIn(site, "env", `SITE_URL=${SITE_URL}`, "npm", "run", "build");
+  const build = () => runIn(site, "env", `SITE_URL=${SITE_URL}`, ...REPOSITORY, "npm", "run", "build");
 
   beforeAll(async () => {
     project = stack.use(temporaryDirectory()).path;
@@ -106,6 +120,24 @@ describe.if(has("registry") && has("chromium"))("the documentation site", () => 
         expect(await page.evaluate(() => document.documentElement.scrollWidth)).toBeLessThanOrEqual(viewport.width);
       },
     );
+  });
+
+  test("shows long lines of code in full on a desktop", async () => {
+    await using page = await browser.newPage({ viewport: DESKTOP });
+    await page.goto(`${url}docs/guides/locks.html`);
+    const hidden = await page
+      .locator("main pre")
+      .evaluateAll((all) => all.map((pre) => pre.scrollWidth - pre.clientWidth));
+    expect(new Set(hidden)).toEqual(new Set([0]));
+  });
+
+  test("leads from a page to the repository, and to the lines that the examples leave out", async () => {
+    await using page = await browser.newPage();
+    await page.goto(`${url}docs/install.html`);
+    expect(await page.locator('main a[href="https://example.com/team/mufakat"]').count()).toBe(1);
+    await page.goto(`${url}docs/guides/semaphores.html`);
+    await page.locator("main blockquote a").click();
+    await page.locator("main pre", { hasText: "const cluster = connect(" }).waitFor();
   });
 
   test("llms.txt links to the pages as Markdown", async () => {

@@ -104,7 +104,7 @@ export const QUEUE_SETTINGS = [
     default: 0,
     range: [0, limits.maxMessages],
     since: LEVEL_0_5,
-    brief: "The most messages that the queue holds, in any state; 0: the cluster's default",
+    brief: "Maximum messages in the queue, in any state; 0: the cluster's default",
   }),
   setting({
     name: "maxBytes",
@@ -112,7 +112,7 @@ export const QUEUE_SETTINGS = [
     default: 0,
     range: [0, limits.maxQueuedBytes],
     since: LEVEL_0_5,
-    brief: "The most bytes of messages that the queue holds; 0: the cluster's default",
+    brief: "Maximum bytes of messages in the queue; 0: the cluster's default",
   }),
 ] as const;
 

@@ -51,15 +51,10 @@ function pushMetrics(
       const ends = seriesBy("result", Object.entries(results));
       const named = seriesBy("queue", stalled.filter(([queue]) => mayShow(queue)).slice(0, maxQueues));
       page.add("mufakat_pushes", "gauge", "Queues with a push in the shards that this node leads.", pushes.length);
-      page.add(
-        "mufakat_push_open_requests",
-        "gauge",
-        "Requests to endpoints that are open or about to be.",
-        use.requests,
-      );
-      page.add("mufakat_push_requests_total", "counter", "Requests to endpoints, by how they ended.", ends);
+      page.add("mufakat_push_open_requests", "gauge", "Webhook requests that are open or about to be.", use.requests);
+      page.add("mufakat_push_requests_total", "counter", "Webhook requests, by how they ended.", ends);
       const stall =
-        "How long the endpoint has been down or throttled. Only such queues have a series, while messages wait.";
+        "How long the webhook has been down or throttled. Only such queues have a series, while messages wait.";
       page.add("mufakat_push_stall_seconds", "gauge", stall, named);
     },
   };

@@ -5,4 +5,5 @@ export const releaseLevels: ReadonlyMap<string, number> = new Map([
   ["0.3.0", 13],
   ["0.4.0", 14],
   ["0.5.0", 15],
+  ["0.6.0", 16],
 ]);

@@ -9,7 +9,7 @@ import { ByteReader, ByteWriter, DecodeError } from "./bytes.ts";
  * 8: identifiers that start from the clock, and the record of a restore. 9: control over failures, named workers and
  * interval schedules. 10: changes of validators, a successor genesis, and paged bodies of all messages. 11: job queues.
  * 12: what the SQS protocol needs of a queue. 13: the near cache. 14: all that release 0.4.0 adds.
- * 15: all that release 0.5.0 adds. 16: all that release 0.6.0 adds.
+ * 15: all that release 0.5.0 adds. 16: all that release 0.6.0 adds. 17: all that release 0.7.0 adds.
  *
  * A new level is named for its release. Releases 0.1.0 to 0.3.0 each added several levels, so most of those are named
  * for their main subject instead.
@@ -17,7 +17,7 @@ import { ByteReader, ByteWriter, DecodeError } from "./bytes.ts";
  * The control group begins at level 1 and shards at level 2. Every release supports at least level 5, so groups rise
  * straight to 5 or higher, and the control group never runs at levels 2–4.
  */
-export const FEATURE_LEVEL = 16;
+export const FEATURE_LEVEL = 17;
 
 /** From this level on, a group's configuration can change and records facts about its nodes. */
 export const MEMBERSHIP_LEVEL = 2;

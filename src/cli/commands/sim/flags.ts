@@ -23,7 +23,7 @@ export const adversaryNames: readonly string[] = [
 ];
 
 /** Duplicates the versions in `releaseLevels`, for the same reason. */
-export const releaseVersions: readonly string[] = ["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0"];
+export const releaseVersions: readonly string[] = ["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0"];
 
 /** Shared by `mufakat sim` and `npm run sim`. */
 export const simFlags = {

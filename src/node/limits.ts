@@ -12,7 +12,7 @@ export const nodeLimits = {
   /** Edges of the cycle shown in a deadlock refusal. Must be even. */
   maxShownWaits: 100,
 
-  /** The messages of one push whose unanswered requests a node remembers. */
+  /** The messages of one push whose last unanswered request a node remembers. */
   maxPushTroubled: 10_000,
   /** The open requests of one node to all endpoints, and the bytes of their bodies. */
   maxPushRequests: 4_096,

@@ -6,6 +6,7 @@ import {
   LEVEL_0_4,
   LEVEL_0_5,
   LEVEL_0_6,
+  LEVEL_0_7,
   SQS_LEVEL,
   WORKER_LEVEL,
 } from "../../src/core/kernel/feature-level.ts";
@@ -26,7 +27,7 @@ import {
 import { JobClient } from "../../src/sim/workloads/job-client.ts";
 import { type RandomEntry, randomLog, encodeEntry } from "../unit/core/locks/random-log.ts";
 import { Harness, message, small, subscribing } from "../unit/core/queue/harness.ts";
-import { type QueueDelivery, queueCommand } from "./random-queue-command.ts";
+import { pushCommand, type QueueDelivery, queueCommand } from "./random-queue-command.ts";
 
 const LENGTH = 40;
 /** Every level once, and the newest three again with other seeds. */
@@ -113,6 +114,8 @@ export function queueRun(level: number, seed: number, length: number = LENGTH): 
     } else if (dice === 1 && (command.type === "publish" || command.type === "settle")) {
       ask({ type: "numbered", id: { client: 9, sequence: 1 + random.int(4), floor: 1 }, command }, queue);
     } else ask(command, queue);
+    if (level >= LEVEL_0_7 && random.chance(0.3))
+      ask(pushCommand(random, harness.machine.pushView("a")?.version, receipts), "a");
     if (random.chance(0.15)) harness.pass(random.int(300));
   }
   return harness;

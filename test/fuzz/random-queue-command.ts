@@ -53,6 +53,28 @@ export function queueCommand(
   return { type: "fireSchedule", queue, id, instantMs: wallMs - random.int(300) };
 }
 
+/** A command of the push of queue "a". @param version undefined if the queue has no push */
+export function pushCommand(
+  random: Prng,
+  version: number | undefined,
+  receipts: readonly QueueDelivery[],
+): QueueCommand {
+  const queue = "a";
+  if (version === undefined || random.chance(0.05)) {
+    const limits = { concurrency: 1 + random.int(6), timeoutMs: 100 };
+    const target = { url: "http://a/", secret: "s", previousSecret: undefined, headers: [], ...limits };
+    return { type: "setPush", queue, wallMs: 1, target, freeMisses: random.int(3) };
+  }
+  const latest = receipts.filter((each) => each.queue === queue).slice(-4);
+  if (latest.length === 0 || random.chance(0.4)) {
+    const tried = random.chance(0.5) ? [] : latest.map(({ message }) => message);
+    return { type: "takePush", queue, version, max: 1 + random.int(4), nonce: random.int(2 ** 31), tried };
+  }
+  const receipt = toDeliveryId(random.pick(latest));
+  const reason = random.chance(0.2) ? "late" : undefined;
+  return { type: "missPush", queue, receipt, misses: 1 + random.int(5), delayMs: random.pick([0, 0, 50]), reason };
+}
+
 function toDeliveryId({ message, attempt, nonce }: DeliveryId): DeliveryId {
   return { message, attempt, nonce };
 }

@@ -153,6 +153,7 @@ export interface PushRecord {
   readonly attempt?: number;
   readonly failures?: number;
   readonly max_deliveries?: number;
+  readonly free_misses?: number;
   readonly from_us: number;
   readonly to_us: number;
 }

@@ -116,7 +116,11 @@ export const documentedLimits: Readonly<Record<string, Rows>> = {
     maxPushTimeoutMs: ["the longest request timeout", INVALID],
     maxPushStartMs: ["the time to connect to a webhook", "the webhook counts as down"],
     maxPushPauseMs: ["the wait for `Retry-After`", "the webhook is probed"],
-    maxPushTroubled: ["messages per webhook whose unanswered requests a node counts", "the oldest count is forgotten"],
+    maxFreeMisses: ["`freeMisses`", INVALID],
+    maxPushTroubled: [
+      "messages per webhook whose last request a node remembers",
+      "the oldest is forgotten, and below feature level 17 so is its count of misses",
+    ],
     maxPushRequests: [
       "a node's concurrent webhook requests; a queue gets no more slots than remain free",
       "messages wait",

@@ -63,6 +63,8 @@ const shown = {
   target: z.string(),
   concurrency: z.int(),
   timeout_ms: z.int(),
+  /** Present if it was set. */
+  free_misses: z.int().optional(),
 };
 const access = { scope: "queues", names: ({ queue }: { readonly queue: string }) => [queue] } as const;
 
@@ -81,6 +83,8 @@ export const setPush = operation({
     concurrency: integer(1, limits.maxPushConcurrency).default(10),
     /** How long the endpoint may take to answer. */
     request_timeout: duration(limits.minPushTimeoutMs, limits.maxPushTimeoutMs).default(30_000),
+    /** How many misses of a message are no failures. By default, 7 for timeouts and 20 for the other kinds. */
+    free_misses: integer(0, limits.maxFreeMisses).optional(),
     ...numbered,
   }),
   output: z.strictObject({ status: z.enum(["changed", "unchanged"]), ...confirmed, ...shown }),

@@ -82,6 +82,9 @@ export const LEVEL_0_5 = 15;
 /** The level of release 0.6.0. From this level on, one replica's lagging snapshots pause no writer (rule D11). */
 export const LEVEL_0_6 = 16;
 
+/** The level of release 0.7.0. From this level on, a shard counts the misses of pushed messages (rule U8). */
+export const LEVEL_0_7 = 17;
+
 /** The control group's level until an entry raises it. */
 export const FIRST_FEATURE_LEVEL = 1;
 

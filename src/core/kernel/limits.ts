@@ -137,6 +137,8 @@ export const limits = {
   /** The longest pause between two probes of an endpoint that is down, and after a `Retry-After`, in ms. */
   maxPushBackOffMs: 15_000,
   maxPushPauseMs: 600_000,
+  /** The most misses of a message that a push can be told to forgive: about a week of retries. */
+  maxFreeMisses: 1_000,
   /** The SQS attributes and tags of one queue, in bytes of JSON. */
   maxQueueRecordBytes: 16 * 1024,
   /** A schedule's interval. Nodes look for due schedules four times a second. */

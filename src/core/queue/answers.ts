@@ -81,7 +81,10 @@ const workerView: Field<WorkerView> = struct({
   lastSeenMs: varint,
 });
 
-const foundPush = struct({ url: string, concurrency: varint, timeoutMs: varint, health: pushHealth, inFlight: varint });
+const pushFields = { url: string, concurrency: varint, timeoutMs: varint, health: pushHealth, inFlight: varint };
+const foundPush = struct({ ...pushFields, freeMisses: constant<number | undefined>(undefined) });
+/** Only a shard at `LEVEL_0_7` has this setting, so no earlier release gets it. */
+const pushWithFreeMisses = struct({ ...pushFields, freeMisses: optional(varint) });
 export type FoundPush = ValueOf<typeof foundPush>;
 
 function messagesAnswer(code: number, withReasons: boolean) {
@@ -142,7 +145,12 @@ const answers = union([
     when: ({ view }) => fitsLevelOf04(view),
   }),
   variant({ type: "moveTasks", code: 36, fields: { tasks: moveTasks } }),
-  variant({ type: "push", code: 37, fields: { found: optional(foundPush) } }),
+  variant({
+    type: "push",
+    code: 37,
+    fields: { found: optional(foundPush) },
+    when: ({ found }) => found?.freeMisses === undefined,
+  }),
   variant({ type: "defaultBounds", code: 38, fields: { bounds: queueBounds } }),
   variant({ type: "queues", code: 39, fields: { queues: list(fullView) } }),
   variant({
@@ -152,6 +160,7 @@ const answers = union([
   }),
   variant({ type: "jobBound", code: 41, fields: { maxBytes: jobBound } }),
   variant({ type: "largest", code: 42, fields: { queues: spaceHolders } }),
+  variant({ type: "push", code: 43, fields: { found: optional(pushWithFreeMisses) } }),
   variant({ type: "jobs", code: 64, fields: { answer: jobAnswer } }),
 ]);
 

@@ -1,5 +1,7 @@
 import type { QueueSettings } from "./queue-settings.ts";
 
+export type BackOff = Pick<QueueSettings, "backoffMs" | "maxBackoffMs">;
+
 /** Jitter in both directions, so that messages that failed together are not redelivered together. */
 const JITTER_PERCENT = 25;
 
@@ -10,7 +12,7 @@ const JITTER_PERCENT = 25;
  * @param failures failed deliveries so far, at least 1
  * @returns integer ms
  */
-export function backOffMs(settings: QueueSettings, failures: number, message: number, attempt: number): number {
+export function backOffMs(settings: BackOff, failures: number, message: number, attempt: number): number {
   const { backoffMs, maxBackoffMs } = settings;
   if (backoffMs === 0) return 0;
   const fullMs = Math.min(maxBackoffMs, backoffMs * 2 ** Math.min(failures - 1, 40));

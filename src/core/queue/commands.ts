@@ -9,7 +9,7 @@ import { moveTaskCommands } from "./move-tasks.ts";
 import { moveCommands } from "./moves.ts";
 import { publish, send } from "./publish.ts";
 import { purgeCommands } from "./purge.ts";
-import { pushCommands } from "./push.ts";
+import { pushCommands, type SetPush } from "./push.ts";
 import { setRecord } from "./queue-record.ts";
 import { receive, receiveRuns, receiveSqs } from "./receive.ts";
 import { numbered, type NumberedCommand } from "./request-ids.ts";
@@ -21,7 +21,7 @@ import { setJobBound } from "./space.ts";
 import { endsDeliveries, type Subscribe, subscribe, subscribeWithReport } from "./subscribe.ts";
 import { isReservedBatch, type JobBatch, runJobs } from "./jobs.ts";
 
-/** The commands that do one thing, mostly to one queue. Codes up to 38 are taken; a duplicate code fails at start. */
+/** The commands that do one thing, mostly to one queue. Codes up to 40 are taken; a duplicate code fails at start. */
 const basicCommands = [
   publish,
   send,
@@ -41,7 +41,7 @@ const basicCommands = [
   ...pushCommands,
 ];
 
-export type BasicCommand = VariantValue<(typeof basicCommands)[number]>;
+export type BasicCommand = VariantValue<(typeof basicCommands)[number]> | SetPush;
 /** The commands that this subsystem executes. */
 export type OwnQueueCommand = BasicCommand | Subscribe | JobBatch | NumberedCommand;
 export type QueueCommand = CommonCommand | OwnQueueCommand;

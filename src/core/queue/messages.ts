@@ -4,6 +4,7 @@ import { setState } from "./bodies.ts";
 import { noteAck, noteMove } from "./dedupe.ts";
 import type { Queue } from "./queue.ts";
 import { type DeliveryBatch, Expiry, Group, isUnpageable, type Message, type Subscriber } from "./records.ts";
+import type { RetryOrder } from "./retries.ts";
 import { extendRun, leaveRun, waitInOrder, waitsForRun } from "./runs.ts";
 import type { QueueState } from "./state.ts";
 import { changes } from "./transitions.ts";
@@ -46,8 +47,8 @@ export function makeDelayed(state: QueueState, message: Message, delayMs: number
 }
 
 /** Takes the next ready message. The caller delivers it. */
-export function takeNext(queue: Queue): Message {
-  const message = queue.ready.shift();
+export function takeNext(queue: Queue, order: RetryOrder): Message {
+  const message = queue.ready.shift(order);
   assert(message !== undefined, "a delivery needs a ready message");
   leaveReady(message);
   return message;
@@ -195,6 +196,7 @@ export function deadLetter(state: QueueState, message: Message, reason: DeadReas
   setState(message, "dead");
   message.deadReason = reason;
   message.isSuspect = false;
+  message.misses = 0;
   message.place = 0;
   message.expiresAtMs = 0;
   state.transitions.note(changes.died, message.number, reason === "expired" ? 1 : 2);
@@ -238,6 +240,7 @@ export function endDelivery(state: QueueState, message: Message): void {
   state.inFlight.delete(message.number);
   queue.inFlight -= 1;
   queue.pushed?.delete(message.number);
+  queue.pushedRetries?.delete(message.number);
   queue.flightBytes -= message.body.length;
   message.batch = undefined;
   message.subscriber?.subscription.deliveries.remove(message);

@@ -20,6 +20,9 @@ export const pushTarget = struct({
 });
 export type PushTarget = ValueOf<typeof pushTarget>;
 
+/** How many misses of a message are no failures (rule U8). It is outside the target, whose format is released. */
+export const freeMisses = between(0, limits.maxFreeMisses);
+
 /** `throttled`: the endpoint asks for a pause. `down`: it gives no verdict on any message. `failing`: it fails all of them. */
 export type PushState = "working" | "throttled" | "down" | "failing";
 
@@ -49,7 +52,7 @@ export type PushHealth = ValueOf<typeof pushHealth>;
 
 /** `version` changes with the target, so that a pusher cannot act on one that has been replaced. */
 export const storedPush = struct({ target: pushTarget, version: varint, health: pushHealth });
-export type StoredPush = ValueOf<typeof storedPush>;
+export type StoredPush = ValueOf<typeof storedPush> & { readonly freeMisses?: number | undefined };
 
 /** @returns the time for which a pushed message stays in flight (rule U8) */
 export function pushVisibilityMs({ timeoutMs }: PushTarget): number {

@@ -1,42 +1,64 @@
-import { LEVEL_0_4, LEVEL_0_5 } from "../kernel/feature-level.ts";
+import { LEVEL_0_4, LEVEL_0_5, LEVEL_0_7 } from "../kernel/feature-level.ts";
 import { Hash } from "../kernel/hash.ts";
 import { limits } from "../kernel/limits.ts";
-import { between, list, name, positive, varint } from "../machine/fields.ts";
+import { between, list, name, optional, positive, text, upTo, varint } from "../machine/fields.ts";
 import { limitReached } from "../machine/types.ts";
+import type { Tagged, VariantValue } from "../machine/variants.ts";
 import { changeQueue, command } from "./command.ts";
 import { deliveryId, nonce } from "./fields.ts";
-import { pushHealth, pushTarget, pushVisibilityMs, type StoredPush } from "./push-fields.ts";
+import { freeMisses, pushHealth, pushTarget, pushVisibilityMs, type StoredPush } from "./push-fields.ts";
 import type { Queue } from "./queue.ts";
 import { emptyResult, roomInFlight, takeOrWait } from "./receive.ts";
 import type { Message } from "./records.ts";
-import { counted, done, received } from "./results.ts";
+import { counted, done, type QueueRefusal, received } from "./results.ts";
+import { isRetry, retryOrder, slotsForRetries } from "./retries.ts";
 import { DEFAULT_SETTINGS } from "./settings.ts";
-import { delivered, giveBackOne } from "./settle.ts";
+import { delivered, giveBackOne, settleOne } from "./settle.ts";
 import type { QueueState } from "./state.ts";
 import { changes } from "./transitions.ts";
 
 // The queue's state stores the target and counts the pushed deliveries. The shard's leader sends them (rule U8).
 
-/** The result's `count` is 1 if the target has changed. */
+const pushFields = { queue: name, wallMs: varint, target: pushTarget };
+export type SetPush = Tagged<"setPush", typeof pushFields> & { readonly freeMisses?: number | undefined };
+
+/** The result's `count` is 1 if the push has changed. */
 export const setPush = command({
   type: "setPush",
   code: 31,
   since: LEVEL_0_4,
   keyed: true,
-  fields: { queue: name, wallMs: varint, target: pushTarget },
+  fields: pushFields,
+  when: (request: Omit<SetPush, "type">) => request.freeMisses === undefined,
   result: counted,
   // A retry has another wall time.
   fingerprint: (hash, { queue, target }) => hash.text(queue).value(target),
-  execute: (state, { queue: key, wallMs, target }) =>
-    changeQueue(state, key, (queue) => {
-      const { push } = queue;
-      if (push === undefined && state.pushing.size >= state.limits.maxPushes) return limitReached("maxPushes");
-      if (JSON.stringify(push?.target) === JSON.stringify(target)) return { type: "counted", count: 0 };
-      const health = { state: "working", sinceMs: wallMs, failure: undefined } as const;
-      storePush(state, queue, { target, version: state.nextSerial(), health });
-      return { type: "counted", count: 1 };
-    }),
+  execute: executeSetPush,
 });
+
+export const setPushWithFreeMisses = command({
+  type: "setPush",
+  code: 39,
+  since: LEVEL_0_7,
+  keyed: true,
+  fields: { ...pushFields, freeMisses },
+  result: counted,
+  fingerprint: (hash, request) => hash.text(request.queue).value(request.target).integer(request.freeMisses),
+  execute: executeSetPush,
+});
+
+function executeSetPush(state: QueueState, request: SetPush): VariantValue<typeof counted> | QueueRefusal {
+  return changeQueue(state, request.queue, (queue) => {
+    const { push } = queue;
+    const { target, wallMs } = request;
+    if (push === undefined && state.pushing.size >= state.limits.maxPushes) return limitReached("maxPushes");
+    const isSame = JSON.stringify(push?.target) === JSON.stringify(target) && push?.freeMisses === request.freeMisses;
+    if (isSame) return { type: "counted", count: 0 };
+    const health = { state: "working", sinceMs: wallMs, failure: undefined } as const;
+    storePush(state, queue, { target, freeMisses: request.freeMisses, version: state.nextSerial(), health });
+    return { type: "counted", count: 1 };
+  });
+}
 
 /** The result's `count` is 1 if the queue had a push. Its deliveries stay in flight. */
 export const stopPush = command({
@@ -55,7 +77,7 @@ export const stopPush = command({
   },
 });
 
-/** A receive that never waits, and keeps the pushed deliveries within the target's concurrency. */
+/** A receive that never waits, and keeps the pushed deliveries within the target's concurrency, and the retries within their slots. */
 export const takePush = command({
   type: "takePush",
   code: 33,
@@ -66,7 +88,7 @@ export const takePush = command({
     version: positive,
     max: between(1, limits.maxPushConcurrency),
     nonce,
-    /** The messages that a probe should pass over, in the order of their turns. */
+    /** The messages to pass over, in the order of their turns. If it names any, retries go last instead of first. */
     tried: list(positive, 0, limits.maxPushConcurrency),
   },
   result: received,
@@ -85,11 +107,12 @@ export const takePush = command({
       subscriber: undefined,
       takesRuns: false,
       isSqs: false,
+      retryRoom: request.tried.length > 0 ? lastRetrySlots(queue) : freeRetrySlots(queue),
     };
     const result = takeOrWait(state, queue, parameters, 0);
     for (const message of aside) queue.ready.add(message, false);
     if (result?.type === "received")
-      for (const { message } of result.messages) (queue.pushed ??= new Set()).add(message);
+      for (const { message } of result.messages) markPushed(state.inFlight.get(message) as Message);
     return result;
   },
 });
@@ -126,7 +149,41 @@ export const deferPush = command({
   },
 });
 
-export const pushCommands = [setPush, stopPush, takePush, reportPush, deferPush];
+/** Ends a delivery that the webhook has missed, and stores the message's count. The pusher decides what it costs. */
+export const missPush = command({
+  type: "missPush",
+  code: 40,
+  since: LEVEL_0_7,
+  keyed: false,
+  reserved: true,
+  fields: {
+    queue: name,
+    receipt: deliveryId,
+    misses: varint,
+    delayMs: upTo(limits.maxDelayMs),
+    /** Set if the miss is a failure. */
+    reason: optional(text(0, limits.maxReasonBytes)),
+  },
+  result: done,
+  execute(state, { queue, receipt, misses, delayMs, reason }) {
+    const message = delivered(state, queue, receipt);
+    if (typeof message === "string") return { type: "done" };
+    state.transitions.note(changes.missed, message.number, misses);
+    message.misses = misses;
+    if (reason === undefined) giveBackOne(state, message, delayMs);
+    else settleOne(state, queue, receipt, { type: "nack", delayMs, reason });
+    return { type: "done" };
+  },
+});
+
+export const pushCommands = [setPush, setPushWithFreeMisses, stopPush, takePush, reportPush, deferPush, missPush];
+
+/** Counts a message in flight against the slots of its queue's push. */
+export function markPushed(message: Message): void {
+  const { queue, number } = message;
+  (queue.pushed ??= new Set()).add(number);
+  if (isRetry(message)) (queue.pushedRetries ??= new Set()).add(number);
+}
 
 export function storePush(state: QueueState, queue: Queue, push: StoredPush | undefined): void {
   state.transitions.note(changes.push, queue.serial, new Hash().value(push).finish());
@@ -152,23 +209,25 @@ export function pushViewOf(state: QueueState, queue: Queue): PushView | undefine
   const { push, settings } = queue;
   if (push === undefined) return undefined;
   const { target, version, health } = push;
+  const blockedRetries = Math.max(0, queue.ready.retryCount - freeRetrySlots(queue));
   return {
     target,
+    freeMisses: push.freeMisses,
     version,
     health,
-    available: Math.min(queue.ready.size, freeSlots(queue), roomInFlight(state, queue)),
+    available: Math.min(queue.ready.size - blockedRetries, freeSlots(queue), roomInFlight(state, queue)),
     waiting: queue.paused ? 0 : queue.readyCount,
     isEmpty: queue.messageCount === queue.dead.size,
     dueAtMs: settings.rateLimit === 0 ? 0 : queue.rate.freeAtMs(settings),
   };
 }
 
-/** Whether a ready message is not among `tried`. */
+/** Whether a ready message is neither a retry nor among `tried`. */
 export function hasUntried({ ready }: Queue, tried: readonly number[]): boolean {
-  if (ready.size > tried.length) return true;
+  if (ready.size - ready.retryCount > tried.length) return true;
   const known = new Set(tried);
   return ready.lanes.some(
-    (lane) => lane && (lane.fresh.size > 0 || lane.allReturned().some(({ number }) => !known.has(number))),
+    (lane) => lane && (lane.fresh.size > 0 || lane.returnedExceptRetries().some(({ number }) => !known.has(number))),
   );
 }
 
@@ -176,16 +235,27 @@ function freeSlots({ push, pushed }: Queue): number {
   return (push?.target.concurrency ?? 0) - (pushed?.size ?? 0);
 }
 
-/** Takes tried messages off the front of the queue. If no other is ready, the one whose turn is next stays. */
-function setAside({ ready }: Queue, tried: readonly number[]): Message[] {
+function freeRetrySlots({ push, pushedRetries }: Queue): number {
+  return Math.max(0, slotsForRetries(push?.target.concurrency ?? 0) - (pushedRetries?.size ?? 0));
+}
+
+/** The slots for retries in a take that prefers all other messages. */
+function lastRetrySlots(queue: Queue): number {
+  return queue.ready.size > queue.ready.retryCount ? 0 : freeRetrySlots(queue);
+}
+
+/** Takes tried messages off the front of the queue. If no other can be taken, the one whose turn is next stays. */
+function setAside(queue: Queue, tried: readonly number[]): Message[] {
+  const { ready } = queue;
   const turns = new Map(tried.map((number, turn) => [number, turn]));
   const aside: Message[] = [];
-  for (let next = ready.returnedNext; next !== undefined && turns.has(next.number); next = ready.returnedNext) {
+  const peek = (): Message | undefined => ready.returnedNext(retryOrder(lastRetrySlots(queue)));
+  for (let next = peek(); next !== undefined && turns.has(next.number); next = peek()) {
     ready.remove(next);
     aside.push(next);
   }
   aside.sort((a, b) => (turns.get(b.number) ?? 0) - (turns.get(a.number) ?? 0));
-  const first = ready.size === 0 ? aside.pop() : undefined;
+  const first = ready.sizeFor(retryOrder(freeRetrySlots(queue))) === 0 ? aside.pop() : undefined;
   if (first !== undefined) ready.add(first, false);
   return aside;
 }

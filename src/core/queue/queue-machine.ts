@@ -21,8 +21,10 @@ import { MemoryPages, PagesOverSnapshot, type PageStore } from "./pages.ts";
 import type { PushHealth } from "./push-fields.ts";
 import { hasUntried, type PushView, pushViewOf } from "./push.ts";
 import { answerTo, decodeQuestion } from "./questions.ts";
+import type { QueueSettings } from "./queue-settings.ts";
 import type { Queue } from "./queue.ts";
 import { adoptRateLog } from "./rate-limit.ts";
+import { DEFAULT_SETTINGS } from "./settings.ts";
 import { findMessage } from "./single.ts";
 import { queueSnapshot } from "./snapshot/content.ts";
 import { largestQueues, type SpaceHolder } from "./space.ts";
@@ -291,12 +293,22 @@ export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
     const queue = this.state.queues.find(name);
     if (queue?.push === undefined) return undefined;
     const { url, concurrency, timeoutMs } = queue.push.target;
-    return { url, concurrency, timeoutMs, health: queue.push.health, inFlight: queue.pushed?.size ?? 0 };
+    const { health, freeMisses } = queue.push;
+    return { url, concurrency, timeoutMs, health, inFlight: queue.pushed?.size ?? 0, freeMisses };
   }
 
   pushView(name: string): PushView | undefined {
     const queue = this.state.queues.find(name);
     return queue && pushViewOf(this.state, queue);
+  }
+
+  settingsOf(name: string): QueueSettings {
+    return this.state.queues.find(name)?.settings ?? DEFAULT_SETTINGS;
+  }
+
+  /** The count of a message in flight. Below `LEVEL_0_7` it is always 0. */
+  missesOf(message: number): number {
+    return this.state.inFlight.get(message)?.misses ?? 0;
   }
 
   hasUntried(name: string, tried: readonly number[]): boolean {

@@ -4,6 +4,12 @@ import { PagedList, type PageHost } from "./paged-list.ts";
 import type { PagedMessage } from "./pages.ts";
 import type { Message } from "./records.ts";
 import { ReleasedMessages } from "./released.ts";
+import { ReorderedMessages } from "./reordered.ts";
+import { hasFewerMisses, isRetry, type RetryOrder } from "./retries.ts";
+
+function older(a: Message | undefined, b: Message | undefined): Message | undefined {
+  return b === undefined || (a !== undefined && a.number < b.number) ? a : b;
+}
 
 /** The ready messages of one priority. */
 class Lane {
@@ -12,13 +18,18 @@ class Lane {
   /** Those that became ready out of order, and keep the place of their number. */
   private readonly returned = new Heap<Message>((a, b) => a.number < b.number);
   private released: ReleasedMessages | undefined = undefined;
+  private retries: ReorderedMessages | undefined = undefined;
 
   constructor(host: PageHost, revive: (paged: PagedMessage) => Message) {
     this.fresh = new PagedList(host, revive);
   }
 
   get size(): number {
-    return this.fresh.size + this.returned.size + (this.released?.size ?? 0);
+    return this.fresh.size + this.returned.size + (this.released?.size ?? 0) + this.retryCount;
+  }
+
+  get retryCount(): number {
+    return this.retries?.size ?? 0;
   }
 
   get lowestNumber(): number {
@@ -27,16 +38,13 @@ class Lane {
 
   /** The message with the lowest number, among those that are not new. */
   get oldestReturned(): Message | undefined {
-    const returned = this.returned.peek();
-    const released = this.released?.oldest;
-    return released === undefined || (returned !== undefined && returned.number < released.number)
-      ? returned
-      : released;
+    return older(older(this.returned.peek(), this.released?.oldest), this.retries?.oldest);
   }
 
   /** The next message, unless that is a new one. */
-  get returnedNext(): Message | undefined {
-    const returned = this.returned.peek();
+  returnedNext(order: RetryOrder): Message | undefined {
+    if (order === "first" && this.retryCount > 0) return this.retries?.next;
+    const returned = older(this.returned.peek(), order === "by number" ? this.retries?.oldest : undefined);
     const number = Math.min(this.fresh.firstNumber, returned?.number ?? Number.POSITIVE_INFINITY);
     const released = this.released?.next;
     // Behind a whole backlog, a message could outlive its retention, and failing receivers would load all pages.
@@ -48,13 +56,17 @@ class Lane {
 
   /** The messages that are not new, in unspecified order. */
   allReturned(): Message[] {
+    return [...this.returnedExceptRetries(), ...(this.retries?.values() ?? [])];
+  }
+
+  returnedExceptRetries(): Message[] {
     return [...this.returned.values(), ...(this.released?.values() ?? [])];
   }
 
   find(number: number): Message | PagedMessage | undefined {
     if (number < this.lowestNumber) return undefined;
     for (const message of this.returned.values()) if (message.number === number) return message;
-    return this.released?.get(number) ?? this.fresh.find(number);
+    return this.released?.get(number) ?? this.retries?.get(number) ?? this.fresh.find(number);
   }
 
   /** The deliveries that a released message has waited for. */
@@ -63,20 +75,22 @@ class Lane {
   }
 
   addReturned(message: Message, wait = 0): void {
-    if (message.place === 0) this.returned.push(message);
-    else (this.released ??= new ReleasedMessages()).push(message, wait);
+    if (message.place > 0) (this.released ??= new ReleasedMessages()).push(message, wait);
+    else if (isRetry(message)) (this.retries ??= new ReorderedMessages(hasFewerMisses)).add({ message, heapIndex: -1 });
+    else this.returned.push(message);
   }
 
   /** Removes an in-memory message. */
   remove(message: Message): Message {
     if (message.heapIndex === -1) this.fresh.remove(message);
-    else if (message.place === 0) this.returned.remove(message);
-    else this.released?.remove(message);
+    else if (message.place > 0) this.released?.remove(message);
+    else if (isRetry(message)) this.retries?.remove(message);
+    else this.returned.remove(message);
     return message;
   }
 
-  shift(): Message | undefined {
-    const next = this.returnedNext;
+  shift(order: RetryOrder): Message | undefined {
+    const next = this.returnedNext(order);
     if (this.released !== undefined) this.released.deliveries += 1;
     return next === undefined ? this.fresh.shift() : this.remove(next);
   }
@@ -110,9 +124,20 @@ export class ReadyMessages {
     this.size += 1;
   }
 
-  shift(): Message | undefined {
+  get retryCount(): number {
+    let count = 0;
+    for (const lane of this.lanes) count += lane?.retryCount ?? 0;
+    return count;
+  }
+
+  /** The number of messages that {@link shift} can return in this order. */
+  sizeFor(order: RetryOrder): number {
+    return order === "never" ? this.size - this.retryCount : this.size;
+  }
+
+  shift(order: RetryOrder): Message | undefined {
     for (let priority = limits.maxPriority; priority >= 0; priority--) {
-      const message = this.lanes[priority]?.shift();
+      const message = this.lanes[priority]?.shift(order);
       if (message === undefined) continue;
       this.size -= 1;
       return message;
@@ -133,17 +158,17 @@ export class ReadyMessages {
   }
 
   /** What {@link shift} would return, unless that is a new message. */
-  get returnedNext(): Message | undefined {
+  returnedNext(order: RetryOrder): Message | undefined {
     for (let priority = limits.maxPriority; priority >= 0; priority--) {
       const lane = this.lanes[priority];
-      if (lane !== undefined && lane.size > 0) return lane.returnedNext;
+      if (lane !== undefined && lane.size > (order === "never" ? lane.retryCount : 0)) return lane.returnedNext(order);
     }
     return undefined;
   }
 
-  /** Whether {@link shift} would return a suspect. */
+  /** Whether a worker's next message is a suspect. */
   get isSuspectNext(): boolean {
-    return this.returnedNext?.isSuspect === true;
+    return this.returnedNext("by number")?.isSuspect === true;
   }
 
   /** Removes an in-memory message. */

@@ -11,6 +11,7 @@ import type { Queue } from "./queue.ts";
 import { allowance, countDelivery } from "./rate-limit.ts";
 import { DeliveryBatch, type Message, type QueueOperation, Receiver, type Subscriber } from "./records.ts";
 import { type QueueRefusal, type QueueResult, received, type Received, type TakenMessage } from "./results.ts";
+import { isRetry, retryOrder } from "./retries.ts";
 import { DEFAULT_SETTINGS, isLastAttempt } from "./settings.ts";
 import type { QueueState } from "./state.ts";
 import { isHeldBack, needsNewRequest } from "./suspects.ts";
@@ -151,11 +152,17 @@ interface ReceiveParameters {
   readonly subscriber: Subscriber | undefined;
   readonly takesRuns: boolean;
   readonly isSqs: boolean;
+  /** For a push: the most retries that it may take. */
+  readonly retryRoom?: number;
 }
 
 /** @returns undefined if no message is available */
 function takeUpTo(state: QueueState, queue: Queue, parameters: ReceiveParameters): Received | undefined {
-  const mayTake = (): boolean => available(state, queue) > 0 && !isHeldBack(queue, parameters.subscriber);
+  let { retryRoom } = parameters;
+  const mayTake = (): boolean =>
+    available(state, queue) > 0 &&
+    queue.ready.sizeFor(retryOrder(retryRoom)) > 0 &&
+    !isHeldBack(queue, parameters.subscriber);
   if (!mayTake()) return undefined;
   const { ingress, sequence } = parameters.operation;
   const visibilityMs = parameters.visibilityMs ?? queue.settings.visibilityMs;
@@ -166,7 +173,8 @@ function takeUpTo(state: QueueState, queue: Queue, parameters: ReceiveParameters
   while (messages.length < parameters.max && bytes < state.limits.maxReceiveBytes) {
     message = message && parameters.takesRuns && allowed(state, queue) > 0 ? takeFollower(message) : undefined;
     if (message === undefined && !mayTake()) break;
-    message ??= takeNext(queue);
+    message ??= takeNext(queue, retryOrder(retryRoom));
+    if (retryRoom !== undefined && isRetry(message)) retryRoom -= 1;
     deliver(state, message, parameters.nonce, visibilityMs, batch);
     assignDelivery(message, parameters.subscriber);
     message.isWithSqs = parameters.isSqs;

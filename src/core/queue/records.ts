@@ -17,6 +17,11 @@ class Past {
   attempt = 0;
   /** Deliveries that ended in a nack or timeout. Invariant: failures ≤ attempt. */
   failures = 0;
+  /**
+   * The count of pushed requests that got no answer (rule U8). It changes only outside `Queue.ready`, whose order depends
+   * on it. It is 0 for every message that can be paged out: those that were never delivered, and dead letters.
+   */
+  misses = 0;
   /** It may have killed a worker, so a worker gets it alone (rule U5). Never set on a message that can be paged out. */
   isSuspect = false;
   /** The nonce of the latest delivery. */
@@ -86,6 +91,14 @@ export class Message implements Timed, Linked<Message>, Hashed<Message, number> 
 
   set failures(value: number) {
     if (value !== this.past.failures) this.ownPast().failures = value;
+  }
+
+  get misses(): number {
+    return this.past.misses;
+  }
+
+  set misses(value: number) {
+    if (value !== this.past.misses) this.ownPast().misses = value;
   }
 
   get isSuspect(): boolean {

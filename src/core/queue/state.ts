@@ -8,6 +8,7 @@ import {
   LEVEL_0_4,
   LEVEL_0_5,
   LEVEL_0_6,
+  LEVEL_0_7,
   MEMBERSHIP_LEVEL,
   SQS_LEVEL,
   WORKER_LEVEL,
@@ -220,6 +221,11 @@ export class QueueState extends MachineState<QueueTypes> implements PageHost, Jo
   /** Whether the shard has reached {@link LEVEL_0_6}, from which its job queues can have a bound. */
   get keepsJobBound(): boolean {
     return this.featureLevel >= LEVEL_0_6;
+  }
+
+  /** Whether the shard has reached {@link LEVEL_0_7}, from which it counts the misses of pushed messages. */
+  get countsMisses(): boolean {
+    return this.featureLevel >= LEVEL_0_7;
   }
 
   get minPagedBodyBytes(): number {

@@ -58,6 +58,7 @@ export const changes = {
   defaultBounds: 58,
   released: 59,
   jobBound: 60,
+  missed: 61,
   jobs: 64,
 } as const;
 export type Change = (typeof changes)[keyof typeof changes];

@@ -45,6 +45,12 @@ export function Push({ queue }: { queue: string }): VNode | null {
             {count(push.in_flight)} of {count(push.concurrency)}, each for up to {exact(push.timeout_ms)}
           </dd>
         </div>
+        {push.free_misses !== undefined && (
+          <div>
+            <dt>Free misses</dt>
+            <dd>{count(push.free_misses)}</dd>
+          </div>
+        )}
         <div>
           <dt>Last failure</dt>
           <dd>

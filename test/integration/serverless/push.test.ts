@@ -4,6 +4,7 @@ import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { createServer } from "node:net";
 import { join } from "node:path";
 import { Webhook } from "standardwebhooks";
+import { shardOf } from "../../../src/core/ring/shard-of.ts";
 import { type Cluster, connect, type PushOptions } from "../../../src/library/client/index.ts";
 import { runCommand } from "../../support/cli/run-command.ts";
 import { defaultProgram, ProcessCluster } from "../../support/cluster/process-cluster.ts";
@@ -212,6 +213,42 @@ test("a rate limit is exact through all nodes and transports, and needs its gran
   }
   expect(await clients[0]!.rateLimit("other", rate).take("a").catch(String)).toContain("rate-limits:other");
 });
+
+test("a message's count of misses survives the kill of its shard's leader", async () => {
+  const queue = cluster.queue("missed");
+  const counted = (counts: object, what: string) =>
+    eventually(async () => Bun.deepMatch(counts, await queue.stats()), { what, deadlineMs: 60_000 });
+  let runs = 0;
+  const port = serve(
+    async (request) => {
+      if ((await request.json()) === "good") return new Response();
+      // The answer to another message makes this miss count, and keeps it from pausing the push.
+      await queue.publish("good");
+      await counted({ acked: ++runs }, "the answer between two misses");
+      if (runs === 2) await queue.pause();
+      return new Response(null, { status: 504 });
+    },
+    { idleTimeout: 0 },
+  );
+  await queue.configure({ maxDeliveries: 1 });
+  await queue.push({ url: `http://127.0.0.1:${port}/`, secret, freeMisses: 2 });
+  await queue.publish("bad");
+  await counted({ paused: true, inFlight: 0, dead: 0 }, "two free misses");
+
+  const leader = await eventually(
+    async () => {
+      const { groups } = await cluster.status();
+      return groups[1 + shardOf("missed", groups.length - 1)]?.leader ?? undefined;
+    },
+    { what: "the shard's leader" },
+  );
+  await nodes.kill(leader);
+  await queue.resume();
+  await counted({ dead: 1 }, "the dead letter");
+  expect(runs).toBe(3);
+  nodes.startNode(leader);
+  await nodes.ready(leader);
+}, 120_000);
 
 test("a rolling restart repeats no request that ends soon, and every node has the push after it", async () => {
   const ids: string[] = [];

@@ -9,7 +9,7 @@ export const PUSH_TO = "http://127.0.0.1:*";
 export const PUSH_SECRET = `whsec_${btoa("the secret of the sample pushes")}`;
 const PREVIOUS_SECRET = `whsec_${btoa("the secret before the rotation")}`;
 
-/** Answers signed pushes. It never answers the message "held", refuses "dead", and throttles "throttled" once. */
+/** Answers signed pushes. It never answers the message "held", refuses "dead", throttles "throttled" once, and misses some numbers once. */
 export class Endpoint implements AsyncDisposable {
   /** The messages that it has acked, by queue. */
   readonly acked = new Map<string, unknown[]>();
@@ -27,6 +27,8 @@ export class Endpoint implements AsyncDisposable {
     if (message === "held") return new Promise(() => {});
     if (message === "dead") return new Response("no", { status: 500, headers: { "Mufakat-Dead-Letter": "true" } });
     if (message === "throttled" && headers["mufakat-attempt"] === "1") return new Response("later", { status: 429 });
+    const isMissed = typeof message === "number" && message % 25 === 0 && headers["mufakat-attempt"] === "1";
+    if (isMissed) return new Response("no upstream", { status: 502 });
     const queue = headers["mufakat-queue"]!;
     this.acked.set(queue, [...(this.acked.get(queue) ?? []), message]);
     return new Response();

@@ -3,7 +3,7 @@ import { emptied } from "../../torture/checks/pushes/pushed-queue.ts";
 import { checkPushes } from "../../torture/checks/pushes/pushes.ts";
 import type { HistoryRecord, OutageRecord, PushRecord } from "../../torture/history.ts";
 
-// Times are in seconds. The push has a concurrency of 2, a time limit of 100 s, and a `maxDeliveries` of 2.
+// Times are in seconds. The push has a concurrency of 2, a time limit of 100 s, and a `maxDeliveries` and `freeMisses` of 2.
 type Event = Partial<HistoryRecord>;
 const span = (from: number, to: number) => ({ from_us: from * 1e6, to_us: to * 1e6 });
 const push = (event: PushRecord["event"], number: number, from: number, to: number, more: object): Event => ({
@@ -11,6 +11,7 @@ const push = (event: PushRecord["event"], number: number, from: number, to: numb
   event,
   number,
   max_deliveries: 2,
+  free_misses: 2,
   ...span(from, to),
   ...more,
 });
@@ -100,7 +101,7 @@ test("a group has one request at a time, in order, and goes on after a dead lett
 
 test("a request without a verdict fails its message only the third time, with answers to other messages between", () => {
   const blamed = ["an outage alone fails no message"];
-  const failed = request(1, 300, 301, { failures: 1 });
+  const failed = [...shard(), request(1, 60, 61, { failures: 1 })];
   const tries = (count: number, more: (at: number) => object = () => ({})) =>
     Array.from({ length: count }, (_, at) =>
       request(1, 10 * at + 1, 10 * at + 2, { ...silence, timeout_us: 2e6, ...more(at) }),
@@ -114,19 +115,26 @@ test("a request without a verdict fails its message only the third time, with an
   const thrice = (more?: (at: number) => object) => found(tries(3, more), first, second, failed);
   expect(thrice()).toEqual([]);
   expect(thrice(() => ({ status: 503 }))).toEqual([]);
-  expect(thrice(() => ({ outage: 1 }))).toEqual(blamed);
-  expect(thrice((at) => ({ outage: at }))).toEqual([]);
+  expect(thrice(() => ({ free_misses: 3 }))).toEqual(blamed);
+  expect(
+    found(
+      tries(2, () => ({ timeout_us: 10e6 })),
+      first,
+      failed,
+    ),
+  ).toEqual([]);
   expect(thrice(() => ({ status: 429 }))).toEqual(blamed);
   expect(thrice(() => ({ status: 503, retry_after_us: 1 }))).toEqual(blamed);
 });
 
 test("an attempt that the endpoint did not see may have been cut by its stop, or by a pause of the node", () => {
+  const quick = { timeout_us: 2e6 };
   const requests = [
-    request(2, 5, 6),
-    request(1, 10, 11, { ...silence, attempt: 2 }),
-    request(3, 12, 13),
-    request(1, 15, 16, silence),
-    request(1, 20, 21, { failures: 1 }),
+    request(2, 5, 6, quick),
+    request(1, 10, 11, { ...silence, ...quick, attempt: 2 }),
+    request(3, 12, 13, quick),
+    request(1, 15, 16, { ...silence, ...quick }),
+    request(1, 20, 21, { failures: 1, ...quick }),
   ];
   expect(found(published(1), requests)).toEqual(["an outage alone fails no message"]);
   expect(found(published(1), requests, outage("crashed", 1, 2))).toEqual([]);
@@ -144,7 +152,7 @@ test("a verdict stands, unless it was late or a fault of a node came between", (
   expect(found(request(1, 1, 2), again, { type: "stall", ...span(0, 1) })).toEqual([]);
 });
 
-test("a message runs a bounded number of times while others are answered under one leader", () => {
+test("a message runs a bounded number of times while others are answered, also under several leaders", () => {
   const unbounded = ["a message runs a bounded number of times"];
   const runs = (count: number, more: object, hasOthers = true) =>
     Array.from({ length: count }, (_, at) => [
@@ -155,22 +163,12 @@ test("a message runs a bounded number of times while others are answered under o
   expect(found(shard(), runs(20, { status: 503 }))).toEqual(unbounded);
   expect(found(shard(), runs(20, { status: 503 }, false))).toEqual([]);
   expect(found(shard(), runs(20, { status: 429 }))).toEqual([]);
-  const shed = [request(99, 0, 0, { status: 503 }), request(99, 25, 25)];
-  expect([found(shard(), runs(9, { status: 503 })), found(shard(), runs(9, { status: 503 }), shed)]).toEqual([
-    unbounded,
-    [],
-  ]);
-  const met = [request(99, 0, 0, { status: 502 }), request(99, 350, 350)];
-  expect(found(shard(), runs(22, { status: 502 }), met)).not.toContain(unbounded[0]);
-  expect(found(shard(), runs(30, { status: 502 }), met)).toContain(unbounded[0]!);
-  expect(found(shard(), runs(22, { status: 504 }), met)).not.toContain(unbounded[0]);
-  expect(found(shard(), runs(9, { status: 504 }))).toEqual(unbounded);
-  expect(
-    found(
-      shard((at) => Math.floor(at / 10)),
-      runs(20, { status: 503 }),
-    ),
-  ).toEqual([]);
+  expect(found(shard(), runs(20, { status: 503, free_misses: 20 }))).not.toContain(unbounded[0]);
+  // Each run follows the miss of another message, so it may be a probe.
+  const pauses = Array.from({ length: 20 }, (_, at) => request(99, 10 * at + 9, 10 * at + 9, { status: 429 }));
+  expect(found(shard(), runs(20, { status: 503 }), pauses)).not.toContain(unbounded[0]);
+  const terms = shard((at) => Math.floor((at + 5) / 30));
+  expect(found(terms, runs(20, { status: 503 }))).toEqual(unbounded);
   expect(found([0, 1, 2].map((failures) => request(1, failures, failures, { ...error, failures })))).toEqual(unbounded);
 });
 

@@ -16,7 +16,7 @@ export const pushSetCommand = clientCommand({
     "Secrets and headers come from files, so that the process list does not show them. Each call replaces all of them.",
     "The nodes must be allowed to reach the URL: see --push-to of serve.",
   ],
-  json: "{status, queue, node, durability, target, concurrency, timeout_ms}",
+  json: "{status, queue, node, durability, target, concurrency, timeout_ms, free_misses}",
   args: [queueParameter, { brief: "URL of the webhook", placeholder: "URL" }],
   flags: {
     secretFile: requiredFlag(
@@ -32,9 +32,15 @@ export const pushSetCommand = clientCommand({
       "Seconds to wait for the webhook's response (default 30)",
       "SECONDS",
     ),
+    freeMisses: numberFlag(
+      setPush.input,
+      "free_misses",
+      "Unanswered requests of a message that are no failures (default 7 for timeouts, 20 for resets, 502 and 503)",
+      "N",
+    ),
   },
   async run(context, queue, url) {
-    const { secretFile, headersFile, concurrency, requestTimeout } = context.flags;
+    const { secretFile, headersFile, concurrency, requestTimeout, freeMisses } = context.flags;
     const [secret = "", previous_secret, third] = readLines("--secret-file", secretFile);
     if (third !== undefined)
       throw new CliError("usage", "--secret-file must have one secret, or two during a rotation.");
@@ -42,7 +48,8 @@ export const pushSetCommand = clientCommand({
       headersFile === undefined
         ? undefined
         : Object.fromEntries(readLines("--headers-file", headersFile).map(headerOf));
-    const fields = { url, secret, previous_secret, headers, concurrency, request_timeout: requestTimeout };
+    const settings = { concurrency, request_timeout: requestTimeout, free_misses: freeMisses };
+    const fields = { url, secret, previous_secret, headers, ...settings };
     const set = await context.call("queues.setPush", { queue: validName("queue", queue), ...fields });
     context.print(set, plain`${queue} ${set.status === "changed" ? "now" : "already"} pushes to ${set.target}\n`);
   },
@@ -71,7 +78,7 @@ function headerOf(line: string): [name: string, value: string] {
 
 export const pushShowCommand = clientCommand({
   brief: "Show a queue's webhook and its delivery status",
-  json: "{queue, node, durability, push: {target, concurrency, timeout_ms, state, since_ms, in_flight, last_failure: {at_ms, reason}}}",
+  json: "{queue, node, durability, push: {target, concurrency, timeout_ms, free_misses, state, since_ms, in_flight, last_failure: {at_ms, reason}}}",
   args: [queueParameter],
   async run(context, queue) {
     const shown = await context.call("queues.push", { queue: validName("queue", queue) });
@@ -87,6 +94,7 @@ function pushText({ queue, push }: Output<"queues.push">): string {
     plain`target        ${push.target}\n`,
     plain`state         ${push.state} since ${time(push.since_ms)}\n`,
     plain`requests      ${push.in_flight} of ${push.concurrency}, each for up to ${push.timeout_ms / 1000} s\n`,
+    push.free_misses === undefined ? "" : plain`free misses   ${push.free_misses}\n`,
     plain`last failure  ${failure === null ? "none" : `${time(failure.at_ms)} ${failure.reason}`}\n`,
   ].join("");
 }

@@ -12,7 +12,8 @@ import { readText, readUpTo, writeOptional } from "../../machine/codec.ts";
 import { list, optional, positive, storedForm, struct, varint } from "../../machine/fields.ts";
 import { makePurgeable } from "../dedupe.ts";
 import { MAX_NONCE, schedule as scheduleField, storedRecord, visibility } from "../fields.ts";
-import { storedPush } from "../push-fields.ts";
+import { freeMisses, storedPush } from "../push-fields.ts";
+import { markPushed } from "../push.ts";
 import type { Queue } from "../queue.ts";
 import { DedupeRecord, Receiver } from "../records.ts";
 import { Retention } from "../retention.ts";
@@ -179,9 +180,13 @@ const pushSection = storedForm(
   struct({ push: optional(storedPush), pushed: list(positive, 0, limits.maxPushConcurrency) }),
 );
 
-export function* writePush(out: BlockWriter, { push, pushed }: Queue): Pieces {
+/** It follows the section of a queue that has a push, from `LEVEL_0_7` on. */
+const optionalFreeMisses = optional(freeMisses);
+
+export function* writePush(out: BlockWriter, state: QueueState, { push, pushed }: Queue): Pieces {
   if (out.isFull) yield out.take();
   yield* pushSection.write(out, { push, pushed: [...(pushed ?? [])].sort((a, b) => a - b) });
+  if (push !== undefined && state.countsMisses) optionalFreeMisses.write(out.bytes, push.freeMisses);
 }
 
 /** Call after the queue's messages are read. */
@@ -189,8 +194,12 @@ export function* readPush(input: BlockReader, state: QueueState, queue: Queue): 
   if (input.isEmpty) yield;
   const { push, pushed } = yield* pushSection.read(input);
   demand((push?.version ?? 0) <= state.serialCounter, "a serial is out of range");
-  for (const number of pushed) demand(state.inFlight.get(number)?.queue === queue, "a pushed message is not in flight");
-  queue.push = push;
-  if (push !== undefined) state.pushing.add(queue);
-  if (pushed.length > 0) queue.pushed = new Set(pushed);
+  for (const number of pushed) {
+    const message = state.inFlight.get(number);
+    demand(message?.queue === queue, "a pushed message is not in flight");
+    markPushed(message);
+  }
+  if (push === undefined) return;
+  queue.push = { ...push, freeMisses: state.countsMisses ? optionalFreeMisses.read(input.bytes) : undefined };
+  state.pushing.add(queue);
 }

@@ -16,7 +16,8 @@ import { readClients, writeClients } from "./clients.ts";
 import { readShardMoves, writeShardMoves } from "./moves.ts";
 import { readQueues, writeQueues } from "./queues.ts";
 
-const FORMAT = 11;
+const FORMAT = 12;
+const FORMAT_OF_0_6 = 11;
 const FORMAT_OF_0_5 = 10;
 const FORMAT_OF_0_4 = 9;
 const SQS_FORMAT = 8;
@@ -42,7 +43,8 @@ export const queueSnapshot: SnapshotCodec<QueueTypes, QueueState> = {
 
 /** A shard writes the format of its feature level, so that every replica's release can read it. */
 function formatOf(state: QueueState): number {
-  if (state.keepsJobBound) return FORMAT;
+  if (state.countsMisses) return FORMAT;
+  if (state.keepsJobBound) return FORMAT_OF_0_6;
   if (state.keepsBounds) return FORMAT_OF_0_5;
   if (state.keepsMoves) return FORMAT_OF_0_4;
   if (state.keepsRecords) return SQS_FORMAT;

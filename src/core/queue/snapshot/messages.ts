@@ -32,6 +32,8 @@ const PAGED = 8;
 /** Both from `LEVEL_0_5` on. `RELEASED` adds the message's place. */
 const WITH_SQS = 16;
 const RELEASED = 32;
+/** From `LEVEL_0_7` on. It adds the count of misses. */
+const MISSED = 64;
 
 /** Writes everything except the message's state, which the section implies. */
 export function* writeStoredMessage(out: BlockWriter, message: Message): Pieces {
@@ -46,17 +48,25 @@ export function* writeStoredMessage(out: BlockWriter, message: Message): Pieces 
   bytes.varint(message.expiresAtMs);
   bytes.u8(REASONS.indexOf(message.deadReason));
   attributes.write(bytes, message.attributes);
-  const { group, reason, isSuspect, isWithSqs, place, body } = message;
-  const flags = (group === undefined ? 0 : GROUPED) | (reason === undefined ? 0 : WITH_REASON);
+  const { group, reason, isSuspect, isWithSqs, place, misses, body } = message;
+  const flags =
+    (group === undefined ? 0 : GROUPED) | (reason === undefined ? 0 : WITH_REASON) | (misses > 0 ? MISSED : 0);
   const sqsFlags = (isWithSqs ? WITH_SQS : 0) | (place > 0 ? RELEASED : 0);
   bytes.u8(flags | sqsFlags | (isSuspect ? SUSPECT : 0) | (body instanceof PagedBody ? PAGED : 0));
   if (place > 0) bytes.varint(place);
+  if (misses > 0) bytes.varint(misses);
   if (reason !== undefined) bytes.string(reason);
   if (body instanceof PagedBody) {
     bytes.varint(body.page.id);
     bytes.varint(body.offset);
     bytes.varint(body.length);
   } else yield* writeBytes(out, body);
+}
+
+function knownFlags({ knowsWorkers, pagesBodies, knowsSqsReceivers, countsMisses }: QueueState): number {
+  const sqsFlags = knowsSqsReceivers ? WITH_SQS | RELEASED : 0;
+  const laterFlags = (knowsWorkers ? SUSPECT : 0) | (pagesBodies ? PAGED : 0) | (countsMisses ? MISSED : 0);
+  return GROUPED | WITH_REASON | sqsFlags | laterFlags;
 }
 
 function readPagedBody(bytes: ByteReader, queue: Queue): PagedBody {
@@ -88,18 +98,17 @@ export function* readStoredMessage(
   const death = readUpTo(bytes, REASONS.length - 1);
   demand(death > 0 === (where === "dead"), "a dead reason does not match the message's state");
   const found = attributes.read(bytes, state.featureLevel);
-  const sqsFlags = state.knowsSqsReceivers ? WITH_SQS | RELEASED : 0;
-  const flags = readUpTo(
-    bytes,
-    GROUPED | WITH_REASON | (state.knowsWorkers ? SUSPECT : 0) | (state.pagesBodies ? PAGED : 0) | sqsFlags,
-  );
+  const flags = readUpTo(bytes, knownFlags(state));
   const place = (flags & RELEASED) === 0 ? 0 : readUpTo(bytes, state.messageCounter);
+  const misses = (flags & MISSED) === 0 ? 0 : readPositive(bytes);
+  demand(misses === 0 || (attempt > 0 && where !== "dead"), "a new message or a dead letter has misses");
   const reason = (flags & WITH_REASON) === 0 ? undefined : readText(bytes, 0, limits.maxReasonBytes);
   const body = (flags & PAGED) === 0 ? yield* readBytes(input, limits.maxStoredBodyBytes) : readPagedBody(bytes, queue);
   const message = new Message(number, queue, body, priority, found, publishedAtMs, expiresAtMs);
   message.state = where;
   message.attempt = attempt;
   message.failures = failures;
+  message.misses = misses;
   message.isSuspect = (flags & SUSPECT) !== 0;
   message.isWithSqs = (flags & WITH_SQS) !== 0;
   message.place = place;

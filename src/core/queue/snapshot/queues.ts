@@ -40,7 +40,7 @@ export function* writeQueues(out: BlockWriter, state: QueueState): Pieces<Snapsh
     yield* writeWaiting(out, queue);
     yield* writePagedList(out, state, queue.dead);
     if (state.keepsMoves && queue.record !== undefined) yield* writeQueueMoves(out, queue);
-    if (state.keepsMoves) yield* writePush(out, queue);
+    if (state.keepsMoves) yield* writePush(out, state, queue);
     yield* writeDedupe(out, state, queue);
     yield* writeSchedules(out, queue);
     yield* writeReceivers(out, state, queue);

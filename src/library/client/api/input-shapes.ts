@@ -44,7 +44,7 @@ export const inputShapes: Readonly<Record<string, Shape>> = {
   "queues.pause": { queue: "text", request_id: "text" },
   "queues.resume": { queue: "text", request_id: "text" },
   "queues.push": { queue: "text" },
-  "queues.setPush": { queue: "text", url: "text", secret: "text", previous_secret: "text", headers: {}, concurrency: "number", request_timeout: "number", request_id: "text" },
+  "queues.setPush": { queue: "text", url: "text", secret: "text", previous_secret: "text", headers: {}, concurrency: "number", request_timeout: "number", free_misses: "number", request_id: "text" },
   "queues.stopPush": { queue: "text", request_id: "text" },
   "schedules.list": { queue: "text" },
   "schedules.set": { queue: "text", schedule: "text", cron: "text", every: "number", zone: "text", missed: "text", overlap: "text", data: "json", delay: "number", priority: "number", expires: "number", group: "text", request_id: "text" },

@@ -519,6 +519,7 @@ export interface QueueOperations {
         target: string;
         concurrency: number;
         timeout_ms: number;
+        free_misses?: number;
         state: "working" | "throttled" | "down" | "failing";
         since_ms: number;
         in_flight: number;
@@ -537,6 +538,7 @@ export interface QueueOperations {
       concurrency?: number | undefined;
       /** In seconds. */
       request_timeout?: number | undefined;
+      free_misses?: number | undefined;
       request_id?: string | undefined;
     };
     output: {
@@ -547,6 +549,7 @@ export interface QueueOperations {
       target: string;
       concurrency: number;
       timeout_ms: number;
+      free_misses?: number;
     };
   };
   /** Stop pushing. The messages stay in the queue, and the requests under way may still finish. */

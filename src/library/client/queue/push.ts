@@ -18,6 +18,11 @@ export interface PushOptions {
   readonly concurrency?: number | undefined;
   /** How long the endpoint may take to answer. Defaults to 30,000. */
   readonly timeoutMs?: number | undefined;
+  /**
+   * How many misses of a message do not count as failures. A miss is a timeout, a reset, a 502, a 504 or a 503 without
+   * `Retry-After`, and counts twice if it took 10 s. Defaults to 7 for timeouts and 504, and to 20 for the others.
+   */
+  readonly freeMisses?: number | undefined;
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -26,6 +31,8 @@ export interface PushStatus {
   readonly target: string;
   readonly concurrency: number;
   readonly timeoutMs: number;
+  /** Present if it was set. */
+  readonly freeMisses?: number;
   /**
    * `throttled`: the endpoint has asked for a pause. `down`: the cluster probes it with one message at a time. `failing`: its
    * last three answers were failures.
@@ -77,13 +84,14 @@ const pushOptions: OptionReaders<PushOptions> = {
   headers: readHeaders,
   concurrency: readNumber,
   timeoutMs: readNumber,
+  freeMisses: readNumber,
   signal: readSignal,
 };
 
 export function pushMethods(caller: Caller, queue: () => string): PushMethods {
   return {
     async push(given) {
-      const { url, secret, previousSecret, headers, concurrency, timeoutMs, signal } = readOptions(
+      const { url, secret, previousSecret, headers, concurrency, timeoutMs, freeMisses, signal } = readOptions(
         "queue.push",
         given,
         pushOptions,
@@ -97,6 +105,7 @@ export function pushMethods(caller: Caller, queue: () => string): PushMethods {
         headers,
         concurrency,
         request_timeout: seconds("timeoutMs", timeoutMs, limits.minPushTimeoutMs, limits.maxPushTimeoutMs),
+        free_misses: freeMisses,
       };
       return (await caller.call("queues.setPush", input, { signal })).status === "changed";
     },
@@ -104,12 +113,13 @@ export function pushMethods(caller: Caller, queue: () => string): PushMethods {
       const options = readOptions("queue.pushStatus", given, requestOptions);
       const { push } = await caller.call("queues.push", { queue: queue() }, options);
       if (push === null) return undefined;
-      const { target, concurrency, state, last_failure: failure } = push;
+      const { target, concurrency, state, last_failure: failure, free_misses: freeMisses } = push;
       const lastFailure = failure === null ? undefined : { atMs: failure.at_ms, reason: failure.reason };
       return {
         target,
         concurrency,
         timeoutMs: push.timeout_ms,
+        ...(freeMisses !== undefined && { freeMisses }),
         state,
         sinceMs: push.since_ms,
         inFlight: push.in_flight,

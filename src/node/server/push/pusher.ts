@@ -1,22 +1,23 @@
 import type { Logger } from "../../../core/kernel/logger.ts";
 import type { Clock } from "../../../library/client/clock.ts";
-import { LEVEL_0_5 } from "../../../core/kernel/feature-level.ts";
+import { LEVEL_0_5, LEVEL_0_7 } from "../../../core/kernel/feature-level.ts";
 import { limits } from "../../../core/kernel/limits.ts";
 import type { DeliveryId } from "../../../core/queue/fields.ts";
 import { isStalled, type PushHealth, type StoredPush } from "../../../core/queue/push-fields.ts";
-import { deferPush, type PushView, reportPush, takePush } from "../../../core/queue/push.ts";
+import { deferPush, missPush, type PushView, reportPush, takePush } from "../../../core/queue/push.ts";
 import type { TakenMessage } from "../../../core/queue/results.ts";
+import { isRetry, slotsForRetries } from "../../../core/queue/retries.ts";
 import { giveBack, settle } from "../../../core/queue/settle.ts";
 import { idOf, submit } from "../queues/embedded/shard-client.ts";
 import type { HostedShard } from "../queues/embedded/shard-machines.ts";
 import { randomNonce } from "../random-id.ts";
 import type { Tracer } from "../telemetry/tracing/trace.ts";
-import { Blame } from "./blame.ts";
 import type { Endpoints } from "./endpoints.ts";
 import { Pace } from "./pace.ts";
 import { RequestBuilder, shownUrl } from "./request.ts";
-import { outcomeOf, type RetryDecision } from "./retry-decision.ts";
-import { roomFor, slotsForRetries, type Use } from "./shares.ts";
+import { decideRetry, isVerdict, outcomeOf, type RetryDecision, type Trouble, withoutCount } from "./retry-decision.ts";
+import { roomFor, type Use } from "./shares.ts";
+import { Troubles, type Try } from "./troubles.ts";
 
 export interface PushedShard extends HostedShard {
   leads(): boolean;
@@ -63,8 +64,10 @@ export class Pusher {
   delaysUntilMs = 0;
   private readonly builder: RequestBuilder;
   private readonly pace: Pace;
-  private readonly blame: Blame;
+  private readonly troubles: Troubles;
   private readonly target: string;
+  private readonly concurrency: number;
+  private readonly freeMisses: number | undefined;
   private readonly use: Use = { requests: 0, bytes: 0 };
   private health: PushHealth;
   private reported: PushHealth;
@@ -72,6 +75,8 @@ export class Pusher {
   private failures: number;
   private reportAtMs = 0;
   private takeAtMs = 0;
+  /** With a single slot, retries get half of its time: after this message's miss, they yield to other messages. */
+  private yielding = { message: 0, untilMs: 0 };
   private isTaking = false;
   private isDeferred = false;
   /** Counts the settlements and reports whose outcome is still unknown. */
@@ -84,14 +89,16 @@ export class Pusher {
     private readonly host: PusherHost,
     readonly shard: PushedShard,
     readonly queue: string,
-    { target, version, health }: StoredPush,
+    { target, version, health, freeMisses }: StoredPush,
   ) {
     this.version = version;
     this.target = shownUrl(target.url);
+    this.concurrency = target.concurrency;
+    this.freeMisses = freeMisses;
     this.builder = new RequestBuilder(queue, target);
     this.pace = new Pace(isStalled(health.state) ? health.state : "working");
     this.failures = health.state === "failing" ? FAILURES_IN_A_ROW : 0;
-    this.blame = new Blame(this.pace);
+    this.troubles = new Troubles(this.pace);
     this.health = this.reported = health;
   }
 
@@ -112,7 +119,7 @@ export class Pusher {
     const isWaiting =
       isCounting || this.pace.dueAtMs(true) > this.host.clock.monotonicMs() || this.health !== this.reported;
     const { view } = this;
-    return !this.isInCharge || (!isWaiting && view?.waiting === 0 && (this.blame.isBlank || view.isEmpty));
+    return !this.isInCharge || (!isWaiting && view?.waiting === 0 && (this.troubles.isBlank || view.isEmpty));
   }
 
   /** Looks for work at the end of this turn, so that the replies of one turn share their entries. */
@@ -135,6 +142,10 @@ export class Pusher {
     return view?.version === this.version ? view : undefined;
   }
 
+  private get storesMisses(): boolean {
+    return this.shard.machine.featureLevel >= LEVEL_0_7;
+  }
+
   private step(): void {
     const nowMs = this.host.clock.monotonicMs();
     const freed = this.acks.length;
@@ -153,11 +164,12 @@ export class Pusher {
   private takeIfDue(view: PushView, freed: number, nowMs: number): number {
     // A take right behind the acks gets their slots and the next messages of their groups, and shares their commit.
     if (this.isTaking || (view.available <= 0 && (freed === 0 || view.waiting === 0))) return Infinity;
-    const { pace, blame, shard } = this;
-    const { concurrency } = view.target;
+    const { pace, troubles, shard, concurrency } = this;
     const isProbing = pace.state !== "working";
-    const retryRoom = blame.isBlank ? Infinity : slotsForRetries(concurrency) - blame.retries.size;
-    const tried = isProbing || retryRoom <= 0 ? blame.tried : undefined;
+    // The shard keeps the retries that it knows within their slots, but it knows neither probes nor unstored counts.
+    const isUnlimited = troubles.isBlank || (!isProbing && this.storesMisses);
+    const retryRoom = isUnlimited ? Infinity : slotsForRetries(concurrency) - troubles.hanging.size;
+    const tried = isProbing ? troubles.tried : this.retriesToPassOver(retryRoom, nowMs);
     const hasUntried = tried !== undefined && shard.machine.hasUntried(this.queue, tried);
     const dueAtMs = Math.max(this.takeAtMs, pace.dueAtMs(hasUntried), nowMs + view.dueAtMs - shard.leaseTimeMs());
     if (dueAtMs > nowMs) return dueAtMs;
@@ -165,8 +177,15 @@ export class Pusher {
     if (isProbing && this.commands > 0) return Infinity;
     const room = pace.room(concurrency, this.use.requests, hasUntried);
     const max = Math.min(room, hasUntried ? Infinity : retryRoom, roomFor(this.use, this.host.use));
-    if (max > 0) void this.take(max, tried ?? [], freed === 0);
+    if (max > 0) void this.take(max, isProbing || hasUntried ? (tried ?? []) : [], freed === 0);
     return Infinity;
+  }
+
+  /** @returns undefined if retries may go first */
+  private retriesToPassOver(retryRoom: number, nowMs: number): number[] | undefined {
+    const { message, untilMs } = this.yielding;
+    if (retryRoom > 0 && nowMs >= untilMs) return undefined;
+    return this.storesMisses ? [message] : this.troubles.unstoredRetries;
   }
 
   private async take(max: number, tried: number[], expectsSome: boolean): Promise<void> {
@@ -190,27 +209,31 @@ export class Pusher {
   }
 
   private async send(taken: TakenMessage, startByMs: number): Promise<void> {
-    const { host, builder, blame } = this;
+    const { host, builder, troubles } = this;
     const span = host.tracer?.startCall("queues.push");
     const request = builder.build(idOf(this.shard, taken.message), taken, startByMs, span?.traceparent);
     const fromMs = host.clock.monotonicMs();
-    const begun = blame.begin(taken.message, fromMs);
+    const begun = troubles.begin(taken.message, this.shard.machine.missesOf(taken.message), fromMs);
     this.count(1, taken.body.length);
     const reply = await host.endpoints.post(request);
     this.count(-1, -taken.body.length);
     const nowMs = host.clock.monotonicMs();
     const outcome = outcomeOf(reply, (body) => builder.quote(body, request), host.clock.wallMs());
-    const decision = blame.end(begun, outcome, nowMs, () => host.clock.random());
-    const result = decision.type === "nack" ? "failed" : RESULTS[outcome.type];
+    if (isVerdict(outcome)) troubles.endWithVerdict(begun);
+    const decision = isVerdict(outcome) ? outcome : this.decide(taken, begun, outcome, nowMs - fromMs);
+    const isFailedMiss = decision.type === "miss" && decision.reason !== undefined;
+    const result = isFailedMiss || decision.type === "nack" ? "failed" : RESULTS[outcome.type];
     const mayBeCrash = reply.status !== "late" && reply.status !== 429;
     if (mayBeCrash && (result === "unanswered" || result === "throttled")) this.pace.brokeOff(fromMs, nowMs);
     span?.end(result === "acked" ? undefined : result);
     host.results[result]++;
-    if (result === "failed" && taken.history?.isLastAttempt === true) blame.forget(taken.message);
+    const isLost = result === "failed" && taken.history?.isLastAttempt === true;
+    if (isLost) troubles.forget(taken.message);
     if (decision.type === "ack") this.acks.push(taken);
     else if (decision.type === "return" && decision.delayMs === 0) this.returns.push(taken);
     else void this.settle([taken], decision);
-    if (decision.type === "return") this.delaysUntilMs = Math.max(this.delaysUntilMs, nowMs + decision.delayMs);
+    if (decision.type === "return" || (decision.type === "miss" && !isLost))
+      this.delaysUntilMs = Math.max(this.delaysUntilMs, nowMs + decision.delayMs);
     if (outcome.type === "ack") this.failures = 0;
     else if (RESULTS[outcome.type] === "failed") this.failures++;
     if (outcome.type !== "ack") this.noteHealth(outcome.reason);
@@ -218,17 +241,29 @@ export class Pusher {
     this.wake();
   }
 
+  private decide(taken: TakenMessage, begun: Try, trouble: Trouble, tookMs: number): RetryDecision {
+    const { troubles, storesMisses, freeMisses } = this;
+    const { clock } = this.host;
+    const random = (): number => clock.random();
+    const nowMs = clock.monotonicMs();
+    const facts = troubles.endWithTrouble(begun, trouble, nowMs, random);
+    const backOff = this.shard.machine.settingsOf(this.queue);
+    const decision = decideRetry(trouble, { ...facts, taken, tookMs, freeMisses, backOff }, random);
+    if (this.concurrency === 1 && isRetry(decision.type === "miss" ? decision : begun))
+      this.yielding = { message: taken.message, untilMs: nowMs + tookMs };
+    if (decision.type !== "miss") return decision;
+    troubles.keepUnstored(taken.message, storesMisses ? 0 : decision.misses);
+    return storesMisses ? decision : withoutCount(decision);
+  }
+
   /** Repeats the command until it has an outcome, which is safe because a receipt settles only once. */
   private async settle(receipts: readonly DeliveryId[], decision: RetryDecision): Promise<void> {
-    const { shard, queue, host } = this;
+    const { host } = this;
     const untilMs = host.clock.monotonicMs() + limits.maxRetryMs;
     this.commands++;
     for (;;) {
       try {
-        if (decision.type !== "return") await submit(shard, settle, { queue, receipts, settlement: decision });
-        else if (decision.delayMs === 0) await submit(shard, giveBack, { queue, receipts });
-        else
-          for (const receipt of receipts) await submit(shard, deferPush, { queue, receipt, delayMs: decision.delayMs });
+        await this.submitSettlement(receipts, decision);
         break;
       } catch {
         if (host.isStopping || host.clock.monotonicMs() > untilMs) break;
@@ -237,6 +272,16 @@ export class Pusher {
     }
     this.commands--;
     this.wake();
+  }
+
+  private async submitSettlement(receipts: readonly DeliveryId[], decision: RetryDecision): Promise<void> {
+    const { shard, queue } = this;
+    if (decision.type === "miss") {
+      const { misses, delayMs, reason } = decision;
+      for (const receipt of receipts) await submit(shard, missPush, { queue, receipt, misses, delayMs, reason });
+    } else if (decision.type !== "return") await submit(shard, settle, { queue, receipts, settlement: decision });
+    else if (decision.delayMs === 0) await submit(shard, giveBack, { queue, receipts });
+    else for (const receipt of receipts) await submit(shard, deferPush, { queue, receipt, delayMs: decision.delayMs });
   }
 
   private noteHealth(reason: string | undefined): void {

@@ -1,10 +1,16 @@
 /**
  * Decides whether and when a pushed message is tried again (rule U8). `outcomeOf` reads the reply. If the endpoint has
  * judged the message, that settles it, and a nack follows the queue's retry settings. Otherwise `decideRetry` decides.
+ *
+ * A *miss* is a timeout, a reset, a proxy's error or a bare 503. Nothing tells whether the message or the endpoint is at
+ * fault, so the message is retried on a long schedule, and only its later misses are failures.
  */
 import { pushHeaders } from "../../../library/client/push/headers.ts";
 import { limits } from "../../../core/kernel/limits.ts";
 import { utf8Prefix } from "../../../core/kernel/utf8.ts";
+import { type BackOff, backOffMs } from "../../../core/queue/back-off.ts";
+import type { TakenMessage } from "../../../core/queue/results.ts";
+import { isRetry } from "../../../core/queue/retries.ts";
 import type { Settlement } from "../../../core/queue/types.ts";
 import type { PushReply } from "./endpoints.ts";
 
@@ -17,38 +23,52 @@ export interface Trouble {
   readonly waitMs?: number | undefined;
 }
 
-export type Outcome = Exclude<Settlement, { type: "extend" }> | Trouble;
+type Verdict = Exclude<Settlement, { type: "extend" }>;
+export type Outcome = Verdict | Trouble;
+
+/** What follows a miss that counts. `reason` is set if the miss is a failure. */
+export interface Miss {
+  readonly type: "miss";
+  /** The message's new count. */
+  readonly misses: number;
+  readonly delayMs: number;
+  readonly reason: string | undefined;
+}
 
 /** `return` gives the message back without a failure, after a delay that holds up no other message. */
-export type RetryDecision = Settlement | { readonly type: "return"; readonly delayMs: number };
+export type RetryDecision = Verdict | Miss | { readonly type: "return"; readonly delayMs: number };
 
-/** What `Blame` knows about a message and its endpoint, once it has recorded a trouble. */
-export interface RetryView {
-  /** The message's strikes, including this one. */
-  readonly strikes: number;
-  readonly isStrike: boolean;
-  /** The request timed out, although the endpoint answered a newer one. */
-  readonly isOvertaken: boolean;
-  /** Another suspect, which may have crashed the endpoint, is open or has returned since the last answer. */
-  readonly hasCompany: boolean;
-  /** The endpoint has lately accepted a message that it had refused. */
-  readonly hasRelented: boolean;
+/** What a pusher remembers about a message that has had a trouble. */
+export interface TroubleFacts {
+  /** The message's count before this request. */
+  readonly misses: number;
+  /** The trouble is a miss that raises the count. */
+  readonly isCounted: boolean;
   /** The message had returned before, and this request was no probe. */
-  readonly isRegularRetry: boolean;
+  readonly isRepeated: boolean;
   /** The message waits by itself, instead of pausing the push. */
   readonly waitsAlone: boolean;
-  readonly isPaused: boolean;
-  /** The number of messages that have lately returned and have no answer yet. */
+  /** The number of messages that have returned and have no answer yet. */
   readonly crowd: number;
 }
 
-/** A message with this many strikes is a suspect. One outage can give two, if a request is still open at the recovery. */
-export const FREE_STRIKES = 2;
-/** Strikes that may have another cause are free for longer. Without a bound, many suspects would excuse each other indefinitely. */
-const FREE_DOUBTFUL_STRIKES = 20;
-/** A larger crowd suggests that the endpoint is shedding load. */
-const SHEDDING_CROWD = 10;
-/** Delayed messages come back at random times. Each message of the crowd widens the span by a step, up to `crowdMs`. */
+export interface RetryFacts extends TroubleFacts {
+  readonly taken: Pick<TakenMessage, "message" | "attempt" | "history">;
+  readonly tookMs: number;
+  readonly freeMisses: number | undefined;
+  /** The queue's settings. */
+  readonly backOff: BackOff;
+}
+
+/** The delay after the second miss, and the longest. With an hour, good messages waited too long after an outage. */
+const SCHEDULE: BackOff = { backoffMs: 5_000, maxBackoffMs: 600_000 };
+/** A miss that takes this long counts twice, because it has kept a slot from other messages. */
+const SLOW_MISS_MS = 10_000;
+/** A timeout has fewer, because each one may have run the handler for the whole time limit. */
+const FREE_MISSES = { late: 7, cut: 20, refused: 20 };
+/** Answers to slow requests end each pause at once, so a message that always breaks off would be sent in a loop. */
+const LOOP_GUARD_MS = 1_000;
+/** Throttled messages come back at random times. Each message of the crowd widens the span by a step, up to `crowdMs`. */
 const SPREAD = { stepMs: 1_000, crowdMs: 60_000 };
 const NUMBER = /^\d+(\.\d+)?$/;
 /** A `Retry-After` that cannot be read still asks for a pause. */
@@ -85,30 +105,42 @@ function retryAfterMs(value: string, dateMs: number): number {
   return Number.isNaN(waitMs) ? UNREADABLE_WAIT_MS : Math.min(Math.max(0, Math.ceil(waitMs)), limits.maxPushPauseMs);
 }
 
-/** Decides whether a trouble is a failure of the message, and otherwise how long the message waits. */
-export function decideRetry(trouble: Trouble, view: RetryView, random: () => number): RetryDecision {
-  const { type, reason, waitMs = 0 } = trouble;
-  const isSuspect = type !== "throttled" && view.strikes >= FREE_STRIKES;
-  // Answers to slow requests end each pause at once, so a message that always breaks off would be sent in a loop.
-  const loopGuardMs = type === "cut" && view.isRegularRetry ? SPREAD.stepMs : 0;
-  if (!view.waitsAlone && !isSuspect) return { type: "return", delayMs: loopGuardMs };
-  const isBlamed = view.isStrike && view.strikes > FREE_STRIKES && (view.isRegularRetry || view.isOvertaken);
-  if (isBlamed && (!isDoubtful(trouble, view) || view.strikes > FREE_DOUBTFUL_STRIKES))
-    return { type: "nack", delayMs: undefined, reason };
-  // An excused message must part from the others, even if it has just caused a pause.
-  if (isBlamed || !view.isPaused) return { type: "return", delayMs: spreadDelayMs(view, waitMs, random()) };
-  // The message may be needed for the next probe. A fixed delay could keep it in step with periodic traffic or crashes.
-  return { type: "return", delayMs: Math.ceil(limits.maxPushBackOffMs * (1 - random())) };
+export function isVerdict(outcome: Outcome): outcome is Verdict {
+  return outcome.type === "ack" || outcome.type === "nack" || outcome.type === "deadLetter";
 }
 
-/** Whether the strike may have another cause: a crash by another suspect, or an overload. */
-function isDoubtful({ type }: Trouble, { isOvertaken, hasCompany, hasRelented, crowd }: RetryView): boolean {
-  return (hasCompany && !isOvertaken) || (type === "refused" && (hasRelented || crowd > SHEDDING_CROWD));
+export function isMiss(trouble: Trouble): trouble is Trouble & { readonly type: keyof typeof FREE_MISSES } {
+  return trouble.type in FREE_MISSES;
 }
 
-/** The span grows with the strikes, so that suspects which have met come to part. @param waitMs from `Retry-After` */
-function spreadDelayMs({ strikes, crowd }: RetryView, waitMs: number, random: number): number {
+/** Decides whether a trouble is a failure of the message, and how long the message waits. */
+export function decideRetry(trouble: Trouble, facts: RetryFacts, random: () => number): RetryDecision {
+  if (!isMiss(trouble))
+    return { type: "return", delayMs: facts.waitsAlone ? throttledDelayMs(trouble, facts.crowd, random()) : 0 };
+  const guardMs = trouble.type === "cut" && facts.isRepeated ? LOOP_GUARD_MS : 0;
+  if (!facts.isCounted) {
+    // A retry has already waited for its count, and may be needed for the next probe. A delay that is not random could
+    // keep it in step with a message that crashes the endpoint.
+    const delayMs = isRetry(facts) ? Math.ceil(limits.maxPushBackOffMs * (1 - random())) : guardMs;
+    return { type: "return", delayMs };
+  }
+  const { message, attempt, history } = facts.taken;
+  const misses = facts.misses + (facts.tookMs >= SLOW_MISS_MS ? 2 : 1);
+  const delayMs = misses === 1 ? guardMs : backOffMs(SCHEDULE, misses - 1, message, attempt);
+  const isFree = misses <= (facts.freeMisses ?? FREE_MISSES[trouble.type]);
+  if (isFree) return { type: "miss", misses, delayMs, reason: undefined };
+  const failureDelayMs = backOffMs(facts.backOff, (history?.failures ?? 0) + 1, message, attempt);
+  return { type: "miss", misses, delayMs: Math.max(delayMs, failureDelayMs), reason: trouble.reason };
+}
+
+/** The same decision for a shard below `LEVEL_0_7`, whose commands store no count and take shorter delays. */
+export function withoutCount({ delayMs, reason }: Miss): RetryDecision {
+  if (reason !== undefined) return { type: "nack", delayMs, reason };
+  return { type: "return", delayMs: Math.min(delayMs, limits.maxPushPauseMs) };
+}
+
+function throttledDelayMs({ waitMs = 0 }: Trouble, crowd: number, random: number): number {
   const leastMs = Math.max(waitMs, limits.maxPushBackOffMs);
-  const spanMs = Math.min(crowd * SPREAD.stepMs, SPREAD.crowdMs) + SPREAD.stepMs * 2 ** strikes;
+  const spanMs = Math.min(crowd * SPREAD.stepMs, SPREAD.crowdMs) + SPREAD.stepMs;
   return leastMs + Math.floor(random * Math.min(spanMs, limits.maxPushPauseMs - leastMs));
 }

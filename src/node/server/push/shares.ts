@@ -6,11 +6,6 @@ export interface Use {
   bytes: number;
 }
 
-/** How many of a push's slots may go to retries that are likely to hang. New messages get the others. */
-export function slotsForRetries(concurrency: number): number {
-  return Math.max(2, Math.floor(0.7 * concurrency));
-}
-
 /**
  * How many more requests a queue may open. It may hold no more than the node has left, so slow endpoints always leave
  * room for the other queues (Choudhury & Hahne, "Dynamic queue length thresholds", 1998).

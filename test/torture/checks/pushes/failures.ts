@@ -2,42 +2,24 @@
 import type { PushRecord } from "../../history.ts";
 import { overlaps, type Span } from "../spans.ts";
 import type { Violation } from "../violation.ts";
-import { asksToWait, isSuccess, isVerdict, type PushedMessage, type PushedQueue, violation } from "./pushed-queue.ts";
+import { asksToWait, isSuccess, isVerdict, type PushedQueue, violation } from "./pushed-queue.ts";
 
-/** The guide allows `maxDeliveries` runs and this many more. */
-const FREE_RUNS = 2;
-/** A run that begins while the endpoint counts as down is no failure. A history does not show that state, so this many are excused. */
+/** A history shows only roughly when the push was paused, so this many probes may be mistaken for runs that count. */
 const UNPROVEN_RUNS = 3;
-/** The reference allows twenty free runs in all if they are doubtful. Another message can cause doubt for this long after its trouble. */
-const DOUBT = { forUs: 30e6, moreRuns: 18 };
 
-/** A request without a verdict, which the endpoint may or may not have seen. */
-interface Trouble extends Span {
-  readonly outage: number | undefined;
-}
-
-/**
- * An error counts as a failure. A request without a verdict counts only if the message had one before, and the endpoint
- * answered another message between the two. If one outage caused both, it does not count. Nor do the first two strikes.
- */
-export function checkBlame(queue: PushedQueue): Violation[] {
-  return queue.messages.flatMap(({ number, published, requests, dead }) => {
-    const troubles: Trouble[] = [];
-    let [errors, repeats] = [0, 0];
-    const meet = (trouble: Trouble): void => {
-      const isRepeated = ({ from_us, outage }: Trouble): boolean =>
-        (outage === undefined || outage !== trouble.outage) &&
-        queue.hasAnsweredAnother(number, { from_us, to_us: trouble.from_us });
-      if (troubles.some(isRepeated)) repeats++;
-      troubles.push(trouble);
-    };
+/** An error counts as a failure, and so does a miss that takes the message's count beyond `freeMisses`. */
+export function checkFailures(queue: PushedQueue): Violation[] {
+  const freeRuns = Math.floor((queue.requests[0]?.free_misses ?? 0) / queue.missWeight);
+  return queue.messages.flatMap(({ published, requests, dead }) => {
+    const misses: Span[] = [];
+    let errors = 0;
     let before: PushRecord | undefined;
     for (const seen of [...requests, ...(dead === undefined ? [] : [dead])]) {
       const unseen = (seen.attempt ?? 0) - (before?.attempt ?? 0) - (seen === dead ? 0 : 1);
       const gap = { from_us: (before ?? published)?.from_us ?? 0, to_us: seen.from_us };
-      if (unseen > 0) cutsWithin(gap, queue).forEach((cut, at) => (at < unseen ? meet(cut) : troubles.push(cut)));
+      if (unseen > 0) misses.push(...cutsWithin(gap, queue));
       const { failures = 0, max_deliveries = 0 } = seen;
-      const allowed = errors + Math.min(repeats, Math.max(0, strikesOf(number, troubles, queue) - FREE_RUNS));
+      const allowed = errors + Math.max(0, mostCounted(misses, queue) - freeRuns);
       if (failures > allowed) {
         const what = `${seen === dead ? "is a dead letter with" : "has"} ${failures} failures, where ${allowed} have a cause`;
         return violation("an outage alone fails no message", what, seen, ...requests.filter((each) => each !== seen));
@@ -49,31 +31,31 @@ export function checkBlame(queue: PushedQueue): Violation[] {
       // The node may have waited for its whole time limit.
       const to_us = Math.max(seen.to_us, seen.from_us + (seen.timeout_us ?? 0));
       if ((!isVerdict(seen) && !asksToWait(seen)) || queue.mayBeLate(seen))
-        meet({ from_us: seen.from_us, to_us, outage: seen.outage });
+        misses.push({ from_us: seen.from_us, to_us });
       before = seen;
     }
     return [];
   });
 }
 
-/** The most strikes that the troubles can have given. Those with no answer between them count once. */
-function strikesOf(number: number, troubles: readonly Trouble[], queue: PushedQueue): number {
-  const strikes: Trouble[] = [];
-  for (const trouble of troubles) {
-    const last = strikes.at(-1);
-    if (last === undefined || queue.hasAnsweredAnother(number, { from_us: last.from_us, to_us: trouble.to_us }))
-      strikes.push(trouble);
+/** How many of the misses can have counted. Those with no answer between them count once under each leader. */
+function mostCounted(misses: readonly Span[], queue: PushedQueue): number {
+  const counted: Span[] = [];
+  for (const miss of misses) {
+    const last = counted.at(-1);
+    const between = last && { from_us: last.from_us, to_us: miss.to_us };
+    if (between === undefined || queue.hasAnswered(between) || !queue.hasOneLeader(between)) counted.push(miss);
   }
-  return strikes.length;
+  return counted.length;
 }
 
 /** A request can be cut before the endpoint sees it: when the endpoint stops, or when its node is paused while it sends. */
-function cutsWithin(gap: Span, { outages, faults }: PushedQueue): Trouble[] {
+function cutsWithin(gap: Span, { outages, faults }: PushedQueue): Span[] {
   const stops = outages.filter(({ kind }) => kind === "refusing" || kind === "crashed");
-  const pauses = faults.filter(({ fault }) => fault === "pause").map((fault) => ({ ...fault, outage: undefined }));
+  const pauses = faults.filter(({ fault }) => fault === "pause");
   return [...stops, ...pauses]
     .filter((cause) => overlaps(cause, gap))
-    .map(({ from_us, to_us, outage }) => ({ from_us: Math.max(from_us, gap.from_us), to_us, outage }))
+    .map(({ from_us, to_us }) => ({ from_us: Math.max(from_us, gap.from_us), to_us }))
     .toSorted((a, b) => a.from_us - b.from_us);
 }
 
@@ -95,21 +77,21 @@ export function checkVerdicts(queue: PushedQueue): Violation[] {
   );
 }
 
-/** Counts the runs that a message had in vain although the endpoint had answered another since its last. */
+/** Counts the runs that a message had in vain and that were no probes, under whichever leaders. */
 export function checkRuns(queue: PushedQueue): Violation[] {
-  const troubled = queue.messages.flatMap(({ number, requests }) =>
-    requests.flatMap((request, at) => {
-      const to_us = (requests[at + 1] ?? request).to_us + DOUBT.forUs;
-      return isVerdict(request) ? [] : [{ number, from_us: request.from_us, to_us }];
-    }),
-  );
-  const isDoubtful = (run: PushRecord): boolean =>
-    !isVerdict(run) && troubled.some((other) => other.number !== run.number && overlaps(other, run));
-  return queue.messages.flatMap((message) => {
-    const { max_deliveries = 0 } = message.requests[0] ?? {};
-    if (max_deliveries === 0) return [];
-    const runs = runsAgainst(message, queue);
-    const most = max_deliveries + FREE_RUNS + UNPROVEN_RUNS + Math.min(runs.filter(isDoubtful).length, DOUBT.moreRuns);
+  const troubles = [...queue.requests.filter((request) => !isVerdict(request)), ...queue.outages];
+  const followsAnswer = ({ from_us: to_us }: PushRecord): boolean => {
+    const ends = troubles.map((trouble) => trouble.to_us).filter((endUs) => endUs <= to_us);
+    return queue.hasAnswered({ from_us: Math.max(0, ...ends), to_us });
+  };
+  return queue.messages.flatMap(({ requests }) => {
+    const { max_deliveries = 0, free_misses = 0 } = requests[0] ?? {};
+    const most = max_deliveries + free_misses + UNPROVEN_RUNS;
+    if (max_deliveries === 0 || requests.length <= most) return [];
+    // A fault can lose the end of a run.
+    const runs = requests.filter(
+      (request) => !isSuccess(request) && !asksToWait(request) && queue.hasOneLeader(request) && followsAnswer(request),
+    );
     if (runs.length <= most) return [];
     const what = `ran ${runs.length} times in vain while others were answered, with maxDeliveries ${max_deliveries}`;
     return violation("a message runs a bounded number of times", what, runs[0]!, ...runs.slice(1));
@@ -131,15 +113,4 @@ export function checkAttempts(queue: PushedQueue): Violation[] {
       return violation("a message is taken only to be sent", `had ${unseen} attempts without a request`, request);
     }),
   );
-}
-
-/** A fault can lose the verdict on a run, and a new leader does not know the earlier runs. */
-function runsAgainst({ number, requests }: PushedMessage, queue: PushedQueue): PushRecord[] {
-  return requests.filter((request, at) => {
-    const before = requests[at - 1];
-    if (before === undefined) return !isSuccess(request) && !asksToWait(request);
-    const span = { from_us: before.from_us, to_us: request.to_us };
-    if (isSuccess(request) || asksToWait(request) || asksToWait(before) || !queue.hasOneLeader(span)) return false;
-    return queue.hasAnsweredAnother(number, { from_us: before.to_us, to_us: request.from_us });
-  });
 }

@@ -1,5 +1,5 @@
 /** When a push must send, and when it must not. */
-import { slotsForRetries } from "../../../../src/node/server/push/shares.ts";
+import { slotsForRetries } from "../../../../src/core/queue/retries.ts";
 import type { PushRecord } from "../../history.ts";
 import { MAX_STEP_US, overlaps, seconds, type Span, widened } from "../spans.ts";
 import type { Violation } from "../violation.ts";
@@ -15,8 +15,8 @@ const STEP_US = 100_000;
 const GRACE_US = 500_000;
 /** Clock rates may differ by this share. */
 const DRIFT = 0.02;
-/** The random part of a delay is at most a minute and a step that doubles with each strike. */
-const DELAY = { crowdUs: 60e6, stepUs: 1e6, maxUs: 600e6 };
+/** The most that is added to a throttled message's delay, and the longest delays after the second miss and after any. */
+const DELAY = { spreadUs: 61e6, secondMissUs: 6.25e6, maxUs: 750e6 };
 
 /** A time in which a message was surely ready. */
 interface Wait extends Span {
@@ -128,7 +128,8 @@ function returnedSpans({ requests, dead }: PushedMessage, queue: PushedQueue): W
     const isKnown =
       next === undefined ? queue.unfinished !== undefined && dead === undefined : next.attempt === attempt + 1;
     if (!isKnown || isSuccess(record)) return [];
-    const delayUs = Math.max(PROBE_US, retry_after_us) + DELAY.crowdUs + DELAY.stepUs * 2 ** attempt;
+    const scheduledUs = DELAY.secondMissUs * 2 ** (queue.missWeight * attempt - 2);
+    const delayUs = Math.max(Math.max(PROBE_US, retry_after_us) + DELAY.spreadUs, scheduledUs);
     const from_us = to_us + Math.min(delayUs, DELAY.maxUs) * (1 + DRIFT);
     // A fault can lose the return, and a delay stands still while the shard has no leader.
     if (queue.isDisturbed(record) || !queue.hasOneLeader({ from_us: record.from_us, to_us: from_us })) return [];

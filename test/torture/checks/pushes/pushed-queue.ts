@@ -13,6 +13,7 @@ import type { Violation } from "../violation.ts";
 export const SURE_SHARE = 0.75;
 /** A shard needs about this long to replace a leader, and a verdict to be committed. */
 const AFTERMATH_US = 3e6;
+const SLOW_MISS_US = 10e6;
 
 export interface PushedMessage {
   readonly number: number;
@@ -92,6 +93,17 @@ export class PushedQueue {
       to_us - from_us >= SURE_SHARE * timeout_us ||
       this.stalls.some((fault) => overlaps(fault, widened(request, 50_000)))
     );
+  }
+
+  /** The most that one miss can add to its message's count. A node that stands still measures a quick miss as a slow one. */
+  get missWeight(): number {
+    const mayBeSlow = this.stalls.length > 0 || (this.requests[0]?.timeout_us ?? 0) >= SURE_SHARE * SLOW_MISS_US;
+    return mayBeSlow ? 2 : 1;
+  }
+
+  /** Whether the endpoint gave a verdict, within the span from arrival to answer. */
+  hasAnswered({ from_us, to_us }: Span): boolean {
+    return this.verdicts.some((each) => each.from_us >= from_us && each.to_us <= to_us);
   }
 
   /** Whether the endpoint gave its verdict on another message, within the span from arrival to answer. */

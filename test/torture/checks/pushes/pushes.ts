@@ -2,13 +2,13 @@
 import type { HistoryRecord, PushRecord } from "../../history.ts";
 import { overlaps, type Span } from "../spans.ts";
 import type { Violation } from "../violation.ts";
-import { checkAttempts, checkBlame, checkRuns, checkVerdicts } from "./failures.ts";
+import { checkAttempts, checkFailures, checkRuns, checkVerdicts } from "./failures.ts";
 import { checkProbes, checkRetryAfter } from "./pace.ts";
 import { isSuccess, PushedQueue, SURE_SHARE, violation } from "./pushed-queue.ts";
 
 const checks = [
   ...[checkEnds, checkHeaders, checkConcurrency, checkGroups],
-  ...[checkBlame, checkVerdicts, checkRuns, checkAttempts, checkProbes, checkRetryAfter],
+  ...[checkFailures, checkVerdicts, checkRuns, checkAttempts, checkProbes, checkRetryAfter],
 ];
 
 export function checkPushes({ records }: { readonly records: readonly HistoryRecord[] }): Violation[] {

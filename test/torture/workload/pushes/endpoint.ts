@@ -117,6 +117,7 @@ export class Endpoint {
       concurrency: profile.concurrency,
       timeout_us: profile.timeoutMs * 1_000,
       max_deliveries: profile.maxDeliveries,
+      free_misses: profile.freeMisses,
     };
     const end = ({ status, retryAfterS, outage }: Omit<Plan, "outage"> & { outage?: number | undefined }): void => {
       if (!this.open.delete(cut)) return;

@@ -17,6 +17,8 @@ export interface Profile {
   readonly concurrency: number;
   readonly timeoutMs: number;
   readonly maxDeliveries: number;
+  /** With the default, a poisonous message would take hours. */
+  readonly freeMisses: number;
   /** The queue's deliveries per second; 0 is no limit. It is close to the traffic, so that wasted deliveries hurt. */
   readonly rateLimit: number;
   /** The longest pause after a publish. A quiet time of a few time limits follows with `quietChance`. */
@@ -41,6 +43,7 @@ const plain: Omit<Profile, "queue"> = {
   concurrency: 3,
   timeoutMs: 1_000,
   maxDeliveries: 1,
+  freeMisses: 2,
   rateLimit: 0,
   thinkMs: 600,
   quietChance: 0,
@@ -121,6 +124,7 @@ export function profilesOf({ prng, isSimulated }: ServiceContext): Profile[] {
       queue: "pushed-poisoned",
       concurrency: concurrency(),
       maxDeliveries: prng.pick([1, 2, 2]),
+      freeMisses: isSimulated ? prng.pick([0, 2, 4]) : 2,
       rateLimit: 5,
       poisons,
     },

@@ -98,10 +98,10 @@ class PushedQueue {
   }
 
   async setUp(cluster: Cluster): Promise<void> {
-    const { queue: name, maxDeliveries, rateLimit, concurrency, timeoutMs } = this.profile;
+    const { queue: name, maxDeliveries, rateLimit, concurrency, timeoutMs, freeMisses } = this.profile;
     const queue = cluster.queue(name);
     await queue.configure({ maxDeliveries, backoffMs: 20, maxBackoffMs: 100, rateLimit, rateIntervalMs: 1_000 });
-    await queue.push({ url: this.endpoint.url, secret: SECRET, concurrency, timeoutMs });
+    await queue.push({ url: this.endpoint.url, secret: SECRET, concurrency, timeoutMs, freeMisses });
   }
 
   async produce(cluster: Cluster, programs: Programs): Promise<void> {

@@ -47,11 +47,11 @@ async function expectAllToFinish(plan: Plan): Promise<void> {
       if (state === "up") world.after(runMs, () => freezes === before && finish());
       return { ending: "late" };
     },
-    // A good message may count one failure, and more if it times out while quick messages are answered.
+    // A good message may count one failure. Timeouts have fewer free misses, and more count while others are answered.
     {
       seed,
       concurrency,
-      maxDeliveries: mayTimeOut && plan.trafficMs > 0 ? 100 : 2,
+      maxDeliveries: !mayTimeOut ? 2 : plan.trafficMs > 0 ? 100 : 5,
       timeoutMs: Math.max(30_000, 1.5 * handlerMs),
     },
   );

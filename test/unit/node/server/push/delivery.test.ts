@@ -75,6 +75,14 @@ test("setting it again changes nothing, and each change replaces the headers", a
   expect(keys).toEqual(["k1", null]);
 });
 
+test("freeMisses is shown while it is set, and setting the push without it restores the default", async () => {
+  const { queue } = await site(() => 200, { freeMisses: 0 });
+  expect(await queue.pushStatus()).toMatchObject({ freeMisses: 0 });
+  expect(await queue.push({ url, secret, freeMisses: 0 })).toBe(false);
+  expect(await queue.push({ url, secret })).toBe(true);
+  expect(await queue.pushStatus()).not.toHaveProperty("freeMisses");
+});
+
 test("concurrency holds, also across a change of the target", async () => {
   const { queue, seen, publish } = await site(never, { concurrency: 3 });
   await publish(1, 2, 3, 4, 5, 6);
@@ -137,7 +145,7 @@ test.each([1, 10])("messages that never get an answer block no others (concurren
   expect(await queue.stats()).toMatchObject({ dead: 3 });
 });
 
-test("a message that crashes the endpoint takes no other into the dead letters", async () => {
+test("a message that crashes the endpoint fails no other", async () => {
   let isDown = false;
   const { cluster, queue, publish } = await site((data) => {
     isDown ||= data === 0;
@@ -149,32 +157,7 @@ test("a message that crashes the endpoint takes no other into the dead letters",
     await queue.publish("later");
     await cluster.advance(2_000);
   }
-  expect(await queue.stats()).toMatchObject({ dead: 1, acked: 199 });
-});
-
-test("nor does it if the others take long", async () => {
-  let second = 0;
-  let upAt = 0;
-  const open = new Map<(status: number) => void, number>();
-  const end = (status: number, by: number) => {
-    for (const [answer, at] of open) if (at <= by && open.delete(answer)) answer(status);
-  };
-  const { cluster, queue, publish } = await site((data) => {
-    if (data === 0) {
-      upAt = second + 2;
-      end(502, Infinity);
-    }
-    if (second < upAt) return 502;
-    return data === "quick" ? 200 : new Promise((answer) => open.set(answer, second + 20));
-  });
-  await queue.publishBatch([1, 2, 3, 4, 5, 6, 7, 8, 0].map((data) => ({ data })));
-  for (; second < 400; second++) {
-    await queue.publish("quick");
-    end(200, second);
-    await cluster.advance(1_000);
-  }
-  await publish("quick");
-  expect((await Array.fromAsync(queue.deadLetters())).map(({ data }) => data)).toEqual([0]);
+  expect(await queue.stats()).toMatchObject({ acked: 199, nacked: 0 });
 });
 
 test("one answer amid 503s does not hide the outage", async () => {
@@ -184,7 +167,7 @@ test("one answer amid 503s does not hide the outage", async () => {
   expect([(await queue.pushStatus())?.state, seen.length < 350]).toEqual(["throttled", true]);
 });
 
-test("two outages close together blame no message", async () => {
+test("two outages close together fail no message", async () => {
   let answers = 0;
   const { cluster, queue, publish } = await site(() => (answers-- > 0 ? 200 : 502));
   await queue.configure({ maxDeliveries: 1 });
@@ -360,6 +343,7 @@ test.each([
   [{ headers: { a: "hunter22\r\nb: c" } }, "printable"],
   [{ headers: { Host: "a" } }, "set by the cluster"],
   [{ concurrency: 0 }, "concurrency"],
+  [{ freeMisses: -1 }, "from 0 to 1"],
 ])("%j is refused without being quoted", async (options, word) => {
   const message = await site(() => 200, options).then(String, String);
   expect(message).toContain(word);

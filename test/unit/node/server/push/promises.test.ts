@@ -2,14 +2,15 @@
 import { expect, test } from "bun:test";
 import { limits } from "../../../../../src/core/kernel/limits.ts";
 import { Prng } from "../../../../../src/core/kernel/prng.ts";
+import { slotsForRetries } from "../../../../../src/core/queue/retries.ts";
 import { variedSeeds } from "../../../../support/seed.ts";
 import { type Ending, named, type Script, type Seen, World } from "./world.ts";
-import { slotsForRetries } from "../../../../../src/node/server/push/shares.ts";
 
 const SEEDS = Number(process.env["MUFAKAT_PUSH_RUNS"] ?? 40);
 const MINUTE_MS = 60_000;
 /** The commands between a reply and the next request. */
 const SLACK_MS = 10;
+const LONGEST_DELAY_MS = 12.5 * MINUTE_MS;
 
 const OUTAGES: readonly Ending[] = ["unsent", "cut", "late", 502, 504, 530, 503, 429, [429, 3], [503, 40]];
 const POISONS: readonly Ending[] = ["cut", "late", 502, 504, 503, 500];
@@ -34,6 +35,8 @@ function draw(seed: number) {
       concurrency: prng.pick([1, 2, 3, 10, 50]),
       maxDeliveries: prng.pick([1, 2, 3]),
       rateLimit: prng.pick([0, 0, 1, 20]),
+      // The default would take hours. One outage can cost two slow misses, if a request is still open at the recovery.
+      freeMisses: 4,
     },
     backlog: prng.pick([1, 5, 40]),
     handlerMs: Math.min(prng.pick([1, 200, 1_500, 19_000]), 0.75 * timeoutMs),
@@ -121,7 +124,11 @@ function watchDelays(world: World): void {
       const { ending, toMs } = runs.at(-1)!;
       if (ending === 200 || dead.has(data)) continue;
       const leastMs = Math.max(limits.maxPushBackOffMs, typeof ending === "object" ? ending[1] * 1_000 : 0);
-      const mostMs = Math.min(leastMs + MINUTE_MS + 1_000 * 2 ** runs.length, limits.maxPushPauseMs);
+      const misses = runs.reduce((sum, run) => sum + (run.toMs - run.fromMs >= 10_000 ? 2 : 1), 0);
+      const mostMs = Math.max(
+        leastMs + MINUTE_MS + 1_000,
+        Math.min(1.25 * 5_000 * 2 ** (misses - 2), LONGEST_DELAY_MS),
+      );
       expect(world.nowMs - toMs, `the delay of ${data}`).toBeLessThan(mostMs + SLACK_MS);
     }
   });
@@ -163,16 +170,14 @@ test.each([...new Set([74, ...variedSeeds(1, SEEDS)])])("seed %d keeps the promi
   );
 
   // While other messages are answered, each bad one reaches its end.
-  const triesMs = bad.length * (settings.maxDeliveries + 2) * (settings.timeoutMs + MINUTE_MS);
+  const triesMs = (settings.maxDeliveries + settings.freeMisses) * (bad.length * settings.timeoutMs + LONGEST_DELAY_MS);
   const isBuried = (): boolean => world.stats.dead >= bad.length && bad.every((data) => world.dead.includes(data));
-  // A crash that gives all messages a 503 looks like an overload, so it can have twenty free strikes.
-  const doubtMs = plan.crash && plan.crash.ending === 503 ? 20 * limits.maxPushPauseMs : 0;
-  await world.run(10 * MINUTE_MS + 2 * triesMs + doubtMs, isBuried);
+  await world.run(10 * MINUTE_MS + 2 * triesMs, isBuried);
   expect(world.dead).toEqual(expect.arrayContaining(bad));
   stopTraffic();
   const isEmpty = (): boolean => world.stats.acked + world.stats.dead === good.length + bad.length;
   const workMs = good.length * (plan.handlerMs + 1_000 + 2 * plan.longShare * settings.timeoutMs);
-  await world.run(5 * MINUTE_MS + workMs, isEmpty);
+  await world.run(5 * MINUTE_MS + LONGEST_DELAY_MS + workMs, isEmpty);
   expect(isEmpty(), "every message has ended").toBe(true);
 
   // Only repeated outages or crashes may fail a good message.

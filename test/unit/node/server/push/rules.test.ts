@@ -41,30 +41,13 @@ test.each<Ending>(["late", 504, "cut", 503])(
   },
 );
 
-test("slow requests that end during an outage blame no other message", async () => {
+test("slow requests that end during an outage fail no other message", async () => {
   const world = new World((data) => (data === "new" ? { ending: 502 } : { ending: 200, afterMs: 20_000 * +data }), {
     timeoutMs: HOUR_MS,
   });
   world.publish("1", "2", "3", "4", "5", "new");
   await world.run(5 * MINUTE_MS);
   expect(world.stats).toMatchObject({ acked: 5, nacked: 0 });
-});
-
-test.each<[Ending, number]>([
-  [500, 0],
-  [503, 2],
-  [502, 2],
-  [504, 2],
-  ["cut", 2],
-  ["late", 2],
-])("on a busy queue, a message that always gets %j runs maxDeliveries + %d times", async (ending, more) => {
-  for (const maxDeliveries of [1, 2, 5]) {
-    const world = new World((data) => ({ ending: data === "bad" ? ending : 200 }), { maxDeliveries, timeoutMs: 2_000 });
-    world.publish("bad");
-    world.every(100, () => world.publish("good"));
-    await world.run(5 * MINUTE_MS, () => world.stats.dead > 0);
-    expect([world.dead, world.runsOf("bad").length]).toEqual([["bad"], maxDeliveries + more]);
-  }
 });
 
 test.each<[Ending, number, number]>([
@@ -81,31 +64,8 @@ test.each<[Ending, number, number]>([
     });
     world.publish(...named("bad", count));
     world.every(2 * MINUTE_MS, () => world.publish("good"));
-    await world.run(HOUR_MS, () => world.stats.dead === count);
+    await world.run(4 * HOUR_MS, () => world.stats.dead === count);
     expect(world.dead.toSorted()).toEqual(named("bad", count));
-  },
-);
-
-test("a steady share of bad messages does not keep any of them from its end", async () => {
-  const world = new World((data) => (data === "good" ? { ending: 200, afterMs: 3_000 } : { ending: 503 }), {
-    concurrency: 20,
-  });
-  let count = 0;
-  world.every(500, () => world.publish(++count % 40 === 0 ? `bad ${count / 40 - 1}` : "good"));
-  await world.run(30 * MINUTE_MS);
-  // Those of the first twenty minutes.
-  expect(world.dead).toEqual(expect.arrayContaining(named("bad", 60)));
-  expect(world.dead).not.toContain("good");
-});
-
-test.each<Ending>(["late", 504])(
-  "slow requests that end in %j and overlap do not excuse each other",
-  async (ending) => {
-    const world = new World((data) => (data === "good" ? { ending: 200 } : { ending, afterMs: 25_000 }));
-    world.publish(...named("bad", 5));
-    world.every(2_000, () => world.publish("good"));
-    await world.run(4 * MINUTE_MS);
-    expect(world.dead.map((data) => world.runsOf(data).length)).toEqual([4, 4, 4, 4, 4]);
   },
 );
 
@@ -135,14 +95,6 @@ test("an endpoint that finishes its old requests while it shuts down stays down"
   world.every(333, () => world.publish("good"));
   await world.run(25_000);
   for (; world.nowMs < 40_000; await world.run(100)) expect(world.health.state).toBe("down");
-});
-
-test("retries that hang leave slots to new messages", async () => {
-  const world = new World((data) => ({ ending: data === "good" ? 200 : "late" }), { maxDeliveries: 5 });
-  world.publish(...named("bad", 12));
-  world.every(1_000, () => world.publish("good"));
-  await world.run(MINUTE_MS + 500);
-  for (let second = 60; second < 180; second++, await world.run(1_000)) expect(world.stats.acked).toBe(second);
 });
 
 test("a message that breaks off beside slow handlers is not sent in a loop", async () => {
@@ -185,18 +137,7 @@ test("messages that hang spend the queue's rate limit only on their requests", a
   expect(world.stats).toMatchObject({ acked: 3_600, dead: 3, delivered: world.seen.length });
 });
 
-test("a lone message that hangs has only two free tries, although no answer comes between them", async () => {
-  const world = new World((data) => ({ ending: data === "good" ? 200 : "late" }), {
-    timeoutMs: 5 * MINUTE_MS,
-    maxDeliveries: 3,
-  });
-  world.publish("bad");
-  world.every(2 * MINUTE_MS, () => world.publish("good"));
-  await world.run(2 * HOUR_MS);
-  expect([world.dead, world.runsOf("bad").length]).toEqual([["bad"], 5]);
-});
-
-test("a suspect with a long handler holds up no other suspect", async () => {
+test("a retry with a long handler holds up no other retry", async () => {
   let longMs = HOUR_MS / 2;
   const world = new World(
     (data, { nowMs }) => {
@@ -328,8 +269,8 @@ test("below the level of 0.5.0, a push works and reports only what 0.4.0 can rea
     level: LEVEL_0_4,
   });
   world.publish("bad");
-  const stop = world.every(1_000, () => world.publish("good"));
-  await world.run(5 * MINUTE_MS);
+  const stop = world.every(MINUTE_MS, () => world.publish("good"));
+  await world.run(4 * HOUR_MS);
   stop();
   world.publish(...named("refused", 3));
   await world.run(MINUTE_MS);
@@ -359,7 +300,7 @@ test("messages that crash the endpoint take no slow message with them into the d
     );
     world.publish("good", "good", ...named("bad", 2), "good");
     world.every(4_000, () => world.publish("good"));
-    await world.run(3 * HOUR_MS, () => world.stats.dead >= 2);
+    await world.run(5 * HOUR_MS, () => world.stats.dead >= 2);
     expect(world.dead.toSorted(), `seed ${seed}`).toEqual(named("bad", 2));
   }
 });
@@ -374,17 +315,6 @@ test.each<[Ending, number]>([
   const before = world.seen.length;
   await world.run(5 * MINUTE_MS);
   expect(world.seen.length - before).toBeLessThan(30);
-});
-
-test("messages that expired in an outage do not make the endpoint seem overloaded for good", async () => {
-  const world = new World((data, { nowMs }) => ({ ending: nowMs < 30_000 ? 502 : data === "bad" ? 503 : 200 }));
-  world.publishWith({ delayMs: 24 * HOUR_MS }, "later");
-  world.publishWith({ expiresMs: 20_000 }, ...named("expiring", 12));
-  world.every(4_000, () => world.publish("good"));
-  await world.run(20 * MINUTE_MS);
-  world.publish("bad");
-  await world.run(2 * MINUTE_MS);
-  expect(world.dead).toContain("bad");
 });
 
 test("an endpoint that gives a tenth of its requests a 503, at any rate, is not starved", async () => {

@@ -27,6 +27,7 @@ export interface Settings {
   readonly concurrency?: number;
   readonly timeoutMs?: number;
   readonly maxDeliveries?: number;
+  readonly freeMisses?: number;
   /** The queue's deliveries per second; 0 is no limit. */
   readonly rateLimit?: number;
   readonly seed?: number;
@@ -41,7 +42,8 @@ export class World {
   readonly seen: Seen[] = [];
   readonly open = new Map<Seen, (ending: Ending) => void>();
   readonly shard: Harness;
-  readonly pushers: Pushers;
+  pushers: Pushers;
+  private readonly newPushers: () => Pushers;
   private serial = 0;
   private readonly timers = new Heap<{ atMs: number; serial: number; run(): void; heapIndex: number }>(
     (a, b) => (a.atMs - b.atMs || a.serial - b.serial) < 0,
@@ -53,6 +55,7 @@ export class World {
       concurrency = 10,
       timeoutMs = 30_000,
       maxDeliveries = 2,
+      freeMisses,
       rateLimit = 0,
       seed = 1,
       level = FEATURE_LEVEL,
@@ -72,7 +75,7 @@ export class World {
     };
     const changes = { maxDeliveries, backoffMs: 1_000, rateLimit, rateIntervalMs: 1_000 };
     this.apply({ type: "configure", queue: "q", changes });
-    this.apply({ type: "setPush", queue: "q", wallMs: 0, target });
+    this.apply({ type: "setPush", queue: "q", wallMs: 0, target, freeMisses });
     const submit = (command: QueueCommand) =>
       new Promise<QueueResult>((resolve) => this.after(COMMIT_MS, () => resolve(this.apply(command))));
     const shard: PushedShard = {
@@ -101,7 +104,8 @@ export class World {
       results: { acked: 0, failed: 0, throttled: 0, unanswered: 0, unsent: 0 },
       isStopping: false,
     };
-    this.pushers = new Pushers([shard], host);
+    this.newPushers = () => new Pushers([{ ...shard, machine: harness.machine }], { ...host });
+    this.pushers = this.newPushers();
     this.every(TICK_MS, () => this.pushers.tick());
   }
 
@@ -148,6 +152,13 @@ export class World {
     };
     let stop = this.after(periodMs, again);
     return () => stop();
+  }
+
+  /** Hands the shard to a leader that has only its snapshot. */
+  failOver(): void {
+    this.pushers.close();
+    this.shard.machine = this.shard.restored();
+    this.pushers = this.newPushers();
   }
 
   /** Ends all open requests, as a crash does. */

@@ -1,0 +1,31 @@
+import type { Turn } from "./reordered.ts";
+
+/*
+ * A *retry* is a message that a webhook has missed repeatedly, so its next request may hang too. Retries get only some of
+ * a push's slots, which keeps the others free for new messages (rule U8).
+ */
+
+export function isRetry({ misses }: { readonly misses: number }): boolean {
+  return misses >= 2;
+}
+
+export function slotsForRetries(concurrency: number): number {
+  return Math.max(1, Math.floor(concurrency / 2));
+}
+
+/** The retry with the fewest misses is the most likely to succeed. */
+export function hasFewerMisses({ message: a }: Turn, { message: b }: Turn): boolean {
+  return (a.misses - b.misses || a.number - b.number) < 0;
+}
+
+/**
+ * Where retries stand among the ready messages of their priority. A worker takes them `by number`, like any message that
+ * has returned. A push takes them `first` while it has a slot for one, and otherwise `never`.
+ */
+export type RetryOrder = "by number" | "first" | "never";
+
+/** @param retryRoom how many retries a push may take; undefined for a worker */
+export function retryOrder(retryRoom: number | undefined): RetryOrder {
+  if (retryRoom === undefined) return "by number";
+  return retryRoom > 0 ? "first" : "never";
+}

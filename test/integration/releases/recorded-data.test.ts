@@ -8,10 +8,18 @@ import { currentLibrary, sqsAt } from "../../support/releases/clients.ts";
 import { commandsOf, currentCommands } from "../../support/releases/command-tour.ts";
 import { NodeClient, success } from "../../support/cluster/node-client.ts";
 import { defaultProgram } from "../../support/cluster/process-cluster.ts";
-import { adoptKeys, type RecordedNode, type Samples, unpack, withNode } from "../../support/releases/recorded-data.ts";
+import {
+  adoptKeys,
+  type RecordedNode,
+  type Samples,
+  type Settings,
+  unpack,
+  withNode,
+} from "../../support/releases/recorded-data.ts";
 import { isAtLeast, type Release, releases } from "../../support/releases/releases.ts";
 import { expectBounds, finishBounds } from "../../support/releases/sample-bounds.ts";
 import { expectFlows, finishFlows } from "../../support/releases/sample-flows.ts";
+import { expectJobBound, finishJobBound } from "../../support/releases/sample-job-bound.ts";
 import { expectJobs, finishJobs } from "../../support/releases/sample-jobs.ts";
 import { expectMoves, finishMoves } from "../../support/releases/sample-moves.ts";
 import { finishOrder } from "../../support/releases/sample-order.ts";
@@ -149,6 +157,27 @@ async function finishSamples(release: Release, node: RecordedNode, samples: Samp
   return ids;
 }
 
+function settingsOf(path: string, stage: Stage): Settings {
+  return JSON.parse(readFileSync(join(path, `${stage}-settings.json`), "utf8")) as Settings;
+}
+
+async function expectReplicas({ variables }: RecordedNode, { replicas }: Settings): Promise<void> {
+  const printed = await succeed(variables, "cluster", "replicas", "--json");
+  expect(JSON.parse(printed)).toMatchObject({ queue_replicas: replicas });
+}
+
+/** Checks the replica count and the bound of job queues, and changes nothing that is stored. */
+async function expectSettings(node: RecordedNode, settings: Settings): Promise<void> {
+  await expectReplicas(node, settings);
+  await using admin = connect(node.client.url, { ca: node.ca, token: node.variables["MUFAKAT_TOKEN"] });
+  await expectJobBound(currentLibrary, admin, settings.jobBound);
+}
+
+async function finishFullQueue({ client, ca, variables }: RecordedNode, { jobBound }: Settings): Promise<void> {
+  await using admin = connect(client.url, { ca, token: variables["MUFAKAT_TOKEN"] });
+  await finishJobBound(currentLibrary, admin, jobBound);
+}
+
 async function expectNearCache({ client, ca, variables }: RecordedNode, samples: Samples): Promise<void> {
   await using admin = connect(client.url, { ca, token: variables["MUFAKAT_TOKEN"] });
   await using near = connect(client.url, { ca, token: samples.nearToken, nearCache: { maxBytes: 1 << 20 } });
@@ -221,6 +250,10 @@ describe.each(releases)("the recording of $version", (release) => {
           if (start === 1) await expectNearCache(node, samples);
           else expect(samples.sqs.ids).toMatchObject(await finishSamples(release, node, samples));
         }
+        if (isAtLeast(release, "0.6.0")) {
+          await expectSettings(node, settingsOf(data.path, "late"));
+          if (start === 2) for (const stage of stages) await finishFullQueue(node, settingsOf(data.path, stage));
+        }
         if (isAtLeast(release, "0.3.0")) {
           await expectLedgers(node, data.path, "late");
           await succeed(variables, "ledger", "rotate", "node1", "--dir", data.path);
@@ -272,6 +305,10 @@ describe.each(releases)("the recording of $version", (release) => {
       for (const [body, id] of Object.entries(await finishSamples(release, node, samples)))
         expect(id !== samples.sqs.ids[body], body).toBe(changesIds);
       await expectNearCache(node, samples);
+      if (isAtLeast(release, "0.6.0")) {
+        await expectSettings(node, settingsOf(data.path, "early"));
+        await finishFullQueue(node, settingsOf(data.path, "early"));
+      }
       await expectLedgers(node, data.path, "early");
       await succeed(node.variables, "ledger", "continue", join(data.path, "next"), "--dir", data.path);
     });
@@ -284,3 +321,22 @@ describe.each(releases)("the recording of $version", (release) => {
     });
   });
 });
+
+test.each(releases.filter((release) => isAtLeast(release, "0.6.0")))(
+  "the recording of $version has an encrypted backup that restores, but only with its key",
+  async (release) => {
+    using data = temporaryDirectory();
+    const file = (name: string) => join(data.path, name);
+    unpack(release.commit, data.path);
+    const restore = [...program, "restore", file("backup.age"), "--data", file("new"), "--keep-access-tokens"];
+    expect(await runCommand(restore)).toMatchObject({ code: 65, stderr: expect.stringContaining("--identity") });
+    expect(await runCommand([...restore, "--identity", file("backup.key")])).toMatchObject({ code: 0 });
+    await withNode(program, data.path, "new", async (node) => {
+      await expectLocks(node.client, data.path);
+      await expectQueues(node.client);
+      await expectWork(node.client, data.path, "early", 2);
+      await expectTokens(node, data.path, "early");
+      await expectReplicas(node, settingsOf(data.path, "early"));
+    });
+  },
+);

@@ -1,4 +1,5 @@
 /** Generates the logs of a recording, and applies them. The release's own code does both. */
+import type { JobCommand } from "../../../src/core/jobs/commands.ts";
 import { CORRECTIONS_LEVEL } from "../../../src/core/kernel/feature-level.ts";
 import { Prng } from "../../../src/core/kernel/prng.ts";
 import type { MachineEntry } from "../../../src/core/machine/types.ts";
@@ -143,6 +144,33 @@ function releasedLog(): MachineEntry[] {
   return harness.log;
 }
 
+/**
+ * Fills a job queue with completed jobs until it refuses one, and lets some of them expire. The last snapshot has the bound
+ * and a pending maintenance task `expiry`, which no random log reaches.
+ */
+async function jobBoundLog(): Promise<MachineEntry[]> {
+  const { bytes, claimOf, finishOf, many, newJob, WALL_MS } = await importFrom<typeof TestTable>(
+    release,
+    "test/support/jobs/test-table.ts",
+  );
+  const harness = new Harness(QUEUE_LIMITS);
+  const run = (command: JobCommand) => harness.ask({ type: "jobs", prefix: "bull", commands: [command] });
+  const jobs = many(20, { data: bytes("x".repeat(1_000)) });
+  harness.ask({ type: "setJobBound", maxBytes: 10_000 });
+  run({ type: "add", wallMs: WALL_MS, jobs });
+  run({ type: "add", wallMs: WALL_MS, jobs: [newJob("refused")] });
+  for (const [i, { id }] of jobs.entries()) {
+    const wallMs = WALL_MS + 100 * i;
+    run({ type: "claim", queue: "q", wallMs, claim: claimOf(1) });
+    run(finishOf(id, { wallMs, keepMs: 60_000 }));
+    harness.pass(100);
+  }
+  // The first job expires now, and one more with each step.
+  harness.pass(60_000 - 100 * jobs.length);
+  for (let i = 0; i < 4; i++) harness.pass(100);
+  return harness.log;
+}
+
 /** Appends `point` entries, enough for one more state hash. In the middle, they would shift the indexes that commands name. */
 function withPoints(log: readonly MachineEntry[]): MachineEntry[] {
   const { index, leaseTimeMs } = log.at(-1)!;
@@ -160,12 +188,13 @@ export async function recordLogs(): Promise<RecordedLog[]> {
   return [
     recorded("locks", {}, withPoints(await claimLog(1, 3_000))),
     recorded("locks", tight, lockLog(release.level, 2, 1_500)),
-    // This log includes the commands of SQS and of bounds.
+    // This log includes the commands of SQS and of bounds, also that of job queues.
     recorded("queues", SMALL_QUEUES, queueRun(release.level, 3, 3_000).log),
     recorded("queues", SMALL_QUEUES, queueRun(CORRECTIONS_LEVEL, 4, 1_500).log),
     recorded("queues", SMALL_QUEUES, await jobLog(5, 3_000)),
     recorded("queues", SMALL_QUEUES, await randomJobLog(6, 1_500)),
     recorded("queues", SMALL_QUEUES, await pushLog(7, 1_500)),
     recorded("queues", SMALL_QUEUES, withPoints(releasedLog())),
+    recorded("queues", SMALL_QUEUES, withPoints(await jobBoundLog())),
   ];
 }

@@ -1,6 +1,6 @@
 /**
  * `bun test/support/releases/record-release.ts` records the last release of `releases.ts` in test/recorded: a data directory
- * with its keys, receipts and a backup, and logs of both state machines with their state hashes.
+ * with its keys, receipts and backups, and logs of both state machines with their state hashes.
  *
  * The release's own code, from the git history, writes all of it. So the script also runs in a later checkout.
  */
@@ -10,13 +10,15 @@ import type * as PemFile from "../../../src/node/server/tls/pem-file.ts";
 import type * as Signing from "../../../src/node/server/tls/signing.ts";
 import { eventually } from "../eventually.ts";
 import { type NodeClient, success } from "../cluster/node-client.ts";
+import { writeAgeKeys } from "./age-keys.ts";
 import { keyPairOf, libraryOf, sqsAt } from "./clients.ts";
 import { recordLogs } from "./record-logs.ts";
-import { adoptKeys, dataArchive, type RecordedNode, type Samples, withNode } from "./recorded-data.ts";
+import { adoptKeys, dataArchive, type RecordedNode, type Samples, type Settings, withNode } from "./recorded-data.ts";
 import { logsArchive } from "./recorded-logs.ts";
 import { importFrom, releases, sourceOf } from "./releases.ts";
 import { DEFAULT_BOUNDS, storeBounds } from "./sample-bounds.ts";
 import { storeFlows } from "./sample-flows.ts";
+import { isExpiryPending, storeJobBound } from "./sample-job-bound.ts";
 import { storeJobs } from "./sample-jobs.ts";
 import { storeMoves } from "./sample-moves.ts";
 import { storeOrder } from "./sample-order.ts";
@@ -34,6 +36,11 @@ const program = [process.execPath, "--preload", preload, main];
 const DAY = 86_400;
 /** This many locks and messages trigger snapshots under the limits of `small-snapshots.ts`. */
 const MANY = 1_000;
+/** The stages differ in each value, so that neither a snapshot nor the log can hide what the other has lost. */
+const SETTINGS = {
+  early: { replicas: "all", jobBound: { name: "full-early", maxBytes: 1_000_000 } },
+  late: { replicas: 5, jobBound: { name: "full-late", maxBytes: 1_100_000 } },
+} as const satisfies Record<string, Settings>;
 
 async function run(...command: readonly string[]): Promise<string> {
   const { code, stdout, stderr } = await runCommand(command);
@@ -106,19 +113,46 @@ async function fillEarly(node: RecordedNode, path: string, endpoint: Endpoint): 
   const receipt = success(await client.call("POST", "/pbft/request", { body }));
   writeFileSync(join(path, "receipt.json"), JSON.stringify(receipt));
   await fillWorkAndTokens(client, path, "early");
+  await mufakat(node, "cluster", "replicas", SETTINGS.early.replicas);
+  // Encrypted data does not compress, so this backup comes before the large samples.
+  const { recipients } = await writeAgeKeys(path);
+  await mufakat(node, "backup", join(path, "backup.age"), "--recipients", recipients);
   await fillSamples(node, path, endpoint, "early");
   // A backup makes the node take snapshots.
-  await mufakat(node, "backup", join(path, "backup"));
+  await endStage(node, path, "early", () => mufakat(node, "backup", join(path, "backup")));
 }
 
 /** Adds state that is only in the log. The node needs its ordinary limits, under which it takes no further snapshot. */
 async function fillLate(node: RecordedNode, path: string, endpoint: Endpoint): Promise<void> {
   const { client } = node;
+  await mufakat(node, "cluster", "replicas", String(SETTINGS.late.replicas));
   await fillSamples(node, path, endpoint, "late");
   await fillWorkAndTokens(client, path, "late");
   const { sequence } = (await Bun.file(join(path, "late-receipt.json")).json()) as { sequence: number };
   const isAnchored = async () => (await client.call("GET", `/pbft/log/${sequence + 1}`)).status === 200;
   await eventually(isAnchored, { what: "an anchor of the audit log" });
+  await endStage(node, path, "late");
+}
+
+/**
+ * Fills a job queue, runs `save`, and writes `name`-settings.json. This comes last, because the queue's maintenance task
+ * `expiry` is due within seconds and must still be pending in the recording.
+ */
+async function endStage(
+  { client, ca, variables }: RecordedNode,
+  path: string,
+  name: "early" | "late",
+  save?: () => Promise<unknown>,
+): Promise<void> {
+  const library = await libraryOf(release);
+  await using admin = library.connect(client.url, { ca, token: variables["MUFAKAT_TOKEN"] });
+  const { jobBound } = SETTINGS[name];
+  await storeJobBound(library, admin, jobBound);
+  await save?.();
+  if (!(await isExpiryPending(library, admin, jobBound))) {
+    throw new Error(`The job of ${jobBound.name} has expired before it was recorded. Record on a less busy machine.`);
+  }
+  writeFileSync(join(path, `${name}-settings.json`), JSON.stringify(SETTINGS[name]));
 }
 
 /**

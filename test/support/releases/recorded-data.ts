@@ -1,6 +1,7 @@
 /** Opens the files that `record-release.ts` wrote with a release. */
 import { existsSync, readdirSync, readFileSync, renameSync, rmdirSync } from "node:fs";
 import { join } from "node:path";
+import type { ReplicaCount } from "../../../src/core/kernel/replica-count.ts";
 import { eventually } from "../eventually.ts";
 import { freePorts } from "../free-ports.ts";
 import { NodeClient } from "../cluster/node-client.ts";
@@ -9,6 +10,7 @@ import { projectRoot } from "../source-files.ts";
 import type { KeyPair } from "../sqs/signer.ts";
 import type { SampleBounds } from "./sample-bounds.ts";
 import type { SampleFlows } from "./sample-flows.ts";
+import type { SampleJobBound } from "./sample-job-bound.ts";
 import type { SampleJobs } from "./sample-jobs.ts";
 import type { SampleMoves } from "./sample-moves.ts";
 import type { SampleOrder } from "./sample-order.ts";
@@ -45,6 +47,15 @@ export interface Samples {
   readonly bounds: SampleBounds;
   readonly failingPush: SamplePush;
   readonly order: SampleOrder;
+}
+
+/**
+ * The content of `early-settings.json` and `late-settings.json`, which recordings have from 0.6.0 on. These settings apply
+ * to the whole cluster, so the late ones replace the early ones.
+ */
+export interface Settings {
+  readonly replicas: ReplicaCount;
+  readonly jobBound: SampleJobBound;
 }
 
 /** Replaces the genesis and the secrets in `keys` with those that `ledger continue` has written to `next`. */

@@ -1,11 +1,12 @@
 /** A script of commands with their exit codes. It states what releases do, so add to it but change no line. */
 import { expect } from "bun:test";
-import { readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { cli } from "../cli/cli-context.ts";
 import { eventually } from "../eventually.ts";
 import { freePorts } from "../free-ports.ts";
 import { ProcessCluster, type Program, SLOW_HEARTBEATS } from "../cluster/process-cluster.ts";
+import { writeAgeKeys } from "./age-keys.ts";
 import { currentLibrary, keyPairOf, sqsAt } from "./clients.ts";
 import { adoptKeys } from "./recorded-data.ts";
 import { executableOf, isAtLeast, type Release } from "./releases.ts";
@@ -127,9 +128,14 @@ export async function commandTour(release: Release, commands: Commands, nodes: P
     await useBounds(shell);
     await watchFailingPush(shell);
   }
+  if (isAtLeast(release, "0.6.0")) {
+    await boundAndPurgeJobs(shell);
+    await changeReplicas(shell);
+  }
   await operate(shell);
   if (isAtLeast(release, "0.3.0")) await keepBackups(shell);
   if (isAtLeast(release, "0.4.0")) await operateInContainers(shell);
+  if (isAtLeast(release, "0.6.0")) await encryptBackups(shell);
   const printed = { ...shell.printed };
   await loseNodes(shell);
   if (isAtLeast(release, "0.3.0")) await continueLedger(shell);
@@ -259,6 +265,51 @@ async function watchFailingPush(shell: Shell): Promise<void> {
   for (const line of ["queue push show rejected", "queue stats rejected", "queue ls"]) {
     expect(await shell.prints(line)).toContain('"failing"');
   }
+}
+
+async function boundAndPurgeJobs(shell: Shell): Promise<void> {
+  const { cluster } = shell;
+  await using client = currentLibrary.connect(cluster.url("node1"), cluster.credentials);
+  const queue = new (currentLibrary.bullmq(client).Queue)("full", { connection: {} });
+  await queue.add("large", "x".repeat(200_000));
+  await queue.close();
+  await shell.succeed("jobs bound --max-bytes 100000");
+  expect(await shell.exits(0, "jobs bound")).toMatchObject({ max_bytes: 100_000 });
+  await shell.succeed("status");
+  expect(await shell.exits(0, "jobs purge full")).toMatchObject({ queue: "bull:full", purged: 1 });
+  await shell.succeed("jobs purge full --state failed", "jobs purge full --events", "jobs bound --max-bytes 0");
+  await shell.exits(1, "jobs purge unknown");
+}
+
+/** Ends with three replicas again, which the later commands expect. */
+async function changeReplicas(shell: Shell): Promise<void> {
+  await shardsSettle(shell.cluster);
+  expect(await shell.exits(0, "cluster replicas")).toMatchObject({ queue_replicas: 3 });
+  expect(await shell.exits(0, "cluster replicas all --wait")).toMatchObject({ queue_replicas: "all" });
+  await shell.succeed("status", "cluster replicas 3 --wait");
+  await shell.exits(64, "cluster replicas 4");
+}
+
+/** Encrypts one backup as it is downloaded, and another as the nightly job does for its off-site copy. */
+async function encryptBackups(shell: Shell): Promise<void> {
+  const { cluster } = shell;
+  const { identity, recipients } = await writeAgeKeys(cluster.directory);
+  const encrypted = shell.file("backup.age");
+  await shell.succeed(`backup ${encrypted} --recipients ${recipients}`);
+  await shell.exits(65, `restore ${encrypted} --check`);
+  // Only the nodes' own version is sure to read the state inside.
+  const check = [...cluster.program, "restore", encrypted, "--check", "--identity", identity];
+  expect(await runCommand(check)).toMatchObject({ code: 0 });
+
+  const clear = shell.file("unencrypted");
+  const kept = shell.file("kept");
+  mkdirSync(kept);
+  await shell.succeed(
+    `backup ${clear} --unconfirmed`,
+    `backups stage ${clear} ${kept} --recipients ${recipients}`,
+    `backup ${clear} --confirm --keep 1 --in ${kept}`,
+  );
+  expect(await shell.exits(0, `backups list ${kept}`)).toMatchObject({ backups: [{ encrypted: true }] });
 }
 
 /** The commands that the Helm chart and its pages use. */

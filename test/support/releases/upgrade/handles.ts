@@ -7,6 +7,7 @@ import type { ProcessCluster } from "../../cluster/process-cluster.ts";
 import { currentLibrary, type Library, type Sqs } from "../clients.ts";
 import { DEFAULT_BOUNDS, expectBounds, finishBounds, storeBounds } from "../sample-bounds.ts";
 import { expectFlows, finishFlows, storeFlows } from "../sample-flows.ts";
+import { expectJobBound, finishJobBound, storeJobBound } from "../sample-job-bound.ts";
 import { expectJobs, finishJobs, storeJobs } from "../sample-jobs.ts";
 import { expectMoves, finishMoves, storeMoves } from "../sample-moves.ts";
 import { finishOrder, storeOrder } from "../sample-order.ts";
@@ -36,6 +37,8 @@ interface Message {
 }
 
 const HOUR = 3_600;
+/** The bound applies to every job queue, so it is above the ballast that `outrunStoppedReplica` holds at one time. */
+const JOB_BOUND_BYTES = 6_000_000;
 
 /** Repeats a request that had no effect because a group was electing its leader. */
 export function retryingCaller(node: NodeClient) {
@@ -201,6 +204,16 @@ export async function boundHandles(cluster: ProcessCluster, released: Library, n
   return {
     check: () => through(cluster, released, (client) => expectBounds(client, bounds)),
     spend: () => through(cluster, currentLibrary, (client) => finishBounds(client, bounds)),
+  };
+}
+
+/** A full job queue with a job that expires during the trip. The release's library stores it. */
+export async function jobBoundHandles(cluster: ProcessCluster, released: Library, name: string): Promise<Handles> {
+  const sample = { name: `full-${name}`, maxBytes: JOB_BOUND_BYTES };
+  await through(cluster, released, (client) => storeJobBound(released, client, sample));
+  return {
+    check: () => through(cluster, released, (client) => expectJobBound(released, client, sample)),
+    spend: () => through(cluster, currentLibrary, (client) => finishJobBound(currentLibrary, client, sample)),
   };
 }
 

@@ -31,6 +31,7 @@ export async function startLoads(cluster: ProcessCluster, release: Release): Pro
   loads.push(nearCache(cluster, urls, currentLibrary), await releasedClient(cluster, urls, release));
   if (isAtLeast(release, "0.3.0")) loads.push(nearCache(cluster, urls, await libraryOf(release)));
   if (isAtLeast(release, "0.4.0")) loads.push(rateLimits(cluster, urls, await libraryOf(release)));
+  if (isAtLeast(release, "0.6.0")) loads.push(nearCache(cluster, urls, await libraryOf(release), { freeze: true }));
   return loads;
 }
 
@@ -270,9 +271,14 @@ async function entriesOf(cluster: ProcessCluster, id: string): Promise<Entry[]> 
 }
 
 /** One client writes a key, and another reads it through a near cache, which begins to hit when the level rises (rule C8). */
-function nearCache({ credentials }: ProcessCluster, urls: readonly string[], { connect }: Library): Load {
+function nearCache(
+  { credentials }: ProcessCluster,
+  urls: readonly string[],
+  { connect }: Library,
+  options: { readonly freeze?: boolean } = {},
+): Load {
   const writer = connect(urls, credentials);
-  const reader = connect(urls, { ...credentials, nearCache: { maxBytes: 1 << 20 } });
+  const reader = connect(urls, { ...credentials, nearCache: { maxBytes: 1 << 20, ...options } });
   const key = crypto.randomUUID();
   const stale: string[] = [];
   let writes = 0;

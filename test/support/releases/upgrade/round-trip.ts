@@ -32,6 +32,7 @@ import {
   flowHandles,
   retryingCaller,
   type Handles,
+  jobBoundHandles,
   jobHandles,
   moveHandles,
   orderHandles,
@@ -48,6 +49,7 @@ import { DEADLINE_MS, jobLoad, type Load, pushLoad, sqsLoad, startLoads } from "
  * one at a time, under load, with TLS and tokens if the release has them. From 0.3.0 on, the validators change
  * under both versions; with embedded queues, the cluster also has a continued ledger, jobs and SQS queues. From 0.4.0 on,
  * each version loads and installs the other's snapshots of the jobs. From 0.5.0 on, queues have bounds throughout.
+ * From 0.6.0 on, job queues have one too, and each version sets a replica count that the other must keep.
  */
 export async function roundTrip(release: Release, options: Pick<ClusterOptions, "size" | "flags">): Promise<void> {
   const earlier = [executableOf(release)];
@@ -77,6 +79,8 @@ export async function roundTrip(release: Release, options: Pick<ClusterOptions, 
   await until("the hold is logged", () => cluster.node(holder).output.includes(`is at feature level ${release.level}`));
   if (!isAtLeast(release, "0.5.0")) await expectBoundsRefused(cluster.client("node1"));
   await trip.rotate("node2", currentCommands);
+  // This records the count and moves no replica, so the holder still lacks some shards.
+  await trip.setReplicas("3", currentCommands);
   await trip.check(currentCommands);
   await cluster.stop(holder);
   await trip.issueHandles("in-a-snapshot");
@@ -87,6 +91,7 @@ export async function roundTrip(release: Release, options: Pick<ClusterOptions, 
   await trip.restartAll(cluster.ids.toReversed(), earlier);
   await trip.check(commandsOf(release));
   await trip.issueHandles("after-the-rollback");
+  await trip.setReplicas("all", commandsOf(release));
 
   for (const id of cluster.ids) await trip.restart(id, current);
   await until("every group rises", async () => Bun.deepEquals(await levels(cluster), [FEATURE_LEVEL]));
@@ -145,6 +150,8 @@ class Trip {
   readonly handles: Handles[] = [];
   /** Set if the trip uses jobs and SQS. */
   private clients: { readonly library: Library; readonly sqs: Sqs } | undefined;
+  /** The replica count that the trip has last set. */
+  private replicas: string | undefined;
 
   constructor(
     private readonly cluster: ProcessCluster,
@@ -174,6 +181,15 @@ class Trip {
     await succeed(this.cluster, commands, "ledger", "rotate", id, "--dir", this.cluster.keys);
   }
 
+  /** Sets the replica count of the embedded queues, unless the release is too old to support that. */
+  async setReplicas(count: string, commands: Commands): Promise<void> {
+    if (this.clients === undefined || !isAtLeast(this.release, "0.6.0")) return;
+    // A change is refused until every node has reconnected to the one that restarted last.
+    await succeed(this.cluster, commands, "status", "--wait-for", String(this.cluster.ids.length));
+    await succeed(this.cluster, commands, "cluster", "replicas", count, "--wait");
+    this.replicas = count;
+  }
+
   async issueHandles(name: string): Promise<void> {
     const { cluster, handles } = this;
     handles.push(await basicHandles(cluster.client("node1"), name));
@@ -190,6 +206,7 @@ class Trip {
     if (!isAtLeast(this.release, "0.5.0")) return;
     handles.push(await failingPushHandles(cluster, this.endpoint, name));
     handles.push(await orderHandles(cluster, library, sqs, name));
+    if (isAtLeast(this.release, "0.6.0")) handles.push(await jobBoundHandles(cluster, library, name));
   }
 
   /**
@@ -236,6 +253,9 @@ class Trip {
   async check(commands: Commands): Promise<void> {
     const { cluster } = this;
     for (const handles of this.handles) await handles.check?.();
+    if (this.replicas !== undefined) {
+      expect(await succeed(cluster, commands, "cluster", "replicas")).toStartWith(`replicas: ${this.replicas},`);
+    }
     const ledger = join(cluster.directory, "ledger.jsonl");
     const genesis = ["--genesis", cluster.genesis];
     writeFileSync(ledger, await succeed(cluster, commands, "ledger", "export"));

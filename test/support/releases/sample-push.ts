@@ -98,7 +98,8 @@ export async function finishPush(client: Cluster, endpoint: Endpoint, { name }: 
 /** Leaves a push in the state `failing`. All its messages are dead letters, so no node dials the endpoint again. */
 export async function storeFailingPush(client: Cluster, endpoint: Endpoint, name: string): Promise<SamplePush> {
   const queue = client.queue(name);
-  await queue.push(optionsFor(endpoint.url));
+  // After an election, the deliveries of the former leader return only once their timeout has passed.
+  await queue.push({ ...optionsFor(endpoint.url), timeoutMs: 5_000 });
   await queue.publishBatch(Array.from({ length: FAILING.dead }, () => ({ data: "dead" })));
   await eventually(async () => Bun.deepMatch(FAILING, await queue.stats()), { what: `the failures of ${name}` });
   return { name, url: endpoint.url, seen: (await queue.pushStatus())! };

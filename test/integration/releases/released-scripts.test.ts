@@ -71,6 +71,7 @@ const OWN_TESTS: [what: string, since: string, file: string, names: string][] = 
   ["cache tags", "0.4.0", "cache/cache-namespaces", "a near hit needs no request|the grant of its name"],
   ["bounds of queues", "0.5.0", "queues/queue-bounds", "a default bound outlasts|concurrent publishes"],
   ["a failing push", "0.5.0", "serverless/push", "every node shows a failing push"],
+  ["the replica count", "0.6.0", "cluster/replica-count", "a node joins with a template"],
 ];
 
 const withClient = releases.filter((release) => isAtLeast(release, "0.2.0"));

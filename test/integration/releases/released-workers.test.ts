@@ -35,13 +35,14 @@ function application(library: Library, url: string) {
 }
 
 withHistory(
-  "Workers of 0.3.0, 0.4.0, 0.5.0 and this version share a queue, and run every job once",
+  "Workers of 0.3.0, 0.4.0, 0.5.0, 0.6.0 and this version share a queue, and run every job once",
   async () => {
     await using nodes = await ProcessCluster.start({ size: 3 });
     await nodes.featureLevelRaised();
     await using oldest = application(await libraryOf(release("0.3.0")), nodes.url("node1"));
     await using older = application(await libraryOf(release("0.4.0")), nodes.url("node2"));
     await using old = application(await libraryOf(release("0.5.0")), nodes.url("node3"));
+    await using latest = application(await libraryOf(release("0.6.0")), nodes.url("node1"));
     await using current = new BullmqApp(connect(nodes.url("node3")));
     const started: string[] = [];
     const gate = Promise.withResolvers<void>();
@@ -53,6 +54,7 @@ withHistory(
       oldest.work(processor, SLOTS),
       older.work(processor, SLOTS),
       old.work(processor, SLOTS),
+      latest.work(processor, SLOTS),
       current.worker(processor, { concurrency: SLOTS }),
     ];
     await Promise.all(workers.map((worker) => once(worker, "drained")));
@@ -61,13 +63,13 @@ withHistory(
     await queue.addBulk(jobs(100));
     await eventually(() => started.length === workers.length * SLOTS, { what: "each Worker fills its slots" });
     gate.resolve();
-    for (const app of [oldest, older, old]) await app.queue.addBulk(jobs(100));
-    await eventually(async () => (await queue.getCompletedCount()) === 400, { what: "every job completes" });
+    for (const app of [oldest, older, old, latest]) await app.queue.addBulk(jobs(100));
+    await eventually(async () => (await queue.getCompletedCount()) === 500, { what: "every job completes" });
 
-    expect(started.toSorted()).toEqual(ids(400).toSorted());
+    expect(started.toSorted()).toEqual(ids(500).toSorted());
     for (const job of await queue.getCompleted()) expect([job.attemptsStarted, job.stalledCounter]).toEqual([1, 0]);
     expect(current.sent("claimShare")).not.toBeEmpty();
-    expect([oldest, older, old, current].flatMap(({ errors }) => errors)).toEqual([]);
+    expect([oldest, older, old, latest, current].flatMap(({ errors }) => errors)).toEqual([]);
   },
   LIMIT_MS,
 );

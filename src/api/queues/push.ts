@@ -83,7 +83,7 @@ export const setPush = operation({
     concurrency: integer(1, limits.maxPushConcurrency).default(10),
     /** How long the endpoint may take to answer. */
     request_timeout: duration(limits.minPushTimeoutMs, limits.maxPushTimeoutMs).default(30_000),
-    /** How many misses of a message are no failures. By default, 7 for timeouts and 20 for the other kinds. */
+    /** The count of misses beyond which they are failures. One that took 10 s counts twice. By default, 7 for timeouts and 20 for the other kinds. */
     free_misses: integer(0, limits.maxFreeMisses).optional(),
     ...numbered,
   }),

@@ -194,6 +194,8 @@ export function storePush(state: QueueState, queue: Queue, push: StoredPush | un
 
 /** What a pusher reads from its replica before it takes messages. */
 export interface PushView extends StoredPush {
+  /** The push's concurrency, or the queue's `maxInFlight` if that is lower. */
+  readonly slots: number;
   /** The messages that a take would get at `dueAtMs`, if the rate limit allows that many. */
   readonly available: number;
   /** The ready messages, including those that wait for their group. A paused queue has none. */
@@ -215,6 +217,7 @@ export function pushViewOf(state: QueueState, queue: Queue): PushView | undefine
     freeMisses: push.freeMisses,
     version,
     health,
+    slots: slotsOf(queue),
     available: Math.min(queue.ready.size - blockedRetries, freeSlots(queue), roomInFlight(state, queue)),
     waiting: queue.paused ? 0 : queue.readyCount,
     isEmpty: queue.messageCount === queue.dead.size,
@@ -235,8 +238,12 @@ function freeSlots({ push, pushed }: Queue): number {
   return (push?.target.concurrency ?? 0) - (pushed?.size ?? 0);
 }
 
-function freeRetrySlots({ push, pushedRetries }: Queue): number {
-  return Math.max(0, slotsForRetries(push?.target.concurrency ?? 0) - (pushedRetries?.size ?? 0));
+function slotsOf({ push, settings }: Queue): number {
+  return Math.min(push?.target.concurrency ?? 0, settings.maxInFlight || Infinity);
+}
+
+function freeRetrySlots(queue: Queue): number {
+  return Math.max(0, slotsForRetries(slotsOf(queue)) - (queue.pushedRetries?.size ?? 0));
 }
 
 /** The slots for retries in a take that prefers all other messages. */

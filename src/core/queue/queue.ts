@@ -81,7 +81,7 @@ export class Queue implements Hashed<Queue>, Timed, Linked<Queue> {
   push: StoredPush | undefined = undefined;
   /** The numbers of the messages that are in flight to a pusher, also for an earlier target. */
   pushed: Set<number> | undefined = undefined;
-  /** Those of them that are retries: see `retries.ts`. */
+  /** The part of `pushed` that counts against the slots for retries: see `retries.ts`. */
   pushedRetries: Set<number> | undefined = undefined;
   move: OpenMove | undefined = undefined;
   /** Newest first. */

@@ -20,6 +20,8 @@ interface Situation {
   /** The messages that are already waiting at the start. */
   readonly backlog?: number;
   readonly settings?: Pushing.Settings;
+  /** The shard's leader changes at this minute. */
+  readonly failoverAt?: number;
   /** A bad message never succeeds. */
   readonly isBad?: (number: number) => boolean;
   /** Each run gets a new endpoint, so that it can keep state. */
@@ -161,6 +163,9 @@ const SITUATIONS: [string, Situation, Partial<Counts>][] = [
   ["1 % hang, at concurrency 2, for four hours", hangs(2, 240), { longestWait: 35 }],
   ["1 % hang, at concurrency 2, while level 16 is held", held(hangs(2, 60)), { longestWait: 35 }],
   ["1 % hang, at concurrency 10", hangs(10, 90), { longestWait: 0, secondsDown: 0, longestBadLife: 50 }],
+  ["the same with more hangs than the retries' slots can take", hangs(10, 90, 3), { longestWait: 0, secondsDown: 0 }],
+  ["the same with freeMisses 2", forgiving(2, hangs(10, 90, 3)), { longestWait: 0, longestBadLife: 25 }],
+  ["1 % hang, at maxInFlight 2", { ...hangs(10, 30), settings: { maxInFlight: 2 } }, { longestWait: 35 }],
 
   ["one tenant gets 504 for 42 s", tenant(42, SLOW_504), { longestWait: 90, bystanderWait: 0 }],
   ["one tenant hangs for 4 minutes", tenant(240, HANG), { longestWait: 300, bystanderWait: 165 }],
@@ -169,6 +174,7 @@ const SITUATIONS: [string, Situation, Partial<Counts>][] = [
   ["one tenant gets 502 for 30 minutes", tenant(1_800, { ending: 502 }), HALF_HOUR],
   ["the same while level 16 is held", held(tenant(1_800, { ending: 502 })), HALF_HOUR],
   ["one tenant gets 503 for 30 minutes", tenant(1_800, { ending: 503 }), HALF_HOUR],
+  ["the same with a failover", { ...tenant(1_800, { ending: 503 }), failoverAt: 20 }, HALF_HOUR],
   ["one tenant gets 504 at once for 30 minutes", tenant(1_800, { ending: 504 }), HALF_HOUR],
   ["one tenant gets 504 after 10 s for 30 minutes", tenant(1_800, { ending: 504, afterMs: 10_000 }), HALF_HOUR],
   ["one tenant of a busy queue gets 502", { ...tenant(600, { ending: 502 }), perSecond: 10 }, { bystanderWait: 1 }],
@@ -211,7 +217,7 @@ const SITUATIONS: [string, Situation, Partial<Counts>][] = [
 ];
 
 async function run(situation: Situation): Promise<Counts> {
-  const { minutes, perSecond = 2, backlog = 0, settings, isBad = () => false } = situation;
+  const { minutes, perSecond = 2, backlog = 0, failoverAt, settings, isBad = () => false } = situation;
   const endpoint = situation.endpoint();
   const world = new World((data, self) => endpoint(Number(data), self), { maxDeliveries: 5, ...settings });
   const publishedAtMs: number[] = [];
@@ -223,6 +229,7 @@ async function run(situation: Situation): Promise<Counts> {
   };
   for (let left = backlog; left > 0; left--) publish();
   const stopTraffic = world.every(1_000 / perSecond, publish);
+  if (failoverAt !== undefined) world.after(failoverAt * MINUTE_MS + 150, () => world.failOver());
   let secondsDown = 0;
   world.every(1_000, () => void (secondsDown += Number(world.health.state === "down")));
   await world.run(minutes * MINUTE_MS);

@@ -35,7 +35,7 @@ export const pushSetCommand = clientCommand({
     freeMisses: numberFlag(
       setPush.input,
       "free_misses",
-      "Unanswered requests of a message that are no failures (default 7 for timeouts, 20 for resets, 502 and 503)",
+      "Count of a message's unanswered requests beyond which they are failures; one that took 10 s counts twice (default 7 for timeouts and 504, else 20)",
       "N",
     ),
   },

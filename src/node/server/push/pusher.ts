@@ -34,6 +34,12 @@ export interface PusherHost {
   isStopping: boolean;
 }
 
+/** The most messages to take, and those to pass over: see `takePush`. */
+interface Take {
+  readonly max: number;
+  readonly tried: readonly number[];
+}
+
 /** The pause after a command has failed, or after a take got nothing although the replica showed a message. */
 const RETRY_MS = 50;
 /** The least time between two reports, unless a stall begins, changes or ends. */
@@ -66,7 +72,6 @@ export class Pusher {
   private readonly pace: Pace;
   private readonly troubles: Troubles;
   private readonly target: string;
-  private readonly concurrency: number;
   private readonly freeMisses: number | undefined;
   private readonly use: Use = { requests: 0, bytes: 0 };
   private health: PushHealth;
@@ -93,7 +98,6 @@ export class Pusher {
   ) {
     this.version = version;
     this.target = shownUrl(target.url);
-    this.concurrency = target.concurrency;
     this.freeMisses = freeMisses;
     this.builder = new RequestBuilder(queue, target);
     this.pace = new Pace(isStalled(health.state) ? health.state : "working");
@@ -164,31 +168,39 @@ export class Pusher {
   private takeIfDue(view: PushView, freed: number, nowMs: number): number {
     // A take right behind the acks gets their slots and the next messages of their groups, and shares their commit.
     if (this.isTaking || (view.available <= 0 && (freed === 0 || view.waiting === 0))) return Infinity;
-    const { pace, troubles, shard, concurrency } = this;
+    const { pace, troubles, shard } = this;
     const isProbing = pace.state !== "working";
-    // The shard keeps the retries that it knows within their slots, but it knows neither probes nor unstored counts.
-    const isUnlimited = troubles.isBlank || (!isProbing && this.storesMisses);
-    const retryRoom = isUnlimited ? Infinity : slotsForRetries(concurrency) - troubles.hanging.size;
-    const tried = isProbing ? troubles.tried : this.retriesToPassOver(retryRoom, nowMs);
-    const hasUntried = tried !== undefined && shard.machine.hasUntried(this.queue, tried);
+    const tried = isProbing ? troubles.tried : [];
+    const hasUntried = isProbing && shard.machine.hasUntried(this.queue, tried);
     const dueAtMs = Math.max(this.takeAtMs, pace.dueAtMs(hasUntried), nowMs + view.dueAtMs - shard.leaseTimeMs());
     if (dueAtMs > nowMs) return dueAtMs;
     // A probe waits for the settlements, so that it can choose among their messages.
     if (isProbing && this.commands > 0) return Infinity;
-    const room = pace.room(concurrency, this.use.requests, hasUntried);
-    const max = Math.min(room, hasUntried ? Infinity : retryRoom, roomFor(this.use, this.host.use));
-    if (max > 0) void this.take(max, isProbing || hasUntried ? (tried ?? []) : [], freed === 0);
+    const paceRoom = pace.room(view.target.concurrency, this.use.requests, hasUntried);
+    const room = Math.min(paceRoom, roomFor(this.use, this.host.use));
+    if (room <= 0) return Infinity;
+    const choice = hasUntried ? { max: room, tried } : this.keepSlotsFree({ max: room, tried }, view, nowMs);
+    if (choice.max > 0) void this.take(choice, freed === 0);
     return Infinity;
   }
 
-  /** @returns undefined if retries may go first */
-  private retriesToPassOver(retryRoom: number, nowMs: number): number[] | undefined {
-    const { message, untilMs } = this.yielding;
-    if (retryRoom > 0 && nowMs >= untilMs) return undefined;
-    return this.storesMisses ? [message] : this.troubles.unstoredRetries;
+  /** Changes a take so that the messages that are likely to hang leave slots to the others. */
+  private keepSlotsFree(take: Take, { slots }: PushView, nowMs: number): Take {
+    const { troubles, yielding } = this;
+    const isProbing = this.pace.state !== "working";
+    // The shard keeps the retries that it knows within their slots, but it knows neither probes nor unstored counts.
+    const isLeftToShard = !isProbing && this.storesMisses;
+    const retryRoom = isLeftToShard || troubles.isBlank ? Infinity : slotsForRetries(slots) - troubles.hanging.size;
+    const isYielding = slots === 1 && !isProbing && nowMs < yielding.untilMs;
+    if (retryRoom <= 0 || isYielding) {
+      // The shard takes all its retries last if a take names any message.
+      const tried = isLeftToShard ? [yielding.message] : troubles.likelyToHang;
+      if (this.shard.machine.hasUntried(this.queue, tried)) return { max: take.max, tried };
+    }
+    return { max: Math.min(take.max, retryRoom), tried: take.tried };
   }
 
-  private async take(max: number, tried: number[], expectsSome: boolean): Promise<void> {
+  private async take({ max, tried }: Take, expectsSome: boolean): Promise<void> {
     const { shard, queue, version, host } = this;
     // The delivery begins later than this, however long this process is paused before it learns of the result.
     const startByMs = host.clock.monotonicMs() + limits.maxPushStartMs;
@@ -249,7 +261,7 @@ export class Pusher {
     const facts = troubles.endWithTrouble(begun, trouble, nowMs, random);
     const backOff = this.shard.machine.settingsOf(this.queue);
     const decision = decideRetry(trouble, { ...facts, taken, tookMs, freeMisses, backOff }, random);
-    if (this.concurrency === 1 && isRetry(decision.type === "miss" ? decision : begun))
+    if (isRetry(decision.type === "miss" ? decision : begun))
       this.yielding = { message: taken.message, untilMs: nowMs + tookMs };
     if (decision.type !== "miss") return decision;
     troubles.keepUnstored(taken.message, storesMisses ? 0 : decision.misses);

@@ -52,10 +52,10 @@ export class Troubles {
     return [...this.troubled.keys()].slice(-limits.maxPushConcurrency);
   }
 
-  /** The retries that the shard does not know as such. */
-  get unstoredRetries(): number[] {
-    const retries = [...this.troubled].filter(([, { unstoredMisses }]) => isRetry({ misses: unstoredMisses }));
-    return retries.slice(-limits.maxPushConcurrency).map(([message]) => message);
+  /** The messages whose next request would be in {@link hanging}, except for the retries that the shard knows. */
+  get likelyToHang(): number[] {
+    const found = [...this.troubled].filter(([, known]) => this.mayHang(known.unstoredMisses, known));
+    return found.slice(-limits.maxPushConcurrency).map(([message]) => message);
   }
 
   /** @param storedMisses the shard's count */
@@ -64,7 +64,7 @@ export class Troubles {
     const known = this.troubled.get(message);
     const misses = Math.max(storedMisses, known?.unstoredMisses ?? 0);
     const isProbe = pace.state !== "working";
-    if (isRetry({ misses }) || (isProbe && known?.type === "late")) this.hanging.add(message);
+    if (this.mayHang(misses, known)) this.hanging.add(message);
     const request = pace.begin(isProbe && !isRetry({ misses }) && !this.tried.includes(message), nowMs);
     return { message, request, misses, isProbe };
   }
@@ -84,10 +84,12 @@ export class Troubles {
     this.hanging.delete(message);
     // Without a record, the pace is the only evidence: outside a probe, the endpoint was last known to work.
     const wasAnswered = known === undefined || pace.answered > known.since;
-    const waitsAlone =
-      wasAnswered && known?.type === type && pace.state === "working" && (known.hasPermit || this.permits > 0);
+    // A stored count stands in for a lost record. Otherwise each retry would pause the push once after a failover.
+    const hasPermit = known === undefined ? misses > 0 : known.hasPermit;
+    const isAsBefore = known === undefined ? misses > 0 && isMiss(trouble) : known.type === type;
+    const waitsAlone = wasAnswered && isAsBefore && pace.state === "working" && (hasPermit || this.permits > 0);
     if (!waitsAlone) pace.trouble(request, trouble, nowMs, random);
-    else if (!known.hasPermit) this.permits--;
+    else if (!hasPermit) this.permits--;
     const isCounted = isMiss(trouble) && !isProbe && (misses === 0 || wasAnswered);
     const facts = { misses, isCounted, waitsAlone, isRepeated: known !== undefined && !isProbe, crowd: troubled.size };
     if (type === "unsent") return facts;
@@ -98,7 +100,7 @@ export class Troubles {
     troubled.set(message, {
       since: isRenewed ? pace.begun : known.since,
       type,
-      hasPermit: waitsAlone || known?.hasPermit === true,
+      hasPermit: waitsAlone || hasPermit,
       unstoredMisses: known?.unstoredMisses ?? 0,
     });
     if (troubled.size > nodeLimits.maxPushTroubled) this.forget(troubled.keys().next().value ?? 0);
@@ -114,5 +116,9 @@ export class Troubles {
   /** Call it for a message that will not come back. */
   forget(message: number): void {
     this.troubled.delete(message);
+  }
+
+  private mayHang(misses: number, known: Troubled | undefined): boolean {
+    return isRetry({ misses }) || (this.pace.state !== "working" && known?.type === "late");
   }
 }

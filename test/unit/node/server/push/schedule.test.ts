@@ -85,6 +85,21 @@ describe.each([LEVEL_0_6, LEVEL_0_7])("at level %d", (level) => {
     for (let second = 0; second < 180; second++, await world.run(1_000)) expect(world.open.size).toBe(5);
   });
 
+  test("a retry that hangs does not delay the probe with a message that was throttled", async () => {
+    const world = new World(
+      (data, self) => ({
+        ending: data === "bad" ? "late" : data === "busy" && self.runsOf(data).length === 0 ? 429 : 200,
+      }),
+      { level, concurrency: 2, timeoutMs: 5 * MINUTE_MS },
+    );
+    world.publish("bad");
+    world.after(MINUTE_MS, () => world.publish("good"));
+    await world.run(6 * MINUTE_MS);
+    world.publish("busy");
+    await world.run(1_000);
+    expect(world.stats.acked).toBe(2);
+  });
+
   test("with one slot, retries and a backlog share its time", async () => {
     const world = new World((data) => ({ ending: data.startsWith("bad") ? "late" : 200, afterMs: 1_000 }), {
       level,

@@ -28,6 +28,7 @@ export interface Settings {
   readonly timeoutMs?: number;
   readonly maxDeliveries?: number;
   readonly freeMisses?: number;
+  readonly maxInFlight?: number;
   /** The queue's deliveries per second; 0 is no limit. */
   readonly rateLimit?: number;
   readonly seed?: number;
@@ -56,6 +57,7 @@ export class World {
       timeoutMs = 30_000,
       maxDeliveries = 2,
       freeMisses,
+      maxInFlight = 0,
       rateLimit = 0,
       seed = 1,
       level = FEATURE_LEVEL,
@@ -73,7 +75,7 @@ export class World {
       concurrency,
       timeoutMs,
     };
-    const changes = { maxDeliveries, backoffMs: 1_000, rateLimit, rateIntervalMs: 1_000 };
+    const changes = { maxDeliveries, maxInFlight, backoffMs: 1_000, rateLimit, rateIntervalMs: 1_000 };
     this.apply({ type: "configure", queue: "q", changes });
     this.apply({ type: "setPush", queue: "q", wallMs: 0, target, freeMisses });
     const submit = (command: QueueCommand) =>

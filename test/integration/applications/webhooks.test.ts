@@ -17,6 +17,8 @@ interface Situation {
   /** Messages arrive for this long. The run then goes on until no good message is left, or `END_MS` have passed. */
   readonly minutes: number;
   readonly perSecond?: number;
+  /** The run goes on for this long after the last arrival in any case. */
+  readonly quietMinutes?: number;
   /** The messages that are already waiting at the start. */
   readonly backlog?: number;
   readonly settings?: Pushing.Settings;
@@ -46,6 +48,7 @@ const MINUTE_MS = 60_000;
 const END_MS = 180 * MINUTE_MS;
 const TROUBLE_FROM_MS = MINUTE_MS;
 const OK: Reply = { ending: 200, afterMs: 100 };
+const SLOW_OK: Reply = { ending: 200, afterMs: 2_000 };
 const HANG: Reply = { ending: "late" };
 const SLOW_504: Reply = { ending: 504, afterMs: 1_000 };
 /** The budget of a partial outage of half an hour: the outage itself and the longest delay. */
@@ -55,8 +58,8 @@ const onePercent = (number: number): boolean => number % 100 === 50;
 const oneMessage = (number: number): boolean => number === 20;
 
 /** The bad messages always get this reply. */
-function always(isBad: (number: number) => boolean, reply: Reply): Pick<Situation, "isBad" | "endpoint"> {
-  return { isBad, endpoint: () => (number) => (isBad(number) ? reply : OK) };
+function always(isBad: (number: number) => boolean, reply: Reply, good = OK): Pick<Situation, "isBad" | "endpoint"> {
+  return { isBad, endpoint: () => (number) => (isBad(number) ? reply : good) };
 }
 
 /** For this many seconds, every message gets the reply, or only every `nth`. */
@@ -118,7 +121,7 @@ function crashes(): Endpoint {
   let upAtMs = 0;
   return (number, world) => {
     if (world.nowMs < upAtMs) return { ending: "unsent" };
-    if (!oneMessage(number)) return { ending: 200, afterMs: 2_000 };
+    if (!oneMessage(number)) return SLOW_OK;
     world.after(100, () => {
       upAtMs = world.nowMs + 3_000;
       world.crash("cut");
@@ -151,6 +154,16 @@ const lone = (reply: Reply, minutes: number, settings: Pushing.Settings = {}, pe
   ...always(oneMessage, reply),
 });
 
+/** The good messages take a few minutes, and then nothing arrives. */
+const batch = (situation: Pick<Situation, "isBad" | "endpoint">): Situation => ({
+  ...situation,
+  minutes: 0,
+  quietMinutes: 300,
+  backlog: 1_000,
+});
+
+const byChance = (number: number): boolean => new Prng(number).chance(0.01);
+const BY_CHANCE: Situation = { ...hangs(2, 240, 1), ...always(byChance, HANG) };
 const ONE_502: Situation = { minutes: 1, perSecond: 14, settings: { concurrency: 100 }, endpoint: oneBadGateway };
 const CRASHES: Situation = { minutes: 240, perSecond: 1, isBad: oneMessage, endpoint: crashes };
 const ALWAYS_500: Situation = { minutes: 10, ...always(onePercent, { ending: 500 }) };
@@ -161,6 +174,7 @@ const SITUATIONS: [string, Situation, Partial<Counts>][] = [
   ["1 % hang, at concurrency 1, with twice the traffic", hangs(1, 30), { longestWait: 65 }],
   ["1 % hang, at concurrency 2", hangs(2, 30), { longestWait: 35 }],
   ["1 % hang, at concurrency 2, for four hours", hangs(2, 240), { longestWait: 35 }],
+  ["the same with half the traffic, and hangs by chance", BY_CHANCE, { longestWait: 120 }],
   ["1 % hang, at concurrency 2, while level 16 is held", held(hangs(2, 60)), { longestWait: 35 }],
   ["1 % hang, at concurrency 10", hangs(10, 90), { longestWait: 0, secondsDown: 0, longestBadLife: 50 }],
   ["the same with more hangs than the retries' slots can take", hangs(10, 90, 3), { longestWait: 0, secondsDown: 0 }],
@@ -202,6 +216,17 @@ const SITUATIONS: [string, Situation, Partial<Counts>][] = [
   ["one message hangs", lone(HANG, 60), { longestBadLife: 50, mostBadRuns: 8 }],
   ["one message hangs on a quiet queue", lone(HANG, 240, {}, 1 / 120), { longestBadLife: 55, longestWait: 0.3 }],
   ["one message always gets 502", lone({ ending: 502 }, 240), { longestBadLife: 200, mostBadRuns: 27 }],
+  ["one message of a batch hangs", batch(always(oneMessage, HANG, SLOW_OK)), { longestBadLife: 50, mostBadRuns: 9 }],
+  [
+    "one message of a batch gets 502",
+    batch(always(oneMessage, { ending: 502 }, SLOW_OK)),
+    { longestBadLife: 200, mostBadRuns: 27 },
+  ],
+  [
+    "one message of a batch crashes the endpoint",
+    batch({ isBad: oneMessage, endpoint: crashes }),
+    { longestBadLife: 200, mostBadRuns: 27 },
+  ],
   ["maxDeliveries 1: one message hangs", lone(HANG, 60, { maxDeliveries: 1 }), { longestBadLife: 4.5 }],
   [
     "maxDeliveries 1: one message always gets 502",
@@ -217,7 +242,15 @@ const SITUATIONS: [string, Situation, Partial<Counts>][] = [
 ];
 
 async function run(situation: Situation): Promise<Counts> {
-  const { minutes, perSecond = 2, backlog = 0, failoverAt, settings, isBad = () => false } = situation;
+  const {
+    minutes,
+    perSecond = 2,
+    quietMinutes = 0,
+    backlog = 0,
+    failoverAt,
+    settings,
+    isBad = () => false,
+  } = situation;
   const endpoint = situation.endpoint();
   const world = new World((data, self) => endpoint(Number(data), self), { maxDeliveries: 5, ...settings });
   const publishedAtMs: number[] = [];
@@ -234,6 +267,7 @@ async function run(situation: Situation): Promise<Counts> {
   world.every(1_000, () => void (secondsDown += Number(world.health.state === "down")));
   await world.run(minutes * MINUTE_MS);
   stopTraffic();
+  await world.run(quietMinutes * MINUTE_MS);
   const lost = (): number => world.dead.filter((data) => !isBad(Number(data))).length;
   const untilMs = world.nowMs + END_MS;
   while (world.stats.acked + lost() < good && world.nowMs < untilMs) await world.run(10_000);

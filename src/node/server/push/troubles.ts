@@ -25,6 +25,11 @@ interface Troubled {
   unstoredMisses: number;
 }
 
+/**
+ * One outage cannot give a message this count, so its further misses need no answers between them. Otherwise a bad
+ * message that outlasts the rest of its batch would look like an outage, and be sent as a probe indefinitely.
+ */
+const ALWAYS_COUNTED_FROM = 5;
 const MAX_PERMITS = 100;
 /** The share of messages that go first again. With strict turns, a good message could always meet the restart after a bad one. */
 const KEPT_TURNS = 0.5;
@@ -90,7 +95,8 @@ export class Troubles {
     const waitsAlone = wasAnswered && isAsBefore && pace.state === "working" && (hasPermit || this.permits > 0);
     if (!waitsAlone) pace.trouble(request, trouble, nowMs, random);
     else if (!hasPermit) this.permits--;
-    const isCounted = isMiss(trouble) && !isProbe && (misses === 0 || wasAnswered);
+    const mayBeOutage = misses < ALWAYS_COUNTED_FROM && (isProbe || (misses > 0 && !wasAnswered));
+    const isCounted = isMiss(trouble) && !mayBeOutage;
     const facts = { misses, isCounted, waitsAlone, isRepeated: known !== undefined && !isProbe, crowd: troubled.size };
     if (type === "unsent") return facts;
 

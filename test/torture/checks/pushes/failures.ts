@@ -6,6 +6,8 @@ import { asksToWait, isSuccess, isVerdict, type PushedQueue, violation } from ".
 
 /** A history shows only roughly when the push was paused, so this many probes may be mistaken for runs that count. */
 const UNPROVEN_RUNS = 3;
+/** From this count on, a miss needs no answer before it. */
+const ALWAYS_COUNTED_FROM = 5;
 
 /** An error counts as a failure, and so does a miss that takes the message's count beyond `freeMisses`. */
 export function checkFailures(queue: PushedQueue): Violation[] {
@@ -38,13 +40,15 @@ export function checkFailures(queue: PushedQueue): Violation[] {
   });
 }
 
-/** How many of the misses can have counted. Those with no answer between them count once under each leader. */
+/** How many of the misses can have counted. At first, those with no answer between them count once under each leader. */
 function mostCounted(misses: readonly Span[], queue: PushedQueue): number {
   const counted: Span[] = [];
   for (const miss of misses) {
     const last = counted.at(-1);
     const between = last && { from_us: last.from_us, to_us: miss.to_us };
-    if (between === undefined || queue.hasAnswered(between) || !queue.hasOneLeader(between)) counted.push(miss);
+    const isProven = counted.length * queue.missWeight >= ALWAYS_COUNTED_FROM;
+    if (between === undefined || isProven || queue.hasAnswered(between) || !queue.hasOneLeader(between))
+      counted.push(miss);
   }
   return counted.length;
 }

@@ -134,11 +134,20 @@ test.each<Ending>(["late", "cut", 503])("a full outage of %j costs a message one
 test("a retry that is a probe does not wait for its count again", async () => {
   const world = new World((data) => ({ ending: data === "bad" ? 502 : 200 }));
   world.publish("bad");
-  const stopTraffic = world.every(MINUTE_MS, () => world.publish("good"));
-  await world.run(HOUR_MS);
-  stopTraffic();
+  for (let good = 0; good < 3; good++) world.after(MINUTE_MS * (1 + good), () => world.publish("good"));
   await world.run(HOUR_MS);
   expect(Math.max(...delaysOf(world).slice(-100))).toBeLessThan(limits.maxPushBackOffMs + SLACK_MS);
+});
+
+test.each([
+  [3, 0],
+  [4, 1],
+])("a message that misses around %d answers, and then alone, makes %d dead letters", async (answers, dead) => {
+  const world = new World((data) => ({ ending: data === "bad" ? 502 : 200 }));
+  world.publish("bad");
+  for (let good = 1; good <= answers; good++) world.after(MINUTE_MS * good, () => world.publish("good"));
+  await world.run(4 * HOUR_MS);
+  expect(world.stats.dead).toBe(dead);
 });
 
 test("the count survives a change of leader after every few misses", async () => {

@@ -32,8 +32,10 @@ export const libraryLimits = {
   maxNextEntryBytes: 64 * 1024 * 1024,
   /** The tags whose invalidation a Next.js server keeps retrying. Beyond that, it clears its namespace. */
   maxRetriedTags: 10_000,
-  /** The changes of its namespace, and the old results, that a Next.js server remembers. A render that began before them is not stored. */
+  /** The changes of its namespace, and the rendered or stale pages, that a Next.js server remembers. A render that began before them is not stored. */
   maxRememberedMarks: 10_000,
+  /** The paths that each of the 64 buckets of a Next.js namespace lists as revalidated. A full bucket starts again. */
+  maxBucketPaths: 256,
   /** The `maxBytes` of a client's near cache. */
   maxNearCacheBytes: 4 * 1024 * 1024 * 1024,
 

@@ -76,6 +76,12 @@ def test_a_lost_stamp_brings_no_entry_back(cluster, other, name):
     assert pages.get("a") is None
 
 
+def test_the_clock_has_the_ttl_that_tells_its_age(cluster, nodes, name):
+    cluster.cache_namespace(name).invalidate("x")
+    left_ms = nodes.ask("javascript", f"cluster.cache({json.dumps(name + ':~clock')}).read()")["expiresInMs"]
+    assert 0 <= 14 * 86_400_000 - left_ms < 3_600_000
+
+
 def test_more_tags_than_one_batch_holds(cluster, name):
     pages, tags = cluster.cache_namespace(name), range(1_200)
     assert pages.set("a", 1, tags=tags)

@@ -189,6 +189,10 @@ export const documentedLimits: Readonly<Record<string, Rows>> = {
     maxNextEntryBytes: ["a page or other entry of Next.js", "it is not cached"],
     maxRetriedTags: ["the failed invalidations that a Next.js server retries", "it clears its namespace"],
     maxRememberedMarks: ["the invalidations during one render of Next.js", "its result is not cached"],
+    maxBucketPaths: [
+      "the revalidated paths of Next.js in each of 64 buckets",
+      "new URLs in that bucket load older data once more",
+    ],
     maxNearCacheBytes: ["the `maxBytes` of a near cache", "`connect` throws"],
     maxBorrowers: ["near caches on a node", "further clients read without one"],
     maxBorrowerRestMs: ["the time for which an idle near cache stays valid", "it drops its copies"],

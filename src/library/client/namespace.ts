@@ -7,7 +7,7 @@ import type { RawJson } from "./json.ts";
 import type { Budget } from "./namespace/cells.ts";
 import { parseEntry, parseMark, printEntry, printMark, valueOf } from "./namespace/entries.ts";
 import { NamespaceKeys, readKey, readTags } from "./namespace/keys.ts";
-import { counts, type NamespaceMark, Stamps, VOID_MARK } from "./namespace/stamps.ts";
+import { counts, type NamespaceMark, type PresentMark, Stamps, VOID_MARK } from "./namespace/stamps.ts";
 import { type NamespaceParts, TaggedLoad, type TaggedLoader, type Tags } from "./namespace/tagged-load.ts";
 import { type OptionReaders, readOptions, requestOptions } from "./options.ts";
 import { readFlag, readForHandle, readListener, readNumber, readText } from "./values.ts";
@@ -123,6 +123,16 @@ export interface CacheNamespace<T> {
   isCurrent(mark: string, options?: MarkOptions): Promise<boolean>;
 }
 
+/** The steps below the public methods, on which `mufakat/next` builds. They do not check their arguments. */
+export interface NamespaceProtocol {
+  readonly parts: Pick<NamespaceParts, "stamps" | "nearHits">;
+  mark(options: MarkOptions): Promise<PresentMark>;
+  budget(options: NamespaceReadOptions): Budget;
+  change<Result>(options: RequestOptions, run: (budget: Budget) => Promise<Result>): Promise<Result>;
+}
+
+const PROTOCOL = Symbol("protocol");
+
 /** An entry's key in the cache. Hashing a long one takes a promise. */
 type EntryKey = string | Promise<string>;
 
@@ -139,7 +149,7 @@ const taggedLoadOptions: OptionReaders<NamespaceLoadOptions> = { ...loadOptions,
 export function cacheNamespace<T>(shared: Omit<NamespaceParts, "stamps">, name: string): CacheNamespace<T> {
   const open = (given: unknown, what: string): Namespace => new Namespace(shared, readText(given, what));
   const namespace = readForHandle(open, name, "The namespace's name");
-  return {
+  const handle: CacheNamespace<T> & { [PROTOCOL]: () => NamespaceProtocol } = {
     get: (key, given) =>
       rejecting(() => namespace().get(readKey(key), readOptions("cacheNamespace.get", given, readingOptions))),
     set: async (key, value, options) =>
@@ -158,7 +168,13 @@ export function cacheNamespace<T>(shared: Omit<NamespaceParts, "stamps">, name: 
       printMark(await namespace().mark(readOptions("cacheNamespace.mark", options, markOptions))),
     isCurrent: async (mark, options) =>
       namespace().isCurrent(parseMark(mark), readOptions("cacheNamespace.isCurrent", options, markOptions)),
+    [PROTOCOL]: namespace,
   };
+  return handle;
+}
+
+export function protocolOf(namespace: CacheNamespace<unknown>): NamespaceProtocol {
+  return (Reflect.get(namespace, PROTOCOL) as () => NamespaceProtocol)();
 }
 
 /** An async function would do the same, but makes a near hit much slower. */
@@ -171,9 +187,9 @@ function rejecting<Result>(call: () => Promise<unknown>): Promise<Result> {
 }
 
 /** The methods of a namespace, for arguments that have been read. */
-class Namespace {
+class Namespace implements NamespaceProtocol {
   private readonly keys: NamespaceKeys;
-  private readonly parts: NamespaceParts;
+  readonly parts: NamespaceParts;
 
   constructor(shared: Omit<NamespaceParts, "stamps">, name: string) {
     this.keys = new NamespaceKeys(name);
@@ -263,7 +279,7 @@ class Namespace {
     return this.change(options, (budget) => this.parts.stamps.clear(budget));
   }
 
-  mark(options: MarkOptions): Promise<NamespaceMark> {
+  mark(options: MarkOptions): Promise<PresentMark> {
     const marked = this.parts.stamps.mark(tagsOf(options), this.budget(options));
     return marked.catch((error: unknown) => survive(options, error) ?? VOID_MARK);
   }
@@ -274,14 +290,11 @@ class Namespace {
   }
 
   /** An invalidation never fails open, even if the application passes that option. `close()` waits for it. */
-  private change<Result>(
-    { signal, timeoutMs }: RequestOptions,
-    run: (budget: Budget) => Promise<Result>,
-  ): Promise<Result> {
+  change<Result>({ signal, timeoutMs }: RequestOptions, run: (budget: Budget) => Promise<Result>): Promise<Result> {
     return this.parts.caller.closeAfter(run(this.budget({ signal, timeoutMs })));
   }
 
-  private budget({ signal, failOpen, timeoutMs }: NamespaceReadOptions): Budget {
+  budget({ signal, failOpen, timeoutMs }: NamespaceReadOptions): Budget {
     const { caller } = this.parts;
     const requestMs = failOpen && timeoutMs === undefined ? Math.min(caller.timeoutMs, FAIL_OPEN_MS) : undefined;
     const dueMs =

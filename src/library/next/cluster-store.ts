@@ -1,13 +1,23 @@
 import { systemClock } from "../client/clock.ts";
-import type { CacheNamespace, NamespaceReadOptions } from "../client/namespace.ts";
+import {
+  type CacheNamespace,
+  type NamespaceProtocol,
+  type NamespaceReadOptions,
+  protocolOf,
+} from "../client/namespace.ts";
+import { parseMark } from "../client/namespace/entries.ts";
+import { readTags } from "../client/namespace/keys.ts";
 import { PendingChanges } from "../client/namespace/pending-changes.ts";
-import { failureWarning, warn } from "../client/warnings.ts";
+import { VOID_MARK } from "../client/namespace/stamps.ts";
+import { failureWarning } from "../client/warnings.ts";
 import { libraryLimits } from "../limits.ts";
 import { olderMark } from "./ages.ts";
-import { isPathTag, PATH_TAG } from "./internals.ts";
+import { isPathTag } from "./internals.ts";
 import { Invalidations } from "./invalidations.ts";
+import { MarkHistory } from "./mark-history.ts";
 import { pack, unpack } from "./packing.ts";
 import { PART_LENGTH, type Parts, PartStore } from "./parts.ts";
+import { ANY_PATH, PathStamps } from "./path-stamps.ts";
 import { type Hit, type NewEntry, nowMs, PAGE_TAG, type ReadRequest, type Store } from "./store.ts";
 
 /** What is stored under an entry's key. */
@@ -17,7 +27,7 @@ interface Head extends Parts {
   /** The mark for all tags but those of the reader's path. Only an entry with an origin has it. */
   readonly markOfTags?: string;
   readonly tags: readonly string[];
-  /** It was made from a stale value, and counts as a miss. */
+  /** It may have been made from a stale value. Handlers before 0.7.0 take that for a miss, and write it only with null. */
   readonly isStale?: boolean;
 }
 
@@ -27,41 +37,19 @@ const SLOW_READ_MS = 50;
 const MAX_RECHECKS = 4;
 /** No request waits for a write, so it can have more time than a read. */
 const WRITE_MS = 10_000;
-/**
- * Every `revalidatePath` invalidates this tag too. While it is current, no path was revalidated, so the tags of a request's
- * path need no check. That matters because a path that is new has no stamps that are as old as the entry.
- */
-const ANY_PATH = `${PATH_TAG}any`;
 
+const WITHDRAWN = pack(null);
 /** Each lazy invalidation writes this key, with the longest TTL of an entry. Without it, no entry is served stale. */
 const USES_LAZY = "uses-lazy";
-
-/**
- * Finds the mark for a load from the time at which it began. Next.js passes nothing from `get` to `set`, but a
- * handler can learn or estimate that time. All times are from one process's clock.
- */
-export class MarkHistory {
-  /** Each change of the mark, with the time at which this process learned of it. */
-  private readonly changes: { readonly atMs: number; readonly mark: string }[] = [];
-
-  add(mark: string, atMs: number): void {
-    if (this.changes.at(-1)?.mark === mark) return;
-    if (this.changes.push({ atMs, mark }) > libraryLimits.maxRememberedMarks) this.changes.shift();
-  }
-
-  /** @returns undefined if no mark is known from before the load */
-  before(beganMs: number): string | undefined {
-    return this.changes.findLast(({ atMs }) => atMs <= beganMs)?.mark;
-  }
-}
 
 /** Keeps the entries of Next.js in a cache namespace. */
 export class ClusterStore implements Store {
   private readonly marks = new MarkHistory();
   /** Marks that are known to precede a `revalidatePath`. Their hits save the request that checks {@link ANY_PATH}. */
   private readonly oldMarks = new Set<string>();
-  private hasWarnedOfPaths = false;
   private readonly pending = new PendingChanges();
+  private readonly protocol: NamespaceProtocol;
+  private readonly paths: PathStamps;
   private readonly invalidations: Invalidations;
   private readonly parts: PartStore;
   private readonly warnOfFailure = failureWarning();
@@ -71,7 +59,12 @@ export class ClusterStore implements Store {
   private readonly open: NamespaceReadOptions = { failOpen: true, onFailOpen: this.report };
 
   constructor(private readonly namespace: CacheNamespace<unknown>) {
-    this.invalidations = new Invalidations(namespace);
+    this.protocol = protocolOf(namespace);
+    this.paths = new PathStamps(this.protocol, this.report);
+    this.invalidations = new Invalidations({
+      invalidate: (tags, options) => this.paths.invalidate(tags, options),
+      clear: (options) => namespace.clear(options),
+    });
     this.parts = new PartStore(namespace);
   }
 
@@ -81,6 +74,8 @@ export class ClusterStore implements Store {
     let found = await this.find(key, tags).catch(this.report);
     // Next.js begins a load after this read, and that load needs a recent mark.
     if (found === undefined || found.isStale || isDue(found.value as never)) await this.mark(tags).catch(this.report);
+    // No mark is backdated to before the first, so a server that has had only hits could not store its next load.
+    else if (!this.marks.knowsGenerationOf(parseMark(found.mark))) await this.mark([]).catch(this.report);
     if (found === undefined) return undefined;
     // Next.js gives the result to the requests that have arrived meanwhile too, and an invalidation may have preceded them.
     const isSlow = nowMs() - fromMs > SLOW_READ_MS;
@@ -98,10 +93,7 @@ export class ClusterStore implements Store {
 
   /** It does not wait for the cluster, because Next.js hands the entry to new requests until it has returned. */
   write(key: string, entry: NewEntry): void {
-    const { began } = entry;
-    const mark = typeof began === "string" ? began : this.marks.before(began);
-    if (mark !== undefined)
-      void this.pending.write(key, () => this.store(key, entry, mark).catch(this.report).then(Boolean));
+    void this.pending.write(key, () => this.store(key, entry).catch(this.report).then(Boolean));
   }
 
   async invalidate(tags: readonly string[], isLazy: boolean): Promise<void> {
@@ -110,7 +102,7 @@ export class ClusterStore implements Store {
         .set(USES_LAZY, true, { ...this.open, ttlMs: libraryLimits.maxTaggedTtlMs })
         .catch(this.report);
     await this.invalidations.run(isLazy ? tags.map(lazyTag) : withAnyPath(tags));
-    // `unstable_cache` needs a mark from before its request, so the one of its own miss would come too late.
+    // Backdating is too coarse for a request that follows at once.
     await this.mark([]).catch(this.report);
   }
 
@@ -121,14 +113,10 @@ export class ClusterStore implements Store {
     return isCurrent === true && !this.invalidations.affects(all);
   }
 
-  markBefore(beganMs: number): string | undefined {
-    return this.marks.before(beganMs);
-  }
-
   private async find(key: string, asked: readonly string[]): Promise<Hit | undefined> {
     await this.pending.settled(key);
     const head = (await this.namespace.get(key, this.open)) as Head | undefined;
-    if (head === undefined || head.isStale) return undefined;
+    if (head === undefined || head.first === WITHDRAWN) return undefined;
     const { markOfTags: mark = head.mark, tags } = head;
     const origin = head.markOfTags && head.mark;
     const lazy = lazyTags([...tags, ...asked]);
@@ -142,7 +130,8 @@ export class ClusterStore implements Store {
     // A lost stamp looks like a lazy invalidation. While Next.js renders a stale page again, it serves that page without
     // asking, even after the next invalidation. So an application that never revalidates lazily gets a miss instead.
     if (!isFresh && !isLazyPending && (await this.namespace.get(USES_LAZY, this.open)) === undefined) return undefined;
-    return { value: unpack(text), isStale: !isFresh || isLazyPending, mark, tags, ...checked };
+    const isStale = !isFresh || isLazyPending || head.isStale === true;
+    return { value: unpack(text), isStale, mark, tags, ...checked };
   }
 
   /** @returns undefined unless the entry counts for a request that has the `asked` tags */
@@ -153,55 +142,38 @@ export class ClusterStore implements Store {
     const paths = asked.filter(isPathTag);
     const others = [...tags, ...asked.filter((tag) => !isPathTag(tag))];
     const holds = async (since: string, list: readonly string[]): Promise<boolean> =>
-      (await this.isCurrent(since, list)) && !this.invalidations.affects(list);
+      (await this.paths.isCurrent(since, list)) && !this.invalidations.affects(list);
     const isOld = origin !== undefined || this.oldMarks.has(mark);
     if (!isOld && (await holds(mark, paths.length > 0 ? [...others, ANY_PATH] : others))) return {};
     const holdsForPath = async (): Promise<boolean> =>
       origin === undefined
         ? holds(mark, [...others, ...paths])
         : (await Promise.all([holds(mark, others), holds(origin, paths)])).every(Boolean);
-    if (await holdsForPath()) {
-      if (this.oldMarks.size === libraryLimits.maxRememberedMarks) this.oldMarks.clear();
-      this.oldMarks.add(origin ?? mark);
-      return { origin: origin ?? mark };
-    }
-    const isNewPath = !this.hasWarnedOfPaths && (await this.lacksStamps(paths));
     // A tag that is unknown makes the check fail. Once it is stamped, the entry may count after all.
-    if (!(await this.mark(asked))) return undefined;
-    if (await holdsForPath()) return { origin: origin ?? mark };
-    if (isNewPath && (await holds(mark, others))) this.warnOfPaths();
-    return undefined;
-  }
-
-  /** No stamp is later than a new mark, so only a missing one fails this check. */
-  private async lacksStamps(tags: readonly string[]): Promise<boolean> {
-    return tags.length > 0 && !(await this.isCurrent(await this.namespace.mark(this.open), tags));
-  }
-
-  /** A path that never had a stamp looks like one whose revalidation was lost in a crash, so it cannot use older data. */
-  private warnOfPaths(): void {
-    if (this.hasWarnedOfPaths) return;
-    this.hasWarnedOfPaths = true;
-    const cost = "a path that is new to the cache loads older data once more, even if another path was revalidated";
-    warn(`after each revalidatePath, ${cost}. To save these loads, use updateTag or revalidateTag instead.`);
+    if (!(await holdsForPath()) && !((await this.mark(asked)) && (await holdsForPath()))) return undefined;
+    if (this.oldMarks.size === libraryLimits.maxRememberedMarks) this.oldMarks.clear();
+    this.oldMarks.add(origin ?? mark);
+    return { origin: origin ?? mark };
   }
 
   private async isCurrent(mark: string, tags: readonly string[]): Promise<boolean> {
     return tags.length === 0 || this.namespace.isCurrent(mark, { ...this.open, tags });
   }
 
-  private async store(key: string, entry: NewEntry, mark: string): Promise<void> {
+  private async store(key: string, entry: NewEntry): Promise<void> {
     const { value, tags, isStale, expire = Infinity } = entry;
-    const origin = entry.origin && olderMark(entry.origin, mark);
     const { namespace } = this;
     const open = { ...this.open, timeoutMs: WRITE_MS };
     const ttlMs = Math.min(Math.ceil(expire * 1000), libraryLimits.maxTaggedTtlMs);
     if (ttlMs < 1) return;
     // Without the stamps of its lazy tags, the entry would be stale at once. Nothing is packed during an outage.
     if (!(await this.mark(tags))) return;
+    const mark = this.marks.before(entry.loadMs, entry.sinceMs);
+    if (mark === undefined) return;
+    const origin = entry.origin && olderMark(entry.origin, mark);
     // A page lists its own path. It may have joined a call that has checked only another path.
-    if (origin !== undefined && !(await this.isCurrent(origin, tags.filter(isPathTag)))) return;
-    const text = pack(isStale ? null : value);
+    if (origin !== undefined && !(await this.paths.isCurrent(origin, tags.filter(isPathTag)))) return;
+    const text = pack(value);
     if (text.length > libraryLimits.maxNextEntryBytes)
       throw new Error(`An entry has more than ${libraryLimits.maxNextEntryBytes} bytes.`);
     // Do not send the parts of an entry that is already outdated.
@@ -214,18 +186,10 @@ export class ClusterStore implements Store {
 
   /** Stamps the tags, and records the present mark. @returns false if the cache is unavailable */
   private async mark(tags: readonly string[]): Promise<boolean> {
-    let isAvailable = true;
-    const onFailOpen = (error: unknown): void => {
-      isAvailable = false;
-      this.report(error);
-    };
-    const mark = await this.namespace.mark({
-      failOpen: true,
-      onFailOpen,
-      tags: [...withAnyPath(tags), ...lazyTags(tags)],
-    });
-    if (isAvailable) this.marks.add(mark, nowMs());
-    return isAvailable;
+    await this.paths.repairBuckets();
+    const mark = await this.protocol.mark({ ...this.open, tags: readTags([...withAnyPath(tags), ...lazyTags(tags)]) });
+    if (mark !== VOID_MARK) this.marks.add(mark, nowMs());
+    return mark !== VOID_MARK;
   }
 }
 

@@ -1,6 +1,5 @@
-import { type Age, agesOf, ageTag, NO_AGE, oldest, splitTags } from "./ages.ts";
+import { agesOf, ageTag, NO_AGE, oldest, splitTags } from "./ages.ts";
 import { addTag, allowCachedData, buildIds, pathsSharingCall, renderOfFunction } from "./internals.ts";
-import { oldResults } from "./old-results.ts";
 import { type Durations, revalidate } from "./revalidate.ts";
 import { sharedStore } from "./shared-store.ts";
 import { nowMs } from "./store.ts";
@@ -48,6 +47,7 @@ async function get(key: string, softTags: readonly string[] = []): Promise<Funct
   if (hit === undefined || hit.isStale || isDue(hit.value as Stored)) ages?.addMiss(nowMs());
   if (hit === undefined) return undefined;
   const { bytes, ...entry } = hit.isStale ? asStale(hit.value as Stored) : (hit.value as Stored);
+  // No await may follow the read, because further requests could join the call without a check of their paths.
   const value = new ReadableStream<Uint8Array>({
     start(controller) {
       // Next.js may transfer the chunk's memory, which a small Buffer shares with others.
@@ -55,7 +55,7 @@ async function get(key: string, softTags: readonly string[] = []): Promise<Funct
       controller.close();
     },
   });
-  if (ages !== undefined) passOn(key, entry.tags, { sinceMs, isStale: hit.isStale, origin: hit.origin });
+  if (ages !== undefined) addTag(entry.tags, ageTag({ sinceMs, isStale: hit.isStale, origin: hit.origin }));
   return { ...entry, value };
 }
 
@@ -69,20 +69,12 @@ async function set(key: string, pending: Promise<FunctionEntry>): Promise<void> 
   const { tags, age: inherited } = splitTags(entry.tags, beganMs);
   const age = oldest(inherited, (await ages?.ofData) ?? NO_AGE);
   const buffer = await new Response(value).arrayBuffer().catch(() => undefined);
-  if (ages !== undefined) passOn(key, entry.tags, age);
+  if (ages !== undefined) addTag(entry.tags, ageTag(age));
   const ownKey = keyOf(key);
   if (buffer === undefined || ownKey === undefined) return;
-  const stored: Stored = { ...entry, tags, bytes: new Uint8Array(buffer) };
-  const { sinceMs: began, isStale, origin } = age;
-  sharedStore().write(ownKey, { value: stored, tags, expire: entry.expire, began, isStale, origin });
-}
-
-/** Tells the users of a result its age. No await may follow, because more requests could join the call meanwhile. */
-function passOn(key: string, list: string[], age: Age): void {
-  oldResults.nameCall(list, key);
-  // After a `revalidatePath` most hits have an origin, which would fill the records. `RenderAges` finds it in the tag.
-  oldResults.add({ kind: "function", key, tags: splitTags(list, Infinity).tags, age: { ...age, origin: undefined } });
-  addTag(list, ageTag(age));
+  // Stored as stale, the result could count as a part of its own refresh, and never become fresh.
+  const stored: Stored | null = age.isStale ? null : { ...entry, tags: [...tags], bytes: new Uint8Array(buffer) };
+  sharedStore().write(ownKey, { value: stored, tags, expire: entry.expire, loadMs: entry.timestamp, ...age });
 }
 
 /** With Turbopack, Next.js's key does not name the build. It may hold binary data, which JSON turns into well-formed text. */

@@ -1,7 +1,7 @@
 // Everything that the handlers read of Next.js beyond its documented interfaces. docs/internals/next.md lists the checks.
 import { messageOf } from "../../core/kernel/thrown.ts";
 import { warn, warnOnce } from "../client/warnings.ts";
-import { type Caller, pathsWaitingFor, PendingCalls } from "./pending-calls.ts";
+import { type Caller, type EndedCall, pathsWaitingFor, PendingCalls } from "./pending-calls.ts";
 
 /** The minor versions in test/consumers/packages. */
 export const TESTED_VERSIONS = { oldest: "16.4", newest: "16.5" } as const;
@@ -41,7 +41,6 @@ export type Value = {
 export interface Render {
   readonly buildId: string;
   readonly requestStartTime: number;
-  readonly completedCacheInvocations?: ReadonlyMap<string, FinishedCall> | undefined;
   pendingCacheInvocations?: Map<string, unknown>;
   /** Such as `/products/[id]`. */
   readonly route?: string;
@@ -53,13 +52,15 @@ export interface Render {
 /** Next.js's "work unit store": the request, prerender or cached function that asks for data. */
 interface Consumer {
   readonly type: string;
+  readonly phase?: string;
   readonly implicitTags?: { readonly tags: readonly string[] };
 }
 
-/** A call of a function with `"use cache"`. Both promises are fulfilled. */
-export type FinishedCall = Promise<{
+/** The outcome of a call of a function with `"use cache"`. */
+interface CallResult {
+  readonly type?: string;
   readonly entry?: { readonly pendingMetadata?: Promise<{ readonly tags?: readonly string[] }> };
-}>;
+}
 
 /** An AsyncLocalStorage. */
 interface Storage<Store> {
@@ -227,9 +228,20 @@ function currentConsumer(): Consumer | undefined {
   return consumers?.getStore ? consumers.getStore() : turnOff("Next.js does not tell who asks for data");
 }
 
-/** Whether the data that is being read goes straight into a response, and not into a prerender or a cached function. */
-export function isForResponse(): boolean {
-  return currentConsumer()?.type === "request";
+/** Whether the data that is being read goes into a cached function. The result of a private one stays in its request. */
+export function isNested(): boolean {
+  const type = currentConsumer()?.type ?? "";
+  return type.endsWith("cache") && type !== "private-cache";
+}
+
+/** Whether the caller is a function with `"use cache"`, which shares no variables and no `React.cache` with its request. */
+export function isInFunction(): boolean {
+  return currentConsumer()?.type === "cache";
+}
+
+/** False in a Server Action, a Route Handler and a callback of `after`. */
+export function isRendering(): boolean {
+  return currentConsumer()?.phase === "render";
 }
 
 export function currentPathTags(): readonly string[] {
@@ -237,7 +249,7 @@ export function currentPathTags(): readonly string[] {
 }
 
 function currentCaller(): Caller {
-  return { pathTags: currentPathTags(), isNested: currentConsumer()?.type.endsWith("cache") ?? false };
+  return { pathTags: currentPathTags(), isNested: isNested() };
 }
 
 /** @returns a function that lists the path tags of the requests that wait for this read of a function */
@@ -254,7 +266,7 @@ export function pathsSharingCall(key: string): (() => string[]) | undefined {
 /** The same for a read of `fetch` or `unstable_cache`, which other requests share only through a function. */
 export function pathsSharingData(): (() => string[]) | undefined {
   const calls = currentRender()?.pendingCacheInvocations;
-  return calls?.size && currentCaller().isNested ? () => pathsWaitingFor(calls.keys()) : undefined;
+  return calls?.size && isNested() ? () => pathsWaitingFor(calls.keys()) : undefined;
 }
 
 /** The render that calls a function with `"use cache"`. */
@@ -262,7 +274,6 @@ export function renderOfFunction(): Render | undefined {
   if (isLocal()) return undefined;
   const render = currentRender();
   if (render === undefined) return turnOff("Next.js does not tell which request calls a function");
-  if (!render.completedCacheInvocations?.values) return turnOff("Next.js does not list the calls of a request");
   if (versionThatLosesTags !== undefined) {
     const risk = 'can lose the tags of a function with "use cache", so an old value can outlast its revalidation';
     warnOnce(`Next.js ${versionThatLosesTags} ${risk}. Upgrade to Next.js ${KEEPS_TAGS_FROM} or later.`);
@@ -270,20 +281,22 @@ export function renderOfFunction(): Render | undefined {
   return render;
 }
 
-/** Next.js creates the list before the render's first function runs, which {@link renderOfFunction} checks. */
-export function hasCalledFunction(): boolean {
-  return currentRender()?.completedCacheInvocations !== undefined;
-}
-
 /** The list includes the calls that the render has shared with another request, of which no handler learns. */
-export function finishedCalls(render: Render): FinishedCall[] {
-  return isLocal() || isOff ? [] : [...(render.completedCacheInvocations?.values() ?? [])];
+export function endedCalls(render: Render): readonly EndedCall[] {
+  const calls = render.pendingCacheInvocations;
+  return calls instanceof PendingCalls ? calls.ended : [];
 }
 
-export async function tagsOfCall(call: FinishedCall): Promise<readonly string[]> {
-  const tags = (await (await call).entry?.pendingMetadata)?.tags;
-  if (tags === undefined) turnOff("Next.js does not keep the tags of a call");
-  return tags ?? [];
+/** @returns no tags if the call has failed, or a prerender has left it out */
+export async function tagsOfCall(call: unknown): Promise<readonly string[]> {
+  try {
+    const { type, entry } = (await (call as Promise<CallResult> | undefined)) ?? {};
+    const tags = type === "prerender-dynamic" ? [] : (await entry?.pendingMetadata)?.tags;
+    return tags ?? turnOff("Next.js does not keep the tags of a call") ?? [];
+  } catch {
+    // Next.js reports the failure of a function itself.
+    return [];
+  }
 }
 
 /**

@@ -22,7 +22,7 @@ export class Invalidations {
   private isClearing = false;
   private isRetrying = false;
 
-  constructor(private readonly namespace: CacheNamespace<unknown>) {}
+  constructor(private readonly namespace: Pick<CacheNamespace<unknown>, "invalidate" | "clear">) {}
 
   async run(tags: readonly string[]): Promise<void> {
     try {

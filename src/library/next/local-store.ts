@@ -17,7 +17,7 @@ export class LocalStore implements Store {
   }
 
   write(key: string, entry: NewEntry): void {
-    if (typeof entry.began !== "number" || entry.began < this.clearedAtMs) return;
+    if (entry.sinceMs < this.clearedAtMs) return;
     const text = pack(entry.value);
     this.remove(key);
     this.entries.set(key, text);
@@ -37,10 +37,6 @@ export class LocalStore implements Store {
 
   async isFresh(beganMs: number): Promise<boolean> {
     return beganMs >= this.clearedAtMs;
-  }
-
-  markBefore(beganMs: number): string | undefined {
-    return beganMs < this.clearedAtMs ? undefined : "";
   }
 
   private remove(key: string): void {

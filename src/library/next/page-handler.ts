@@ -1,5 +1,4 @@
-import { warnOnce } from "../client/warnings.ts";
-import { type Age, agesOf, NO_AGE, oldest, splitTags } from "./ages.ts";
+import { type Age, agesOf, mayContain, NO_AGE, oldest, type Part, pieces, splitTags } from "./ages.ts";
 import {
   buildIds,
   checkServer,
@@ -7,10 +6,10 @@ import {
   currentRender,
   EXPIRED,
   type HandlerContext,
-  hasCalledFunction,
   hasResumeData,
-  isForResponse,
+  isNested,
   isOnDemand,
+  isRendering,
   isUnstableCache,
   mustExpire,
   pathsSharingData,
@@ -19,7 +18,7 @@ import {
   type Value,
   warnIfForced,
 } from "./internals.ts";
-import { mayContain, oldResults } from "./old-results.ts";
+import { oldResults } from "./old-results.ts";
 import { type Durations, revalidate } from "./revalidate.ts";
 import { sharedStore } from "./shared-store.ts";
 import { type Hit, type NewEntry, nowMs, PAGE_TAG, type ReadRequest } from "./store.ts";
@@ -48,6 +47,7 @@ interface Stored {
 /** A request's reads of one key. */
 interface Reads {
   readonly firstEndedMs: number;
+  readonly lastBeganMs: number;
   readonly lastEndedMs: number;
   /** What the last one found. */
   readonly hit: Hit | undefined;
@@ -81,10 +81,12 @@ export class PageCacheHandler {
   private readonly isOnDemand: boolean;
   private readonly reads = new Map<string, Reads>();
   private readonly ownResults = new Map<string, OwnResult>();
+  /** The keys that a cached function has read. It shares their refresh with the rest of its request. */
+  private readonly nestedKeys = new Set<string>();
   /** A load that Next.js starts without a read begins after this time. */
-  private earliestMs = nowMs();
-  /** For each key, the tags of the stale data that this request has got. */
-  private readonly staleTags = new Map<string, readonly string[]>();
+  private earliestMs = oldResults.startOfRequest();
+  /** The page with resume data that this handler has read. A Server Action reads its page before it runs. */
+  private resumedPage: Part | undefined;
   private pathTags: readonly string[] | undefined;
   /** When this request last began to invalidate its page. */
   private removedAtMs = 0;
@@ -103,18 +105,15 @@ export class PageCacheHandler {
     };
     const ownKey = keyOf(key, context.kind);
     this.pathTags ??= context.softTags;
-    const own = ownKey === undefined ? undefined : this.ownResults.get(key);
-    if (
-      own &&
-      own.render === currentRender() &&
-      !isDue(own.stored) &&
-      (await sharedStore().isFresh(own.beganMs, tags))
-    ) {
-      if (!isForResponse()) agesOf(own.render)?.addData(own.age);
-      return own.stored;
+    if (isNested()) this.nestedKeys.add(key);
+    const own = this.ownResults.get(key);
+    if (own !== undefined && ownKey !== undefined && own.render === currentRender()) {
+      // Even if the read below finds a stale entry, Next.js answers with this result of its earlier refresh.
+      if (isNested()) agesOf(own.render)?.addData(own.age);
+      if (!isDue(own.stored) && (await sharedStore().isFresh(own.beganMs, tags))) return own.stored;
     }
-    const hit = ownKey === undefined ? undefined : await this.read(ownKey, { tags, isDue });
-    if (hit?.isStale && context.kind === "FETCH") this.staleTags.set(key, [...hit.tags, ...tags]);
+    const lastBeganMs = nowMs();
+    const hit = ownKey === undefined ? undefined : await this.read(ownKey, context.kind, { tags, isDue });
     if (this.isOnDemand && context.kind !== "FETCH") {
       // Replacing the page is not enough, because a render that began earlier could replace it again.
       await this.removePage(key);
@@ -122,14 +121,15 @@ export class PageCacheHandler {
       this.earliestMs = nowMs();
     }
     const lastEndedMs = nowMs();
+    const { firstEndedMs = lastEndedMs } = this.reads.get(key) ?? {};
+    const reads: Reads = { firstEndedMs, lastBeganMs, lastEndedMs, hit };
     // A 404 is null, so `set` could not tell a new one from an outdated one that Next.js writes back.
     if (hit !== undefined && (hit.value as Stored).value === null && (hit.isStale || this.isOnDemand)) {
-      this.reads.set(key, { firstEndedMs: lastEndedMs, lastEndedMs, hit: undefined });
+      this.reads.set(key, { ...reads, firstEndedMs: lastEndedMs, hit: undefined });
       return EXPIRED;
     }
-    const { firstEndedMs = lastEndedMs } = this.reads.get(key) ?? {};
     // The image optimizer keeps one handler for all its requests.
-    if (context.kind !== "IMAGE") this.reads.set(key, { firstEndedMs, lastEndedMs, hit });
+    if (context.kind !== "IMAGE") this.reads.set(key, reads);
     if (hit === undefined || hit.isStale || isDue(hit.value as Stored)) agesOf(currentRender())?.addMiss(nowMs());
     if (hit !== undefined) return hit.isStale ? asStale(hit.value as Stored) : (hit.value as Stored);
     return !context.isFallback && mustExpire(key, context.kind) ? EXPIRED : null;
@@ -141,8 +141,8 @@ export class PageCacheHandler {
     const ownKey = keyOf(key, value?.kind);
     if (ownKey !== undefined && isPage(value)) oldResults.end(ownKey);
     if (entry === undefined || ownKey === undefined) return;
-    if (hasResumeData(value) && typeof entry.began === "number") {
-      const age = { sinceMs: entry.began, isStale: entry.isStale };
+    if (hasResumeData(value)) {
+      const age = { ...NO_AGE, sinceMs: entry.sinceMs };
       oldResults.add({ kind: "page", key: ownKey, tags: entry.tags, age });
     }
     const store = sharedStore();
@@ -158,25 +158,26 @@ export class PageCacheHandler {
     for (let left = MAX_REMOVALS; left > 0 && mayBeJoined(); left--) await this.removePage(key);
   }
 
-  revalidateTag(tags: string | readonly string[], durations?: Durations): Promise<void> {
-    return revalidate(tags, durations);
+  async revalidateTag(tags: string | readonly string[], durations?: Durations): Promise<void> {
+    const ages = agesOf(currentRender());
+    await revalidate(tags, durations);
+    if (ages !== undefined) ages.revalidatedAtMs = nowMs();
   }
 
   /** The handler keeps no values for a request. */
   resetRequestCache(): void {}
 
-  private async read(ownKey: string, request: ReadRequest): Promise<Hit | undefined> {
+  private async read(ownKey: string, kind: string | undefined, request: ReadRequest): Promise<Hit | undefined> {
     const sinceMs = nowMs();
-    const hit = await sharedStore().read(ownKey, { ...request, sharedPaths: pathsSharingData() });
-    const value = (hit?.value as Stored | undefined)?.value ?? null;
-    // If the refresh of a stale `unstable_cache` fails, Next.js stores the old value in a page or function as if it were new.
-    if (hit === undefined || (hit.isStale && isUnstableCache(value) && !isForResponse())) return undefined;
+    const reading = sharedStore().read(ownKey, { ...request, sharedPaths: pathsSharingData() });
+    const hit = await (kind === "APP_PAGE" ? oldResults.duringPageRead(sinceMs, reading) : reading);
+    if (hit === undefined) return undefined;
     const { isStale, tags, origin } = hit;
-    if (origin !== undefined && hasCalledFunction()) agesOf(currentRender())?.addData({ ...NO_AGE, origin });
-    if (hasResumeData(value)) {
-      const servedMs = isStale || request.isDue(hit.value as never) ? MAX_RENDER_MS : 0;
-      oldResults.add({ kind: "page", key: ownKey, tags, age: { sinceMs, isStale } }, servedMs);
-    }
+    if (origin !== undefined && isNested()) agesOf(currentRender())?.addData({ ...NO_AGE, origin });
+    if (!hasResumeData((hit.value as Stored).value)) return hit;
+    this.resumedPage = { tags, age: { ...NO_AGE, sinceMs } };
+    if (isStale || request.isDue(hit.value as never))
+      oldResults.add({ kind: "page", key: ownKey, ...this.resumedPage }, MAX_RENDER_MS);
     return hit;
   }
 
@@ -185,21 +186,24 @@ export class PageCacheHandler {
     value: Value,
     { tags: given = [], cacheControl }: CallContext,
   ): Promise<NewEntry | undefined> {
-    const { hit, firstEndedMs = this.earliestMs, lastEndedMs = firstEndedMs } = this.reads.get(key) ?? {};
-    // After a failed render, Next.js writes the value that it has read again. It must not pass for a new one.
-    const isPrevious = hit !== undefined && (hit.value as Stored).value === value;
-    if (value === EXPIRED.value || (isPrevious && hit.isStale)) return undefined;
+    const reads = this.reads.get(key);
+    const { firstEndedMs = this.earliestMs, lastEndedMs = firstEndedMs } = reads ?? {};
+    if (value === EXPIRED.value) return undefined;
     const listed = isPage(value) ? tagsOfPage(value)?.concat(pageTag(key)) : given;
     if (listed === undefined) return undefined;
     const { tags, age } = splitTags(listed, firstEndedMs);
     const stored: Stored = { value, lastModified: Math.floor(nowMs()), cacheControl };
-    const entry = { value: stored, tags, expire: cacheControl?.expire, isStale: false };
-    if (isPrevious) return { ...entry, began: hit.mark };
-    if (value?.kind === "IMAGE") return { ...entry, began: nowMs() };
+    const entry = { value: stored, tags, expire: cacheControl?.expire, loadMs: firstEndedMs, isStale: false };
+    // After a failed render, Next.js writes the value that it has read again, with a short `revalidate` that delays the
+    // next attempt. That value is only known to have been valid when its read began.
+    if (reads?.hit !== undefined && (reads.hit.value as Stored).value === value)
+      return { ...entry, sinceMs: reads.lastBeganMs };
+    if (value?.kind === "IMAGE") return { ...entry, loadMs: nowMs(), sinceMs: nowMs() };
     let ofParts = NO_AGE;
     if (isUnstableCache(value)) {
       // No await may come before this, because Next.js passes the result on without waiting for `set`.
-      const own = { render: currentRender(), stored, beganMs: lastEndedMs, age: this.addUnstableCache(key, tags) };
+      const ofRequest = this.addUnstableCache(key, tags, firstEndedMs);
+      const own = { render: currentRender(), stored, beganMs: lastEndedMs, age: ofRequest };
       this.ownResults.set(key, own);
       unstableCachesRecorded = unstableCachesRecorded.then(() => own.age).catch(() => {});
       ofParts = await own.age;
@@ -207,26 +211,31 @@ export class PageCacheHandler {
       await unstableCachesRecorded;
       ofParts = oldResults.ageOnPath("unstable_cache", firstEndedMs, tags, tags);
     }
-    const { sinceMs, isStale, origin } = oldest(age, ofParts);
-    return { ...entry, began: sinceMs, isStale, origin };
+    const whole = oldest(age, ofParts);
+    // Next.js serves a stale page without asking, even after the next invalidation. Stale data still helps in an outage.
+    return { ...entry, ...whole, value: whole.isStale && isPage(value) ? null : stored };
   }
 
-  /** @returns the age of the result, which may contain anything that the request has got, but not its own old value */
-  private async addUnstableCache(key: string, tags: readonly string[]): Promise<Age> {
+  /** @returns the age of the result, which may contain anything that the request has got */
+  private async addUnstableCache(key: string, tags: readonly string[], loadMs: number): Promise<Age> {
     unstableCacheAtMs = nowMs();
-    const isStale = [...this.staleTags].some(([other, stale]) => other !== key && mayContain(tags, stale));
-    const resumed = oldResults.ageOnPath("page", this.earliestMs, tags, this.pathTags);
     const render = currentRender();
-    const ofCalls = (render && (await agesOf(render)?.addUnstableCache(oldResults.ageOfCalls(render, tags)))) ?? NO_AGE;
-    oldResults.add({ kind: "unstable_cache", key: "", tags: currentPathTags(), age: ofCalls });
-    const sinceMs = Math.min(this.earliestMs, render?.requestStartTime ?? Infinity);
-    const age = oldest(oldest({ sinceMs, isStale }, resumed), ofCalls);
-    if (age.isStale) {
-      const cause = "its request has got stale data with one of its tags";
-      const remedy = 'Use "use cache", or expire the tag with updateTag or invalidate';
-      warnOnce(`the next request loads an unstable_cache again, because ${cause}. ${remedy}.`);
-    }
-    return age;
+    const ages = agesOf(render);
+    const isAfterAction = ages !== undefined && ages.revalidatedAtMs <= loadMs && isRendering();
+    const startMs = isAfterAction ? ages.revalidatedAtMs : (render?.requestStartTime ?? Infinity);
+    const ofRequest: Age = { ...NO_AGE, sinceMs: isAfterAction ? startMs : Math.min(startMs, this.earliestMs) };
+    const ofPages = this.ageOfResumeData(tags);
+    const ofCalls = (await ages?.addUnstableCache(tags, startMs, this.nestedKeys.has(key) || isNested())) ?? NO_AGE;
+    // A page counts from before its render, so it needs no record of newer calls.
+    if (ofCalls.sinceMs < startMs || ofCalls.isStale || ofCalls.origin !== undefined)
+      oldResults.add({ kind: "unstable_cache", key: "", tags: currentPathTags(), age: ofCalls });
+    return [ofPages, ofCalls].reduce(oldest, ofRequest);
+  }
+
+  private ageOfResumeData(tags: readonly string[]): Age {
+    const { resumedPage } = this;
+    const shared = oldResults.ageOnPath("page", this.earliestMs, tags, this.pathTags);
+    return resumedPage && mayContain(new Set(pieces(tags)), resumedPage) ? oldest(shared, resumedPage.age) : shared;
   }
 
   private removePage(key: string): Promise<void> {

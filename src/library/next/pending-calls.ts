@@ -1,5 +1,5 @@
-// Simultaneous requests share a call of a "use cache" function, and only the first asks the handler. After a
-// `revalidatePath`, its read has to check the paths of the others too. docs/internals/next.md explains why.
+// Next.js shares a call of a "use cache" function within a request and between simultaneous ones, and only the first
+// caller asks the handler. This module watches the others. docs/internals/next.md explains why.
 
 /** The place from which a render calls a function or reads data. */
 export interface Caller {
@@ -8,11 +8,21 @@ export interface Caller {
   readonly isNested: boolean;
 }
 
+/** A call that a render has made or joined. */
+export interface EndedCall {
+  /** Next.js's promise of the result. */
+  readonly result: unknown;
+  /** A cached function has waited for it. */
+  readonly isNested: boolean;
+}
+
 /** For each running call, the renders that wait for it. */
 const waiting = new Map<string, Map<PendingCalls, Caller>>();
 
 /** Next.js's list of a render's running calls. Next.js adds a call before it joins another request, and deletes it at its end. */
 export class PendingCalls extends Map<string, unknown> {
+  /** A forced render and a nested call can repeat a call, which then appears several times. */
+  readonly ended: EndedCall[] = [];
   /** How often each call has ended. */
   private readonly ends = new Map<string, number>();
 
@@ -20,7 +30,10 @@ export class PendingCalls extends Map<string, unknown> {
     super();
   }
 
-  /** Next.js asks before each call. Within a function, the render's own earlier result could reach another path unchecked. */
+  /**
+   * Next.js asks before each call. A nested call must not reuse the render's earlier result, which may be stale, or too
+   * old for another path that waits. Next.js's own cache reuses none either.
+   */
   override get(call: string): unknown {
     const caller = this.currentCaller();
     const running = super.get(call);
@@ -29,10 +42,11 @@ export class PendingCalls extends Map<string, unknown> {
       waiting.get(call)?.set(this, caller);
       return running;
     }
-    // A call is repeated only once, because each repeat is a load while the cache is down.
-    if (this.ends.get(call) !== 1) return undefined;
+    const isForOtherPath = (): boolean => pathsWaitingFor(this.keys()).some((tag) => !caller.pathTags.includes(tag));
+    // In an outage each repeat is a load, so there is one for a stale result, and one more if another path waits.
+    const ends = this.ends.get(call);
     // Unlike undefined, null makes Next.js ask the handler instead of reusing the finished call.
-    return pathsWaitingFor(this.keys()).every((tag) => caller.pathTags.includes(tag)) ? undefined : null;
+    return ends === 1 || (ends === 2 && isForOtherPath()) ? null : undefined;
   }
 
   override set(call: string, result: unknown): this {
@@ -41,8 +55,9 @@ export class PendingCalls extends Map<string, unknown> {
   }
 
   override delete(call: string): boolean {
-    this.ends.set(call, (this.ends.get(call) ?? 0) + 1);
     const renders = waiting.get(call);
+    this.ended.push({ result: super.get(call), isNested: renders?.get(this)?.isNested ?? false });
+    this.ends.set(call, (this.ends.get(call) ?? 0) + 1);
     if (renders?.delete(this) && renders.size === 0) waiting.delete(call);
     return super.delete(call);
   }

@@ -52,7 +52,6 @@ function brokenStore(error: unknown): Store {
     read: async () => warnOfFailure("Next.js goes on without its cache", error) as undefined,
     write: () => {},
     isFresh: async () => false,
-    markBefore: () => undefined,
     invalidate() {
       warn(`revalidating has failed: ${messageOf(error)}`);
       return Promise.reject(error);
@@ -76,7 +75,6 @@ function openStore(): Store {
     read: (key, request) => outside(() => store.read(key, request)),
     write: (key, entry) => outside(() => store.write(key, entry)),
     isFresh: (beganMs, tags) => outside(() => store.isFresh(beganMs, tags)),
-    markBefore: (beganMs) => store.markBefore(beganMs),
     invalidate: (tags, isLazy) => outside(() => store.invalidate(tags, isLazy)),
   };
 }

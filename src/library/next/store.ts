@@ -8,8 +8,6 @@ export interface Store {
   invalidate(tags: readonly string[], isLazy: boolean): Promise<void>;
   /** Whether none of the tags was invalidated, even lazily, since a load began at this time. Never fails. */
   isFresh(beganMs: number, tags: readonly string[]): Promise<boolean>;
-  /** The mark of a load that began at this time. Two times with the same mark are equally old. */
-  markBefore(beganMs: number): string | undefined;
 }
 
 export interface ReadRequest {
@@ -32,17 +30,17 @@ export interface Hit {
 }
 
 export interface NewEntry {
+  /** Null withdraws the entry: the write only makes the next read miss. */
   readonly value: unknown;
   readonly tags: readonly string[];
   /** Next.js's `expire`, in seconds. */
   readonly expire: number | undefined;
-  /** When the load of its oldest part began, by {@link nowMs}. For a value that was read from the cache, the mark that it had there. */
-  readonly began: number | string;
+  /** The load began at this time or later, by {@link nowMs}. */
+  readonly loadMs: number;
+  /** The time from which its oldest part counts. */
+  readonly sinceMs: number;
   readonly origin?: string | undefined;
-  /**
-   * It may contain a value that was invalidated lazily, so the write only makes the next read miss. Stored as stale, the
-   * entry could count as a part of its own refresh, and never become fresh.
-   */
+  /** It may contain a function's result that was invalidated lazily, so it is stale from the start. */
   readonly isStale: boolean;
 }
 

@@ -15,6 +15,8 @@ from ._values import random_id
 PENDING_TTL = 10
 """After this many seconds, the half-written stamp of a client that has died counts as missing."""
 STAMP_TTL = 2 * limits.MAX_TAGGED_TTL_MS // 1000
+CLOCK_TTL = 14 * 86_400
+"""A read tells what is left of this TTL, and so the age of the last tick. All clients must use the same, or none."""
 MAX_ROUNDS = 5
 """Only the loss of a stamp makes an invalidation start again."""
 
@@ -103,11 +105,12 @@ class Stamps:
     async def _now(self) -> str:
         cell = await self._store.read(self._clock)
         if cell is None:
-            [cell] = await self._write([{"op": "set", "key": self._clock, "data": 0, "if_version": "none"}])
+            step = {"op": "set", "key": self._clock, "data": 0, "ttl": CLOCK_TTL, "if_version": "none"}
+            [cell] = await self._write([step])
         return cell.version if cell and cell.version else await self._tick()
 
     async def _tick(self) -> str:
-        return str((await self._store.call(WRITE_STEP, {"key": self._clock, "data": 0}))["version"])
+        return str((await self._store.call(WRITE_STEP, {"key": self._clock, "data": 0, "ttl": CLOCK_TTL}))["version"])
 
     def _first_write(self, key: str) -> Fields:
         if key != self.generation:

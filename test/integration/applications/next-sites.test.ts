@@ -2,11 +2,11 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import type * as Packages from "../../../deploy/build/npm/packages.ts";
 import { eventually } from "../../support/eventually.ts";
 import {
   type Application,
   buildNext,
+  configOf,
   Database,
   installNext,
   NEW_PROJECT,
@@ -14,7 +14,7 @@ import {
 } from "../../support/frameworks/next-site.ts";
 import { has } from "../../support/needs.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
-import { expectWithin, source, startNode } from "./subject.ts";
+import { expectWithin, packageOf, source, startNode } from "./subject.ts";
 
 const usesOwnCache = process.env["MUFAKAT_TEST_NEXT_CACHE"] === "own";
 
@@ -22,10 +22,7 @@ describe.if(has("registry"))("Next.js", () => {
   const folder = temporaryDirectory();
   const project = join(folder.path, "project");
   const database = new Database();
-  beforeAll(async () => {
-    const { packClient } = (await import(join(source, "deploy/build/npm/packages.ts"))) as typeof Packages;
-    await installNext(project, `mufakat@file:${await packClient(folder.path)}`);
-  }, 600_000);
+  beforeAll(async () => installNext(project, await packageOf(source, folder.path)), 600_000);
   afterAll(async () => {
     await database[Symbol.asyncDispose]();
     folder[Symbol.dispose]();
@@ -37,13 +34,15 @@ describe.if(has("registry"))("Next.js", () => {
     application: Application,
     settings: string,
   ): Promise<() => Promise<Site>> {
-    const config = usesOwnCache
-      ? `export default ${settings};`
-      : `import { withCache } from "mufakat/next"; export default withCache(${settings});`;
+    const config = configOf(settings, usesOwnCache);
     const prepare = (path: string): void => writeFileSync(join(path, "next.config.mjs"), config);
     const built = await buildNext(project, application, database, { prepare });
     const variables = { DATABASE: database.url, MUFAKAT_URL: stack.use(await startNode()).url("node1") };
-    return async () => stack.use(await Site.withNextStart(built, variables));
+    return async () => {
+      const site = stack.use(await Site.withNextStart(built, variables));
+      await site.idle();
+      return site;
+    };
   }
 
   async function queriesOf(work: () => Promise<unknown>): Promise<number> {
@@ -117,13 +116,13 @@ describe.if(has("registry"))("Next.js", () => {
     database.onQuery.delete("rate");
     await eventually(async () => (await site.load("/api/prices")).version === version, { what: "the new rate" });
     const laterQueries = await queriesOf(list);
-    // A server cannot tell whether another's revalidation came before its request, so that request stores nothing.
     expectWithin(
       "a Next.js API route",
       { startQueries, revalidationQueries, remoteRevalidationQueries, outageQueries, laterQueries, ...faults },
       {
         startQueries: 1,
         revalidationQueries: 1,
+        // A server cannot tell whether a revalidation on another came just before its request, or just after it.
         remoteRevalidationQueries: 2,
         outageQueries: 5,
         laterQueries: 0,
@@ -134,8 +133,8 @@ describe.if(has("registry"))("Next.js", () => {
   }, 300_000);
 });
 
-/** Next.js answers while it revalidates. That has ended once the server has served some later requests, which use the cache too. */
+/** Next.js answers while it revalidates. */
 async function revalidate(site: Site, how: Parameters<Site["revalidate"]>[0]): Promise<void> {
   expect(await site.revalidate(how)).toBe(true);
-  for (let left = 10; left > 0; left--) await (await site.server.fetch("/missing")).text();
+  await site.idle();
 }

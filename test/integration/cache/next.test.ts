@@ -334,23 +334,6 @@ describe.if(has("registry")).each(["next", "next-oldest"])("%s", (packages) => {
       }
     });
 
-    testIn("components")("a function does not keep a stale unstable_cache whose refresh fails", async () => {
-      const [page, card, id] = [newProduct(), newProduct(), newProduct()];
-      const [path, tag] = [`/nested/${page}`, `product:${id}`];
-      setSteps(database, card, [{ wrap: id, tags: [tag] }]);
-      setSteps(database, page, [{ wrap: id, tags: [tag] }, { call: card }]);
-      await settled(database, [one, other], path);
-      database.change(id);
-      let failures = 0;
-      database.onQuery.set(id, () => Promise.reject(new Error(String(++failures))));
-      await one.revalidate({ tag, profile: "max" });
-      await eventually(async () => (await one.load(path)).text.includes(`${id} has version 0`) && failures > 4, {
-        what: "failed refreshes",
-      });
-      database.onQuery.delete(id);
-      await settled(database, [one, other], path);
-    });
-
     testIn("components")("the 404 of a Route Handler does not outlast an invalidation", async () => {
       const id = newProduct();
       const path = `/feed/${id}`;
@@ -405,13 +388,18 @@ describe.if(has("registry")).each(["next", "next-oldest"])("%s", (packages) => {
       await settled(database, [one, other], `/wrapped/${page}`);
     });
 
-    testIn("components")("unstable_cache does not store the resume data of a stale page as new", async () => {
+    testIn("components")("unstable_cache does not store the resume data of an invalidated page", async () => {
       const id = newProduct();
       const path = `/resumed/${id}`;
       await settled(database, [one, other], path);
       database.change(id);
       const held = database.holdNextQuery(id);
+      let isLoading = false;
+      void held.started.then(() => (isLoading = true));
       await one.revalidate({ tag: `product:${id}`, profile: "max" });
+      await eventually(async () => (await one.load(path)).version === 0 && isLoading, { what: "a load" });
+      // The server goes on serving the stale page until its render has ended.
+      await webhook(other, id);
       for (let left = 4; left > 0; left--) expect((await one.load(path)).version).toBe(0);
       held.release();
       await settled(database, [one, other], path);

@@ -3,6 +3,7 @@ import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { type Cluster, connect, type ConnectOptions } from "../../../src/library/client/index.ts";
 import { ClusterStore } from "../../../src/library/next/cluster-store.ts";
 import { PART_LENGTH } from "../../../src/library/next/parts.ts";
+import { nowMs } from "../../../src/library/next/store.ts";
 import { cli } from "../../support/cli/cli-context.ts";
 import { ProcessCluster } from "../../support/cluster/process-cluster.ts";
 import { eventually } from "../../support/eventually.ts";
@@ -155,15 +156,14 @@ describe("the cache", () => {
   });
 
   test("counts the reads of Next.js once, even of a page in several parts", async () => {
-    const namespace = client.cacheNamespace("next");
-    const store = new ClusterStore(namespace);
+    const store = new ClusterStore(client.cacheNamespace("next"));
     const read = () => store.read('["page"]', { tags: [], isDue: () => false });
     const counted = await countedDuring(async () => {
       for (let n = 0; n < 2; n++) {
         await store.invalidate(["a"], false);
         expect(await read()).toBeUndefined();
-        const began = await namespace.mark();
-        store.write('["page"]', { value: "x".repeat(PART_LENGTH), tags: ["a"], isStale: false, expire: 60, began });
+        const age = { loadMs: nowMs(), sinceMs: nowMs(), isStale: false };
+        store.write('["page"]', { value: "x".repeat(PART_LENGTH), tags: ["a"], expire: 60, ...age });
         expect(await read()).toBeDefined();
       }
     });

@@ -2,6 +2,7 @@
 import { cpSync } from "node:fs";
 import { join } from "node:path";
 import { installLocked, runIn } from "../consumer-projects.ts";
+import { eventually } from "../eventually.ts";
 import { Server } from "../runtimes/runtimes.ts";
 import { projectRoot } from "../source-files.ts";
 
@@ -10,10 +11,16 @@ const OTHER_NEXT = process.env["MUFAKAT_TEST_NEXT"];
 const QUIET = { NEXT_TELEMETRY_DISABLED: "1" };
 
 /** `classic` has `fetch`, the Pages Router and the Edge runtime. `components` has `"use cache"`. The others are typical applications. */
-export type Application = "classic" | "components" | "shop" | "prices";
+export type Application = "classic" | "components" | "shop" | "prices" | "storefront";
 
 /** The settings that create-next-app writes, as far as they concern caching. */
 export const NEW_PROJECT = "{ cacheComponents: true, partialPrefetching: true }";
+
+/** @returns the text of next.config.mjs */
+export function configOf(settings: string, usesOwnCache: boolean): string {
+  if (usesOwnCache) return `export default ${settings};`;
+  return `import { withCache } from "mufakat/next"; export default withCache(${settings});`;
+}
 
 /** What a page shows. */
 export interface Shown {
@@ -30,6 +37,8 @@ export class Database implements AsyncDisposable {
   readonly onQuery = new Map<string, () => unknown>();
   readonly texts = new Map<string, string>();
   queries = 0;
+  /** While this is set, every query fails. */
+  isDown = false;
   private readonly versions = new Map<string, number>();
   private readonly server = Bun.serve({
     hostname: "127.0.0.1",
@@ -74,6 +83,7 @@ export class Database implements AsyncDisposable {
     if (method === "POST") return Response.json(this.change(id));
     const row = { version: this.versionOf(id), query: ++this.queries, text: this.texts.get(id) ?? "" };
     try {
+      if (this.isDown) throw new Error("down");
       await this.onQuery.get(id)?.();
       return Response.json(row);
     } catch {
@@ -144,6 +154,13 @@ export class Site implements AsyncDisposable {
   /** @param how see app/api/revalidate/route.js @returns whether the route has succeeded */
   async revalidate(how: { awaited?: string; tag?: string; profile?: string; path?: string }): Promise<boolean> {
     return (await this.server.fetch("/api/revalidate", { method: "POST", body: JSON.stringify(how) })).ok;
+  }
+
+  /** Waits for the refreshes, writes and revalidations that the server has begun since the first call of this method. */
+  async idle(): Promise<void> {
+    const isIdle = async (): Promise<boolean> =>
+      (await (await this.server.fetch("/api/idle", { method: "POST" })).json()) === true;
+    await eventually(isIdle, { intervalMs: 2, what: () => `an idle server:\n${this.server.output.slice(-2_000)}` });
   }
 
   [Symbol.asyncDispose](): Promise<void> {

@@ -1,7 +1,7 @@
 /** Requests for a page of a built Next.js application. It needs npm's registry, and takes a minute to set up. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { packClient } from "../../../../deploy/build/npm/packages.ts";
+import type * as Packages from "../../../../deploy/build/npm/packages.ts";
 import { eventually } from "../../../../test/support/eventually.ts";
 import {
   type Application,
@@ -37,6 +37,7 @@ async function serve(stage: Stage, name: keyof typeof BUILDS, variables = {}): P
   const [application, files] = BUILDS[name];
   const { project, database } = await stage.once("Next.js", async () => {
     const folder = stage.newDirectory();
+    const { packClient } = (await import(join(stage.checkout, "deploy/build/npm/packages.ts"))) as typeof Packages;
     await installNext(folder, `mufakat@file:${await packClient(stage.newDirectory())}`);
     return { project: folder, database: stage.clients.use(new Database()) };
   });

@@ -13,10 +13,24 @@ export interface NamespaceMark {
   readonly since: string;
 }
 
-/** The value of a tag's key. */
-type Stamp =
-  | { readonly state: "claimed" | "invalidating"; readonly at?: undefined }
-  | { readonly state: "stamped" | "invalidated"; readonly at: string };
+/** A mark that has just been read. */
+export interface PresentMark extends NamespaceMark {
+  /** The clock has shown this time for at least so long, by a node's timer. */
+  readonly ageMs?: number;
+}
+
+/** The value of a tag's key. `mufakat/next` adds members to some. */
+export interface Stamp {
+  readonly state: "claimed" | "invalidating" | "stamped" | "invalidated";
+  /** Undefined in the first two states. */
+  readonly at?: string | undefined;
+}
+
+/** What a tag's key holds. Both members are undefined if the key is missing. */
+export interface StampCell<Value extends Stamp> {
+  readonly stamp: Partial<Value> | undefined;
+  readonly version: string | undefined;
+}
 
 /** The generation and the stamps of some tags, as one call has read them. */
 export interface Standing {
@@ -32,6 +46,8 @@ export const VOID_MARK: NamespaceMark = { generation: "none", since: "0" };
 const PENDING_TTL = 10;
 /** A load or write renews a stamp that has less than half of this time left, so that it outlasts the new entry. */
 const STAMP_TTL = (2 * limits.maxTaggedTtlMs) / 1000;
+/** A read tells what is left of this TTL, and so the age of the last tick. All clients must use the same, or none. */
+const CLOCK_TTL = 14 * 86_400;
 /** Only the loss of a stamp makes an invalidation start again. */
 const MAX_ROUNDS = 5;
 const TICK = new RawJson("0");
@@ -54,10 +70,34 @@ export class Stamps {
     return counts(mark, toStanding(generation, stamps));
   }
 
+  async read<Value extends Stamp>(
+    tags: readonly string[],
+    budget: Budget,
+  ): Promise<Pick<Standing, "generation"> & { readonly cells: StampCell<Value>[] }> {
+    const keys = await this.keys.stamps(tags);
+    const [generation, ...cells] = await this.cells.read([this.keys.generation, ...keys], budget);
+    return { generation: toStanding(generation, []).generation, cells: cells.map(toStampCell<Value>) };
+  }
+
+  /**
+   * Writes the stamp if the tag's key still has this version, or is still missing.
+   *
+   * @returns what the key holds afterwards
+   */
+  async replace<Value extends Stamp>(
+    tag: string,
+    stamp: Value,
+    version: string | undefined,
+    budget: Budget,
+  ): Promise<StampCell<Value>> {
+    const writes = (await this.keys.stamps([tag])).map((key) => toWrite(key, stamp, version ?? "none"));
+    return toStampCell((await this.cells.write(writes, budget))[0]);
+  }
+
   /** Stamps the tags before it reads the clock. Otherwise a new stamp could be later than the mark. */
-  async mark(tags: readonly string[], budget: Budget): Promise<NamespaceMark> {
+  async mark(tags: readonly string[], budget: Budget): Promise<PresentMark> {
     const { generation } = await this.stamp(tags, budget);
-    return generation === undefined ? VOID_MARK : { generation, since: await this.now(budget) };
+    return generation === undefined ? VOID_MARK : { generation, ...(await this.now(budget)) };
   }
 
   /** Creates the generation and the stamps that are missing. */
@@ -74,7 +114,7 @@ export class Stamps {
     const claimed = keys.filter((key) => toStamp(known.get(key))?.state === "claimed");
     if (claimed.length > 0) {
       // An invalidation overwrites the claim, so a time from before that invalidation cannot be stored after it.
-      const stamp: Stamp = { state: "stamped", at: await this.now(budget) };
+      const stamp: Stamp = { state: "stamped", at: (await this.now(budget)).since };
       await write(claimed.map((key) => toWrite(key, stamp, known.get(key)?.version)));
     }
     await write([...known].flatMap(([key, cell]) => renewalOf(key, cell)));
@@ -85,27 +125,34 @@ export class Stamps {
   /**
    * Blocks the tags before it advances the clock. Otherwise a load could begin after the tick, read an old entry with
    * the same tag, and store what it has built from that entry as new.
+   *
+   * @param afterTick runs after each tick, while the tags are still blocked
    */
-  async invalidate(tags: readonly string[], budget: Budget): Promise<void> {
+  async invalidate(tags: readonly string[], budget: Budget, afterTick?: (at: string) => Promise<void>): Promise<void> {
     const { cells } = this;
     let keys = await this.keys.stamps(tags);
     for (let round = 0; keys.length > 0; round++) {
-      if (round === MAX_ROUNDS) {
-        const facts = { outcome: "unknown", retryable: true } as const;
-        throw new MufakatError("outcome_unknown", "The cache kept losing a tag while it was invalidated.", facts);
-      }
+      requireRound(round);
       const blocks = await cells.write(
         keys.map((key) => toWrite(key, { state: "invalidating" })),
         budget,
       );
-      const stamp: Stamp = { state: "invalidated", at: await this.tick(budget) };
+      const stamp = { state: "invalidated", at: await this.tick(budget) } as const;
+      await afterTick?.(stamp.at);
       const ends = await cells.write(
         keys.map((key, at) => toWrite(key, stamp, blocks[at]?.version ?? "none")),
         budget,
       );
       // If a later invalidation has taken the key over, it covers this one too.
-      keys = keys.filter((_, at) => !toStamp(ends[at])?.state?.startsWith("invalidat"));
+      keys = keys.filter((_, at) => !isFromInvalidation(toStamp(ends[at])));
     }
+  }
+
+  /** Advances the clock. @returns the new time */
+  async tick(budget: Budget): Promise<string> {
+    const [written] = await this.cells.write([{ key: this.keys.clock, data: TICK, ttl: CLOCK_TTL }], budget);
+    if (written === undefined) throw new MufakatError("bad_reply", "A node refused a write that has no condition.");
+    return written.version;
   }
 
   async clear(budget: Budget): Promise<void> {
@@ -113,19 +160,15 @@ export class Stamps {
   }
 
   /** The clock is read past the near cache, because copies of it would delay every invalidation. */
-  private async now(budget: Budget): Promise<string> {
+  private async now(budget: Budget): Promise<Omit<PresentMark, "generation">> {
     const { cells } = this;
     const { clock } = this.keys;
     const [found] = await cells.fetch([clock], budget);
-    if (found !== undefined) return found.version;
-    const [created] = await cells.write([{ key: clock, data: TICK, if_version: "none" }], budget);
-    return created?.version ?? this.tick(budget);
-  }
-
-  private async tick(budget: Budget): Promise<string> {
-    const [written] = await this.cells.write([{ key: this.keys.clock, data: TICK }], budget);
-    if (written === undefined) throw new MufakatError("bad_reply", "A node refused a write that has no condition.");
-    return written.version;
+    // Clients before 0.7.0 write the clock without a TTL.
+    const ageMs = found?.expiresInMs === undefined ? 0 : Math.max(0, CLOCK_TTL * 1000 - found.expiresInMs);
+    if (found !== undefined) return { since: found.version, ageMs };
+    const [created] = await cells.write([{ key: clock, data: TICK, ttl: CLOCK_TTL, if_version: "none" }], budget);
+    return { since: created?.version ?? (await this.tick(budget)) };
   }
 
   private firstWrite(key: string): Write {
@@ -137,6 +180,17 @@ export class Stamps {
 /** Whether a value whose load began at the mark may be served. */
 export function counts({ generation, since }: NamespaceMark, standing: Standing): boolean {
   return generation === standing.generation && standing.times.every((at) => at !== undefined && at <= since);
+}
+
+export function isFromInvalidation(stamp: Partial<Stamp> | undefined): boolean {
+  return stamp?.state === "invalidating" || stamp?.state === "invalidated";
+}
+
+/** @throws if an invalidation has started again too often */
+export function requireRound(round: number): void {
+  if (round < MAX_ROUNDS) return;
+  const facts = { outcome: "unknown", retryable: true } as const;
+  throw new MufakatError("outcome_unknown", "The cache kept losing a tag while it was invalidated.", facts);
 }
 
 function renewalOf(key: string, cell: Cell | undefined): Write[] {
@@ -155,6 +209,10 @@ export function toStanding(generation: Cell | undefined, stamps: readonly (Cell 
 
 function toStamp(cell: Cell | undefined): Partial<Stamp> | undefined {
   return cell && (JSON.parse(cell.text) as Partial<Stamp> | undefined);
+}
+
+function toStampCell<Value extends Stamp>(cell: Cell | undefined): StampCell<Value> {
+  return { stamp: toStamp(cell) as Partial<Value> | undefined, version: cell?.version };
 }
 
 function toWrite(key: string, stamp: Stamp, version?: string): Write {

@@ -8,6 +8,7 @@ import { TESTED_VERSIONS } from "../../../../src/library/next/internals.ts";
 import { OldResults } from "../../../../src/library/next/old-results.ts";
 import { nowMs } from "../../../../src/library/next/store.ts";
 import { type MemoryCluster, memoryCluster } from "../../../../src/testing/index.ts";
+import { eventually } from "../../../support/eventually.ts";
 
 const RENDERS = Symbol.for(`@next/work-async-storage@${TESTED_VERSIONS.newest}.99`);
 const CONSUMERS = Symbol.for(`@next/work-unit-async-storage@${TESTED_VERSIONS.newest}.99`);
@@ -16,7 +17,7 @@ const SECONDS = 10_000;
 /** Serves as each file of the build. */
 const MANIFEST = { routes: {}, dynamicRoutes: {}, notFoundRoutes: [], config: {}, previewModeId: "secret" };
 const renders = new AsyncLocalStorage<object>();
-const consumers = new AsyncLocalStorage<{ type: string; implicitTags?: object }>();
+const consumers = new AsyncLocalStorage<{ type: string; phase?: string; implicitTags?: object }>();
 
 let cluster: MemoryCluster;
 let store: ClusterStore;
@@ -45,17 +46,17 @@ interface Result {
 interface Render {
   readonly requestStartTime: number;
   pendingCacheInvocations?: Map<string, unknown>;
-  completedCacheInvocations?: Map<string, unknown>;
 }
 
 /** A request. */
 class Visit {
   /** Next.js creates one handler for the data of a request, and another for its page. */
-  private readonly dataHandler: PageCacheHandler;
+  readonly dataHandler: PageCacheHandler;
   readonly handler: PageCacheHandler;
   /** The tag of the entries that it uses next. */
   tag = "t";
   pathTag = "_N_T_/";
+  phase = "render";
   /** The keys that it has missed, or found stale. */
   readonly loads: string[] = [];
   private render: Render | undefined;
@@ -67,50 +68,44 @@ class Visit {
   }
 
   run<Value>(work: () => Value, type = consumers.getStore()?.type ?? "request"): Value {
-    const consumer = { type, implicitTags: { tags: [this.pathTag] } };
+    const consumer = { type, phase: this.phase, implicitTags: { tags: [this.pathTag] } };
     return renders.run((this.render ??= { requestStartTime: nowMs() }), () => consumers.run(consumer, work));
   }
 
-  /** Next.js creates the list when the render first calls a function. */
-  beginCall(): Map<string, unknown> {
-    return this.run(() => (this.render!.completedCacheInvocations ??= new Map()));
-  }
-
   /** Lists a call as running, whether this request or another asks the handler. */
-  waitFor(key: string, type?: string): Disposable {
-    const calls = this.run(() => (this.render!.pendingCacheInvocations ??= new Map()).set(key, {}), type);
+  waitFor(key: string, type?: string, result?: Promise<Result>): Disposable {
+    const outcome = Promise.resolve({ entry: { pendingMetadata: result } });
+    const calls = this.run(() => this.render!.pendingCacheInvocations!.set(key, outcome), type);
     return { [Symbol.dispose]: () => void calls.delete(key) };
   }
 
-  /** Takes the result of a function, which may come from another request. */
-  join(key: string, result: Result): Result {
-    const entry = { pendingMetadata: Promise.resolve(result) };
-    this.beginCall().set(key, Promise.resolve({ entry }));
+  /** Takes the result of another request's call. */
+  join(key: string, result: Result, type?: string): Result {
+    this.waitFor(key, type, Promise.resolve(result))[Symbol.dispose]();
     return result;
   }
 
   async useCache(key: string, load: Load = () => data, inherited: readonly string[] = []): Promise<Result> {
-    this.beginCall();
-    using _ = this.waitFor(key);
+    const result = Promise.resolve().then(() => this.call(key, load, inherited));
+    using _ = this.waitFor(key, undefined, result);
+    return await result;
+  }
+
+  private async call(key: string, load: Load, inherited: readonly string[]): Promise<Result> {
     const hit = await this.run(() => functionCacheHandler.get(key, [this.pathTag]));
-    const found = hit && this.join(key, { text: await new Response(hit.value).text(), tags: hit.tags });
+    const found = hit && { text: await new Response(hit.value).text(), tags: hit.tags };
     if (hit?.revalidate === SECONDS) return found!;
     this.loads.push(key);
-    const entry = {
-      timestamp: nowMs(),
-      tags: [this.tag],
-      stale: 300,
-      revalidate: SECONDS,
-      expire: SECONDS,
-    };
+    const entry = { timestamp: nowMs(), tags: [this.tag], stale: 300, revalidate: SECONDS, expire: SECONDS };
     const text = await this.run(load, "cache");
     entry.tags.push(...inherited);
     await this.run(() => functionCacheHandler.set(key, Promise.resolve({ ...entry, value: new Response(text).body! })));
-    return found ?? this.join(key, { text, tags: entry.tags });
+    // Only a response gets a stale result.
+    return found && this.run(() => consumers.getStore()?.type === "request") ? found : { text, tags: entry.tags };
   }
 
   unstableCache(key: string, load: Load = () => data): Promise<string> {
-    return this.fetch(key, load, "");
+    return this.fetch(key, () => this.run(load, "unstable-cache"), "");
   }
 
   async fetch(key: string, load: Load = () => data, url = "/data"): Promise<string> {
@@ -177,6 +172,15 @@ async function miss(): Promise<void> {
   await store.read("missing", { tags: ["t", "_N_T_/"], isDue: () => false });
 }
 
+/** Whether the next request gets this `unstable_cache` without a load. */
+async function isStored(key: string): Promise<boolean> {
+  // Next.js does not wait for `set`, which begins its write a few microtasks later.
+  await new Promise(setImmediate);
+  const visit = new Visit();
+  await visit.unstableCache(key);
+  return visit.loads.length === 0;
+}
+
 /** Begins the function "inner", and invalidates it while it runs. */
 async function holdOldCall(): Promise<() => Promise<Result>> {
   const end = await hold((load) => new Visit().useCache("inner", load));
@@ -192,18 +196,25 @@ const KINDS = {
   page: (visit: Visit, key: string, load?: Load) => visit.page(key, load),
 };
 
-for (const outer of ["page", "function"] as const) {
-  test(`a ${outer} does not keep the old value of an unstable_cache whose refresh fails`, async () => {
-    const show = (visit: Visit, load?: Load) => KINDS[outer](visit, "outer", () => visit.unstableCache("inner", load));
-    await cached(show);
-    await change(true);
-    await show(new Visit(), () => Promise.reject(new Error("down"))).catch(() => {});
-    expect(await cached(show)).toBe("new");
-  });
+/** Invalidates on another server, long enough ago for this one to tell that from the age of the clock. */
+async function changeElsewhere(): Promise<void> {
+  data = "new";
+  await cluster.cacheNamespace("next").invalidate("t");
+  const clock = cluster.cache("next:~clock");
+  const ageMs = async (): Promise<number> => 14 * 86_400_000 - (await clock.read())!.expiresInMs!;
+  await eventually(async () => (await ageMs()) > 100, { what: "an older clock" });
 }
 
+test("a function gets a stale unstable_cache whose refresh fails", async () => {
+  await cached((visit) => visit.unstableCache("inner"));
+  await change(true);
+  const visit = new Visit();
+  const down = (): Promise<string> => Promise.reject(new Error("down"));
+  expect(await KINDS.function(visit, "outer", () => visit.unstableCache("inner", down))).toBe("old");
+});
+
 for (const [kind, read] of Object.entries(KINDS)) {
-  test.each([true, false])(`unstable_cache does not pass on an old ${kind} as new (lazy: %p)`, async (isLazy) => {
+  test(`unstable_cache does not pass on an invalidated ${kind} as new`, async () => {
     const show = async (visit: Visit, between?: () => Promise<void>): Promise<string> => {
       const text = await read(visit, "inner");
       await between?.();
@@ -212,23 +223,164 @@ for (const [kind, read] of Object.entries(KINDS)) {
       return kind === "function" ? KINDS.function(visit, "outer", middle) : middle();
     };
     await cached(show);
-    if (isLazy) await change(true);
-    await show(new Visit(), isLazy ? undefined : () => change(false));
+    await show(new Visit(), () => change(false));
     expect(await cached(show)).toBe("new");
   });
 }
 
-test("a stale function concerns only the requests that get its result", async () => {
+for (const kind of ["fetch", "unstable_cache", "page"] as const) {
+  test(`a stale ${kind} does not keep its request from storing an unstable_cache`, async () => {
+    const read = KINDS[kind];
+    await cached((visit) => read(visit, "stale"));
+    await change(true);
+    const visit = new Visit();
+    await read(visit, "stale");
+    await visit.unstableCache("sibling");
+    expect(await isStored("sibling")).toBe(true);
+  });
+}
+
+test.each([
+  ["one of its tags", "t", false],
+  ["other tags", "other", true],
+])("unstable_cache after a stale function with %s", async (_, tag, isKept) => {
   await cached((visit) => KINDS.function(visit, "inner"));
   await change(true);
+  const visit = new Visit();
+  const text = await KINDS.function(visit, "inner");
+  await Object.assign(visit, { tag }).unstableCache("middle", () => text);
+  expect(await isStored("middle")).toBe(isKept);
+});
+
+test("unstable_cache that may contain a stale function is still served while its refresh fails", async () => {
+  await cached((visit) => KINDS.function(visit, "inner"));
+  await change(true);
+  const visit = new Visit();
+  const text = await KINDS.function(visit, "inner");
+  await visit.unstableCache("middle", () => text);
   await miss();
-  const [joined, unrelated, later] = [new Visit(), new Visit(), new Visit()];
-  for (const visit of [joined, unrelated]) visit.beginCall();
-  const { text } = joined.join("inner", await new Visit().useCache("inner"));
-  await joined.unstableCache("joined", () => text);
-  await unrelated.unstableCache("unrelated");
-  for (const key of ["joined", "unrelated"]) await later.unstableCache(key);
-  expect(later.loads).toEqual(["joined"]);
+  expect(await new Visit().unstableCache("middle", () => Promise.reject(new Error("down")))).toBe("old");
+  expect(await cached((later) => later.unstableCache("middle"))).toBe("new");
+});
+
+test("the background refresh of a stale function stores the unstable_cache within it", async () => {
+  await cached((visit) => KINDS.function(visit, "outer"));
+  await change(true);
+  const visit = new Visit();
+  await visit.useCache("outer");
+  await visit.run(() => visit.unstableCache("inner"), "cache");
+  expect(await isStored("inner")).toBe(true);
+});
+
+test.each([
+  ["is not stored if it gets", true],
+  ["is stored beside", false],
+])("a function %s an unstable_cache that may contain a stale result", async (_, isShared) => {
+  await cached((visit) => KINDS.function(visit, "inner"));
+  await change(true);
+  const visit = new Visit();
+  const text = await KINDS.function(visit, "inner");
+  await visit.unstableCache("middle", () => text);
+  await visit.useCache("outer", () => (isShared ? visit.unstableCache("middle") : data));
+  const later = new Visit();
+  await later.useCache("outer");
+  expect(later.loads).toEqual(isShared ? ["outer"] : []);
+});
+
+test("a function is not stored if it waits for its request's refresh of such an unstable_cache", async () => {
+  await cached((visit) => KINDS.function(visit, "inner"));
+  await change(true);
+  const visit = new Visit();
+  await KINDS.function(visit, "inner");
+  const end = await hold((load) => visit.unstableCache("middle", load));
+  await visit.useCache("outer", () => visit.dataHandler.get("middle", { kind: "FETCH" }).then(end));
+  const later = new Visit();
+  await later.useCache("outer");
+  expect(later.loads).toEqual(["outer"]);
+});
+
+test("a server that has had only hits stores its first load after another server's invalidation", async () => {
+  await cached((visit) => visit.unstableCache("rate"));
+  Reflect.set(globalThis, STORE, new ClusterStore(cluster.connect().cacheNamespace("next")));
+  expect(await new Visit().unstableCache("rate", () => "loaded")).toBe("old");
+  await changeElsewhere();
+  await new Visit().unstableCache("rate");
+  expect(await isStored("rate")).toBe(true);
+});
+
+test("a backdated mark does not cover a call that has ended before its server learned of the invalidation", async () => {
+  const end = await hold((load) => new Visit().useCache("inner", load));
+  await changeElsewhere();
+  const visit = new Visit();
+  visit.run(() => {});
+  const { text } = visit.join("inner", await end());
+  await visit.unstableCache("middle", () => text);
+  expect(await cached((later) => later.unstableCache("middle"))).toBe("new");
+});
+
+test("a backdated mark does not cover the hit of a page that a request has joined", async () => {
+  await cached((visit) => visit.page("/"));
+  const read = store.read.bind(store);
+  const [found, released] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  spyOn(store, "read").mockImplementationOnce(async (...inputs) => {
+    const hit = await read(...inputs);
+    found.resolve();
+    return released.promise.then(() => hit);
+  });
+  const shared = new Visit().page("/");
+  await found.promise;
+  await changeElsewhere();
+  const joined = new Visit();
+  released.resolve();
+  const text = await shared;
+  await joined.unstableCache("middle", () => text);
+  expect(await cached((later) => later.unstableCache("middle"))).toBe("new");
+});
+
+/** Runs a Server Action that changes the data. */
+async function act(visit: Visit): Promise<void> {
+  data = "new";
+  await visit.run(() => visit.dataHandler.revalidateTag(["t"]));
+}
+
+test("the page that a Server Action renders stores its unstable_cache", async () => {
+  await cached((visit) => visit.unstableCache("rate"));
+  const visit = new Visit();
+  await act(visit);
+  await visit.unstableCache("rate");
+  expect(await isStored("rate")).toBe(true);
+});
+
+test("a callback of `after` does not store a row from before its request's revalidation", async () => {
+  await miss();
+  const [visit, row] = [new Visit(), data];
+  await act(visit);
+  visit.phase = "after";
+  await visit.unstableCache("rate", () => row);
+  expect(await cached((later) => later.unstableCache("rate"))).toBe("new");
+});
+
+test("the page of a Server Action does not store the resume data that was read before the action", async () => {
+  await cached((visit) => visit.page("/"));
+  const visit = new Visit();
+  const page = await visit.dataHandler.get("/", { kind: "APP_PAGE" });
+  await act(visit);
+  await visit.unstableCache("middle", () => page!.value!.postponed!);
+  expect(await cached((later) => later.unstableCache("middle"))).toBe("new");
+});
+
+test.each([
+  ["delays the next attempt", false],
+  ["does not bring back an invalidated page", true],
+])("the failed render of a stale page %s", async (_, isInvalidated) => {
+  await cached((visit) => visit.page("/"));
+  await change(true);
+  const [context, cacheControl] = [{ kind: "APP_PAGE" }, { revalidate: 30 }];
+  const { handler } = new Visit();
+  const previous = await handler.get("/", context);
+  if (isInvalidated) await change(false);
+  await handler.set("/", previous!.value, { cacheControl });
+  expect((await new Visit().handler.get("/", context))?.cacheControl).toEqual(isInvalidated ? undefined : cacheControl);
 });
 
 test("a page is not stored if its unstable_cache has joined an old call", async () => {
@@ -249,6 +401,7 @@ test("a stale page concerns the requests for its path until it is replaced", asy
   const resumed = await cached((visit) => visit.page("/"));
   await change(true);
   const end = await hold((load) => new Visit().page("/", load));
+  await change(false);
   await new Visit().unstableCache("middle", () => resumed);
   await cached((visit) => other(visit).unstableCache("other"));
   await end();
@@ -274,19 +427,6 @@ test("an old call counts after a forced render has repeated it", async () => {
   expect(await cached((later) => later.unstableCache("middle"))).toBe("new");
 });
 
-test("a stale fetch that cannot be refreshed does not concern other tags", async () => {
-  await cached((visit) => visit.fetch("gone"));
-  await change(true);
-  const text = await cached(async (visit) => {
-    await visit.fetch("gone", () => Promise.reject(new Error("404")));
-    visit.loads.pop();
-    visit.tag = "other";
-    await visit.unstableCache("middle");
-    return KINDS.function(visit, "sibling");
-  });
-  expect(text).toBe("new");
-});
-
 test("an age passes through a function between two unstable_cache calls", async () => {
   const end = await holdOldCall();
   const [first, second] = [new Visit(), new Visit()];
@@ -295,29 +435,31 @@ test("an age passes through a function between two unstable_cache calls", async 
   expect(await cached((visit) => visit.unstableCache("upper"))).toBe("new");
 });
 
-test("a forgotten result concerns the requests that began before it, and repeated ones take no room", () => {
+const pageResult = { kind: "page", key: "/", tags: ["t"], age: { sinceMs: 1, isStale: false } } as const;
+
+test("a forgotten result concerns the requests that began before it", () => {
   const results = new OldResults(1);
   const fromMs = nowMs();
-  const ages = ["a", "a", "b"].map((key) => {
-    results.add({ kind: "function", key, tags: ["t"], age: { sinceMs: nowMs(), isStale: true } });
-    return results.ageOfFunctions(fromMs, ["other"]).sinceMs;
-  });
-  expect([...ages, results.ageOfFunctions(nowMs() + 1, ["t"]).sinceMs]).toEqual([Infinity, Infinity, 0, Infinity]);
+  const ageFrom = (atMs: number): number => results.ageOnPath("page", atMs, ["other"], undefined).sinceMs;
+  results.add(pageResult);
+  expect(ageFrom(fromMs)).toBe(Infinity);
+  results.add(pageResult);
+  expect(ageFrom(fromMs)).toBe(0);
+  expect(ageFrom(nowMs() + 1)).toBe(Infinity);
 });
 
 test("results that were last served long ago are forgotten, although there is room for them", () => {
   const results = new OldResults();
   const fromMs = nowMs();
-  const add = (key: string) => results.add({ kind: "function", key, tags: ["t"], age: { sinceMs: 1, isStale: true } });
-  add("a");
+  results.add(pageResult);
   using _ = spyOn(performance, "now").mockReturnValue(fromMs - performance.timeOrigin + 600_000);
-  add("b");
-  expect([fromMs, nowMs()].map((atMs) => results.ageOfFunctions(atMs, ["other"]).sinceMs)).toEqual([0, Infinity]);
+  results.add(pageResult);
+  expect(results.ageOnPath("page", fromMs, ["other"], undefined).sinceMs).toBe(0);
 });
 
 test("caching resumes while requests overlap and other tags are invalidated", async () => {
   const begin = async (visit: Visit): Promise<Visit> => {
-    visit.beginCall();
+    visit.run(() => {});
     await store.invalidate(["unrelated"], false);
     return visit;
   };
@@ -406,6 +548,19 @@ for (const outer of ["page", "useCache"] as const) {
   );
 }
 
+test.each([
+  ["takes the origin of a function with other tags that it has called", "unstable-cache", false],
+  ["takes no origin from a function with other tags that was called beside it", "request", true],
+])("unstable_cache %s", async (_, caller, isKept) => {
+  const footer = (visit: Visit) => KINDS.function(Object.assign(other(visit), { tag: "footer" }), "footer");
+  await cached(footer);
+  await changePath();
+  const visit = other();
+  await visit.run(() => footer(visit), caller);
+  await Object.assign(visit, { tag: "t" }).unstableCache("stock");
+  expect(await isStored("stock")).toBe(isKept);
+});
+
 test("a revalidated page is stored while another path wraps an older function in unstable_cache", async () => {
   await cached((visit) => KINDS.function(other(visit), "inner"));
   await changePath();
@@ -445,22 +600,10 @@ test("a stale unstable_cache is served until its first refresh succeeds", async 
   expect([await later.unstableCache("rate"), later.loads]).toEqual(["new", []]);
 });
 
-test("a function does not keep its request's unstable_cache that contains stale data, and a warning says why", async () => {
-  await cached((visit) => visit.unstableCache("inner"));
-  await change(true);
-  const visit = new Visit();
-  const text = await visit.unstableCache("inner");
-  await visit.unstableCache("middle", () => text);
-  await visit.useCache("outer", () => visit.unstableCache("middle"));
-  expect(await cached((later) => KINDS.function(later, "outer"))).toBe("new");
-  expect(warn).toHaveBeenCalledTimes(1);
-});
-
 test("a stale function is due, and has a revalidate that a page can inherit", async () => {
   await cached((visit) => KINDS.function(visit, "inner"));
   await change(true);
   const visit = new Visit();
-  visit.beginCall();
   const { timestamp, revalidate } = (await visit.run(() => functionCacheHandler.get("inner", [])))!;
   expect(revalidate).toBeGreaterThan(0);
   expect(timestamp + revalidate * 1000).toBeLessThan(nowMs());

@@ -62,12 +62,11 @@ test.each<[string, () => unknown]>([
   ["has not set __NEXT_DEV_SERVER", () => next.checkServer({ ...context(), dev: true })],
   ["does not tell its requests apart", () => Reflect.deleteProperty(globalThis, RENDERS)],
   ["does not tell which request", () => next.renderOfFunction()],
-  ["does not list the calls", () => callFunction({})],
   [
     "does not tell who asks",
     () => {
-      callFunction({ completedCacheInvocations: new Map() });
-      next.isForResponse();
+      callFunction({});
+      next.isNested();
     },
   ],
   ["does not let a handler watch", () => next.pathsSharingCall("key")],
@@ -89,8 +88,16 @@ test.each<[string, () => unknown]>([
   expect([next.buildIds(), warn.mock.calls]).toEqual([undefined, [[expect.stringContaining(cause)]]]);
 });
 
+test.each<[string, () => Promise<unknown>]>([
+  ["has failed", () => Promise.reject(new Error("down"))],
+  ["a prerender has left out", async () => ({ type: "prerender-dynamic" })],
+])("a call that %s has no tags, and leaves caching on", async (_, result) => {
+  expect(await next.tagsOfCall(result())).toEqual([]);
+  expect(warn).not.toHaveBeenCalled();
+});
+
 test("a version that loses the tags of functions gets one warning when a function runs, and still caches", () => {
-  const render = { buildId: "7", completedCacheInvocations: new Map() };
+  const render = { buildId: "7" };
   callFunction(render, OLDER_RENDERS);
   callFunction(render, OLDER_RENDERS);
   expect([next.buildIds()?.[0], warn.mock.calls]).toEqual(["7", [[expect.stringContaining("16.4.0 can lose")]]]);

@@ -1,7 +1,8 @@
 /** What a real application reaches in `mufakat/next` only by chance. See also integration/cache/next.test.ts. */
-import { afterEach, beforeEach, expect, mock, spyOn, test } from "bun:test";
+import { afterEach, beforeEach, describe, expect, mock, test } from "bun:test";
 import { ageTag, RenderAges, splitTags } from "../../../../src/library/next/ages.ts";
-import { ClusterStore, MarkHistory } from "../../../../src/library/next/cluster-store.ts";
+import { ClusterStore } from "../../../../src/library/next/cluster-store.ts";
+import { MarkHistory } from "../../../../src/library/next/mark-history.ts";
 import { pack, unpack } from "../../../../src/library/next/packing.ts";
 import { pathsWaitingFor, PendingCalls } from "../../../../src/library/next/pending-calls.ts";
 import { nowMs } from "../../../../src/library/next/store.ts";
@@ -15,11 +16,13 @@ afterEach(() => cluster.close());
 const newStore = (): ClusterStore => new ClusterStore(cluster.connect().cacheNamespace("next"));
 const read = (store: ClusterStore, key: string, tags: string[] = []) => store.read(key, { tags, isDue: () => false });
 
+const beginningAt = (loadMs: number) => ({ loadMs, sinceMs: loadMs, expire: undefined, isStale: false });
+
 /** Misses, as Next.js does before a load. @returns a function that ends the load */
 async function begin(store: ClusterStore, key: string, isStale = false) {
   await read(store, key);
-  const began = nowMs();
-  return async (value: unknown, tags: string[]) => store.write(key, { value, tags, expire: undefined, began, isStale });
+  const times = beginningAt(nowMs());
+  return async (value: unknown, tags: string[]) => store.write(key, { value, tags, ...times, isStale });
 }
 
 test("packing keeps what JSON would lose, and mistakes no data for its own", () => {
@@ -28,25 +31,57 @@ test("packing keeps what JSON would lose, and mistakes no data for its own", () 
   expect(unpack(pack({ at: new Date(0) }))).toEqual({ at: "1970-01-01T00:00:00.000Z" });
 });
 
-test("a load gets the latest mark from before it began", () => {
-  const marks = new MarkHistory();
-  marks.add("a", 10);
-  marks.add("a", 15);
-  marks.add("b", 20);
-  expect([5, 10, 19, 25].map((beganMs) => marks.before(beganMs))).toEqual([undefined, "a", "a", "b"]);
+describe("the mark of a load", () => {
+  let marks: MarkHistory;
+  beforeEach(() => {
+    marks = new MarkHistory();
+    marks.add({ generation: "g", since: "a" }, 1_000);
+  });
+
+  test("is the latest from before it began", () => {
+    marks.add({ generation: "g", since: "a" }, 1_500);
+    marks.add({ generation: "g", since: "c" }, 2_000);
+    marks.add({ generation: "g", since: "b" }, 2_001);
+    expect([500, 1_000, 1_999, 2_500].map((loadMs) => marks.before(loadMs))).toEqual([undefined, "g.a", "g.a", "g.c"]);
+  });
+
+  test("is backdated by a little less than the age of the clock", () => {
+    marks.add({ generation: "g", since: "b", ageMs: 1_000 }, 3_000);
+    expect([2_005, 2_015].map((partMs) => marks.before(3_000, partMs))).toEqual(["g.a", "g.b"]);
+  });
+
+  test("is backdated further by a later read with a shorter delay", () => {
+    marks.add({ generation: "g", since: "b", ageMs: 1 }, 3_000);
+    marks.add({ generation: "g", since: "b", ageMs: 1_100 }, 3_100);
+    expect(marks.before(3_000, 2_500)).toBe("g.b");
+  });
+
+  test("was read before the load itself, whatever age a node reports", () => {
+    marks.add({ generation: "g", since: "b", ageMs: 1_000_000 }, 3_000);
+    expect(marks.before(2_999)).toBe("g.a");
+  });
+
+  test("is not backdated across a clear", () => {
+    marks.add({ generation: "h", since: "a", ageMs: 1_500 }, 3_000);
+    marks.add({ generation: "h", since: "a", ageMs: 1_600 }, 3_100);
+    expect(marks.before(3_100, 2_999)).toBe("g.a");
+  });
 });
 
 const age = (sinceMs: number, isStale = false) => ({ sinceMs, isStale });
 
-test("an entry is as old as its oldest part, and a stale part makes it a miss", async () => {
+test("an entry is as old as its oldest part", () => {
   const tags = ["x", ageTag(age(10.5)), ageTag(age(30, true)), "y"];
   expect(splitTags(tags, 20)).toEqual({ tags: ["x", "y"], age: age(10.5, true) });
+});
+
+test("an entry with a stale part is stale, and a withdrawn one is a miss", async () => {
   const store = newStore();
-  for (const isStale of [false, true]) {
-    const end = await begin(store, "page", isStale);
-    await end("old", ["x"]);
-    expect((await read(store, "page"))?.value).toBe(isStale ? undefined : "old");
-  }
+  const end = await begin(store, "page", true);
+  await end("old", ["x"]);
+  expect(await read(store, "page")).toMatchObject({ value: "old", isStale: true });
+  await end(null, ["x"]);
+  expect(await read(store, "page")).toBeUndefined();
 });
 
 test("the loads of a render count from its first miss, or from its start if it reads nothing", () => {
@@ -105,17 +140,6 @@ test("a lost stamp makes an entry stale only in an application that revalidates 
   }
 });
 
-test("a value that is written again with its old mark does not come back", async () => {
-  const store = newStore();
-  await (
-    await begin(store, "page")
-  )("old", ["x"]);
-  const { mark } = (await read(store, "page"))!;
-  await newStore().invalidate(["x"], false);
-  store.write("page", { value: "old", tags: ["x"], expire: undefined, began: mark, isStale: false });
-  expect(await read(store, "page")).toBeUndefined();
-});
-
 test("an entry counts for a new path, until that path is revalidated", async () => {
   const store = newStore();
   await read(store, "fetch", ["_N_T_/first"]);
@@ -125,40 +149,6 @@ test("an entry counts for a new path, until that path is revalidated", async () 
   expect(await read(store, "fetch", ["_N_T_/a"])).toMatchObject({ value: 1, isStale: false });
   await store.invalidate(["_N_T_/a"], false);
   expect(await read(store, "fetch", ["_N_T_/a"])).toBeUndefined();
-});
-
-test("a miss that only an unknown path causes gets one warning", async () => {
-  using warn = spyOn(console, "warn").mockImplementation(() => {});
-  const store = newStore();
-  await read(store, "menu", ["_N_T_/a"]);
-  const end = await begin(store, "menu");
-  await end(1, []);
-  expect(await read(store, "menu", ["_N_T_/a"])).toMatchObject({ value: 1 });
-  await store.invalidate(["_N_T_/a"], false);
-  expect(await read(store, "menu", ["_N_T_/a"])).toBeUndefined();
-  expect(warn).not.toHaveBeenCalled();
-  for (const path of ["_N_T_/b", "_N_T_/c"]) expect(await read(store, "menu", [path])).toBeUndefined();
-  expect(warn.mock.calls).toEqual([[expect.stringContaining("revalidatePath")]]);
-});
-
-test("a hit needs no more checks after another path was revalidated", async () => {
-  const namespace = cluster.cacheNamespace("next");
-  const isCurrent = mock((...inputs: Parameters<typeof namespace.isCurrent>) => namespace.isCurrent(...inputs));
-  const store = new ClusterStore({ ...namespace, isCurrent });
-  const checksOfHit = async (): Promise<number> => {
-    isCurrent.mockClear();
-    expect(await read(store, "fetch", ["_N_T_/a"])).toMatchObject({ value: 1 });
-    return isCurrent.mock.calls.length;
-  };
-  // A slow read would check its entry again.
-  using _ = spyOn(performance, "now").mockReturnValue(performance.now());
-  await read(store, "fetch", ["_N_T_/a"]);
-  const end = await begin(store, "fetch");
-  await end(1, ["x"]);
-  const before = await checksOfHit();
-  await store.invalidate(["_N_T_/cart"], false);
-  await checksOfHit();
-  expect(await checksOfHit()).toBe(before);
 });
 
 test("a read checks the paths that join during its checks, and misses if they never stop", async () => {
@@ -176,26 +166,44 @@ test("a read checks the paths that join during its checks, and misses if they ne
   expect(await joinedBy(...paths.slice(1))).toBeUndefined();
 });
 
-test("a function that another path waits for shares its render's running calls, and repeats a finished one once", () => {
+test("a function that another path waits for shares its render's running calls", () => {
   let isNested = false;
   const own = new PendingCalls(() => ({ pathTags: ["b"], isNested }));
   const joiner = new PendingCalls(() => ({ pathTags: ["a"], isNested: false }));
-  own.set("card", 1).set("price", 2).set("name", 3).delete("name");
+  own.set("card", 1).set("price", 2);
   isNested = true;
-  expect(own.get("name")).toBeUndefined();
   joiner.set("card", 4);
   expect([pathsWaitingFor(["price"]), own.get("price"), pathsWaitingFor(["price"])]).toEqual([["b"], 2, ["b", "a"]]);
-  expect(own.get("name")).toBeNull();
-  own.set("name", 5).delete("name");
-  expect(own.get("name")).toBeUndefined();
+});
+
+test("only a nested call repeats a finished one, and only once", () => {
+  let isNested = false;
+  const calls = new PendingCalls(() => ({ pathTags: [], isNested }));
+  calls.set("name", 1).delete("name");
+  expect(calls.get("name")).toBeUndefined();
+  isNested = true;
+  expect(calls.get("name")).toBeNull();
+  calls.set("name", 2).delete("name");
+  expect(calls.get("name")).toBeUndefined();
+});
+
+test("a nested call that was repeated for its own path is repeated once more for another", () => {
+  const own = new PendingCalls(() => ({ pathTags: ["b"], isNested: true }));
+  const joiner = new PendingCalls(() => ({ pathTags: ["a"], isNested: false }));
+  const endCall = (): boolean => own.set("title", 1).delete("title");
+  for (const calls of [own, joiner]) calls.set("page", 1);
+  for (let left = 2; left > 0; left--) endCall();
+  expect(own.get("title")).toBeNull();
+  endCall();
+  expect(own.get("title")).toBeUndefined();
 });
 
 test("a handler that knows only one mark of an entry gets its origin", async () => {
   const store = newStore();
   await read(store, "outer", ["_N_T_/a"]);
-  const origin = store.markBefore(Infinity);
+  const origin = await cluster.cacheNamespace("next").mark();
   await store.invalidate(["_N_T_/a", "x"], false);
-  store.write("outer", { value: 1, tags: ["x"], expire: undefined, began: nowMs(), origin, isStale: false });
+  store.write("outer", { value: 1, tags: ["x"], ...beginningAt(nowMs()), origin });
   expect(await read(store, "outer", ["x"])).toMatchObject({ value: 1, isStale: false, origin });
   expect(await cluster.cacheNamespace("next").get("outer")).toMatchObject({ mark: origin });
 });

@@ -1,0 +1,196 @@
+/**
+ * Tells a path that was never revalidated from one whose stamp was lost (rule C11). Under rule C10 alone, each new URL
+ * would miss on all data from before the last `revalidatePath`.
+ *
+ * - A *bucket* is a tag that stands for a 64th of all paths. Its stamp lists the hashes of the paths that were
+ *   revalidated since its time. A lost bucket is stamped again like any tag, with the present time and no list.
+ * - Every `revalidatePath` also invalidates {@link ANY_PATH}. Servers before 0.7.0 list no paths, so that stamp carries
+ *   `listedSince`, the time after which all revalidations are listed. Such a server erases it when it writes the stamp.
+ */
+import { hash64 } from "../../core/ring/hash64.ts";
+import type { RequestOptions } from "../client/caller.ts";
+import type { NamespaceProtocol } from "../client/namespace.ts";
+import type { Budget } from "../client/namespace/cells.ts";
+import { parseMark } from "../client/namespace/entries.ts";
+import { readTags } from "../client/namespace/keys.ts";
+import {
+  isFromInvalidation,
+  requireRound,
+  type Stamp,
+  type StampCell,
+  type Stamps,
+} from "../client/namespace/stamps.ts";
+import type { Tags } from "../client/namespace/tagged-load.ts";
+import { libraryLimits } from "../limits.ts";
+import { isPathTag, PATH_TAG } from "./internals.ts";
+import { nowMs } from "./store.ts";
+
+interface PathStamp extends Stamp {
+  /** Only in a bucket. */
+  readonly paths?: readonly number[];
+  /** Only in {@link ANY_PATH}. Without it, the stamp's own time counts. */
+  readonly listedSince?: string | undefined;
+}
+
+/** While this tag is current, no path was revalidated, so the tags of a request's path need no check. */
+export const ANY_PATH: string = `${PATH_TAG}any`;
+
+/** All servers of a namespace must agree on the number and on {@link hashOf}. */
+const BUCKET_COUNT = 64;
+const BUCKETS = Array.from({ length: BUCKET_COUNT }, (_, at) => bucketOf(at));
+/** How often a server that loads entries looks for lost buckets, and renews the others. */
+const REPAIR_INTERVAL_MS = 60_000;
+/** The attempts of one compare-and-set. Each fails only if another server has written the key meanwhile. */
+const MAX_CONFLICTS = 16;
+
+export class PathStamps {
+  private readonly stamps: Stamps;
+  private repair: Promise<void> | undefined;
+  private repairDueMs = 0;
+
+  /** @param report gets the failures that only cost misses */
+  constructor(
+    private readonly protocol: NamespaceProtocol,
+    private readonly report: (error: unknown) => void,
+  ) {
+    this.stamps = protocol.parts.stamps;
+  }
+
+  /** Like the namespace's `isCurrent`, but a path needs no stamp. @throws if the cache is unavailable */
+  async isCurrent(mark: string, given: readonly string[]): Promise<boolean> {
+    if (given.length === 0) return true;
+    const { generation, since } = parseMark(mark);
+    const tags = readTags(given);
+    const budget = this.readBudget();
+    const found = await this.stamps.read(tags, budget);
+    if (found.generation !== generation) return false;
+    const doubtful = tags
+      .map((tag, at) => ({ tag, stamp: found.cells[at]?.stamp }))
+      .filter(({ stamp }) => !isAtOrBefore(stamp?.at, since));
+    if (doubtful.length === 0) return true;
+    if (doubtful.some(({ tag, stamp }) => !isListable(tag) || isFromInvalidation(stamp))) return false;
+    // A near cache holds no missing keys, so every later hit for this URL would need a request.
+    const missing = doubtful.filter(({ stamp }) => stamp === undefined).map(({ tag }) => tag);
+    if (this.protocol.parts.nearHits && missing.length > 0) this.stamps.stamp(missing, budget).catch(this.report);
+    // The buckets must be read after the stamps. Otherwise a path could be listed and lose its stamp in between.
+    const hashes = doubtful.map(({ tag }) => hashOf(tag));
+    return this.areUnlisted(hashes, since, budget);
+  }
+
+  /** Like the namespace's `invalidate`, but it also lists the paths among the tags. */
+  invalidate(given: Tags, options: RequestOptions = {}): Promise<void> {
+    const tags = readTags(given).filter((tag) => tag !== ANY_PATH);
+    const hashes = tags.filter(isListable).map(hashOf);
+    return this.protocol.change(options, async (budget) => {
+      if (hashes.length === 0) return this.stamps.invalidate(readTags(given), budget);
+      for (let round = 0; ; round++) {
+        requireRound(round);
+        if (await this.tryToInvalidate(tags, hashes, budget)) return;
+      }
+    });
+  }
+
+  /**
+   * A bucket counts only for marks that are read after it was stamped, so a mark waits for this. All buckets are
+   * stamped at once, and one call serves all callers. After a crash, a repair for each miss would stall the nodes.
+   */
+  async repairBuckets(): Promise<void> {
+    if (nowMs() < this.repairDueMs) return;
+    this.repair ??= this.stamps
+      .stamp(BUCKETS, this.readBudget())
+      .then(() => void (this.repairDueMs = nowMs() + REPAIR_INTERVAL_MS), this.report)
+      .finally(() => (this.repair = undefined));
+    await this.repair;
+  }
+
+  private async areUnlisted(hashes: readonly number[], since: string, budget: Budget): Promise<boolean> {
+    const { cells } = await this.stamps.read<PathStamp>([ANY_PATH, ...hashes.map(bucketOf)], budget);
+    const [any, ...buckets] = cells.map(({ stamp }) => stamp);
+    if (buckets.some((bucket) => bucket?.at === undefined)) this.repairDueMs = 0;
+    const isUnlisted = (hash: number, at: number): boolean =>
+      isAtOrBefore(buckets[at]?.at, since) && !buckets[at]?.paths?.includes(hash);
+    return isAtOrBefore(any?.listedSince ?? any?.at, since) && hashes.every(isUnlisted);
+  }
+
+  /** @returns false unless {@link ANY_PATH} stayed blocked, because a read may otherwise skip the blocks of the paths */
+  private async tryToInvalidate(tags: readonly string[], hashes: readonly number[], budget: Budget): Promise<boolean> {
+    const block = await this.blockAnyPath(budget);
+    if (block === undefined) return false;
+    let at = "";
+    // A bucket that is lost after the tick returns with a later time. Until a path is listed, its block stops the reads.
+    await this.stamps.invalidate(tags, budget, async (tick) => {
+      at = tick;
+      await this.list(hashes, budget);
+    });
+    const stamp: PathStamp = { state: "invalidated", at, listedSince: block.stamp?.listedSince };
+    return isFromInvalidation((await this.stamps.replace(ANY_PATH, stamp, block.version, budget)).stamp);
+  }
+
+  /** The block keeps `listedSince`, because under load the tag is blocked most of the time. */
+  private async blockAnyPath(budget: Budget): Promise<StampCell<PathStamp> | undefined> {
+    const { stamps } = this;
+    let [found] = (await stamps.read<PathStamp>([ANY_PATH], budget)).cells;
+    for (let conflicts = 0; conflicts < MAX_CONFLICTS; conflicts++) {
+      const known = found?.stamp?.listedSince ?? found?.stamp?.at;
+      // The block may be that of a server before 0.7.0. A load that begins after a tick has seen that server's change.
+      const listedSince = known ?? (found?.stamp && (await stamps.tick(budget)));
+      found = await stamps.replace<PathStamp>(ANY_PATH, { state: "invalidating", listedSince }, found?.version, budget);
+      // Another writer's block serves as well, because it was written after this invalidation began.
+      if (found.stamp?.state === "invalidating") return found;
+    }
+    return undefined;
+  }
+
+  private async list(hashes: readonly number[], budget: Budget): Promise<void> {
+    const buckets = [...new Set(hashes.map(bucketOf))];
+    const { cells } = await this.stamps.read<PathStamp>(buckets, budget);
+    const areListed = await Promise.all(
+      buckets.map((bucket, at) => {
+        const own = hashes.filter((hash) => bucketOf(hash) === bucket);
+        return this.addTo(bucket, cells[at], own, budget);
+      }),
+    );
+    // An invalidated bucket has a new time and no list, which covers all its paths.
+    const others = buckets.filter((_, at) => !areListed[at]);
+    await this.stamps.invalidate(others, budget);
+  }
+
+  /** @returns false if the bucket is lost, unfinished, full or too contended */
+  private async addTo(
+    bucket: string,
+    first: StampCell<PathStamp> | undefined,
+    hashes: readonly number[],
+    budget: Budget,
+  ): Promise<boolean> {
+    let found = first;
+    for (let conflicts = 0; found?.stamp?.at !== undefined && conflicts <= MAX_CONFLICTS; conflicts++) {
+      const { at, paths: listed = [] } = found.stamp;
+      const paths = [...new Set([...listed, ...hashes])];
+      if (paths.length === listed.length) return true;
+      if (paths.length > libraryLimits.maxBucketPaths) break;
+      found = await this.stamps.replace<PathStamp>(bucket, { state: "stamped", at, paths }, found.version, budget);
+    }
+    return false;
+  }
+
+  private readBudget(): Budget {
+    return this.protocol.budget({ failOpen: true });
+  }
+}
+
+function isListable(tag: string): boolean {
+  return isPathTag(tag) && tag !== ANY_PATH;
+}
+
+function isAtOrBefore(time: string | undefined, since: string): boolean {
+  return time !== undefined && time <= since;
+}
+
+/** Two paths with the same hash count as one, which only costs misses. */
+function hashOf(tag: string): number {
+  return hash64(tag) % 2 ** 32;
+}
+
+function bucketOf(hash: number): string {
+  return `_paths_:${hash % BUCKET_COUNT}`;
+}

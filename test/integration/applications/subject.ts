@@ -1,6 +1,8 @@
 /** The version that the typical applications run on, and their budgets. docs/internals/testing.md explains both. */
 import { expect } from "bun:test";
-import { dirname } from "node:path";
+import { mkdirSync } from "node:fs";
+import { dirname, join } from "node:path";
+import type * as Packages from "../../../deploy/build/npm/packages.ts";
 import type * as Testing from "../../../src/testing/index.ts";
 import { defaultProgram, ProcessCluster, SLOW_HEARTBEATS } from "../../support/cluster/process-cluster.ts";
 import { executableOf, importFrom, libraryOf, releases, sourceOf } from "../../support/releases/releases.ts";
@@ -17,11 +19,18 @@ export const { memoryCluster } = release
   ? await importFrom<typeof Testing>(release, "src/testing/index.ts")
   : await import("../../../src/testing/index.ts");
 
-export async function startNode(): Promise<ProcessCluster> {
+export async function startNode(size: number = 1, flags: readonly string[] = []): Promise<ProcessCluster> {
   const program = release ? [executableOf(release)] : defaultProgram();
-  const nodes = await ProcessCluster.start({ size: 1, program, flags: SLOW_HEARTBEATS });
+  const nodes = await ProcessCluster.start({ size, program, flags: [...SLOW_HEARTBEATS, ...flags] });
   await nodes.featureLevelRaised();
   return nodes;
+}
+
+/** Packs the client library of a source tree into the folder. @returns what `npm install` takes */
+export async function packageOf(tree: string, folder: string): Promise<string> {
+  const { packClient } = (await import(join(tree, "deploy/build/npm/packages.ts"))) as typeof Packages;
+  mkdirSync(folder, { recursive: true });
+  return `mufakat@file:${await packClient(folder)}`;
 }
 
 type Counts = Readonly<Record<string, number>>;

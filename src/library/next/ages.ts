@@ -95,12 +95,12 @@ export class RenderAges {
    * Records a new result of `unstable_cache`, which is as old as the render and as the calls that it may contain.
    *
    * @param startMs the time from which the render counts
-   * @param isNested whether a function gets the result. The functions beside it must not be withdrawn with it.
+   * @param isForFunction whether a `"use cache"` function gets the result. Only then can it make the render's functions stale.
    * @returns the age of those calls, with the oldest origin of everything that the render's functions have got
    */
-  async addUnstableCache(tags: readonly string[], startMs: number, isNested: boolean): Promise<Age> {
+  async addUnstableCache(tags: readonly string[], startMs: number, isForFunction: boolean): Promise<Age> {
     const ofCalls = this.ageOfCalls(new Set(pieces(tags)));
-    this.addData(ofCalls.then((age) => ({ ...age, isStale: age.isStale && isNested })));
+    this.addData(ofCalls.then((age) => ({ ...age, isStale: age.isStale && isForFunction })));
     this.addData({ ...NO_AGE, sinceMs: startMs });
     const { origin } = await this.ofData;
     return { ...(await ofCalls), origin };
@@ -114,7 +114,7 @@ export class RenderAges {
       this.calls.push(tagsOfCall(result).then((list) => splitTags(list, Infinity)));
     const ages = (await Promise.all(this.calls)).map((part, at): Age => {
       const isNested = calls[at]?.isNested ?? true;
-      // A function gets no results of its request. Otherwise its stale result would spoil its own refresh.
+      // A function cannot see the results that its request has got. Counting its own stale one would withdraw its refresh.
       if (mayContain(tags, part)) return isEnclosed && !isNested ? { ...part.age, isStale: false } : part.age;
       // An application that revalidates only paths needs no tags.
       return tags.size === 0 || isNested ? { ...NO_AGE, origin: part.age.origin } : NO_AGE;

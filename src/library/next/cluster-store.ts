@@ -27,7 +27,7 @@ interface Head extends Parts {
   /** The mark for all tags but those of the reader's path. Only an entry with an origin has it. */
   readonly markOfTags?: string;
   readonly tags: readonly string[];
-  /** It may have been made from a stale value. Handlers before 0.7.0 take that for a miss, and write it only with null. */
+  /** It may have been made from a stale value. Handlers before 0.7.0 treat such an entry as a miss. */
   readonly isStale?: boolean;
 }
 
@@ -45,7 +45,7 @@ const USES_LAZY = "uses-lazy";
 /** Keeps the entries of Next.js in a cache namespace. */
 export class ClusterStore implements Store {
   private readonly marks = new MarkHistory();
-  /** Marks that are known to precede a `revalidatePath`. Their hits save the request that checks {@link ANY_PATH}. */
+  /** Marks that have failed the check of {@link ANY_PATH}, mostly after a `revalidatePath`. Their hits skip that request. */
   private readonly oldMarks = new Set<string>();
   private readonly pending = new PendingChanges();
   private readonly protocol: NamespaceProtocol;

@@ -14,6 +14,11 @@ interface Result extends Part {
   readonly key: string;
 }
 
+interface TimedResult extends Result {
+  /** Until when Next.js may give it to new requests. */
+  untilMs: number;
+}
+
 /** A record this old concerns only requests that have run for as long. */
 const KEEP_MS = 300_000;
 /** No mark is this old, so an entry with this age is not stored. */
@@ -21,7 +26,9 @@ const UNKNOWN_AGE: Age = { sinceMs: 0, isStale: false };
 
 /** The results that may be older than a request that gets them. */
 export class OldResults {
-  private readonly results = new Set<Result & { untilMs: number }>();
+  private readonly results = new Set<TimedResult>();
+  /** By their keys, the results that Next.js may still be serving. All hits of a stale page share one record. */
+  private readonly served = new Map<string, TimedResult>();
   /** The running reads of pages, oldest first. Each request has at most a few. */
   private readonly pageReads = new Set<{ readonly sinceMs: number }>();
   private forgottenUntilMs = 0;
@@ -30,19 +37,28 @@ export class OldResults {
 
   /** @param servedMs for how long Next.js may go on giving the result to new requests */
   add(result: Result, servedMs = 0): void {
-    this.results.add({ ...result, untilMs: nowMs() + servedMs });
+    const record = { ...result, untilMs: nowMs() + servedMs };
+    const earlier = servedMs > 0 ? this.served.get(result.key) : undefined;
+    if (earlier !== undefined && earlier.untilMs >= nowMs()) {
+      record.tags = [...new Set([...earlier.tags, ...result.tags])];
+      record.age = oldest(earlier.age, result.age);
+      this.results.delete(earlier);
+    }
+    if (servedMs > 0) this.served.set(result.key, record);
+    this.results.add(record);
     for (const first of this.results) {
       if (this.results.size <= this.capacity && first.untilMs > nowMs() - KEEP_MS) break;
       this.forgottenUntilMs = Math.max(this.forgottenUntilMs, first.untilMs);
       this.results.delete(first);
+      if (this.served.get(first.key) === first) this.served.delete(first.key);
     }
   }
 
   /** Records that Next.js has stopped serving the earlier results of this key. */
   end(key: string): void {
-    for (const result of this.results) {
-      if (result.key === key) result.untilMs = Math.min(result.untilMs, nowMs());
-    }
+    const record = this.served.get(key);
+    if (record !== undefined) record.untilMs = Math.min(record.untilMs, nowMs());
+    this.served.delete(key);
   }
 
   /** Hits are too many to record. They concern only the requests that arrive during their reads. */

@@ -7,6 +7,7 @@ import {
   EXPIRED,
   type HandlerContext,
   hasResumeData,
+  isInFunction,
   isNested,
   isOnDemand,
   isRendering,
@@ -106,14 +107,16 @@ export class PageCacheHandler {
     const ownKey = keyOf(key, context.kind);
     this.pathTags ??= context.softTags;
     if (isNested()) this.nestedKeys.add(key);
-    const own = this.ownResults.get(key);
-    if (own !== undefined && ownKey !== undefined && own.render === currentRender()) {
-      // Even if the read below finds a stale entry, Next.js answers with this result of its earlier refresh.
+    const own = ownKey === undefined ? undefined : this.ownResultOf(key);
+    if (own !== undefined && !isDue(own.stored) && (await sharedStore().isFresh(own.beganMs, tags))) {
       if (isNested()) agesOf(own.render)?.addData(own.age);
-      if (!isDue(own.stored) && (await sharedStore().isFresh(own.beganMs, tags))) return own.stored;
+      return own.stored;
     }
     const lastBeganMs = nowMs();
-    const hit = ownKey === undefined ? undefined : await this.read(ownKey, context.kind, { tags, isDue });
+    let hit = ownKey === undefined ? undefined : await this.read(ownKey, context.kind, { tags, isDue });
+    // Next.js refreshes an `unstable_cache` only once in a render. For a stale hit, it would wait for its earlier write
+    // instead, and give the caller undefined.
+    if (hit && (hit.isStale || isDue(hit.value as Stored)) && this.ownResultOf(key)) hit = undefined;
     if (this.isOnDemand && context.kind !== "FETCH") {
       // Replacing the page is not enough, because a render that began earlier could replace it again.
       await this.removePage(key);
@@ -166,6 +169,11 @@ export class PageCacheHandler {
 
   /** The handler keeps no values for a request. */
   resetRequestCache(): void {}
+
+  private ownResultOf(key: string): OwnResult | undefined {
+    const own = this.ownResults.get(key);
+    return own?.render === currentRender() ? own : undefined;
+  }
 
   private async read(ownKey: string, kind: string | undefined, request: ReadRequest): Promise<Hit | undefined> {
     const sinceMs = nowMs();
@@ -225,7 +233,8 @@ export class PageCacheHandler {
     const startMs = isAfterAction ? ages.revalidatedAtMs : (render?.requestStartTime ?? Infinity);
     const ofRequest: Age = { ...NO_AGE, sinceMs: isAfterAction ? startMs : Math.min(startMs, this.earliestMs) };
     const ofPages = this.ageOfResumeData(tags);
-    const ofCalls = (await ages?.addUnstableCache(tags, startMs, this.nestedKeys.has(key) || isNested())) ?? NO_AGE;
+    const isForFunction = this.nestedKeys.has(key) || isInFunction();
+    const ofCalls = (await ages?.addUnstableCache(tags, startMs, isForFunction)) ?? NO_AGE;
     // A page counts from before its render, so it needs no record of newer calls.
     if (ofCalls.sinceMs < startMs || ofCalls.isStale || ofCalls.origin !== undefined)
       oldResults.add({ kind: "unstable_cache", key: "", tags: currentPathTags(), age: ofCalls });

@@ -112,7 +112,7 @@ export class PathStamps {
     return isAtOrBefore(any?.listedSince ?? any?.at, since) && hashes.every(isUnlisted);
   }
 
-  /** @returns false unless {@link ANY_PATH} stayed blocked, because a read may otherwise skip the blocks of the paths */
+  /** @returns false if {@link ANY_PATH} turns out to be lost, because a read may then have skipped the blocks of the paths */
   private async tryToInvalidate(tags: readonly string[], hashes: readonly number[], budget: Budget): Promise<boolean> {
     const block = await this.blockAnyPath(budget);
     if (block === undefined) return false;

@@ -55,6 +55,8 @@ export class PendingCalls extends Map<string, unknown> {
   }
 
   override delete(call: string): boolean {
+    // After a Server Action, two callers can both discard an outdated result and make the call. Each deletes it.
+    if (!this.has(call)) return false;
     const renders = waiting.get(call);
     this.ended.push({ result: super.get(call), isNested: renders?.get(this)?.isNested ?? false });
     this.ends.set(call, (this.ends.get(call) ?? 0) + 1);

@@ -21,7 +21,7 @@ export interface ReadRequest {
 
 export interface Hit {
   readonly value: unknown;
-  /** One of its tags was invalidated lazily. */
+  /** One of its tags was invalidated lazily, or it was stored as stale. */
   readonly isStale: boolean;
   readonly mark: string;
   /** Set if the entry may be too old for another path than the reader's. See `Age`. */

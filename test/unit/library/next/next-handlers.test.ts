@@ -2,6 +2,7 @@
 import { afterEach, beforeEach, expect, type Mock, spyOn, test } from "bun:test";
 import { AsyncLocalStorage } from "node:async_hooks";
 import { forgetWarnings } from "../../../../src/library/client/warnings.ts";
+import { ageTag } from "../../../../src/library/next/ages.ts";
 import { ClusterStore } from "../../../../src/library/next/cluster-store.ts";
 import { functionCacheHandler, PageCacheHandler } from "../../../../src/library/next/index.ts";
 import { TESTED_VERSIONS } from "../../../../src/library/next/internals.ts";
@@ -106,6 +107,13 @@ class Visit {
 
   unstableCache(key: string, load: Load = () => data): Promise<string> {
     return this.fetch(key, () => this.run(load, "unstable-cache"), "");
+  }
+
+  /** Within another `unstable_cache`, Next.js loads without a read. */
+  nestedUnstableCache(key: string): string {
+    const value = { kind: "FETCH", data: { url: "", body: data } };
+    void this.run(() => this.dataHandler.set(key, value, { tags: [this.tag] }));
+    return data;
   }
 
   async fetch(key: string, load: Load = () => data, url = "/data"): Promise<string> {
@@ -299,6 +307,39 @@ test("a function is not stored if it waits for its request's refresh of such an 
   expect(later.loads).toEqual(["outer"]);
 });
 
+test("the background refresh of a stale function is stored if its unstable_cache calls another", async () => {
+  await cached((visit) => KINDS.function(visit, "outer"));
+  await change(true);
+  const visit = new Visit();
+  await visit.run(() => functionCacheHandler.get("outer", []));
+  visit.join("outer", { text: "old", tags: ["t", ageTag({ sinceMs: nowMs(), isStale: true })] });
+  await visit.useCache("outer", () => visit.unstableCache("upper", () => visit.nestedUnstableCache("lower")));
+  const later = new Visit();
+  await later.useCache("outer");
+  expect(later.loads).toEqual([]);
+});
+
+// Next.js would answer a stale hit with its promise of the earlier write, whose value is undefined.
+test("a stale unstable_cache is a miss for the render that has loaded it without a read", async () => {
+  await cached((visit) => visit.unstableCache("lower"));
+  data = "new";
+  await new ClusterStore(cluster.connect().cacheNamespace("next")).invalidate(["t"], true);
+  const visit = new Visit();
+  await visit.unstableCache("upper", () => visit.nestedUnstableCache("lower"));
+  expect(await visit.run(() => visit.dataHandler.get("lower", { kind: "FETCH", tags: ["t"] }))).toBeNull();
+});
+
+test("caching goes on after two callers of a render have ended the same call", async () => {
+  await miss();
+  const visit = new Visit();
+  await visit.useCache("cart");
+  const result = Promise.resolve({ text: data, tags: ["t"] });
+  for (const call of [visit.waitFor("cart", undefined, result), visit.waitFor("cart", undefined, result)])
+    call[Symbol.dispose]();
+  await visit.unstableCache("rate");
+  expect(await isStored("rate")).toBe(true);
+});
+
 test("a server that has had only hits stores its first load after another server's invalidation", async () => {
   await cached((visit) => visit.unstableCache("rate"));
   Reflect.set(globalThis, STORE, new ClusterStore(cluster.connect().cacheNamespace("next")));
@@ -446,6 +487,16 @@ test("a forgotten result concerns the requests that began before it", () => {
   results.add(pageResult);
   expect(ageFrom(fromMs)).toBe(0);
   expect(ageFrom(nowMs() + 1)).toBe(Infinity);
+});
+
+test("many hits of a stale page take one record, which has the age of the first", () => {
+  const results = new OldResults(2);
+  for (const sinceMs of [1, 2, 3, 4]) results.add({ ...pageResult, age: { sinceMs, isStale: false } }, 60_000);
+  expect(results.ageOnPath("page", nowMs(), ["other"], undefined).sinceMs).toBe(Infinity);
+  expect(results.ageOnPath("page", nowMs(), ["t"], undefined).sinceMs).toBe(1);
+  results.end(pageResult.key);
+  results.add({ ...pageResult, age: { sinceMs: 5, isStale: false } }, 60_000);
+  expect(results.ageOnPath("page", nowMs() + 1, ["t"], undefined).sinceMs).toBe(5);
 });
 
 test("results that were last served long ago are forgotten, although there is room for them", () => {

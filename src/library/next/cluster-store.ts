@@ -72,10 +72,15 @@ export class ClusterStore implements Store {
     let tags = withPathPieces(given);
     const fromMs = nowMs();
     let found = await this.find(key, tags).catch(this.report);
-    // Next.js begins a load after this read, and that load needs a recent mark.
-    if (found === undefined || found.isStale || isDue(found.value as never)) await this.mark(tags).catch(this.report);
-    // No mark is backdated to before the first, so a server that has had only hits could not store its next load.
-    else if (!this.marks.knowsGenerationOf(parseMark(found.mark))) await this.mark([]).catch(this.report);
+    if (found === undefined || found.isStale || isDue(found.value as never)) {
+      // Next.js begins a load after this read, and that load needs a recent mark.
+      const isAvailable = await this.mark(tags).catch(this.report);
+      // Another request's load has ended during this read, so a second load may be needless.
+      if (isAvailable && this.pending.has(key)) found = await this.find(key, tags).catch(this.report);
+    } else if (!this.marks.knowsGenerationOf(parseMark(found.mark))) {
+      // No mark is backdated to before the first, so a server that has had only hits could not store its next load.
+      await this.mark([]).catch(this.report);
+    }
     if (found === undefined) return undefined;
     // Next.js gives the result to the requests that have arrived meanwhile too, and an invalidation may have preceded them.
     const isSlow = nowMs() - fromMs > SLOW_READ_MS;

@@ -41,6 +41,10 @@ export class PendingChanges {
     });
   }
 
+  has(key: string): boolean {
+    return this.lanes.has(key);
+  }
+
   /** Waits for the changes that the key has now. @returns false if they take too long */
   async settled(key: string): Promise<boolean> {
     const lane = this.lanes.get(key);

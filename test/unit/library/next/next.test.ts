@@ -84,6 +84,17 @@ test("an entry with a stale part is stale, and a withdrawn one is a miss", async
   expect(await read(store, "page")).toBeUndefined();
 });
 
+test("a read that finds a due entry gets the one that its server has loaded meanwhile", async () => {
+  const store = newStore();
+  const end = await begin(store, "menu");
+  await end("old", ["x"]);
+  const isDue = (value: string): boolean => {
+    if (value === "old") void end("new", ["x"]);
+    return value === "old";
+  };
+  expect((await store.read("menu", { tags: [], isDue }))?.value).toBe("new");
+});
+
 test("the loads of a render count from its first miss, or from its start if it reads nothing", () => {
   const render = { buildId: "", requestStartTime: 1 };
   const ages = new RenderAges(render);

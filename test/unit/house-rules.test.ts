@@ -73,7 +73,7 @@ const allowed: Readonly<Record<string, readonly string[]>> = {
   ],
   bullmq: ["kernel", "text", "machine", "jobs", "client"],
   keyv: ["kernel", "client"],
-  next: ["kernel", "text", "client"],
+  next: ["kernel", "text", "ring", "client"],
   ui: ["kernel", "text", "ring", "client"],
   main: ["cli", "server", "routes"],
 };

@@ -101,7 +101,14 @@ export async function storeFailingPush(client: Cluster, endpoint: Endpoint, name
   // After an election, the deliveries of the former leader return only once their timeout has passed.
   await queue.push({ ...optionsFor(endpoint.url), timeoutMs: 5_000 });
   await queue.publishBatch(Array.from({ length: FAILING.dead }, () => ({ data: "dead" })));
-  await eventually(async () => Bun.deepMatch(FAILING, await queue.stats()), { what: `the failures of ${name}` });
+  const isFailing = async (): Promise<boolean> => {
+    const stats = await queue.stats();
+    if (Bun.deepMatch(FAILING, stats)) return true;
+    // A leader reports its count of failures within a second. If it loses the shard first, the messages must fail again.
+    if (stats.dead === FAILING.dead) await queue.redrive();
+    return false;
+  };
+  await eventually(isFailing, { intervalMs: 1_500, what: `the failures of ${name}` });
   return { name, url: endpoint.url, seen: (await queue.pushStatus())! };
 }
 

@@ -21,8 +21,10 @@ import {
   retryMatchingJobs,
   searchJobs,
 } from "../src/api/job-queue/search.ts";
+import { jobQueueStatistics } from "../src/api/job-queue/stats.ts";
 import { claimJobs, completeJob, extendJob, failJob, releaseJob } from "../src/api/job-queue/work.ts";
 import { askJobs, changeJobBound, executeJobs, listJobFailures, listJobQueues, readJobBound } from "../src/api/jobs.ts";
+import { jobTimeSeries } from "../src/api/time-series.ts";
 import type { Front } from "./http/exchange.ts";
 import { type Route, route } from "./http/route.ts";
 import { type Router, routerOf } from "./http/router.ts";
@@ -49,6 +51,8 @@ export const jobRoutes: readonly Route[] = [
   route("POST", "/job-queue/:queue/jobs/:id/retry", retryJob, ["queue", "id"]),
   route("POST", "/job-queue/:queue/jobs/:id/promote", promoteJob, ["queue", "id"]),
   route("POST", "/job-queue/:queue/jobs/:id/cancel", cancelJob, ["queue", "id"]),
+  route("GET", "/job-queue/:queue/stats", jobQueueStatistics, ["queue"]),
+  route("GET", "/job-queue/:queue/history", jobTimeSeries, ["queue"]),
   route("POST", "/job-queue/:queue/pause", pauseJobs, ["queue"]),
   route("POST", "/job-queue/:queue/resume", resumeJobs, ["queue"]),
 

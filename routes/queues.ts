@@ -23,6 +23,7 @@ import {
   listWorkers,
   queueStatistics,
 } from "../src/api/queues/views.ts";
+import { queueTimeSeries } from "../src/api/time-series.ts";
 import type { Front } from "./http/exchange.ts";
 import { type Route, route } from "./http/route.ts";
 import { type Router, routerOf } from "./http/router.ts";
@@ -42,6 +43,7 @@ export const queueRoutes: readonly Route[] = [
   route("POST", "/queue/:name/subscribe", subscribe, ["queue"]),
 
   route("GET", "/queue/:name/stats", queueStatistics, ["queue"]),
+  route("GET", "/queue/:name/history", queueTimeSeries, ["queue"]),
   route("GET", "/queue/:name/workers", listWorkers, ["queue"]),
   route("GET", "/queue/:name/dead", deadMessages, ["queue"]),
   route("GET", "/queue/:name/browse", browseMessages, ["queue"]),

@@ -81,9 +81,9 @@ export const askJobs = operation({
   summary: "Answer a question of `mufakat/bullmq`. With `wait`, wait until there is work, an event or a cancellation.",
   input: z.strictObject({
     key_prefix: KeyPrefix,
-    // The question `queues` names no queue, so no grant can be checked for it. It is allowed only with a limit of 0,
-    // which reveals no more than that the shard serves jobs.
-    question: base64Encoded(jobQuestion).refine((question) => question.type !== "queues" || question.limit === 0, {
+    // No grant can be checked for a question that names no queue. It is allowed only with a limit of 0, which reveals
+    // no more than that the shard serves jobs.
+    question: base64Encoded(jobQuestion).refine((question) => "queue" in question || question.limit === 0, {
       error: "must name a queue: use jobs.list",
     }),
     wait: duration(0, limits.maxWaitMs).default(0),
@@ -100,6 +100,33 @@ export const askJobs = operation({
   since: JOBS_LEVEL,
 });
 
+export const jobQueueFigures = {
+  queue: z.string(),
+  paused: z.boolean(),
+  /** Includes the jobs that have a priority. */
+  waiting: z.int(),
+  delayed: z.int(),
+  waiting_children: z.int(),
+  active: z.int(),
+  completed: z.int(),
+  failed: z.int(),
+  /** How long the oldest waiting job has been ready to run, or 0. */
+  oldest_waiting_ms: z.int(),
+  /** Present if the queue has jobs to run, is not paused, and lists no worker. */
+  no_worker: z.literal(true).optional(),
+  /** Present if the queue has reached its bound, and refuses new jobs. Needs feature level 17. */
+  full: z.literal(true).optional(),
+  /** The counts since the queue was created. They include the jobs that have been removed. */
+  totals: z.strictObject({
+    completed: z.int(),
+    failed: z.int(),
+    stalled: z.int(),
+    /** These two need feature level 17. `retried` counts the failed attempts that were not a job's last. */
+    added: z.int().optional(),
+    retried: z.int().optional(),
+  }),
+};
+
 export const listJobQueues = operation({
   name: "jobs.list",
   summary: "List job queues by `PREFIX:NAME`, with their counts, a page at a time.",
@@ -114,27 +141,7 @@ export const listJobQueues = operation({
     limit: PageLimit.default(DEFAULT_PAGE),
   }),
   output: z.strictObject({
-    queues: z
-      .array(
-        z.strictObject({
-          queue: z.string(),
-          paused: z.boolean(),
-          /** Includes the jobs that have a priority. */
-          waiting: z.int(),
-          delayed: z.int(),
-          waiting_children: z.int(),
-          active: z.int(),
-          completed: z.int(),
-          failed: z.int(),
-          /** How long the oldest waiting job has been ready to run, or 0. */
-          oldest_waiting_ms: z.int(),
-          /** Present if the queue has jobs to run, is not paused, and lists no worker. */
-          no_worker: z.literal(true).optional(),
-          /** The counts since the queue was created. They include the jobs that have been removed. */
-          totals: z.strictObject({ completed: z.int(), failed: z.int(), stalled: z.int() }),
-        }),
-      )
-      .readonly(),
+    queues: z.array(z.strictObject(jobQueueFigures)).readonly(),
     /** The `after` of the next page, if there is one. */
     next: z.string().optional(),
   }),

@@ -30,6 +30,8 @@ const Scalar = AnyJson.transform(({ bytes }, context) => {
 
 /** An operation with these declares `payload: { member: "value" }`, and refines its input with {@link checkFilter}. */
 export const filterInputs = {
+  /** Is the id, or occurs in the data, a job's name or the last error, unless the job has completed since. */
+  anywhere: SearchText.optional(),
   /** Occurs in the data. Letter case is ignored. */
   text: SearchText.optional(),
   /** A dotted path into the data, such as `customer.id`. A list matches if one of its elements does. */
@@ -65,7 +67,7 @@ export function checkFilter({ field, value, since_ms, until_ms }: FilterInput, c
   if ((since_ms ?? 0) > (until_ms ?? Infinity)) refuse("until_ms", "must not be before `since_ms`");
 }
 
-const CONDITIONS = ["text", "field", "error", "error_group", "since_ms", "until_ms"] as const;
+const CONDITIONS = ["anywhere", "text", "field", "error", "error_group", "since_ms", "until_ms"] as const;
 
 /**
  * For the `transform` of a bulk action. The audit log records which conditions it had, and not their texts, which may
@@ -83,6 +85,7 @@ export function selectsByError({ error, error_group }: FilterInput): boolean {
 export function toContentFilter(input: FilterInput): ContentFilter {
   const { field: path, value = "" } = input;
   return {
+    anywhere: input.anywhere,
     text: input.text,
     field: path === undefined ? undefined : { path, value },
     error: input.error,
@@ -91,6 +94,8 @@ export function toContentFilter(input: FilterInput): ContentFilter {
     untilMs: input.until_ms,
   };
 }
+
+export const SearchOrder = z.enum(["oldest", "newest"], { error: 'must be "oldest" or "newest"' });
 
 /** A search reads a bounded part in each request. */
 export const searchProgress = {
@@ -109,6 +114,38 @@ export const ErrorGroups = z
       count: z.int(),
       /** The id of one of them. */
       example: z.string(),
+      /** When the first and the last of them failed for good, if that is known. */
+      first_at_ms: z.int().optional(),
+      last_at_ms: z.int().optional(),
     }),
   )
   .readonly();
+type ErrorGroup = z.output<typeof ErrorGroups>[number];
+
+/** Adds up the groups of several steps or replies. */
+export class ErrorGroupTotals {
+  private readonly groups = new Map<string, ErrorGroup>();
+
+  get size(): number {
+    return this.groups.size;
+  }
+
+  add(group: ErrorGroup): void {
+    const known = this.groups.get(group.error) ?? { ...group, count: 0 };
+    this.groups.set(group.error, {
+      ...known,
+      count: known.count + group.count,
+      first_at_ms: pick(Math.min, known.first_at_ms, group.first_at_ms),
+      last_at_ms: pick(Math.max, known.last_at_ms, group.last_at_ms),
+    });
+  }
+
+  /** The most frequent first. */
+  sorted(): ErrorGroup[] {
+    return [...this.groups.values()].sort((a, b) => b.count - a.count);
+  }
+}
+
+function pick(choose: typeof Math.min, a: number | undefined, b: number | undefined): number | undefined {
+  return a === undefined || b === undefined ? (a ?? b) : choose(a, b);
+}

@@ -7,7 +7,15 @@ import { decode } from "../../core/machine/variants.ts";
 import { PageLimit, Switch, text } from "../names.ts";
 import { operation } from "../operation.ts";
 import { numbered } from "../queues/fields.ts";
-import { checkFilter, ErrorGroups, filterInputs, searchProgress, selectsByError, withConditions } from "../search.ts";
+import {
+  checkFilter,
+  ErrorGroups,
+  filterInputs,
+  SearchOrder,
+  searchProgress,
+  selectsByError,
+  withConditions,
+} from "../search.ts";
 import { jobChange, JobId, JobQueueName, jobRead, JobStateName, operatorAccess, ShownJob } from "./fields.ts";
 import { resetAttempts } from "./jobs.ts";
 
@@ -48,7 +56,14 @@ export const searchJobs = operation({
   ...jobRead,
   name: "jobs.search",
   summary: "Find the jobs that meet all given conditions. A job can appear in more than one reply.",
-  input: z.strictObject({ ...search, limit }).superRefine(checkFilter),
+  input: z
+    .strictObject({
+      ...search,
+      /** Which jobs a search of names or data reads first. Other searches have the order of a listing. */
+      order: SearchOrder.default("oldest"),
+      limit,
+    })
+    .superRefine(checkFilter),
   output: FoundJobs,
   payload: { member: "value" },
 });

@@ -3,7 +3,15 @@ import { LEVEL_0_7 } from "../../core/kernel/feature-level.ts";
 import type { SearchCursor } from "../../core/search/message-cursor.ts";
 import { Switch } from "../names.ts";
 import { operation } from "../operation.ts";
-import { checkFilter, ErrorGroups, filterInputs, searchProgress, selectsByError, withConditions } from "../search.ts";
+import {
+  checkFilter,
+  ErrorGroups,
+  filterInputs,
+  SearchOrder,
+  searchProgress,
+  selectsByError,
+  withConditions,
+} from "../search.ts";
 import {
   changeErrors,
   confirmed,
@@ -38,6 +46,13 @@ const search = {
   after: Cursor.optional(),
 };
 
+const FoundMessage = z.strictObject({
+  state: MessageState,
+  ...shownMessage,
+  /** When it became a dead letter. The shards record this from feature level 17 on. */
+  dead_at_ms: z.int().optional(),
+});
+
 export const searchMessages = operation({
   name: "queues.search",
   summary: "Find messages by their data, their last failure or the time of their publish.",
@@ -47,13 +62,15 @@ export const searchMessages = operation({
       id: MessageId.optional(),
       /** Without it, all states are searched. */
       state: MessageState.optional(),
+      /** The order within each state and priority. `newest` begins with the dead letters, the latest failure first. */
+      order: SearchOrder.default("oldest"),
       /** The most matches in one reply. */
       limit: Page.default(DEFAULT_MATCHES),
     })
     .superRefine(checkFilter),
   output: z.strictObject({
     ...confirmed,
-    messages: z.array(z.strictObject({ state: MessageState, ...shownMessage })).readonly(),
+    messages: z.array(FoundMessage).readonly(),
     ...searchProgress,
   }),
   errors: [...readErrors, "feature_level"],
@@ -118,7 +135,8 @@ export const dropMatches = operation({
     })
     .superRefine(checkFilter)
     .refine((input) => withConditions(input).conditions.length > 0, {
-      error: "or `field`, `error`, `error_group`, `since_ms` or `until_ms` is required: a purge drops all messages",
+      error:
+        "or `anywhere`, `field`, `error`, `error_group`, `since_ms` or `until_ms` is required: a purge drops all messages",
       path: ["text"],
     })
     .transform((input) => ({

@@ -108,6 +108,7 @@ export function postpone(queue: Queue, job: Job, command: CommandOf<"postpone">)
   if (fault !== undefined) return refuse(fault);
   const failure = failureChanges(queue, job, command.failedReason, command.stacktrace);
   const attemptsMade = job.head.attemptsMade + (command.countsAttempt ? 1 : 0);
+  if (command.failedReason !== undefined) queue.countTotal("retried");
   delay(queue, job, command.wallMs, command.delayMs, { ...failure, attemptsMade });
   return command.next === undefined ? NOTHING_CLAIMED : claimJobs(queue, command.next, command.wallMs);
 }
@@ -117,6 +118,7 @@ export function requeue(queue: Queue, job: Job, command: CommandOf<"requeue">): 
   if (fault !== undefined) return refuse(fault);
   promoteDue(queue, command.wallMs);
   const failure = failureChanges(queue, job, command.failedReason, command.stacktrace);
+  if (command.failedReason !== undefined) queue.countTotal("retried");
   enqueue(queue, job, byOption(job, command.lifo), { ...failure, attemptsMade: job.head.attemptsMade + 1 });
   return counted(0);
 }

@@ -123,6 +123,7 @@ export function insert(queue: Queue, job: NewJob, id: string): void {
   const parent = locate(queue, job.parent);
   if (parent !== undefined) link(parent, { queue: queue.name, id }, "unprocessed");
   queue.countWork(added.body.length);
+  queue.countTotal("added");
   queue.emit({ event: "added", jobId: id, name: job.name });
   if (job.waitsForChildren) {
     place(queue, added, { list: "waiting-children", score: job.timestamp });

@@ -3,16 +3,17 @@ import { limits } from "../kernel/limits.ts";
 import { readUtf8, utf8Prefix } from "../kernel/utf8.ts";
 import { hasWork, nextDue } from "./claim.ts";
 import { findDeduplication } from "./deduplicate.ts";
-import { JOB_STATES, type JobState, splitQueueKey } from "./fields.ts";
+import type { JobState } from "./fields.ts";
 import { keyOfLink, NO_VALUE } from "./flows.ts";
 import { readList } from "./listing.ts";
 import { lockTimeMs } from "./lock-grace.ts";
 import { readMetrics } from "./metrics.ts";
 import { GROUPED } from "./moves.ts";
-import type { AnswerOf, JobAnswer, JobQuestion, JobQueueSummary, QuestionOf } from "./questions.ts";
+import type { AnswerOf, JobAnswer, JobQuestion, QuestionOf } from "./questions.ts";
 import { noteBytes, type Queue, Queues } from "./queue.ts";
 import { search } from "./search.ts";
 import { countWaiting } from "./share.ts";
+import { countByState, listQueues, liveClients, overviewOf, readStats, summarizeQueue } from "./summaries.ts";
 import type { Range, Row, Rows } from "./store/rows.ts";
 import type { JobTable } from "./table.ts";
 import { exportJob } from "./transfer.ts";
@@ -24,13 +25,23 @@ const NO_TTL = -2;
 
 /** Reads the table and changes nothing. @param nowMs lease time */
 export function answer(table: JobTable, prefix: string, question: JobQuestion, nowMs: number): JobAnswer {
-  if (question.type === "queues") return listQueues(table, question, nowMs);
+  if (question.type === "queues") {
+    const queues = listQueues(table, question, nowMs).map((queue) => summarizeQueue(queue, question.wallMs));
+    return { type: "queues", queues };
+  }
+  if (question.type === "overview") {
+    const queues = listQueues(table, question, nowMs).map((queue) => overviewOf(queue, question.wallMs));
+    return { type: "overview", queues };
+  }
   const read = readers[question.type] as (queue: Queue, question: JobQuestion) => JobAnswer;
   return read(new Queues(table, prefix, nowMs).open(question.queue), question);
 }
 
 const readers: {
-  readonly [Type in Exclude<JobQuestion["type"], "queues">]: (queue: Queue, asked: QuestionOf<Type>) => AnswerOf<Type>;
+  readonly [Type in Exclude<JobQuestion["type"], "queues" | "overview">]: (
+    queue: Queue,
+    asked: QuestionOf<Type>,
+  ) => AnswerOf<Type>;
 } = {
   failures(queue, { type, limit }) {
     const ranks = { start: 0, end: limit - 1, ascending: false };
@@ -90,6 +101,8 @@ const readers: {
     if (job?.list === "completed") return { type, state: job.list, value: job.head.returnValue };
     return { type, state: job?.list, value: job?.list === "failed" ? job.head.failedReason : undefined };
   },
+
+  stats: readStats,
 
   list: readList,
 
@@ -232,59 +245,9 @@ function scopeOfJob(queue: Queue, id: string): number {
   return queue.job(id)?.head.serial ?? 0;
 }
 
-function liveClients(
-  { clientScope: scope, nowMs, tables }: Queue,
-  id: string | undefined,
-): { id: string; name: string }[] {
-  const rows =
-    id === undefined ? tables.clients.range({ scope }, { limit: Infinity }) : [tables.clients.get(scope, id)];
-  return rows.flatMap((row) => (row !== undefined && row.score > nowMs ? [{ id: row.id, name: row.head }] : []));
-}
-
-function countByState(queue: Queue): Record<JobState, number> {
-  return Object.fromEntries(JOB_STATES.map((state) => [state, queue.count(state)])) as Record<JobState, number>;
-}
-
 /** The whole characters in the first `maxReasonBytes`, or nothing if they are not UTF-8. */
 function startOfText(bytes: Uint8Array = new Uint8Array()): string {
   let end = Math.min(bytes.length, limits.maxReasonBytes);
   while (end > 0 && ((bytes[end] ?? 0) & 0xc0) === 0x80) end -= 1;
   return readUtf8(bytes, 0, end) ?? "";
-}
-
-function listQueues(table: JobTable, question: QuestionOf<"queues">, nowMs: number): JobAnswer {
-  const queues = queueNames(table, question).map((name) => {
-    const { prefix, queue } = splitQueueKey(name);
-    return summarizeQueue(new Queues(table, prefix, nowMs).open(queue), question.wallMs);
-  });
-  return { type: "queues", queues };
-}
-
-function queueNames({ tables: { queues } }: JobTable, { startsWith, after, limit }: QuestionOf<"queues">): string[] {
-  // Two frequent questions avoid reading all queues: a FlowProducer asks for none, and the metrics ask for one by name.
-  if (limit === 0) return [];
-  if (limit === 1 && startsWith > after && queues.get(0, startsWith) !== undefined) return [startsWith];
-  const all = queues.range({ scope: 0 }, { limit: Infinity }).map(({ id }) => id);
-  return all
-    .filter((name) => name > after && name.startsWith(startsWith))
-    .toSorted()
-    .slice(0, limit);
-}
-
-function summarizeQueue(queue: Queue, wallMs: number): JobQueueSummary {
-  const { scope, nowMs, tables } = queue;
-  const { isPaused, completed, failed, stalled } = queue.head;
-  const firsts = [
-    queue.first("waiting"),
-    queue.first("prioritized"),
-    tables.jobs.first({ scope, list: "waiting", minScore: GROUPED }),
-  ];
-  const overdueMs = wallMs - (tables.jobs.firstScore({ scope, list: "delayed" }) ?? wallMs);
-  return {
-    name: queue.key,
-    paused: isPaused,
-    counts: countByState(queue),
-    totals: { completed, failed, stalled },
-    oldestWaitingMs: Math.max(0, overdueMs, ...firsts.map((job) => nowMs - (job?.head.sinceMs ?? nowMs))),
-  };
 }

@@ -1,3 +1,4 @@
+import { LEVEL_0_7 } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import {
   between,
@@ -28,7 +29,7 @@ import {
   schedulerFields,
   signed,
 } from "./fields.ts";
-import { foundJob, jobFilter, jobPlace, searchCursor } from "./search-fields.ts";
+import { failureGroup, foundJob, jobFilter, jobPlace, searchCursor } from "./search-fields.ts";
 import { exportedJob } from "./transfer-fields.ts";
 import { listCursor, listItem, listSubject } from "./listing-fields.ts";
 
@@ -43,9 +44,15 @@ const rangeFields = { start: signed, end: signed, ascending: flag };
 /** `total` counts the whole list. If the answer was cut short, `next` is the `start` from which to ask again. */
 const pageFields = { total: varint, next: optional(varint) };
 
+const queuesFields = { startsWith: string, after: string, limit: upTo(MAX), wallMs: ms };
+
 export const jobQuestion = union([
   // Lists the queues of all prefixes, by `PREFIX:QUEUE` in code-unit order.
-  variant({ type: "queues", code: 0, fields: { startsWith: string, after: string, limit: upTo(MAX), wallMs: ms } }),
+  variant({ type: "queues", code: 0, fields: queuesFields }),
+  // Like `queues`, with more figures.
+  variant({ type: "overview", code: 100, since: LEVEL_0_7, fields: queuesFields }),
+  // One queue's figures, limits and workers.
+  onQueue(101, "stats", { wallMs: ms }),
   // Lists the failed jobs, the latest first.
   onQueue(1, "failures", { limit: upTo(MAX) }),
   // With `dueBeforeMs`, `delayed` counts only the jobs that are due before it.
@@ -73,6 +80,7 @@ export const jobQuestion = union([
   onQueue(96, "search", {
     filter: jobFilter,
     wanted: oneOf(["jobs", "places", "groups"]),
+    isNewestFirst: flag,
     limit: between(1, MAX),
     cursor: optional(searchCursor),
   }),
@@ -117,6 +125,10 @@ const queueSummary = struct({
 });
 export type JobQueueSummary = ValueOf<typeof queueSummary>;
 
+/** `added` and `retried` are totals: see `records.ts`. */
+const queueOverview = struct({ summary: queueSummary, added: varint, retried: varint, isFull: flag, workers: varint });
+export type JobQueueOverview = ValueOf<typeof queueOverview>;
+
 /** The name and the reason are cut to `maxReasonBytes`. */
 const failure = struct({ id, name: string, reason: string, attemptsMade: varint, finishedOn: varint });
 const scheduler = struct({ id, nextMs: varint, iterations: varint, ...schedulerFields });
@@ -131,6 +143,19 @@ function answer<const Type extends string, Named extends Fields>(
 
 export const jobAnswer = union([
   answer(0, "queues", { queues: list(queueSummary) }),
+  answer(100, "overview", { queues: list(queueOverview) }),
+  // `workers` has at most `maxListedWorkers`. `limitedMs` is what is left of a rate limit's window that is used up.
+  answer(101, "stats", {
+    overview: queueOverview,
+    exists: flag,
+    bytes: varint,
+    maxBytes: varint,
+    concurrency: optional(varint),
+    rateMax: optional(varint),
+    rateMs: optional(varint),
+    limitedMs: varint,
+    workers: list(struct({ id, name: string })),
+  }),
   answer(1, "failures", { failures: list(failure) }),
   answer(2, "counts", { counts: struct(countFields), priorities: list(varint) }),
   answer(3, "settings", {
@@ -169,7 +194,7 @@ export const jobAnswer = union([
     jobs: list(foundJob),
     places: list(jobPlace),
     spared: varint,
-    groups: list(struct({ error: string, count: varint, example: id })),
+    groups: list(failureGroup),
     scanned: varint,
     cursor: optional(searchCursor),
   }),

@@ -1,4 +1,5 @@
 import { assert } from "../kernel/assert.ts";
+import { LEVEL_0_7 } from "../kernel/feature-level.ts";
 import type { JobEvent } from "./events.ts";
 import type { JobState } from "./fields.ts";
 import type { Job, JobHead, QueueHead, Window } from "./records.ts";
@@ -27,6 +28,8 @@ const MISSING: QueueHead = {
   rateMax: undefined,
   rateMs: undefined,
   maxEvents: undefined,
+  added: 0,
+  retried: 0,
 };
 
 /** The queues of one prefix, as one command or question sees them. It reads each queue's row once. */
@@ -129,6 +132,10 @@ export class Queue {
 
   change(changes: Partial<QueueHead>): void {
     this.head = { ...this.head, ...changes };
+  }
+
+  countTotal(total: "added" | "retried"): void {
+    if (this.table.host.featureLevel >= LEVEL_0_7) this.change({ [total]: this.head[total] + 1 });
   }
 
   save(): void {

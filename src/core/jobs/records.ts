@@ -1,4 +1,4 @@
-import { blob, flag, optional, string, struct, type ValueOf, varint } from "../machine/fields.ts";
+import { blob, type Field, flag, optional, string, struct, type ValueOf, varint } from "../machine/fields.ts";
 import { union, variant } from "../machine/variants.ts";
 import { finishedState, jobGroup, jobKey, type JobState, parentLink, priority } from "./fields.ts";
 import type { Row } from "./store/rows.ts";
@@ -12,7 +12,7 @@ export const FOREVER = Number.MAX_SAFE_INTEGER;
 const window = struct({ openedMs: varint, endsMs: varint, count: varint });
 export type Window = ValueOf<typeof window>;
 
-export const queueHead = struct({
+const firstQueueHead = struct({
   /** The scope of the queue's rows. */
   serial: varint,
   lastId: varint,
@@ -29,7 +29,22 @@ export const queueHead = struct({
   rateMs: optional(varint),
   maxEvents: optional(varint),
 });
-export type QueueHead = ValueOf<typeof queueHead>;
+/** Counted from `LEVEL_0_7` on. `retried` has the failed attempts that were not a job's last. */
+const laterTotals = struct({ added: varint, retried: varint });
+export type QueueHead = ValueOf<typeof firstQueueHead> & ValueOf<typeof laterTotals>;
+
+/** A head ends its row's value. Totals of 0 are left out, so that a row below their level has the released format. */
+export const queueHead: Field<QueueHead> = {
+  write(writer, head) {
+    firstQueueHead.write(writer, head);
+    if (head.added > 0 || head.retried > 0) laterTotals.write(writer, head);
+  },
+  read: (reader) =>
+    Object.assign(
+      firstQueueHead.read(reader),
+      reader.remaining > 0 ? laterTotals.read(reader) : { added: 0, retried: 0 },
+    ),
+};
 
 export const jobHead = struct({
   /** The scope of the job's log rows and of its links to children. */

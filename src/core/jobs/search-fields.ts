@@ -1,5 +1,5 @@
 import { limits } from "../kernel/limits.ts";
-import { list, optional, struct, text, upTo, type ValueOf, varint } from "../machine/fields.ts";
+import { flag, list, optional, string, struct, text, upTo, type ValueOf, varint } from "../machine/fields.ts";
 import { union, variant } from "../machine/variants.ts";
 import { contentFilter } from "../search/fields.ts";
 import { id, JOB_STATES, jobState, jobView, signed } from "./fields.ts";
@@ -21,6 +21,13 @@ const position = union([
   }),
   // The pages up to `after` are done. So are the jobs up to `serial` in the page `partial`, where 0 is the open page.
   variant({ type: "page", code: 1, fields: { after: varint, partial: varint, serial: varint } }),
+  // `newest` was the latest sealed page at the first step. The page `current` is next, where 0 is the one that was open
+  // then, and its jobs from `serial` on are done. `left` counts the sealed pages that were still to be read.
+  variant({
+    type: "pageBack",
+    code: 2,
+    fields: { newest: varint, current: varint, serial: optional(varint), left: varint, hasLostPage: flag },
+  }),
 ]);
 export type SearchPosition = ValueOf<typeof position>;
 
@@ -31,6 +38,16 @@ export type SearchCursor = ValueOf<typeof searchCursor>;
 /** `score` is the due time of a delayed job. */
 export const foundJob = struct({ view: jobView, score: varint });
 export type FoundJob = ValueOf<typeof foundJob>;
+
+/** The times are those of the jobs that have failed for good. */
+export const failureGroup = struct({
+  error: string,
+  count: varint,
+  example: id,
+  firstMs: optional(varint),
+  lastMs: optional(varint),
+});
+export type FailureGroup = ValueOf<typeof failureGroup>;
 
 /** A job as a search has found it. Its `sequence` changes whenever it moves. */
 export const jobPlace = struct({ id, sequence: signed });

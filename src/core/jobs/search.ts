@@ -5,16 +5,21 @@
  * - By page, if it reads their names or data. Delays and priorities scatter a list over the pages, so that list order
  *   would load a page for each job. A job keeps its page when its state changes, and a compaction moves it to a later
  *   page. So this order may repeat a job, but misses none.
+ *
+ * To find the newest first, it reads the pages backwards. A compaction then moves jobs to where the search has already
+ * been. So if a page has gone before its turn, the search ends with a forward pass over the pages that are newer than
+ * its start.
  */
 import { limits } from "../kernel/limits.ts";
 import { decode } from "../machine/variants.ts";
 import { errorGroupOf } from "../search/error-groups.ts";
 import { Matcher, textOf } from "../search/matcher.ts";
+import type { JobState } from "./fields.ts";
 import type { AnswerOf, QuestionOf } from "./questions.ts";
 import type { Queue } from "./queue.ts";
 import { type Job, jobBody } from "./records.ts";
 import { removalFault } from "./remove.ts";
-import type { FoundJob, JobPlace, SearchPosition } from "./search-fields.ts";
+import type { FailureGroup, FoundJob, JobPlace, SearchPosition } from "./search-fields.ts";
 import { toJobView, viewBytes } from "./views.ts";
 
 type PositionOf<Type extends SearchPosition["type"]> = Extract<SearchPosition, { type: Type }>;
@@ -31,8 +36,8 @@ class SearchStep {
   private readonly latestArrival: number;
   private readonly jobs: FoundJob[] = [];
   private readonly places: JobPlace[] = [];
-  private readonly groups = new Map<string, { error: string; count: number; example: string }>();
-  private matches = 0;
+  private readonly groups = new Map<string, FailureGroup>();
+  private taken = 0;
   private spared = 0;
   private scanned = 0;
   private answerBytes = 0;
@@ -44,7 +49,7 @@ class SearchStep {
   ) {
     const { filter, cursor, wanted } = question;
     this.matcher = new Matcher(filter.content);
-    this.readsBody = this.matcher.readsData || filter.name !== undefined;
+    this.readsBody = this.matcher.readsData || filter.name !== undefined || filter.content.anywhere !== undefined;
     this.arrival = cursor?.arrival ?? queue.tables.jobs.sequence;
     this.latestArrival = wanted === "places" ? this.arrival : Infinity;
   }
@@ -64,11 +69,30 @@ class SearchStep {
       if (job !== undefined && filter.states.includes(job.list)) this.examine(job);
       return undefined;
     }
-    const start: SearchPosition = this.readsBody
-      ? { type: "page", after: 0, partial: 0, serial: 0 }
-      : { type: "list", index: 0, next: undefined };
-    const from = cursor?.position ?? start;
-    return from.type === "list" ? this.readLists(from) : this.readPages(from);
+    if (cursor === undefined) this.takeJobWithId(filter.content.anywhere);
+    const from = cursor?.position ?? this.start();
+    if (from.type === "list") return this.readLists(from);
+    return from.type === "page" ? this.readPages(from) : this.readPagesBack(from);
+  }
+
+  private start(): SearchPosition {
+    if (!this.readsBody) return { type: "list", index: 0, next: undefined };
+    if (!this.question.isNewestFirst) return { type: "page", after: 0, partial: 0, serial: 0 };
+    const ids = this.queue.tables.jobs.bodyPageIds;
+    return {
+      type: "pageBack",
+      newest: ids.at(-1) ?? 0,
+      current: 0,
+      serial: undefined,
+      left: ids.length,
+      hasLostPage: false,
+    };
+  }
+
+  /** The job whose id is the condition `anywhere` comes first. The scan leaves it out. */
+  private takeJobWithId(id: string | undefined): void {
+    const job = id === undefined ? undefined : this.queue.job(id);
+    if (job !== undefined && this.question.filter.states.includes(job.list) && this.matches(job)) this.take(job);
   }
 
   private readLists(from: PositionOf<"list">): SearchPosition | undefined {
@@ -91,17 +115,16 @@ class SearchStep {
   }
 
   private readPages(from: PositionOf<"page">): SearchPosition | undefined {
-    const { scope, tables } = this.queue;
     let { after } = from;
-    const pages = tables.jobs.byBodyPage(scope, this.question.filter.states, after, (body) => this.matchesBody(body));
-    for (const { id, rows, count } of pages) {
+    const later = this.queue.tables.jobs.bodyPageIds.filter((id) => id > after);
+    for (const { id, rows, count } of this.matchesByPage([...later, 0])) {
       const doneSerial = id === from.partial ? from.serial : 0;
       if (doneSerial === 0) this.scanned += count;
       // Offsets in the open page can change between two steps, and serials cannot.
       const left = rows.filter((job) => job.head.serial > doneSerial).sort((a, b) => a.head.serial - b.head.serial);
       for (const job of left) {
         if (this.isFull) return { type: "page", after, partial: id, serial: job.head.serial - 1 };
-        if (this.matchesHead(job)) this.take(job);
+        this.take(job);
       }
       if (id === 0) break;
       after = id;
@@ -110,8 +133,42 @@ class SearchStep {
     return undefined;
   }
 
+  private readPagesBack(from: PositionOf<"pageBack">): SearchPosition | undefined {
+    const { newest } = from;
+    const ids = this.queue.tables.jobs.bodyPageIds;
+    const pagesUpTo = (current: number): number[] => ids.filter((id) => id <= (current || newest));
+    // The page that was open may have been sealed since.
+    const wasOpen = ids.find((id) => id > newest) ?? 0;
+    const sealed = pagesUpTo(from.current).reverse();
+    const hasLostPage = from.hasLostPage || sealed.length < from.left;
+    const positionAt = (current: number, serial: number | undefined): SearchPosition => {
+      return { type: "pageBack", newest, current, serial, left: pagesUpTo(current).length, hasLostPage };
+    };
+    for (const { id, rows, count } of this.matchesByPage(from.current === 0 ? [wasOpen, ...sealed] : sealed)) {
+      const current = id === wasOpen ? 0 : id;
+      const doneSerial = current === from.current ? from.serial : undefined;
+      if (doneSerial === undefined) this.scanned += count;
+      const left = rows.filter((job) => job.head.serial < (doneSerial ?? Infinity));
+      for (const job of left.sort((a, b) => b.head.serial - a.head.serial)) {
+        if (this.isFull) return positionAt(current, job.head.serial + 1);
+        this.take(job);
+      }
+      const next = this.isFull || this.isSpent ? sealed.find((each) => each < (current || Infinity)) : undefined;
+      if (next !== undefined) return positionAt(next, undefined);
+    }
+    return hasLostPage ? { type: "page", after: newest, partial: 0, serial: 0 } : undefined;
+  }
+
+  private *matchesByPage(pageIds: readonly number[]): Generator<{ id: number; rows: Job[]; count: number }> {
+    const { scope, tables } = this.queue;
+    const { states, content } = this.question.filter;
+    for (const page of tables.jobs.byBodyPage(scope, states, pageIds, this.matchesBody)) {
+      yield { ...page, rows: page.rows.filter((job) => job.id !== content.anywhere && this.matchesHead(job)) };
+    }
+  }
+
   private get isFull(): boolean {
-    return this.matches >= this.question.limit || this.answerBytes >= limits.maxAnswerBytes;
+    return this.taken >= this.question.limit || this.answerBytes >= limits.maxAnswerBytes;
   }
 
   private get isSpent(): boolean {
@@ -120,8 +177,14 @@ class SearchStep {
 
   private examine(job: Job): void {
     this.scanned++;
-    if (this.matchesHead(job) && (!this.readsBody || this.matchesBody(this.queue.tables.jobs.body(job))))
-      this.take(job);
+    if (this.matches(job)) this.take(job);
+  }
+
+  private matches(job: Job): boolean {
+    if (!this.matchesHead(job)) return false;
+    if (!this.readsBody) return true;
+    const isNamed = job.id === this.question.filter.content.anywhere;
+    return this.matchesBody(this.queue.tables.jobs.body(job), job.list, () => job, isNamed);
   }
 
   private matchesHead({ head, sequence }: Job): boolean {
@@ -131,14 +194,19 @@ class SearchStep {
     return !matcher.readsError || matcher.matchesError(head.failedReason && textOf(head.failedReason));
   }
 
-  private matchesBody(body: Uint8Array): boolean {
+  private readonly matchesBody = (body: Uint8Array, state: JobState, job: () => Job, isNamed = false): boolean => {
+    const { matcher } = this;
     const { name, data } = decode(jobBody, body);
-    return name === (this.question.filter.name ?? name) && this.matcher.matchesData(data);
-  }
+    if (name !== (this.question.filter.name ?? name) || !matcher.matchesData(data)) return false;
+    if (isNamed || matcher.occursInData(data) || matcher.occursInName(name)) return true;
+    // A completed job has overcome its error.
+    const reason = state === "completed" ? undefined : job().head.failedReason;
+    return matcher.occursInReason(reason && textOf(reason));
+  };
 
   private take(job: Job): void {
     const { id, sequence, score, head } = job;
-    this.matches++;
+    this.taken++;
     if (this.question.wanted === "jobs") {
       const view = toJobView(this.queue, job);
       this.jobs.push({ view, score });
@@ -149,9 +217,15 @@ class SearchStep {
       this.answerBytes += 3 * id.length;
     } else if (head.failedReason !== undefined) {
       const error = errorGroupOf(textOf(head.failedReason));
-      const group = this.groups.get(error) ?? { error, count: 0, example: id };
-      if (group.count++ === 0) this.answerBytes += 3 * (error.length + id.length);
-      this.groups.set(error, group);
+      const known = this.groups.get(error);
+      if (known === undefined) this.answerBytes += 3 * (error.length + id.length);
+      const { count = 0, example = id, firstMs, lastMs } = known ?? {};
+      const failedMs = job.list === "failed" ? head.finishedOn : undefined;
+      const times =
+        failedMs === undefined
+          ? { firstMs, lastMs }
+          : { firstMs: Math.min(firstMs ?? failedMs, failedMs), lastMs: Math.max(lastMs ?? 0, failedMs) };
+      this.groups.set(error, { error, count: count + 1, example, ...times });
     }
   }
 }

@@ -332,6 +332,8 @@ export const limits = {
   historyStepMs: 5_000,
   maxHistorySpanMs: 7_500,
   maxHistoryQueues: 200,
+  /** The nodes keep 24 hours of history for this many message queues, and for as many job queues. */
+  maxTimeSeriesQueues: 2_000,
   /** Members of a hash ring, and the weight of one member. */
   maxRingMembers: 64,
   maxRingWeight: 64,

@@ -100,7 +100,21 @@ function messageView(withReasons: boolean): Field<StoredMessageView> {
   );
 }
 
-function messagesAnswer(code: number, withReasons: boolean) {
+/** Only a shard at `LEVEL_0_7` has these times, so no earlier release gets them. */
+const viewWithDeathTime: Field<StoredMessageView> = {
+  write(writer, view) {
+    viewWithReason.write(writer, view);
+    writer.varint(view.deadAtMs ?? 0);
+  },
+  read(reader) {
+    const view = viewWithReason.read(reader);
+    const deadAtMs = reader.varint();
+    return deadAtMs === 0 ? view : { ...view, deadAtMs };
+  },
+};
+const viewWithReason = messageView(true);
+
+function messagesAnswer(code: number, withReasons: boolean, withDeathTimes = false) {
   return variant({
     type: "messages",
     code,
@@ -109,10 +123,12 @@ function messagesAnswer(code: number, withReasons: boolean) {
       nowMs: varint,
       /** Whether the answer was truncated at the size limit; the caller must query the rest. */
       isCut: flag,
-      messages: list(messageView(withReasons)),
+      messages: list(withDeathTimes ? viewWithDeathTime : messageView(withReasons)),
       withReasons: constant(withReasons),
     },
-    when: (answer) => answer.withReasons === withReasons,
+    when: (answer) =>
+      answer.withReasons === withReasons &&
+      withDeathTimes === (withReasons && answer.messages.some(({ deadAtMs }) => deadAtMs !== undefined)),
   });
 }
 
@@ -169,12 +185,13 @@ const answers = union([
     code: 44,
     fields: {
       nowMs: varint,
-      messages: list(messageView(true)),
+      messages: list(viewWithDeathTime),
       scanned: varint,
       next: optional(searchCursor),
       dead: deadRange,
     },
   }),
+  messagesAnswer(45, true, true),
   variant({ type: "jobs", code: 64, fields: { answer: jobAnswer } }),
 ]);
 

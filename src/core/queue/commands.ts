@@ -21,8 +21,9 @@ import { singleMessageCommands } from "./single.ts";
 import { setJobBound } from "./space.ts";
 import { endsDeliveries, type Subscribe, subscribe, subscribeWithReport } from "./subscribe.ts";
 import { isReservedBatch, type JobBatch, runJobRequest, runJobs } from "./jobs.ts";
+import { setClock } from "./wall-clock.ts";
 
-/** The commands that do one thing, mostly to one queue. Codes up to 41 are taken; a duplicate code fails at start. */
+/** The commands that do one thing, mostly to one queue. Codes up to 42 are taken; a duplicate code fails at start. */
 const basicCommands = [
   publish,
   send,
@@ -34,6 +35,7 @@ const basicCommands = [
   ...settleCommands,
   ...configureCommands,
   setJobBound,
+  setClock,
   ...purgeCommands,
   ...scheduleCommands,
   ...singleMessageCommands,

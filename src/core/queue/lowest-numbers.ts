@@ -1,13 +1,19 @@
-/** The `count` lowest numbers above `after`, ascending. It sorts only twice that many at a time. */
+/**
+ * The `count` lowest numbers above `after`, ascending. It sorts only twice that many at a time.
+ *
+ * @param rankOf replaces each message's number
+ */
 export function lowestNumbers(
   messages: Iterable<{ readonly number: number }>,
   after: number,
   count: number,
+  rankOf?: (number: number) => number,
 ): Float64Array {
   const found = new Float64Array(2 * count);
   let length = 0;
   let highest = Number.POSITIVE_INFINITY;
-  for (const { number } of messages) {
+  for (const message of messages) {
+    const number = rankOf === undefined ? message.number : rankOf(message.number);
     if (number <= after || number > highest) continue;
     found[length++] = number;
     if (length < found.length) continue;

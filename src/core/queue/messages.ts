@@ -9,6 +9,7 @@ import { extendRun, leaveRun, waitInOrder, waitsForRun } from "./runs.ts";
 import type { QueueState } from "./state.ts";
 import { changes } from "./transitions.ts";
 import type { DeadReason } from "./types.ts";
+import { wallTimeAt } from "./wall-clock.ts";
 
 /*
  * The state transitions of a message. Each keeps all counters consistent. None serves waiting receivers: `afterEntry`
@@ -195,6 +196,7 @@ export function deadLetter(state: QueueState, message: Message, reason: DeadReas
   noteMove(state, message, "dead");
   setState(message, "dead");
   message.deadReason = reason;
+  message.deadAtMs = wallTimeAt(state, state.nowMs);
   message.isSuspect = false;
   message.misses = 0;
   message.place = 0;

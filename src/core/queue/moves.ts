@@ -164,6 +164,7 @@ function shiftDead(queue: Queue): Message {
   assert(message !== undefined, "the queue has a dead letter");
   queue.deadBytes -= message.body.length;
   message.deadReason = undefined;
+  message.deadAtMs = 0;
   return message;
 }
 

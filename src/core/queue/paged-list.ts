@@ -211,6 +211,32 @@ export class PagedList {
     yield* above(after, chain((isInTail ? last : undefined) ?? tail.first));
   }
 
+  /** Like {@link fromIndex}, backwards from the message before `index`. */
+  *beforeIndex(index: number, read: PageReader): Generator<Message | PagedMessage> {
+    let skip = this.size - index;
+    for (const part of [this.head, ...this.allPages(), this.tail].reverse()) {
+      const count = part instanceof LinkedList ? part.size : part.count;
+      if (skip >= count) skip -= count;
+      else {
+        for (const message of part instanceof LinkedList ? chainBack(part.last) : [...read(part)].reverse()) {
+          if (skip <= 0) yield message;
+          else skip -= 1;
+        }
+      }
+    }
+  }
+
+  /** Like {@link afterNumber}, for the messages below a number, the highest first. */
+  *beforeNumber(before: number, read: PageReader, last?: Message): Generator<Message | PagedMessage> {
+    const { head, tail } = this;
+    const isInTail = before >= (tail.first?.number ?? Number.POSITIVE_INFINITY);
+    if (isInTail) yield* below(before, chainBack(last ?? tail.last));
+    for (const page of [...this.allPages()].reverse()) {
+      if (page.minNumber < before) yield* below(before, [...read(page)].reverse());
+    }
+    yield* below(before, chainBack((isInTail ? undefined : last) ?? head.last));
+  }
+
   /** Removes all messages. @returns the number and bytes of those that were paged out */
   clear(): { paged: number; pagedBytes: number } {
     let paged = 0;
@@ -333,6 +359,14 @@ function* chain(first: Message | undefined): Generator<Message> {
 
 function* above<Each extends PagedMessage>(after: number, messages: Iterable<Each>): Generator<Each> {
   for (const message of messages) if (message.number > after) yield message;
+}
+
+function* chainBack(last: Message | undefined): Generator<Message> {
+  for (let next = last; next !== undefined; next = next.previous) yield next;
+}
+
+function* below<Each extends PagedMessage>(before: number, messages: Iterable<Each>): Generator<Each> {
+  for (const message of messages) if (message.number < before) yield message;
 }
 
 function isPinned({ expiry, group }: Message): boolean {

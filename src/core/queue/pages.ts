@@ -3,6 +3,7 @@ import type { MessageAttributes } from "./message-attributes.ts";
 import { type KeptPages, type PageFile, type PagePlace, pageSum } from "../kernel/snapshot-pages.ts";
 import { attributeBits, readAttributes, REASON_BIT, writeAttributes } from "./attributes.ts";
 import { type Body, bytesOf } from "./bodies.ts";
+import { type Death, readDeath, writeDeath } from "./death.ts";
 
 /** Storage for pages, whose contents are part of the replicated state. */
 export interface PageStore extends PageFile {
@@ -58,20 +59,18 @@ export interface Page {
 }
 
 /** The fields of a message that a page stores. */
-export interface PagedMessage {
+export interface PagedMessage extends Death {
   readonly number: number;
   readonly attempt: number;
   readonly failures: number;
   readonly priority: number;
   readonly attributes: MessageAttributes;
   readonly publishedAtMs: number;
-  readonly deadReason: "deliveries" | "expired" | undefined;
   /** The most recent nack reason. */
   readonly reason: string | undefined;
   readonly body: Body;
 }
 
-const REASONS = [undefined, "deliveries", "expired"] as const;
 const scratch = new ByteWriter(256 * 1024);
 
 export function encodePage(messages: Iterable<PagedMessage>): Uint8Array {
@@ -91,7 +90,7 @@ function writePagedMessage(writer: ByteWriter, message: PagedMessage): void {
   writer.varint(message.attempt);
   writer.varint(message.failures);
   writer.u8(message.priority);
-  writer.u8(REASONS.indexOf(message.deadReason));
+  writeDeath(writer, message);
   const { attributes, reason } = message;
   writer.u8(attributeBits(attributes) | (reason === undefined ? 0 : REASON_BIT));
   writeAttributes(writer, attributes, false);
@@ -105,8 +104,8 @@ function readPagedMessage(reader: ByteReader): PagedMessage {
   const attempt = reader.varint();
   const failures = reader.varint();
   const priority = reader.u8();
-  const death = reader.u8();
-  demand(death < REASONS.length && failures <= attempt, "invalid message in a page");
+  const { deadReason, deadAtMs } = readDeath(reader);
+  demand(failures <= attempt, "invalid message in a page");
   const fields = reader.u8();
   const attributes = readAttributes(reader, fields, false);
   const reason = (fields & REASON_BIT) === 0 ? undefined : reader.string();
@@ -118,7 +117,8 @@ function readPagedMessage(reader: ByteReader): PagedMessage {
     priority,
     attributes,
     publishedAtMs,
-    deadReason: REASONS[death],
+    deadReason,
+    deadAtMs,
     reason,
     body: reader.blob(),
   };

@@ -17,6 +17,7 @@ import { DEFAULT_SETTINGS } from "./settings.ts";
 import type { QueueState } from "./state.ts";
 import { changes } from "./transitions.ts";
 import type { NewMessage } from "./types.ts";
+import { noteWallTime } from "./wall-clock.ts";
 
 /** A body may keep this multiple of its size alive, beyond a small frame. */
 const MAX_SHARE_FACTOR = 2;
@@ -185,6 +186,7 @@ export function publishNew(
   const { body, delayMs, priority } = message;
   const expiresAtMs = expiryOf(state, queue, message);
   // Otherwise a shard that lost its newest messages, or a new cluster, would give their numbers again (rule M2).
+  noteWallTime(state, wallMs);
   const least = state.featureLevel >= RESTORE_LEVEL ? numberAt(wallMs) : 0;
   state.messageCounter = Math.max(state.messageCounter + 1, least);
   const number = state.messageCounter;

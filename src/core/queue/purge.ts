@@ -96,6 +96,7 @@ export function redriveOne(state: QueueState, message: Message): void {
   state.transitions.note(changes.redriven, message.number);
   message.failures = 0;
   message.deadReason = undefined;
+  message.deadAtMs = 0;
   message.reason = undefined;
   queue.deadBytes -= message.body.length;
   queue.liveBytes += message.body.length;

@@ -46,6 +46,7 @@ import {
   viewOf,
   workersOf,
 } from "./views.ts";
+import { wallTimeAt } from "./wall-clock.ts";
 
 /** The rows of jobs are in pages, and a snapshot has only a few numbers for each. */
 const JOB_ROWS_PER_RECORD = 8;
@@ -235,6 +236,12 @@ export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
 
   get jobBoundBytes(): number {
     return this.state.jobBoundBytes;
+  }
+
+  /** The shard's idea of the wall time, or 0. It is undefined while no message could need it. */
+  wallTimeAt(leaseTimeMs: number): number | undefined {
+    const { state } = this;
+    return state.keepsWallTime && state.messages > 0 ? wallTimeAt(state, leaseTimeMs) : undefined;
   }
 
   largest(): SpaceHolder[] {

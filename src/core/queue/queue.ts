@@ -172,6 +172,7 @@ export class Queue implements Hashed<Queue>, Timed, Linked<Queue> {
     message.attempt = paged.attempt;
     message.failures = paged.failures;
     message.deadReason = paged.deadReason;
+    message.deadAtMs = paged.deadAtMs;
     message.reason = paged.reason;
     this.bodies.add(message);
     return message;

@@ -35,6 +35,8 @@ class Past {
   /** After an SQS receiver has released it, it waits as if this were its number (rule U10). Otherwise 0. */
   place = 0;
   deadReason: DeadReason | undefined = undefined;
+  /** See `Death`. */
+  deadAtMs = 0;
   /** The most recent nack reason. */
   reason: string | undefined = undefined;
 }
@@ -155,6 +157,14 @@ export class Message implements Timed, Linked<Message>, Hashed<Message, number> 
 
   set deadReason(value: DeadReason | undefined) {
     if (value !== this.past.deadReason) this.ownPast().deadReason = value;
+  }
+
+  get deadAtMs(): number {
+    return this.past.deadAtMs;
+  }
+
+  set deadAtMs(value: number) {
+    if (value !== this.past.deadAtMs) this.ownPast().deadAtMs = value;
   }
 
   get reason(): string | undefined {

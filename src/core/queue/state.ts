@@ -100,6 +100,8 @@ export class QueueState extends MachineState<QueueTypes> implements PageHost, Jo
   defaultBounds: QueueBounds = NO_BOUNDS;
   /** See `JobHost`. Every shard has a copy. */
   jobBoundBytes = 0;
+  /** Wall time minus lease time, or 0 if it is unknown: see `wall-clock.ts`. */
+  clockOffsetMs = 0;
   /** Set by the first restore or recovery. The ids of SQS messages derive from it, and so outlast the cluster. */
   firstClusterId: string | undefined = undefined;
 
@@ -223,6 +225,11 @@ export class QueueState extends MachineState<QueueTypes> implements PageHost, Jo
   /** Whether the shard has reached {@link LEVEL_0_6}, from which its job queues can have a bound. */
   get keepsJobBound(): boolean {
     return this.featureLevel >= LEVEL_0_6;
+  }
+
+  /** Whether the shard has reached {@link LEVEL_0_7}, from which it records when a message becomes a dead letter. */
+  get keepsWallTime(): boolean {
+    return this.featureLevel >= LEVEL_0_7;
   }
 
   /** Whether the shard has reached {@link LEVEL_0_7}, from which it counts the misses of pushed messages. */

@@ -134,6 +134,8 @@ export interface MessageView<Body extends Uint8Array = Uint8Array> extends Messa
   readonly dueInMs: number;
   /** Set for dead letters. */
   readonly deadReason: DeadReason | undefined;
+  /** The wall time at which it became a dead letter, if that was recorded. */
+  readonly deadAtMs?: number | undefined;
   /** The most recent nack reason. */
   readonly reason: string | undefined;
 }

@@ -49,6 +49,8 @@ export interface StoredMessageView extends MessageAttributes {
   /** The lease time at which its delay or visibility timeout ends; 0 if it has neither. */
   readonly dueAtMs: number;
   readonly deadReason: DeadReason | undefined;
+  /** See `MessageView`. */
+  readonly deadAtMs?: number | undefined;
   /** The most recent nack reason. */
   readonly reason: string | undefined;
 }
@@ -240,7 +242,7 @@ function records(messages: Iterable<Message>, after: number, limit: number): Lis
 }
 
 export function viewFound({ state, message }: Found, body = bytesOf(message.body)): StoredMessageView {
-  const { number, attempt, failures, priority, publishedAtMs, deadReason, reason } = message;
+  const { number, attempt, failures, priority, publishedAtMs, deadReason, deadAtMs, reason } = message;
   const isTimed = message instanceof Message && (state === "delayed" || state === "in_flight");
   const view = {
     message: number,
@@ -252,6 +254,7 @@ export function viewFound({ state, message }: Found, body = bytesOf(message.body
     publishedAtMs,
     dueAtMs: isTimed ? message.deadlineMs : 0,
     deadReason,
+    ...(deadAtMs > 0 && { deadAtMs }),
     reason,
   };
   return withAttributes(view, message.attributes);

@@ -5,6 +5,8 @@ const searchText = text(0, limits.maxSearchTextBytes);
 
 /** The conditions that searches of jobs and of messages share. An item must meet all that are set. */
 export const contentFilter = struct({
+  /** Is the id, or occurs in the data, a job's name or the last failure's reason, in any letter case. */
+  anywhere: optional(searchText),
   /** Occurs in the data, in any letter case. */
   text: optional(searchText),
   /** The data has this value at this dotted path. */

@@ -16,9 +16,10 @@ export class Matcher {
   private readonly text: string | undefined;
   private readonly error: string | undefined;
   private readonly path: readonly string[];
+  private readonly anywhere: { readonly folded: string; readonly byteFilter: ByteFilter } | undefined;
 
   constructor(private readonly filter: ContentFilter) {
-    const { text, field, error, errorGroup } = filter;
+    const { anywhere, text, field, error, errorGroup } = filter;
     this.byteFilters = [text, field && commonSpelling(field.value)].flatMap((each) =>
       each === undefined ? [] : [new ByteFilter(each)],
     );
@@ -27,6 +28,22 @@ export class Matcher {
     this.text = text && foldCase(text);
     this.error = error && foldCase(error);
     this.path = field?.path.split(".") ?? [];
+    this.anywhere =
+      anywhere === undefined ? undefined : { folded: foldCase(anywhere), byteFilter: new ByteFilter(anywhere) };
+  }
+
+  /** The condition `anywhere` holds if this or one of the next two methods is true, or if it is the item's id. */
+  occursInData(json: Uint8Array): boolean {
+    const { anywhere } = this;
+    return anywhere === undefined || (anywhere.byteFilter.mayMatch(json) && hasText(textOf(json), anywhere.folded));
+  }
+
+  occursInName(name: string): boolean {
+    return this.anywhere === undefined || foldCase(name).includes(this.anywhere.folded);
+  }
+
+  occursInReason(reason: string | undefined): boolean {
+    return this.anywhere === undefined || (reason !== undefined && hasError(reason, this.anywhere.folded));
   }
 
   matchesTime(wallMs: number): boolean {
@@ -40,9 +57,7 @@ export class Matcher {
     const { error } = this;
     const { errorGroup } = this.filter;
     if (errorGroup !== undefined && errorGroupOf(reason) !== errorGroup) return false;
-    if (error === undefined || foldCase(reason).includes(error)) return true;
-    // People paste a group's text, with masks such as `<email>`.
-    return error.includes("<") && foldCase(errorGroupOf(reason)).includes(error);
+    return error === undefined || hasError(reason, error);
   }
 
   matchesData(json: Uint8Array): boolean {
@@ -69,6 +84,12 @@ function commonSpelling(value: string): string {
 /** A sigma has two lower cases, depending on its position in a word. */
 function foldCase(text: string): string {
   return text.toLowerCase().replaceAll("ς", "σ");
+}
+
+function hasError(reason: string, folded: string): boolean {
+  if (foldCase(reason).includes(folded)) return true;
+  // People paste a group's text, with masks such as `<email>`.
+  return folded.includes("<") && foldCase(errorGroupOf(reason)).includes(folded);
 }
 
 function hasText(source: string, folded: string): boolean {

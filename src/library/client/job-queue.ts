@@ -46,6 +46,8 @@ export interface JobSearchOptions extends RequestOptions {
   readonly name?: string | undefined;
   /** Occurs in the data, in any letter case. */
   readonly text?: string | undefined;
+  /** Is the id, or occurs in the data, the name or the last error, as in the dashboard's search box. */
+  readonly anywhere?: string | undefined;
   /** A dotted path into the data, such as `customer.id`. A list matches if one of its elements does. */
   readonly field?: string | undefined;
   /** The exact value of `field`. The number 7 and the string "7" match alike. */
@@ -144,6 +146,7 @@ const searchOptions: OptionReaders<JobSearchOptions> = {
   state: readText,
   id: readText,
   name: readText,
+  anywhere: readText,
   text: readText,
   field: readText,
   value: keepAsGiven,
@@ -240,8 +243,8 @@ async function resultOf(
 }
 
 async function* search(caller: Caller, queue: string, options: JobSearchOptions): AsyncIterable<ShownJob> {
-  const { state, id, name, text, field, value, error } = options;
-  const filter = { queue, state, id, name, text, field, error, error_group: options.errorGroup };
+  const { state, id, name, anywhere, text, field, value, error } = options;
+  const filter = { queue, state, id, name, anywhere, text, field, error, error_group: options.errorGroup };
   const input = {
     ...filter,
     // `JSON.stringify` refuses a bigint, and its digits match alike as a string.

@@ -34,6 +34,7 @@ import { canRepair, explaining, type Opening, openJournal, openStorage, type Sto
 import { StartProgress } from "./startup/start-progress.ts";
 import { answerStarting } from "./startup/starting.ts";
 import { logInternalError } from "./telemetry/logging.ts";
+import { SeriesFiles } from "./telemetry/time-series/series-files.ts";
 
 const DIRECTORY_CHECK_MS = 1_000;
 
@@ -181,6 +182,7 @@ class Node implements RunningNode {
       loanMark: loanMarkIn(directory.path, log),
       openValidator: keys && (() => openValidator(directory, keys, opened.chaos, validatorParts)),
       openPastLedgers,
+      openSeriesFiles: (kind) => new SeriesFiles(directory.path, kind, log),
       queueConflict: () => peers.stores.conflict(),
       gate: openGate(opened, group, files),
       push: { endpoints: openEndpoints(configuration, groups, [http.address, peers.address]), clock: timers, tracer },

@@ -21,6 +21,7 @@ import type { Endpoints } from "./push/endpoints.ts";
 import type { QueueBackend } from "./queues/backend.ts";
 import type { HttpStatistics } from "./telemetry/http-statistics.ts";
 import type { SubsystemMetrics } from "./telemetry/metrics.ts";
+import type { SeriesFiles } from "./telemetry/time-series/series-files.ts";
 import type { Tracer } from "./telemetry/tracing/trace.ts";
 
 /** What a subsystem's `open(context)` returns. A stopping node calls `finish`, `refuse`, `leave` and `close` in this order. */
@@ -61,6 +62,8 @@ export interface NodeContext {
   readonly openValidator?: (() => LedgerService) | undefined;
   /** The node passes this in, because the in-memory node's bundle must not import SQLite. */
   readonly openPastLedgers?: (context: NodeContext, ledger: LedgerService) => PastLedgers | undefined;
+  /** Opens the files that keep the history of one kind of queue. */
+  readonly openSeriesFiles?: (kind: string) => SeriesFiles;
   /** The data directory. */
   readonly directory?: string;
   /** Remembers across restarts that a near cache has used this node. */

@@ -15,6 +15,7 @@ import { openRateLimits } from "./rate-limits/open.ts";
 import { openRedisHealth } from "./redis-health.ts";
 import type { NodeContext, Subsystem } from "./subsystem.ts";
 import { type MonitorSubsystem, openMonitor } from "./telemetry/monitor/open.ts";
+import { openTimeSeries } from "./telemetry/time-series/open.ts";
 
 /** The subsystems that other parts of a node use directly. */
 export interface OpenSubsystems {
@@ -44,6 +45,7 @@ export class Subsystems {
     const ledger = this.add(openLedger(context));
     this.add(openAccess(context));
     this.add(openLastBackup(context));
+    this.add(openTimeSeries(context));
     const dashboard = this.add(openMonitor(context, cache, ledger.service));
     return { queues, cache, ledger, dashboard };
   }

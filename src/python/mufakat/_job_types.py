@@ -86,6 +86,7 @@ class JobFilter(TypedDict, total=False):
     state: JobState
     id: Name
     name: str
+    anywhere: str
     text: str
     field: str
     value: str | float | bool | UUID | None

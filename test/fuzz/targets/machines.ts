@@ -198,6 +198,7 @@ function pages(): Subject {
       page.map((view, i) => ({
         ...view,
         number: view.message,
+        deadAtMs: 0,
         attributes: view,
         reason: i === 0 ? "busy" : undefined,
       })),

@@ -15,6 +15,7 @@ import { queueOperations } from "../../../src/node/server/queues/open.ts";
 import { messageSearchOperations } from "../../../src/node/server/queues/operations/search.ts";
 import { queueApiError, queueStore } from "../../../src/node/server/queues/operations/store.ts";
 import { monitorOperations } from "../../../src/node/server/telemetry/monitor/operations.ts";
+import { openTimeSeries } from "../../../src/node/server/telemetry/time-series/open.ts";
 import { lockMetrics } from "../../../src/node/server/locks/open.ts";
 import { queueMetrics } from "../../../src/node/server/queues/metrics/queue-metrics.ts";
 import { loanOperations } from "../../../src/node/server/cache/loan-operations.ts";
@@ -85,6 +86,7 @@ export function runOver({ group, queues, cache, ledger, tokens }: Backends, ...m
       ledgerOperations(register, { group, ledger });
       tokenOperations(register, tokens);
       monitorOperations(register, run, nodeId, undefined);
+      openTimeSeries({ configuration: { nodeId } }).handlers?.(register, run);
     },
     apiError: (error) => queueApiError(apiErrorOf(error, group)),
   };

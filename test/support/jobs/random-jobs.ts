@@ -206,16 +206,30 @@ export class RandomJobs {
 
   private search(queue: string): QuestionOf<"search"> {
     const { prng } = this;
-    const content = { ...NO_CONDITIONS, text: this.maybe(prng.pick(["", "{", "\0"])), error: this.maybe("") };
+    const content = {
+      ...NO_CONDITIONS,
+      text: this.maybe(prng.pick(["", "{", "\0"])),
+      error: this.maybe(""),
+      anywhere: this.maybe(this.id()),
+    };
     const position = prng.pick<SearchPosition>([
       { type: "list", index: prng.int(8), next: this.maybe({ score: this.count(), sequence: -1 }) },
       { type: "page", after: this.count(), partial: this.count(), serial: this.count() },
+      {
+        type: "pageBack",
+        newest: this.count(),
+        current: this.count(),
+        serial: this.maybe(this.count()),
+        left: this.count(),
+        hasLostPage: this.flag(),
+      },
     ]);
     return {
       type: "search",
       queue,
       filter: { states: JOB_STATES, id: this.maybe(this.id()), name: undefined, content },
       wanted: prng.pick(["jobs", "places", "groups"] as const),
+      isNewestFirst: this.flag(),
       limit: 1 + prng.int(5),
       cursor: this.maybe({ arrival: this.count(), position }),
     };

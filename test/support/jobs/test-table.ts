@@ -21,6 +21,7 @@ const FORMAT = { magic: "MUFATEST", format: 1, of: "a test" };
 export const WALL_MS = 1_700_000_000_000;
 
 export const NO_CONDITIONS: ContentFilter = {
+  anywhere: undefined,
   text: undefined,
   field: undefined,
   error: undefined,

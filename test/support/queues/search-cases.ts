@@ -38,6 +38,46 @@ export function searchCases(connected: () => Cluster, newName = (): string => cr
     expect(states).toEqual(["delayed", "ready", "in_flight", "dead", "dead"]);
   });
 
+  test("lists the dead letters first, and each state's newest first", async () => {
+    const queue = await orders(connected(), newName());
+    for (const delay of [0, 0, 600, 600]) await call("queues.publish", { queue, data: 1, delay });
+    await call("queues.receiveBatch", { queue, max: 1, visibility: 600 });
+    const expected: string[] = [];
+    for (const state of ["dead", "delayed", "ready", "in_flight"] as const) {
+      expected.push(...(await call("queues.search", { queue, state })).messages.map(({ id }) => id).reverse());
+    }
+    const ids: string[] = [];
+    let after: string | undefined;
+    do {
+      const { messages, next } = await call("queues.search", { queue, order: "newest", limit: 1, after });
+      ids.push(...messages.map(({ id }) => id));
+      after = next;
+    } while (after !== undefined);
+    expect(ids).toEqual(expected);
+    expect(ids).toHaveLength(10);
+  });
+
+  test("looks anywhere: in the data, the error and the id", async () => {
+    const queue = await orders(connected(), newName());
+    const { id } = (await call("queues.dead", { queue })).messages[0]!;
+    const count = async (anywhere: string) =>
+      (await call("queues.dropMatches", { queue, anywhere, state: "dead", dry_run: true })).count;
+    expect(await count("TÉH")).toBe(3);
+    expect(await count("Mailbox")).toBe(2);
+    expect(await count(id)).toBe(1);
+    expect(await count("coffee")).toBe(0);
+  });
+
+  test("tells when each dead letter failed, and each group's first and last", async () => {
+    const queue = await orders(connected(), newName());
+    const [first, second] = (await call("queues.search", { queue, state: "dead" })).messages;
+    expect(Math.abs(first!.dead_at_ms! - first!.published_at_ms)).toBeLessThan(5_000);
+    expect((await call("queues.search", { queue, id: first!.id })).messages[0]).toEqual(first!);
+    const [group] = (await call("queues.errors", { queue })).groups;
+    expect(group!.first_at_ms).toBe(Math.min(first!.dead_at_ms!, second!.dead_at_ms!));
+    expect(group!.last_at_ms).toBe(Math.max(first!.dead_at_ms!, second!.dead_at_ms!));
+  });
+
   test("finds by text, error and state together", async () => {
     const queue = await orders(connected(), newName());
     const { messages } = await call("queues.search", { queue, text: "TÉH", error: "B@example", state: "dead" });

@@ -47,6 +47,12 @@ test("each condition selects its jobs", async () => {
     [{ text: "ani@EXAMPLE" }, ["a"]],
     [{ field: "customer.id", value: 7 }, ["a", "c"]],
     [{ field: "customer.id", value: 7, state: "delayed" }, ["c"]],
+    [{ anywhere: "ani@EXAMPLE" }, ["a"]],
+    [{ anywhere: "mailbox" }, ["a"]],
+    [{ anywhere: "BILL" }, ["c"]],
+    [{ anywhere: "b" }, ["a", "b", "c"]],
+    [{ anywhere: "b", name: "send", order: "newest" }, ["a", "b"]],
+    [{ anywhere: "b", state: "delayed" }, ["c"]],
     [{ error: "mailbox" }, ["a"]],
     [{ error_group: "Mailbox" }, []],
     [{ since_ms: middleMs }, ["b", "c"]],
@@ -63,6 +69,18 @@ test("a listing has waiting jobs in the order of their start, and finished ones 
   await jobs.call("complete", await jobs.take());
   await jobs.call("complete", await jobs.take());
   expect(await idsOf(jobs, "browse", { limit: 2 })).toEqual(["5", "4", "3", "2", "1"]);
+});
+
+test("a group of errors has the times of its first and last failure", async () => {
+  await using jobs = new JsonJobs();
+  const times: number[] = [];
+  for (let count = 0; count < 3; count++) {
+    const { id } = await jobs.call("add", { data: "Timeout" });
+    await failAll(jobs);
+    times.push((await jobs.call("get", { id })).finished_at_ms);
+    await jobs.cluster.advance(60_000);
+  }
+  expect((await jobs.call("errors")).groups).toMatchObject([{ first_at_ms: times[0], last_at_ms: times[2] }]);
 });
 
 test("a search reads no other queue", async () => {

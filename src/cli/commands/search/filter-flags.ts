@@ -15,6 +15,7 @@ const filter = z.object(filterInputs);
 const IsoTime = z.union([z.iso.date(), z.iso.datetime({ offset: true, local: true })]);
 
 export const filterFlags = {
+  anywhere: fieldFlag(filter, "anywhere", "This is the id, or the data, name or error contains it", "TEXT"),
   text: fieldFlag(filter, "text", "The data contains this text, in any letter case", "TEXT"),
   field: optionalFlag("The data has this value at this dotted path, as in customer.id=7", "PATH=VALUE", parseField),
   error: fieldFlag(filter, "error", "The last failure's reason contains this text, in any letter case", "TEXT"),
@@ -29,6 +30,7 @@ export const filterFlags = {
 export type FilterFlags = FlagValues<typeof filterFlags>;
 
 export interface FilterFields {
+  readonly anywhere: string | undefined;
   readonly text: string | undefined;
   readonly field: string | undefined;
   readonly value: string | undefined;
@@ -39,9 +41,10 @@ export interface FilterFields {
 }
 
 /** Converts the flags to a request's fields. @throws {CliError} if the times contradict each other */
-export function filterFields({ text, field, error, errorGroup, since, until }: FilterFlags): FilterFields {
+export function filterFields({ anywhere, text, field, error, errorGroup, since, until }: FilterFlags): FilterFields {
   if ((since ?? 0) > (until ?? Infinity)) throw new CliError("usage", "--until must not be before --since.");
   return {
+    anywhere,
     text,
     field: field?.path,
     value: field?.value,

@@ -1,6 +1,6 @@
 /** Follows a search to its end. A node examines a bounded part of the queue in each request. */
 import type { z } from "zod";
-import type { ErrorGroups } from "../../../api/search.ts";
+import { type ErrorGroups, ErrorGroupTotals } from "../../../api/search.ts";
 import type { CliContext } from "../../context.ts";
 import { progressBar, tableText } from "../../support/streams/output.ts";
 
@@ -54,16 +54,13 @@ export async function followErrors(
   request: (after: string | undefined) => Promise<GroupsReply>,
   total?: number,
 ): Promise<{ readonly groups: Groups; readonly scanned: number }> {
-  const merged = new Map<string, Groups[number]>();
+  const merged = new ErrorGroupTotals();
   const take = ({ groups }: GroupsReply): boolean => {
-    for (const group of groups) {
-      const known = merged.get(group.error);
-      merged.set(group.error, known === undefined ? group : { ...known, count: known.count + group.count });
-    }
+    for (const group of groups) merged.add(group);
     return true;
   };
   const { scanned } = await follow(context, { step: "grouping", total, request, take });
-  return { groups: [...merged.values()].sort((a, b) => b.count - a.count), scanned };
+  return { groups: merged.sorted(), scanned };
 }
 
 /** The error is the last column and is not shortened, so that it can be copied to `--error-group`. */

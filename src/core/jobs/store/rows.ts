@@ -238,26 +238,34 @@ export class Rows<Head, List extends string = string> {
     for (const slot of slots) yield this.rowAt(slot);
   }
 
+  /** See `Values.pageIds`. A body only ever moves to the open page. */
+  get bodyPageIds(): number[] {
+    return this.bodies.pageIds;
+  }
+
   /**
-   * The rows of some lists whose bodies pass `accept`, a page of bodies at a time: see `Values.pagesAfter`. `count` is
-   * the number of bodies that were tried.
+   * The rows of some lists that pass `accept`, a page of bodies at a time. `count` is the number of rows that were tried.
+   *
+   * @param accept gets a function for the row, because reading its head may load another page
    */
   *byBodyPage(
     scope: number,
     lists: readonly List[],
-    after: number,
-    accept: (body: Uint8Array) => boolean,
+    pageIds: readonly number[],
+    accept: (body: Uint8Array, list: List, row: () => Row<Head, List>) => boolean,
   ): Generator<{ id: number; rows: Row<Head, List>[]; count: number }> {
     const lines = lists.map((list) => this.lineOf(scope, list));
     const isFew = lists.reduce((sum, list) => sum + this.count({ scope, list }), 0) <= MAX_LOCATED_ROWS;
     const slots = isFew ? lists.flatMap((list) => this.slice({ scope, list }, 0, Infinity, false)) : undefined;
-    for (const page of this.bodies.pagesAfter(after, slots)) {
+    for (const page of this.bodies.pages(pageIds, slots)) {
       const rows: Row<Head, List>[] = [];
       let count = 0;
       page.forEachLive((slot, start, length) => {
-        if (!lines.includes(this.order.lines.get(slot))) return;
+        const list = lists[lines.indexOf(this.order.lines.get(slot))];
+        if (list === undefined) return;
         count++;
-        if (accept(page.content.subarray(start, start + length))) rows.push(this.rowAt(slot));
+        const body = page.content.subarray(start, start + length);
+        if (accept(body, list, () => this.rowAt(slot))) rows.push(this.rowAt(slot));
       });
       yield { id: page.id, rows, count };
     }

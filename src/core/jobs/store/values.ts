@@ -108,19 +108,20 @@ export class Values {
     this.rewrite(emptiest, content);
   }
 
-  /**
-   * The pages with an id above `after`, oldest first, and then the open page, whose id is 0. Ids are the same on every
-   * replica. A value only ever moves to the open page, so a reader that continues by id misses none.
-   *
-   * @param slots if given, the sealed pages without a value of these rows are left out
-   */
-  *pagesAfter(after: number, slots: readonly Slot[] | undefined): Generator<ReadablePage> {
+  /** The ids of the sealed pages, oldest first. They are the same on every replica, and the open page has the id 0. */
+  get pageIds(): number[] {
+    return Array.from(this.sealed.values(), ({ id }) => id);
+  }
+
+  /** @param slots if given, the sealed pages without a value of these rows are left out */
+  *pages(ids: readonly number[], slots: readonly Slot[] | undefined): Generator<ReadablePage> {
     const wanted = slots && new Set(slots.map((slot) => Math.floor(this.positions.get(slot) / PAGE_SPAN)));
-    for (const page of this.sealed.values()) {
-      if (page.id <= after || wanted?.has(page.number) === false) continue;
-      yield this.readable(page, this.host.loadBodies(page.id));
+    const byId = new Map(Array.from(this.sealed.values(), (page) => [page.id, page]));
+    for (const id of ids) {
+      const page = byId.get(id);
+      if (page === undefined) yield this.readable(this.open, this.buffer.subarray(0, this.open.size));
+      else if (wanted?.has(page.number) !== false) yield this.readable(page, this.host.loadBodies(id));
     }
-    yield this.readable(this.open, this.buffer.subarray(0, this.open.size));
   }
 
   /** The values as they are now, for a snapshot. Later changes do not reach the result. */

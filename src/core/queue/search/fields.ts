@@ -8,6 +8,9 @@ export const searchRequest = {
   /** Undefined for all states. */
   state: optional(messageState),
   filter: contentFilter,
+  /** The number of the message whose id is the filter's `anywhere`, or 0. */
+  namedNumber: varint,
+  isNewestFirst: flag,
   /** Undefined for the first step, which gives its cursor `searchId`. */
   cursor: optional(searchCursor),
   searchId: varint,

@@ -13,14 +13,22 @@ export function failureOf({ reason, deadReason }: Failed): string | undefined {
   return deadReason === "expired" ? "(expired)" : "(no reason)";
 }
 
-/** @param body is called only if the other conditions hold, because it may read a page */
+/**
+ * @param body is called only if the other conditions hold, because it may read a page
+ * @param isNamed whether the message's id is the condition `anywhere`
+ */
 export function isMatch(
   matcher: Matcher,
   message: Failed & { readonly publishedAtMs: number },
   body: () => Uint8Array,
+  isNamed: boolean,
 ): boolean {
-  if (!matcher.matchesTime(message.publishedAtMs) || !matcher.matchesError(failureOf(message))) return false;
-  return !matcher.readsData || matcher.matchesData(withoutEnvelope(body()));
+  const failure = failureOf(message);
+  if (!matcher.matchesTime(message.publishedAtMs) || !matcher.matchesError(failure)) return false;
+  const occursOutsideData = isNamed || matcher.occursInReason(failure);
+  if (occursOutsideData && !matcher.readsData) return true;
+  const data = withoutEnvelope(body());
+  return matcher.matchesData(data) && (occursOutsideData || matcher.occursInData(data));
 }
 
 /** The body of an SQS message, or else the stored bytes. */

@@ -4,6 +4,8 @@
  * A search goes through *sections*, in the order in which a message usually passes them, so that it finds one that
  * moves on meanwhile: the delayed messages, the list of new messages of each priority, the other ready messages, those
  * in flight, and the dead letters. The position in a section is a message's number, or the place of a dead letter.
+ *
+ * A search for the newest begins with the dead letters, and reads each section backwards.
  */
 import { limits } from "../../kernel/limits.ts";
 import { Matcher } from "../../search/matcher.ts";
@@ -35,6 +37,8 @@ const SECTIONS: readonly MessageState[] = [
   "in_flight",
   "dead",
 ];
+const FORWARD = [...SECTIONS.keys()];
+const DEAD_FIRST = [...FORWARD.slice(-1), ...FORWARD.slice(0, -1)];
 const NO_BODY = new Uint8Array(0);
 
 export function searchStep(state: QueueState, windows: NumberWindows, request: SearchRequest): SearchStep {
@@ -69,13 +73,14 @@ class Step {
     const { start, queue, request } = this;
     let dead: DeadRange = { fromPlace: 0, toIndex: 0 };
     let next: SearchCursor | undefined;
-    for (const [section, where] of SECTIONS.entries()) {
-      if (section < start.section || (request.state ?? where) !== where) continue;
-      const from = section === start.section ? start.position : 0;
+    for (const [turn, section] of (request.isNewestFirst ? DEAD_FIRST : FORWARD).entries()) {
+      const where = SECTIONS[section] as MessageState;
+      if (turn < start.section || (request.state ?? where) !== where) continue;
+      const from = turn === start.section ? start.position : 0;
       const position = where === "dead" ? this.examineDead(from) : this.examineLive(section, where, from);
       if (where === "dead") dead = { fromPlace: from, toIndex: indexOfPlace(queue, position ?? start.lastDeath) };
       if (position === undefined) continue;
-      next = { ...start, section, position };
+      next = { ...start, section: turn, position };
       break;
     }
     return { messages: this.matches, scanned: this.scanned, next, dead };
@@ -88,13 +93,33 @@ class Step {
       if (message.number > this.start.lastNumber) break;
       if (this.isFull) return position;
       this.examine(message, where);
-      position = message.number;
+      position = this.rankOf(message.number);
+    }
+    return undefined;
+  }
+
+  /** A live message's position, which rises in either order. Applied to a position, it gives the number. */
+  private readonly rankOf = (number: number): number =>
+    this.request.isNewestFirst ? this.start.lastNumber + 1 - number : number;
+
+  /**
+   * Its position is a plain index, or 0 at the start. If an older dead letter leaves, the search examines one again.
+   * A place would instead skip one whenever a newer one leaves.
+   */
+  private examineDeadBackwards(position: number): number | undefined {
+    const { dead } = this.queue;
+    let index = Math.min(position || dead.size, dead.size);
+    for (const message of dead.beforeIndex(index, this.readPage)) {
+      if (this.isFull) return index;
+      this.examine(message, "dead");
+      index -= 1;
     }
     return undefined;
   }
 
   /** Like {@link examineLive}. */
   private examineDead(place: number): number | undefined {
+    if (this.request.isNewestFirst) return this.examineDeadBackwards(place);
     const { queue } = this;
     const end = indexOfPlace(queue, this.start.lastDeath);
     let index = indexOfPlace(queue, place);
@@ -109,17 +134,21 @@ class Step {
 
   private liveMessages(section: number, where: MessageState, after: number): Iterable<Message | PagedMessage> {
     const { queue } = this;
-    if (section < FIRST_LANE || section >= OTHER_READY) return this.windows.after(this.unordered(where), after);
+    if (section < FIRST_LANE || section >= OTHER_READY)
+      return this.windows.after(this.unordered(where), after, this.rankOf);
     const priority = section - FIRST_LANE;
     // Messages that expire or lead a group can make a long list that stays in memory.
-    const last = queue.records.get(after);
+    const number = this.rankOf(after);
+    const last = queue.records.get(number);
     const isListed = last?.priority === priority && last.heapIndex === -1 && !isWaitingInGroup(last);
-    return queue.ready.lanes[priority]?.fresh.afterNumber(after, this.readPage, isListed ? last : undefined) ?? [];
+    const list = queue.ready.lanes[priority]?.fresh;
+    const read = this.request.isNewestFirst ? "beforeNumber" : "afterNumber";
+    return list?.[read](number, this.readPage, isListed ? last : undefined) ?? [];
   }
 
   private unordered(where: MessageState): UnorderedMessages {
     const { state, queue } = this;
-    const key = `${queue.serial}.${where}.${this.start.searchId}`;
+    const key = `${queue.serial}.${where}.${this.start.searchId}.${this.request.isNewestFirst}`;
     if (where === "delayed") {
       const { delayed } = queue;
       return { key, size: delayed.size, values: () => delayed.values(), get: (number) => delayed.get(number) };
@@ -144,7 +173,8 @@ class Step {
     this.scanned += 1;
     // Also without a filter on the data, because the change that follows a step may rewrite this many bytes.
     this.readBytes += message.body.length;
-    if (!isMatch(this.matcher, message, () => this.bytesOf(message.body))) return;
+    const isNamed = message.number === this.request.namedNumber;
+    if (!isMatch(this.matcher, message, () => this.bytesOf(message.body), isNamed)) return;
     // A view would keep its whole page alive.
     const body = this.request.withBodies ? new Uint8Array(this.bytesOf(message.body)) : NO_BODY;
     this.matches.push(viewFound({ state: where, message }, body));

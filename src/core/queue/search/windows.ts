@@ -32,13 +32,17 @@ export class NumberWindows {
   /** For tests of growth. */
   passes = 0;
 
-  /** A message that has joined the set after its window was found is left out. */
-  *after(messages: UnorderedMessages, after: number): Generator<Message> {
+  /**
+   * A message that has joined the set after its window was found is left out.
+   *
+   * @param rankOf turns a number into a position, and that back into the number
+   */
+  *after(messages: UnorderedMessages, after: number, rankOf = (number: number): number => number): Generator<Message> {
     for (let position = after; messages.size > 0;) {
-      const { numbers, isLast } = this.windowAt(messages, position);
+      const { numbers, isLast } = this.windowAt(messages, position, rankOf);
       for (let at = firstAbove(numbers, position); at < numbers.length; at++) {
         position = numbers[at] as number;
-        const message = messages.get(position);
+        const message = messages.get(rankOf(position));
         if (message !== undefined) yield message;
       }
       if (isLast) break;
@@ -46,13 +50,13 @@ export class NumberWindows {
     this.windows.delete(messages.key);
   }
 
-  private windowAt(messages: UnorderedMessages, position: number): Window {
+  private windowAt(messages: UnorderedMessages, position: number, rankOf: (number: number) => number): Window {
     const { windows } = this;
     let window = windows.get(messages.key);
     windows.delete(messages.key);
     if (window === undefined || position < window.after || position >= (window.numbers.at(-1) ?? 0)) {
       const count = Math.max(limits.maxSearchStepItems, Math.ceil(messages.size / PASSES));
-      const numbers = lowestNumbers(messages.values(), position, count);
+      const numbers = lowestNumbers(messages.values(), position, count, rankOf);
       window = { after: position, numbers, isLast: numbers.length < count };
       this.passes += 1;
     }

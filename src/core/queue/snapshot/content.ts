@@ -61,6 +61,7 @@ function* writeTables(out: BlockWriter, state: QueueState): Pieces<SnapshotPiece
   if (state.keepsMoves) yield* writeShardMoves(out, state);
   if (state.keepsBounds) queueBounds.write(out.bytes, state.defaultBounds);
   if (state.keepsJobBound) jobBound.write(out.bytes, state.jobBoundBytes);
+  if (state.keepsWallTime) out.bytes.varint(state.clockOffsetMs);
   yield* writeQueues(out, state);
 }
 
@@ -70,6 +71,7 @@ function* readTables(input: BlockReader, state: QueueState): Steps {
   if (state.keepsMoves) yield* readShardMoves(input, state);
   if (state.keepsBounds) state.defaultBounds = queueBounds.read(input.bytes);
   if (state.keepsJobBound) state.jobBoundBytes = jobBound.read(input.bytes);
+  if (state.keepsWallTime) state.clockOffsetMs = input.bytes.varint();
   yield* readQueues(input, state);
   if (state.keepsJobs) yield* state.jobs.store.read(input);
 }

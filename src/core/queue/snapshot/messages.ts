@@ -12,6 +12,7 @@ import type { Steps } from "../../kernel/steps.ts";
 import { readText, readUpTo } from "../../machine/codec.ts";
 import { attributes } from "../attributes.ts";
 import { PagedBody } from "../bodies.ts";
+import { readDeath, writeDeath } from "../death.ts";
 import { MAX_NONCE } from "../fields.ts";
 import { trackExpiry } from "../messages.ts";
 import type { PagedList } from "../paged-list.ts";
@@ -21,7 +22,6 @@ import type { QueueState } from "../state.ts";
 import type { MessageState } from "../types.ts";
 import { demandPlace, type ListPlace, readPages, writePages } from "./pages.ts";
 
-const REASONS = [undefined, "deliveries", "expired"] as const;
 /** Flags. `GROUPED` marks a member of a group; a delayed message joins its group only when it first becomes ready. */
 const GROUPED = 1;
 const WITH_REASON = 2;
@@ -46,7 +46,7 @@ export function* writeStoredMessage(out: BlockWriter, message: Message): Pieces 
   bytes.varint(message.nonce);
   bytes.varint(message.publishedAtMs);
   bytes.varint(message.expiresAtMs);
-  bytes.u8(REASONS.indexOf(message.deadReason));
+  writeDeath(bytes, message);
   attributes.write(bytes, message.attributes);
   const { group, reason, isSuspect, isWithSqs, place, misses, body } = message;
   const flags =
@@ -95,8 +95,9 @@ export function* readStoredMessage(
   const nonce = readUpTo(bytes, MAX_NONCE);
   const publishedAtMs = bytes.varint();
   const expiresAtMs = bytes.varint();
-  const death = readUpTo(bytes, REASONS.length - 1);
-  demand(death > 0 === (where === "dead"), "a dead reason does not match the message's state");
+  const { deadReason, deadAtMs } = readDeath(bytes);
+  demand(deadAtMs === 0 || state.keepsWallTime, "a dead letter has a time below its feature level");
+  demand((deadReason !== undefined) === (where === "dead"), "a dead reason does not match the message's state");
   const found = attributes.read(bytes, state.featureLevel);
   const flags = readUpTo(bytes, knownFlags(state));
   const place = (flags & RELEASED) === 0 ? 0 : readUpTo(bytes, state.messageCounter);
@@ -113,7 +114,8 @@ export function* readStoredMessage(
   message.isWithSqs = (flags & WITH_SQS) !== 0;
   message.place = place;
   message.nonce = nonce;
-  message.deadReason = REASONS[death];
+  message.deadReason = deadReason;
+  message.deadAtMs = deadAtMs;
   message.reason = reason;
   count(state, queue, message);
   queue.bodies.add(message);

@@ -330,6 +330,26 @@ export interface QueueOperations {
       durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
     };
   };
+  /** Get a queue's counts and backlog over the last hour or day, as this node has recorded them. */
+  "queues.timeSeries": {
+    input: { queue: string; range?: "hour" | "day" | undefined };
+    output: {
+      queue: string;
+      node_id: string;
+      now_ms: number;
+      step_ms: number;
+      points: readonly {
+        at_ms: number;
+        added: number;
+        completed: number;
+        failed: number;
+        depth: number;
+        oldest_wait_ms: number;
+        partial?: true;
+      }[];
+      beyond_limit: boolean;
+    };
+  };
   /** List a queue's workers by name. */
   "queues.workers": {
     input: { queue: string };
@@ -512,6 +532,7 @@ export interface QueueOperations {
   "queues.search": {
     input: {
       queue: string;
+      anywhere?: string | undefined;
       text?: string | undefined;
       field?: string | undefined;
       value?: unknown;
@@ -522,6 +543,7 @@ export interface QueueOperations {
       after?: string | undefined;
       id?: string | undefined;
       state?: "ready" | "delayed" | "in_flight" | "dead" | undefined;
+      order?: "oldest" | "newest" | undefined;
       limit?: number | undefined;
     };
     output: {
@@ -540,6 +562,7 @@ export interface QueueOperations {
         due_in_ms: number;
         dead_reason?: "deliveries" | "expired";
         reason?: string;
+        dead_at_ms?: number;
       }[];
       scanned: number;
       next?: string;
@@ -549,6 +572,7 @@ export interface QueueOperations {
   "queues.errors": {
     input: {
       queue: string;
+      anywhere?: string | undefined;
       text?: string | undefined;
       field?: string | undefined;
       value?: unknown;
@@ -563,7 +587,7 @@ export interface QueueOperations {
       queue: string;
       node: string;
       durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
-      groups: readonly { error: string; count: number; example: string }[];
+      groups: readonly { error: string; count: number; example: string; first_at_ms?: number; last_at_ms?: number }[];
       scanned: number;
       next?: string;
     };
@@ -572,6 +596,7 @@ export interface QueueOperations {
   "queues.redriveMatches": {
     input: {
       queue: string;
+      anywhere?: string | undefined;
       text?: string | undefined;
       field?: string | undefined;
       value?: unknown;
@@ -596,6 +621,7 @@ export interface QueueOperations {
   "queues.dropMatches": {
     input: {
       queue: string;
+      anywhere?: string | undefined;
       text?: string | undefined;
       field?: string | undefined;
       value?: unknown;
@@ -793,7 +819,8 @@ export interface QueueOperations {
         failed: number;
         oldest_waiting_ms: number;
         no_worker?: true;
-        totals: { completed: number; failed: number; stalled: number };
+        full?: true;
+        totals: { completed: number; failed: number; stalled: number; added?: number; retried?: number };
       }[];
       next?: string;
     };
@@ -1095,6 +1122,52 @@ export interface QueueOperations {
     input: { queue: string; id: string; reason?: string | undefined; request_id?: string | undefined };
     output: { queue: string; id: string; status: "cancelling" };
   };
+  /** Get a job queue's counts, limits and workers. An unknown queue appears empty. */
+  "jobs.stats": {
+    input: { queue: string };
+    output: {
+      queue: string;
+      paused: boolean;
+      waiting: number;
+      delayed: number;
+      waiting_children: number;
+      active: number;
+      completed: number;
+      failed: number;
+      oldest_waiting_ms: number;
+      no_worker?: true;
+      full?: true;
+      totals: { completed: number; failed: number; stalled: number; added?: number; retried?: number };
+      exists: boolean;
+      bytes: number;
+      max_bytes: number;
+      concurrency?: number;
+      rate_limit?: { max: number; duration_ms: number };
+      rate_limited_ms: number;
+      workers: readonly { name: string; client: string }[];
+      worker_count: number;
+    };
+  };
+  /** Get a job queue's counts and backlog over the last hour or day, as this node has recorded them. */
+  "jobs.timeSeries": {
+    input: { queue: string; range?: "hour" | "day" | undefined };
+    output: {
+      queue: string;
+      node_id: string;
+      now_ms: number;
+      step_ms: number;
+      points: readonly {
+        at_ms: number;
+        added: number;
+        completed: number;
+        failed: number;
+        depth: number;
+        oldest_wait_ms: number;
+        partial?: true;
+      }[];
+      beyond_limit: boolean;
+    };
+  };
   /** Start no further job of a queue. Active jobs go on, and new jobs are accepted. */
   "jobs.pause": {
     input: { queue: string; request_id?: string | undefined };
@@ -1239,6 +1312,7 @@ export interface QueueOperations {
       state?: "waiting" | "delayed" | "waiting_children" | "active" | "completed" | "failed" | undefined;
       id?: string | undefined;
       name?: string | undefined;
+      anywhere?: string | undefined;
       text?: string | undefined;
       field?: string | undefined;
       value?: unknown;
@@ -1247,6 +1321,7 @@ export interface QueueOperations {
       since_ms?: number | undefined;
       until_ms?: number | undefined;
       after?: string | undefined;
+      order?: "oldest" | "newest" | undefined;
       limit?: number | undefined;
     };
     output: {
@@ -1286,6 +1361,7 @@ export interface QueueOperations {
       state?: "waiting" | "delayed" | "waiting_children" | "active" | "completed" | "failed" | undefined;
       id?: string | undefined;
       name?: string | undefined;
+      anywhere?: string | undefined;
       text?: string | undefined;
       field?: string | undefined;
       value?: unknown;
@@ -1297,7 +1373,7 @@ export interface QueueOperations {
     };
     output: {
       queue: string;
-      groups: readonly { error: string; count: number; example: string }[];
+      groups: readonly { error: string; count: number; example: string; first_at_ms?: number; last_at_ms?: number }[];
       scanned: number;
       next?: string;
     };
@@ -1309,6 +1385,7 @@ export interface QueueOperations {
       state?: "failed" | "completed" | undefined;
       id?: string | undefined;
       name?: string | undefined;
+      anywhere?: string | undefined;
       text?: string | undefined;
       field?: string | undefined;
       value?: unknown;
@@ -1330,6 +1407,7 @@ export interface QueueOperations {
       state?: "waiting" | "delayed" | "waiting_children" | "active" | "completed" | "failed" | undefined;
       id?: string | undefined;
       name?: string | undefined;
+      anywhere?: string | undefined;
       text?: string | undefined;
       field?: string | undefined;
       value?: unknown;
@@ -1497,6 +1575,7 @@ export const queueRoutes: Record<keyof QueueOperations, Route> = {
     returns: { messages: { data: true } },
   },
   "queues.stats": { method: "GET", path: "/queue/{queue}/stats", isRead: true },
+  "queues.timeSeries": { method: "GET", path: "/queue/{queue}/history", isRead: true },
   "queues.workers": { method: "GET", path: "/queue/{queue}/workers", isRead: true },
   "queues.dead": { method: "GET", path: "/queue/{queue}/dead", isRead: true, returns: { messages: { data: true } } },
   "queues.browse": {
@@ -1580,6 +1659,8 @@ export const queueRoutes: Record<keyof QueueOperations, Route> = {
   "jobs.retry": { method: "POST", path: "/job-queue/{queue}/jobs/{id}/retry", takesId: true },
   "jobs.promote": { method: "POST", path: "/job-queue/{queue}/jobs/{id}/promote", takesId: true },
   "jobs.cancel": { method: "POST", path: "/job-queue/{queue}/jobs/{id}/cancel", takesId: true },
+  "jobs.stats": { method: "GET", path: "/job-queue/{queue}/stats", isRead: true },
+  "jobs.timeSeries": { method: "GET", path: "/job-queue/{queue}/history", isRead: true },
   "jobs.pause": { method: "POST", path: "/job-queue/{queue}/pause", takesId: true },
   "jobs.resume": { method: "POST", path: "/job-queue/{queue}/resume", takesId: true },
   "jobs.claim": {

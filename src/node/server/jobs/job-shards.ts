@@ -72,6 +72,14 @@ export class JobShards {
     return reachLevel(this.shard(prefix), level);
   }
 
+  /** @throws {QueueError} @throws {ApiError} `feature_level` if a shard cannot keep jobs yet */
+  async allHaveLevel(level: number): Promise<boolean> {
+    // A new shard rises to all its levels at once, so the first wait is for that.
+    const check = (shard: HostedShard): Promise<boolean> =>
+      reachLevel(shard, JOBS_LEVEL).then(() => hasLevel(shard, level));
+    return !(await Promise.all(this.shards.map(check))).includes(false);
+  }
+
   /** Whether another node answers the questions about this prefix. */
   isElsewhere(prefix: string): boolean {
     return this.shard(prefix).isElsewhere();

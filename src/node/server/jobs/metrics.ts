@@ -6,8 +6,7 @@ import type { ReportedShard } from "../queues/metrics/queue-sources.ts";
 import { type QueueSource, QueueSurvey } from "../queues/metrics/queue-survey.ts";
 import { labels, seriesBy } from "../telemetry/exposition.ts";
 import type { SubsystemMetrics } from "../telemetry/metrics.ts";
-import { hasWorker, needsWorker } from "./missing-workers.ts";
-import { figuresOf, type JobQueueFigures } from "./operations.ts";
+import { figuresOf, hasWorker, type JobQueueFigures, needsWorker } from "./figures.ts";
 
 type TimedShard = ReportedShard & Pick<HostedShard, "leaseTimeMs">;
 

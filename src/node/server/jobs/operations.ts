@@ -1,8 +1,7 @@
 import { ApiError, badField } from "../../../api/errors.ts";
 import { askJobs, executeJobs, listJobFailures, listJobQueues } from "../../../api/jobs.ts";
-import type { OperationOutput } from "../../../api/operation.ts";
 import { splitQueueKey } from "../../../core/jobs/fields.ts";
-import { jobAnswer, jobQuestion, type JobQueueSummary } from "../../../core/jobs/questions.ts";
+import { jobAnswer, jobQuestion } from "../../../core/jobs/questions.ts";
 import { isDrop } from "../../../core/jobs/transfer-fields.ts";
 import { JOBS_LEVEL } from "../../../core/kernel/feature-level.ts";
 import { encode } from "../../../core/machine/variants.ts";
@@ -11,8 +10,8 @@ import { base64Of } from "../../../api/text/base64.ts";
 import type { Register } from "../dispatch/handler.ts";
 import { QueueError } from "../queues/backend.ts";
 import { changeOptions } from "../queues/operations/store.ts";
+import { listFigures } from "./figures.ts";
 import type { JobShards } from "./job-shards.ts";
-import { flagMissingWorkers } from "./missing-workers.ts";
 
 export interface JobParts {
   /** Throws if the cluster keeps no jobs. */
@@ -51,10 +50,8 @@ export function jobOperations(register: Register, { shards, admit, wallMs }: Job
   });
 
   register(listJobQueues, async ({ prefix, after, limit }) => {
-    const answers = await shards().askAll({ type: "queues", startsWith: prefix, after, limit, wallMs: wallMs() });
-    const found = answers.flatMap((answer) => answer.queues).sort((a, b) => (a.name < b.name ? -1 : 1));
-    const queues = await flagMissingWorkers(shards(), found.slice(0, limit).map(figuresOf));
-    return { queues, next: found[limit - 1]?.name };
+    const queues = await listFigures(shards(), { startsWith: prefix, after, limit, wallMs: wallMs() });
+    return { queues, next: queues[limit - 1]?.queue };
   });
 
   register(listJobFailures, async ({ queue, limit }) => {
@@ -78,21 +75,4 @@ export function jobOperations(register: Register, { shards, admit, wallMs }: Job
 function toFinalRefusal(error: unknown, field: string, level: number): unknown {
   if (level <= JOBS_LEVEL || !(error instanceof ApiError) || error.code !== "feature_level") return error;
   return badField(field, `needs feature level ${level}: upgrade all nodes, and remove --hold-level`);
-}
-
-export type JobQueueFigures = OperationOutput<typeof listJobQueues>["queues"][number];
-
-export function figuresOf({ name, paused, counts, oldestWaitingMs, totals }: JobQueueSummary): JobQueueFigures {
-  return {
-    queue: name,
-    paused,
-    waiting: counts.waiting + counts.prioritized,
-    delayed: counts.delayed,
-    waiting_children: counts["waiting-children"],
-    active: counts.active,
-    completed: counts.completed,
-    failed: counts.failed,
-    oldest_waiting_ms: oldestWaitingMs,
-    totals,
-  };
 }

@@ -133,7 +133,7 @@ export interface QueueCapabilities {
 export interface QueueSearch {
   /** Whether another process does the work. */
   readonly isRemote: boolean;
-  step(request: Omit<SearchRequest, "queue" | "searchId">): Promise<FoundMessages>;
+  step(request: Omit<SearchRequest, "queue" | "searchId" | "namedNumber">): Promise<FoundMessages>;
 }
 
 export interface FoundMessages {

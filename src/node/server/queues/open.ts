@@ -6,6 +6,7 @@ import { DEFAULT_METRICS_QUEUES } from "../configuration.ts";
 import type { Register } from "../dispatch/handler.ts";
 import { SearchPacer } from "../search/pacer.ts";
 import type { NodeContext, Subsystem } from "../subsystem.ts";
+import { ClockSetter } from "./embedded/clock-setter.ts";
 import { type HostedShard, QueueShards } from "./embedded/shard-machines.ts";
 import { queueMetrics } from "./metrics/queue-metrics.ts";
 import { redisSource, type ReportedShard } from "./metrics/queue-sources.ts";
@@ -44,6 +45,7 @@ export function* openQueues(context: NodeContext): Steps<QueueSubsystem> {
   const firer = shards.firer(engine, context.log);
   const hasRoom = (): boolean => context.group.refusalOfNewData() === undefined;
   const mover = queues && shards.mover(engine, { backend: queues, wallMs, hasRoom }, context.log);
+  const clockSetter = new ClockSetter(shards.withLeadership(engine));
   const source = redis === undefined ? shards.metricsSource(engine, wallMs) : redisSource(redis);
   const workerLevel = redis && clusterLevel(context, WORKER_LEVEL);
   const boundsLevel = redis && clusterLevel(context, LEVEL_0_5);
@@ -74,6 +76,7 @@ export function* openQueues(context: NodeContext): Steps<QueueSubsystem> {
     tick() {
       firer.tick(wallMs());
       mover?.tick();
+      clockSetter.tick(wallMs());
     },
     dueAtMs: () => firer.dueAtMs,
     refuse: () => queues?.close(),

@@ -11,9 +11,9 @@ import { variedSeeds } from "../../../support/seed.ts";
 
 const ALL: JobState[] = ["delayed", "waiting", "active", "failed", "completed"];
 
-function step(jobs: TestTable, cursor: SearchCursor | undefined, limit = 1_000, queue = "q") {
+function step(jobs: TestTable, cursor: SearchCursor | undefined, limit = 1_000, queue = "q", isNewestFirst = false) {
   const filter = { states: ALL, id: undefined, name: undefined, content: { ...NO_CONDITIONS, text: "needle" } };
-  return jobs.ask({ type: "search", queue, filter, wanted: "jobs", limit, cursor });
+  return jobs.ask({ type: "search", queue, filter, wanted: "jobs", isNewestFirst, limit, cursor });
 }
 
 function fill(jobs: TestTable, count: number, queue: string, delayOf: (at: number) => number): void {
@@ -60,9 +60,9 @@ test("a search of a small queue leaves the pages of a large one alone", () => {
   expect(total(searchAll(jobs).loaded)).toBeLessThan(jobs.table.store.bytes / 10);
 });
 
-test.each(variedSeeds(0, 20))(
-  "a search misses no job while pages are compacted and replicas change (seed %d)",
-  (seed) => {
+test.each(variedSeeds(0, 20).flatMap((seed) => [[seed, false] as const, [seed, true] as const]))(
+  "a search misses no job while pages are compacted and replicas change (seed %d, newest first: %p)",
+  (seed, isNewestFirst) => {
     const prng = new Prng(seed);
     let jobs = new TestTable({ pageBytes: 1024 });
     const addSome = (stem: string, count: number) => {
@@ -75,7 +75,7 @@ test.each(variedSeeds(0, 20))(
     const doomed = first.filter((id) => !kept.includes(id));
     const found = new Set<string>();
     for (let cursor: SearchCursor | undefined, round = 0; round === 0 || cursor !== undefined; round++) {
-      const answer = step(jobs, cursor, 1 + prng.int(4));
+      const answer = step(jobs, cursor, 1 + prng.int(4), "q", isNewestFirst);
       for (const { view } of answer.jobs) found.add(view.id);
       ({ cursor } = answer);
       for (let count = 0; count < 12 && doomed.length > 0; count++) {
@@ -83,19 +83,41 @@ test.each(variedSeeds(0, 20))(
       }
       if (round < 60) doomed.push(...addSome(`later${round}`, 6));
       for (const id of jobs.claim(2)) jobs.run(finishOf(id));
-      jobs.run({ type: "setData", queue: "q", id: prng.pick(kept), data: bytes('"needle"') });
+      if (!isNewestFirst) jobs.run({ type: "setData", queue: "q", id: prng.pick(kept), data: bytes('"needle"') });
       if (prng.chance(0.1)) jobs = jobs.restored();
     }
     expect(kept.filter((id) => !found.has(id))).toEqual([]);
   },
 );
 
+test.each([1, 7, 1_000])("a search for the newest, %d at a time, has each job once while others are added", (limit) => {
+  const jobs = new TestTable({ pageBytes: 1024 });
+  const add = (id: string) => jobs.add(newJob(id, { data: bytes('"needle"') }));
+  const ids = Array.from({ length: 300 }, (_, at) => `job-${at}`);
+  ids.forEach(add);
+  const found: string[] = [];
+  for (let cursor: SearchCursor | undefined; found.length === 0 || cursor !== undefined; add(`later-${found.length}`)) {
+    const answer = step(jobs, cursor, limit, "q", true);
+    found.push(...answer.jobs.map(({ view }) => view.id));
+    ({ cursor } = answer);
+  }
+  expect(found).toEqual(ids.toReversed());
+});
+
 test("a bulk action skips a job that has moved since the search", () => {
   const jobs = new TestTable();
   jobs.add(newJob("a"), newJob("b"));
   for (const id of jobs.claim(2)) jobs.run(finishOf(id, { state: "failed" }));
   const filter = { states: ALL, id: undefined, name: undefined, content: NO_CONDITIONS };
-  const { places } = jobs.ask({ type: "search", queue: "q", filter, wanted: "places", limit: 10, cursor: undefined });
+  const { places } = jobs.ask({
+    type: "search",
+    queue: "q",
+    filter,
+    wanted: "places",
+    isNewestFirst: false,
+    limit: 10,
+    cursor: undefined,
+  });
   jobs.run({
     type: "retry",
     queue: "q",
@@ -115,7 +137,15 @@ test("a bulk removal takes a parent that the removal of its child releases", () 
   jobs.add(newJob("parent", { waitsForChildren: true }), newJob("child", under("parent")));
   const states = ["waiting", "waiting-children"] as const;
   const filter = { states, id: undefined, name: undefined, content: NO_CONDITIONS };
-  const { places } = jobs.ask({ type: "search", queue: "q", filter, wanted: "places", limit: 10, cursor: undefined });
+  const { places } = jobs.ask({
+    type: "search",
+    queue: "q",
+    filter,
+    wanted: "places",
+    isNewestFirst: false,
+    limit: 10,
+    cursor: undefined,
+  });
   expect(jobs.run({ type: "actOnMatches", queue: "q", action: "remove", places })).toEqual({ type: "count", count: 2 });
 });
 

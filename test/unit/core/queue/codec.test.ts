@@ -25,6 +25,7 @@ const COMMANDS = [
   RECEIVE_SQS,
   SET_JOB_BOUND,
   CHANGE_FOUND,
+  { type: "setClock", wallMs: 1_800_000_000_000 },
 ];
 
 function encoded(command: QueueCommand): Uint8Array {

@@ -26,6 +26,8 @@ function step(harness: Harness, cursor: SearchCursor | undefined, given: Partial
     filter,
     cursor,
     searchId: harness.index,
+    namedNumber: 0,
+    isNewestFirst: false,
     limit: 1_000,
     withBodies: true,
   };
@@ -137,6 +139,54 @@ describe("a search", () => {
     const harness = new Harness();
     for (let i = 0; i < 8; i++) harness.publish("q", "x".repeat(limits.maxSearchStepBytes / 4));
     expect(step(harness, undefined).scanned).toBe(4);
+  });
+});
+
+describe("a search for the newest", () => {
+  test.each([undefined, ...STATES])("finds each match in the state %s once, also on other replicas", (state) => {
+    const harness = mixedQueue();
+    const steps = search(
+      harness,
+      { state, limit: 7, isNewestFirst: true },
+      () => (harness.machine = harness.restored()),
+    );
+    expect(sorted(numbersOf(steps))).toEqual(listed(harness, state === undefined ? STATES : [state], "needle"));
+  });
+
+  test.each(["dead", "delayed", "in_flight"] as const)("reverses the order of the state %s", (state) => {
+    const harness = mixedQueue();
+    const oldestFirst = numbersOf(search(harness, { state }));
+    expect(numbersOf(search(harness, { state, limit: 3, isNewestFirst: true }))).toEqual(oldestFirst.toReversed());
+  });
+
+  test("skips no dead letter while others are dropped", () => {
+    const harness = mixedQueue();
+    const steps = search(harness, { state: "dead", limit: 4, isNewestFirst: true }, () => {
+      const victim = random.pick(harness.machine.messages("q", "dead", 0, 1_000));
+      harness.ask({ type: "dropMessage", queue: "q", message: victim.message });
+    });
+    expect(numbersOf(steps)).toEqual(expect.arrayContaining(listed(harness, ["dead"], "needle")));
+  });
+});
+
+describe("the time of a dead letter", () => {
+  const timesOf = (harness: Harness) =>
+    new Set(harness.machine.messages("q", "dead", 0, 1_000).map((each) => each.deadAtMs));
+
+  test("follows the clock that the leader has set, and outlasts pages and snapshots", () => {
+    const harness = new Harness(small);
+    publish(harness, 300);
+    harness.ask({ type: "setClock", wallMs: 1_800_000_000_000 });
+    harness.pass(5_000);
+    kill(harness, 300);
+    harness.machine = harness.restored();
+    expect(timesOf(harness)).toEqual(new Set([1_800_000_005_000]));
+  });
+
+  test("is gone after a redrive", () => {
+    const harness = mixedQueue();
+    harness.ask({ type: "redrive", queue: "q", max: 1_000 });
+    expect(harness.machine.messages("q", "ready", 0, 1_000).filter((each) => "deadAtMs" in each)).toEqual([]);
   });
 });
 

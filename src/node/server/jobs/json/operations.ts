@@ -13,6 +13,7 @@ import { readOperations } from "./reads.ts";
 import { schedulerOperations } from "./schedulers.ts";
 import { searchOperations } from "./search.ts";
 import { settlementOperations } from "./settlements.ts";
+import { statsOperation } from "./stats.ts";
 
 type JsonJobParts = Pick<JobParts, "shards" | "admit"> &
   Pick<NodeContext, "clock" | "log"> & { readonly pacer: SearchPacer };
@@ -25,6 +26,7 @@ export function jsonJobOperations(register: Register, { shards, admit, clock, lo
   };
   addOperations(register, open, admit);
   readOperations(register, open, new Outcomes());
+  statsOperation(register, open);
   changeOperations(register, open);
   claimOperation(register, open, log);
   settlementOperations(register, open);

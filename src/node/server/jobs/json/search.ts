@@ -9,7 +9,7 @@ import {
   searchJobs,
 } from "../../../../api/job-queue/search.ts";
 import type { OperationOutput } from "../../../../api/operation.ts";
-import { toContentFilter } from "../../../../api/search.ts";
+import { ErrorGroupTotals, toContentFilter } from "../../../../api/search.ts";
 import { base64UrlOf } from "../../../../api/text/base64.ts";
 import type { CommandOf } from "../../../../core/jobs/commands.ts";
 import type { AnswerOf, QuestionOf } from "../../../../core/jobs/questions.ts";
@@ -50,7 +50,7 @@ export function searchOperations(register: Register, open: OpenJobQueue, pacer: 
 class Search {
   constructor(
     private readonly queue: JobQueue,
-    private readonly input: JobSearchInput,
+    private readonly input: JobSearchInput & { readonly order?: string },
     private readonly pacer: SearchPacer,
   ) {}
 
@@ -70,15 +70,13 @@ class Search {
   }
 
   async groupErrors(): Promise<OperationOutput<typeof groupJobErrors>> {
-    const groups = new Map<string, AnswerOf<"search">["groups"][number]>();
+    const groups = new ErrorGroupTotals();
     const progress = await this.scan("groups", limits.maxJobsPerStep, (answer) => {
-      for (const group of answer.groups) {
-        const known = groups.get(group.error);
-        groups.set(group.error, known === undefined ? group : { ...known, count: known.count + group.count });
-      }
+      for (const { firstMs, lastMs, ...group } of answer.groups)
+        groups.add({ ...group, first_at_ms: firstMs, last_at_ms: lastMs });
       return groups.size < limits.maxJobsPerStep ? limits.maxJobsPerStep : 0;
     });
-    return { queue: this.queue.key, groups: [...groups.values()].sort((a, b) => b.count - a.count), ...progress };
+    return { queue: this.queue.key, groups: groups.sorted(), ...progress };
   }
 
   /** Acts on the matches of one step, so that the log entry reads no more than the step did. */
@@ -117,13 +115,14 @@ class Search {
   ): Promise<Progress> {
     const { queue, input } = this;
     const filter = { states: listsOf(input.state), id: input.id, name: input.name, content: toContentFilter(input) };
+    const isNewestFirst = input.order === "newest";
     let cursor = input.after;
     let limit = firstLimit;
     let scanned = 0;
     // This read barrier covers all steps. Inside a step, it would hold up the other searches.
     await queue.ask({ type: "state", id: "" });
     await this.pacer.run(async () => {
-      const answer = await queue.peek({ type: "search", filter, wanted, limit, cursor });
+      const answer = await queue.peek({ type: "search", filter, wanted, isNewestFirst, limit, cursor });
       ({ cursor } = answer);
       scanned += answer.scanned;
       limit = take(answer);

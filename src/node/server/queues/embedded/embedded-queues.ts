@@ -52,6 +52,7 @@ import {
   endsOf,
   hasLevel,
   idOf,
+  numberOf,
   query,
   type QueueShard,
   reachLevel,
@@ -375,13 +376,6 @@ export class EmbeddedQueues implements QueueBackend {
 
 function ownedBy({ group }: QueueShard, queue: string): (receipt: Receipt) => boolean {
   return (receipt) => receipt.queue === queue && receipt.shard === group;
-}
-
-/** @returns undefined if the id is malformed or belongs to another shard */
-function numberOf({ group }: QueueShard, id: string): number | undefined {
-  const match = /^(\d{1,4})-(\d{1,16})$/.exec(id);
-  const number = match !== null && Number(match[1]) === group ? Number(match[2]) : 0;
-  return Number.isSafeInteger(number) && number > 0 ? number : undefined;
 }
 
 function deliveryOf(shard: QueueShard, queue: string, taken: TakenMessage, visibilityMs: number): Delivery {

@@ -124,6 +124,13 @@ export function idOf({ group }: QueueShard, message: number): string {
   return `${group}-${message}`;
 }
 
+/** @returns undefined if the id is malformed or belongs to another shard */
+export function numberOf({ group }: QueueShard, id: string): number | undefined {
+  const match = /^(\d{1,4})-(\d{1,16})$/.exec(id);
+  const number = match !== null && Number(match[1]) === group ? Number(match[2]) : 0;
+  return Number.isSafeInteger(number) && number > 0 ? number : undefined;
+}
+
 export function viewOf(
   shard: QueueShard,
   { message, dueAtMs, ...view }: StoredMessageView,

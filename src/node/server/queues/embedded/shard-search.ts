@@ -1,7 +1,7 @@
 import { LEVEL_0_7 } from "../../../../core/kernel/feature-level.ts";
 import { changeFound } from "../../../../core/queue/search/change-found.ts";
 import type { FoundMessages, QueueSearch } from "../backend.ts";
-import { query, type QueueShard, reachLevel, submit, viewOf } from "./shard-client.ts";
+import { numberOf, query, type QueueShard, reachLevel, submit, viewOf } from "./shard-client.ts";
 
 interface Dependencies {
   readonly nonce: () => number;
@@ -19,7 +19,8 @@ export async function searchShard(
   // One read barrier serves all steps, so that no step holds up other searches while it waits for the leader.
   if (!isRemote) await query(shard, { type: "level" }, "level");
   const step: QueueSearch["step"] = async (request) => {
-    const question = { type: "search", queue, searchId: nonce(), ...request } as const;
+    const namedNumber = numberOf(shard, request.filter.anywhere ?? "") ?? 0;
+    const question = { type: "search", queue, searchId: nonce(), namedNumber, ...request } as const;
     const local = isRemote ? undefined : shard.readLocally?.(question);
     const { messages, nowMs, scanned, next, dead } =
       local?.type === "found" ? local : await query(shard, question, "found");

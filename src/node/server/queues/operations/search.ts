@@ -3,7 +3,7 @@ import type { JsonBytes } from "../../../../api/json-text.ts";
 import { shownName } from "../../../../api/names.ts";
 import type { OperationInput } from "../../../../api/operation.ts";
 import { cursorText, dropMatches, groupErrors, redriveMatches, searchMessages } from "../../../../api/queues/search.ts";
-import { type FilterInput, toContentFilter } from "../../../../api/search.ts";
+import { ErrorGroupTotals, type FilterInput, toContentFilter } from "../../../../api/search.ts";
 import { assert } from "../../../../core/kernel/assert.ts";
 import { limits } from "../../../../core/kernel/limits.ts";
 import type { SearchCursor } from "../../../../core/search/message-cursor.ts";
@@ -21,6 +21,7 @@ import { messageOutput } from "./views.ts";
 interface SearchInput extends FilterInput {
   readonly queue: string;
   readonly state?: MessageState | undefined;
+  readonly order?: string;
   readonly after?: SearchCursor | undefined;
 }
 
@@ -40,7 +41,11 @@ export function messageSearchOperations(register: Register, store: QueueStore, p
       ? searches.list(input, context)
       : searches.one(id, input));
     // The cast is safe, as that of `QueueStore.backend` is.
-    const shown = (messages as MessageView<JsonBytes>[]).map((view) => ({ state: view.state, ...messageOutput(view) }));
+    const shown = (messages as MessageView<JsonBytes>[]).map((view) => ({
+      state: view.state,
+      ...messageOutput(view),
+      dead_at_ms: view.deadAtMs,
+    }));
     return { ...replyTo(input.queue), messages: shown, ...progress };
   });
 
@@ -96,25 +101,24 @@ class MessageSearches {
     const view = await this.store.backend.message(input.queue, id);
     if (view === undefined) return { messages: [], scanned: 0 };
     const isInState = (input.state ?? view.state) === view.state;
-    const matches = isInState && isMatch(new Matcher(toContentFilter(input)), view, () => view.body);
+    const matches =
+      isInState && isMatch(new Matcher(toContentFilter(input)), view, () => view.body, input.anywhere === id);
     return { messages: matches ? [view] : [], scanned: 1 };
   }
 
   async group(input: SearchInput, context: RunContext) {
-    const groups = new Map<string, { error: string; count: number; example: string }>();
+    const groups = new ErrorGroupTotals();
     const progress = await this.run(input, context, ({ messages }) => {
       for (const message of messages) {
         const reason = failureOf(message);
         if (reason === undefined) continue;
-        const error = errorGroupOf(reason);
-        const group = groups.get(error) ?? { error, count: 0, example: message.id };
-        group.count += 1;
-        groups.set(error, group);
+        const { id: example, deadAtMs: atMs } = message;
+        groups.add({ error: errorGroupOf(reason), count: 1, example, first_at_ms: atMs, last_at_ms: atMs });
       }
       // This bounds the reply if every failure has another text.
       return groups.size < limits.maxSearchStepItems;
     });
-    return { groups: [...groups.values()].sort((a, b) => b.count - a.count), ...progress };
+    return { groups: groups.sorted(), ...progress };
   }
 
   /**
@@ -149,7 +153,12 @@ class MessageSearches {
     const { search: open } = this.store.backend.capabilities;
     assert(open !== undefined, "every store of a node can search");
     const search = await open(input.queue);
-    const request = { state: input.state, filter: toContentFilter(input), withBodies: wanted !== undefined };
+    const request = {
+      state: input.state,
+      filter: toContentFilter(input),
+      isNewestFirst: input.order === "newest",
+      withBodies: wanted !== undefined,
+    };
     let cursor = input.after;
     let scanned = 0;
     await this.pacer.run(async () => {

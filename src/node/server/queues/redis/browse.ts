@@ -13,14 +13,14 @@ const SCAN_PAGE = 1_000;
 /** Indexed by the codes in lua/views.lua. */
 const STATES: readonly MessageState[] = ["ready", "delayed", "in_flight", "dead"];
 const REASONS: readonly (DeadReason | undefined)[] = [undefined, "deliveries", "expired"];
-const VIEW_FIELDS = 8;
+const VIEW_FIELDS = 9;
 
 /** Lists messages without receiving them, in publish order or, for dead letters, in dead-letter order. */
 export async function browse(calls: QueueCalls, queue: string, request: BrowseRequest): Promise<MessageView[]> {
   const numberOf = (id: string | undefined): number => messageNumber(queue, id ?? "");
   if (request.state === "in_flight") return inFlight(calls, queue, numberOf(request.after), request.limit);
   const read = (after: string | undefined, limit: number): Promise<Batch> =>
-    readBatch(calls, queue, request.state, numberOf(after), limit);
+    readBatch(calls, queue, request.state, numberOf(after), { limit });
   return readPage({ read, find: (id) => lookAt(calls, queue, id) }, request);
 }
 
@@ -30,9 +30,9 @@ export async function readBatch(
   queue: string,
   state: MessageState,
   after: number,
-  limit = PAGE,
+  { limit = PAGE, isBackwards = false }: { readonly limit?: number; readonly isBackwards?: boolean },
 ): Promise<Batch> {
-  const inputs = [STATES.indexOf(state), after, Math.min(PAGE, limit)];
+  const inputs = [STATES.indexOf(state), after, Math.min(PAGE, limit), isBackwards ? 1 : 0];
   const options = { isRead: true, needs: left.due | left.places };
   const [more, ...views] = (await calls.call("browse", queue, inputs, options)) as [number, ...ViewField[]];
   return { messages: viewsOf(queue, views), isCut: more === 1 };
@@ -95,6 +95,7 @@ function viewsOf(queue: string, fields: readonly ViewField[]): MessageView[] {
     const [number = 0, state = 0, dueInMs = 0, attempt = 0, failures = 0, why = 0] = fields.slice(i, i + 6).map(Number);
     const { priority, groupKey, body } = decodeRecord(fields[i + 7] as Buffer);
     const reason = String(fields[i + 6]);
+    const deathNumber = Number(fields[i + 8]);
     views.push({
       id: messageId(queue, number),
       state: STATES[state] ?? "ready",
@@ -106,6 +107,7 @@ function viewsOf(queue: string, fields: readonly ViewField[]): MessageView[] {
       dueInMs,
       publishedAtMs: publishedAtMs(number),
       deadReason: REASONS[why],
+      ...(deathNumber > 0 && { deadAtMs: publishedAtMs(deathNumber) }),
       reason: reason === "" ? undefined : reason,
     });
   }

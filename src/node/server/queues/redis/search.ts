@@ -2,7 +2,8 @@
  * Searches a queue in Redis. The node reads the messages and applies the filter, because a script would block Redis.
  *
  * A cursor's section is an index into `SECTIONS`. Its position is a message's number or a dead letter's score. Both come
- * from the queue's one counter, so its value at the start bounds both.
+ * from the queue's one counter, so its value at the start bounds both. A position of 0 is a section's start, in
+ * either order.
  */
 import { limits } from "../../../../core/kernel/limits.ts";
 import type { SearchCursor } from "../../../../core/search/message-cursor.ts";
@@ -18,6 +19,7 @@ import { left } from "./upkeep.ts";
 
 /** The order in which a message usually passes them, so that the search finds one that moves on meanwhile. */
 const SECTIONS: readonly MessageState[] = ["delayed", "ready", "in_flight", "dead"];
+const DEAD_FIRST: readonly MessageState[] = ["dead", "delayed", "ready", "in_flight"];
 const NO_BODY = new Uint8Array(0);
 
 type StepRequest = Parameters<QueueSearch["step"]>[0];
@@ -53,10 +55,12 @@ async function examine(
   const messages: MessageView[] = [];
   let scanned = 0;
   let bytes = 0;
-  for (const [section, state] of SECTIONS.entries()) {
+  const { isNewestFirst } = request;
+  for (const [section, state] of (isNewestFirst ? DEAD_FIRST : SECTIONS).entries()) {
     if (section < start.section || (request.state ?? state) !== state) continue;
     let position = section === start.section ? start.position : 0;
-    for await (const [place, message] of entriesOf(calls, queue, state, position)) {
+    const from = position || (isNewestFirst ? start.lastNumber + 1 : 0);
+    for await (const [place, message] of entriesOf(calls, queue, state, from, isNewestFirst)) {
       if (place > start.lastNumber) break;
       const isFull = scanned >= limits.maxSearchStepItems || bytes >= limits.maxSearchStepBytes;
       if (isFull || messages.length >= request.limit)
@@ -64,23 +68,30 @@ async function examine(
       scanned += 1;
       bytes += message.body.length;
       position = place;
-      if (!isMatch(matcher, message, () => message.body)) continue;
+      if (!isMatch(matcher, message, () => message.body, message.id === request.filter.anywhere)) continue;
       messages.push(request.withBodies ? message : { ...message, body: NO_BODY });
     }
   }
   return { messages, scanned, next: undefined };
 }
 
-async function* entriesOf(calls: QueueCalls, queue: string, state: MessageState, after: number): AsyncGenerator<Entry> {
-  if (state === "dead") return yield* deadLetters(calls, queue, after);
+async function* entriesOf(
+  calls: QueueCalls,
+  queue: string,
+  state: MessageState,
+  after: number,
+  isBackwards: boolean,
+): AsyncGenerator<Entry> {
+  if (state === "dead") return yield* deadLetters(calls, queue, after, isBackwards);
   const entryOf = (message: MessageView): Entry => [messageNumber(queue, message.id), message];
   if (state === "in_flight") {
-    for await (const message of lookAtAll(calls, queue, state, await numbersOut(calls, queue, after)))
-      yield entryOf(message);
+    const out = await numbersOut(calls, queue, isBackwards ? 0 : after);
+    const numbers = isBackwards ? out.filter((number) => number < after).reverse() : out;
+    for await (const message of lookAtAll(calls, queue, state, numbers)) yield entryOf(message);
     return;
   }
   for (let position = after, hasMore = true; hasMore;) {
-    const { messages, isCut } = await readBatch(calls, queue, state, position);
+    const { messages, isCut } = await readBatch(calls, queue, state, position, { isBackwards });
     const entries = messages.map(entryOf);
     yield* entries;
     position = entries.at(-1)?.[0] ?? position;
@@ -88,11 +99,18 @@ async function* entriesOf(calls: QueueCalls, queue: string, state: MessageState,
   }
 }
 
-async function* deadLetters(calls: QueueCalls, queue: string, after: number): AsyncGenerator<Entry> {
+async function* deadLetters(
+  calls: QueueCalls,
+  queue: string,
+  after: number,
+  isBackwards: boolean,
+): AsyncGenerator<Entry> {
   for (let position = after; ;) {
     const from = `(${position}`;
     const pairs = await calls.router.query(calls.keys.one(queue, "dead"), (redis, key) =>
-      redis.zrange(key, from, "+inf", "BYSCORE", "LIMIT", 0, limits.maxSearchStepItems, "WITHSCORES"),
+      isBackwards
+        ? redis.zrange(key, from, "-inf", "BYSCORE", "REV", "LIMIT", 0, limits.maxSearchStepItems, "WITHSCORES")
+        : redis.zrange(key, from, "+inf", "BYSCORE", "LIMIT", 0, limits.maxSearchStepItems, "WITHSCORES"),
     );
     if (pairs.length === 0) return;
     const scores = new Map<number, number>();

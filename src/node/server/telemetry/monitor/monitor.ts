@@ -37,7 +37,8 @@ const SUBSYSTEMS: Readonly<Record<Access["scope"], RouteCounts["subsystem"] | un
   all: undefined,
 };
 /** The dashboard polls these, and would otherwise chart itself. */
-const INSPECTION = /\.(overview|history|line|list|stats|settings|workers|browse|entries|evidence|failures|push)$/;
+const INSPECTION =
+  /\.(overview|history|timeSeries|line|list|stats|settings|workers|browse|entries|evidence|failures|push|search|errors|schedulers|children|logs|message)$/;
 /** A near cache sends these by itself, so they are not part of an application's throughput. */
 const UPKEEP: ReadonlySet<string> = new Set(["cache.poll", "cache.keep"]);
 
@@ -91,6 +92,7 @@ export class Monitor {
     return {
       ...this.processCounters(),
       ...(unfitness && { unfit_to_lead: unfitness }),
+      wall_ms: Date.now(),
       connections: http.connections,
       last_event: this.timeline.lastId,
       published: this.addresses(),

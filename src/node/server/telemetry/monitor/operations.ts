@@ -31,7 +31,7 @@ export function monitorOperations(register: Register, run: Run, nodeId: string, 
   const figures = new SharedSample(async () => {
     const own = monitor().figures();
     const { latency: _, ...cache } = await run(cacheStatistics, {}, {});
-    return { ...own, cache, cluster: await run(clusterStatus, { consistency: "local" }, {}) };
+    return { ...own, cache, cluster: await run(clusterStatus, { consistency: "local", detail: "all" }, {}) };
   });
   if (live !== undefined) live.onEvent = () => figures.discard();
   live?.recorder.start(run);

@@ -4,21 +4,31 @@ Lists a page of messages in publish order or, for dead letters, in dead-letter o
 ARGV[3]  the state's code (views.lua), except IN_FLIGHT
 ARGV[4]  the number of the last message of the previous page, or 0
 ARGV[5]  the page size
+ARGV[6]  1 for the ready or delayed messages before that number, the latest first
 returns  1 if there may be more, then the views
 ]]
 local wanted, after, limit = tonumber(ARGV[3]), tonumber(ARGV[4]), tonumber(ARGV[5])
+local isBackwards = ARGV[6] == '1'
+
+local function range(key, low, high, by)
+  if isBackwards then return call('ZRANGE', key, high, low, by, 'REV', 'LIMIT', 0, limit) end
+  return call('ZRANGE', key, low, high, by, 'LIMIT', 0, limit)
+end
 
 local function inPlaces(kind, found)
-  local from = '(' .. kind .. struct.pack('>I8', after) .. '\255'
-  for _, place in ipairs(call('ZRANGE', places, from, '(' .. kind .. '\255', 'BYLEX', 'LIMIT', 0, limit)) do
+  local bound = '(' .. kind .. struct.pack('>I8', after)
+  local low, high = bound .. '\255', '(' .. kind .. '\255'
+  if isBackwards then low, high = '(' .. kind, bound end
+  for _, place in ipairs(range(places, low, high, 'BYLEX')) do
     found[#found + 1] = struct.unpack('>I8', place, 2)
   end
 end
 
 local function inReady(found)
   for lane = 0, 9 do
-    local from, to = '(' .. text(lane * LANE + after), '(' .. text((lane + 1) * LANE)
-    for _, number in ipairs(call('ZRANGE', ready, from, to, 'BYSCORE', 'LIMIT', 0, limit)) do
+    local low, high = lane * LANE + after, (lane + 1) * LANE
+    if isBackwards then low, high = lane * LANE, lane * LANE + after end
+    for _, number in ipairs(range(ready, '(' .. text(low), '(' .. text(high), 'BYSCORE')) do
       found[#found + 1] = tonumber(number)
     end
   end
@@ -39,7 +49,7 @@ return once(function()
     isGap = isGap or not hasPlaces()
     if wanted == READY then inReady(found) end
     inPlaces(wanted == READY and 'b' or 'd', found)
-    table.sort(found)
+    table.sort(found, isBackwards and function(a, b) return a > b end or nil)
   end
   local shown = 0
   for i = 1, math.min(limit, #found) do

@@ -1,0 +1,31 @@
+/*
+ * A state machine has only lease time, which stands still while the shard has no leader. To give dead letters a time of
+ * day, a shard keeps the difference to the wall clock. Each publish renews it, and so does the leader after an outage.
+ */
+import { LEVEL_0_7 } from "../kernel/feature-level.ts";
+import { varint } from "../machine/fields.ts";
+import { command } from "./command.ts";
+import { done } from "./results.ts";
+import type { QueueState } from "./state.ts";
+
+export const setClock = command({
+  type: "setClock",
+  code: 42,
+  since: LEVEL_0_7,
+  keyed: false,
+  fields: { wallMs: varint },
+  result: done,
+  execute(state, { wallMs }) {
+    noteWallTime(state, wallMs);
+    return { type: "done" };
+  },
+});
+
+export function noteWallTime(state: QueueState, wallMs: number): void {
+  if (state.keepsWallTime) state.clockOffsetMs = Math.max(0, wallMs - state.nowMs);
+}
+
+/** @returns 0 if the shard does not know the time */
+export function wallTimeAt({ clockOffsetMs }: QueueState, leaseTimeMs: number): number {
+  return clockOffsetMs === 0 ? 0 : Math.min(leaseTimeMs + clockOffsetMs, Number.MAX_SAFE_INTEGER);
+}

@@ -1,0 +1,98 @@
+import { listJobQueues } from "../../../../api/jobs.ts";
+import { listQueues } from "../../../../api/queues/views.ts";
+import { limits } from "../../../../core/kernel/limits.ts";
+import type { Run } from "../../dispatch/handler.ts";
+import { type Row, type Sample, SAMPLE_MS, Series } from "./series.ts";
+import type { SeriesFiles } from "./series-files.ts";
+
+/** Keeps each turn of the node's loop short. */
+const PAGE = 500;
+/** A timer may fire a moment early. */
+const MARGIN_MS = 50;
+/** The totals of the first sample are not counted, so a node tries to take it before much has happened. */
+const FIRST_RETRY_MS = 100;
+
+/** @returns undefined if the cluster cannot tell the figures yet */
+type ListPage = (
+  run: Run,
+  page: { readonly prefix: string; readonly after: string; readonly limit: number },
+) => Promise<{ readonly rows: [string, Row][]; readonly next: string | undefined } | undefined>;
+
+export const listMessageRows: ListPage = async (run, page) => {
+  const { queues, next } = await run(listQueues, page, {});
+  const rows = queues.map(({ queue, published, acked, nacked, timed_out, ready, oldest_ready_ms }): [string, Row] => [
+    queue,
+    [published, acked, nacked + timed_out, ready, oldest_ready_ms ?? 0],
+  ]);
+  return { rows, next };
+};
+
+export const listJobRows: ListPage = async (run, page) => {
+  const { queues, next } = await run(listJobQueues, page, {});
+  if (queues.some(({ totals }) => totals.added === undefined)) return undefined;
+  const rows = queues.map(({ queue, totals, waiting, oldest_waiting_ms }): [string, Row] => {
+    const { added = 0, completed, failed, retried = 0 } = totals;
+    return [queue, [added, completed, failed + retried, waiting, oldest_waiting_ms]];
+  });
+  return { rows, next };
+};
+
+/** Feeds the {@link Series} of one kind of queue. */
+export class Sampler {
+  readonly series: Series;
+  /** Resolves when the buckets of earlier processes have been read. */
+  readonly loaded: Promise<void> | undefined;
+  private timer: ReturnType<typeof setTimeout> | undefined;
+  private isStopped = false;
+  private hasSeenQueue = false;
+  private retryMs = FIRST_RETRY_MS;
+
+  constructor(
+    private readonly listPage: ListPage,
+    private readonly files: SeriesFiles | undefined,
+  ) {
+    // A cluster without such queues writes nothing.
+    this.series = new Series((range, bucket) => void (this.hasSeenQueue && files?.append(range, bucket)));
+    this.loaded = files?.load((range, bucket) => this.series.restore(range, bucket));
+  }
+
+  start(run: Run): void {
+    this.timer ??= setTimeout(() => void this.takeSample(run), 0);
+  }
+
+  async stop(): Promise<void> {
+    this.isStopped = true;
+    clearTimeout(this.timer);
+    this.series.close();
+    await this.files?.idle;
+  }
+
+  private async takeSample(run: Run): Promise<void> {
+    // A failed listing is not logged, because the store reports its own outage. The history shows the gap.
+    const sample = await this.list(run).catch(() => undefined);
+    if (this.isStopped) return;
+    if (sample !== undefined) {
+      this.hasSeenQueue ||= sample.rows.size > 0;
+      this.series.record(sample, Date.now());
+    }
+    let delayMs = SAMPLE_MS - (Date.now() % SAMPLE_MS) + MARGIN_MS;
+    if (!this.series.hasSample) {
+      delayMs = Math.min(delayMs, this.retryMs);
+      this.retryMs *= 1.5;
+    }
+    this.timer = setTimeout(() => void this.takeSample(run), delayMs);
+  }
+
+  /** The listing is linearizable, so a node that is cut off or catching up records nothing outdated. */
+  private async list(run: Run): Promise<Sample | undefined> {
+    const rows = new Map<string, Row>();
+    let after: string | undefined = "";
+    while (after !== undefined && rows.size < limits.maxTimeSeriesQueues) {
+      const page = await this.listPage(run, { prefix: "", after, limit: PAGE });
+      if (page === undefined) return undefined;
+      for (const [name, row] of page.rows) rows.set(name, row);
+      after = page.next;
+    }
+    return { rows, cutAt: after };
+  }
+}

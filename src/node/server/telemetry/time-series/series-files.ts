@@ -1,0 +1,103 @@
+/*
+ * Keeps closed buckets across restarts, as lines of JSON in `DATA/history/KIND-RANGE-SEGMENT.jsonl`. A segment is a
+ * quarter of its range, so that old buckets go with their file. Nothing is flushed: a lost line is only a gap.
+ */
+import { createReadStream } from "node:fs";
+import { appendFile, mkdir, readdir, rm } from "node:fs/promises";
+import { join } from "node:path";
+import { createInterface } from "node:readline";
+import { z } from "zod";
+import type { Logger } from "../../../../core/kernel/logger.ts";
+import { messageOf } from "../../../../core/kernel/thrown.ts";
+import { type Bucket, type Range, RANGES, ROW_LENGTH } from "./series.ts";
+
+const SEGMENTS = 4;
+
+const Line = z
+  .object({
+    format: z.literal(1),
+    atMs: z.int(),
+    isWhole: z.boolean(),
+    cutAt: z.string().optional(),
+    names: z.array(z.string()),
+    values: z.custom<number[]>((values) => Array.isArray(values) && values.every(Number.isSafeInteger)),
+  })
+  .refine(({ names, values }) => values.length === names.length * ROW_LENGTH);
+
+export class SeriesFiles {
+  private readonly folder: string;
+  private lastTask: Promise<void> = Promise.resolve();
+  private hasWarned = false;
+
+  constructor(
+    directory: string,
+    private readonly kind: string,
+    private readonly log: Pick<Logger, "warn">,
+  ) {
+    this.folder = join(directory, "history");
+  }
+
+  /** Call it before the first {@link append}. */
+  load(restore: (range: Range, bucket: Bucket) => void): Promise<void> {
+    return this.inTurn(async () => {
+      for (const { path, range } of await this.files()) {
+        for await (const text of createInterface({ input: createReadStream(path) })) {
+          const bucket = parseLine(text);
+          if (bucket !== undefined) restore(range, bucket);
+        }
+      }
+    });
+  }
+
+  append(range: Range, bucket: Bucket): Promise<void> {
+    const segment = Math.floor((bucket.atMs * SEGMENTS) / RANGES[range].lengthMs);
+    return this.inTurn(async () => {
+      await mkdir(this.folder, { recursive: true, mode: 0o700 });
+      for (const file of await this.files()) {
+        if (file.range === range && Math.abs(file.segment - segment) > SEGMENTS) await rm(file.path, { force: true });
+      }
+      // The line break comes first, so that a line that a crash has cut off spoils no other.
+      const line = `\n${JSON.stringify({ format: 1, ...bucket, values: [...bucket.values] })}`;
+      await appendFile(join(this.folder, `${this.kind}-${range}-${segment}.jsonl`), line, { mode: 0o600 });
+    });
+  }
+
+  /** Resolves when all lines are written. */
+  get idle(): Promise<void> {
+    return this.lastTask;
+  }
+
+  /** Oldest first. */
+  private async files(): Promise<{ path: string; range: Range; segment: number }[]> {
+    const names = await readdir(this.folder).catch((error: NodeJS.ErrnoException) => {
+      if (error.code === "ENOENT") return [];
+      throw error;
+    });
+    const files = names.flatMap((name) => {
+      const [, kind, range, segment] = /^(\w+)-(hour|day)-(\d+)\.jsonl$/.exec(name) ?? [];
+      return kind === this.kind
+        ? { path: join(this.folder, name), range: range as Range, segment: Number(segment) }
+        : [];
+    });
+    return files.sort((a, b) => a.segment - b.segment);
+  }
+
+  private inTurn(task: () => Promise<void>): Promise<void> {
+    this.lastTask = this.lastTask.then(task).catch((error: unknown) => {
+      if (!this.hasWarned)
+        this.log.warn({ error: messageOf(error) }, "the history of queues may not survive a restart");
+      this.hasWarned = true;
+    });
+    return this.lastTask;
+  }
+}
+
+/** @returns undefined for a damaged line, or one of a later format */
+function parseLine(text: string): Bucket | undefined {
+  try {
+    const { atMs, isWhole, cutAt, names, values } = Line.parse(JSON.parse(text));
+    return { atMs, isWhole, cutAt, names, values: Float32Array.from(values) };
+  } catch {
+    return undefined;
+  }
+}

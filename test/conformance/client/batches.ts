@@ -142,7 +142,8 @@ export function describeArea(subject: Pick<ClientSubject, "connect">): void {
     [500, 2],
   ] as const) {
     queueTest(`a backlog fills ${concurrency} batches of ${size} to 90 %, despite failures`, async (queue) => {
-      const count = size * (size < 500 ? 30 : 10);
+      // The last few batches are small, because they have only the retries.
+      const count = Math.max(1_000, size * (size < 500 ? 30 : 10));
       const sizes: number[] = [];
       await fill(queue, count);
       const handler = async (batch: BatchDelivery<number>[]): Promise<void> => {

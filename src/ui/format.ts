@@ -5,6 +5,7 @@ const short = new Intl.NumberFormat("en", { maximumSignificantDigits: 3 });
 const compact = new Intl.NumberFormat("en", { maximumSignificantDigits: 3, notation: "compact" });
 const time = new Intl.DateTimeFormat("en-GB", { timeStyle: "medium" });
 const day = new Intl.DateTimeFormat("en-GB", { day: "numeric", month: "short" });
+const UNITS = Object.entries({ d: 86_400_000, h: 3_600_000, min: 60_000, s: 1_000 });
 
 /** An unknown value is a dash, never a zero. */
 function known(print: (value: number) => string): Format {
@@ -32,14 +33,21 @@ export const duration: Format = known((ms) => {
 });
 /** A configured duration, in the largest unit that does not round it. */
 export const exact: Format = known((ms) => {
-  const units = Object.entries({ d: 86_400_000, h: 3_600_000, min: 60_000, s: 1_000 });
-  const [unit, size] = units.find(([, each]) => ms > 0 && ms % each === 0) ?? ["ms", 1];
+  const [unit, size] = UNITS.find(([, each]) => ms > 0 && ms % each === 0) ?? ["ms", 1];
   return `${integerFormat.format(ms / size)} ${unit}`;
 });
 export const bytes: Format = scaled({ B: 1, KiB: 2 ** 10, MiB: 2 ** 20, GiB: 2 ** 30 });
 export const clockTime: Format = known((atMs) =>
   day.format(atMs) === day.format() ? time.format(atMs) : `${day.format(atMs)} ${time.format(atMs)}`,
 );
+
+/** Says how far a time is from now, in its largest unit. */
+export const relativeTime: Format = known((atMs) => {
+  const awayMs = Math.abs(Date.now() - atMs);
+  const [unit, size] = UNITS.find(([, each]) => awayMs >= each) ?? ["s", 1_000];
+  const text = `${integerFormat.format(Math.floor(awayMs / size))} ${unit}`;
+  return atMs - Date.now() >= 1_000 ? `in ${text}` : `${text} ago`;
+});
 
 /** The labels of a time axis, with seconds only if one of them needs them. */
 export function dayTimes(instants: readonly number[]): string[] {
@@ -57,11 +65,12 @@ export function visible(text: string, maxLength = Infinity): string {
   return cut.replace(/[\p{Cc}\p{Bidi_Control}]/gu, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`);
 }
 
+/** Like {@link visible}, but keeps line breaks and tabs. */
+export function visibleLines(text: string): string {
+  return text.replaceAll("\r\n", "\n").replace(/[^\n\t]+/g, (part) => visible(part));
+}
+
 /** The client's name in an owner that the client library chose, `NAME~ID`. Any other owner stays whole. */
 export function clientOf(owner: string): string {
   return owner.replace(/(?<=.)~[a-z0-9]{12,}-\d+$/, "");
-}
-
-export function linkTo(page: string, name: string): string {
-  return `#${page}?${new URLSearchParams({ name })}`;
 }

@@ -3,11 +3,17 @@ import { useEffect, useErrorBoundary, useMemo, useState } from "preact/hooks";
 import { messageOf } from "../core/kernel/thrown.ts";
 import { useEvent, ViewContext } from "./data/hooks.ts";
 import { Live, type View } from "./data/live.ts";
+import { linkTo, type Place, placeOf } from "./data/place.ts";
+import { visible } from "./format.ts";
 import { CachePage } from "./pages/cache.tsx";
 import { ClusterPage } from "./pages/cluster.tsx";
+import { JobPage } from "./pages/job.tsx";
+import { JobQueuePage } from "./pages/job-queue.tsx";
 import { JobsPage } from "./pages/jobs.tsx";
 import { LedgerPage } from "./pages/ledger.tsx";
 import { LocksPage } from "./pages/locks.tsx";
+import { MessagePage } from "./pages/message.tsx";
+import { OverviewPage } from "./pages/overview.tsx";
 import { PerformancePage } from "./pages/performance.tsx";
 import { QueuePage } from "./pages/queue.tsx";
 import { QueuesPage } from "./pages/queues.tsx";
@@ -16,16 +22,33 @@ import { Faults, HealthBadge } from "./parts/health.tsx";
 import { Empty, Notice, type Parent } from "./parts/layout.tsx";
 import { SignIn, useToken } from "./parts/sign-in.tsx";
 
-/** Each icon is a path in a square of 24. */
-const PAGES = [
-  { title: "Cluster", Page: ClusterPage, icon: "M9 3h6v6H9zM2 16h6v5H2zM16 16h6v5h-6zM12 9v3M5 16v-4h14v4" },
+interface Section {
+  readonly title: string;
+  /** A path in a square of 24. */
+  readonly icon: string;
+  readonly Page: (props: { place: Place }) => VNode;
+  /** The pages of one queue, and of one of its jobs or messages. */
+  readonly Queue?: (props: { queue: string; place: Place }) => VNode;
+  readonly Item?: (props: { queue: string; id: string }) => VNode;
+}
+
+const OVERVIEW: Section = { title: "Overview", Page: OverviewPage, icon: "M6 16v-5a6 6 0 0 1 12 0v5l2 2H4zM10 21h4" };
+const SECTIONS: readonly Section[] = [
+  OVERVIEW,
+  { title: "Jobs", Page: JobsPage, Queue: JobQueuePage, Item: JobPage, icon: "M3 8h18v12H3zM9 8V4h6v4M3 13h18" },
+  {
+    title: "Queues",
+    Page: QueuesPage,
+    Queue: QueuePage,
+    Item: MessagePage,
+    icon: "M3 6v12M8 6v12M13 6v12M18 8l4 4-4 4",
+  },
   { title: "Locks", Page: LocksPage, icon: "M5 11h14v10H5zM8 11V7a4 4 0 0 1 8 0v4M12 15v2" },
-  { title: "Queues", Page: QueuesPage, icon: "M3 6v12M8 6v12M13 6v12M18 8l4 4-4 4" },
-  { title: "Jobs", Page: JobsPage, icon: "M3 8h18v12H3zM9 8V4h6v4M3 13h18" },
   { title: "Cache", Page: CachePage, icon: "M14 2 5 14h6l-1 8 9-12h-6z" },
   { title: "Ledger", Page: LedgerPage, icon: "M5 3h14v18H5zM9 8h6M9 14l2 2 4-4" },
+  { title: "Cluster", Page: ClusterPage, icon: "M9 3h6v6H9zM2 16h6v5H2zM16 16h6v5h-6zM12 9v3M5 16v-4h14v4" },
   { title: "Performance", Page: PerformancePage, icon: "M3 4v16h18M7 15l4-5 4 3 5-7" },
-] as const;
+];
 
 /** Keeps the path prefix of a reverse proxy. */
 const NODE_URL = location.origin + location.pathname.replace(/\/ui\/?$/, "");
@@ -33,17 +56,12 @@ const NODE_URL = location.origin + location.pathname.replace(/\/ui\/?$/, "");
 function App(): VNode {
   const [token, setToken] = useToken();
   const live = useLive(token);
-  const [hash, setHash] = useState(location.hash);
-  useEvent(window, "hashchange", () => {
-    setHash(location.hash);
-    document.querySelector("h1")?.focus();
-    scrollTo(0, 0);
-  });
-  const [path, query] = hash.slice(1).split("?");
-  const { title, Page } = PAGES.find((page) => page.title.toLowerCase() === path) ?? PAGES[0];
-  const name = new URLSearchParams(query).get("name");
+  const place = usePlace();
+  const section = SECTIONS.find((each) => each.title.toLowerCase() === place.page) ?? OVERVIEW;
+  const { title } = section;
   const view = live.view();
-  document.title = `${title} · mufakat`;
+  const subject = section.Queue ? [place.id, place.name].flatMap((part) => (part ? visible(part, 60) : [])) : [];
+  document.title = [...subject, title, "mufakat"].join(" · ");
   return (
     <Confirmations caller={view?.caller}>
       <Navigation current={title} view={view} />
@@ -71,15 +89,36 @@ function App(): VNode {
           <Disconnected live={live} hasToken={token !== undefined} onToken={setToken} />
         ) : (
           <ViewContext.Provider value={view}>
-            <Faults view={view} />
-            <Boundary key={hash}>
-              {Page === QueuesPage && name ? <QueuePage name={name} /> : <Page name={name} />}
-            </Boundary>
+            <Faults view={view} areListed={section === OVERVIEW} />
+            <Boundary key={subjectOf(place)}>{pageOf(section, place)}</Boundary>
           </ViewContext.Provider>
         )}
       </main>
     </Confirmations>
   );
+}
+
+function pageOf({ Page, Queue, Item }: Section, place: Place): VNode {
+  const { name, id } = place;
+  if (name && id && Item) return <Item queue={name} id={id} />;
+  return name && Queue ? <Queue queue={name} place={place} /> : <Page place={place} />;
+}
+
+/** A change of the other parts of a place, such as the search, stays on the page. */
+function subjectOf({ page, name, id }: Place): string {
+  return linkTo({ page, name, id });
+}
+
+function usePlace(): Place {
+  const [place, setPlace] = useState(() => placeOf(location.hash));
+  useEvent(window, "hashchange", () => {
+    const next = placeOf(location.hash);
+    setPlace(next);
+    if (subjectOf(next) === subjectOf(place)) return;
+    document.querySelector("h1")?.focus();
+    scrollTo(0, 0);
+  });
+  return place;
 }
 
 /** The replies of one frame cause one render. */
@@ -109,7 +148,7 @@ function Navigation({ current, view }: { current: string; view: View | undefined
         mufakat
       </p>
       <nav aria-label="Pages">
-        {PAGES.map(({ title, icon }) => (
+        {SECTIONS.map(({ title, icon }) => (
           <a key={title} href={`#${title.toLowerCase()}`} aria-current={title === current ? "page" : undefined}>
             <svg viewBox="0 0 24 24" aria-hidden="true">
               <path d={icon} />

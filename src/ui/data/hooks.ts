@@ -6,6 +6,9 @@ import { TICK_MS, type View } from "./live.ts";
 
 export const ViewContext = createContext<View | undefined>(undefined);
 
+/** Rises after each of the user's actions, so that slow reads need not wait for their turn. */
+export const ActionCount = createContext(0);
+
 export function useView(): View {
   const view = useContext(ViewContext);
   assert(view !== undefined, "pages are shown only while a node answers");
@@ -61,6 +64,17 @@ export function useReading<Value>(
   }, [key, caller]);
   useEffect(() => wake.current?.(), [revision]);
   return reading.key === key ? reading : {};
+}
+
+/** Keeps a value through a failed read, for a page that would otherwise lose the user's search. It must say so. */
+export function useLastValue<Value>({ value }: Reading<Value>): Value | undefined {
+  const last = useRef(value);
+  return (last.current = value ?? last.current);
+}
+
+/** A revision that changes every `intervalMs` and after each action, but not with time while the view is frozen. */
+export function useInterval(intervalMs: number): string {
+  return `${Math.floor((useView().history.at(-1)?.atMs ?? 0) / intervalMs)} ${useContext(ActionCount)}`;
 }
 
 export function useEvent(target: EventTarget, type: string, listener: (event: Event) => void): void {

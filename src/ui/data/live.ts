@@ -1,3 +1,4 @@
+import { LEVEL_0_7 } from "../../core/kernel/feature-level.ts";
 import type { Caller } from "../../library/client/caller.ts";
 import type { MufakatError } from "../../library/client/errors.ts";
 import type { Output } from "../../library/client/operations.ts";
@@ -30,6 +31,8 @@ export interface View {
   /** The last moment has the live rates. */
   readonly history: readonly Moment[];
   readonly isPaused: boolean;
+  /** Whether the cluster's feature level has the search and the jobs' JSON API. */
+  readonly canSearch: boolean;
 }
 
 /**
@@ -90,6 +93,7 @@ export class Live {
       groups,
       history: this.history,
       isPaused: this.isPaused,
+      canSearch: (figures.cluster.feature_level?.current ?? 0) >= LEVEL_0_7,
     };
   }
 

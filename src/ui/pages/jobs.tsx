@@ -1,23 +1,25 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import type { Output } from "../../library/client/operations.ts";
 import { limits } from "../../core/kernel/limits.ts";
-import { POLL } from "../data/feed.ts";
-import { useReading, useView } from "../data/hooks.ts";
-import { clockTime, count, duration, linkTo, visible } from "../format.ts";
-import { Badge, Card, Loaded, Name, Payload } from "../parts/layout.tsx";
+import { useInterval } from "../data/hooks.ts";
+import { type JobQueue, listJobQueues, MAX_LISTED } from "../data/listings.ts";
+import { TICK_MS } from "../data/live.ts";
+import { linkTo } from "../data/place.ts";
+import { useSlowReading } from "../data/scan.ts";
+import { count, duration } from "../format.ts";
+import { JobQueueBadges } from "../parts/job-setup.tsx";
+import { Badge, Card, Loaded, Name, Notice } from "../parts/layout.tsx";
 import { type Column, Search, Table, usePaging } from "../parts/table.tsx";
 
-const QUEUE_COLUMNS: readonly Column<Output<"jobs.list">["queues"][number]>[] = [
+const COLUMNS: readonly Column<JobQueue>[] = [
   [
     "Queue",
-    ({ queue, paused, no_worker }) => (
+    (row) => (
       <>
-        <a href={linkTo("jobs", queue)}>
-          <Name text={queue} />
+        <a href={linkTo({ page: "jobs", name: row.queue })}>
+          <Name text={row.queue} />
         </a>{" "}
-        {paused && <Badge tone="warn">Paused</Badge>}
-        {no_worker && <Badge tone="warn">No worker</Badge>}
+        <JobQueueBadges queue={row} />
       </>
     ),
   ],
@@ -30,59 +32,32 @@ const QUEUE_COLUMNS: readonly Column<Output<"jobs.list">["queues"][number]>[] = 
   ["Failed", ({ failed }) => (failed > 0 ? <Badge tone="bad">{count(failed)}</Badge> : "0"), "end"],
 ];
 
-const FAILURE_COLUMNS: readonly Column<Output<"jobs.failures">["failures"][number]>[] = [
-  ["Job", ({ id }) => <Name text={id} />],
-  ["Name", ({ name }) => <Name text={name} />],
-  ["Failed", (job) => clockTime(job.failed_at_ms)],
-  ["Attempts", ({ attempts }) => count(attempts), "end"],
-  ["Reason", ({ reason }) => <Payload text={reason} />],
-];
-
-/** @param name the job queue whose failures are shown too */
-export function JobsPage({ name }: { name?: string | null }): VNode {
-  const { caller } = useView();
-  const [prefix, setPrefix] = useState("");
-  const { after, buttons } = usePaging(prefix);
-  const reading = useReading(
-    () => caller.call("jobs.list", { prefix, after, limit: limits.overviewRows }, POLL),
-    [prefix, after],
+/** Reads all job queues, because the node finds names only by their start, which is `bull:` for most. */
+export function JobsPage(): VNode {
+  const [text, setText] = useState("");
+  const { after, buttons } = usePaging(text);
+  const listing = useSlowReading(listJobQueues, { subject: "jobs", revision: useInterval(TICK_MS) });
+  const wanted = text.trim().toLowerCase();
+  const rest = (listing.value?.rows ?? []).filter(
+    ({ queue }) => queue > (after ?? "") && queue.toLowerCase().includes(wanted),
   );
+  const shown = rest.slice(0, limits.overviewRows);
+  const empty = wanted
+    ? "No job queue has such a name."
+    : "There are no job queues yet. Try: mufakat jobs add mail '{}'";
   return (
-    <>
-      {name && <Failures queue={name} />}
-      <Card
-        title="Job queues"
-        note="The jobs that each queue keeps. Choose a queue to see its latest failures."
-        tools={<Search label="Name starts with" value={prefix} onChange={setPrefix} />}
-      >
-        <Loaded from={reading}>
-          {({ queues }) => (
-            <Table
-              rows={queues}
-              columns={QUEUE_COLUMNS}
-              keyOf={({ queue }) => queue}
-              empty={
-                prefix ? "No job queue has such a name." : "There are no job queues. BullMQ applications create them."
-              }
-            />
-          )}
-        </Loaded>
-        {buttons(reading.value?.next)}
-      </Card>
-    </>
-  );
-}
-
-function Failures({ queue }: { queue: string }): VNode {
-  const { caller } = useView();
-  const reading = useReading(() => caller.call("jobs.failures", { queue }, POLL), [queue]);
-  return (
-    <Card title={`Latest failures of ${visible(queue)}`} note="Use bull-board to see a job's data, or to retry it.">
-      <Loaded from={reading}>
-        {({ failures }) => (
-          <Table rows={failures} columns={FAILURE_COLUMNS} keyOf={({ id }) => id} empty="It keeps no failed job." />
-        )}
+    <Card
+      title="Job queues"
+      note="Choose a queue to search and repair its jobs"
+      tools={<Search label="Find a queue" value={text} onChange={setText} />}
+    >
+      <Loaded from={listing}>
+        {() => <Table rows={shown} columns={COLUMNS} keyOf={({ queue }) => queue} empty={empty} />}
       </Loaded>
+      {listing.value?.isCut && (
+        <Notice tone="warn">Only the first {count(MAX_LISTED)} job queues by name are listed and searched.</Notice>
+      )}
+      {buttons(rest.length > shown.length ? shown.at(-1)?.queue : undefined)}
     </Card>
   );
 }

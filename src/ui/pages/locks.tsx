@@ -6,6 +6,7 @@ import { limits } from "../../core/kernel/limits.ts";
 import { type Claims, longestWait } from "../data/claims.ts";
 import { POLL } from "../data/feed.ts";
 import { useReading, useView } from "../data/hooks.ts";
+import type { Place } from "../data/place.ts";
 import { sum, total } from "../data/rates.ts";
 import { clientOf, count, duration, rate, visible } from "../format.ts";
 import { Action } from "../parts/actions.tsx";
@@ -42,9 +43,9 @@ const COLUMNS: readonly Column<Lock>[] = [
   ],
 ];
 
-export function LocksPage(): VNode {
+export function LocksPage({ place }: { place: Place }): VNode {
   const { caller, token } = useView();
-  const [prefix, setPrefix] = useState("");
+  const [prefix, setPrefix] = useState(place.name ?? "");
   const { after, buttons } = usePaging(prefix);
   const permitPaging = usePaging(prefix);
   const page = { prefix, after, limit: limits.overviewRows };

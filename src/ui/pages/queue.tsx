@@ -1,83 +1,129 @@
 import type { VNode } from "preact";
-import { useState } from "preact/hooks";
 import { isFull } from "../../core/kernel/full-queue.ts";
-import type { Output } from "../../library/client/operations.ts";
+import { queueConcerns } from "../data/attention.ts";
 import { POLL } from "../data/feed.ts";
-import { useReading, useView } from "../data/hooks.ts";
-import { type Queue, useQueueHistory } from "../data/queue-history.ts";
-import { clockTime, count, duration, plural, visible } from "../format.ts";
-import { Action, hasRole } from "../parts/actions.tsx";
-import { Badge, Card, Loaded, Notice, Payload } from "../parts/layout.tsx";
+import { type Reading, useLastValue, useReading, useView } from "../data/hooks.ts";
+import { type Planner, planRedrive } from "../data/items/bulk.ts";
+import { messageSource } from "../data/items/messages.ts";
+import type { Place } from "../data/place.ts";
+import { type Queue, type QueueSample, useQueueHistory } from "../data/queue-history.ts";
+import { amount, count, plural, rate, visible } from "../format.ts";
+import { Action } from "../parts/actions.tsx";
+import { Breadcrumbs } from "../parts/breadcrumbs.tsx";
+import { QueueConcerns } from "../parts/concerns.tsx";
+import { ItemBrowser } from "../parts/items/browser.tsx";
+import { Badge, Notice } from "../parts/layout.tsx";
 import { Publish } from "../parts/publish.tsx";
 import { Push } from "../parts/push.tsx";
 import { Schedules, Settings, useSources, Workers } from "../parts/queue-setup.tsx";
-import { SqsBadge } from "../parts/sqs.tsx";
-import { type Column, Table, usePaging } from "../parts/table.tsx";
-import { QueueFigures, STATES } from "../pictures/queue-figures.tsx";
+import { QueueLink, SqsBadge } from "../parts/sqs.tsx";
+import { Plot } from "../pictures/chart.tsx";
+import { FLOWS, LEVELS } from "../pictures/queue-figures.tsx";
+import { QueueHistory } from "../pictures/queue-history.tsx";
 
-type Message = Output<"queues.browse">["messages"][number];
-type State = Output<"queues.browse">["state"];
-
-const PAGE = 10;
-
-export function QueuePage({ name: queue }: { name: string }): VNode {
-  const { caller, token } = useView();
+export function QueuePage({ queue, place }: { queue: string; place: Place }): VNode {
+  const { caller, canSearch } = useView();
   const reading = useReading(
     async () => ({ queues: [await caller.call("queues.stats", { queue }, POLL)], atMs: Date.now() }),
     [queue],
   );
-  const history = useQueueHistory(reading, { prefix: queue, until: queue });
-  const figures = reading.value?.queues[0];
+  const figures = useLastValue(reading)?.queues[0];
   const sources = useSources(queue, figures?.fifo !== undefined);
-  const deadLetters = useDeadLetterQueue(figures?.dead_letter_queue);
+  const target = figures?.dead_letter_queue;
+  const moved = useMessageCount(target);
+  const badges = (
+    <>
+      <SqsBadge fifo={figures?.fifo} /> {figures?.paused && <Badge tone="warn">Paused</Badge>}{" "}
+      {figures !== undefined && isFull(figures) && <Badge tone="warn">Full</Badge>}
+    </>
+  );
   return (
     <>
-      <div class="row spread">
-        <h2>
-          <a href="#queues">All queues</a> / <bdi>{visible(queue)}</bdi> <SqsBadge fifo={figures?.fifo} />{" "}
-          {figures?.paused && <Badge tone="warn">Paused</Badge>}
-          {figures !== undefined && isFull(figures) && <Badge tone="warn">Full</Badge>}
-        </h2>
-        {figures && <Controls figures={figures} hasSources={sources.length > 0} />}
-      </div>
-      {!hasRole(token, "writer") && (
-        <Notice tone="plain">Your token may only read. Publishing and pausing need one with the role writer.</Notice>
+      <Breadcrumbs page="queues" queue={queue} badges={badges}>
+        {figures && <Controls figures={figures} hasSources={sources.length > 0} moved={moved} />}
+      </Breadcrumbs>
+      {reading.error && (
+        <Notice tone="bad">
+          {visible(reading.error)}
+          {figures && " The figures below are not current."}
+        </Notice>
       )}
-      {reading.error && <Notice tone="bad">{visible(reading.error)}</Notice>}
-      <QueueFigures history={history} scope="in this queue" deadLetters={deadLetters} />
-      <Push queue={queue} />
-      <Workers queue={queue} receivers={figures?.receivers} />
-      <Settings queue={queue} sources={sources} />
-      <Schedules queue={queue} />
-      <Messages queue={queue} figures={figures} />
+      {figures && (
+        <>
+          <QueueConcerns concerns={[...queueConcerns(figures, sources.length > 0)]} />
+          {target !== undefined && (
+            <Notice tone={moved ? "warn" : "plain"}>
+              Dead letters move to <QueueLink queue={target} />
+              {moved === undefined ? "." : `, which holds ${plural(moved, "message")} from all its sources.`}
+            </Notice>
+          )}
+          {!canSearch && (
+            <Notice tone="warn">
+              Messages can be searched once every node is upgraded and runs without --hold-level.
+            </Notice>
+          )}
+          <Push queue={queue} />
+          <QueueHistory page="queues" queue={queue} live={<LivePlots queue={queue} reading={reading} />} />
+          <ItemBrowser source={messageSource(figures, canSearch)} place={place} />
+          <Workers queue={queue} receivers={figures.receivers} />
+          <Settings queue={queue} sources={sources} />
+          <Schedules queue={queue} />
+        </>
+      )}
     </>
   );
 }
 
-/** The number of messages in a dead-letter queue, and a note that names it. */
-function useDeadLetterQueue(queue: string | undefined): [value: string, note: string] | undefined {
+function LivePlots({ queue, reading }: { queue: string; reading: Reading<QueueSample> }): VNode {
+  const { points } = useQueueHistory(reading, { prefix: queue, until: queue });
+  return (
+    <>
+      <figure>
+        <figcaption>Messages per second</figcaption>
+        <Plot points={points} series={FLOWS} format={rate} />
+      </figure>
+      <figure>
+        <figcaption>Backlog</figcaption>
+        <Plot points={points} series={LEVELS} format={amount} />
+      </figure>
+    </>
+  );
+}
+
+/** Undefined if the token may not see that queue. */
+function useMessageCount(queue: string | undefined): number | undefined {
   const { caller } = useView();
   // A listing omits a queue that the token may not see. A refused read would be audited at every poll.
   const read = async () =>
     queue === undefined ? undefined : caller.call("queues.list", { prefix: queue, limit: 1 }, POLL);
   const found = useReading(read, [queue]).value?.queues.find((each) => each.queue === queue);
-  if (queue === undefined) return undefined;
-  return [count(found && found.ready + found.delayed + found.in_flight), `in ${visible(queue)}, from all its sources`];
+  return found && found.ready + found.delayed + found.in_flight;
 }
 
-/** @returns undefined if a redrive would find nothing */
-function describeRedrive({ dead, ready, dead_letter_queue: target }: Queue, hasSources: boolean): string | undefined {
+interface ControlProps {
+  readonly figures: Queue;
+  readonly hasSources: boolean;
+  /** The messages in its dead-letter queue. */
+  readonly moved: number | undefined;
+}
+
+/** @returns the most messages that a redrive can move, and what it does */
+function describeRedrive({ figures, hasSources, moved }: ControlProps): [most: number, consequence: string] {
+  const { dead, ready, dead_letter_queue: target } = figures;
   if (target !== undefined)
-    return `Up to 1,000 dead letters of this queue move back from ${target}, and are delivered again.`;
-  if (dead > 0) return "The dead letters become ready, oldest first, and are delivered again.";
-  return hasSources && ready > 0
-    ? "Up to 1,000 messages move back to the queues that they came from. Those without such a queue stay."
-    : undefined;
+    return [moved ?? 0, `The dead letters of this queue move back from ${target}. Those of other queues stay there.`];
+  if (dead > 0 || !hasSources) return [dead, "The dead letters become ready, oldest first, and are delivered again."];
+  return [ready, "The messages move back to the queues that they came from. Those without such a queue stay."];
 }
 
-function Controls({ figures, hasSources }: { figures: Queue; hasSources: boolean }): VNode {
-  const { queue, paused, ready, delayed, dead } = figures;
-  const redrive = describeRedrive(figures, hasSources);
+function Controls(props: ControlProps): VNode {
+  const { queue, paused, ready, delayed, dead } = props.figures;
+  const [most, consequence] = describeRedrive(props);
+  const plan: Planner = async function* (caller) {
+    // The page's figures may be a second old, or frozen with the view.
+    const figures = await caller.call("queues.stats", { queue }, POLL);
+    yield* planRedrive(queue, describeRedrive({ ...props, figures })[0]);
+  };
   const purge = (label: string, part: "live" | "dead", what: string): VNode => (
     <Action
       label={label}
@@ -91,7 +137,7 @@ function Controls({ figures, hasSources }: { figures: Queue; hasSources: boolean
     />
   );
   return (
-    <div class="row">
+    <>
       <Publish queue={queue} />
       <Action
         label={paused ? "Resume" : "Pause"}
@@ -104,110 +150,20 @@ function Controls({ figures, hasSources }: { figures: Queue; hasSources: boolean
           `The queue is ${(await caller.call(paused ? "queues.resume" : "queues.pause", { queue })).status}.`
         }
       />
-      {redrive !== undefined && (
+      {most > 0 && (
         <Action
           label="Redrive dead letters"
+          verb="Redrive"
+          pastTense="Redrove"
+          noun="message"
           subject={queue}
           needs="writer"
-          consequence={redrive}
-          run={async (caller) =>
-            `Redrove ${plural((await caller.call("queues.redrive", { queue })).redriven, "message")}.`
-          }
+          consequence={consequence}
+          plan={plan}
         />
       )}
       {dead > 0 && purge("Purge dead letters", "dead", `all dead letters (now ${count(dead)})`)}
       {purge("Purge", "live", `all ready and delayed messages (now ${count(ready + delayed)})`)}
-    </div>
-  );
-}
-
-function Messages({ queue, figures }: { queue: string; figures: Queue | undefined }): VNode {
-  const { caller } = useView();
-  const [state, setState] = useState<State>("ready");
-  const { after, buttons } = usePaging(state);
-  // Bodies can be large, so a list without countdowns is read again only when its counters move.
-  const revisions: Partial<Record<State, string>> = {
-    ready: `${figures?.ready} ${figures?.published} ${figures?.delivered}`,
-    dead: `${figures?.dead} ${figures?.dead_lettered}`,
-  };
-  const reading = useReading(
-    () => caller.call("queues.browse", { queue, state, after, limit: PAGE }, POLL),
-    [queue, state, after],
-    revisions[state],
-  );
-  const target = figures?.dead_letter_queue;
-  const tabs = STATES.map(([each, label]) => (
-    <button key={each} aria-pressed={each === state} onClick={() => setState(each)}>
-      {label}
-    </button>
-  ));
-  return (
-    <Card title="Messages" note="Browsing does not deliver them" tools={<div class="tabs">{tabs}</div>}>
-      <Loaded from={reading}>
-        {({ messages }) => (
-          <Table
-            rows={messages}
-            columns={columnsOf(
-              queue,
-              state,
-              messages.some(({ reason }) => reason !== undefined),
-            )}
-            keyOf={({ id }) => id}
-            empty={
-              state === "dead" && target !== undefined
-                ? `Dead letters move to ${visible(target)}.`
-                : "No message is in this state."
-            }
-          />
-        )}
-      </Loaded>
-      {buttons(reading.value?.next)}
-    </Card>
-  );
-}
-
-function columnsOf(queue: string, state: State, hasReasons: boolean): Column<Message>[] {
-  const actions = ({ id }: Message): VNode => (
-    <>
-      {state === "dead" && (
-        <Action
-          label="Redrive"
-          subject={`Message ${id} of ${queue}`}
-          needs="writer"
-          consequence="The message becomes ready and is delivered again."
-          run={async (caller) => `Redrove message ${(await caller.call("queues.redriveMessage", { queue, id })).id}.`}
-        />
-      )}{" "}
-      <Action
-        label="Drop"
-        subject={`Message ${id} of ${queue}`}
-        needs="operator"
-        isDestructive
-        consequence="This permanently deletes the message."
-        run={async (caller) => `Dropped message ${(await caller.call("queues.drop", { queue, id })).id}.`}
-      />
     </>
   );
-  const columns: (Column<Message> | false)[] = [
-    ["Id", ({ id }) => id],
-    ["Data", ({ data }) => <Payload text={data.text} />],
-    (state === "dead" || hasReasons) && [
-      "Reason",
-      ({ dead_reason: cause, reason }) => (
-        <>
-          <Payload text={reason ?? ""} />
-          <p class="muted">{cause === "expired" ? "Expired" : "Failed"}</p>
-        </>
-      ),
-    ],
-    ["Published", (message) => clockTime(message.published_at_ms), "end"],
-    ["Attempts", ({ attempt }) => count(attempt), "end"],
-    (state === "delayed" || state === "in_flight") && [
-      state === "delayed" ? "Ready in" : "Times out in",
-      (message) => duration(message.due_in_ms),
-      "end",
-    ],
-    state !== "in_flight" && ["Actions", actions, "end"],
-  ];
-  return columns.filter((column) => column !== false);
 }

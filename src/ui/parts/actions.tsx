@@ -1,52 +1,36 @@
 import { createContext, type VNode } from "preact";
-import { useContext, useLayoutEffect, useRef, useState } from "preact/hooks";
-import { messageOf } from "../../core/kernel/thrown.ts";
+import { useContext, useState } from "preact/hooks";
 import type { Caller } from "../../library/client/caller.ts";
-import { Attempts } from "../data/attempts.ts";
-import { useEvent, useView } from "../data/hooks.ts";
-import type { View } from "../data/live.ts";
-import { visible } from "../format.ts";
-import { Notice, type Parent } from "./layout.tsx";
+import { ActionCount, useEvent, useView } from "../data/hooks.ts";
+import type { Role } from "../data/items/source.ts";
+import { hasRole } from "../data/rights.ts";
+import { type BulkAction, BulkDialog } from "./bulk-dialog.tsx";
+import { Dialog, type SingleAction } from "./dialog.tsx";
+import type { Parent } from "./layout.tsx";
 
-const ROLES = ["reader", "writer", "operator", "admin"] as const;
+type Request = SingleAction | BulkAction;
 
-export interface Submission {
-  readonly form: FormData;
-  /** Stays the same while an earlier attempt may have taken effect. */
-  readonly idempotencyKey: string;
-}
-
-interface ActionProps {
-  readonly label: string;
-  readonly subject: string;
-  readonly consequence: string;
+type ActionProps = Request & {
   /** The node enforces this too. */
-  readonly needs: (typeof ROLES)[number];
+  readonly needs: Role;
   readonly needsAllNames?: boolean;
-  readonly isDestructive?: boolean;
-  /** Inputs that the dialog shows. */
-  readonly fields?: VNode;
-  /** `run` sends the idempotency key, so repeating it is safe. */
-  readonly isKeyed?: boolean;
-  /** @returns what happened, as a sentence */
-  readonly run: (caller: Caller, submission: Submission) => Promise<string>;
-}
+};
 
-const RequestConfirmation = createContext<(action: ActionProps) => void>(() => {});
+const Requests = createContext({ confirm: (_request: Request): void => {}, tell: (_text: string): void => {} });
 
-export function hasRole(token: View["token"], role: ActionProps["needs"]): boolean {
-  return token === null || ROLES.indexOf(token.role) >= ROLES.indexOf(role);
-}
-
-/** A button that asks for confirmation. */
+/** A button that asks for confirmation. If the token may not act, it stays focusable, and says what is needed. */
 export function Action(action: ActionProps): VNode {
   const { token } = useView();
-  const requestConfirmation = useContext(RequestConfirmation);
+  const { confirm, tell } = useContext(Requests);
   const { label, needs, needsAllNames = false } = action;
   const isRefused = !hasRole(token, needs) || (needsAllNames && Boolean(token?.allow));
-  const why = `Needs ${needsAllNames ? "an unrestricted" : "a"} token with the role ${needs}`;
+  const why = `“${label}” needs ${needsAllNames ? "an unrestricted" : "a"} token with the role ${needs}.`;
   return (
-    <button disabled={isRefused} title={isRefused ? why : undefined} onClick={() => requestConfirmation(action)}>
+    <button
+      aria-disabled={isRefused || undefined}
+      title={isRefused ? why : undefined}
+      onClick={() => (isRefused ? tell(why) : confirm(action))}
+    >
       {label}
     </button>
   );
@@ -54,13 +38,34 @@ export function Action(action: ActionProps): VNode {
 
 /** Keeps the action as it was when its button was pressed, because its row may change or vanish meanwhile. */
 export function Confirmations({ children, caller }: Parent & { caller: Caller | undefined }): VNode {
-  const [action, setAction] = useState<ActionProps>();
+  const [open, setOpen] = useState<{ request: Request; serial: number }>();
   const [result, setResult] = useState("");
+  const [actions, setActions] = useState(0);
+  const [requests] = useState(() => {
+    let serial = 0;
+    const confirm = (request: Request): void => {
+      setResult("");
+      setOpen({ request, serial: ++serial });
+    };
+    return { confirm, tell: setResult };
+  });
   useEvent(window, "hashchange", () => setResult(""));
+  const shared = {
+    key: open?.serial,
+    caller,
+    onResult: (text: string): void => {
+      setResult(text);
+      setActions((count) => count + 1);
+    },
+    // The event comes a frame late, when the next dialog may be open.
+    onClose: () => setOpen((now) => (now === open ? undefined : now)),
+  };
+  const request = open?.request;
   return (
-    <RequestConfirmation.Provider value={setAction}>
-      {children}
-      {action && <Dialog action={action} caller={caller} onResult={setResult} onClose={() => setAction(undefined)} />}
+    <Requests.Provider value={requests}>
+      <ActionCount.Provider value={actions}>{children}</ActionCount.Provider>
+      {request &&
+        ("plan" in request ? <BulkDialog action={request} {...shared} /> : <Dialog action={request} {...shared} />)}
       <div role="status">
         {result && (
           <p class="toast row">
@@ -69,64 +74,6 @@ export function Confirmations({ children, caller }: Parent & { caller: Caller | 
           </p>
         )}
       </div>
-    </RequestConfirmation.Provider>
-  );
-}
-
-function Dialog(props: {
-  action: ActionProps;
-  caller: Caller | undefined;
-  onResult: (text: string) => void;
-  onClose: () => void;
-}): VNode {
-  const { action, caller, onResult } = props;
-  const dialog = useRef<HTMLDialogElement>(null);
-  const [isBusy, setBusy] = useState(false);
-  const [failure, setFailure] = useState("");
-  const [attempts] = useState(() => new Attempts(action.isKeyed ?? false));
-  useLayoutEffect(() => {
-    onResult("");
-    dialog.current?.showModal();
-  }, []);
-  const confirm = async (form: FormData): Promise<void> => {
-    if (caller === undefined) return setFailure(`No node answers. ${attempts.advice(true)}`);
-    // A second click can arrive before the button is disabled.
-    if (!attempts.begin()) return;
-    setBusy(true);
-    try {
-      onResult(await action.run(caller, { form, idempotencyKey: attempts.key }));
-      dialog.current?.close();
-    } catch (error) {
-      const isOpen = dialog.current?.open ?? false;
-      attempts.failed(error);
-      (isOpen ? setFailure : onResult)(`${visible(messageOf(error))} ${attempts.advice(isOpen)}`);
-      setBusy(false);
-    }
-  };
-  return (
-    <dialog ref={dialog} aria-labelledby="question" aria-describedby="consequence" onClose={props.onClose}>
-      <form
-        onSubmit={(event) => {
-          event.preventDefault();
-          void confirm(new FormData(event.currentTarget));
-        }}
-      >
-        <h2 id="question">{action.fields ? action.label : `${action.label}?`}</h2>
-        <p class="notice plain">
-          <bdi>{visible(action.subject)}</bdi>
-        </p>
-        <p id="consequence">{visible(action.consequence)}</p>
-        {action.fields}
-        {failure && <Notice tone="bad">{failure}</Notice>}
-        <div class="row pager">
-          <button type="button" disabled={isBusy} onClick={() => dialog.current?.close()}>
-            Cancel
-          </button>
-          <button class={action.isDestructive ? "solid bad" : "solid accent"} disabled={isBusy}>
-            {isBusy ? "Working…" : action.label}
-          </button>
-        </div>
-      </form>
-    </dialog>
+    </Requests.Provider>
   );
 }

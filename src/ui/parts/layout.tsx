@@ -1,7 +1,7 @@
 import type { ComponentChildren, VNode } from "preact";
 import { type Reading, useView } from "../data/hooks.ts";
 import type { Member } from "../data/live.ts";
-import { clientOf, visible } from "../format.ts";
+import { clientOf, clockTime, relativeTime, visible } from "../format.ts";
 
 export type Tone = "good" | "warn" | "bad" | "accent" | "plain";
 export interface Parent {
@@ -66,6 +66,34 @@ export function Name({ text }: { text: string }): VNode {
     <bdi class="name" title={visible(text)}>
       {visible(text)}
     </bdi>
+  );
+}
+
+export type Fact = readonly [label: string, value: ComponentChildren];
+
+/** Leaves out the facts that have no value. */
+export function Facts({ items }: { items: readonly Fact[] }): VNode {
+  return (
+    <dl class="facts">
+      {items
+        .filter(([, value]) => value !== undefined && value !== false)
+        .map(([label, value]) => (
+          <div key={label}>
+            <dt>{label}</dt>
+            <dd>{value}</dd>
+          </div>
+        ))}
+    </dl>
+  );
+}
+
+/** Undefined for an unknown time, so that {@link Facts} leaves it out. */
+export function when(atMs: number | undefined): VNode | undefined {
+  if (atMs === undefined) return undefined;
+  return (
+    <>
+      {clockTime(atMs)} <span class="muted">{relativeTime(atMs)}</span>
+    </>
   );
 }
 

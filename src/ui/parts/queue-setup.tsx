@@ -4,16 +4,15 @@ import { useState } from "preact/hooks";
 import type { Output } from "../../library/client/operations.ts";
 import { limits } from "../../core/kernel/limits.ts";
 import { POLL } from "../data/feed.ts";
-import { useReading, useView } from "../data/hooks.ts";
+import { useInterval, useReading, useView } from "../data/hooks.ts";
 import { isUnsupported } from "../data/track.ts";
 import { clockTime, count, exact, plural } from "../format.ts";
-import { Badge, Card, ClientName, Empty, Loaded, Name, Payload } from "./layout.tsx";
+import { Badge, Card, ClientName, Empty, type Fact, Facts, Loaded, Name, Payload } from "./layout.tsx";
 import { QueueLink } from "./sqs.tsx";
 import { type Column, Table } from "./table.tsx";
 
 type Worker = Output<"queues.workers">["workers"][number];
 type Schedule = Output<"schedules.list">["schedules"][number];
-type Fact = readonly [label: string, value: string | VNode];
 
 const FIRST_WORKERS = 6;
 const SHOWN_SOURCES = 10;
@@ -84,7 +83,7 @@ export function Workers({ queue, receivers }: { queue: string; receivers: number
 export function useSources(queue: string, isSqs: boolean): readonly string[] {
   const { caller } = useView();
   const read = async () => (isSqs ? caller.call("queues.settings", { queue, include: "sources" }, POLL) : undefined);
-  return useReading(read, [queue, isSqs], useSlowRevision()).value?.source_queues ?? [];
+  return useReading(read, [queue, isSqs], useInterval(SLOW_POLL_MS)).value?.source_queues ?? [];
 }
 
 export function Settings({ queue, sources }: { queue: string; sources: readonly string[] }): VNode {
@@ -92,23 +91,18 @@ export function Settings({ queue, sources }: { queue: string; sources: readonly 
   // Only the statistics have the bounds in force, which may be the cluster's default.
   const read = () =>
     Promise.all([caller.call("queues.settings", { queue }, POLL), caller.call("queues.stats", { queue }, POLL)]);
-  const reading = useReading(read, [queue], useSlowRevision());
+  const reading = useReading(read, [queue], useInterval(SLOW_POLL_MS));
   return (
     <Card title="Settings" note="Change them with mufakat queue settings" isHalf>
       <Loaded from={reading}>
         {([settings, figures]) => (
-          <dl class="facts">
-            {[
+          <Facts
+            items={[
               ...describeSettings(settings),
               describeBounds(figures),
               ...deadLetterLinks(settings.dead_letter_queue, sources),
-            ].map(([label, value]) => (
-              <div key={label}>
-                <dt>{label}</dt>
-                <dd>{value}</dd>
-              </div>
-            ))}
-          </dl>
+            ]}
+          />
         )}
       </Loaded>
     </Card>
@@ -191,7 +185,7 @@ const SCHEDULE_COLUMNS: readonly Column<Schedule>[] = [
 
 export function Schedules({ queue }: { queue: string }): VNode {
   const { caller } = useView();
-  const reading = useReading(() => caller.call("schedules.list", { queue }, POLL), [queue], useSlowRevision());
+  const reading = useReading(() => caller.call("schedules.list", { queue }, POLL), [queue], useInterval(SLOW_POLL_MS));
   if (reading.value?.schedules.length === 0) return <Card title="Schedules" note="This queue has none" />;
   return (
     <Card title="Schedules" note="Ticks are shown in this browser's time zone">
@@ -200,9 +194,4 @@ export function Schedules({ queue }: { queue: string }): VNode {
       </Loaded>
     </Card>
   );
-}
-
-/** Returns a number that rises every `SLOW_POLL_MS` to trigger a new read, except while the view is frozen. */
-function useSlowRevision(): number {
-  return Math.floor((useView().history.at(-1)?.atMs ?? 0) / SLOW_POLL_MS);
 }

@@ -1,6 +1,6 @@
 /** The marks of a queue that exists for SQS. */
 import type { VNode } from "preact";
-import { linkTo } from "../format.ts";
+import { linkTo } from "../data/place.ts";
 import { Badge, Name } from "./layout.tsx";
 
 export function SqsBadge({ fifo }: { fifo: boolean | undefined }): VNode | null {
@@ -9,7 +9,7 @@ export function SqsBadge({ fifo }: { fifo: boolean | undefined }): VNode | null 
 
 export function QueueLink({ queue }: { queue: string }): VNode {
   return (
-    <a href={linkTo("queues", queue)}>
+    <a href={linkTo({ page: "queues", name: queue })}>
       <Name text={queue} />
     </a>
   );

@@ -3,7 +3,8 @@ import { useState } from "preact/hooks";
 import { count } from "../format.ts";
 import { Empty } from "./layout.tsx";
 
-export type Column<Row> = readonly [title: string, cell: (row: Row) => ComponentChildren, align?: "end"];
+/** @param align `grow` takes the remaining width, and cuts its text to it */
+export type Column<Row> = readonly [title: string, cell: (row: Row) => ComponentChildren, align?: "end" | "grow"];
 
 interface TableProps<Row> {
   readonly rows: readonly Row[];

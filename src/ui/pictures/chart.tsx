@@ -6,11 +6,14 @@ import { useEvent } from "../data/hooks.ts";
 import { clockTime, dayTimes, type Format } from "../format.ts";
 import { Card } from "../parts/layout.tsx";
 
-export type Series<Point> = readonly [label: string, read: (point: Point) => number | null | undefined];
+/** @param colour the name of a colour in the style sheet. The default depends on the series' position. */
+export type Series<Point> = readonly [
+  label: string,
+  read: (point: Point) => number | null | undefined,
+  colour?: string,
+];
 
-export interface ChartProps<Point> {
-  readonly title: string;
-  readonly note: string;
+export interface PlotProps<Point> {
   readonly points: readonly Point[];
   readonly series: readonly Series<Point>[];
   readonly format: Format;
@@ -18,16 +21,36 @@ export interface ChartProps<Point> {
   readonly isLogarithmic?: boolean;
   /** The nodes whose share a point does not include. Such points are hatched. */
   readonly lacks?: (point: Point) => readonly string[];
+  /** The default suits the live figures. A change needs a new `key`. */
+  readonly timeAxis?: TimeAxis;
+  /** What the legend shows of a series while no point is under the pointer. The default is the latest value. */
+  readonly summarize?: (read: Series<Point>[1]) => number | undefined;
+  readonly describeTime?: (point: Point) => string;
 }
 
-const HEIGHT = 176;
-const MIN_SPAN_MS = 60_000;
+export interface ChartProps<Point> extends PlotProps<Point> {
+  readonly title: string;
+  readonly note: string;
+}
+
+/** Points that are further apart than `maxStepMs` are not joined. */
+type TimeAxis = Readonly<Record<"minSpanMs" | "maxSpanMs" | "maxStepMs", number>>;
+
+const LIVE_AXIS: TimeAxis = { minSpanMs: 60_000, maxSpanMs: limits.historyMs, maxStepMs: limits.maxHistorySpanMs };
 const DECADES = [0.0001, 0.001, 0.01, 0.1, 1, 10, 100, 1_000, 10_000, 100_000];
 const darkScheme = matchMedia("(prefers-color-scheme: dark)");
 
-/** Values over time. The legend gives the latest ones as text, or those under the pointer. */
 export function Chart<Point extends { readonly atMs: number }>(props: ChartProps<Point>): VNode {
-  const { title, note, points, series, format, isLogarithmic = false, lacks } = props;
+  return (
+    <Card title={props.title} note={props.note} isHalf>
+      <Plot {...props} />
+    </Card>
+  );
+}
+
+/** Values over time. The legend gives them as text too. */
+export function Plot<Point extends { readonly atMs: number }>(props: PlotProps<Point>): VNode {
+  const { points, series, format, lacks, timeAxis = LIVE_AXIS, summarize, describeTime } = props;
   const box = useRef<HTMLDivElement>(null);
   const plot = useRef<uPlot>(undefined);
   const shaded = useRef<readonly boolean[]>([]);
@@ -37,7 +60,7 @@ export function Chart<Point extends { readonly atMs: number }>(props: ChartProps
   const labels = series.map(([label]) => label).join(", ");
   // A gap in the samples must be a gap in the line.
   const slots = points.flatMap((point, at) =>
-    point.atMs - (points[at - 1] ?? point).atMs > limits.maxHistorySpanMs ? [undefined, point] : [point],
+    point.atMs - (points[at - 1] ?? point).atMs > timeAxis.maxStepMs ? [undefined, point] : [point],
   );
   useEffect(() => {
     const element = box.current;
@@ -46,12 +69,10 @@ export function Chart<Point extends { readonly atMs: number }>(props: ChartProps
       setCursor: [(self: uPlot) => setCursor(self.cursor.idx)],
       drawAxes: [(self: uPlot) => shade(self, shaded.current)],
     };
-    const made = (plot.current = new uPlot(
-      { ...optionsOf(element, series.length, format, isLogarithmic), hooks },
-      [],
-      element,
-    ));
-    const observer = new ResizeObserver(() => made.setSize({ width: element.clientWidth, height: HEIGHT }));
+    const made = (plot.current = new uPlot({ ...optionsOf(element, props), hooks }, [], element));
+    const observer = new ResizeObserver(() =>
+      made.setSize({ width: element.clientWidth, height: element.clientHeight }),
+    );
     observer.observe(element);
     return () => {
       observer.disconnect();
@@ -70,21 +91,21 @@ export function Chart<Point extends { readonly atMs: number }>(props: ChartProps
   const hasData = points.some((point) => series.some(([, read]) => typeof read(point) === "number"));
   const since = points[0] ? `since ${clockTime(points[0].atMs)}` : "over time";
   return (
-    <Card title={title} note={note} isHalf>
+    <>
       <div class="chart">
-        <div ref={box} role="img" aria-label={`Chart of ${labels} ${since}. The latest values follow.`} />
+        <div ref={box} role="img" aria-label={`Chart of ${labels} ${since}. Its values follow.`} />
         {!hasData && <p class="empty">{points.length < 2 ? "Collecting samples…" : "Nothing to measure yet."}</p>}
       </div>
       <ul class="legend">
-        {series.map(([label, read], at) => (
-          <li key={label} class={`key hue-${at}`}>
-            {label} <b>{format(shown && read(shown))}</b>
+        {series.map(([label, read, colour], at) => (
+          <li key={label} class={`key ${colour ?? `hue-${at}`}`}>
+            {label} <b>{format(summarize && !pointed ? summarize(read) : shown && read(shown))}</b>
           </li>
         ))}
         {lacking.length > 0 && <li class="key shade">Without {lacking.sort().join(", ")}</li>}
-        {pointed && <li>at {clockTime(pointed.atMs)}</li>}
+        {pointed && <li>{describeTime?.(pointed) ?? `at ${clockTime(pointed.atMs)}`}</li>}
       </ul>
-    </Card>
+    </>
   );
 }
 
@@ -119,20 +140,21 @@ function decadeOf(value: number | null): number {
   return DECADES.findLast((tick) => tick <= (value ?? 1)) ?? 1;
 }
 
-function optionsOf(element: HTMLElement, lines: number, format: Format, isLogarithmic: boolean): uPlot.Options {
+function optionsOf<Point>(element: HTMLElement, props: PlotProps<Point>): uPlot.Options {
+  const { series: lines, format, isLogarithmic = false, timeAxis: { minSpanMs, maxSpanMs } = LIVE_AXIS } = props;
   const style = getComputedStyle(element);
   const colour = (name: string): string => style.getPropertyValue(`--${name}`).trim();
   const axis = { stroke: colour("muted"), font: `12px ${style.fontFamily}`, ticks: { show: false } };
-  const line = (at: number): uPlot.Series => ({
-    stroke: colour(`hue-${at}`),
-    ...(at === 0 && { fill: `${colour("hue-0")}1a` }),
+  const line = ([, , name]: Series<Point>, at: number): uPlot.Series => ({
+    stroke: colour(name ?? `hue-${at}`),
+    ...(at === 0 && { fill: `${colour(name ?? "hue-0")}1a` }),
     width: 1.75,
     // A value between two gaps has no line.
     points: { show: false, size: 3, filter: (self, series) => loneIndexes(self.data[series] ?? []) },
   });
   return {
     width: element.clientWidth,
-    height: HEIGHT,
+    height: element.clientHeight,
     ms: 1,
     padding: [8, 26, 0, 0],
     legend: { show: false },
@@ -141,7 +163,7 @@ function optionsOf(element: HTMLElement, lines: number, format: Format, isLogari
       x: {
         range: ({ data: [times] }) => {
           const endMs = times?.[times.length - 1] ?? Date.now();
-          return [Math.max(endMs - limits.historyMs, Math.min(times?.[0] ?? endMs, endMs - MIN_SPAN_MS)), endMs];
+          return [Math.max(endMs - maxSpanMs, Math.min(times?.[0] ?? endMs, endMs - minSpanMs)), endMs];
         },
       },
       y: isLogarithmic
@@ -162,6 +184,6 @@ function optionsOf(element: HTMLElement, lines: number, format: Format, isLogari
         values: (_, ticks) => ticks.map(format),
       },
     ],
-    series: [{}, ...Array.from({ length: lines }, (_, at) => line(at))],
+    series: [{}, ...lines.map(line)],
   };
 }

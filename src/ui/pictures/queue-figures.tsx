@@ -5,30 +5,23 @@ import { amount, count, duration, rate } from "../format.ts";
 import { Stats } from "../parts/layout.tsx";
 import { Chart, type Series } from "./chart.tsx";
 
-export const STATES = [
+const STATES = [
   ["ready", "Ready"],
   ["in_flight", "In flight"],
   ["delayed", "Delayed"],
   ["dead", "Dead letters"],
 ] as const;
-const LEVELS = STATES.map(([field, label]): Series<QueuePoint> => [label, (point) => point[field]]);
-const FLOWS: readonly Series<QueuePoint>[] = [
+export const LEVELS = STATES.map(([field, label]): Series<QueuePoint> => [label, (point) => point[field]]);
+export const FLOWS: readonly Series<QueuePoint>[] = [
   ["Published", ({ published }) => published],
   ["Acknowledged", ({ acked }) => acked],
-  ["Failed", ({ failed }) => failed],
+  ["Failed", ({ failed }) => failed, "bad"],
 ];
 
-export function QueueFigures(props: {
-  history: QueueHistory;
-  scope: string;
-  /** Replaces the count of dead letters, if they are in another queue. */
-  deadLetters?: readonly [value: string, note: string] | undefined;
-}): VNode {
-  const { history, scope, deadLetters } = props;
+export function QueueFigures({ history, scope }: { history: QueueHistory; scope: string }): VNode {
   const { queues = [], points, isBeyondLimit } = history;
   const now = points.at(-1);
   const hasMoves = queues.some((queue) => queue.dead_letter_queue !== undefined);
-  const own = [count(now?.dead), hasMoves ? "not counting dead-letter queues" : "failed or expired"] as const;
   return (
     <>
       <Stats
@@ -40,7 +33,7 @@ export function QueueFigures(props: {
             duration(Math.max(...queues.flatMap((queue) => queue.oldest_ready_ms ?? []))),
             "waiting to be delivered",
           ],
-          ["Dead letters", ...(deadLetters ?? own)],
+          ["Dead letters", count(now?.dead), hasMoves ? "not counting dead-letter queues" : "failed or expired"],
         ]}
       />
       <Chart title="Rates" note={`Messages per second ${scope}`} points={points} series={FLOWS} format={rate} />

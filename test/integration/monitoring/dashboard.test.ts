@@ -7,11 +7,11 @@ import { connect } from "../../../src/library/client/connect.ts";
 import { writeGenesis } from "../../../src/node/server/ledger/genesis.ts";
 import { clockTime, visible } from "../../../src/ui/format.ts";
 import { card, DESKTOP, launchBrowser, PHONE, visit } from "../../support/telemetry/browser.ts";
+import { dashboardUser } from "../../support/telemetry/dashboard-user.ts";
 import { eventually } from "../../support/eventually.ts";
 import { ProcessCluster } from "../../support/cluster/process-cluster.ts";
 import { addSampleData, deadLetter } from "../../support/telemetry/sample-data.ts";
 import { has } from "../../support/needs.ts";
-import { failJob } from "../../support/jobs/sample-jobs.ts";
 
 const ODD = `<img src=x onerror=alert(1)>"'&amp;%2F#?🎉\u202e`;
 const LONG = ODD.padEnd(500, "w");
@@ -21,7 +21,6 @@ const PAGES = {
   cluster: "Throughput",
   locks: "Held locks",
   queues: "Rates",
-  "queues?name=load": "Rates",
   cache: "Latency",
   ledger: "Executed entries",
   performance: "Operations",
@@ -35,44 +34,7 @@ let page: Page;
 let load: ReturnType<typeof setInterval>;
 const faults: string[] = [];
 
-async function shows(where: Locator, text: string | RegExp): Promise<void> {
-  await where
-    .filter({ hasText: text })
-    .first()
-    .waitFor()
-    .catch(async (cause: unknown) => {
-      throw new Error(`no ${String(text)} in: ${await page.innerText("body")}`, { cause });
-    });
-}
-
-function button(name: string, within: Page | Locator = page): Locator {
-  return within.locator(`button:text-is("${name}")`).first();
-}
-
-async function act(name: string, result: string, within: Page | Locator = page): Promise<void> {
-  await button(name, within).press("Enter");
-  await button(name, page.locator("dialog")).press("Enter");
-  await shows(page.locator(".toast"), result);
-  // The dialog's close event comes a frame later, and would dismiss the next action.
-  await page.locator("dialog").waitFor({ state: "detached" });
-}
-
-async function signIn(token: string): Promise<void> {
-  await page.locator("[type=password]").fill(token);
-  await page.keyboard.press("Enter");
-}
-
-async function expectAccessible(): Promise<void> {
-  const { violations } = await page.evaluate<axe.AxeResults>(`axe.run({ reporter: "no-passes", preload: false })`);
-  expect(
-    violations.map(({ id, nodes }) => `${page.url()} ${id}: ${nodes[0]?.html} ${nodes[0]?.failureSummary}`),
-  ).toEqual([]);
-  await expectNoOverflow();
-}
-
-async function expectNoOverflow(): Promise<void> {
-  expect(await page.evaluate(() => document.documentElement.scrollWidth)).toBe(page.viewportSize()!.width);
-}
+const { shows, button, tab, act, signIn, expectAccessible, expectNoOverflow } = dashboardUser(() => page);
 
 async function useEverything(): Promise<void> {
   await Promise.allSettled([
@@ -133,7 +95,8 @@ describe.if(has("chromium"))("the dashboard in Chromium", () => {
     expect((await cluster.client("node1", token).call("GET", "/monitor/queues")).status).toBe(403);
     await page.click("td a");
     for (const name of ["Purge", "Pause", "Publish"]) expect(await button(name).isDisabled()).toBe(true);
-    await shows(page.locator("main > .notice"), "Publishing and pausing need one with the role writer");
+    await button("Pause").press("Enter");
+    await shows(page.locator(".toast"), "needs a token with the role writer");
     await visit(page, "locks");
     await shows(card(page, "Held locks").getByRole("alert"), "token");
     expect(page.url() + JSON.stringify(await page.context().cookies())).not.toContain(token);
@@ -201,14 +164,16 @@ describe.if(has("chromium"))("the dashboard in Chromium", () => {
     const stats = () => client.call("queues.stats", { queue: LONG });
     await client.call("queues.publishBatch", {
       queue: LONG,
-      messages: Array.from({ length: 14 }, () => ({ data: LONG })),
+      messages: Array.from({ length: 29 }, () => ({ data: LONG })),
     });
     await deadLetter(client, LONG, 3, ESCAPES);
     await visit(page, "queues");
     await page.locator("td a", { hasText: visible(LONG) }).press("Enter");
+    await tab("Ready").press("Enter");
+    await shows(card(page, "Messages"), "26 messages");
     await button("Next").press("Enter");
     await card(page, "Messages").locator("tbody tr:only-child").waitFor();
-    await button("Dead letters").press("Enter");
+    await tab("Dead letters").press("Enter");
     await shows(card(page, "Messages"), visible(ESCAPES));
     await expectNoOverflow();
     await act("Drop", "Dropped");
@@ -217,8 +182,8 @@ describe.if(has("chromium"))("the dashboard in Chromium", () => {
     await button("Purge").press("Enter");
     await shows(page.locator("dialog :focus"), "Cancel");
     await page.keyboard.press("Enter");
-    expect(await stats()).toMatchObject({ ready: 13, dead: 0, paused: true });
-    await act("Purge", "Purged 13 messages");
+    expect(await stats()).toMatchObject({ ready: 28, dead: 0, paused: true });
+    await act("Purge", "Purged 28 messages");
     expect((await stats()).ready).toBe(0);
   });
 
@@ -256,7 +221,7 @@ describe.if(has("chromium"))("the dashboard in Chromium", () => {
     await shows(page.locator("tr"), /pay.fifo SQS FIFO.*in pay-dead.fifo/);
     await visit(page, `queues?name=${queue}`);
     await shows(card(page, "Settings"), "Messages expireDropped after 4 d");
-    await shows(page.locator(".stats"), `Dead letters1in ${dead}`);
+    await shows(page.locator("main > .notice"), `${dead}, which holds 1 message`);
     await expectAccessible();
     await act("Redrive dead letters", "Redrove 1 message");
     await eventually(isBack, { what: "the first move" });
@@ -316,17 +281,6 @@ describe.if(has("chromium"))("the dashboard in Chromium", () => {
     expect(await page.evaluate(() => String(Reflect.get(WebSocket.prototype, "send")))).toContain("native code");
     const { messages } = await client.call("queues.browse", { queue: "typed", state: "delayed" });
     expect(messages.map((each) => [each.data.text, each.priority, each.group])).toEqual([[data, 7, ODD]]);
-  });
-
-  test("shows the counts and the failures of a job queue as text", async () => {
-    await failJob(client, ODD, ODD, ESCAPES);
-    await visit(page, "jobs");
-    await shows(card(page, "Job queues").locator("tr"), /^bull:invoices 0–00001$/);
-    await card(page, "Job queues")
-      .getByText(visible(`bull:${ODD}`))
-      .click();
-    await shows(page.locator("section tr"), visible(ESCAPES));
-    await expectAccessible();
   });
 
   test("shows a key on every node without changing its state", async () => {
@@ -428,6 +382,7 @@ describe.if(has("chromium"))("the dashboard in Chromium", () => {
     await late.keyboard.press("Enter");
     for (const hash of ["queues", "queues?name=emails", "cache", "ledger", "performance"]) {
       await visit(late, hash);
+      if (hash.includes("?")) await button("Live", late).click();
       const starts = async (): Promise<boolean> => {
         const labels = await late.locator(".chart [role=img]").evaluateAll((all) => all.map((each) => each.ariaLabel));
         return labels.length >= 2 && labels.every((label) => earlier.includes(/since (.*?)\./.exec(label!)?.[1] ?? ""));
@@ -456,7 +411,7 @@ describe.if(has("chromium"))("the dashboard in Chromium", () => {
     expect(await page.locator(".stats, .card").count()).toBe(0);
     for (const id of cluster.others("node1")) cluster.signal(id, "SIGCONT");
     cluster.startNode("node1", { "--published": "node1=localhost:1,node9=localhost:9" });
-    await shows(page.locator(".badge"), "Healthy");
+    await shows(page.locator(".badge"), "Cluster healthy");
   });
 
   test("accepts the published address of a member as an origin, and not that of another node", async () => {

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { MufakatError } from "../../../src/library/client/errors.ts";
 import { limits } from "../../../src/core/kernel/limits.ts";
 import { Attempts } from "../../../src/ui/data/attempts.ts";
-import { messageData } from "../../../src/ui/parts/publish.tsx";
+import { typedJson } from "../../../src/ui/parts/data-field.tsx";
 
 const refused = new MufakatError("limit", "full");
 const lost = new MufakatError("outcome_unknown", "no reply", { outcome: "unknown" });
@@ -28,7 +28,7 @@ test.each([
   ["{“to”: 1}", "line 1, column 2"],
   ["[1,\n2,]", "no trailing commas"],
   ["[".repeat(10_000), "The data "],
-  [`"${"x".repeat(limits.maxBodyBytes)}"`, "larger than a message may be, 1 MiB"],
+  [`"${"x".repeat(limits.maxBodyBytes)}"`, "larger than a request may be, 1 MiB"],
 ])("typed data %# is refused with its fault", (typed, fault) => {
-  expect(() => messageData(typed)).toThrow(fault);
+  expect(() => typedJson(typed)).toThrow(fault);
 });

@@ -1,0 +1,94 @@
+import { messageOf } from "../../../core/kernel/thrown.ts";
+import type { Caller } from "../../../library/client/caller.ts";
+import { MufakatError } from "../../../library/client/errors.ts";
+import { count, plural, visible } from "../../format.ts";
+import type { BulkPlan, Planner } from "./bulk.ts";
+
+export interface BulkWords {
+  readonly noun: string;
+  readonly pastTense: string;
+}
+
+/** Counts the items of a bulk action, runs its steps, and says what has happened. */
+export class BulkRun {
+  phase: "counting" | "counted" | "running" | "failed" | "ended" = "counting";
+  plan: BulkPlan = { total: 0 };
+  changed = 0;
+  skipped = 0;
+  failure = "";
+  private skipReason = "";
+  private isStopped = false;
+  private isUncertain = false;
+
+  /** @param onEnd gets the outcome, unless the run is stopped before it has begun */
+  constructor(
+    private readonly words: BulkWords,
+    private readonly onChange: () => void,
+    private readonly onEnd: (outcome: string) => void,
+  ) {}
+
+  get canStart(): boolean {
+    return (this.phase === "counted" || this.phase === "failed") && this.plan.step !== undefined && this.plan.total > 0;
+  }
+
+  async count(planner: Planner, caller: Caller | undefined): Promise<void> {
+    try {
+      for await (const plan of planner(connected(caller))) {
+        if (this.isStopped) return;
+        this.plan = plan;
+        this.onChange();
+      }
+    } catch (error) {
+      this.failure = `${visible(messageOf(error))} Nothing was changed.`;
+    }
+    this.phase = "counted";
+    this.onChange();
+  }
+
+  /** Continues after a failure. @param caller gives the node that answers at present */
+  async start(caller: () => Caller | undefined): Promise<void> {
+    const { step } = this.plan;
+    if (!this.canStart || step === undefined) return;
+    this.phase = "running";
+    this.failure = "";
+    try {
+      for (let isLast = false; !isLast;) {
+        if (this.isStopped) return this.end("Stopped. ");
+        this.onChange();
+        const done = await step(connected(caller()));
+        this.changed += done.changed;
+        this.skipped += done.skipped ?? 0;
+        if (done.skipped) this.skipReason = done.skipReason ?? "";
+        ({ isLast } = done);
+      }
+      this.end("");
+    } catch (error) {
+      this.isUncertain ||= !(error instanceof MufakatError && error.outcome === "definite");
+      this.failure = visible(messageOf(error));
+      this.phase = "failed";
+      if (this.isStopped) this.stop();
+      this.onChange();
+    }
+  }
+
+  /** A step that is under way still takes effect, and counts. */
+  stop(): void {
+    this.isStopped = true;
+    if (this.phase === "failed") this.end(`${this.failure} `);
+  }
+
+  private end(preface: string): void {
+    const { changed, skipped, plan, words } = this;
+    const share =
+      changed < plan.total ? `${count(changed)} of ${plural(plan.total, words.noun)}` : plural(changed, words.noun);
+    const doubt = this.isUncertain ? " One step is unconfirmed, so it may be more." : "";
+    const rest = skipped === 0 ? "" : ` Skipped ${count(skipped)}. ${visible(this.skipReason)}`;
+    this.phase = "ended";
+    this.onEnd(`${preface}${words.pastTense} ${share}.${doubt}${rest}`);
+  }
+}
+
+function connected(caller: Caller | undefined): Caller {
+  if (caller === undefined) throw new MufakatError("no_connection", "No node answers.");
+  return caller;
+}

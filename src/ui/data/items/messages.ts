@@ -1,0 +1,102 @@
+import type { Input, Output } from "../../../library/client/operations.ts";
+import { count } from "../../format.ts";
+import type { Queue } from "../queue-history.ts";
+import { type Filter, type Item, type ItemSource, SEARCH_STEP, type State, type Verb } from "./source.ts";
+
+export type Message = Output<"queues.search">["messages"][number];
+type MessageFilter = Omit<Input<"queues.search">, "queue" | "after" | "limit" | "order">;
+
+export const MESSAGE_STATES: Readonly<Record<Message["state"], Pick<State, "label" | "tone">>> = {
+  ready: { label: "Ready", tone: "plain" },
+  in_flight: { label: "In flight", tone: "accent" },
+  delayed: { label: "Delayed", tone: "warn" },
+  dead: { label: "Dead letters", tone: "bad" },
+};
+
+export function messageSource(stats: Queue, canSearch: boolean): ItemSource {
+  const { queue } = stats;
+  const states = Object.entries(MESSAGE_STATES).map(([state, facts]) => ({
+    ...facts,
+    state,
+    count: stats[state as Message["state"]],
+    order: canSearch ? "newest first" : "oldest first",
+  }));
+  return {
+    page: "queues",
+    queue,
+    noun: "message",
+    states,
+    failedState: "dead",
+    revision: JSON.stringify([states.map((each) => each.count), stats.published, stats.delivered]),
+    canSearch,
+    verbs: messageVerbs(queue),
+    readAgain: async (caller) => messageSource(await caller.call("queues.stats", { queue }, SEARCH_STEP), canSearch),
+    async find(caller, filter, after, limit) {
+      const input = { queue, ...(filter as MessageFilter), after, limit };
+      if (canSearch) {
+        const { messages, ...step } = await caller.call("queues.search", { ...input, order: "newest" }, SEARCH_STEP);
+        return { ...step, items: messages.map(toItem) };
+      }
+      const { messages, state, next } = await caller.call("queues.browse", input, SEARCH_STEP);
+      return { scanned: messages.length, next, items: messages.map((message) => toItem({ ...message, state })) };
+    },
+    errors: (caller, filter, after) =>
+      caller.call("queues.errors", { queue, ...(filter as MessageFilter), after }, SEARCH_STEP),
+  };
+}
+
+export function messageVerbs(queue: string): Verb[] {
+  const redrive: Verb = {
+    label: "Redrive",
+    pastTense: "Redrove",
+    states: ["dead"],
+    consequence: "A redriven message becomes ready, and is delivered again.",
+    isDestructive: false,
+    one: { needs: "writer", run: (caller, id) => caller.call("queues.redriveMessage", { queue, id }) },
+    matches: {
+      spansStates: false,
+      skipReason: "had moved meanwhile",
+      run: (caller, { state: _, ...conditions }, request) =>
+        caller.call("queues.redriveMatches", { queue, ...conditions, ...request }),
+    },
+  };
+  const drop: Verb = {
+    label: "Drop",
+    pastTense: "Dropped",
+    states: ["ready", "delayed", "dead"],
+    consequence: "A dropped message is deleted permanently.",
+    isDestructive: true,
+    one: { needs: "operator", run: (caller, id) => caller.call("queues.drop", { queue, id }) },
+    matches: {
+      spansStates: true,
+      skipReason: "were in flight, or had moved meanwhile",
+      run: (caller, filter, request) =>
+        caller.call("queues.dropMatches", { queue, ...(filter as Filter & { state: "dead" }), ...request }),
+    },
+  };
+  return [redrive, drop];
+}
+
+/** An expired message may also have the reason of an earlier failure. */
+export function reasonOf({ dead_reason: cause, reason }: Message): string | undefined {
+  if (cause === "expired") return reason ? `Expired. Its last failure: ${reason}` : "Expired";
+  return reason || (cause && "Failed without a reason");
+}
+
+function toItem(message: Message): Item {
+  return {
+    id: message.id,
+    state: message.state,
+    data: message.data.text,
+    reason: reasonOf(message),
+    time: timeOf(message),
+    attempts: count(message.attempt),
+  };
+}
+
+function timeOf(message: Message): Item["time"] {
+  if (message.dead_at_ms !== undefined)
+    return [message.dead_reason === "expired" ? "expired" : "failed", message.dead_at_ms];
+  if (message.state === "delayed") return ["due", Date.now() + message.due_in_ms];
+  return ["published", message.published_at_ms];
+}

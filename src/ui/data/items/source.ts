@@ -1,0 +1,100 @@
+/** What the console needs to list, search and repair the items of one queue, whether they are jobs or messages. */
+import type { Caller } from "../../../library/client/caller.ts";
+import type { Input, Output } from "../../../library/client/operations.ts";
+
+export type Role = "reader" | "writer" | "operator" | "admin";
+
+export type Conditions = Pick<
+  Input<"jobs.search">,
+  "anywhere" | "id" | "name" | "field" | "value" | "error" | "error_group" | "since_ms" | "until_ms"
+>;
+export interface Filter extends Conditions {
+  /** Undefined stands for all states. */
+  readonly state?: string | undefined;
+}
+
+export interface Item {
+  readonly id: string;
+  readonly state: string;
+  readonly name?: string;
+  /** JSON. */
+  readonly data: string;
+  readonly reason?: string | undefined;
+  /** The time that matters most in its state, and what happens then. */
+  readonly time: readonly [event: string, atMs: number | undefined];
+  readonly attempts: string;
+  readonly percent?: number | undefined;
+}
+
+export type ErrorGroup = Output<"jobs.errors">["groups"][number];
+
+/** One request's part of a search. */
+export interface Step {
+  readonly scanned: number;
+  readonly next?: string | undefined;
+}
+
+export interface BulkRequest {
+  readonly after: string | undefined;
+  readonly dry_run: boolean;
+}
+
+/** An action that applies to one item, to the selected ones and to all matches. */
+export interface Verb {
+  readonly label: string;
+  readonly pastTense: string;
+  readonly states: readonly string[];
+  readonly consequence: string;
+  readonly isDestructive: boolean;
+  readonly one: {
+    readonly needs: Role;
+    /** Replaces the verb's, for one item and for the selected ones. */
+    readonly consequence?: string;
+    run(caller: Caller, id: string): Promise<unknown>;
+  };
+  readonly matches: {
+    /** Whether the action can take a search of all states. */
+    readonly spansStates: boolean;
+    /** Why a match can be left alone. */
+    readonly skipReason: string;
+    run(caller: Caller, filter: Filter, request: BulkRequest): Promise<Step & { count: number; skipped: number }>;
+  };
+}
+
+export interface State {
+  readonly state: string;
+  readonly label: string;
+  readonly tone: "good" | "warn" | "bad" | "accent" | "plain";
+  readonly count: number;
+  /** How a list of this state is sorted, as a phrase. */
+  readonly order: string;
+}
+
+export interface ItemSource {
+  readonly page: "jobs" | "queues";
+  readonly queue: string;
+  readonly noun: "job" | "message";
+  readonly states: readonly State[];
+  readonly failedState: string;
+  /** Changes whenever an item may have moved. */
+  readonly revision: string;
+  /** False while the cluster's feature level allows only plain listings. */
+  readonly canSearch: boolean;
+  readonly verbs: readonly Verb[];
+  /** The counts of `states` may be a second old, or frozen with the view. */
+  readAgain(caller: Caller): Promise<ItemSource>;
+  find(caller: Caller, filter: Filter, after: string | undefined, limit: number): Promise<Step & { items: Item[] }>;
+  errors(caller: Caller, filter: Filter, after: string | undefined): Promise<Step & { groups: readonly ErrorGroup[] }>;
+}
+
+/** A step of a search may wait for other searches. It is not retried, because the page reads again anyway. */
+export const SEARCH_STEP = { timeoutMs: 15_000, retryMs: 0 } as const;
+
+export function hasConditions({ state: _, ...conditions }: Filter): boolean {
+  return Object.values(conditions).some((value) => value !== undefined);
+}
+
+/** The number of items in a state, or in all of them. */
+export function countIn({ states }: ItemSource, state: string | undefined): number {
+  return states.reduce((total, each) => total + ((state ?? each.state) === each.state ? each.count : 0), 0);
+}

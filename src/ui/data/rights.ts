@@ -1,0 +1,19 @@
+/** What the signed-in token may do. The node enforces it, and audits each refusal, so the page does not try. */
+import type { Role } from "./items/source.ts";
+import type { View } from "./live.ts";
+
+const ROLES: readonly Role[] = ["reader", "writer", "operator", "admin"];
+
+export function hasRole(token: View["token"], role: Role): boolean {
+  return token === null || ROLES.indexOf(token.role) >= ROLES.indexOf(role);
+}
+
+/** @param name without it, any grant in the subsystem counts */
+export function isGranted(token: View["token"], subsystem: "jobs" | "queues" | "locks", name?: string): boolean {
+  const covers = (grant: string): boolean => {
+    if (name === undefined) return grant.startsWith(`${subsystem}:`);
+    const wanted = `${subsystem}:${name}`;
+    return grant.endsWith("*") ? wanted.startsWith(grant.slice(0, -1)) : wanted === grant;
+  };
+  return token?.allow?.some(covers) ?? true;
+}

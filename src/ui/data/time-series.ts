@@ -1,0 +1,59 @@
+/** A queue's history of the last hour or day, put together from the buckets of all nodes. */
+import type { Caller } from "../../library/client/caller.ts";
+import type { Input, Output } from "../../library/client/operations.ts";
+import { HISTORY_READ } from "./feed.ts";
+
+type Reply = Output<"jobs.timeSeries">;
+type Bucket = Reply["points"][number];
+export type Range = NonNullable<Input<"jobs.timeSeries">["range"]>;
+
+/** A bucket that no node has recorded has only its time. */
+export type Slot = Partial<Bucket> & Pick<Bucket, "at_ms">;
+
+export interface TimeSeries {
+  readonly range: Range;
+  readonly stepMs: number;
+  /** From the first recorded bucket to the present one. */
+  readonly slots: readonly Slot[];
+  readonly isBeyondLimit: boolean;
+}
+
+const HOUR_MS = 3_600_000;
+
+/** @param range without it, the day, unless the nodes have recorded less than an hour */
+export async function readTimeSeries(
+  callers: readonly Caller[],
+  operation: "jobs.timeSeries" | "queues.timeSeries",
+  queue: string,
+  range: Range | undefined,
+): Promise<TimeSeries> {
+  const input = { queue, range: range ?? "day" };
+  const ends = await Promise.allSettled(callers.map((caller) => caller.call(operation, input, HISTORY_READ)));
+  const replies = ends.flatMap((end) => (end.status === "fulfilled" ? [end.value] : []));
+  const failure = ends.find((end) => end.status === "rejected");
+  if (replies.length === 0 && failure !== undefined) throw failure.reason;
+  const series = mergeReplies(replies, input.range);
+  const isYoung = range === undefined && series.slots.length * series.stepMs <= HOUR_MS;
+  return isYoung ? readTimeSeries(callers, operation, queue, "hour") : series;
+}
+
+/**
+ * Takes each bucket from the first node that has all of it. The nodes sample at different moments, so changing between
+ * them more often would count some items twice and others never.
+ */
+export function mergeReplies(replies: readonly Reply[], range: Range): TimeSeries {
+  const buckets = new Map<number, Bucket>();
+  for (const bucket of replies.flatMap(({ points }) => points)) {
+    const known = buckets.get(bucket.at_ms);
+    if (known === undefined || (known.partial && !bucket.partial)) buckets.set(bucket.at_ms, bucket);
+  }
+  const { step_ms: stepMs = 1, now_ms: nowMs = 0 } = replies[0] ?? {};
+  const rangeMs = range === "hour" ? HOUR_MS : 24 * HOUR_MS;
+  // A node with a wrong clock must not stretch the axis.
+  const times = [...buckets.keys()].filter((atMs) => atMs > nowMs - rangeMs && atMs <= nowMs);
+  // The present bucket is no gap while it waits for its first sample.
+  const lastMs = Math.max(nowMs - stepMs, ...times);
+  const slots: Slot[] = [];
+  for (let atMs = Math.min(...times); atMs <= lastMs; atMs += stepMs) slots.push(buckets.get(atMs) ?? { at_ms: atMs });
+  return { range, stepMs, slots, isBeyondLimit: replies.every((reply) => reply.beyond_limit) };
+}

@@ -1,0 +1,97 @@
+import type { VNode } from "preact";
+import type { Output } from "../../library/client/operations.ts";
+import { jobQueueConcerns } from "../data/attention.ts";
+import { POLL } from "../data/feed.ts";
+import { useLastValue, useReading, useView } from "../data/hooks.ts";
+import { jobSource } from "../data/items/jobs.ts";
+import type { Place } from "../data/place.ts";
+import { clockTime, count, visible } from "../format.ts";
+import { Action } from "../parts/actions.tsx";
+import { Breadcrumbs } from "../parts/breadcrumbs.tsx";
+import { QueueConcerns } from "../parts/concerns.tsx";
+import { ItemBrowser } from "../parts/items/browser.tsx";
+import { JobLimits, JobQueueBadges, JobWorkers, Schedulers } from "../parts/job-setup.tsx";
+import { Card, Empty, Loaded, Name, Notice, Payload } from "../parts/layout.tsx";
+import { type Column, Table } from "../parts/table.tsx";
+import { QueueHistory } from "../pictures/queue-history.tsx";
+
+const FAILURE_COLUMNS: readonly Column<Output<"jobs.failures">["failures"][number]>[] = [
+  ["Job", ({ id }) => <Name text={id} />],
+  ["Name", ({ name }) => <Name text={name} />],
+  ["Failed", (job) => clockTime(job.failed_at_ms)],
+  ["Attempts", ({ attempts }) => count(attempts), "end"],
+  ["Reason", ({ reason }) => <Payload text={reason} />],
+];
+
+export function JobQueuePage({ queue, place }: { queue: string; place: Place }): VNode {
+  return useView().canSearch ? <JobQueue name={queue} place={place} /> : <LatestFailures queue={queue} />;
+}
+
+function JobQueue({ name, place }: { name: string; place: Place }): VNode {
+  const { caller } = useView();
+  const reading = useReading(() => caller.call("jobs.stats", { queue: name }, POLL), [name]);
+  const stats = useLastValue(reading);
+  const queue = stats?.queue ?? name;
+  return (
+    <>
+      <Breadcrumbs page="jobs" queue={queue} badges={<JobQueueBadges queue={stats} />}>
+        {stats?.exists && <Pause queue={queue} isPaused={stats.paused} />}
+      </Breadcrumbs>
+      {reading.error && (
+        <Notice tone="bad">
+          {visible(reading.error)}
+          {stats && " The figures below are not current."}
+        </Notice>
+      )}
+      {stats?.exists === false && <Empty>There is no job queue of this name.</Empty>}
+      {stats?.exists && (
+        <>
+          <QueueConcerns concerns={[...jobQueueConcerns(stats)]} />
+          <QueueHistory page="jobs" queue={queue} />
+          <ItemBrowser source={jobSource(stats)} place={place} />
+          <JobWorkers stats={stats} />
+          <JobLimits stats={stats} />
+          <Schedulers queue={queue} />
+        </>
+      )}
+    </>
+  );
+}
+
+function Pause({ queue, isPaused }: { queue: string; isPaused: boolean }): VNode {
+  return (
+    <Action
+      label={isPaused ? "Resume" : "Pause"}
+      subject={queue}
+      needs="operator"
+      consequence={
+        isPaused ? "Workers start jobs again." : "No further job starts. Active jobs go on, and new jobs are accepted."
+      }
+      run={async (caller) => {
+        await caller.call(isPaused ? "jobs.resume" : "jobs.pause", { queue });
+        return isPaused ? "The queue is resumed." : "The queue is paused.";
+      }}
+    />
+  );
+}
+
+/** All that a cluster below feature level 17 can tell about single jobs. */
+function LatestFailures({ queue }: { queue: string }): VNode {
+  const { caller } = useView();
+  const reading = useReading(() => caller.call("jobs.failures", { queue }, POLL), [queue]);
+  return (
+    <>
+      <Breadcrumbs page="jobs" queue={queue} />
+      <Notice tone="warn">
+        Jobs can be searched and repaired once every node is upgraded and runs without --hold-level.
+      </Notice>
+      <Card title="Latest failures">
+        <Loaded from={reading}>
+          {({ failures }) => (
+            <Table rows={failures} columns={FAILURE_COLUMNS} keyOf={({ id }) => id} empty="It keeps no failed job." />
+          )}
+        </Loaded>
+      </Card>
+    </>
+  );
+}

@@ -1,0 +1,78 @@
+import type { VNode } from "preact";
+import { HISTORY_READ } from "../data/feed.ts";
+import { unlessGone } from "../data/flow.ts";
+import { useInterval, useView } from "../data/hooks.ts";
+import { type Message, MESSAGE_STATES, messageVerbs, reasonOf } from "../data/items/messages.ts";
+import { TICK_MS } from "../data/live.ts";
+import { useSlowReading } from "../data/scan.ts";
+import { count, duration } from "../format.ts";
+import { Breadcrumbs } from "../parts/breadcrumbs.tsx";
+import { Code, Json } from "../parts/code.tsx";
+import { StateBadge } from "../parts/items/rows.tsx";
+import { ItemActions } from "../parts/items/verbs.tsx";
+import { Card, Empty, Facts, Loaded, Name, when } from "../parts/layout.tsx";
+
+export function MessagePage({ queue, id }: { queue: string; id: string }): VNode {
+  const { canSearch } = useView();
+  const reading = useSlowReading(
+    async (caller): Promise<Message | null> => {
+      // Only a search tells when a message became a dead letter.
+      if (canSearch) return (await caller.call("queues.search", { queue, id }, HISTORY_READ)).messages[0] ?? null;
+      return (await caller.call("queues.message", { queue, id }, HISTORY_READ).catch(unlessGone)) ?? null;
+    },
+    { subject: [queue, id, canSearch], revision: useInterval(TICK_MS) },
+  );
+  const found = reading.value;
+  return (
+    <>
+      <Breadcrumbs
+        page="queues"
+        queue={queue}
+        item={id}
+        badges={found && <StateBadge {...MESSAGE_STATES[found.state]} />}
+      >
+        {found && <ItemActions source={{ queue, noun: "message", verbs: messageVerbs(queue) }} item={found} />}
+      </Breadcrumbs>
+      <Loaded from={reading}>
+        {(message) =>
+          message === null ? (
+            <Empty>The queue has no such message. It may have been acknowledged or dropped.</Empty>
+          ) : (
+            <MessageCards message={message} />
+          )
+        }
+      </Loaded>
+    </>
+  );
+}
+
+function MessageCards({ message }: { message: Message }): VNode {
+  const { state, group, due_in_ms: dueMs } = message;
+  const reason = reasonOf(message);
+  return (
+    <>
+      {reason !== undefined && (
+        <Card title={state === "dead" ? "Error" : "Last failure"}>
+          <Code text={reason} />
+        </Card>
+      )}
+      <Card title="Data" isHalf>
+        <Json text={message.data.text} />
+      </Card>
+      <Card title="Details" isHalf>
+        <Facts
+          items={[
+            ["Published", when(message.published_at_ms)],
+            ["Dead letter since", when(message.dead_at_ms)],
+            ["Ready in", state === "delayed" && duration(dueMs)],
+            ["Times out in", state === "in_flight" && duration(dueMs)],
+            ["Deliveries", count(message.attempt)],
+            ["Failures", count(message.failures)],
+            ["Priority", count(message.priority)],
+            ["Group", group !== undefined && <Name text={group} />],
+          ]}
+        />
+      </Card>
+    </>
+  );
+}

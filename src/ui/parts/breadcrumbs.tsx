@@ -1,0 +1,33 @@
+import type { ComponentChildren, VNode } from "preact";
+import { linkTo } from "../data/place.ts";
+import { visible } from "../format.ts";
+import type { Parent } from "./layout.tsx";
+
+interface Props extends Parent {
+  readonly page: "jobs" | "queues";
+  readonly queue: string;
+  /** The title of one job or message. */
+  readonly item?: string;
+  readonly badges?: ComponentChildren;
+}
+
+/** The head of the page of a queue or of an item. Its children are the actions. */
+export function Breadcrumbs({ page, queue, item, badges, children }: Props): VNode {
+  const name = <bdi>{visible(queue)}</bdi>;
+  return (
+    <div class="row spread">
+      <h2>
+        <a href={linkTo({ page })}>All queues</a> /{" "}
+        {item === undefined ? (
+          name
+        ) : (
+          <>
+            <a href={linkTo({ page, name: queue })}>{name}</a> / <bdi>{visible(item, 300)}</bdi>
+          </>
+        )}{" "}
+        {badges}
+      </h2>
+      <div class="row">{children}</div>
+    </div>
+  );
+}

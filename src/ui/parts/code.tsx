@@ -1,0 +1,27 @@
+import type { VNode } from "preact";
+import { useMemo, useState } from "preact/hooks";
+import { indentJson } from "../data/json-layout.ts";
+import { count, visibleLines } from "../format.ts";
+
+const FIRST_CHARACTERS = 20_000;
+
+/** Text of several lines that a client chose, such as a stack trace. */
+export function Code({ text }: { text: string }): VNode {
+  const [isWhole, setWhole] = useState(false);
+  const isCut = !isWhole && text.length > FIRST_CHARACTERS;
+  const shown = useMemo(() => visibleLines(isCut ? text.slice(0, FIRST_CHARACTERS) : text), [text, isCut]);
+  return (
+    <>
+      <pre tabIndex={0}>{shown}</pre>
+      {isCut && (
+        <div class="row pager">
+          <button onClick={() => setWhole(true)}>Show all {count(text.length)} characters</button>
+        </div>
+      )}
+    </>
+  );
+}
+
+export function Json({ text }: { text: string }): VNode {
+  return <Code text={useMemo(() => indentJson(text), [text])} />;
+}

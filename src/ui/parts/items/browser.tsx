@@ -1,0 +1,86 @@
+/** The jobs or messages of one queue: tabs by state, the search, the failures by error, and the matches. */
+import type { VNode } from "preact";
+import { useMemo, useState } from "preact/hooks";
+import { parseQuery } from "../../data/items/query.ts";
+import { groupFailures } from "../../data/items/scanners.ts";
+import { countIn, type Filter, type ItemSource } from "../../data/items/source.ts";
+import { linkTo, type Place } from "../../data/place.ts";
+import { sum } from "../../data/rates.ts";
+import { useScan } from "../../data/scan.ts";
+import { count } from "../../format.ts";
+import { Notice } from "../layout.tsx";
+import { ErrorGroups } from "./error-groups.tsx";
+import { Matches } from "./matches.tsx";
+import { SearchBox } from "./search-box.tsx";
+
+const ALL = "all";
+
+export function ItemBrowser({ source, place }: { source: ItemSource; place: Place }): VNode {
+  const { noun, states, canSearch } = source;
+  const text = canSearch ? (place.q ?? "") : "";
+  // The tab stays where it is while the counts change.
+  const [firstTab] = useState(() => mostTelling(source));
+  /** Enter repeats a search. */
+  const [round, setRound] = useState(0);
+  const query = useMemo(() => parseQuery(text, noun, Date.now()), [text, round]);
+  const isAll = canSearch && (place.state === ALL || (place.state === undefined && text.trim() !== ""));
+  const state = isAll ? undefined : (states.find((each) => each.state === place.state)?.state ?? firstTab);
+  const onSearch = (typed: string): void => {
+    if (typed === text) setRound(round + 1);
+    else location.replace(linkTo({ ...place, q: typed || undefined }));
+  };
+  const tabs = canSearch
+    ? [{ state: ALL, label: "All", tone: "plain", count: countIn(source, undefined) }, ...states]
+    : states;
+  return (
+    <section class="card" aria-label={noun === "job" ? "Jobs" : "Messages"}>
+      <nav class="tabs" aria-label="States">
+        {tabs.map((tab) => (
+          <a
+            key={tab.state}
+            href={linkTo({ ...place, state: tab.state, error: undefined })}
+            aria-current={tab.state === (state ?? ALL) ? "true" : undefined}
+          >
+            {tab.label}{" "}
+            <span class={tab.tone === "bad" && tab.count > 0 ? "badge bad" : "muted"}>{count(tab.count)}</span>
+          </a>
+        ))}
+      </nav>
+      {canSearch && <SearchBox noun={noun} text={text} onSearch={onSearch} />}
+      {"fault" in query ? (
+        <Notice tone="bad">{query.fault}</Notice>
+      ) : (
+        <Results source={source} place={place} filter={{ ...query.conditions, state }} round={round} />
+      )}
+    </section>
+  );
+}
+
+function Results(props: { source: ItemSource; place: Place; filter: Filter; round: number }): VNode {
+  const { source, place, filter, round } = props;
+  const isGrouped = source.canSearch && filter.state === source.failedState;
+  const failures = useScan(
+    async function* (caller) {
+      if (isGrouped) yield* groupFailures(caller, source, filter);
+    },
+    // A search reads the whole queue, so only the user repeats it.
+    { subject: [filter, round], revision: place.q ? undefined : countIn(source, source.failedState) },
+  );
+  const group = isGrouped ? place.error : undefined;
+  const counted = failures.isRunning ? undefined : failures.value;
+  const chosen = counted?.groups.filter(({ error }) => (group ?? error) === error) ?? [];
+  const total = counted && sum(chosen, (each) => each.count) + (group === undefined ? counted.ungrouped : 0);
+  const narrowed = { ...filter, error_group: group };
+  return (
+    <>
+      {isGrouped && <ErrorGroups source={source} place={place} filter={filter} failures={failures} />}
+      <Matches key={JSON.stringify([narrowed, round])} source={source} place={place} filter={narrowed} total={total} />
+    </>
+  );
+}
+
+/** The failures if there are any, or else the first state that has items. */
+function mostTelling({ states, failedState }: ItemSource): string | undefined {
+  const filled = states.filter((each) => each.count > 0);
+  return (filled.find(({ state }) => state === failedState) ?? filled[0] ?? states[0])?.state;
+}

@@ -1,0 +1,150 @@
+import type { VNode } from "preact";
+import { useContext, useState } from "preact/hooks";
+import { ActionCount } from "../../data/hooks.ts";
+import { describeConditions } from "../../data/items/query.ts";
+import { findPage, type Matches as Found } from "../../data/items/scanners.ts";
+import { countIn, type Filter, hasConditions, type Item, type ItemSource } from "../../data/items/source.ts";
+import { linkTo, type Place } from "../../data/place.ts";
+import { type Scan, useScan } from "../../data/scan.ts";
+import { count, plural, visible } from "../../format.ts";
+import { Empty, Notice } from "../layout.tsx";
+import { usePaging } from "../table.tsx";
+import { ItemRows } from "./rows.tsx";
+import { MatchesAction, SelectionActions } from "./verbs.tsx";
+
+interface Props {
+  readonly source: ItemSource;
+  readonly place: Place;
+  readonly filter: Filter;
+  /** The number of matches, if it is known without reading them all. */
+  readonly total: number | undefined;
+}
+
+/** One page of the items that match, with the actions on the selected ones and on all. */
+export function Matches(props: Props): VNode {
+  const { source, filter } = props;
+  const { after, buttons } = usePaging("");
+  const [ids, setIds] = useSelection(after);
+  const [isPointed, setPointed] = useState(false);
+  const scan = useScan((caller) => findPage(caller, source, filter, after), {
+    subject: after ?? "",
+    revision: hasConditions(filter) ? undefined : source.revision,
+    // Rows must not move while the user aims at one.
+    isHeld: ids.size > 0 || isPointed,
+  });
+  if (scan.error !== undefined) return <Notice tone="bad">{visible(scan.error)}</Notice>;
+  const items = scan.value?.items ?? [];
+  const selected = items.filter(({ id }) => ids.has(id));
+  const onPointer = ({ currentTarget }: { currentTarget: Element }): void =>
+    setPointed(currentTarget.matches(":hover, :has(:focus-visible)") && !matchMedia("(hover: none)").matches);
+  return (
+    <>
+      <div class="row spread">
+        <div class="identity">
+          {items.length > 0 && (
+            <input
+              type="checkbox"
+              aria-label={`Select all ${source.noun}s on this page`}
+              checked={selected.length === items.length}
+              onChange={() => setIds(new Set(selected.length === items.length ? [] : items.map(({ id }) => id)))}
+            />
+          )}
+          <Summary {...props} scan={scan} isFirstPage={after === undefined} />
+        </div>
+        <div class="row">{items.length > 0 && <Actions {...props} items={items} selected={selected} />}</div>
+      </div>
+      <div onMouseEnter={onPointer} onMouseLeave={onPointer} onFocusIn={onPointer} onFocusOut={onPointer}>
+        {items.length === 0 ? (
+          <Empty>{scan.isRunning ? "Searching…" : <NoMatch {...props} isFirstPage={after === undefined} />}</Empty>
+        ) : (
+          <ItemRows
+            source={source}
+            items={items}
+            showsState={filter.state === undefined}
+            highlight={filter.anywhere}
+            selected={ids}
+            onToggle={(id) => setIds(new Set(ids.has(id) ? [...ids].filter((each) => each !== id) : [...ids, id]))}
+          />
+        )}
+      </div>
+      {buttons(scan.isRunning ? undefined : scan.value?.next)}
+    </>
+  );
+}
+
+/** Another page, or an action, ends the selection. */
+function useSelection(after: string | undefined): [ReadonlySet<string>, (ids: ReadonlySet<string>) => void] {
+  const key = `${useContext(ActionCount)} ${after}`;
+  const [selection, setSelection] = useState<{ key: string; ids: ReadonlySet<string> }>();
+  return [selection?.key === key ? selection.ids : new Set(), (ids) => setSelection({ key, ids })];
+}
+
+function Summary(props: Props & { scan: Scan<Found>; isFirstPage: boolean }): VNode {
+  const { source, place, filter, scan, isFirstPage } = props;
+  const { items = [], scanned = 0, next } = scan.value ?? {};
+  const inState = countIn(source, filter.state);
+  const order = source.states.find(({ state }) => state === filter.state)?.order ?? "state by state";
+  if (!hasConditions(filter)) return <p>{inState > 0 && `${plural(inState, source.noun)}, ${order}`}</p>;
+  const isWhole = isFirstPage && next === undefined;
+  const total = isWhole ? items.length : props.total;
+  const found = total === undefined ? `At least ${plural(items.length, source.noun)}` : plural(total, source.noun);
+  return (
+    <p role="status">
+      {scan.isRunning
+        ? `Searched ${count(Math.min(scanned, inState))} of ${count(inState)} for ${source.noun}s`
+        : found}{" "}
+      <bdi>{visible(describeConditions(filter).join(", "))}</bdi>{" "}
+      <a href={linkTo({ ...place, q: undefined, error: undefined })}>Clear</a>
+    </p>
+  );
+}
+
+function Actions({ source, filter, items, selected }: Props & Record<"items" | "selected", readonly Item[]>): VNode {
+  if (selected.length > 0) return <SelectionActions source={source} items={selected} />;
+  if (!source.canSearch) return <></>;
+  const isSearch = hasConditions(filter);
+  const buttons = source.verbs.map((verb) => {
+    const { label, states, matches } = verb;
+    if (filter.state !== undefined) {
+      if (!states.includes(filter.state)) return false;
+      return (
+        <MatchesAction
+          key={label}
+          source={source}
+          verb={verb}
+          filter={filter}
+          label={`${label} all${isSearch ? " matches" : ""}`}
+        />
+      );
+    }
+    if (!isSearch) return false;
+    if (matches.spansStates)
+      return <MatchesAction key={label} source={source} verb={verb} filter={filter} label={`${label} all matches`} />;
+    const failed = { ...filter, state: source.failedState };
+    return (
+      items.some(({ state }) => state === failed.state) && (
+        <MatchesAction
+          key={label}
+          source={source}
+          verb={verb}
+          filter={failed}
+          label={`${label} ${failed.state} matches`}
+        />
+      )
+    );
+  });
+  return <>{buttons}</>;
+}
+
+function NoMatch({ source: { noun }, place, filter, isFirstPage }: Props & { isFirstPage: boolean }): VNode {
+  if (!isFirstPage) return <>There are no further {noun}s.</>;
+  if (filter.state === undefined)
+    return <>{hasConditions(filter) ? `No ${noun} matches.` : `The queue has no ${noun}s.`}</>;
+  if (!place.q) return <>{hasConditions(filter) ? `No ${noun} has this error now.` : `No ${noun} is in this state.`}</>;
+  return (
+    <>
+      No {noun} in this state matches.{" "}
+      <a href={linkTo({ ...place, state: "all", error: undefined })}>Search all states</a>
+    </>
+  );
+}

@@ -1,0 +1,68 @@
+/** The buttons that apply a verb to one item, to the selected items and to all matches. */
+import type { VNode } from "preact";
+import { planMatches, planSelected } from "../../data/items/bulk.ts";
+import { describeConditions } from "../../data/items/query.ts";
+import type { Filter, Item, ItemSource, Verb } from "../../data/items/source.ts";
+import { count, visible } from "../../format.ts";
+import { Action } from "../actions.tsx";
+
+type Owner = Pick<ItemSource, "queue" | "noun" | "verbs">;
+
+export function ItemActions({ source, item }: { source: Owner; item: Pick<Item, "id" | "state"> }): VNode {
+  const { queue, noun, verbs } = source;
+  const button = ({ label, pastTense, consequence, isDestructive, one }: Verb): VNode => (
+    <Action
+      key={label}
+      label={label}
+      subject={`The ${noun} ${item.id} of ${queue}`}
+      needs={one.needs}
+      isDestructive={isDestructive}
+      consequence={one.consequence ?? consequence}
+      run={async (caller) => {
+        await one.run(caller, item.id);
+        return `${pastTense} ${noun} ${visible(item.id, 100)}.`;
+      }}
+    />
+  );
+  return <>{verbs.filter(({ states }) => states.includes(item.state)).map(button)}</>;
+}
+
+export function SelectionActions({ source, items }: { source: ItemSource; items: readonly Item[] }): VNode {
+  const button = (verb: Verb): VNode | false => {
+    const ids = items.filter(({ state }) => verb.states.includes(state)).map(({ id }) => id);
+    return (
+      ids.length > 0 && (
+        <Action
+          key={verb.label}
+          {...wordsOf(source, verb)}
+          label={`${verb.label} ${count(ids.length)} selected`}
+          subject={`The selected ${source.noun}s of ${source.queue}`}
+          consequence={verb.one.consequence ?? verb.consequence}
+          needs={verb.one.needs}
+          plan={() => planSelected(verb, ids)}
+        />
+      )
+    );
+  };
+  return <>{source.verbs.map(button)}</>;
+}
+
+export function MatchesAction(props: { source: ItemSource; verb: Verb; filter: Filter; label: string }): VNode {
+  const { source, verb, filter, label } = props;
+  const state = source.states.find((each) => each.state === filter.state)?.label ?? "All states";
+  const conditions = describeConditions(filter);
+  return (
+    <Action
+      {...wordsOf(source, verb)}
+      label={label}
+      subject={`${source.queue}, ${state}: all ${[`${source.noun}s`, conditions.join(", ")].join(" ").trim()}`}
+      consequence={verb.consequence}
+      needs="operator"
+      plan={(caller) => planMatches(caller, source, verb, filter)}
+    />
+  );
+}
+
+function wordsOf({ noun }: ItemSource, { label, pastTense, isDestructive }: Verb) {
+  return { noun, verb: label, pastTense, isDestructive };
+}

@@ -1,0 +1,70 @@
+import type { VNode } from "preact";
+import { messageOf } from "../../core/kernel/thrown.ts";
+import type { Caller } from "../../library/client/caller.ts";
+import { RawJson } from "../../library/client/json.ts";
+import { type Job, jobVerbs } from "../data/items/jobs.ts";
+import { compactJson } from "../data/json-layout.ts";
+import { visible } from "../format.ts";
+import { Action } from "./actions.tsx";
+import { DataField, typedJson } from "./data-field.tsx";
+import type { Submission } from "./dialog.tsx";
+import { ItemActions } from "./items/verbs.tsx";
+
+export function JobActions({ queue, job }: { queue: string; job: Job }): VNode {
+  const { id, state } = job;
+  const shared = { subject: `The job ${id} of ${queue}`, needs: "writer" } as const;
+  const fields = (
+    <div class="fields">
+      <DataField json={job.data.text} />
+      {(state === "failed" || state === "completed") && (
+        <label class="identity">
+          <input type="checkbox" name="retry" defaultChecked={state === "failed"} /> Retry the job after saving
+        </label>
+      )}
+    </div>
+  );
+  return (
+    <>
+      <Action
+        {...shared}
+        label="Edit data"
+        confirmLabel="Save"
+        consequence="This replaces the job's data. An attempt that is under way keeps the old data."
+        fields={fields}
+        run={(caller, submission) => saveData(caller, queue, id, submission)}
+      />
+      {state === "delayed" && (
+        <Action
+          {...shared}
+          label="Promote"
+          consequence="The job's delay ends, and it runs as soon as a worker is free."
+          run={async (caller) => `Promoted job ${visible((await caller.call("jobs.promote", { queue, id })).id, 100)}.`}
+        />
+      )}
+      {state === "active" && (
+        <Action
+          {...shared}
+          label="Cancel job"
+          isDestructive
+          consequence="The worker is asked to stop. The job ends only if its processor heeds the abort signal. A BullMQ worker gets that signal only with acceptCancellations(worker)."
+          run={async (caller) => {
+            await caller.call("jobs.cancel", { queue, id, reason: "Cancelled in the dashboard" });
+            return "The worker has been asked to stop.";
+          }}
+        />
+      )}
+      <ItemActions source={{ queue, noun: "job", verbs: jobVerbs(queue) }} item={job} />
+    </>
+  );
+}
+
+async function saveData(caller: Caller, queue: string, id: string, { form }: Submission): Promise<string> {
+  // The editor's indentation would enlarge the job, and hide it from a search for `"id":7`.
+  const data = new RawJson(compactJson(typedJson(form.get("data") as string).text));
+  await caller.call("jobs.setData", { queue, id, data });
+  if (!form.has("retry")) return "Saved the data.";
+  return caller.call("jobs.retry", { queue, id }).then(
+    () => "Saved the data, and retried the job.",
+    (error: unknown) => `Saved the data, but the retry failed: ${visible(messageOf(error))}`,
+  );
+}

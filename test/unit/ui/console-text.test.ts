@@ -1,0 +1,134 @@
+import { describe, expect, test } from "bun:test";
+import fc from "fast-check";
+import { parseQuery } from "../../../src/ui/data/items/query.ts";
+import { compactJson, indentJson } from "../../../src/ui/data/json-layout.ts";
+import { linkTo, placeOf } from "../../../src/ui/data/place.ts";
+import { isGranted } from "../../../src/ui/data/rights.ts";
+import { mergeReplies } from "../../../src/ui/data/time-series.ts";
+import { visibleLines } from "../../../src/ui/format.ts";
+
+const NOW_MS = Date.UTC(2027, 0, 31);
+const SEEDED = { seed: 106, numRuns: 300 };
+
+describe("the search box", () => {
+  test.each([
+    ["  ani@example.com ", { anywhere: "ani@example.com" }],
+    ["Error: timed out", { anywhere: "Error: timed out" }],
+    ["error: timed out", { anywhere: "error: timed out" }],
+    ['"id":7', { anywhere: '"id":7' }],
+    ["https://example.com/?id=7", { anywhere: "https://example.com/?id=7" }],
+    ['"name:send"', { anywhere: "name:send" }],
+    ["data.customer.id=7", { field: "customer.id", value: "7" }],
+    ['name:send ani error:"timed out"', { name: "send", anywhere: "ani", error: "timed out" }],
+    ["error:“timed out”", { error: "timed out" }],
+    ["id:repeat:daily:17", { id: "repeat:daily:17" }],
+    ["since:1h30m", { since_ms: NOW_MS - 5_400_000 }],
+    ["until:2027-01-31T07:00+07:00", { until_ms: NOW_MS }],
+    ["", {}],
+  ])("reads %j", (text, conditions) => {
+    expect(parseQuery(text, "job", NOW_MS)).toEqual({ conditions });
+  });
+
+  test.each([
+    ["since:yesterday", "since:"],
+    ["since:5", "since:"],
+    ["since:2027-13-45", "since:"],
+    ["since:1h until:2h", "before"],
+    ["name:a name:b", "only one name"],
+    ["data.a:1 data.b:2", "only one data"],
+    ["é".repeat(600), "1024 bytes"],
+  ])("refuses %j", (text, cause) => {
+    expect(parseQuery(text, "job", NOW_MS)).toEqual({ fault: expect.stringContaining(cause) });
+  });
+
+  test("says that messages have no name", () => {
+    expect(parseQuery("name:send", "message", NOW_MS)).toEqual({ fault: expect.stringContaining("data.name") });
+  });
+});
+
+describe("the layout of JSON", () => {
+  test("is that of JSON.stringify", () => {
+    const property = fc.property(fc.jsonValue({ maxDepth: 5 }), (value) => {
+      expect(indentJson(JSON.stringify(value))).toBe(JSON.stringify(value, null, 2));
+      expect(compactJson(JSON.stringify(value, null, "\t"))).toBe(JSON.stringify(value));
+    });
+    fc.assert(property, SEEDED);
+  });
+
+  test("keeps large integers, escapes and repeated names", () => {
+    const json = String.raw`{"a":12345678901234567890,"a":1.0,"b":"\u00e9 \" [ ] \\","c":[]}`;
+    expect(compactJson(indentJson(json))).toBe(json);
+  });
+
+  test("stays in proportion to deeply nested data", () => {
+    expect(indentJson("[".repeat(5_000) + "]".repeat(5_000)).length).toBeLessThan(500_000);
+  });
+});
+
+test("a link keeps any queue, id, search and error", () => {
+  const text = fc.string({ unit: "grapheme" });
+  const places = fc.record({ page: fc.constant("jobs"), name: text, id: text, state: text, q: text, error: text });
+  fc.assert(
+    fc.property(places, (place) => {
+      expect(placeOf(new URL(linkTo(place), "http://localhost").hash)).toEqual(place);
+    }),
+    SEEDED,
+  );
+});
+
+test("a stack trace keeps its lines, and its control characters are spelled out", () => {
+  expect(visibleLines("\u001b[31mError\r\n\tat x\u202e")).toBe("\\u001b[31mError\n\tat x\\u202e");
+});
+
+test.each([
+  ["jobs", undefined, true],
+  ["jobs", "bull:mail-eu", true],
+  ["jobs", "bull:billing", false],
+  ["queues", "orders-2", false],
+  ["locks", undefined, false],
+] as const)("a restricted token's grant for %s %s is %p", (subsystem, name, isAllowed) => {
+  const token = { label: "t", role: "reader", allow: ["jobs:bull:mail*", "queues:orders"] } as const;
+  expect(isGranted(token, subsystem, name)).toBe(isAllowed);
+});
+
+describe("a queue's history", () => {
+  const MINUTE_MS = 60_000;
+  const reply = (...points: [minutesAgo: number, added: number, partial?: true][]) => ({
+    queue: "q",
+    node_id: "node1",
+    now_ms: NOW_MS + 20_000,
+    step_ms: MINUTE_MS,
+    beyond_limit: false,
+    points: points.map(([ago, added, partial]) => ({
+      at_ms: NOW_MS - ago * MINUTE_MS,
+      added,
+      completed: 0,
+      failed: 0,
+      depth: 0,
+      oldest_wait_ms: 0,
+      ...(partial && { partial }),
+    })),
+  });
+  const added = (...replies: ReturnType<typeof reply>[]) =>
+    mergeReplies(replies, "hour").slots.map((slot) => slot.added);
+
+  test("has a gap where no node has a bucket", () => {
+    expect(added(reply([3, 7], [0, 8]), reply([3, 7]))).toEqual([7, undefined, undefined, 8]);
+  });
+
+  test("fills one node's restart from another node", () => {
+    expect(added(reply([3, 7], [2, 1, true], [0, 8]), reply([3, 6], [2, 5], [1, 4], [0, 9]))).toEqual([7, 5, 4, 8]);
+  });
+
+  test("ends in a gap if the nodes have stopped recording", () => {
+    expect(added(reply([3, 7]))).toEqual([7, undefined, undefined]);
+  });
+
+  test("is not stretched by a node with a wrong clock", () => {
+    expect(added(reply([0, 8]), reply([900, 1], [-900, 1]))).toEqual([8]);
+  });
+
+  test("is empty before the first sample", () => {
+    expect(added(reply())).toEqual([]);
+  });
+});

@@ -21,8 +21,6 @@ export const nodeFigures = operation({
     started_at_ms: z.number(),
     /** The time of the sample, on a monotonic clock. */
     uptime_ms: z.number(),
-    /** The same time on this node's wall clock. Nodes before 0.7.0 leave it out. */
-    wall_ms: z.int().optional(),
     cpu_ms: z.number(),
     resident_bytes: z.number(),
     connections: z.int(),

@@ -105,6 +105,12 @@ export const searchProgress = {
   next: z.string().optional(),
 };
 
+/** Of a bulk action. */
+export const dryRunStart = {
+  /** A dry run has it. Give it as `after` to the real run, which then leaves out what has arrived since the dry run began. */
+  start: z.string().optional(),
+};
+
 /** The failures of the examined part, by the first line of their reason, the most frequent first. */
 export const ErrorGroups = z
   .array(

@@ -114,6 +114,7 @@ export const documentedLimits: Readonly<Record<string, Rows>> = {
     workerReportMs: ["the time between a worker's reports", "the client sends one"],
     workerKeepMs: ["how long a queue lists a worker that has stopped reporting", "it leaves the list"],
     maxListedWorkers: ["listed workers per queue", "the reply says `truncated`"],
+    maxTimeSeriesQueues: ["message queues, and job queues, with 24 hours of history", "those last by name have none"],
     maxUnconfirmedMessages: ["messages that one client is still publishing", "the client throws `limit`"],
     maxUnconfirmedBytes: ["the total size of those messages", "the client throws `limit`"],
   },

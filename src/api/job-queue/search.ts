@@ -9,6 +9,7 @@ import { operation } from "../operation.ts";
 import { numbered } from "../queues/fields.ts";
 import {
   checkFilter,
+  dryRunStart,
   ErrorGroups,
   filterInputs,
   SearchOrder,
@@ -89,6 +90,7 @@ const bulk = {
     count: z.int(),
     /** The matches that were left alone: running jobs, a scheduler's next job, and jobs that have just moved. */
     skipped: z.int(),
+    ...dryRunStart,
     ...searchProgress,
   }),
   access: operatorAccess,

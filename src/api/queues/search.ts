@@ -5,6 +5,7 @@ import { Switch } from "../names.ts";
 import { operation } from "../operation.ts";
 import {
   checkFilter,
+  dryRunStart,
   ErrorGroups,
   filterInputs,
   SearchOrder,
@@ -106,6 +107,7 @@ const Changed = z.strictObject({
   count: z.int(),
   /** The matches that were in flight, or changed their state before the request could act. */
   skipped: z.int(),
+  ...dryRunStart,
   ...searchProgress,
 });
 const AUDITED = ["queue", "conditions", "field", "since_ms", "until_ms", "dry_run", "count", "skipped"] as const;
@@ -132,9 +134,11 @@ export const dropMatches = operation({
       ...change,
       /** Without it, an error selects dead letters, and other conditions all three states. */
       state: z.enum(["ready", "delayed", "dead"], { error: 'must be "ready", "delayed" or "dead"' }).optional(),
+      /** With a `state`, it allows a drop without any other condition. */
+      all: Switch.default(false),
     })
     .superRefine(checkFilter)
-    .refine((input) => withConditions(input).conditions.length > 0, {
+    .refine((input) => withConditions(input).conditions.length > 0 || (input.all && input.state !== undefined), {
       error:
         "or `anywhere`, `field`, `error`, `error_group`, `since_ms` or `until_ms` is required: a purge drops all messages",
       path: ["text"],

@@ -196,6 +196,7 @@ export const jobAnswer = union([
     spared: varint,
     groups: list(failureGroup),
     scanned: varint,
+    arrival: varint,
     cursor: optional(searchCursor),
   }),
   answer(97, "job", { job: optional(foundJob), lastEvent: varint }),

@@ -22,12 +22,21 @@ const position = union([
   // The pages up to `after` are done. So are the jobs up to `serial` in the page `partial`, where 0 is the open page.
   variant({ type: "page", code: 1, fields: { after: varint, partial: varint, serial: varint } }),
   // `newest` was the latest sealed page at the first step. The page `current` is next, where 0 is the one that was open
-  // then, and its jobs from `serial` on are done. `left` counts the sealed pages that were still to be read.
+  // then, and its jobs from `serial` on are done. `rest` counts its other matches, and `left` the sealed pages that were
+  // still to be read.
   variant({
     type: "pageBack",
     code: 2,
-    fields: { newest: varint, current: varint, serial: optional(varint), left: varint, hasLostPage: flag },
+    fields: {
+      newest: varint,
+      current: varint,
+      serial: optional(varint),
+      rest: varint,
+      left: varint,
+      hasLostPage: flag,
+    },
   }),
+  variant({ type: "start", code: 3, fields: {} }),
 ]);
 export type SearchPosition = ValueOf<typeof position>;
 

@@ -58,7 +58,7 @@ class SearchStep {
     const position = this.read();
     const { jobs, places, spared, scanned, arrival } = this;
     const cursor = position && { arrival, position };
-    return { type: "search", jobs, places, spared, groups: [...this.groups.values()], scanned, cursor };
+    return { type: "search", jobs, places, spared, groups: [...this.groups.values()], scanned, arrival, cursor };
   }
 
   /** @returns where the next step begins, or undefined at the end of the search */
@@ -69,13 +69,13 @@ class SearchStep {
       if (job !== undefined && filter.states.includes(job.list)) this.examine(job);
       return undefined;
     }
-    if (cursor === undefined) this.takeJobWithId(filter.content.anywhere);
-    const from = cursor?.position ?? this.start();
+    const from = cursor === undefined || cursor.position.type === "start" ? this.start() : cursor.position;
     if (from.type === "list") return this.readLists(from);
     return from.type === "page" ? this.readPages(from) : this.readPagesBack(from);
   }
 
-  private start(): SearchPosition {
+  private start(): PositionOf<"list" | "page" | "pageBack"> {
+    this.takeJobWithId(this.question.filter.content.anywhere);
     if (!this.readsBody) return { type: "list", index: 0, next: undefined };
     if (!this.question.isNewestFirst) return { type: "page", after: 0, partial: 0, serial: 0 };
     const ids = this.queue.tables.jobs.bodyPageIds;
@@ -84,6 +84,7 @@ class SearchStep {
       newest: ids.at(-1) ?? 0,
       current: 0,
       serial: undefined,
+      rest: 0,
       left: ids.length,
       hasLostPage: false,
     };
@@ -140,23 +141,29 @@ class SearchStep {
     // The page that was open may have been sealed since.
     const wasOpen = ids.find((id) => id > newest) ?? 0;
     const sealed = pagesUpTo(from.current).reverse();
-    const hasLostPage = from.hasLostPage || sealed.length < from.left;
-    const positionAt = (current: number, serial: number | undefined): SearchPosition => {
-      return { type: "pageBack", newest, current, serial, left: pagesUpTo(current).length, hasLostPage };
+    let hasLostPage = from.hasLostPage || sealed.length < from.left;
+    const positionAt = (current: number, serial: number | undefined, rest: number): SearchPosition => {
+      return { type: "pageBack", newest, current, serial, rest, left: pagesUpTo(current).length, hasLostPage };
     };
-    for (const { id, rows, count } of this.matchesByPage(from.current === 0 ? [wasOpen, ...sealed] : sealed)) {
+    const ownIds = from.current === 0 ? [wasOpen, ...sealed] : sealed;
+    /** Until the step has seen them, it must assume that these matches have moved. */
+    let missing = from.rest;
+    for (const { id, rows, count } of this.matchesByPage(ownIds)) {
       const current = id === wasOpen ? 0 : id;
       const doneSerial = current === from.current ? from.serial : undefined;
       if (doneSerial === undefined) this.scanned += count;
       const left = rows.filter((job) => job.head.serial < (doneSerial ?? Infinity));
-      for (const job of left.sort((a, b) => b.head.serial - a.head.serial)) {
-        if (this.isFull) return positionAt(current, job.head.serial + 1);
+      // The page that was open may also have been compacted since, and then `wasOpen` is another one.
+      if (doneSerial !== undefined && left.length >= missing) missing = 0;
+      hasLostPage ||= missing > 0;
+      for (const [at, job] of left.sort((a, b) => b.head.serial - a.head.serial).entries()) {
+        if (this.isFull) return positionAt(current, job.head.serial + 1, left.length - at);
         this.take(job);
       }
       const next = this.isFull || this.isSpent ? sealed.find((each) => each < (current || Infinity)) : undefined;
-      if (next !== undefined) return positionAt(next, undefined);
+      if (next !== undefined) return positionAt(next, undefined, 0);
     }
-    return hasLostPage ? { type: "page", after: newest, partial: 0, serial: 0 } : undefined;
+    return hasLostPage || missing > 0 ? { type: "page", after: newest, partial: 0, serial: 0 } : undefined;
   }
 
   private *matchesByPage(pageIds: readonly number[]): Generator<{ id: number; rows: Job[]; count: number }> {

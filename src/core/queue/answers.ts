@@ -187,6 +187,7 @@ const answers = union([
       nowMs: varint,
       messages: list(viewWithDeathTime),
       scanned: varint,
+      start: searchCursor,
       next: optional(searchCursor),
       dead: deadRange,
     },

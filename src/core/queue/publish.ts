@@ -37,10 +37,13 @@ export const publish = command({
   fingerprint: (hash, { queue, messages }) => messages.reduce(hashMessage, hash.text(queue)),
   execute: (state, { queue: key, wallMs, messages }) =>
     checkRoom(state, messages, state.queues.find(key)) ??
-    changeQueue(state, key, (queue) => ({
-      type: "published",
-      messages: messages.map((message) => publishOne(state, queue, detached(message, messages.length), wallMs)),
-    })),
+    changeQueue(state, key, (queue) => {
+      noteWallTime(state, wallMs);
+      return {
+        type: "published",
+        messages: messages.map((message) => publishOne(state, queue, detached(message, messages.length), wallMs)),
+      };
+    }),
 });
 
 /** The publish of SQS. It publishes nothing unless the queue has a record, so it cannot bring a deleted queue back. */
@@ -57,6 +60,7 @@ export const send = command({
     const refusal = checkRoom(state, messages, queue);
     if (refusal !== undefined) return refusal;
     state.touched.add(queue);
+    noteWallTime(state, wallMs);
     return {
       type: "published",
       messages: messages.map((each) => sendOne(state, queue, each, messages.length, wallMs)),
@@ -186,7 +190,6 @@ export function publishNew(
   const { body, delayMs, priority } = message;
   const expiresAtMs = expiryOf(state, queue, message);
   // Otherwise a shard that lost its newest messages, or a new cluster, would give their numbers again (rule M2).
-  noteWallTime(state, wallMs);
   const least = state.featureLevel >= RESTORE_LEVEL ? numberAt(wallMs) : 0;
   state.messageCounter = Math.max(state.messageCounter + 1, least);
   const number = state.messageCounter;

@@ -2,7 +2,7 @@ import type { VNode } from "preact";
 import { messageOf } from "../../core/kernel/thrown.ts";
 import type { Caller } from "../../library/client/caller.ts";
 import { RawJson } from "../../library/client/json.ts";
-import { type Job, jobVerbs } from "../data/items/jobs.ts";
+import { changeUnmoved, type Job, jobVerbs } from "../data/items/jobs.ts";
 import { compactJson } from "../data/json-layout.ts";
 import { visible } from "../format.ts";
 import { Action } from "./actions.tsx";
@@ -31,7 +31,7 @@ export function JobActions({ queue, job }: { queue: string; job: Job }): VNode {
         confirmLabel="Save"
         consequence="This replaces the job's data. An attempt that is under way keeps the old data."
         fields={fields}
-        run={(caller, submission) => saveData(caller, queue, id, submission)}
+        run={(caller, submission) => saveData(caller, queue, job, submission)}
       />
       {state === "delayed" && (
         <Action
@@ -58,12 +58,12 @@ export function JobActions({ queue, job }: { queue: string; job: Job }): VNode {
   );
 }
 
-async function saveData(caller: Caller, queue: string, id: string, { form }: Submission): Promise<string> {
+async function saveData(caller: Caller, queue: string, job: Job, { form }: Submission): Promise<string> {
   // The editor's indentation would enlarge the job, and hide it from a search for `"id":7`.
   const data = new RawJson(compactJson(typedJson(form.get("data") as string).text));
-  await caller.call("jobs.setData", { queue, id, data });
+  await caller.call("jobs.setData", { queue, id: job.id, data });
   if (!form.has("retry")) return "Saved the data.";
-  return caller.call("jobs.retry", { queue, id }).then(
+  return changeUnmoved(caller, "jobs.retry", queue, job).then(
     () => "Saved the data, and retried the job.",
     (error: unknown) => `Saved the data, but the retry failed: ${visible(messageOf(error))}`,
   );

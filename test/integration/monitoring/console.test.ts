@@ -150,7 +150,7 @@ describe.if(has("chromium"))("the dashboard's pages for jobs and messages", () =
     await shows(page.locator("dialog :focus"), "Cancel");
     await shows(page.locator("dialog"), "Remove 1 job?");
     const { name, data } = mail(1_100);
-    await app.queue().add(name, data, { timestamp: Date.now() + 1_000 });
+    await app.queue().add(name, data);
     await confirm("Remove 1 job", "Removed 1 job.");
     expect((await stats("mail")).waiting).toBe(REFUSED - 2);
   });

@@ -220,6 +220,7 @@ export class RandomJobs {
         newest: this.count(),
         current: this.count(),
         serial: this.maybe(this.count()),
+        rest: this.count(),
         left: this.count(),
         hasLostPage: this.flag(),
       },

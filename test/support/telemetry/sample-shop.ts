@@ -45,8 +45,8 @@ export function mailWorker(app: BullmqApp, isDown: (mail: Mail) => boolean, name
       return sendMail(job, isDown(job.data));
     } catch (error) {
       // The manual's pictures show these traces.
-      if (error instanceof Error)
-        error.stack = error.stack?.replaceAll(ROOT, "/srv/shop/").replaceAll(/test\/support\S+\//g, "");
+      if (error instanceof Error && error.stack !== undefined)
+        error.stack = error.stack.replaceAll(ROOT, "/srv/shop/").replaceAll(/test\/support\S+\//g, "");
       throw error;
     }
   };

@@ -58,6 +58,14 @@ describe("a series", () => {
     ]);
   });
 
+  test("outlasts a sample with a wrong clock", () => {
+    const series = newSeries();
+    feed(series, 0, 40);
+    feed(series, 72 * HOUR_TICKS, 72 * HOUR_TICKS);
+    feed(series, 42, 44);
+    expect(minutes(series, 44)).toHaveLength(11);
+  });
+
   test("counts a queue from 0 if it is new, or was created again", () => {
     const series = newSeries();
     series.record({ rows: new Map(), cutAt: undefined }, timeOf(0));

@@ -13,13 +13,19 @@ async function counted(planner: Planner, answer: (input: { max: number; id: stri
     () => {},
     (outcome) => outcomes.push(outcome),
   );
-  const caller = { call: async (_: string, input: never) => answer(input, run) } as unknown as Caller;
+  const caller = {
+    call: async (name: string, input: never) => (name === "jobs.get" ? { state: "failed" } : answer(input, run)),
+  } as unknown as Caller;
   await run.count(planner, caller);
   return { run, outcomes, start: () => run.start(() => caller) };
 }
 
 const redrive = () => planRedrive("q", 2_500);
-const retry = () => planSelected(jobVerbs("q")[0]!, ["1", "2", "3"]);
+const retry = () =>
+  planSelected(
+    jobVerbs("q")[0]!,
+    ["1", "2", "3"].map((id) => ({ id, state: "failed" })),
+  );
 
 test("a redrive moves as many as were counted, although more keep dying", async () => {
   const { outcomes, start } = await counted(redrive, ({ max }) => ({ redriven: max }));

@@ -25,6 +25,8 @@ import type { NumberWindows, UnorderedMessages } from "./windows.ts";
 export interface SearchStep {
   readonly messages: readonly StoredMessageView[];
   readonly scanned: number;
+  /** The cursor that begins this search again, with the same bounds. */
+  readonly start: SearchCursor;
   readonly next: SearchCursor | undefined;
   readonly dead: DeadRange;
 }
@@ -44,7 +46,8 @@ const NO_BODY = new Uint8Array(0);
 export function searchStep(state: QueueState, windows: NumberWindows, request: SearchRequest): SearchStep {
   const queue = state.queues.find(request.queue);
   if (queue !== undefined) return new Step(state, queue, windows, request).run();
-  return { messages: [], scanned: 0, next: undefined, dead: { fromPlace: 0, toIndex: 0 } };
+  const start = { section: 0, position: 0, lastNumber: 0, lastDeath: 0, searchId: 0 };
+  return { messages: [], scanned: 0, start, next: undefined, dead: { fromPlace: 0, toIndex: 0 } };
 }
 
 class Step {
@@ -83,7 +86,7 @@ class Step {
       next = { ...start, section: turn, position };
       break;
     }
-    return { messages: this.matches, scanned: this.scanned, next, dead };
+    return { messages: this.matches, scanned: this.scanned, start: { ...start, section: 0, position: 0 }, next, dead };
   }
 
   /** @returns the position at which the step has ended, or undefined if it has finished the section */

@@ -210,7 +210,6 @@ export interface ClusterOperations {
     output: {
       started_at_ms: number;
       uptime_ms: number;
-      wall_ms?: number;
       cpu_ms: number;
       resident_bytes: number;
       connections: number;

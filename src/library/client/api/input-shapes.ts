@@ -47,7 +47,7 @@ export const inputShapes: Readonly<Record<string, Shape>> = {
   "queues.search": { queue: "text", anywhere: "text", text: "text", field: "text", value: "json", error: "text", error_group: "text", since_ms: "number", until_ms: "number", after: "text", id: "text", state: "text", order: "text", limit: "number" },
   "queues.errors": { queue: "text", anywhere: "text", text: "text", field: "text", value: "json", error: "text", error_group: "text", since_ms: "number", until_ms: "number", after: "text", state: "text" },
   "queues.redriveMatches": { queue: "text", anywhere: "text", text: "text", field: "text", value: "json", error: "text", error_group: "text", since_ms: "number", until_ms: "number", after: "text", dry_run: "switch" },
-  "queues.dropMatches": { queue: "text", anywhere: "text", text: "text", field: "text", value: "json", error: "text", error_group: "text", since_ms: "number", until_ms: "number", after: "text", dry_run: "switch", state: "text" },
+  "queues.dropMatches": { queue: "text", anywhere: "text", text: "text", field: "text", value: "json", error: "text", error_group: "text", since_ms: "number", until_ms: "number", after: "text", dry_run: "switch", state: "text", all: "switch" },
   "queues.push": { queue: "text" },
   "queues.setPush": { queue: "text", url: "text", secret: "text", previous_secret: "text", headers: {}, concurrency: "number", request_timeout: "number", free_misses: "number", request_id: "text" },
   "queues.stopPush": { queue: "text", request_id: "text" },

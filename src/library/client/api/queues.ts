@@ -613,6 +613,7 @@ export interface QueueOperations {
       durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
       count: number;
       skipped: number;
+      start?: string;
       scanned: number;
       next?: string;
     };
@@ -632,6 +633,7 @@ export interface QueueOperations {
       after?: string | undefined;
       dry_run?: boolean | undefined;
       state?: "ready" | "delayed" | "dead" | undefined;
+      all?: boolean | undefined;
     };
     output: {
       queue: string;
@@ -639,6 +641,7 @@ export interface QueueOperations {
       durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
       count: number;
       skipped: number;
+      start?: string;
       scanned: number;
       next?: string;
     };
@@ -1398,7 +1401,15 @@ export interface QueueOperations {
       dry_run?: boolean | undefined;
       request_id?: string | undefined;
     };
-    output: { queue: string; dry_run: boolean; count: number; skipped: number; scanned: number; next?: string };
+    output: {
+      queue: string;
+      dry_run: boolean;
+      count: number;
+      skipped: number;
+      start?: string;
+      scanned: number;
+      next?: string;
+    };
   };
   /** Remove all matching jobs: with an error but no state, only failed ones. A job that is added or changes its state after the first request is left alone. */
   "jobs.removeMatches": {
@@ -1420,7 +1431,15 @@ export interface QueueOperations {
       dry_run?: boolean | undefined;
       request_id?: string | undefined;
     };
-    output: { queue: string; dry_run: boolean; count: number; skipped: number; scanned: number; next?: string };
+    output: {
+      queue: string;
+      dry_run: boolean;
+      count: number;
+      skipped: number;
+      start?: string;
+      scanned: number;
+      next?: string;
+    };
   };
   /** List a queue's schedulers, the next due first. */
   "jobs.schedulers": {

@@ -139,6 +139,8 @@ export interface QueueSearch {
 export interface FoundMessages {
   readonly messages: readonly MessageView[];
   readonly scanned: number;
+  /** See `SearchStep`. */
+  readonly start: SearchCursor;
   readonly next: SearchCursor | undefined;
   /** Redrives or drops those of `messages` that still have their state. None in flight is changed. @returns how many */
   change(action: "redrive" | "drop", options: Pick<ChangeOptions, "sender">): Promise<number>;

@@ -19,6 +19,7 @@ export class BulkRun {
   private skipReason = "";
   private isStopped = false;
   private isUncertain = false;
+  private hasStepped = false;
 
   /** @param onEnd gets the outcome, unless the run is stopped before it has begun */
   constructor(
@@ -52,6 +53,8 @@ export class BulkRun {
     this.phase = "running";
     this.failure = "";
     try {
+      if (!this.hasStepped && (await this.hasGrown(connected(caller())))) return;
+      this.hasStepped = true;
       for (let isLast = false; !isLast;) {
         if (this.isStopped) return this.end("Stopped. ");
         this.onChange();
@@ -75,6 +78,18 @@ export class BulkRun {
   stop(): void {
     this.isStopped = true;
     if (this.phase === "failed") this.end(`${this.failure} `);
+  }
+
+  /** If more items match than the user has confirmed, the run asks again. */
+  private async hasGrown(caller: Caller): Promise<boolean> {
+    this.onChange();
+    const total = (await this.plan.recount?.(caller)) ?? 0;
+    if (total <= this.plan.total) return false;
+    this.plan = { ...this.plan, total };
+    this.failure = `By now, ${plural(total, this.words.noun)} match. Nothing was changed.`;
+    this.phase = "counted";
+    this.onChange();
+    return true;
   }
 
   private end(preface: string): void {

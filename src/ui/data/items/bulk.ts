@@ -1,9 +1,7 @@
 /** Actions on many items. Each is counted first, and then runs in steps, so that it can show progress and be stopped. */
-import { limits } from "../../../core/kernel/limits.ts";
 import type { Caller } from "../../../library/client/caller.ts";
 import { MufakatError } from "../../../library/client/errors.ts";
-import { POLL } from "../feed.ts";
-import { countIn, type Filter, hasConditions, type ItemSource, type Verb } from "./source.ts";
+import { countIn, type Filter, hasConditions, type ItemSource, type Seen, type Verb } from "./source.ts";
 
 /** The most that `queues.redrive` takes. */
 const REDRIVE_STEP = 1_000;
@@ -29,6 +27,8 @@ export interface BulkPlan {
   readonly total: number;
   /** Absent while the count goes on. After a failure, the next call takes up the same step. */
   readonly step?: (caller: Caller) => Promise<BulkStep>;
+  /** Present if more items than `total` may match by the time that the user confirms. */
+  readonly recount?: ((caller: Caller) => Promise<number>) | undefined;
 }
 
 /** Yields the count so far, and at last the plan. */
@@ -38,33 +38,50 @@ export async function* planMatches(
   caller: Caller,
   source: ItemSource,
   verb: Verb,
-  given: Filter,
+  filter: Filter,
 ): AsyncIterable<BulkPlan> {
-  // The bound keeps out the items that arrive between the count and the confirmation.
-  const nowMs = ((await caller.call("node.figures", {}, POLL)).wall_ms ?? Date.now()) + limits.sampleMs;
-  const filter = { ...given, until_ms: Math.min(given.until_ms ?? Infinity, nowMs) };
-  let total = hasConditions(given) ? 0 : countIn(await source.readAgain(caller), given.state);
-  let after: string | undefined;
-  if (hasConditions(given)) {
-    do {
-      const { count, next } = await verb.matches.run(caller, filter, { after, dry_run: true });
-      total += count;
-      after = next;
-      yield { total };
-    } while (after !== undefined);
+  let total = 0;
+  /** The real run begins where the count began, so it leaves out what arrives in between. */
+  let start: string | undefined;
+  for await (const counted of countMatches(caller, source, verb, filter, undefined)) {
+    ({ total, start } = counted);
+    yield { total };
   }
+  const recount = async (node: Caller): Promise<number> =>
+    (await Array.fromAsync(countMatches(node, source, verb, filter, start))).at(-1)?.total ?? 0;
+  let after = start;
   const step = async (node: Caller): Promise<BulkStep> => {
     const { count, skipped, next } = await verb.matches.run(node, filter, { after, dry_run: false });
     after = next;
     return { changed: count, skipped, skipReason: `They ${verb.matches.skipReason}.`, isLast: next === undefined };
   };
-  yield { total, step };
+  yield { total, step, recount: verb.matches.canGrow?.(filter.state) ? recount : undefined };
 }
 
-export async function* planSelected(verb: Verb, ids: readonly string[]): AsyncIterable<BulkPlan> {
-  const left = [...ids];
+async function* countMatches(
+  caller: Caller,
+  source: ItemSource,
+  verb: Verb,
+  filter: Filter,
+  from: string | undefined,
+): AsyncIterable<{ total: number; start: string | undefined }> {
+  let total = 0;
+  let after = from;
+  do {
+    const { count, start, next } = await verb.matches.run(caller, filter, { after, dry_run: true });
+    total += count;
+    after = next;
+    // The queue's own count is much faster. It is read after the start, so it includes all that the action can take.
+    if (after !== undefined && !hasConditions(filter) && verb.matches.canGrow?.(filter.state) !== true)
+      return yield { total: countIn(await source.readAgain(caller), filter.state), start };
+    yield { total, start };
+  } while (after !== undefined);
+}
+
+export async function* planSelected(verb: Verb, items: readonly Seen[]): AsyncIterable<BulkPlan> {
+  const left = [...items];
   const step = async (caller: Caller): Promise<BulkStep> => {
-    const refusal = await verb.one.run(caller, left[0] ?? "").then(
+    const refusal = await verb.one.run(caller, left[0] as Seen).then(
       () => undefined,
       (error: unknown) => {
         if (error instanceof MufakatError && ITEM_REFUSALS.has(error.code)) return error.message;
@@ -75,7 +92,7 @@ export async function* planSelected(verb: Verb, ids: readonly string[]): AsyncIt
     const isLast = left.length === 0;
     return refusal === undefined ? { changed: 1, isLast } : { changed: 0, skipped: 1, skipReason: refusal, isLast };
   };
-  yield { total: ids.length, step };
+  yield { total: items.length, step };
 }
 
 /** Redrives the oldest first, and no more than `total`, so that a message that fails again is not redriven twice. */

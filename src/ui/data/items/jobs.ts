@@ -1,6 +1,16 @@
+import type { Caller } from "../../../library/client/caller.ts";
 import type { Input, Output } from "../../../library/client/operations.ts";
 import { count } from "../../format.ts";
-import { type Filter, type Item, type ItemSource, SEARCH_STEP, type State, type Verb } from "./source.ts";
+import {
+  demandUnmoved,
+  type Filter,
+  type Item,
+  type ItemSource,
+  SEARCH_STEP,
+  type Seen,
+  type State,
+  type Verb,
+} from "./source.ts";
 
 export type Job = Output<"jobs.search">["jobs"][number];
 type JobFilter = Omit<Input<"jobs.search">, "queue" | "after" | "limit" | "order">;
@@ -49,7 +59,7 @@ export function jobVerbs(queue: string): Verb[] {
     states: ["failed", "completed"],
     consequence: "A retried job runs again. If it has used up its attempts, it gets one more.",
     isDestructive: false,
-    one: { needs: "writer", run: (caller, id) => caller.call("jobs.retry", { queue, id }) },
+    one: { needs: "writer", run: (caller, job) => changeUnmoved(caller, "jobs.retry", queue, job) },
     matches: {
       spansStates: false,
       skipReason: "had moved meanwhile",
@@ -67,7 +77,7 @@ export function jobVerbs(queue: string): Verb[] {
       needs: "writer",
       consequence:
         "A removed job is deleted permanently, with its data, result and logs, and with its children in a flow.",
-      run: (caller, id) => caller.call("jobs.remove", { queue, id }),
+      run: (caller, job) => changeUnmoved(caller, "jobs.remove", queue, job),
     },
     matches: {
       spansStates: true,
@@ -77,6 +87,17 @@ export function jobVerbs(queue: string): Verb[] {
     },
   };
   return [retry, remove];
+}
+
+export async function changeUnmoved(
+  caller: Caller,
+  name: "jobs.retry" | "jobs.remove",
+  queue: string,
+  job: Seen,
+): Promise<void> {
+  const input = { queue, id: job.id };
+  demandUnmoved(job, (await caller.call("jobs.get", input)).state);
+  await caller.call(name, input);
 }
 
 function toItem(job: Job): Item {

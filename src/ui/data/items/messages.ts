@@ -1,7 +1,15 @@
 import type { Input, Output } from "../../../library/client/operations.ts";
 import { count } from "../../format.ts";
 import type { Queue } from "../queue-history.ts";
-import { type Filter, type Item, type ItemSource, SEARCH_STEP, type State, type Verb } from "./source.ts";
+import {
+  demandUnmoved,
+  type Filter,
+  type Item,
+  type ItemSource,
+  SEARCH_STEP,
+  type State,
+  type Verb,
+} from "./source.ts";
 
 export type Message = Output<"queues.search">["messages"][number];
 type MessageFilter = Omit<Input<"queues.search">, "queue" | "after" | "limit" | "order">;
@@ -13,13 +21,15 @@ export const MESSAGE_STATES: Readonly<Record<Message["state"], Pick<State, "labe
   dead: { label: "Dead letters", tone: "bad" },
 };
 
+const READY_ORDER = "newest first within each priority, and retries last";
+
 export function messageSource(stats: Queue, canSearch: boolean): ItemSource {
   const { queue } = stats;
   const states = Object.entries(MESSAGE_STATES).map(([state, facts]) => ({
     ...facts,
     state,
     count: stats[state as Message["state"]],
-    order: canSearch ? "newest first" : "oldest first",
+    order: canSearch ? (state === "ready" ? READY_ORDER : "newest first") : "oldest first",
   }));
   return {
     page: "queues",
@@ -52,7 +62,7 @@ export function messageVerbs(queue: string): Verb[] {
     states: ["dead"],
     consequence: "A redriven message becomes ready, and is delivered again.",
     isDestructive: false,
-    one: { needs: "writer", run: (caller, id) => caller.call("queues.redriveMessage", { queue, id }) },
+    one: { needs: "writer", run: (caller, { id }) => caller.call("queues.redriveMessage", { queue, id }) },
     matches: {
       spansStates: false,
       skipReason: "had moved meanwhile",
@@ -66,12 +76,20 @@ export function messageVerbs(queue: string): Verb[] {
     states: ["ready", "delayed", "dead"],
     consequence: "A dropped message is deleted permanently.",
     isDestructive: true,
-    one: { needs: "operator", run: (caller, id) => caller.call("queues.drop", { queue, id }) },
+    one: {
+      needs: "operator",
+      async run(caller, message) {
+        const input = { queue, id: message.id };
+        demandUnmoved(message, (await caller.call("queues.message", input)).state);
+        await caller.call("queues.drop", input);
+      },
+    },
     matches: {
       spansStates: true,
+      canGrow: (state) => state !== "dead",
       skipReason: "were in flight, or had moved meanwhile",
       run: (caller, filter, request) =>
-        caller.call("queues.dropMatches", { queue, ...(filter as Filter & { state: "dead" }), ...request }),
+        caller.call("queues.dropMatches", { queue, ...(filter as Filter & { state: "dead" }), all: true, ...request }),
     },
   };
   return [redrive, drop];

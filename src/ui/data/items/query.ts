@@ -13,7 +13,7 @@ const LOCAL_TIME = /^\d{4}-\d\d-\d\d(T\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:\d\d)
 
 export function parseQuery(typed: string, noun: ItemSource["noun"], nowMs: number): Query {
   // Phones and chat programs turn straight quotes into curly ones.
-  const text = typed.trim().replace(/(?<=^|[:=])[“„]([^“”]*)[”“]/g, '"$1"');
+  const text = typed.trim().replace(/(?<=^|[\s:=])[“„]([^“”]*)[”“]/g, '"$1"');
   if (utf8Length(text) > limits.maxSearchTextBytes)
     return { fault: `The search is longer than ${limits.maxSearchTextBytes} bytes.` };
   const phrase = /^"([^"]+)"$/.exec(text)?.[1];
@@ -28,7 +28,10 @@ export function parseQuery(typed: string, noun: ItemSource["noun"], nowMs: numbe
   }
   if ((conditions.since_ms ?? 0) > (conditions.until_ms ?? Infinity))
     return { fault: "The time of until: is before that of since:." };
-  const rest = text.replace(new RegExp(`${TERM.source}\\s*`, "g"), "").trim();
+  const rest = text
+    .replace(new RegExp(`${TERM.source}\\s*`, "g"), "")
+    .trim()
+    .replace(/^"([^"]+)"$/, "$1");
   return { conditions: rest === "" ? conditions : { ...conditions, anywhere: rest } };
 }
 

@@ -1,5 +1,6 @@
 /** What the console needs to list, search and repair the items of one queue, whether they are jobs or messages. */
 import type { Caller } from "../../../library/client/caller.ts";
+import { MufakatError } from "../../../library/client/errors.ts";
 import type { Input, Output } from "../../../library/client/operations.ts";
 
 export type Role = "reader" | "writer" | "operator" | "admin";
@@ -26,6 +27,8 @@ export interface Item {
   readonly percent?: number | undefined;
 }
 
+export type Seen = Pick<Item, "id" | "state">;
+
 export type ErrorGroup = Output<"jobs.errors">["groups"][number];
 
 /** One request's part of a search. */
@@ -39,6 +42,12 @@ export interface BulkRequest {
   readonly dry_run: boolean;
 }
 
+export interface BulkReply extends Step {
+  readonly count: number;
+  readonly skipped: number;
+  readonly start?: string | undefined;
+}
+
 /** An action that applies to one item, to the selected ones and to all matches. */
 export interface Verb {
   readonly label: string;
@@ -50,14 +59,17 @@ export interface Verb {
     readonly needs: Role;
     /** Replaces the verb's, for one item and for the selected ones. */
     readonly consequence?: string;
-    run(caller: Caller, id: string): Promise<unknown>;
+    /** Refuses if the item is no longer in the state that the user saw. */
+    run(caller: Caller, item: Seen): Promise<unknown>;
   };
   readonly matches: {
     /** Whether the action can take a search of all states. */
     readonly spansStates: boolean;
+    /** Whether an item can enter this state after a count, and still be within the count's `start`. */
+    canGrow?(state: string | undefined): boolean;
     /** Why a match can be left alone. */
     readonly skipReason: string;
-    run(caller: Caller, filter: Filter, request: BulkRequest): Promise<Step & { count: number; skipped: number }>;
+    run(caller: Caller, filter: Filter, request: BulkRequest): Promise<BulkReply>;
   };
 }
 
@@ -89,6 +101,13 @@ export interface ItemSource {
 
 /** A step of a search may wait for other searches. It is not retried, because the page reads again anyway. */
 export const SEARCH_STEP = { timeoutMs: 15_000, retryMs: 0 } as const;
+
+/** A row may be minutes old. Retrying a job that has completed since would run it twice. @throws {MufakatError} */
+export function demandUnmoved(seen: Seen, state: string): void {
+  if (state === seen.state) return;
+  const [was, is] = [seen.state, state].map((name) => name.replace("_", " "));
+  throw new MufakatError("wrong_job_state", `Its state has changed from ${was} to ${is} meanwhile.`);
+}
 
 export function hasConditions({ state: _, ...conditions }: Filter): boolean {
   return Object.values(conditions).some((value) => value !== undefined);

@@ -58,7 +58,7 @@ export function ItemBrowser({ source, place }: { source: ItemSource; place: Plac
 
 function Results(props: { source: ItemSource; place: Place; filter: Filter; round: number }): VNode {
   const { source, place, filter, round } = props;
-  const isGrouped = source.canSearch && filter.state === source.failedState;
+  const isGrouped = source.canSearch && filter.state === source.failedState && filter.id === undefined;
   const failures = useScan(
     async function* (caller) {
       if (isGrouped) yield* groupFailures(caller, source, filter);

@@ -19,7 +19,7 @@ export function ItemActions({ source, item }: { source: Owner; item: Pick<Item, 
       isDestructive={isDestructive}
       consequence={one.consequence ?? consequence}
       run={async (caller) => {
-        await one.run(caller, item.id);
+        await one.run(caller, item);
         return `${pastTense} ${noun} ${visible(item.id, 100)}.`;
       }}
     />
@@ -29,17 +29,17 @@ export function ItemActions({ source, item }: { source: Owner; item: Pick<Item, 
 
 export function SelectionActions({ source, items }: { source: ItemSource; items: readonly Item[] }): VNode {
   const button = (verb: Verb): VNode | false => {
-    const ids = items.filter(({ state }) => verb.states.includes(state)).map(({ id }) => id);
+    const chosen = items.filter(({ state }) => verb.states.includes(state));
     return (
-      ids.length > 0 && (
+      chosen.length > 0 && (
         <Action
           key={verb.label}
           {...wordsOf(source, verb)}
-          label={`${verb.label} ${count(ids.length)} selected`}
+          label={`${verb.label} ${count(chosen.length)} selected`}
           subject={`The selected ${source.noun}s of ${source.queue}`}
           consequence={verb.one.consequence ?? verb.consequence}
           needs={verb.one.needs}
-          plan={() => planSelected(verb, ids)}
+          plan={() => planSelected(verb, chosen)}
         />
       )
     );

@@ -104,6 +104,19 @@ test.each([1, 7, 1_000])("a search for the newest, %d at a time, has each job on
   expect(found).toEqual(ids.toReversed());
 });
 
+test("a search for the newest misses no job of a page that is sealed and compacted while it is there", () => {
+  const jobs = new TestTable({ pageBytes: 4096 });
+  const ids = Array.from({ length: 10 }, (_, at) => `job-${at}`);
+  jobs.add(...ids.map((id) => newJob(id, { data: bytes('"needle"') })));
+  const answers = [step(jobs, undefined, 3, "q", true)];
+  const others = Array.from({ length: 600 }, (_, at) => `other-${at}`);
+  jobs.add(...others.map((id) => newJob(id, { data: bytes(`"${"x".repeat(100)}"`) })));
+  for (const [at, id] of others.entries())
+    if (at < 30 || at % 3 > 0) jobs.run({ type: "remove", queue: "q", id, what: "job" });
+  while (answers.at(-1)!.cursor !== undefined) answers.push(step(jobs, answers.at(-1)!.cursor, 3, "q", true));
+  expect(new Set(answers.flatMap((answer) => answer.jobs.map(({ view }) => view.id)))).toEqual(new Set(ids));
+});
+
 test("a bulk action skips a job that has moved since the search", () => {
   const jobs = new TestTable();
   jobs.add(newJob("a"), newJob("b"));

@@ -25,7 +25,7 @@ const COMMANDS = [
   RECEIVE_SQS,
   SET_JOB_BOUND,
   CHANGE_FOUND,
-  { type: "setClock", wallMs: 1_800_000_000_000 },
+  { type: "setClock", wallMs: 1_800_000_000_000 } as const,
 ];
 
 function encoded(command: QueueCommand): Uint8Array {

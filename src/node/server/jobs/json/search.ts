@@ -13,7 +13,7 @@ import { ErrorGroupTotals, toContentFilter } from "../../../../api/search.ts";
 import { base64UrlOf } from "../../../../api/text/base64.ts";
 import type { CommandOf } from "../../../../core/jobs/commands.ts";
 import type { AnswerOf, QuestionOf } from "../../../../core/jobs/questions.ts";
-import { type JobPlace, searchCursor } from "../../../../core/jobs/search-fields.ts";
+import { type JobPlace, type SearchCursor, searchCursor } from "../../../../core/jobs/search-fields.ts";
 import { viewBytes } from "../../../../core/jobs/views.ts";
 import { assert } from "../../../../core/kernel/assert.ts";
 import { limits } from "../../../../core/kernel/limits.ts";
@@ -89,14 +89,18 @@ class Search {
     let places: readonly JobPlace[] = [];
     let matches = 0;
     let spared = 0;
+    let arrival = 0;
     const progress = await this.scan("places", limits.maxJobsPerStep, (answer) => {
-      ({ places } = answer);
+      ({ places, arrival } = answer);
       matches += places.length;
       if (action === "remove") spared += answer.spared;
       return isDryRun || matches === 0 ? limits.maxJobsPerStep : 0;
     });
     const common = { queue: queue.key, dry_run: isDryRun };
-    if (isDryRun) return { ...common, count: matches - spared, skipped: spared, ...progress };
+    if (isDryRun) {
+      const start = cursorText({ arrival, position: { type: "start" } });
+      return { ...common, count: matches - spared, skipped: spared, start, ...progress };
+    }
     const receipt = await (matches === 0
       ? queue.replay(request)
       : queue.run({ type: "actOnMatches", action, places }, request, JSON.stringify({ ...progress, matches })));
@@ -128,6 +132,10 @@ class Search {
       limit = take(answer);
       return cursor !== undefined && limit > 0;
     }, queue.shards.isElsewhere(queue.prefix));
-    return { scanned, next: cursor && base64UrlOf(encode(searchCursor, cursor)) };
+    return { scanned, next: cursor && cursorText(cursor) };
   }
+}
+
+function cursorText(cursor: SearchCursor): string {
+  return base64UrlOf(encode(searchCursor, cursor));
 }

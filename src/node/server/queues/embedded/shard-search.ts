@@ -22,14 +22,14 @@ export async function searchShard(
     const namedNumber = numberOf(shard, request.filter.anywhere ?? "") ?? 0;
     const question = { type: "search", queue, searchId: nonce(), namedNumber, ...request } as const;
     const local = isRemote ? undefined : shard.readLocally?.(question);
-    const { messages, nowMs, scanned, next, dead } =
+    const { messages, nowMs, scanned, start, next, dead } =
       local?.type === "found" ? local : await query(shard, question, "found");
     const change: FoundMessages["change"] = async (action, options) => {
       // Dead letters are paged out whole, but a redriven message has a record in memory.
       if (action === "redrive") admit?.();
       return (await submit(shard, changeFound, { queue, action, messages, dead }, options)).count;
     };
-    return { messages: messages.map((stored) => viewOf(shard, stored, nowMs)), scanned, next, change };
+    return { messages: messages.map((stored) => viewOf(shard, stored, nowMs)), scanned, start, next, change };
   };
   return { isRemote, step };
 }

@@ -55,7 +55,7 @@ export function messageSearchOperations(register: Register, store: QueueStore, p
   }));
 
   register(redriveMatches, async (input, context) => {
-    if (input.after === undefined) await refuseSqsMoves(store, input.queue);
+    if (!input.after?.section) await refuseSqsMoves(store, input.queue);
     return { ...(await searches.change("redrive", { ...input, state: "dead" }, context)), ...replyTo(input.queue) };
   });
 
@@ -137,7 +137,8 @@ class MessageSearches {
     });
     if (!input.dry_run && count > 0 && last !== undefined)
       count = await last.change(action, { sender: context.sender });
-    return { count, skipped: matches - count, ...progress };
+    const start = input.dry_run && last !== undefined ? cursorText(last.start) : undefined;
+    return { count, skipped: matches - count, start, ...progress };
   }
 
   /**

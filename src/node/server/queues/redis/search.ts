@@ -30,8 +30,13 @@ export function searchRedis(calls: QueueCalls, queue: string): QueueSearch {
   return {
     isRemote: true,
     async step(request) {
-      const found = await examine(calls, queue, request, request.cursor ?? (await startOf(calls, queue)));
-      return { ...found, change: (action, options) => changeAll(calls, queue, found.messages, action, options) };
+      const cursor = request.cursor ?? (await startOf(calls, queue));
+      const found = await examine(calls, queue, request, cursor);
+      return {
+        ...found,
+        start: { ...cursor, section: 0, position: 0 },
+        change: (action, options) => changeAll(calls, queue, found.messages, action, options),
+      };
     },
   };
 }
@@ -50,7 +55,7 @@ async function examine(
   queue: string,
   request: StepRequest,
   start: SearchCursor,
-): Promise<Omit<FoundMessages, "change">> {
+): Promise<Omit<FoundMessages, "start" | "change">> {
   const matcher = new Matcher(request.filter);
   const messages: MessageView[] = [];
   let scanned = 0;

@@ -92,7 +92,6 @@ export class Monitor {
     return {
       ...this.processCounters(),
       ...(unfitness && { unfit_to_lead: unfitness }),
-      wall_ms: Date.now(),
       connections: http.connections,
       last_event: this.timeline.lastId,
       published: this.addresses(),

@@ -1,7 +1,7 @@
 import { ApiError } from "../../../../api/errors.ts";
 import { jobTimeSeries, queueTimeSeries, type TimeSeriesReply } from "../../../../api/time-series.ts";
 import type { NodeContext, Subsystem } from "../../subsystem.ts";
-import { listJobRows, listMessageRows, Sampler } from "./sampler.ts";
+import { jobQueues, messageQueues, Sampler } from "./sampler.ts";
 import type { Range } from "./series.ts";
 
 type Dependencies = Pick<NodeContext, "counters" | "openSeriesFiles"> & {
@@ -10,8 +10,8 @@ type Dependencies = Pick<NodeContext, "counters" | "openSeriesFiles"> & {
 
 /** Records 24 hours of each queue's history, if the node runs as a process of its own. */
 export function openTimeSeries({ configuration, counters, openSeriesFiles }: Dependencies): Subsystem {
-  const messages = counters && new Sampler(listMessageRows, openSeriesFiles?.("queues"));
-  const jobs = counters && new Sampler(listJobRows, openSeriesFiles?.("jobs"));
+  const messages = counters && new Sampler(messageQueues, openSeriesFiles?.("queues"));
+  const jobs = counters && new Sampler(jobQueues, openSeriesFiles?.("jobs"));
   const read = async (sampler: Sampler | undefined, queue: string, range: Range): Promise<TimeSeriesReply> => {
     if (sampler === undefined) throw new ApiError("not_found", { message: "Only a real node has these figures." });
     await sampler.loaded;

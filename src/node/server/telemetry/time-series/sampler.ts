@@ -1,5 +1,5 @@
 import { listJobQueues } from "../../../../api/jobs.ts";
-import { listQueues } from "../../../../api/queues/views.ts";
+import { listQueues, queueStatistics } from "../../../../api/queues/views.ts";
 import { limits } from "../../../../core/kernel/limits.ts";
 import type { Run } from "../../dispatch/handler.ts";
 import { type Row, type Sample, SAMPLE_MS, Series } from "./series.ts";
@@ -12,29 +12,44 @@ const MARGIN_MS = 50;
 /** The totals of the first sample are not counted, so a node tries to take it before much has happened. */
 const FIRST_RETRY_MS = 100;
 
-/** @returns undefined if the cluster cannot tell the figures yet */
-type ListPage = (
-  run: Run,
-  page: { readonly prefix: string; readonly after: string; readonly limit: number },
-) => Promise<{ readonly rows: [string, Row][]; readonly next: string | undefined } | undefined>;
+interface Page {
+  readonly rows: [string, Row][];
+  readonly next: string | undefined;
+}
 
-export const listMessageRows: ListPage = async (run, page) => {
-  const { queues, next } = await run(listQueues, page, {});
-  const rows = queues.map(({ queue, published, acked, nacked, timed_out, ready, oldest_ready_ms }): [string, Row] => [
-    queue,
-    [published, acked, nacked + timed_out, ready, oldest_ready_ms ?? 0],
-  ]);
-  return { rows, next };
+interface QueueKind {
+  /** @returns undefined if the cluster cannot tell the figures yet */
+  list(
+    run: Run,
+    page: { readonly prefix: string; readonly after: string; readonly limit: number },
+  ): Promise<Page | undefined>;
+  /** Rejects if a queue that is no longer listed may still exist. */
+  confirmGone?(run: Run, queue: string): Promise<unknown>;
+}
+
+export const messageQueues: QueueKind = {
+  async list(run, page) {
+    const { queues, next } = await run(listQueues, page, {});
+    const rows = queues.map(({ queue, published, acked, nacked, timed_out, ready, oldest_ready_ms }): [string, Row] => [
+      queue,
+      [published, acked, nacked + timed_out, ready, oldest_ready_ms ?? 0],
+    ]);
+    return { rows, next };
+  },
+  // A listing of Redis Cluster omits the queues of a shard that is down. They would come back as new, with a false peak.
+  confirmGone: (run, queue) => run(queueStatistics, { queue }, {}),
 };
 
-export const listJobRows: ListPage = async (run, page) => {
-  const { queues, next } = await run(listJobQueues, page, {});
-  if (queues.some(({ totals }) => totals.added === undefined)) return undefined;
-  const rows = queues.map(({ queue, totals, waiting, oldest_waiting_ms }): [string, Row] => {
-    const { added = 0, completed, failed, retried = 0 } = totals;
-    return [queue, [added, completed, failed + retried, waiting, oldest_waiting_ms]];
-  });
-  return { rows, next };
+export const jobQueues: QueueKind = {
+  async list(run, page) {
+    const { queues, next } = await run(listJobQueues, page, {});
+    if (queues.some(({ totals }) => totals.added === undefined)) return undefined;
+    const rows = queues.map(({ queue, totals, waiting, oldest_waiting_ms }): [string, Row] => {
+      const { added = 0, completed, failed, retried = 0 } = totals;
+      return [queue, [added, completed, failed + retried, waiting, oldest_waiting_ms]];
+    });
+    return { rows, next };
+  },
 };
 
 /** Feeds the {@link Series} of one kind of queue. */
@@ -48,7 +63,7 @@ export class Sampler {
   private retryMs = FIRST_RETRY_MS;
 
   constructor(
-    private readonly listPage: ListPage,
+    private readonly kind: QueueKind,
     private readonly files: SeriesFiles | undefined,
   ) {
     // A cluster without such queues writes nothing.
@@ -88,11 +103,13 @@ export class Sampler {
     const rows = new Map<string, Row>();
     let after: string | undefined = "";
     while (after !== undefined && rows.size < limits.maxTimeSeriesQueues) {
-      const page = await this.listPage(run, { prefix: "", after, limit: PAGE });
+      const page = await this.kind.list(run, { prefix: "", after, limit: PAGE });
       if (page === undefined) return undefined;
       for (const [name, row] of page.rows) rows.set(name, row);
       after = page.next;
     }
-    return { rows, cutAt: after };
+    const sample = { rows, cutAt: after };
+    for (const queue of this.series.missingFrom(sample)) await this.kind.confirmGone?.(run, queue);
+    return sample;
   }
 }

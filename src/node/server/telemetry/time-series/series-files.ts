@@ -53,9 +53,8 @@ export class SeriesFiles {
     const segment = Math.floor((bucket.atMs * SEGMENTS) / RANGES[range].lengthMs);
     return this.inTurn(async () => {
       await mkdir(this.folder, { recursive: true, mode: 0o700 });
-      for (const file of await this.files()) {
-        if (file.range === range && Math.abs(file.segment - segment) > SEGMENTS) await rm(file.path, { force: true });
-      }
+      const others = (await this.files()).filter((file) => file.range === range && file.segment !== segment);
+      for (const { path } of others.slice(0, -SEGMENTS)) await rm(path, { force: true });
       // The line break comes first, so that a line that a crash has cut off spoils no other.
       const line = `\n${JSON.stringify({ format: 1, ...bucket, values: [...bucket.values] })}`;
       await appendFile(join(this.folder, `${this.kind}-${range}-${segment}.jsonl`), line, { mode: 0o600 });

@@ -9,6 +9,9 @@ export const SAMPLE_MS = 15_000;
 /** After a longer outage, the increases would make a false peak, so they are dropped. */
 const MAX_CARRIED_SAMPLES = 6;
 
+/** A restart splits a bucket in two. */
+const SPARE_BUCKETS = 20;
+
 export const RANGES = {
   hour: { stepMs: 60_000, lengthMs: 3_600_000 },
   day: { stepMs: 300_000, lengthMs: 86_400_000 },
@@ -48,6 +51,11 @@ export class Series {
 
   get hasSample(): boolean {
     return this.previous !== undefined;
+  }
+
+  /** The queues of the last sample that this one lacks. */
+  missingFrom(sample: Sample): string[] {
+    return [...(this.previous?.rows.keys() ?? [])].filter((name) => !sample.rows.has(name) && !isBeyond(name, sample));
   }
 
   /** Call it just after each multiple of {@link SAMPLE_MS}. The first sample may come at any time. */
@@ -142,8 +150,9 @@ class Buckets {
     const names = bucket.names.map((name) => this.names.get(name) ?? name);
     this.names = new Map(names.map((name) => [name, name]));
     const kept = { ...bucket, names };
-    const { lengthMs } = RANGES[this.range];
-    this.closed = [...this.closed.filter(({ atMs }) => Math.abs(atMs - bucket.atMs) <= lengthMs), kept];
+    // Pruning by time would let one wrong reading of the clock erase all buckets.
+    const { lengthMs, stepMs } = RANGES[this.range];
+    this.closed = [...this.closed.slice(-lengthMs / stepMs - SPARE_BUCKETS), kept];
     return kept;
   }
 

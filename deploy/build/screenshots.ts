@@ -65,12 +65,12 @@ async function sendMails(load: AsyncDisposableStack, urls: string): Promise<stri
   const startMs = performance.now();
   const share = (): number => (performance.now() - startMs) / CHART_MS;
   const isDown = (): boolean => share() > 0.55 && share() < 0.8;
-  await queue.setGlobalRateLimit(45, 1_000);
+  await queue.setGlobalRateLimit(33, 1_000);
   await queue.upsertJobScheduler("daily-digest", { pattern: "0 7 * * *", tz: "Asia/Jakarta" }, mail(1));
   for (const name of ["mailer-1", "mailer-2"]) mailWorker(app, ({ customer }) => isDown() && customer.id % 3 > 0, name);
   let added = 0;
   const add = (): void => {
-    const length = Math.round(32 + 8 * Math.sin(7 * share()));
+    const length = Math.round(26 + 5 * Math.sin(7 * share()));
     queue.addBulk(Array.from({ length }, () => mail(++added))).catch(console.error);
   };
   load.adopt(setInterval(add, 1_000), clearInterval);

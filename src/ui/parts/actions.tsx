@@ -51,7 +51,6 @@ export function Confirmations({ children, caller }: Parent & { caller: Caller | 
   });
   useEvent(window, "hashchange", () => setResult(""));
   const shared = {
-    key: open?.serial,
     caller,
     onResult: (text: string): void => {
       setResult(text);
@@ -65,7 +64,11 @@ export function Confirmations({ children, caller }: Parent & { caller: Caller | 
     <Requests.Provider value={requests}>
       <ActionCount.Provider value={actions}>{children}</ActionCount.Provider>
       {request &&
-        ("plan" in request ? <BulkDialog action={request} {...shared} /> : <Dialog action={request} {...shared} />)}
+        ("plan" in request ? (
+          <BulkDialog key={open.serial} action={request} {...shared} />
+        ) : (
+          <Dialog key={open.serial} action={request} {...shared} />
+        ))}
       <div role="status">
         {result && (
           <p class="toast row">

@@ -49,7 +49,11 @@ export function QueueHistory({ page, queue, live }: Props): VNode {
   return (
     <Card title="History" tools={tabs}>
       <div class="plots">
-        {chosen === "live" ? live : <Loaded from={reading}>{(series) => <Plots page={page} series={series} />}</Loaded>}
+        {chosen === "live" ? (
+          live
+        ) : (
+          <Loaded from={reading}>{(series) => <Plots key={series.range} page={page} series={series} />}</Loaded>
+        )}
       </div>
     </Card>
   );
@@ -68,7 +72,6 @@ function Plots({ page, series }: { page: Props["page"]; series: TimeSeries }): V
   const values = (read: Series<Point>[1]): number[] =>
     points.filter((point) => point.atMs === point.at_ms).flatMap((point) => read(point) ?? []);
   const shared = {
-    key: range,
     points,
     timeAxis: { minSpanMs: MIN_BUCKETS * stepMs, maxSpanMs: Infinity, maxStepMs: stepMs },
     lacks: ({ partial, depth }: Point) => (partial || depth === undefined ? ["full data"] : []),

@@ -34,7 +34,7 @@ let page: Page;
 let load: ReturnType<typeof setInterval>;
 const faults: string[] = [];
 
-const { shows, button, tab, act, signIn, expectAccessible, expectNoOverflow } = dashboardUser(() => page);
+const { shows, confirm, button, tab, act, signIn, expectAccessible, expectNoOverflow } = dashboardUser(() => page);
 
 async function useEverything(): Promise<void> {
   await Promise.allSettled([
@@ -181,9 +181,13 @@ describe.if(has("chromium"))("the dashboard in Chromium", () => {
     await act("Pause", "paused");
     await button("Purge").press("Enter");
     await shows(page.locator("dialog :focus"), "Cancel");
-    await page.keyboard.press("Enter");
     expect(await stats()).toMatchObject({ ready: 28, dead: 0, paused: true });
-    await act("Purge", "Purged 28 messages");
+    // A dialog reports its closing a frame late, when the next one may be open.
+    await button("Purge").evaluate((purge: HTMLElement) => {
+      document.querySelector<HTMLElement>("dialog :focus")!.click();
+      purge.click();
+    });
+    await confirm("Purge", "Purged 28 messages");
     expect((await stats()).ready).toBe(0);
   });
 

@@ -1,7 +1,8 @@
-import { describe, expect, test } from "bun:test";
+import { describe, expect, jest, test } from "bun:test";
 import { appendFileSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { messageQueues, Sampler } from "../../../src/node/server/telemetry/time-series/sampler.ts";
 import { SeriesFiles } from "../../../src/node/server/telemetry/time-series/series-files.ts";
 import { type Row, SAMPLE_MS, Series } from "../../../src/node/server/telemetry/time-series/series.ts";
 
@@ -81,6 +82,28 @@ describe("a series", () => {
     feed(series, 5, 6, () => [9_000, 0, 0, 0, 0]);
     expect(minutes(series, 6)).toMatchObject([{ added: 0 }]);
   });
+});
+
+test("a queue that an outage hides from the listing does not come back as a peak", async () => {
+  jest.useFakeTimers({ now: START_MS });
+  const sampler = new Sampler(messageQueues, undefined);
+  try {
+    const queue = { queue: "q", published: 5_000_000, acked: 0, nacked: 0, timed_out: 0, ready: 0 };
+    let isHidden = false;
+    const run = async ({ name }: { name: string }) => {
+      if (name === "queues.stats") throw new Error("store_unavailable");
+      return { queues: isHidden ? [] : [{ ...queue, published: (queue.published += 10) }] };
+    };
+    sampler.start(run as never);
+    for (isHidden of [false, false, true, true, false]) {
+      jest.advanceTimersToNextTimer();
+      for (let turn = 0; turn < 50; turn++) await Promise.resolve();
+    }
+    expect(sampler.series.read("q", "day", Date.now()).points).toMatchObject([{ added: 20, partial: true }]);
+  } finally {
+    await sampler.stop();
+    jest.useRealTimers();
+  }
 });
 
 describe("the files of a series", () => {

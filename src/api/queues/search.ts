@@ -39,7 +39,7 @@ const Cursor = z.string({ error: cursorError }).transform((text, context): Searc
   return z.NEVER;
 });
 
-/** `since_ms` and `until_ms` refer to the time of the publish. The data of an SQS message is its body. */
+/** The time of a message is its `dead_at_ms`, or else that of its publish. The data of an SQS message is its body. */
 const search = {
   queue: QueueName,
   ...filterInputs,
@@ -56,7 +56,7 @@ const FoundMessage = z.strictObject({
 
 export const searchMessages = operation({
   name: "queues.search",
-  summary: "Find messages by their data, their last failure or the time of their publish.",
+  summary: "Find messages by their data, their last failure or their time.",
   input: z
     .strictObject({
       ...search,

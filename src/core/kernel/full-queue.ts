@@ -2,8 +2,9 @@
 type Figures = Readonly<Record<"ready" | "delayed" | "in_flight" | "dead" | "bytes", number>> &
   Readonly<Partial<Record<"max_messages" | "max_bytes", number | undefined>>>;
 
-/** Whether the queue has reached one of its bounds. */
+/** Whether a bound refuses another message of the queue's average size. The bytes seldom reach their bound exactly. */
 export function isFull(queue: Figures): boolean {
   const messages = queue.ready + queue.delayed + queue.in_flight + queue.dead;
-  return messages >= (queue.max_messages || Infinity) || queue.bytes >= (queue.max_bytes || Infinity);
+  const bytesWithNext = queue.bytes + Math.max(1, queue.bytes / (messages || 1));
+  return messages >= (queue.max_messages || Infinity) || bytesWithNext > (queue.max_bytes || Infinity);
 }

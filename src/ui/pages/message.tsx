@@ -2,7 +2,7 @@ import type { VNode } from "preact";
 import { HISTORY_READ } from "../data/feed.ts";
 import { unlessGone } from "../data/flow.ts";
 import { useInterval, useView } from "../data/hooks.ts";
-import { type Message, MESSAGE_STATES, messageVerbs, reasonOf } from "../data/items/messages.ts";
+import { type Message, MESSAGE_STATES, messageVerbs, reasonOf, unwrap } from "../data/items/messages.ts";
 import { TICK_MS } from "../data/live.ts";
 import { useSlowReading } from "../data/scan.ts";
 import { count, duration } from "../format.ts";
@@ -49,6 +49,7 @@ export function MessagePage({ queue, id }: { queue: string; id: string }): VNode
 function MessageCards({ message }: { message: Message }): VNode {
   const { state, group, due_in_ms: dueMs } = message;
   const reason = reasonOf(message);
+  const { data, attributes } = unwrap(message);
   return (
     <>
       {reason !== undefined && (
@@ -57,7 +58,7 @@ function MessageCards({ message }: { message: Message }): VNode {
         </Card>
       )}
       <Card title="Data" isHalf>
-        <Json text={message.data.text} />
+        <Json text={data} />
       </Card>
       <Card title="Details" isHalf>
         <Facts
@@ -73,6 +74,14 @@ function MessageCards({ message }: { message: Message }): VNode {
           ]}
         />
       </Card>
+      {attributes !== undefined && (
+        <Card
+          title="SQS attributes"
+          note="If it was moved from another queue, they say from which, and after how many receives"
+        >
+          <Json text={attributes} />
+        </Card>
+      )}
     </>
   );
 }

@@ -1,5 +1,6 @@
 import type { VNode } from "preact";
 import type { Caller } from "../../library/client/caller.ts";
+import { MufakatError } from "../../library/client/errors.ts";
 import {
   type Concern,
   jobQueueConcerns,
@@ -81,7 +82,7 @@ export function OverviewPage(): VNode {
   );
 }
 
-/** A subsystem that the token may not see, or that the cluster's feature level lacks, has nothing to list. */
+/** A subsystem that the token may not see, or that the cluster's feature level or queue store lacks, has nothing to list. */
 function useListing<Row>(
   subsystem: "jobs" | "queues" | "locks",
   list: (caller: Caller) => Promise<Listing<Row>>,
@@ -91,7 +92,8 @@ function useListing<Row>(
     try {
       return isWanted ? await list(caller) : NOTHING;
     } catch (error) {
-      if (subsystem === "jobs" && isUnsupported(error)) return NOTHING;
+      const isInRedis = error instanceof MufakatError && error.details?.["feature"] === "jobs";
+      if (subsystem === "jobs" && (isUnsupported(error) || isInRedis)) return NOTHING;
       throw error;
     }
   };

@@ -31,7 +31,7 @@ export function QueueHistory({ page, queue, live }: Props): VNode {
   const callers = members.flatMap(({ feed }) => feed?.caller ?? []);
   const reading = useReading(
     () => readTimeSeries(callers, OPERATIONS[page], queue, range),
-    [queue, range],
+    [queue, range, callers.length],
     useInterval(POLL_MS),
   );
   const tab = (value: Range | "live", label: string): VNode => (

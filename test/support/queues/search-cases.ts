@@ -92,13 +92,13 @@ export function searchCases(connected: () => Cluster, newName = (): string => cr
     expect((await call("queues.search", { queue, id, text: "coffee" })).messages).toEqual([]);
   });
 
-  test("finds by the time of the publish", async () => {
+  test("finds a dead letter by the time of its failure", async () => {
     const queue = await orders(connected(), newName());
-    const { id, published_at_ms: ms } = (await call("queues.dead", { queue })).messages[0]!;
+    const { id, dead_at_ms: ms = 0 } = (await call("queues.search", { queue, state: "dead" })).messages[0]!;
     expect(
       (await call("queues.search", { queue, since_ms: ms, until_ms: ms })).messages.map((each) => each.id),
     ).toContain(id);
-    expect((await call("queues.search", { queue, until_ms: ms - 1 })).messages).toEqual([]);
+    expect((await call("queues.search", { queue, id, until_ms: ms - 1 })).messages).toEqual([]);
   });
 
   test("groups the dead letters by error", async () => {

@@ -13,7 +13,11 @@ const timeOf = (tick: number): number => START_MS + tick * SAMPLE_MS + 50;
 /** Samples a queue that gets 10 items between two samples. */
 function feed(series: Series, from: number, to: number, rowOf = (tick: number): Row => [10 * tick, 0, 0, tick, 0]) {
   for (let tick = from; tick <= to; tick++) {
-    series.record({ rows: new Map([["q", rowOf(tick)]]), cutAt: undefined }, timeOf(tick));
+    series.record(
+      { rows: new Map([["q", rowOf(tick)]]), cutAt: undefined },
+      timeOf(tick),
+      series.lastSample !== undefined,
+    );
   }
 }
 
@@ -69,7 +73,7 @@ describe("a series", () => {
 
   test("counts a queue from 0 if it is new, or was created again", () => {
     const series = newSeries();
-    series.record({ rows: new Map(), cutAt: undefined }, timeOf(0));
+    series.record({ rows: new Map(), cutAt: undefined }, timeOf(0), false);
     feed(series, 1, 1, () => [500, 0, 0, 0, 0]);
     feed(series, 2, 2, () => [7, 0, 0, 0, 0]);
     expect(minutes(series, 2)[0]?.added).toBe(507);
@@ -77,7 +81,7 @@ describe("a series", () => {
 
   test("has no points for a queue beyond the limit, and no peak when it comes within", () => {
     const series = newSeries();
-    series.record({ rows: new Map(), cutAt: "p" }, timeOf(3));
+    series.record({ rows: new Map(), cutAt: "p" }, timeOf(3), false);
     expect(series.read("q", "hour", timeOf(3))).toMatchObject({ points: [], beyond_limit: true });
     feed(series, 5, 6, () => [9_000, 0, 0, 0, 0]);
     expect(minutes(series, 6)).toMatchObject([{ added: 0 }]);
@@ -110,8 +114,8 @@ describe("the files of a series", () => {
   function open(directory: string, warnings: string[] = []) {
     const files = new SeriesFiles(directory, "jobs", { warn: (_, message) => void warnings.push(message) });
     const series = new Series((range, bucket) => void files.append(range, bucket));
-    void files.load((range, bucket) => series.restore(range, bucket));
-    return { files, series };
+    const stop = (): Promise<void> => (series.close(), files.keepLast(series.lastSample!));
+    return { series, loaded: files.load(series), stop };
   }
   function scratch() {
     const path = mkdtempSync(join(tmpdir(), "mufakat-history-"));
@@ -123,23 +127,36 @@ describe("the files of a series", () => {
     const before = open(directory.path);
     const last = 40 * HOUR_TICKS + 2;
     feed(before.series, 0, last);
-    before.series.close();
-    await before.files.idle;
-    const names = readdirSync(join(directory.path, "history"));
+    await before.stop();
+    const names = readdirSync(join(directory.path, "history")).filter((name) => name.endsWith(".jsonl"));
     expect(names).toHaveLength(10);
     for (const name of names) appendFileSync(join(directory.path, "history", name), '\n{"format":1,"at');
     const after = open(directory.path);
-    await after.files.idle;
+    await after.loaded;
     expect(after.series.read("q", "day", timeOf(last))).toEqual(before.series.read("q", "day", timeOf(last)));
+  });
+
+  test("let a restarted node count what happened while it was down, and only once", async () => {
+    using directory = scratch();
+    const before = open(directory.path);
+    feed(before.series, 0, 2);
+    await before.stop();
+    const after = open(directory.path);
+    await after.loaded;
+    feed(after.series, 5, 6);
+    expect(after.series.read("q", "day", timeOf(6)).points).toMatchObject([{ added: 60, partial: true }]);
+    const afterCrash = open(directory.path);
+    await afterCrash.loaded;
+    expect(afterCrash.series.lastSample).toBeUndefined();
   });
 
   test("warn once if they cannot be written", async () => {
     using directory = scratch();
     writeFileSync(join(directory.path, "history"), "");
     const warnings: string[] = [];
-    const { files, series } = open(directory.path, warnings);
+    const { stop, series } = open(directory.path, warnings);
     feed(series, 0, 20);
-    await files.idle;
+    await stop();
     expect(warnings).toHaveLength(1);
     expect(minutes(series, 20)).toHaveLength(5);
   });

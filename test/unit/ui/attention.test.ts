@@ -54,6 +54,8 @@ describe("a message queue", () => {
     ["pushed too slowly", { ...old, push: "throttled" }, ["backlog"]],
     ["pushed to a dead endpoint", { ...old, push: "down" }, ["webhook"]],
     ["paused", { ...old, paused: true }, ["paused"]],
+    ["without room for a message like its others", { in_flight: 98, bytes: 99_176, max_bytes: 100_000 }, ["full"]],
+    ["with room for one more", { in_flight: 97, bytes: 98_164, max_bytes: 100_000 }, []],
     ["full of dead letters", { dead: 10, max_messages: 10 }, ["full", "dead"]],
   ] as const)("that is %s", (_, figures, kinds) => {
     expect(messageQueueConcerns([queue(figures)]).map(({ kind }) => kind)).toEqual([...kinds]);

@@ -1,5 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
+import { RawJson } from "../../../src/library/client/json.ts";
+import { unwrap } from "../../../src/ui/data/items/messages.ts";
 import { parseQuery } from "../../../src/ui/data/items/query.ts";
 import { compactJson, indentJson } from "../../../src/ui/data/json-layout.ts";
 import { linkTo, placeOf } from "../../../src/ui/data/place.ts";
@@ -131,4 +133,12 @@ describe("a queue's history", () => {
   test("is empty before the first sample", () => {
     expect(added(reply())).toEqual([]);
   });
+});
+
+test.each([
+  ['{"id":7}', { data: '{"id":7}' }],
+  ['{"$sqs":1,"body":"plain"}', { data: '"plain"' }],
+  ['{"$sqs":1,"body":"{\\"id\\":7}","sender":"a"}', { data: '{"id":7}', attributes: '{"sender":"a"}' }],
+])("a message %s is shown without the envelope of SQS", (text, shown) => {
+  expect(unwrap({ data: new RawJson(text) })).toEqual(shown);
 });

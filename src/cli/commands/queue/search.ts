@@ -20,7 +20,7 @@ const DEFAULT_MATCHES = 100;
 export const searchCommand = clientCommand({
   brief: "Find messages by their data, their error or their time",
   details: [
-    "A message must meet all conditions. Its time is that of its publish, and the data of an SQS message is its body.",
+    "A message must meet all conditions. Its time is when it became a dead letter, or else when it was published. The data of an SQS message is its body.",
     "With --json, prints one line per message.",
   ],
   args: [queueParameter],

@@ -19,12 +19,12 @@ export function failureOf({ reason, deadReason }: Failed): string | undefined {
  */
 export function isMatch(
   matcher: Matcher,
-  message: Failed & { readonly publishedAtMs: number },
+  message: Failed & Pick<MessageView, "publishedAtMs" | "deadAtMs">,
   body: () => Uint8Array,
   isNamed: boolean,
 ): boolean {
   const failure = failureOf(message);
-  if (!matcher.matchesTime(message.publishedAtMs) || !matcher.matchesError(failure)) return false;
+  if (!matcher.matchesTime(message.deadAtMs || message.publishedAtMs) || !matcher.matchesError(failure)) return false;
   const occursOutsideData = isNamed || matcher.occursInReason(failure);
   if (occursOutsideData && !matcher.readsData) return true;
   const data = withoutEnvelope(body());

@@ -528,7 +528,7 @@ export interface QueueOperations {
       durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
     };
   };
-  /** Find messages by their data, their last failure or the time of their publish. */
+  /** Find messages by their data, their last failure or their time. */
   "queues.search": {
     input: {
       queue: string;

@@ -101,11 +101,29 @@ export function reasonOf({ dead_reason: cause, reason }: Message): string | unde
   return reason || (cause && "Failed without a reason");
 }
 
+/** Takes an SQS message out of its envelope. @returns JSON: its body, and what else the envelope has */
+export function unwrap({ data: { text } }: Pick<Message, "data">): { data: string; attributes?: string } {
+  if (!text.startsWith('{"$sqs":')) return { data: text };
+  const { $sqs: _, body, ...attributes } = JSON.parse(text) as Record<string, unknown>;
+  if (typeof body !== "string") return { data: text };
+  const data = isJson(body) ? body : JSON.stringify(body);
+  return Object.keys(attributes).length === 0 ? { data } : { data, attributes: JSON.stringify(attributes) };
+}
+
+function isJson(text: string): boolean {
+  try {
+    JSON.parse(text);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
 function toItem(message: Message): Item {
   return {
     id: message.id,
     state: message.state,
-    data: message.data.text,
+    data: unwrap(message).data,
     reason: reasonOf(message),
     time: timeOf(message),
     attempts: count(message.attempt),

@@ -18,6 +18,8 @@ export function parseQuery(typed: string, noun: ItemSource["noun"], nowMs: numbe
     return { fault: `The search is longer than ${limits.maxSearchTextBytes} bytes.` };
   const phrase = /^"([^"]+)"$/.exec(text)?.[1];
   if (phrase !== undefined) return { conditions: { anywhere: phrase } };
+  // The lists print a job's id like this.
+  if (noun === "job" && /^#\d+$/.test(text)) return { conditions: { id: text.slice(1) } };
   const conditions: Conditions = {};
   for (const [, key = "", quoted, bare = ""] of text.matchAll(TERM)) {
     const term = readTerm(key, quoted ?? bare, noun, nowMs);

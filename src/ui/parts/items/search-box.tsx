@@ -11,10 +11,7 @@ const EXAMPLES = [
   ["data.customer.id:7", "the data has exactly that value there"],
   ['error:"timed out"', "the last error contains that"],
   ["name:send id:41", "exactly that name, and that id"],
-  [
-    "since:2h until:2027-01-31T14:30",
-    "a job finished then, or was added then if it is unfinished; a message was published then",
-  ],
+  ["since:2h until:2027-01-31T14:30", "it finished or became a dead letter then, or else was added then"],
 ] as const;
 
 interface Props {

@@ -183,6 +183,16 @@ describe("the time of a dead letter", () => {
     expect(timesOf(harness)).toEqual(new Set([1_800_000_005_000]));
   });
 
+  test("is what a search by time compares", () => {
+    const harness = new Harness();
+    publish(harness, 3);
+    harness.ask({ type: "setClock", wallMs: 1_900_000_000_000 });
+    kill(harness, 3);
+    expect(
+      step(harness, undefined, { filter: toContentFilter({ since_ms: 1_900_000_000_000 }) }).messages,
+    ).toHaveLength(3);
+  });
+
   test("is gone after a redrive", () => {
     const harness = mixedQueue();
     harness.ask({ type: "redrive", queue: "q", max: 1_000 });

@@ -25,6 +25,7 @@ export function openTimeSeries({ configuration, counters, openSeriesFiles }: Dep
       register(queueTimeSeries, ({ queue, range }) => read(messages, queue, range));
       register(jobTimeSeries, ({ queue, range }) => read(jobs, queue, range));
     },
+    finish: async () => void (await Promise.all([messages?.finish(), jobs?.finish()])),
     refuse: async () => void (await Promise.all([messages?.stop(), jobs?.stop()])),
   };
 }

@@ -11,6 +11,8 @@ const PAGE = 500;
 const MARGIN_MS = 50;
 /** The totals of the first sample are not counted, so a node tries to take it before much has happened. */
 const FIRST_RETRY_MS = 100;
+/** If all nodes stop at once, no quorum may be left for the last sample. */
+const LAST_SAMPLE_WAIT_MS = 200;
 
 interface Page {
   readonly rows: [string, Row][];
@@ -58,6 +60,8 @@ export class Sampler {
   /** Resolves when the buckets of earlier processes have been read. */
   readonly loaded: Promise<void> | undefined;
   private timer: ReturnType<typeof setTimeout> | undefined;
+  private run: Run | undefined;
+  private hasBegun = false;
   private isStopped = false;
   private hasSeenQueue = false;
   private retryMs = FIRST_RETRY_MS;
@@ -68,34 +72,54 @@ export class Sampler {
   ) {
     // A cluster without such queues writes nothing.
     this.series = new Series((range, bucket) => void (this.hasSeenQueue && files?.append(range, bucket)));
-    this.loaded = files?.load((range, bucket) => this.series.restore(range, bucket));
+    this.loaded = files?.load(this.series);
   }
 
   start(run: Run): void {
+    this.run = run;
     this.timer ??= setTimeout(() => void this.takeSample(run), 0);
+  }
+
+  /** Counts the work since the last sample, while the node still serves. */
+  async finish(): Promise<void> {
+    if (this.run === undefined || !this.hasBegun) return;
+    this.isStopped = true;
+    clearTimeout(this.timer);
+    const timeout = new Promise<undefined>(
+      (resolve) => (this.timer = setTimeout(() => resolve(undefined), LAST_SAMPLE_WAIT_MS)),
+    );
+    const sample = await Promise.race([this.list(this.run).catch(() => undefined), timeout]);
+    if (sample !== undefined) this.record(sample, false);
   }
 
   async stop(): Promise<void> {
     this.isStopped = true;
     clearTimeout(this.timer);
     this.series.close();
-    await this.files?.idle;
+    const { lastSample } = this.series;
+    if (this.hasSeenQueue && lastSample !== undefined) await this.files?.keepLast(lastSample);
   }
 
   private async takeSample(run: Run): Promise<void> {
+    await this.loaded;
     // A failed listing is not logged, because the store reports its own outage. The history shows the gap.
     const sample = await this.list(run).catch(() => undefined);
     if (this.isStopped) return;
     if (sample !== undefined) {
-      this.hasSeenQueue ||= sample.rows.size > 0;
-      this.series.record(sample, Date.now());
+      this.record(sample, this.hasBegun);
+      this.hasBegun = true;
     }
     let delayMs = SAMPLE_MS - (Date.now() % SAMPLE_MS) + MARGIN_MS;
-    if (!this.series.hasSample) {
+    if (!this.hasBegun) {
       delayMs = Math.min(delayMs, this.retryMs);
       this.retryMs *= 1.5;
     }
     this.timer = setTimeout(() => void this.takeSample(run), delayMs);
+  }
+
+  private record(sample: Sample, isOnTime: boolean): void {
+    this.hasSeenQueue ||= sample.rows.size > 0;
+    this.series.record(sample, Date.now(), isOnTime);
   }
 
   /** The listing is linearizable, so a node that is cut off or catching up records nothing outdated. */

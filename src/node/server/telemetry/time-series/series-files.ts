@@ -1,15 +1,16 @@
 /*
  * Keeps closed buckets across restarts, as lines of JSON in `DATA/history/KIND-RANGE-SEGMENT.jsonl`. A segment is a
- * quarter of its range, so that old buckets go with their file. Nothing is flushed: a lost line is only a gap.
+ * quarter of its range, so that old buckets go with their file. Nothing is flushed: a lost line is only a gap. A node
+ * that stops also leaves its last sample, in `KIND-last.json`.
  */
 import { createReadStream } from "node:fs";
-import { appendFile, mkdir, readdir, rm } from "node:fs/promises";
+import { appendFile, mkdir, readdir, readFile, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { z } from "zod";
 import type { Logger } from "../../../../core/kernel/logger.ts";
 import { messageOf } from "../../../../core/kernel/thrown.ts";
-import { type Bucket, type Range, RANGES, ROW_LENGTH } from "./series.ts";
+import { type Bucket, type Range, RANGES, ROW_LENGTH, type Series, type TimedSample } from "./series.ts";
 
 const SEGMENTS = 4;
 
@@ -23,6 +24,13 @@ const Line = z
     values: z.custom<number[]>((values) => Array.isArray(values) && values.every(Number.isSafeInteger)),
   })
   .refine(({ names, values }) => values.length === names.length * ROW_LENGTH);
+
+const LastSample = z.object({
+  format: z.literal(1),
+  wallMs: z.int(),
+  cutAt: z.string().optional(),
+  rows: z.array(z.tuple([z.string(), z.tuple([z.int(), z.int(), z.int(), z.int(), z.number()])])),
+});
 
 export class SeriesFiles {
   private readonly folder: string;
@@ -38,12 +46,20 @@ export class SeriesFiles {
   }
 
   /** Call it before the first {@link append}. */
-  load(restore: (range: Range, bucket: Bucket) => void): Promise<void> {
+  load(series: Pick<Series, "restore" | "resume">): Promise<void> {
     return this.inTurn(async () => {
+      const last = parse(LastSample, await readFile(this.lastPath, "utf8").catch(() => ""));
+      // After a later crash, it would count the same work again.
+      if (last !== undefined) {
+        await rm(this.lastPath);
+        series.resume({ wallMs: last.wallMs, cutAt: last.cutAt, rows: new Map(last.rows) });
+      }
       for (const { path, range } of await this.files()) {
         for await (const text of createInterface({ input: createReadStream(path) })) {
-          const bucket = parseLine(text);
-          if (bucket !== undefined) restore(range, bucket);
+          const line = parse(Line, text);
+          if (line === undefined) continue;
+          const { atMs, isWhole, cutAt, names, values } = line;
+          series.restore(range, { atMs, isWhole, cutAt, names, values: Float32Array.from(values) });
         }
       }
     });
@@ -61,9 +77,13 @@ export class SeriesFiles {
     });
   }
 
-  /** Resolves when all lines are written. */
-  get idle(): Promise<void> {
-    return this.lastTask;
+  keepLast({ wallMs, cutAt, rows }: TimedSample): Promise<void> {
+    const text = JSON.stringify({ format: 1, wallMs, cutAt, rows: [...rows] });
+    return this.inTurn(() => writeFile(this.lastPath, text, { mode: 0o600 }));
+  }
+
+  private get lastPath(): string {
+    return join(this.folder, `${this.kind}-last.json`);
   }
 
   /** Oldest first. */
@@ -91,11 +111,10 @@ export class SeriesFiles {
   }
 }
 
-/** @returns undefined for a damaged line, or one of a later format */
-function parseLine(text: string): Bucket | undefined {
+/** @returns undefined for a damaged text, or one of a later format */
+function parse<Value>(schema: z.ZodType<Value>, text: string): Value | undefined {
   try {
-    const { atMs, isWhole, cutAt, names, values } = Line.parse(JSON.parse(text));
-    return { atMs, isWhole, cutAt, names, values: Float32Array.from(values) };
+    return schema.parse(JSON.parse(text));
   } catch {
     return undefined;
   }

@@ -29,6 +29,10 @@ export interface Sample {
   readonly cutAt: string | undefined;
 }
 
+export interface TimedSample extends Sample {
+  readonly wallMs: number;
+}
+
 export interface Bucket {
   readonly atMs: number;
   /** Whether it has all its samples, and no counts from an earlier bucket. */
@@ -43,14 +47,19 @@ type Point = TimeSeriesReply["points"][number];
 
 export class Series {
   private readonly ranges: Readonly<Record<Range, Buckets>>;
-  private previous: (Sample & { readonly tick: number; readonly isFirst: boolean }) | undefined;
+  private previous: (TimedSample & { readonly isOnTime: boolean }) | undefined;
 
   constructor(onClosed: (range: Range, bucket: Bucket) => void) {
     this.ranges = { hour: new Buckets("hour", onClosed), day: new Buckets("day", onClosed) };
   }
 
-  get hasSample(): boolean {
-    return this.previous !== undefined;
+  get lastSample(): TimedSample | undefined {
+    return this.previous;
+  }
+
+  /** Continues from the last sample of the node's previous process, so that a restart loses no counts either. */
+  resume(sample: TimedSample): void {
+    this.previous = { ...sample, isOnTime: false };
   }
 
   /** The queues of the last sample that this one lacks. */
@@ -58,17 +67,17 @@ export class Series {
     return [...(this.previous?.rows.keys() ?? [])].filter((name) => !sample.rows.has(name) && !isBeyond(name, sample));
   }
 
-  /** Call it just after each multiple of {@link SAMPLE_MS}. The first sample may come at any time. */
-  record(sample: Sample, wallMs: number): void {
+  /** @param isOnTime whether it is the sample for a multiple of {@link SAMPLE_MS}, and not a process's first or last */
+  record(sample: Sample, wallMs: number, isOnTime: boolean): void {
     const { previous } = this;
     const tick = Math.floor(wallMs / SAMPLE_MS);
-    const ticks = tick - (previous?.tick ?? -Infinity);
+    const ticks = tick - Math.floor((previous?.wallMs ?? -Infinity) / SAMPLE_MS);
     const before = ticks >= 0 && ticks <= MAX_CARRIED_SAMPLES ? previous : undefined;
-    this.previous = { ...sample, tick, isFirst: before === undefined };
+    this.previous = { ...sample, wallMs, isOnTime };
     const changes = { rows: changesBetween(before, sample), cutAt: sample.cutAt };
-    const isRegular = ticks === 1 && before?.isFirst === false;
+    const isRegular = ticks === 1 && isOnTime && before?.isOnTime === true;
     // A sample at the start of a bucket completes the bucket before.
-    const atMs = before === undefined || (ticks === 0 && before.isFirst) ? wallMs : tick * SAMPLE_MS - 1;
+    const atMs = isOnTime && before !== undefined && ticks > 0 ? tick * SAMPLE_MS - 1 : wallMs;
     for (const buckets of Object.values(this.ranges)) buckets.add(changes, atMs, isRegular);
   }
 

@@ -25,6 +25,7 @@ import { rateLimitRouter } from "./rate-limits.ts";
 import { registry } from "./registry.ts";
 import { sqsPath, sqsRouter } from "./sqs.ts";
 import { tokenRouter } from "./tokens.ts";
+import { topicRouter } from "./topics.ts";
 
 /**
  * Builds the HTTP application; `app.fetch(request, server)` serves one request.
@@ -83,6 +84,7 @@ function routersOf(front: Front, options: ApplicationOptions): Router[] {
     lockRouter(front),
     queueRouter(front),
     jobRouter(front),
+    topicRouter(front),
     cache && cacheRouter(front, cache),
     rateLimitRouter(front),
     ledgerRouter(front),

@@ -8,12 +8,14 @@ import { ledgerRoutes } from "./pbft.ts";
 import { queueRoutes } from "./queues.ts";
 import { rateLimitRoutes } from "./rate-limits.ts";
 import { tokenRoutes } from "./tokens.ts";
+import { topicRoutes } from "./topics.ts";
 
 const all = [
   ...nodeRoutes,
   ...lockRoutes,
   ...queueRoutes,
   ...jobRoutes,
+  ...topicRoutes,
   ...cacheRoutes,
   ...rateLimitRoutes,
   ...ledgerRoutes,

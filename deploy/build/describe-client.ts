@@ -26,6 +26,7 @@ import { QUEUE_SETTINGS } from "../../src/core/queue/queue-settings.ts";
 const FILES = {
   locks: /^(locks|semaphores|sessions|fences)\./,
   queues: /^(queues|schedules|jobs)\./,
+  topics: /^topics\./,
   cache: /^(cache|rateLimits)\./,
   ledger: /^ledger\./,
   cluster: /^(cluster|node|tokens)\./,

@@ -363,6 +363,30 @@ const adviceByLimit: Readonly<Record<string, LimitAdvice>> = {
     `The queue has the maximum of ${limits.maxSchedulesPerQueue} schedules: remove one first, or use another queue.`,
   ),
   maxPushes: persistent(`The shard has ${limits.maxPushes} queues with a push: stop those that are not needed.`),
+  topicMaxBytes: persistent(
+    "The topic is full: it holds `max_bytes` of events that a subscribed queue has not received. `mufakat topic stats TOPIC` names that queue. Make room in it, raise the topic's `max_bytes`, or unsubscribe it with `--drop-backlog`.",
+  ),
+  maxTopics: persistent(
+    `The shard has ${limits.maxTopics} topics: use fewer topics and tell events apart by their keys. An unused topic vanishes after five minutes.`,
+  ),
+  maxShardTopicBytes: persistent(
+    `The shard's topics keep ${limits.maxShardTopicBytes} bytes: lower the \`retention\` or \`max_bytes\` of the largest.`,
+  ),
+  maxTopicBatches: persistent(
+    `The shard's topics keep the events of ${limits.maxTopicBatches} requests: lower their \`retention\`, or publish in batches.`,
+  ),
+  maxSubscriptionsPerTopic: persistent(
+    `The topic has ${limits.maxSubscriptionsPerTopic} subscriptions: unsubscribe a queue first, or let processes listen instead.`,
+  ),
+  maxSubscriptionsPerQueue: persistent(
+    `The queue is subscribed to ${limits.maxSubscriptionsPerQueue} topics: use fewer topics and tell events apart by their keys.`,
+  ),
+  maxShardSubscriptions: persistent(
+    `The shard has ${limits.maxShardSubscriptions} subscriptions: end those that are not needed.`,
+  ),
+  maxFilterChanges: persistent(
+    `The subscription's filter has changed ${limits.maxFilterChanges} times since its queue last caught up: make room in the queue first.`,
+  ),
   maxOpenMoves: transient(
     `The shard is moving ${limits.maxOpenMoves} batches of messages to other queues: retry shortly.`,
   ),

@@ -58,7 +58,7 @@ export interface Operation<
   readonly returnsPayload?: true;
 }
 
-export type Subsystem = "locks" | "queues" | "jobs" | "cache" | "rate-limits" | "ledger";
+export type Subsystem = "locks" | "queues" | "jobs" | "topics" | "cache" | "rate-limits" | "ledger";
 
 /** What a token needs for an operation. */
 export type Access<Fields = never> = Scope<Fields> & {
@@ -66,6 +66,8 @@ export type Access<Fields = never> = Scope<Fields> & {
   readonly role: RankedRole | "none";
   /** A higher role that some inputs need. `what` starts the sentence of the refusal. */
   readonly raised?: { readonly role: RankedRole; readonly what: string; readonly when: (input: Fields) => boolean };
+  /** Names in a second subsystem that the grants must cover too. */
+  readonly also?: { readonly scope: Subsystem; readonly names: (input: Fields) => readonly string[] };
   /** A token with the role `backup` may use the operation too. */
   readonly forBackups?: true;
   /** A token's rate limit does not refuse the operation, or those of its requests that renew or acknowledge. */

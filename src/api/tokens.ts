@@ -16,10 +16,10 @@ const Label = z
   .regex(new RegExp(`^[\\w.-]{1,${limits.maxTokenLabelBytes}}$`), { error: labelError });
 
 const Grant = text(limits.maxGrantBytes).regex(
-  /^(?:(?:locks|queues|jobs|cache|rate-limits):(?:[^*]+\*?|\*)|(?:ledger|near-cache):\*)$/,
+  /^(?:(?:locks|queues|jobs|topics|cache|rate-limits):(?:[^*]+\*?|\*)|(?:ledger|near-cache):\*)$/,
   {
     error:
-      "must be locks:NAME, queues:NAME, jobs:PREFIX:NAME, cache:NAME, rate-limits:NAME, near-cache:* or ledger:*, where NAME may end in *, such as locks:billing.*",
+      "must be locks:NAME, queues:NAME, jobs:PREFIX:NAME, topics:NAME, cache:NAME, rate-limits:NAME, near-cache:* or ledger:*, where NAME may end in *, such as locks:billing.*",
   },
 );
 const grantsError = `must be a list of 1 to ${limits.maxTokenGrants} grants; omit it for an unrestricted token`;

@@ -24,6 +24,8 @@ export const libraryLimits = {
   maxListedLeftJobs: 1_000,
   /** One request of a wait for a job's result, in ms. Proxies end a request that is silent for 30 or 60 s. */
   maxJobWaitStepMs: 20_000,
+  /** One request of a topic's listener, in ms, for the same reason. */
+  maxListenStepMs: 20_000,
 
   /** The name of a cache namespace in bytes, and the tags of one entry or one invalidation. */
   maxCacheNamespaceBytes: 256,

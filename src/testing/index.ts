@@ -73,7 +73,7 @@ export interface MemoryCluster extends Cluster {
   advance(ms: number): Promise<void>;
 
   /**
-   * Waits until the workers and the endpoints of pushes have handled every message that is ready for them.
+   * Waits until the workers, the listeners and the endpoints of pushes have handled everything that is ready for them.
    *
    * @example
    * ```ts

@@ -130,8 +130,13 @@ function deadlineInMs({ raft }: AnyGroup, deadlineMs: number = Infinity): number
 
 function leapMsOf(host: AnyGroup): number {
   const { machine } = host;
-  if (machine instanceof QueueMachine) return deadlineInMs(host, machine.nextMessageDeadlineMs());
-  const leftMs = deadlineInMs(host, machine.nextDeadlineMs());
+  if (!(machine instanceof QueueMachine)) return halfwayMs(deadlineInMs(host, machine.nextDeadlineMs()));
+  // A listener must renew its position before a topic vanishes, as a holder must renew its lease.
+  const topicMs = halfwayMs(deadlineInMs(host, machine.topics.nextDueMs));
+  return Math.min(topicMs, deadlineInMs(host, machine.nextMessageDeadlineMs()));
+}
+
+function halfwayMs(leftMs: number): number {
   return leftMs > NEAR_MS ? leftMs / 2 : leftMs;
 }
 

@@ -1,6 +1,7 @@
 import type { Cluster } from "../library/client/cluster.ts";
 import type { Queue } from "../library/client/queue.ts";
 import type { Job } from "../library/client/queue/delivery.ts";
+import type { Topic } from "../library/client/topic.ts";
 import { refuseGenerator } from "../library/client/values.ts";
 import { withResolvers } from "../node/server/promises.ts";
 
@@ -15,7 +16,7 @@ interface Running {
 /** The real time for which an advancing clock waits for a handler, which may be writing to a database. */
 const PATIENCE_MS = 250;
 
-/** The handlers that are running in the workers of an in-memory cluster. */
+/** The handlers that are running in the workers and listeners of an in-memory cluster. */
 export class RunningHandlers {
   private readonly all = new Set<Running>();
 
@@ -23,7 +24,7 @@ export class RunningHandlers {
     return [...new Set([...this.all].map(({ queue }) => queue))];
   }
 
-  /** Makes the client's workers report their handlers here. */
+  /** Makes the client's workers and listeners report their handlers here. */
   watch(client: Cluster): Cluster {
     const open = client.queue.bind(client);
     client.queue = <Data>(name: string): Queue<Data> => {
@@ -33,6 +34,11 @@ export class RunningHandlers {
         work: (handler, options) => queue.work(this.track(queue.name, handler), options),
         drain: (handler, options) => queue.drain(this.track(queue.name, handler), options),
       };
+    };
+    const openTopic = client.topic.bind(client);
+    client.topic = <Data>(name: string): Topic<Data> => {
+      const topic = openTopic<Data>(name);
+      return { ...topic, listen: async (handler, options) => topic.listen(this.track(topic.name, handler), options) };
     };
     return client;
   }
@@ -48,15 +54,19 @@ export class RunningHandlers {
     };
   }
 
-  private track<Data>(queue: string, handler: (data: Data, job: Job) => unknown): (data: Data, job: Job) => unknown {
+  /** @typeParam Info a job, or an event, which has no signal */
+  private track<Data, Info extends object>(
+    queue: string,
+    handler: (data: Data, info: Info) => unknown,
+  ): (data: Data, info: Info) => unknown {
     // Pass an invalid handler on unwrapped, so that the worker refuses it with its usual error.
     if (typeof handler !== "function") return handler;
     refuseGenerator(handler, "The handler");
-    return async (data, job) => {
+    return async (data, info) => {
       const end = this.begin(queue);
-      job.signal.addEventListener("abort", end);
+      (info as Partial<Job>).signal?.addEventListener("abort", end);
       try {
-        return await handler(data, job);
+        return await handler(data, info);
       } finally {
         end();
       }

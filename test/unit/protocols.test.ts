@@ -8,7 +8,7 @@ import { textFiles } from "../support/text-files.ts";
 const ID = /[A-Z]\d+[a-z]?\b/g;
 const LIST = `${ID.source}(?:(?:,? and |,? or |, |–)${ID.source})*`;
 // A comment may wrap after the word "rule". Bare ids in parentheses count only with a letter that rules use.
-const CITATION = new RegExp(String.raw`\b[Rr]ules?\s[\s*/#-]*${LIST}|(?<=\s)\((?=[DRMTLQUCPH])${LIST}\)`, "g");
+const CITATION = new RegExp(String.raw`\b[Rr]ules?\s[\s*/#-]*${LIST}|(?<=\s)\((?=[DRMTLQUECPH])${LIST}\)`, "g");
 
 /** The rule ids that a text cites. A range cites its two ends. */
 function citedIn(text: string): string[] {

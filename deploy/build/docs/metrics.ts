@@ -55,6 +55,11 @@ failed survey the node reports no queues.
     "`queue` is `PREFIX:NAME`. Job queues are reported and chosen as queues are, so aggregate them with `max` too.",
   ],
   [
+    "Topics",
+    /^mufakat_topic/,
+    "Sum the series without a label over nodes. A shard's leader reports its topics that have subscriptions, so aggregate those with `max by (topic)`. Beyond `--metrics-queues` of them, a node reports the fullest.",
+  ],
+  [
     "Cache",
     /^mufakat_cache/,
     "`step` is `local_hit`, `remote_fill`, `ownership_transfer` or `invalidation_round`. Invalidations are frequent when several nodes write the same keys.",

@@ -209,6 +209,31 @@ export const limits = {
   /** Minutes of metrics that a job queue keeps: 31 days. */
   maxJobMetricsPoints: 44_640,
 
+  /** The data of a topic's event, and its key, in bytes. */
+  maxEventBytes: 750_000,
+  maxEventKeyBytes: 256,
+  /** The keys and prefixes in the filter of one listener or subscription. */
+  maxKeyFilters: 16,
+  /** The range of a topic's retention, in ms, and of its size, in bytes. */
+  minTopicRetentionMs: 1_000,
+  maxTopicRetentionMs: 86_400_000,
+  minTopicBytes: 64 * 1024,
+  maxTopicBytes: 4 * 1024 * 1024 * 1024,
+  /** Per shard: topics, the bytes of their events, and the publish requests whose events they keep. */
+  maxTopics: 100_000,
+  maxShardTopicBytes: 16 * 1024 * 1024 * 1024,
+  maxTopicBatches: 4_000_000,
+  maxSubscriptionsPerTopic: 100,
+  maxSubscriptionsPerQueue: 1_000,
+  /** Per shard: the subscriptions of its topics, and likewise those of its queues. */
+  maxShardSubscriptions: 20_000,
+  /** The earlier filters of a subscription whose events its queue has yet to get. */
+  maxFilterChanges: 16,
+  /** A read, or a delivery to a queue, stops adding events once they reach this size. */
+  maxEventPageBytes: 256 * 1024,
+  /** The batches of events that one entry drops, or one read examines (rule D10). */
+  maxTopicStep: 1_000,
+
   /** The TTL of a cached value, in ms. `maxBodyBytes` limits its size. */
   minCacheTtlMs: 1,
   maxCacheTtlMs: 31_536_000_000,

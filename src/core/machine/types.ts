@@ -1,6 +1,8 @@
 /** The part of a log entry that a state machine reads. */
 export interface MachineEntry {
   readonly index: number;
+  /** Raft's term, which also tells how often the group was lost and recovered. */
+  readonly term?: number;
   readonly kind: "noop" | "command" | "time" | "configuration" | "feature" | "roster" | "point";
   readonly leaseTimeMs: number;
   readonly payload: Uint8Array;

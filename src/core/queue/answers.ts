@@ -14,6 +14,7 @@ import {
 } from "../machine/fields.ts";
 import { decode, encode, union, variant } from "../machine/variants.ts";
 import { searchCursor } from "../search/message-cursor.ts";
+import { eventPage, subscriptionView, topicView } from "../topics/fields.ts";
 import { sentAttributes } from "./attributes.ts";
 import { queueBounds } from "./bounds.ts";
 import { jobBound, spaceHolders } from "./space.ts";
@@ -193,6 +194,10 @@ const answers = union([
     },
   }),
   messagesAnswer(45, true, true),
+  // A shard that is interrupted gives no page until it has had a `setClock`: see `topics/table.ts`.
+  variant({ type: "events", code: 46, fields: { page: optional(eventPage) } }),
+  variant({ type: "topic", code: 47, fields: { view: topicView, subscriptions: list(subscriptionView) } }),
+  variant({ type: "topics", code: 48, fields: { topics: list(topicView) } }),
   variant({ type: "jobs", code: 64, fields: { answer: jobAnswer } }),
 ]);
 

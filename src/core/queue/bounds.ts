@@ -30,6 +30,31 @@ export function exceededBound(
   return maxBytes > 0 && bytes > maxBytes ? "queueMaxBytes" : undefined;
 }
 
+/** How many of the messages the queue has room for. */
+export function countFitting(
+  bounds: QueueBounds,
+  { messages, bytes }: QueueContents,
+  arrivals: readonly { readonly body: Uint8Array }[],
+): number {
+  const after = { messages, bytes };
+  const count = arrivals.findIndex(({ body }) => {
+    after.messages += 1;
+    after.bytes += body.length;
+    return exceededBound(bounds, after) !== undefined;
+  });
+  return count === -1 ? arrivals.length : count;
+}
+
+/** Like {@link countFitting}, but an empty queue takes one message of any size. Otherwise it would block a topic for good. */
+export function countAdmitted(
+  bounds: QueueBounds | undefined,
+  contents: QueueContents,
+  arrivals: readonly { readonly body: Uint8Array }[],
+): number {
+  if (bounds === undefined) return arrivals.length;
+  return Math.max(countFitting(bounds, contents, arrivals), contents.messages === 0 ? 1 : 0);
+}
+
 type Counted = Readonly<Record<"ready" | "delayed" | "inFlight" | "dead" | "bytes", number>>;
 
 export function contentsOf({ ready, delayed, inFlight, dead, bytes }: Counted): QueueContents {

@@ -21,9 +21,10 @@ import { singleMessageCommands } from "./single.ts";
 import { setJobBound } from "./space.ts";
 import { endsDeliveries, type Subscribe, subscribe, subscribeWithReport } from "./subscribe.ts";
 import { isReservedBatch, type JobBatch, runJobRequest, runJobs } from "./jobs.ts";
+import { topicCommands } from "./topics.ts";
 import { setClock } from "./wall-clock.ts";
 
-/** The commands that do one thing, mostly to one queue. Codes up to 42 are taken; a duplicate code fails at start. */
+/** The commands that do one thing, mostly to one queue. Codes up to 51 are taken; a duplicate code fails at start. */
 const basicCommands = [
   publish,
   send,
@@ -43,6 +44,7 @@ const basicCommands = [
   ...moveCommands,
   ...moveTaskCommands,
   ...pushCommands,
+  ...topicCommands,
 ];
 
 const jobBatches = [runJobs, runJobRequest];

@@ -1,5 +1,6 @@
 import { SQS_LEVEL } from "../kernel/feature-level.ts";
 import { name } from "../machine/fields.ts";
+import { closeInboxes } from "../topics/inboxes.ts";
 import { command } from "./command.ts";
 import { changeSettings } from "./configure.ts";
 import { forgetIdOf } from "./dedupe.ts";
@@ -34,7 +35,10 @@ export const deleteQueue = command({
   keyed: true,
   fields: { queue: name },
   result: counted,
-  execute: (state, request) => dropFrom(state, request.queue, dropEverything),
+  execute(state, request) {
+    closeInboxes(state.topics, request.queue);
+    return dropFrom(state, request.queue, dropEverything);
+  },
 });
 
 export const deleteCommands = [purgeAll, deleteQueue];

@@ -9,8 +9,12 @@ import {
   WORKER_LEVEL,
 } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
-import { constant, optional, string, type ValueOf, varint } from "../machine/fields.ts";
+import { constant, flag, optional, string, type ValueOf, varint } from "../machine/fields.ts";
 import { decode, encode, union, variant } from "../machine/variants.ts";
+import { readRequest } from "../topics/fields.ts";
+import { readEvents } from "../topics/read.ts";
+import type { TopicTable } from "../topics/table.ts";
+import { listTopics, viewSubscriptions, viewTopic } from "../topics/views.ts";
 import { type FoundPush, type QueueAnswer } from "./answers.ts";
 import type { QueueBounds } from "./bounds.ts";
 import { messageState } from "./fields.ts";
@@ -60,6 +64,14 @@ const questions = union([
   variant({ type: "jobBound", code: 37, since: LEVEL_0_6, fields: {} }),
   variant({ type: "largest", code: 38, since: LEVEL_0_6, fields: {} }),
   variant({ type: "search", code: 39, since: LEVEL_0_7, fields: searchRequest }),
+  variant({ type: "events", code: 40, since: LEVEL_0_7, fields: readRequest }),
+  variant({ type: "topic", code: 41, since: LEVEL_0_7, fields: { topic: string } }),
+  variant({
+    type: "topics",
+    code: 42,
+    since: LEVEL_0_7,
+    fields: { prefix: string, after: string, limit: varint, isSubscribed: flag },
+  }),
   variant({ type: "jobs", code: 64, since: JOBS_LEVEL, fields: { prefix: string, question: jobQuestion } }),
 ]);
 
@@ -87,6 +99,7 @@ interface ShardReader {
   readonly featureLevel: number;
   readonly defaultBounds: QueueBounds;
   readonly jobBoundBytes: number;
+  readonly topics: TopicTable;
   largest(): SpaceHolder[];
   view(name: string): QueueView;
   page(options: { prefix: string; after: string; limit: number }): QueueView[];
@@ -144,6 +157,14 @@ export function answerTo(machine: ShardReader, question: QueueQuestion, nowMs: n
       return { type: "largest", queues: machine.largest() };
     case "recorded":
       return { type: "names", names: machine.recorded(question, question.deadLetterQueue) };
+    case "events":
+      return { type: "events", page: machine.topics.isInterrupted ? undefined : readEvents(machine.topics, question) };
+    case "topic": {
+      const subscriptions = viewSubscriptions(machine.topics, question.topic);
+      return { type: "topic", view: viewTopic(machine.topics, question.topic), subscriptions };
+    }
+    case "topics":
+      return { type: "topics", topics: listTopics(machine.topics, question) };
     case "jobs":
       return { type: "jobs", answer: machine.askJobs(question.prefix, question.question, leaseTimeMs) };
     case "level":

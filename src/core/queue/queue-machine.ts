@@ -10,6 +10,9 @@ import { type MachineRules, ReplicatedMachine } from "../machine/replicated-mach
 import { snapshotParts } from "../machine/snapshot.ts";
 import type { Emit } from "../machine/state.ts";
 import type { MachineEntry } from "../machine/types.ts";
+import { generationOf } from "../raft/group-generation.ts";
+import { expireTopics } from "../topics/retention.ts";
+import type { TopicTable } from "../topics/table.ts";
 import { afterEntry } from "./after-entry.ts";
 import { encodeAnswer, type FoundPush } from "./answers.ts";
 import type { QueueBounds } from "./bounds.ts";
@@ -48,8 +51,8 @@ import {
 } from "./views.ts";
 import { wallTimeAt } from "./wall-clock.ts";
 
-/** The rows of jobs are in pages, and a snapshot has only a few numbers for each. */
-const JOB_ROWS_PER_RECORD = 8;
+/** The rows of jobs and topics are in pages, and a snapshot has only a few numbers for each. */
+const ROWS_PER_RECORD = 8;
 
 /** A queue with its open move, the target of its dead letters, or its running task. */
 export type DueMove = { readonly queue: string } & (
@@ -66,6 +69,10 @@ export interface EventRing {
   countAfter(number: number): number;
 }
 
+function earlierOf(oneMs: number | undefined, otherMs: number | undefined): number | undefined {
+  return oneMs === undefined || otherMs === undefined ? (oneMs ?? otherMs) : Math.min(oneMs, otherMs);
+}
+
 const rules: MachineRules<QueueTypes, QueueState> = {
   hashFormula: QUEUE_FORMULA,
   changes,
@@ -78,7 +85,10 @@ const rules: MachineRules<QueueTypes, QueueState> = {
   revokeGrant,
   retire,
   expire,
-  afterExpiry: (state) => doChores(state.jobs),
+  afterExpiry(state) {
+    doChores(state.jobs);
+    expireTopics(state.topics);
+  },
   afterUpgrade(state, previousLevel) {
     if (previousLevel >= CORRECTIONS_LEVEL || !state.usesRateLog) return;
     for (const queue of state.queues.ordered()) adoptRateLog(queue, state.nowMs);
@@ -103,6 +113,8 @@ export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
   onJobQueueChanged: ((queue: string) => void) | undefined;
   /** Is called after an entry with each queue that it has changed, if that has a push and a ready message. */
   onPushReady: ((queue: string) => void) | undefined;
+  /** Is called after an entry with each topic that has new events or changed subscriptions. */
+  onTopicChanged: ((topic: string) => void) | undefined;
   /** The state being restored. Its pages must be released if the restore is abandoned. */
   private restoring: QueueState | undefined;
   readonly searchWindows = new NumberWindows();
@@ -116,8 +128,13 @@ export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
   }
 
   override apply(entry: MachineEntry, emit: Emit<QueueTypes>): void {
+    const { readyPushes, jobs, topics, keepsTopics } = this.state;
+    if (keepsTopics && entry.term !== undefined) topics.followGeneration(generationOf(entry.term));
     super.apply(entry, emit);
-    const { readyPushes, jobs } = this.state;
+    if (topics.touched.size > 0) {
+      for (const topic of topics.touched) this.onTopicChanged?.(topic);
+      topics.touched.clear();
+    }
     for (let queue = readyPushes.pop(); queue !== undefined; queue = readyPushes.pop()) this.onPushReady?.(queue);
     const { touched } = jobs;
     if (touched.size === 0) return;
@@ -126,9 +143,13 @@ export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
   }
 
   override nextDeadlineMs(): number | undefined {
-    const deadlineMs = super.nextDeadlineMs();
-    const choreMs = this.state.jobs.nextChoreMs;
-    return choreMs === undefined ? deadlineMs : Math.min(choreMs, deadlineMs ?? choreMs);
+    const { jobs, topics } = this.state;
+    return earlierOf(earlierOf(super.nextDeadlineMs(), jobs.nextChoreMs), topics.nextDueMs);
+  }
+
+  /** For reading only. A restore replaces it. */
+  get topics(): TopicTable {
+    return this.state.topics;
   }
 
   /** See `StateMachine.records`. A page counts as one record, and a queue with its many lists as four. */
@@ -151,11 +172,12 @@ export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
 
   /** See `StateMachine.frozenRecords`. */
   get frozenRecords(): number {
-    const { store } = this.state.jobs;
-    return store.pageCount + Math.ceil(store.rows / JOB_ROWS_PER_RECORD);
+    const { jobs, topics } = this.state;
+    const rows = jobs.store.rows + topics.store.rows;
+    return jobs.store.pageCount + topics.store.pageCount + Math.ceil(rows / ROWS_PER_RECORD);
   }
 
-  /** See `StateMachine.freeze`. The jobs are the frozen part. */
+  /** See `StateMachine.freeze`. The jobs and topics are the frozen part. */
   freeze(): FrozenState {
     const { state } = this;
     const { pages } = state;
@@ -205,9 +227,9 @@ export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
     });
   }
 
-  /** Every later message has a larger number. */
+  /** Every later message or event has a larger number. */
   get lastNumber(): number {
-    return this.state.messageCounter;
+    return Math.max(this.state.messageCounter, this.state.topics.lastPosition);
   }
 
   /** The next time at which a message can change. It ignores polls, and scans: only the in-memory cluster uses it. */
@@ -223,6 +245,7 @@ export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
   skipNumbersTo(number: number): void {
     this.state.messageCounter = Math.max(this.state.messageCounter, number);
     if (this.state.keepsJobs) this.state.jobs.skipNumbersTo(number);
+    if (this.state.keepsTopics) this.state.topics.skipPositionsTo(number);
   }
 
   /** Records whose state a new cluster takes over. Every replica must start from the next snapshot. */

@@ -93,6 +93,7 @@ function executeOnce(
 export function shapeOf(command: NumberedCommand["command"]): number {
   if (command.type === "jobs" && command.request !== undefined) return command.request.fingerprint % 2 ** 31;
   if (command.type === "jobs") return (hashText(command.prefix) + command.commands.length) & 0x7fff_ffff;
+  if (command.type === "publishEvents") return (hashText(command.topic) + command.events.length) & 0x7fff_ffff;
   const kind = command.type === "settle" ? command.settlement.type : command.type;
   const items =
     command.type === "publish" ? command.messages.length : command.type === "settle" ? command.receipts.length : 0;

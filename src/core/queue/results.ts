@@ -20,6 +20,7 @@ import {
 } from "../machine/fields.ts";
 import type { Refusal } from "../machine/types.ts";
 import { decode, encode, union, type Variant, variant, type VariantValue } from "../machine/variants.ts";
+import { inboxFields, topicSettings } from "../topics/fields.ts";
 import { sentAttributes } from "./attributes.ts";
 import { nonce } from "./fields.ts";
 import { verdictFields } from "./move-fields.ts";
@@ -117,6 +118,14 @@ export const partlyAcked = variant({
 
 export const verdict = variant({ type: "verdict", code: 13, since: LEVEL_0_4, fields: verdictFields });
 
+export const inbox = variant({ type: "inbox", code: 14, since: LEVEL_0_7, fields: inboxFields });
+export const topicConfigured = variant({
+  type: "topicConfigured",
+  code: 15,
+  since: LEVEL_0_7,
+  fields: { settings: topicSettings },
+});
+
 /** The encoded results of the job commands that ran. */
 export const jobResults = variant({
   type: "jobResults",
@@ -143,6 +152,8 @@ const results = union([
   jobResults,
   jobsUnchanged,
   verdict,
+  inbox,
+  topicConfigured,
   variant({ type: "received", code: 11, since: WORKER_LEVEL, fields: withHistory }),
   variant({ type: "partlyAcked", code: 12, since: WORKER_LEVEL, fields: { ...withHistory, ends } }),
 ]);
@@ -205,6 +216,10 @@ function noteFields(notes: Transitions, result: QueueResult): void {
       return notes.note(changes.result, result.count);
     case "verdict":
       return notes.note(changes.result, result.id, result.isAccepted ? 1 : 0);
+    case "topicConfigured":
+      return notes.note(changes.result, result.settings.retentionMs, result.settings.maxBytes);
+    case "inbox":
+      return notes.note(changes.result, result.version, result.mark);
     case "jobResults":
     case "jobsUnchanged":
       return notes.note(changes.result, result.bytes.length);

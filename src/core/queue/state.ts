@@ -19,6 +19,7 @@ import type { SnapshotPage } from "../kernel/snapshot-pages.ts";
 import { Deadlines } from "../machine/deadlines.ts";
 import { KeyTable } from "../machine/deduplication.ts";
 import { type MachineLimits, MachineState, type MachineTypes } from "../machine/state.ts";
+import { type TopicHost, TopicTable } from "../topics/table.ts";
 import { NO_BOUNDS, type QueueBounds } from "./bounds.ts";
 import type { OwnQueueCommand } from "./commands.ts";
 import { MoveTable } from "./move-table.ts";
@@ -40,6 +41,7 @@ import {
 import { type Change, changes, type Transitions } from "./transitions.ts";
 
 export type QueueLimits = JobHost["limits"] &
+  TopicHost["limits"] &
   MachineLimits<
     | "maxQueues"
     | "maxMessages"
@@ -77,7 +79,7 @@ export interface QueueTypes extends MachineTypes {
 }
 
 /** The whole state of one shard. The other files in this folder are mostly functions over it. */
-export class QueueState extends MachineState<QueueTypes> implements PageHost, JobHost {
+export class QueueState extends MachineState<QueueTypes> implements PageHost, JobHost, TopicHost {
   /**
    * Shards start at this level, which every release that has shards supports (rule R7). At level 1, a shard that lost
    * a replica before it had reported its level could never rise, and so could never remove that replica.
@@ -123,6 +125,7 @@ export class QueueState extends MachineState<QueueTypes> implements PageHost, Jo
 
   readonly pages: PinnedPages;
   readonly jobs: JobTable;
+  readonly topics: TopicTable;
 
   /** The queues that the current entry has changed, for `afterEntry`. Empty between entries. */
   readonly touched = new Set<Queue>();
@@ -140,6 +143,7 @@ export class QueueState extends MachineState<QueueTypes> implements PageHost, Jo
     super();
     this.pages = new PinnedPages(pages);
     this.jobs = new JobTable(this);
+    this.topics = new TopicTable(this);
   }
 
   /** Whether the dedupe id of a purged or dropped message can be used again. */
@@ -234,6 +238,11 @@ export class QueueState extends MachineState<QueueTypes> implements PageHost, Jo
 
   /** Whether the shard has reached {@link LEVEL_0_7}, from which it counts the misses of pushed messages. */
   get countsMisses(): boolean {
+    return this.featureLevel >= LEVEL_0_7;
+  }
+
+  /** Whether the shard has reached {@link LEVEL_0_7}, from which it can have topics. */
+  get keepsTopics(): boolean {
     return this.featureLevel >= LEVEL_0_7;
   }
 

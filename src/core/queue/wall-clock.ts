@@ -17,6 +17,7 @@ export const setClock = command({
   result: done,
   execute(state, { wallMs }) {
     noteWallTime(state, wallMs);
+    state.topics.resume(wallMs);
     return { type: "done" };
   },
 });

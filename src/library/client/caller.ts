@@ -83,7 +83,7 @@ const CLOSE_GRACE_MS = 250;
 /** While the client closes, a call that waits gets this long. */
 export const CLOSING_WAIT_MS = 1_000;
 /** The fields that name what an operation works on. */
-const SUBJECTS = ["queue", "lock_name", "semaphore", "resource", "key"];
+const SUBJECTS = ["topic", "queue", "lock_name", "semaphore", "resource", "key"];
 
 /**
  * Runs operations on a cluster for the locks, queues, cache and ledger of the client. {@link Nodes} chooses the node for
@@ -205,7 +205,8 @@ export class Caller {
     const { signal, idempotencyKey, onWaiting, attemptMs = Infinity, retryMs = Infinity } = options;
     const route = options.route ?? routeOf(name, options);
     let input: Fields = given ?? {};
-    const key = input["key"] ?? options.key;
+    // The key of an event is no cache key.
+    const key = input["topic"] === undefined ? (input["key"] ?? options.key) : undefined;
     const waitMs = waitOf(route, input);
     const startMs = clock.monotonicMs();
     const budgetMs = waitMs + inRange("timeoutMs", options.timeoutMs ?? this.timeoutMs, 1, limits.maxRetryMs);
@@ -369,7 +370,8 @@ function isOfBullmq(name: OperationName, route: Route): boolean {
 }
 
 /** The name that determines a call's shard. For a job queue that is its prefix, which defaults to BullMQ's. */
-function shardKeyOf(route: Route, { queue, key_prefix: prefix }: Fields): unknown {
+function shardKeyOf(route: Route, { topic, queue, key_prefix: prefix }: Fields): unknown {
+  if (topic !== undefined) return topic;
   if (typeof queue !== "string" || !isJsonJobRoute(route)) return queue ?? prefix;
   return queue.includes(":") ? queue.slice(0, queue.lastIndexOf(":")) : "bull";
 }

@@ -12,12 +12,21 @@ import { type Input, type OperationName, type Output, routes } from "./operation
 import { type OptionReaders, readOptions, requestOptions } from "./options.ts";
 import { type QueueMethods, queueMethods } from "./queue.ts";
 import { type RateLimitMethods, rateLimitMethods } from "./rate-limit.ts";
+import { type TopicMethods, topicMethods } from "./topic.ts";
 import { readFlag, readHook, readLimit, readListener, readNumber, readText, orWarning, unlessNaN } from "./values.ts";
 import { warnOnce } from "./warnings.ts";
 
 /** A client of one cluster. */
 export interface Cluster
-  extends LockMethods, QueueMethods, JobQueueMethods, CacheMethods, RateLimitMethods, LedgerMethods, AsyncDisposable {
+  extends
+    LockMethods,
+    QueueMethods,
+    JobQueueMethods,
+    TopicMethods,
+    CacheMethods,
+    RateLimitMethods,
+    LedgerMethods,
+    AsyncDisposable {
   /** The `name` option, or the host and the pid. */
   readonly name: string;
 
@@ -54,7 +63,7 @@ export interface Cluster
   call<Name extends OperationName>(name: Name, input: Input<Name>, options?: CallOptions): Promise<Output<Name>>;
 
   /**
-   * Stops the workers, finishes the publishes and invalidations, releases the locks and disconnects. Waiting calls fail with `closed`
+   * Stops the workers and listeners, finishes the publishes and invalidations, releases the locks and disconnects. Waiting calls fail with `closed`
    * at once, and other calls at the end.
    *
    * @example
@@ -80,6 +89,7 @@ export function clusterOver(caller: Caller, nearCache?: NearCacheOptions): Clust
     ...lockMethods(caller),
     ...queueMethods(caller),
     ...jobQueueMethods(caller),
+    ...topicMethods(caller),
     ...cacheMethods(caller, nearCache),
     ...rateLimitMethods(() => caller),
     ...ledgerMethods(caller),

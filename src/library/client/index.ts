@@ -34,6 +34,8 @@ export { handlePush, type PushedJob, type PushedOptions } from "./push/handle.ts
 export type { Worker, WorkerHealth, WorkOptions } from "./queue/worker-types.ts";
 export type { AddedJob, JobInfo, JobQueue, JobResultOptions, JobSearchOptions, JobState } from "./job-queue.ts";
 export type { BatchJob, JobOptions } from "./job-queue/job-options.ts";
+export type { BatchEvent, Topic, TopicSettings, TopicStats } from "./topic.ts";
+export type { Gap, Listener, ListenOptions, TopicEvent } from "./topic/listener.ts";
 export type { CacheDeleteOptions, CacheEntry, CacheKey, CacheSetOptions } from "./cache.ts";
 export type { NearCacheOptions, NearCacheStats } from "./near-cache.ts";
 export type { Loader } from "./cache/fill.ts";

@@ -3,9 +3,15 @@ import { type ClusterOperations, clusterRoutes } from "./api/cluster.ts";
 import { type LedgerOperations, ledgerRoutes } from "./api/ledger.ts";
 import { type LockOperations, lockRoutes } from "./api/locks.ts";
 import { type QueueOperations, queueRoutes } from "./api/queues.ts";
+import { type TopicOperations, topicRoutes } from "./api/topics.ts";
 import type { Route } from "./transport.ts";
 
-type Operations = LockOperations & QueueOperations & CacheOperations & LedgerOperations & ClusterOperations;
+type Operations = LockOperations &
+  QueueOperations &
+  TopicOperations &
+  CacheOperations &
+  LedgerOperations &
+  ClusterOperations;
 
 export type OperationName = keyof Operations;
 /** The fields of a request as the HTTP API names them. Durations are seconds. */
@@ -15,6 +21,7 @@ export type Output<Name extends OperationName> = Operations[Name]["output"];
 export const routes: Readonly<Record<OperationName, Route>> = {
   ...lockRoutes,
   ...queueRoutes,
+  ...topicRoutes,
   ...cacheRoutes,
   ...ledgerRoutes,
   ...clusterRoutes,

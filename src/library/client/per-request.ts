@@ -19,6 +19,7 @@ const MAX_REQUESTS = 16;
 const HANDLES: readonly PropertyKey[] = [
   "queue",
   "jobQueue",
+  "topic",
   "cache",
   "cacheNamespace",
   "semaphore",

@@ -19,6 +19,7 @@ import {
   type MessageOptions,
   messageOptions,
   type Published,
+  queueDestination,
   seconds,
 } from "./queue/messages.ts";
 import { Publisher } from "./queue/publisher.ts";
@@ -249,7 +250,7 @@ export interface QueueMethods {
 }
 
 export function queueMethods(caller: Caller): QueueMethods {
-  const publisher = new Publisher(caller);
+  const publisher = new Publisher(caller, queueDestination(caller));
   return {
     queue(name, extra?: unknown) {
       warnOfOptions("queue", extra);
@@ -301,7 +302,11 @@ function memberNames(object: object | null): string[] {
   return [...Object.getOwnPropertyNames(object), ...memberNames(Object.getPrototypeOf(object) as object | null)];
 }
 
-function queueOf<Data>(caller: Caller, publisher: Publisher, givenName: string): Queue<Data> {
+function queueOf<Data>(
+  caller: Caller,
+  publisher: Pick<Publisher<BatchMessage<unknown>, unknown, Published>, "publish">,
+  givenName: string,
+): Queue<Data> {
   const queue = readForHandle(readText, givenName, "The queue's name");
   const ask = async <Name extends WholeQueueOperation>(name: Name, method: string, options?: RequestOptions) =>
     caller.call(name, { queue: queue() } as Input<Name>, checked(method, options));

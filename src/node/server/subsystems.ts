@@ -16,6 +16,7 @@ import { openRedisHealth } from "./redis-health.ts";
 import type { NodeContext, Subsystem } from "./subsystem.ts";
 import { type MonitorSubsystem, openMonitor } from "./telemetry/monitor/open.ts";
 import { openTimeSeries } from "./telemetry/time-series/open.ts";
+import { openTopics } from "./topics/open.ts";
 
 /** The subsystems that other parts of a node use directly. */
 export interface OpenSubsystems {
@@ -38,6 +39,7 @@ export class Subsystems {
     this.add(openLocks(context));
     const queues = this.add(yield* openQueues(context));
     this.add(openJobs(context, queues));
+    this.add(openTopics(context, queues));
     this.add(openPush(context, queues.store, queues.shards));
     const cache = this.add(openCache(context));
     this.add(openRateLimits(context, cache.host));

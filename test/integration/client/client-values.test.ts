@@ -172,6 +172,7 @@ const ofCluster: Rows<api.Cluster> = {
   semaphore: undefined,
   election: undefined,
   queue: undefined,
+  topic: undefined,
   jobQueue: undefined,
   cache: undefined,
   cacheNamespace: undefined,
@@ -297,6 +298,44 @@ const ofQueue: Rows<api.Queue> = {
     takes: { a: name, b: name },
     options: request,
     call: (cluster, { a, b }, options) => cluster.queue(a).unschedule(b, options),
+  },
+};
+
+const ofTopic: Rows<api.Topic> = {
+  publish: {
+    takes: { a: name, b: json },
+    options: { ...request, key: optional(name) },
+    call: (cluster, { a, b }, options) => ignoreResult(cluster.topic(a).publish(b, options)),
+  },
+  publishBatch: {
+    takes: { a: name, b: exactly([{ data: 1 }]) },
+    options: request,
+    call: (cluster, { a, b }, options) => ignoreResult(cluster.topic(a).publishBatch(b, options)),
+  },
+  listen: {
+    takes: { a: name, b: handler },
+    options: request,
+    call: async (cluster, { a, b }, options) => (await cluster.topic(a).listen(b, options)).close(),
+  },
+  subscribe: {
+    takes: { a: name, b: name },
+    options: request,
+    call: (cluster, { a, b }, options) => cluster.topic(a).subscribe(b, options),
+  },
+  unsubscribe: {
+    takes: { a: name, b: name },
+    options: { ...request, dropBacklog: toggle },
+    call: (cluster, { a, b }, options) => ignoreResult(cluster.topic(a).unsubscribe(b, options)),
+  },
+  configure: {
+    takes: { a: name, b: exactly({ retentionMs: 60_000 }) },
+    options: request,
+    call: (cluster, { a, b }, options) => cluster.topic(a).configure(b, options),
+  },
+  stats: {
+    takes: { a: name },
+    options: request,
+    call: (cluster, { a }, options) => ignoreResult(cluster.topic(a).stats(options)),
   },
 };
 
@@ -538,6 +577,7 @@ const rows = Object.entries({
   semaphore: ofSemaphore,
   election: ofElection,
   queue: ofQueue,
+  topic: ofTopic,
   jobQueue: ofJobQueue,
   cache: ofCache,
   namespace: ofNamespace,

@@ -33,6 +33,9 @@ import { jsonJobOperations } from "../../../src/node/server/jobs/json/operations
 import { SearchPacer } from "../../../src/node/server/search/pacer.ts";
 import { jobOperations } from "../../../src/node/server/jobs/operations.ts";
 import { spaceOperations } from "../../../src/node/server/jobs/space-operations.ts";
+import { eventOperations, topicOperations } from "../../../src/node/server/topics/operations.ts";
+import { TopicReader } from "../../../src/node/server/topics/reader.ts";
+import { TopicShards } from "../../../src/node/server/topics/topic-shards.ts";
 import { LocalShard } from "../queues/local-shard.ts";
 
 interface Backends {
@@ -81,6 +84,12 @@ export function runOver({ group, queues, cache, ledger, tokens }: Backends, ...m
       const pacer = new SearchPacer(systemClock, () => 0);
       jsonJobOperations(register, { shards, admit() {}, clock: systemClock, log: console, pacer });
       spaceOperations(register, [shard], () => {});
+      const topics = new TopicShards([shard], Date.now);
+      const reader = new TopicReader(topics, systemClock);
+      const counters = { published: 0, read: 0, gaps: 0 };
+      for (const operations of [eventOperations, topicOperations]) {
+        operations(register, { shards: () => topics, reader, counters, admit() {}, wallMs: Date.now });
+      }
       if (cache !== undefined) cacheOperations(register, cache, nodeId);
       if (cache !== undefined) loanOperations(register, cache, lendsNothing, { hits: 0 }, new SlowClients(systemClock));
       ledgerOperations(register, { group, ledger });

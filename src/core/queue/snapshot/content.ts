@@ -1,7 +1,7 @@
 import { demand } from "../../kernel/bytes.ts";
 import { CORRECTIONS_LEVEL } from "../../kernel/feature-level.ts";
 import { limits } from "../../kernel/limits.ts";
-import type { BlockReader, BlockWriter, Pieces } from "../../kernel/snapshot-blocks.ts";
+import type { BlockReader, BlockWriter, Frozen, Pieces } from "../../kernel/snapshot-blocks.ts";
 import type { SnapshotPiece } from "../../kernel/snapshot-pages.ts";
 import type { Steps } from "../../kernel/steps.ts";
 import { readText, readUpTo } from "../../machine/codec.ts";
@@ -37,7 +37,7 @@ export const queueSnapshot: SnapshotCodec<QueueTypes, QueueState> = {
   writeResult,
   readResult,
   writeTables,
-  freezeTables: (state) => (state.keepsJobs ? state.jobs.store.freeze() : undefined),
+  freezeTables,
   readTables,
 };
 
@@ -65,6 +65,16 @@ function* writeTables(out: BlockWriter, state: QueueState): Pieces<SnapshotPiece
   yield* writeQueues(out, state);
 }
 
+function freezeTables(state: QueueState): Frozen<SnapshotPiece> | undefined {
+  if (!state.keepsJobs) return undefined;
+  const writeJobs = state.jobs.store.freeze();
+  const writeTopics = state.keepsTopics ? state.topics.freeze() : undefined;
+  return function* (out) {
+    yield* writeJobs(out);
+    if (writeTopics !== undefined) yield* writeTopics(out);
+  };
+}
+
 function* readTables(input: BlockReader, state: QueueState): Steps {
   yield* readKeys(input, state);
   if (state.tracksClients) yield* readClients(input, state);
@@ -74,6 +84,7 @@ function* readTables(input: BlockReader, state: QueueState): Steps {
   if (state.keepsWallTime) state.clockOffsetMs = input.bytes.varint();
   yield* readQueues(input, state);
   if (state.keepsJobs) yield* state.jobs.store.read(input);
+  if (state.keepsTopics) yield* state.topics.read(input);
 }
 
 function writeCounters({ bytes }: BlockWriter, state: QueueState): void {

@@ -1,10 +1,11 @@
 import { limits } from "../api/limits.ts";
 import type { Caller } from "../caller.ts";
 import { inRange, MufakatError } from "../errors.ts";
-import { byteLength } from "../json.ts";
+import { byteLength, type RawJson } from "../json.ts";
 import type { Input } from "../operations.ts";
 import type { OptionReaders } from "../options.ts";
 import { readNumber, readNumberIfFinite, readText } from "../values.ts";
+import type { Destination } from "./publisher.ts";
 
 export interface MessageOptions {
   /** The time until the message is due. */
@@ -37,9 +38,11 @@ export interface Published {
   readonly duplicate: boolean;
 }
 
-/** Messages that fit in one request. */
-export interface Part {
-  readonly messages: Input<"queues.publishBatch">["messages"][number][];
+type MessageInput = Input<"queues.publishBatch">["messages"][number];
+
+/** Messages or events that fit in one request. */
+export interface Part<Wire> {
+  readonly messages: Wire[];
   /** An upper bound on their size in the request. */
   bytes: number;
 }
@@ -70,21 +73,40 @@ export function messageInput(caller: Caller, data: unknown, options: MessageOpti
   };
 }
 
-/** Serialises the messages, so that later changes to their objects are not published, and splits them at the limits. */
-export function split(caller: Caller, messages: readonly BatchMessage<unknown>[]): Part[] {
-  const parts: Part[] = [];
-  for (const message of messages) {
-    const input = messageInput(caller, message.data, message);
+/** Splits the items at the limits of a request. @param textOf the other fields that have text of any length */
+export function split<Wire extends { readonly data: RawJson }>(
+  items: readonly Wire[],
+  textOf: (item: Wire) => string,
+): Part<Wire>[] {
+  const parts: Part<Wire>[] = [];
+  for (const item of items) {
     // An escaped character takes six bytes.
-    const bytes = byteLength(input.data.text) + FIELD_BYTES + 6 * `${input.group ?? ""}${input.dedupe_id ?? ""}`.length;
+    const bytes = byteLength(item.data.text) + FIELD_BYTES + 6 * textOf(item).length;
     if (!fits(1, bytes)) {
       throw new MufakatError("too_large", `The message takes ${bytes} bytes: the limit is ${MAX_PART_BYTES}.`);
     }
     const last = parts.at(-1);
     if (last !== undefined && fits(last.messages.length + 1, last.bytes + bytes)) {
-      last.messages.push(input);
+      last.messages.push(item);
       last.bytes += bytes;
-    } else parts.push({ messages: [input], bytes });
+    } else parts.push({ messages: [item], bytes });
   }
   return parts;
+}
+
+export function queueDestination(caller: Caller): Destination<BatchMessage<unknown>, MessageInput, Published> {
+  return {
+    kind: "queue",
+    split: (messages) =>
+      split(
+        messages.map((message) => messageInput(caller, message.data, message)),
+        (input) => `${input.group ?? ""}${input.dedupe_id ?? ""}`,
+      ),
+    groupsOf: (messages) => messages.flatMap(({ group }) => group ?? []),
+    async send(queue, messages, options) {
+      const { ids, duplicates } = await caller.call("queues.publishBatch", { queue, messages }, options);
+      const known = new Set(duplicates);
+      return ids.map((id, at) => ({ id, duplicate: known.has(at) }));
+    },
+  };
 }

@@ -4,14 +4,26 @@ import { onAbort } from "../abort.ts";
 import { limits } from "../api/limits.ts";
 import type { Caller, RequestOptions } from "../caller.ts";
 import { abortError, closedError, inRange, MufakatError } from "../errors.ts";
-import { type BatchMessage, fits, type Part, type Published, split } from "./messages.ts";
+import { fits, type Part } from "./messages.ts";
+
+/** What the messages of queues and the events of topics do differently. */
+export interface Destination<Given, Wire, Published> {
+  /** Also the request's field for the name. */
+  readonly kind: "queue" | "topic";
+  /** Serialises the items, so that later changes to their objects are not published, and splits them at the limits. */
+  split(items: readonly Given[]): Part<Wire>[];
+  /** The groups whose order the items must keep. */
+  groupsOf(items: readonly Given[]): string[];
+  /** @returns a result for each item */
+  send(name: string, items: Wire[], options: RequestOptions): Promise<Published[]>;
+}
 
 /** One call of `publish` or `publishBatch`. Its parts are sent one after another. */
 interface Publish {
   /** The unconfirmed parts. Empty once the call has ended. */
-  readonly parts: Part[];
+  readonly parts: Part<unknown>[];
   readonly groups: readonly string[];
-  readonly published: Published[];
+  readonly published: unknown[];
   readonly deadlineMs: number;
   /** Calls with the default timeout share their outbox's timer. Their deadlines are in the order of the calls. */
   readonly hasTimer: boolean;
@@ -20,9 +32,10 @@ interface Publish {
   end(error?: MufakatError): void;
 }
 
-/** The unfinished publishes to one queue. */
+/** The unfinished publishes to one queue or topic. */
 interface Outbox {
-  readonly queue: string;
+  readonly kind: string;
+  readonly name: string;
   /** In the order of the calls. */
   readonly publishes: ChurnSet<Publish>;
   /** The groups that have a request under way. */
@@ -49,26 +62,25 @@ const MAX_REQUESTS = 16;
 const SWEEP_MS = 20;
 
 /**
- * Combines one client's publishes into a request per queue and turn of the event loop. A group is in at most one
+ * Combines one client's publishes into a request per queue or topic and turn of the event loop. A group is in at most one
  * request at a time, so that a later message cannot overtake a retry.
  */
-export class Publisher {
+export class Publisher<Given, Wire, Published> {
   private readonly outboxes = new Map<string, Outbox>();
   private messages = 0;
   private bytes = 0;
   private onEmpty: (() => void) | undefined;
 
-  constructor(private readonly caller: Caller) {
+  constructor(
+    private readonly caller: Caller,
+    private readonly destination: Destination<Given, Wire, Published>,
+  ) {
     caller.closers.publishers.add(async () => {
       if (this.messages > 0) await new Promise<void>((resolve) => (this.onEmpty = resolve));
     });
   }
 
-  publish(
-    queue: string,
-    messages: readonly BatchMessage<unknown>[],
-    options: RequestOptions = {},
-  ): Promise<Published[]> {
+  publish(name: string, messages: readonly Given[], options: RequestOptions = {}): Promise<Published[]> {
     return new Promise((resolve, reject) => {
       const { caller } = this;
       const { signal, timeoutMs = caller.timeoutMs } = options;
@@ -76,7 +88,7 @@ export class Publisher {
       // A steady publisher would otherwise keep `close` waiting.
       if (this.onEmpty !== undefined) throw closedError();
       const deadlineMs = caller.clock.monotonicMs() + inRange("timeoutMs", timeoutMs, 1, limits.maxRetryMs);
-      const parts = split(caller, messages);
+      const parts = this.destination.split(messages);
       const count = messages.length;
       if (count === 0) return resolve([]);
       const bytes = parts.reduce((sum, part) => sum + part.bytes, 0);
@@ -84,23 +96,23 @@ export class Publisher {
         const message = `At most ${limits.maxUnconfirmedMessages} messages and ${limits.maxUnconfirmedBytes} bytes may be unconfirmed: await earlier publishes.`;
         throw new MufakatError("limit", message, { retryable: this.messages > 0 });
       }
-      const outbox = this.outboxOf(queue);
+      const outbox = this.outboxOf(name);
       // If this throws, the call has failed, and must leave nothing for a later one to send.
       this.flushSoon(outbox);
       const aborted = (): void => signal && publish.end(abortError(signal, publish.withdraw && "unknown"));
       const stopListening = onAbort(signal, aborted);
       const hasTimer = options.timeoutMs !== undefined;
-      const stopTimer = hasTimer ? caller.clock.after(timeoutMs, () => timeOut(queue, publish)) : undefined;
+      const stopTimer = hasTimer ? caller.clock.after(timeoutMs, () => timeOut(outbox, publish)) : undefined;
       const publish: Publish = {
         parts,
-        groups: messages.flatMap(({ group }) => group ?? []),
+        groups: this.destination.groupsOf(messages),
         published: [],
         deadlineMs,
         hasTimer,
         withdraw: undefined,
         end: (error) => {
           if (!outbox.publishes.delete(publish)) return;
-          if (error === undefined) resolve(publish.published);
+          if (error === undefined) resolve(publish.published as Published[]);
           else reject(withProgress(error, publish));
           parts.length = 0;
           publish.withdraw?.();
@@ -118,15 +130,16 @@ export class Publisher {
     });
   }
 
-  private outboxOf(queue: string): Outbox {
-    const outbox = this.outboxes.get(queue) ?? {
-      queue,
+  private outboxOf(name: string): Outbox {
+    const outbox = this.outboxes.get(name) ?? {
+      kind: this.destination.kind,
+      name,
       publishes: new ChurnSet(),
       busy: new Set(),
       requests: 0,
       isDeferred: false,
     };
-    this.outboxes.set(queue, outbox);
+    this.outboxes.set(name, outbox);
     return outbox;
   }
 
@@ -142,7 +155,7 @@ export class Publisher {
       if (outbox.requests > 0) outbox.stopSweep ??= this.sweep(outbox);
       else {
         outbox.stopSweep?.();
-        this.outboxes.delete(outbox.queue);
+        this.outboxes.delete(outbox.name);
       }
     });
     outbox.isDeferred = true;
@@ -156,7 +169,7 @@ export class Publisher {
       if (publish.hasTimer) continue;
       const restMs = publish.deadlineMs + SWEEP_MS - nowMs;
       if (restMs > 0) return clock.after(Math.ceil(restMs), () => (outbox.stopSweep = this.sweep(outbox)));
-      timeOut(outbox.queue, publish);
+      timeOut(outbox, publish);
     }
     return undefined;
   }
@@ -176,11 +189,11 @@ export class Publisher {
     const [first] = batch;
     if (first === undefined) return;
     if (full.error !== undefined && batch.length > 1) return this.sendSingly(outbox, batch, full);
-    const error = knownRefusal(full, first) ?? (await this.request(outbox.queue, batch).catch(asSendError));
+    const error = knownRefusal(full, first) ?? (await this.request(outbox.name, batch).catch(asSendError));
     if (error === undefined) return;
     const isInvalid = error.outcome === "definite" && /^(bad_request|too_large)$/.test(error.code);
     const isFull = error.outcome === "definite" && String(error.details?.["limit"]).startsWith("queueMax");
-    if ((isInvalid || isFull) && batch.length > 1 && !error.message.startsWith("queue:")) {
+    if ((isInvalid || isFull) && batch.length > 1 && !error.message.startsWith(`${outbox.kind}:`)) {
       // The node refuses the whole request. Halving it finds the invalid messages, or those that still fit into a bounded
       // queue, and keeps the order of the others.
       await this.send(outbox, batch.splice(0, batch.length >> 1), full);
@@ -210,7 +223,7 @@ export class Publisher {
     }
   }
 
-  private async request(queue: string, batch: readonly Publish[]): Promise<undefined> {
+  private async request(name: string, batch: readonly Publish[]): Promise<undefined> {
     const { caller } = this;
     const abandoned = new AbortController();
     let wanted = batch.length;
@@ -221,12 +234,10 @@ export class Publisher {
     const lists = batch.map(({ parts }) => parts[0]?.messages ?? []);
     const restMs = Math.max(...batch.map(({ deadlineMs }) => deadlineMs)) - caller.clock.monotonicMs();
     const options = { signal: abandoned.signal, timeoutMs: Math.max(1, Math.floor(restMs)) };
-    const { ids, duplicates } = await caller.call("queues.publishBatch", { queue, messages: lists.flat() }, options);
-    const known = new Set(duplicates);
+    const results = await this.destination.send(name, lists.flat() as Wire[], options);
     let at = 0;
     batch.forEach((publish, index) => {
-      const own = ids.slice(at, at + (lists[index]?.length ?? 0));
-      for (const id of own) publish.published.push({ id, duplicate: known.has(at++) });
+      for (let left = lists[index]?.length ?? 0; left > 0; left--) publish.published.push(results[at++]);
       publish.withdraw = undefined;
       publish.parts.shift();
       if (publish.parts.length === 0) publish.end();
@@ -235,7 +246,8 @@ export class Publisher {
 }
 
 /** Chooses the calls for one request. A call that stays behind holds back the later calls of its groups. */
-function nextBatch({ queue, publishes, busy }: Outbox, nowMs: number): Publish[] {
+function nextBatch(outbox: Outbox, nowMs: number): Publish[] {
+  const { publishes, busy } = outbox;
   const batch: Publish[] = [];
   const blocked = new Set<string>();
   const isBlocked = (group: string): boolean => busy.has(group) || blocked.has(group);
@@ -243,7 +255,7 @@ function nextBatch({ queue, publishes, busy }: Outbox, nowMs: number): Publish[]
   let bytes = 0;
   for (const publish of publishes) {
     if (publish.withdraw !== undefined) continue;
-    if (nowMs >= publish.deadlineMs) timeOut(queue, publish);
+    if (nowMs >= publish.deadlineMs) timeOut(outbox, publish);
     const { parts, groups } = publish;
     if (parts[0] === undefined) continue;
     const mustWait = groups.some(isBlocked);
@@ -263,13 +275,17 @@ function nextBatch({ queue, publishes, busy }: Outbox, nowMs: number): Publish[]
  */
 function knownRefusal({ error, messages = 0 }: FullQueue, { parts: [own] }: Publish): MufakatError | undefined {
   if (error?.details?.["limit"] !== "queueMaxMessages" || own === undefined) return undefined;
-  const isHopeless = own.messages.length >= messages && own.messages.every(({ dedupe_id: id }) => id === undefined);
+  const isHopeless = own.messages.length >= messages && own.messages.every(lacksDedupeId);
   return isHopeless ? error : undefined;
 }
 
+function lacksDedupeId(message: unknown): boolean {
+  return (message as { readonly dedupe_id?: string }).dedupe_id === undefined;
+}
+
 /** Fails the calls that wait behind a failed request, so that their caller can repeat them all in order. */
-function cancelGroups({ publishes }: Outbox, groups: Set<string>, cause: MufakatError): void {
-  const message = `An earlier publish of the group failed: ${cause.message}`;
+function cancelGroups({ kind, publishes }: Outbox, groups: Set<string>, cause: MufakatError): void {
+  const message = `An earlier publish ${kind === "queue" ? "of the group" : "to the topic"} failed: ${cause.message}`;
   for (const publish of publishes) {
     if (!publish.groups.some((group) => groups.has(group))) continue;
     for (const group of publish.groups) groups.add(group);
@@ -283,9 +299,9 @@ function asSendError(cause: unknown): MufakatError {
   return new MufakatError("outcome_unknown", `The publish failed: ${messageOf(cause)}`, { cause, outcome: "unknown" });
 }
 
-function timeOut(queue: string, publish: Publish): void {
+function timeOut({ kind, name }: Outbox, publish: Publish): void {
   const outcome = publish.withdraw && "unknown";
-  const message = `The publish to queue ${queue} was not confirmed in time.`;
+  const message = `The publish to ${kind} ${name} was not confirmed in time.`;
   publish.end(new MufakatError(outcome ? "outcome_unknown" : "no_connection", message, { outcome, retryable: true }));
 }
 

@@ -223,12 +223,14 @@ export class AccessGate implements RunGate {
 
 /** The casts are safe: `operation()` has checked these functions against the schema that the input has passed. */
 function inputRefusal({ name: operation, access }: Operation, rights: Rights, input: unknown): ApiError | undefined {
-  const { raised, scope, names } = access;
+  const { raised, scope, names, also } = access;
   if (raised?.when(input as never) === true && !rights.hasRole(raised.role)) return lacksRole(raised.what, raised.role);
   if (!rights.isRestricted || scope === "status") return undefined;
   if (scope === "all") return restricted(operation);
   for (const name of names?.(input as never) ?? []) {
     if (!rights.allows(scope, name)) return lacksGrant(operation, scope, name);
   }
+  const foreign = also?.names(input as never).find((name) => !rights.allows(also.scope, name));
+  if (also !== undefined && foreign !== undefined) return lacksGrant(operation, also.scope, foreign);
   return rights.rangesOf(scope).length === 0 ? lacksGrant(operation, scope) : undefined;
 }

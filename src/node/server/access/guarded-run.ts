@@ -5,10 +5,11 @@ import { type Operation, waitMsOf } from "../../../api/operation.ts";
 import { listQueues } from "../../../api/queues/views.ts";
 import { listSemaphores } from "../../../api/semaphores.ts";
 import { renewSession } from "../../../api/sessions.ts";
+import { listTopics } from "../../../api/topics.ts";
 import { assert } from "../../../core/kernel/assert.ts";
 import type { Requester, Run, RunContext } from "../dispatch/handler.ts";
 import { reportIfAdministrative } from "./acts.ts";
-import { grantedCycle, grantedLocks, grantedQueues, grantedSemaphores } from "./listings.ts";
+import { grantedCycle, grantedLocks, grantedQueues, grantedSemaphores, grantedTopics } from "./listings.ts";
 import { type Fields, ownInput, ownKey, predatesToken } from "./namespaces.ts";
 import type { AccessObserver } from "./observer.ts";
 import { overLimit, overRate } from "./refusals.ts";
@@ -75,6 +76,7 @@ async function runConfined(
   if (rights.isRestricted && (operation === listQueues || operation === listJobQueues)) {
     return grantedQueues(run, operation as typeof listQueues, rights, input as never, context);
   }
+  if (rights.isRestricted && operation === listTopics) return grantedTopics(run, rights, input as never, context);
   const mayWait = waitMsOf(input) > 0;
   if (mayWait) gate.watches.add(context);
   try {

@@ -3,6 +3,7 @@ import { listLocks } from "../../../api/locks.ts";
 import type { OperationInput, OperationOutput } from "../../../api/operation.ts";
 import { listQueues } from "../../../api/queues/views.ts";
 import { listSemaphores } from "../../../api/semaphores.ts";
+import { listTopics } from "../../../api/topics.ts";
 import type { Run, RunContext } from "../dispatch/handler.ts";
 import { covers, type NameRange, type Rights } from "./rights.ts";
 import type { listJobQueues } from "../../../api/jobs.ts";
@@ -55,6 +56,19 @@ export async function grantedQueues(
     page.queues.map((each) => [each.queue, each] as const),
   );
   return { ...reply, queues: items.map(([, queue]) => queue) };
+}
+
+export async function grantedTopics(
+  run: Run,
+  rights: Rights,
+  input: OperationInput<typeof listTopics>,
+  context: RunContext,
+): Promise<OperationOutput<typeof listTopics>> {
+  const read = (page: Page) => run(listTopics, { ...input, ...page }, context);
+  const { reply, items } = await readRanges(rights.rangesOf("topics"), input, read, (page) =>
+    page.topics.map((each) => [each.topic, each] as const),
+  );
+  return { ...reply, topics: items.map(([, topic]) => topic) };
 }
 
 /** Reads each granted range in turn. Filtering a page of all names instead would reveal a foreign one as `next`. */

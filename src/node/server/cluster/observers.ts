@@ -10,7 +10,7 @@ interface Observer {
   readonly end: () => void;
 }
 
-/** The locks or the job queues of this node. */
+/** The locks, the job queues or the topics of this node. */
 interface Observed {
   revision(name: string): number;
   /** Calls `listener` after each change of the name's revision. @returns a function that unsubscribes */
@@ -27,7 +27,7 @@ interface Watch {
 const PER_TURN = 256;
 
 /**
- * Long-poll requests that wait for a lock or a job queue to change. Locally applied entries wake them, so an observer needs no log
+ * Long-poll requests that wait for a lock, a job queue or a topic to change. Locally applied entries wake them, so an observer needs no log
  * entry, survives a leader change and works on any node.
  */
 export class Observers {

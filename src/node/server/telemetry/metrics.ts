@@ -7,8 +7,8 @@ import { groupFigures, nodeFigures } from "./metric-figures.ts";
 import { addInsecure, addRequests } from "./request-metrics.ts";
 import type { SpanCounts } from "./tracing/otlp-tracer.ts";
 
-/** Whether the scraper may see the name of a queue or a job queue, or a cache key. */
-export type MayShow = (name: string, scope?: "jobs") => boolean;
+/** Whether the scraper may see the name of a queue, a job queue or a topic, or a cache key. */
+export type MayShow = (name: string, scope?: "jobs" | "topics") => boolean;
 
 /** A subsystem's part of a scrape. */
 export interface SubsystemMetrics {

@@ -12,6 +12,7 @@ import type {
   Queue,
   RateLimit,
   Semaphore,
+  Topic,
 } from "../../../../src/library/client/index.ts";
 import { connect, RawJson, verifyReceipt } from "../../../../src/library/client/index.ts";
 import { keyvStore } from "../../../../src/library/keyv/index.ts";
@@ -40,6 +41,7 @@ const ofCluster: Calls<Cluster> = {
   semaphore: undefined,
   election: undefined,
   queue: undefined,
+  topic: undefined,
   jobQueue: undefined,
   cache: undefined,
   cacheNamespace: undefined,
@@ -83,6 +85,15 @@ const ofQueue: Calls<Queue> = {
   schedule: (cluster, options) => cluster.queue("q").schedule("s", { cron: "* * * * *", data: 1, ...options }),
   unschedule: (cluster, options) => cluster.queue("q").unschedule("s", options),
 };
+const ofTopic: Calls<Topic> = {
+  publish: (cluster, options) => cluster.topic("t").publish(1, options),
+  publishBatch: (cluster, options) => cluster.topic("t").publishBatch([{ data: 1 }], options),
+  listen: (cluster, options, handler) => cluster.topic("t").listen(handler, options),
+  subscribe: (cluster, options) => cluster.topic("t").subscribe("q", options),
+  unsubscribe: (cluster, options) => cluster.topic("t").unsubscribe("q", options),
+  configure: (cluster, options) => cluster.topic("t").configure({ retentionMs: 1_000 }, options),
+  stats: (cluster, options) => cluster.topic("t").stats(options),
+};
 const ofJobQueue: Calls<JobQueue> = {
   add: (cluster, options) => cluster.jobQueue("q").add("n", 1, options),
   addBatch: (cluster, options) => cluster.jobQueue("q").addBatch([{ name: "n", data: 1 }], options),
@@ -120,6 +131,7 @@ const others: Record<string, Call> = {
   connect: (_, options) => connect("a:1", options).close(),
   "worker.stop": (cluster, options, handler) => cluster.queue("q").work(handler).stop(options),
   "a message of publishBatch": (cluster, options) => cluster.queue("q").publishBatch([{ data: 1, ...options }]),
+  "an event of publishBatch": (cluster, options) => cluster.topic("t").publishBatch([{ data: 1, ...options }]),
   "a job of addBatch": (cluster, options) => cluster.jobQueue("q").addBatch([{ name: "n", data: 1, ...options }]),
   "a job's backoff": (cluster, options) => cluster.jobQueue("q").add("n", 1, { backoff: { delayMs: 1, ...options } }),
   "a lock of lockAll": (cluster, options) => cluster.lockAll([{ name: "l", ...options }]),
@@ -138,6 +150,7 @@ const tables = {
   semaphore: ofSemaphore,
   election: ofElection,
   queue: ofQueue,
+  topic: ofTopic,
   jobQueue: ofJobQueue,
   cache: ofCache,
   namespace: ofNamespace,

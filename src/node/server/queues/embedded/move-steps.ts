@@ -2,7 +2,7 @@ import type { JsonBytes } from "../../../../api/json-text.ts";
 import { assert } from "../../../../core/kernel/assert.ts";
 import { LEVEL_0_4 } from "../../../../core/kernel/feature-level.ts";
 import { limits } from "../../../../core/kernel/limits.ts";
-import { contentsOf, exceededBound, type QueueBounds, type QueueContents } from "../../../../core/queue/bounds.ts";
+import { contentsOf, countFitting, exceededBound, type QueueContents } from "../../../../core/queue/bounds.ts";
 import { withAttributes } from "../../../../core/queue/message-attributes.ts";
 import type { MoveTask, OpenMove, TaskEnd } from "../../../../core/queue/move-fields.ts";
 import { endMoveTask } from "../../../../core/queue/move-tasks.ts";
@@ -213,21 +213,6 @@ function arrivalOf(
 
 function added(one: QueueContents, other: QueueContents): QueueContents {
   return { messages: one.messages + other.messages, bytes: one.bytes + other.bytes };
-}
-
-/** How many of the messages the queue has room for (rule U9). */
-function countFitting(
-  bounds: QueueBounds,
-  { messages, bytes }: QueueContents,
-  arrivals: readonly NewMessage[],
-): number {
-  const after = { messages, bytes };
-  const count = arrivals.findIndex(({ body }) => {
-    after.messages += 1;
-    after.bytes += body.length;
-    return exceededBound(bounds, after) !== undefined;
-  });
-  return count === -1 ? arrivals.length : count;
 }
 
 /** The first message, and as many of the next as fit with it. */

@@ -30,6 +30,7 @@ const SUBSYSTEMS: Readonly<Record<Access["scope"], RouteCounts["subsystem"] | un
   locks: "locks",
   queues: "queues",
   jobs: "queues",
+  topics: "queues",
   cache: "cache",
   "rate-limits": "rate-limits",
   ledger: "ledger",

@@ -1,0 +1,191 @@
+import { crc32c } from "../kernel/crc32c.ts";
+import { LEVEL_0_7 } from "../kernel/feature-level.ts";
+import { limits } from "../kernel/limits.ts";
+import { flag, list, name, optional, positive, struct, varint } from "../machine/fields.ts";
+import { limitReached } from "../machine/types.ts";
+import { capacity, eventBody, keyFilters, newEvents, retention } from "../topics/fields.ts";
+import * as inboxes from "../topics/inboxes.ts";
+import { appendEvents } from "../topics/publish.ts";
+import { configureTopic as configure } from "../topics/retention.ts";
+import * as subscriptions from "../topics/subscriptions.ts";
+import { boundsInForce, countAdmitted } from "./bounds.ts";
+import { changeQueue, command } from "./command.ts";
+import { checkCapacity, sendOne } from "./publish.ts";
+import { counted, done, inbox, topicConfigured } from "./results.ts";
+import { noteWallTime } from "./wall-clock.ts";
+
+// The commands of topics. `src/core/topics` has their state, and explains the protocol of subscriptions.
+
+const since = LEVEL_0_7;
+const DONE = { type: "done" } as const;
+const subscriptionKey = { topic: name, queue: name };
+const PLAIN_MESSAGE = { delayMs: 0, priority: 0, expiresMs: 0, dedupeId: undefined, groupKey: undefined };
+
+/** The result's `count` is the position of the first event. The others follow it without a hole. */
+export const publishEvents = command({
+  type: "publishEvents",
+  code: 43,
+  since,
+  keyed: true,
+  fields: { topic: name, wallMs: varint, events: newEvents },
+  result: counted,
+  // A retry has another wall time.
+  fingerprint: (hash, { topic, events }) =>
+    events.reduce((sum, { key, body }) => sum.text(key).integer(crc32c(body, 0, body.length) >>> 0), hash.text(topic)),
+  execute(state, { topic, wallMs, events }) {
+    const first = appendEvents(state.topics, topic, events, wallMs);
+    return typeof first === "number" ? { type: "counted", count: first } : limitReached(first);
+  },
+});
+
+/** It is reserved, because a shorter retention frees a full disk. */
+export const configureTopic = command({
+  type: "configureTopic",
+  code: 44,
+  since,
+  keyed: true,
+  reserved: true,
+  fields: { topic: name, retentionMs: optional(retention), maxBytes: optional(capacity) },
+  result: topicConfigured,
+  execute(state, request) {
+    const settings = configure(state.topics, request.topic, request);
+    return typeof settings === "string" ? limitReached(settings) : { type: "topicConfigured", settings };
+  },
+});
+
+/** Follows {@link openInbox}, whose `id` and `version` it carries. */
+export const subscribeQueue = command({
+  type: "subscribeQueue",
+  code: 45,
+  since,
+  keyed: true,
+  fields: { ...subscriptionKey, inbox: positive, version: positive, keys: optional(keyFilters) },
+  result: done,
+  // A retry has another version.
+  fingerprint: (hash, { topic, queue, keys }) => hash.text(topic).text(queue).value(keys),
+  execute(state, request) {
+    const limit = subscriptions.subscribe(state.topics, request, request, request.keys);
+    return limit === undefined ? DONE : limitReached(limit);
+  },
+});
+
+/** The result's `count` is 1 if the queue was subscribed. */
+export const unsubscribeQueue = command({
+  type: "unsubscribeQueue",
+  code: 46,
+  since,
+  keyed: true,
+  reserved: true,
+  fields: { ...subscriptionKey, dropsBacklog: flag },
+  result: counted,
+  execute: (state, request) => ({
+    type: "counted",
+    count: Number(subscriptions.unsubscribe(state.topics, request, request.dropsBacklog)),
+  }),
+});
+
+export const advanceSubscriptions = command({
+  type: "advanceSubscriptions",
+  code: 47,
+  since,
+  keyed: false,
+  reserved: true,
+  fields: { topic: name, cursors: list(struct({ queue: name, through: varint }), 1, limits.maxSubscriptionsPerTopic) },
+  result: done,
+  execute(state, { topic, cursors }) {
+    subscriptions.advance(state.topics, topic, cursors);
+    return DONE;
+  },
+});
+
+/** Forgets a finished subscription, or one whose queue was deleted, unless it has been renewed since `version`. */
+export const forgetSubscription = command({
+  type: "forgetSubscription",
+  code: 48,
+  since,
+  keyed: false,
+  reserved: true,
+  fields: { ...subscriptionKey, version: positive, isQueueDeleted: flag },
+  result: done,
+  execute(state, request) {
+    const isOver = (known: subscriptions.Subscription): boolean =>
+      known.version <= request.version && (request.isQueueDeleted || subscriptions.isFinished(known));
+    subscriptions.forget(state.topics, request, isOver);
+    return DONE;
+  },
+});
+
+export const openInbox = command({
+  type: "openInbox",
+  code: 49,
+  since,
+  keyed: false,
+  fields: { ...subscriptionKey, wallMs: varint },
+  result: inbox,
+  execute(state, request) {
+    const opened = inboxes.openInbox(state.topics, request, request.wallMs);
+    return typeof opened === "string" ? limitReached(opened) : { type: "inbox", ...opened };
+  },
+});
+
+/** Publishes the events behind the inbox's mark in their order, as many as the queue's bounds admit (rules E4, U9). */
+export const deliverEvents = command({
+  type: "deliverEvents",
+  code: 50,
+  since,
+  keyed: false,
+  fields: {
+    ...subscriptionKey,
+    inbox: positive,
+    wallMs: varint,
+    events: list(struct({ position: positive, body: eventBody }), 1, limits.maxPublishMessages),
+  },
+  result: inbox,
+  execute(state, request) {
+    const known = inboxes.findInbox(state.topics, request);
+    if (known.id !== request.inbox) return { type: "inbox", ...inboxes.MISSING_INBOX };
+    const fresh = request.events.filter(({ position }) => position > known.mark);
+    if (known.state !== "open" || fresh.length === 0) return { type: "inbox", ...known };
+    return changeQueue(state, request.queue, (queue) => {
+      const bounds = boundsInForce(queue.settings, state.defaultBounds);
+      const admitted = fresh.slice(
+        0,
+        countAdmitted(bounds, { messages: queue.messageCount, bytes: queue.bytes }, fresh),
+      );
+      const messages = admitted.map(({ body }) => ({ ...PLAIN_MESSAGE, body }));
+      const refusal = checkCapacity(state, messages, queue);
+      if (refusal !== undefined) return refusal;
+      noteWallTime(state, request.wallMs);
+      for (const message of messages) sendOne(state, queue, message, messages.length, request.wallMs);
+      const updated = { ...known, mark: admitted.at(-1)?.position ?? known.mark };
+      inboxes.setMark(state.topics, request, updated);
+      return { type: "inbox" as const, ...updated };
+    });
+  },
+});
+
+export const removeInbox = command({
+  type: "removeInbox",
+  code: 51,
+  since,
+  keyed: false,
+  reserved: true,
+  fields: { ...subscriptionKey, version: positive },
+  result: done,
+  execute(state, request) {
+    inboxes.removeInbox(state.topics, request, request.version);
+    return DONE;
+  },
+});
+
+export const topicCommands = [
+  publishEvents,
+  configureTopic,
+  subscribeQueue,
+  unsubscribeQueue,
+  advanceSubscriptions,
+  forgetSubscription,
+  openInbox,
+  deliverEvents,
+  removeInbox,
+];

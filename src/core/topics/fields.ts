@@ -1,0 +1,92 @@
+import { limits } from "../kernel/limits.ts";
+import {
+  between,
+  blob,
+  checked,
+  flag,
+  list,
+  oneOf,
+  optional,
+  string,
+  struct,
+  text,
+  type ValueOf,
+  varint,
+} from "../machine/fields.ts";
+
+// The formats of topics that commands, queries and rows share.
+
+/** A position or a lease time that is never reached. */
+export const NEVER = Number.MAX_SAFE_INTEGER;
+
+export const eventBody = checked(blob, (body) => body.length <= limits.maxEventBytes, "an event is too large");
+/** An event without a key has the empty one. */
+const newEvent = struct({ key: text(0, limits.maxEventKeyBytes), body: eventBody });
+export const newEvents = list(newEvent, 1, limits.maxPublishMessages);
+export type NewEvent = ValueOf<typeof newEvent>;
+
+/** Each filter is a key, or a prefix followed by `*`. */
+export const keyFilters = list(text(1, limits.maxEventKeyBytes + 1), 1, limits.maxKeyFilters);
+
+export function matchesKey(filters: readonly string[], key: string): boolean {
+  return filters.some((filter) => (filter.endsWith("*") ? key.startsWith(filter.slice(0, -1)) : key === filter));
+}
+
+export const retention = between(limits.minTopicRetentionMs, limits.maxTopicRetentionMs);
+export const capacity = between(limits.minTopicBytes, limits.maxTopicBytes);
+export const topicSettings = struct({ retentionMs: retention, maxBytes: capacity });
+export type TopicSettings = ValueOf<typeof topicSettings>;
+/** Replicas apply these, so a change needs a feature level (rule R7). */
+export const DEFAULT_TOPIC_SETTINGS: TopicSettings = { retentionMs: 300_000, maxBytes: 64 * 1024 * 1024 };
+
+export const readRequest = {
+  topic: string,
+  /** `position` continues behind `after`. The others ignore `after`. */
+  from: oneOf(["now", "start", "position"]),
+  after: varint,
+  keys: keyFilters,
+  limit: between(1, limits.maxReceiveMessages),
+};
+
+const storedEvent = struct({ position: varint, key: string, body: blob, publishedAtMs: varint });
+export type StoredEvent = ValueOf<typeof storedEvent>;
+
+export const eventPage = struct({
+  events: list(storedEvent),
+  /** The `after` of the next read. */
+  next: varint,
+  /** Events may be missing between the request's position and the first of this page. */
+  hasGap: flag,
+  /** The page has reached the end of the topic. */
+  isLast: flag,
+});
+export type EventPage = ValueOf<typeof eventPage>;
+
+/** The events that a subscription has yet to examine, also those that its filter will skip. */
+const backlog = struct({ events: varint, bytes: varint, oldestAtMs: optional(varint) });
+export type Backlog = ValueOf<typeof backlog>;
+
+export const topicView = struct({
+  topic: string,
+  settings: topicSettings,
+  /** What the topic keeps now. */
+  events: varint,
+  bytes: varint,
+  published: varint,
+  subscriptions: varint,
+  /** That of the subscription that is furthest behind. */
+  backlog,
+});
+export type TopicView = ValueOf<typeof topicView>;
+
+export const subscriptionView = struct({
+  queue: string,
+  keys: list(string),
+  /** The queue has unsubscribed, and still gets the events that were published before. */
+  isEnding: flag,
+  backlog,
+});
+export type SubscriptionView = ValueOf<typeof subscriptionView>;
+
+/** What a queue's shard knows about one subscription: see `inboxes.ts`. The numbers of a missing inbox are 0. */
+export const inboxFields = { state: oneOf(["open", "closed", "missing"]), id: varint, version: varint, mark: varint };

@@ -1,0 +1,41 @@
+import { ByteWriter } from "../kernel/bytes.ts";
+import { DEFAULT_TOPIC_SETTINGS, type NewEvent, newEvents } from "./fields.ts";
+import { backlogAfter, lowestCursor, openTopic, saveTopic, settingsOf } from "./retention.ts";
+import type { TopicLimit, TopicTable } from "./table.ts";
+
+/** About the memory that a batch's row takes. It counts as stored bytes, so that tiny events are bounded too. */
+const ROW_BYTES = 100;
+const scratch = new ByteWriter();
+
+/** Appends all events or none (rule E1). @returns the position of the first, or the limit that refuses them */
+export function appendEvents(
+  table: TopicTable,
+  topic: string,
+  events: readonly NewEvent[],
+  wallMs: number,
+): number | TopicLimit | "topicMaxBytes" {
+  const { limits, nowMs } = table.host;
+  const { batches } = table.tables;
+  scratch.reset();
+  newEvents.write(scratch, events);
+  const size = { events: events.length, bytes: scratch.length + ROW_BYTES };
+  if (batches.size >= limits.maxTopicBatches) return "maxTopicBatches";
+  if (batches.bytes + size.bytes > limits.maxShardTopicBytes) return "maxShardTopicBytes";
+  const head = openTopic(table, topic);
+  if (head === undefined) return "maxTopics";
+  // Only subscriptions can fill a topic, because it drops all other events to make room (rule E3).
+  const heldBytes = backlogAfter(table, head, lowestCursor(table, head)).bytes;
+  if (heldBytes > 0 && heldBytes + size.bytes > settingsOf(head).maxBytes) return "topicMaxBytes";
+
+  const last = table.takePositions(events.length, wallMs);
+  const before = head.published;
+  const batch = { size, before, leaseTimeMs: nowMs, wallMs };
+  batches.put({ scope: head.serial, id: String(last), list: "all", score: last, head: batch, body: scratch.written() });
+  const published = { events: before.events + size.events, bytes: before.bytes + size.bytes };
+  // Every topic stays this long, whatever its retention. Otherwise `vanishedFloor` could pass the position of a
+  // listener that is connected to another topic, and that listener would be told of a gap.
+  const keepUntilMs = nowMs + DEFAULT_TOPIC_SETTINGS.retentionMs;
+  saveTopic(table, topic, { ...head, last, keepUntilMs, published });
+  table.touched.add(topic);
+  return last - events.length + 1;
+}

@@ -1,0 +1,65 @@
+import { ByteReader } from "../kernel/bytes.ts";
+import { limits } from "../kernel/limits.ts";
+import type { Values } from "../machine/fields.ts";
+import { type EventPage, matchesKey, newEvents, type readRequest, type StoredEvent } from "./fields.ts";
+import { batchAfter } from "./retention.ts";
+import type { TopicHead, TopicTable } from "./table.ts";
+
+export type ReadRequest = Values<typeof readRequest>;
+
+interface Span {
+  readonly after: number;
+  /** It must not lie inside a batch. */
+  readonly through: number;
+  readonly keys: readonly string[];
+  readonly limit: number;
+}
+
+/** Reads a page for a listener (rule E2). The table must not be interrupted, and must have applied `after`. */
+export function readEvents(table: TopicTable, request: ReadRequest): EventPage {
+  const { lastPosition, resumedAt } = table;
+  const head = table.find(request.topic);
+  const start = startOf(table, head, request);
+  // A position that the shard has not issued is from another cluster, so nothing is known about what followed it.
+  if (start > lastPosition) return { events: [], next: lastPosition, hasGap: true, isLast: true };
+  const floor = head?.floor ?? table.vanishedFloor;
+  const after = Math.max(start, floor);
+  // A page ends at an interruption, so that the next one reports the gap where it is.
+  const endsEarly =
+    after < resumedAt && head !== undefined && (batchAfter(table, head, after)?.score ?? Infinity) < resumedAt;
+  const through = endsEarly ? resumedAt - 1 : lastPosition;
+  const { keys, limit } = request;
+  const { events, next } =
+    head === undefined ? { events: [], next: through } : scan(table, head, { after, through, keys, limit });
+  return { events, next, hasGap: start < floor || (start < resumedAt && !endsEarly), isLast: next === lastPosition };
+}
+
+function startOf(table: TopicTable, head: TopicHead | undefined, { from, after }: ReadRequest): number {
+  if (from === "position") return after;
+  const oldest = from === "start" && head !== undefined ? batchAfter(table, head, head.floor) : undefined;
+  return oldest === undefined ? table.lastPosition : oldest.score - oldest.head.size.events;
+}
+
+/** Collects the matching events of a span, up to one step's work (rule D10). `next` is the last position examined. */
+export function scan(table: TopicTable, head: TopicHead, span: Span): { events: StoredEvent[]; next: number } {
+  const events: StoredEvent[] = [];
+  let next = span.after;
+  let foundBytes = 0;
+  let scannedBytes = 0;
+  for (let steps = 0; steps < limits.maxTopicStep && scannedBytes < limits.maxSearchStepBytes; steps++) {
+    const batch = batchAfter(table, head, next);
+    if (batch === undefined || batch.score > span.through) return { events, next: Math.max(next, span.through) };
+    const { size, wallMs } = batch.head;
+    let position = batch.score - size.events;
+    for (const { key, body } of newEvents.read(new ByteReader(table.tables.batches.body(batch)))) {
+      if (++position <= next) continue;
+      if (events.length === span.limit || foundBytes >= limits.maxEventPageBytes) return { events, next };
+      next = position;
+      if (!matchesKey(span.keys, key)) continue;
+      events.push({ position, key, body, publishedAtMs: wallMs });
+      foundBytes += body.length + key.length;
+    }
+    scannedBytes += size.bytes;
+  }
+  return { events, next };
+}

@@ -1,0 +1,167 @@
+/*
+ * A topic is a short log in one shard (rules E1–E4). Listeners read it without leaving a trace, and subscriptions copy
+ * it into queues.
+ *
+ * A *position* numbers an event. All topics of a shard share one counter, which follows the clock, so a topic's
+ * positions rise but have holes. A listener that has seen everything is given the shard's last position, and not its
+ * topic's. That position is recent even if the topic is quiet, which lets an unused topic vanish without a tombstone.
+ *
+ * A listener has missed nothing unless its position is below one of these:
+ *
+ * - the topic's `floor`: the last event that it has dropped;
+ * - `vanishedFloor`, for a topic that does not exist: the highest floor of all that have vanished. A new topic begins
+ *   with this floor, because it may have existed before;
+ * - `resumedAt`: the first position after an *interruption*, in which the shard may have lost confirmed events. A
+ *   restore is one, and so is the recovery of a lost shard. A new shard begins with one too, because a listener may
+ *   bring a position from an earlier cluster.
+ */
+import type { Row } from "../jobs/store/rows.ts";
+import { JobStore, type StoreHost } from "../jobs/store/store.ts";
+import type { limits } from "../kernel/limits.ts";
+import type { BlockReader, Frozen } from "../kernel/snapshot-blocks.ts";
+import type { SnapshotPiece } from "../kernel/snapshot-pages.ts";
+import type { Steps } from "../kernel/steps.ts";
+import { numberAt } from "../machine/clock-numbers.ts";
+import { flag, list, optional, string, struct, type ValueOf, varint } from "../machine/fields.ts";
+import { keyFilters, NEVER, topicSettings } from "./fields.ts";
+
+export type TopicLimit =
+  | "maxTopics"
+  | "maxShardTopicBytes"
+  | "maxTopicBatches"
+  | "maxSubscriptionsPerTopic"
+  | "maxSubscriptionsPerQueue"
+  | "maxShardSubscriptions"
+  | "maxFilterChanges";
+
+export interface TopicHost extends StoreHost {
+  readonly limits: StoreHost["limits"] &
+    Readonly<Record<TopicLimit | keyof Pick<typeof limits, "maxTopicStep">, number>>;
+  /** The lease time of the entry that is being applied. */
+  readonly nowMs: number;
+}
+
+/** Totals since the topic was created. */
+const totals = struct({ events: varint, bytes: varint });
+
+const topicHead = struct({
+  /** The scope of its batches and subscriptions. */
+  serial: varint,
+  floor: varint,
+  /** The position of its newest event, or else its floor. */
+  last: varint,
+  /** The lease time before which it must not vanish. */
+  keepUntilMs: varint,
+  published: totals,
+  dropped: totals,
+  settings: optional(topicSettings),
+});
+export type TopicHead = ValueOf<typeof topicHead>;
+
+/** The events of one publish, whose positions are consecutive. `before` is the topic's `published` without them. */
+const batchHead = struct({ size: totals, before: totals, leaseTimeMs: varint, wallMs: varint });
+export type Batch = Row<ValueOf<typeof batchHead>>;
+
+/** A filter applies to the events that were published while it was in force. The current one lasts through `NEVER`. */
+const period = struct({ after: varint, through: varint, keys: keyFilters });
+export type Period = ValueOf<typeof period>;
+const subscriptionHead = struct({ inbox: varint, version: varint, periods: list(period) });
+export type SubscriptionHead = ValueOf<typeof subscriptionHead>;
+
+const inboxHead = struct({ queue: string, topic: string, id: varint, version: varint, mark: varint });
+export type InboxHead = ValueOf<typeof inboxHead>;
+
+const counters = struct({
+  lastPosition: varint,
+  vanishedFloor: varint,
+  resumedAt: varint,
+  isInterrupted: flag,
+  generation: varint,
+});
+
+/** The order of these tables is part of the snapshot's format. */
+function declareTables(store: JobStore) {
+  return {
+    /** In scope 0, by name. The score is the lease time at which the topic drops a batch or vanishes. */
+    topics: store.table(topicHead, ["plain", "subscribed"]),
+    /** In the scope of a topic. The score is the position of the last event, and the body has the events. */
+    batches: store.table(batchHead, ["all"]),
+    /** In the scope of a topic, by queue. The score is the *cursor*: the queue needs no event up to this position. */
+    subscriptions: store.table(subscriptionHead, ["all"]),
+    /** In scope 0. These belong to the shard's queues, whose topics may be in other shards. */
+    inboxes: store.table(inboxHead, ["open", "closed"]),
+  };
+}
+
+/** The topics of one shard. The store pages their rows, hashes their changes and writes their snapshot. */
+export class TopicTable {
+  readonly store: JobStore;
+  readonly tables: ReturnType<typeof declareTables>;
+  lastPosition = 0;
+  vanishedFloor = 0;
+  resumedAt = 0;
+  /** The shard needs the wall time before it can tell which positions are from before the interruption. */
+  isInterrupted = true;
+  /** Rises when a lost shard is recovered. */
+  private generation = 0;
+  /** The topics that have new events or changed subscriptions. It is no part of the state, and the host clears it. */
+  readonly touched = new Set<string>();
+
+  constructor(readonly host: TopicHost) {
+    this.store = new JobStore(host);
+    this.tables = declareTables(this.store);
+  }
+
+  find(topic: string): TopicHead | undefined {
+    return this.tables.topics.get(0, topic)?.head;
+  }
+
+  /** The lease time at which `expireTopics` has work. */
+  get nextDueMs(): number | undefined {
+    const { topics } = this.tables;
+    if (topics.size === 0) return undefined;
+    const plainMs = topics.firstScore({ scope: 0, list: "plain" }) ?? NEVER;
+    const dueMs = Math.min(plainMs, topics.firstScore({ scope: 0, list: "subscribed" }) ?? NEVER);
+    return dueMs === NEVER ? undefined : dueMs;
+  }
+
+  /** Takes `count` consecutive positions. @returns the last of them */
+  takePositions(count: number, wallMs: number): number {
+    this.resume(wallMs);
+    return (this.lastPosition = Math.max(this.lastPosition, numberAt(wallMs)) + count);
+  }
+
+  followGeneration(generation: number): void {
+    if (generation === this.generation) return;
+    this.generation = generation;
+    this.isInterrupted = true;
+  }
+
+  /** Ends an interruption. By now the clock has passed every position that was lost. */
+  resume(wallMs: number): void {
+    if (this.isInterrupted) this.skipPositionsTo(numberAt(wallMs));
+  }
+
+  /** Continues above `position`, and tells each listener of a gap there. It keeps all events. */
+  skipPositionsTo(position: number): void {
+    this.resumedAt = this.lastPosition = Math.max(this.lastPosition + 1, position);
+    this.isInterrupted = false;
+    this.host.note(this.generation, 0, this.resumedAt);
+  }
+
+  /** Fixes the state as it is now. The host must keep its pages until the result has been written. */
+  freeze(): Frozen<SnapshotPiece> {
+    const { lastPosition, vanishedFloor, resumedAt, isInterrupted, generation } = this;
+    const writeStore = this.store.freeze();
+    return function* (out) {
+      counters.write(out.bytes, { lastPosition, vanishedFloor, resumedAt, isInterrupted, generation });
+      yield* writeStore(out);
+    };
+  }
+
+  *read(input: BlockReader): Steps {
+    if (input.isEmpty) yield;
+    Object.assign(this, counters.read(input.bytes));
+    yield* this.store.read(input);
+  }
+}

@@ -1,0 +1,180 @@
+import { messageOf } from "../../../core/kernel/thrown.ts";
+import { onAbort } from "../abort.ts";
+import type { Caller, RequestOptions } from "../caller.ts";
+import { sleep } from "../clock.ts";
+import { bindContext } from "../context.ts";
+import { asyncDispose } from "../dispose.ts";
+import { closedError, MufakatError } from "../errors.ts";
+import { failureWarning, warn } from "../warnings.ts";
+import type { Page, SharedReads } from "./shared-reads.ts";
+
+export interface TopicEvent {
+  /** Rises from event to event, but not by one. Pass it as `after` to continue behind this event. */
+  readonly position: number;
+  readonly key: string | undefined;
+  readonly publishedAtMs: number;
+  /** The data as the publisher wrote it. */
+  readonly raw: string;
+}
+
+export interface Gap {
+  /** The listener has had every event up to this position, and may have missed some after it. */
+  readonly after: number;
+}
+
+export interface ListenOptions extends RequestOptions {
+  /** A position, also as text, or `"start"` for all events that are kept. Without it, the listener gets only new events. */
+  readonly after?: number | "start" | (string & {}) | undefined;
+  /** Keys, or prefixes that end in `*`. Without them, the listener gets every event. */
+  readonly keys?: readonly string[] | undefined;
+  /** Is awaited in the place of the events that may be missing. Defaults to a warning. */
+  readonly onGap?: ((gap: Gap) => unknown) | undefined;
+  /** Gets a handler's error with its event, or the cause of an outage. The listener goes on. Defaults to a warning. */
+  readonly onError?: ((error: unknown, event?: TopicEvent) => unknown) | undefined;
+  /** Closes the listener. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+export interface Listener extends AsyncDisposable {
+  /** The `after` with which another listener would continue this one. It passes an event when its handler has ended. */
+  readonly position: number;
+  /** Resolves when the listener is closed and its last handler has ended. */
+  readonly closed: Promise<void>;
+
+  /**
+   * Starts no further handler. It does not wait for the running one, so a handler may await it.
+   *
+   * @example
+   * ```ts
+   * const listener = await cluster.topic("orders").listen((order) => console.log(order));
+   * await listener.close();
+   * ```
+   */
+  close(): Promise<void>;
+}
+
+export type EventHandler<Data> = (data: Data, event: TopicEvent) => unknown;
+
+export interface ListenRequest<Data> extends Omit<ListenOptions, "after" | "keys"> {
+  readonly topic: string;
+  readonly handler: EventHandler<Data>;
+  readonly after: number | "start" | undefined;
+  /** The filters, separated by commas. */
+  readonly key: string | undefined;
+}
+
+/** The pause after a read has failed with all its retries. */
+const PAUSE_MS = 1_000;
+const warnOfFailure = failureWarning();
+
+/** Resolves once the listener has a position, so that it gets every event that is published afterwards (rule E2). */
+export async function listen<Data>(
+  caller: Caller,
+  reads: SharedReads,
+  request: ListenRequest<Data>,
+): Promise<Listener> {
+  const { topic, key, after, signal, timeoutMs } = request;
+  // Bind before the first `await`, which may run in another request's context.
+  const handler = bindContext(request.handler);
+  const bound = { ...request, handler, onGap: bindContext(request.onGap), onError: bindContext(request.onError) };
+  const first = await caller.call("topics.read", { topic, key, after }, { signal, timeoutMs });
+  if (caller.isClosing) throw closedError();
+  return new TopicListener(caller, reads, bound, first);
+}
+
+class TopicListener<Data> implements Listener {
+  position: number;
+  readonly closed: Promise<void>;
+  private readonly stop = new AbortController();
+
+  constructor(
+    private readonly caller: Caller,
+    private readonly reads: SharedReads,
+    private readonly request: ListenRequest<Data>,
+    first: Page,
+  ) {
+    const { after, signal } = request;
+    this.position = typeof after === "number" ? after : (first.events[0]?.position ?? first.next + 1) - 1;
+    const closer = (): Promise<void> => this.close().then(() => this.closed);
+    caller.closers.workers.add(closer);
+    const stopListening = onAbort(signal, () => this.stop.abort());
+    if (signal?.aborted) this.stop.abort();
+    this.closed = this.run(first).finally(() => {
+      stopListening();
+      caller.closers.workers.delete(closer);
+    });
+  }
+
+  readonly close = async (): Promise<void> => this.stop.abort();
+
+  [asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  private async run(first: Page): Promise<void> {
+    const { signal } = this.stop;
+    // The handler may use the listener, so `listen` must return first.
+    await new Promise<void>((resolve) => this.caller.clock.defer(resolve));
+    for (let page: Page | undefined = first; page !== undefined && !signal.aborted;) {
+      // The next page travels while this one is handled.
+      const next = this.readAfter(page.next);
+      if (page.gap) await this.reportGap();
+      for (const { data, position, key, published_at_ms: publishedAtMs } of page.events) {
+        if (signal.aborted) return;
+        const event = { position, key, publishedAtMs, raw: data.text };
+        try {
+          const result = this.request.handler(this.caller.parse(data) as Data, event);
+          if (result !== undefined) await (result as Promise<unknown>);
+        } catch (error) {
+          await this.reportError(error, event);
+        }
+        this.position = position;
+      }
+      this.position = page.next;
+      page = await next;
+    }
+  }
+
+  /** Retries through any outage. @returns undefined once the listener is closed */
+  private async readAfter(position: number): Promise<Page | undefined> {
+    const { topic, key } = this.request;
+    const { signal } = this.stop;
+    while (!signal.aborted) {
+      try {
+        return await this.reads.read(topic, key, position, signal);
+      } catch (error) {
+        if (signal.aborted || (error instanceof MufakatError && error.code === "closed")) break;
+        void this.reportError(error);
+        await sleep(this.caller.clock, PAUSE_MS, signal).catch(() => {});
+      }
+    }
+    return undefined;
+  }
+
+  private async reportGap(): Promise<void> {
+    const { onGap = () => this.warnOfGap() } = this.request;
+    try {
+      await onGap({ after: this.position });
+    } catch (error) {
+      await this.reportError(error);
+    }
+  }
+
+  private warnOfGap(): void {
+    warn(
+      `a listener of topic ${JSON.stringify(this.request.topic)} may have missed events: it fell behind the topic's ` +
+        "retention, or the cluster was restored. Pass `onGap` to catch up from your database.",
+    );
+  }
+
+  private async reportError(error: unknown, event?: TopicEvent): Promise<void> {
+    const { onError, topic } = this.request;
+    try {
+      if (onError !== undefined) await onError(error, event);
+      else if (event === undefined) warnOfFailure("a listener of a topic has failed, and goes on", error);
+      else warn(`the handler of topic ${JSON.stringify(topic)} failed at position ${event.position}:`, error);
+    } catch (failure) {
+      warn(`a listener's onError failed: ${messageOf(failure)}`);
+    }
+  }
+}

@@ -220,6 +220,8 @@ export const listTopics = operation({
     limit: PageLimit.default(DEFAULT_PAGE),
     /** Lists only the topics that have subscriptions. */
     subscribed: Switch.default(false),
+    /** Lists the largest topics first, on a single page. */
+    largest: Switch.default(false),
   }),
   output: z.strictObject({
     topics: z.array(z.strictObject({ ...topicFigures, subscription_count: z.int() })).readonly(),

@@ -17,7 +17,14 @@ import { jsonText, plain, printable } from "../support/streams/output.ts";
 import { connectivityOf, cutLinksText, noticesAbout, type PeerNotice } from "./status/links.ts";
 import { featureLevelOf, modesText, type NodeModes } from "./status/modes.ts";
 import { redisText } from "./status/redis.ts";
-import { fullText, type LargestQueues, largestText, queryFull, queryLargest } from "./status/space.ts";
+import {
+  fullText,
+  type LargestQueues,
+  largestText,
+  largestTopicsText,
+  queryFull,
+  queryLargest,
+} from "./status/space.ts";
 import { countSpareNodes, type SpareNodes, spareNodesText } from "./status/spare-nodes.ts";
 import { type OutsideReport, type TlsReport, tlsText } from "./status/tls.ts";
 import { waitForCluster } from "./status/wait.ts";
@@ -139,6 +146,7 @@ export const statusCommand = clientCommand({
         : statusText(asked, leader, nodes, colour) +
             cutLinksText(connectivity, members) +
             largestText(largest) +
+            (isShort && first !== undefined ? await largestTopicsText(first) : "") +
             fullText(full) +
             spareNodesText(spare, ledgers) +
             weakQueuesOf(asked) +

@@ -70,7 +70,7 @@ const questions = union([
     type: "topics",
     code: 42,
     since: LEVEL_0_7,
-    fields: { prefix: string, after: string, limit: varint, isSubscribed: flag },
+    fields: { prefix: string, after: string, limit: varint, isSubscribed: flag, isBySize: flag },
   }),
   variant({ type: "jobs", code: 64, since: JOBS_LEVEL, fields: { prefix: string, question: jobQuestion } }),
 ]);

@@ -46,14 +46,23 @@ export interface TopicListing {
   readonly limit: number;
   /** Leaves out the topics without a subscription, which are often far more. */
   readonly isSubscribed: boolean;
+  /** The largest come first. Otherwise the order is that of the names' code units. */
+  readonly isBySize: boolean;
 }
 
-/** By name in code-unit order. */
-export function listTopics(table: TopicTable, { prefix, after, limit, isSubscribed }: TopicListing): TopicView[] {
-  return table.tables.topics
+export function listTopics(table: TopicTable, listing: TopicListing): TopicView[] {
+  const { prefix, after, isSubscribed } = listing;
+  const found = table.tables.topics
     .range({ scope: 0, list: isSubscribed ? "subscribed" : undefined }, { limit: Infinity })
     .filter(({ id }) => id > after && id.startsWith(prefix))
-    .sort((a, b) => (a.id < b.id ? -1 : 1))
-    .slice(0, limit)
-    .map(({ id, head }) => viewTopic(table, id, head));
+    .map(({ id, head }) => ({ topic: id, bytes: head.published.bytes - head.dropped.bytes, head }));
+  return firstListed(found, listing).map(({ topic, head }) => viewTopic(table, topic, head));
+}
+
+/** Sorts the topics in place, and returns those that the listing has room for. */
+export function firstListed<Item extends Pick<TopicView, "topic" | "bytes">>(
+  topics: Item[],
+  { limit, isBySize }: TopicListing,
+): Item[] {
+  return topics.sort((a, b) => (isBySize && b.bytes - a.bytes) || (a.topic < b.topic ? -1 : 1)).slice(0, limit);
 }

@@ -1,8 +1,9 @@
-/** The lines of `mufakat status` that say which queues hold the space, while memory or a disk is short, and which job queues are full. */
+/** The lines of `mufakat status` that say which queues and topics hold the space, while memory or a disk is short, and which job queues are full. */
 import { shellWord } from "../../../api/text/shell-word.ts";
 import type { Output } from "../../../library/client/operations.ts";
 import { callNode, type NodeTarget } from "../../../node/server/outgoing/node-client.ts";
-import { LEVEL_0_6 } from "../../../core/kernel/feature-level.ts";
+import { LEVEL_0_6, LEVEL_0_7 } from "../../../core/kernel/feature-level.ts";
+import { limits } from "../../../core/kernel/limits.ts";
 import { errorCode } from "../../../core/kernel/thrown.ts";
 import { ANSWER_MS, type AnsweringNode } from "../../support/cluster/choose-node.ts";
 import { plain } from "../../support/streams/output.ts";
@@ -46,6 +47,25 @@ export function largestText(queues: LargestQueues | null | undefined): string {
     .filter(({ bytes }) => bytes >= MIB)
     .map((each) => plain`  ${each.queue}: ${Math.round(each.bytes / MIB)} MiB, ${remedyOf(each)}\n`);
   return lines.length === 0 ? "" : `these queues hold the most space:\n${lines.join("")}`;
+}
+
+/** A node that cannot list topics keeps its queues in Redis, or has a problem that the line about queues already shows. */
+export async function largestTopicsText({ node, status }: AnsweringNode): Promise<string> {
+  if ((status.feature_level?.current ?? 0) < LEVEL_0_7) return "";
+  const listing = { largest: true, limit: limits.maxLargestQueues };
+  const { topics } = await callNode(node, "topics.list", listing, { timeoutMs: TIMEOUT_MS }).catch(() => ({
+    topics: [],
+  }));
+  const lines = topics
+    .filter(({ bytes }) => bytes >= MIB)
+    .map(({ topic, bytes, backlog_bytes: backlogBytes }) => {
+      const remedy =
+        2 * backlogBytes > bytes
+          ? `mostly a subscription's backlog; to see whose: mufakat topic stats ${shellWord(topic)}`
+          : `mostly events for listeners; to keep fewer: mufakat topic configure ${shellWord(topic)} --max-bytes ${MIB}`;
+      return plain`  ${topic}: ${Math.round(bytes / MIB)} MiB, ${remedy}\n`;
+    });
+  return lines.length === 0 ? "" : `these topics hold the most space:\n${lines.join("")}`;
 }
 
 function remedyOf({ queue, kind, mostly }: LargestQueues[number]): string {

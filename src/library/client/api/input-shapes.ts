@@ -98,7 +98,7 @@ export const inputShapes: Readonly<Record<string, Shape>> = {
   "topics.unsubscribe": { topic: "text", queue: "text", drop_backlog: "switch", request_id: "text" },
   "topics.configure": { topic: "text", retention: "number", max_bytes: "number", request_id: "text" },
   "topics.stats": { topic: "text" },
-  "topics.list": { prefix: "text", after: "text", limit: "number", subscribed: "switch" },
+  "topics.list": { prefix: "text", after: "text", limit: "number", subscribed: "switch", largest: "switch" },
   "cache.read": { key: "text" },
   "cache.write": { key: "text", data: "json", ttl: "number", if_version: "text" },
   "cache.writeContent": { key: "text", content: { type: "text", base64: "text" }, ttl: "number", if_version: "text" },

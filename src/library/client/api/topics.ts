@@ -86,6 +86,7 @@ export interface TopicOperations {
       after?: string | undefined;
       limit?: number | undefined;
       subscribed?: boolean | undefined;
+      largest?: boolean | undefined;
     };
     output: {
       topics: readonly {

@@ -54,7 +54,7 @@ export function topicMetrics({ shards, counters, waitingReads, wallMs, limit }: 
         ["mufakat_topic_gaps_total", "counter", "Replies that told a listener of a gap.", counters.gaps],
         ["mufakat_topic_waiting_reads", "gauge", "Reads that wait for an event on this node.", waitingReads()],
       ]);
-      const listing = { prefix: "", after: "", limit: Infinity, isSubscribed: true };
+      const listing = { prefix: "", after: "", limit: Infinity, isSubscribed: true, isBySize: false };
       const fullest = (limit === 0 ? [] : tables.flatMap((table) => listTopics(table, listing)))
         .sort((a, b) => fillOf(b) - fillOf(a))
         .slice(0, limit)

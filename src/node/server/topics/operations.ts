@@ -135,13 +135,13 @@ export function topicOperations(register: Register, { shards, wallMs }: TopicPar
     };
   });
 
-  register(api.listTopics, async ({ prefix, after, limit, subscribed }) => {
-    const views = await shards().list({ prefix, after, limit: limit + 1, isSubscribed: subscribed });
+  register(api.listTopics, async ({ prefix, after, limit, subscribed, largest }) => {
+    const views = await shards().list({ prefix, after, limit: limit + 1, isSubscribed: subscribed, isBySize: largest });
     const nowMs = wallMs();
     const topics = views
       .slice(0, limit)
       .map((view) => ({ ...topicFigures(view, nowMs), subscription_count: view.subscriptions }));
-    return { topics, next: views.length > limit ? topics.at(-1)?.topic : undefined };
+    return { topics, next: views.length > limit && !largest ? topics.at(-1)?.topic : undefined };
   });
 }
 

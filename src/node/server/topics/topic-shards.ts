@@ -5,7 +5,7 @@ import { shardOf } from "../../../core/ring/shard-of.ts";
 import type { TopicView } from "../../../core/topics/fields.ts";
 import type { Inbox } from "../../../core/topics/inboxes.ts";
 import type { SubscriptionKey } from "../../../core/topics/subscriptions.ts";
-import type { TopicListing } from "../../../core/topics/views.ts";
+import { firstListed, type TopicListing } from "../../../core/topics/views.ts";
 import type { ChangeOptions } from "../queues/backend.ts";
 import { query, reachLevel, submit } from "../queues/embedded/shard-client.ts";
 import type { QueueSubsystem } from "../queues/open.ts";
@@ -31,8 +31,7 @@ export class TopicShards {
       await reachLevel(shard, LEVEL_0_7);
       return (await query(shard, { type: "topics", ...listing }, "topics")).topics;
     });
-    const views = (await Promise.all(answers)).flat();
-    return views.sort((a, b) => (a.topic < b.topic ? -1 : 1)).slice(0, listing.limit);
+    return firstListed((await Promise.all(answers)).flat(), listing);
   }
 
   /** @param keys undefined gives an existing subscription a new inbox, and keeps its filter */

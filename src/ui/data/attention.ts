@@ -1,8 +1,8 @@
 /** Decides what in the users' work needs attention. */
 import { isFull } from "../../core/kernel/full-queue.ts";
-import { clientOf, duration, plural } from "../format.ts";
+import { clientOf, duration, percent, plural } from "../format.ts";
 import type { Claims } from "./claims.ts";
-import type { JobQueue } from "./listings.ts";
+import type { JobQueue, Topic } from "./listings.ts";
 import type { Place } from "./place.ts";
 import type { Queue } from "./queue-history.ts";
 
@@ -11,12 +11,15 @@ export const LONG_WAIT_MS = 30_000;
 /** A consumer that polls may be away for a while, and two clients may briefly wait for each other by chance. */
 const UNATTENDED_MS = 30_000;
 const MUTUAL_WAIT_MS = 5_000;
+/** The fraction of a topic's limit at which the alert `MufakatTopicNearLimit` fires too. */
+const NEARLY_FULL = 0.8;
 
 /** The most urgent first: work that has stopped comes before work that has failed, and that before delays. */
 export const CONCERNS = {
   node: ["Unhealthy node", "bad"],
   deadlock: ["Possible deadlock", "bad"],
   full: ["Full", "bad"],
+  nearlyFull: ["Topic nearly full", "bad"],
   webhook: ["Webhook down", "bad"],
   noWorker: ["No worker", "bad"],
   failed: ["Failed jobs", "bad"],
@@ -87,6 +90,20 @@ export function* queueConcerns(queue: Queue, holdsDeadLetters: boolean): Iterabl
     yield concern("webhook", "ready", oldestMs, `The endpoint is ${push}. ${backlog}`);
   else if (isUnattended && oldestMs >= UNATTENDED_MS) yield concern("noWorker", "ready", oldestMs, backlog);
   else if (oldestMs >= OLD_BACKLOG_MS) yield concern("backlog", "ready", oldestMs, backlog);
+}
+
+/** A topic's size says nothing: it drops old events to make room, unless a subscription still needs them. */
+export function topicConcerns(topic: Omit<Topic, "subscription_count">): Concern[] {
+  const { topic: name, backlog_events: events, backlog_age_ms: oldestMs } = topic;
+  const found = { name, place: { page: "topics", name } };
+  const fill = topic.backlog_bytes / topic.max_bytes;
+  if (fill > NEARLY_FULL) {
+    const detail = `A subscription's backlog takes ${percent(fill)} of the limit. A full topic refuses publishes.`;
+    return [{ ...found, kind: "nearlyFull", weight: fill, detail }];
+  }
+  if (oldestMs < OLD_BACKLOG_MS) return [];
+  const detail = `The topic holds ${plural(events, "event")} for a subscription, the oldest for ${duration(oldestMs)}.`;
+  return [{ ...found, kind: "backlog", weight: oldestMs, detail }];
 }
 
 function describeBacklog(waiting: number, noun: string, oldestMs: number): string {

@@ -4,6 +4,9 @@ import { assert } from "../../core/kernel/assert.ts";
 import { messageOf } from "../../core/kernel/thrown.ts";
 import { TICK_MS, type View } from "./live.ts";
 
+/** A search may read a whole queue, or the names of all topics, so it waits for a pause in the typing. */
+export const TYPING_PAUSE_MS = 350;
+
 export const ViewContext = createContext<View | undefined>(undefined);
 
 /** Rises after each of the user's actions, so that slow reads need not wait for their turn. */
@@ -75,6 +78,29 @@ export function useLastValue<Value>({ value }: Reading<Value>): Value | undefine
 /** A revision that changes every `intervalMs` and after each action, but not with time while the view is frozen. */
 export function useInterval(intervalMs: number): string {
   return `${Math.floor((useView().history.at(-1)?.atMs ?? 0) / intervalMs)} ${useContext(ActionCount)}`;
+}
+
+type PointerHandlers = Record<
+  "onMouseEnter" | "onMouseLeave" | "onFocusIn" | "onFocusOut",
+  (event: { currentTarget: Element }) => void
+>;
+
+/** Whether the mouse or the keyboard's focus is in the element that gets these handlers. */
+export function usePointed(): [isPointed: boolean, handlers: PointerHandlers] {
+  const [isPointed, setPointed] = useState(false);
+  const update = ({ currentTarget }: { currentTarget: Element }): void =>
+    setPointed(currentTarget.matches(":hover, :has(:focus-visible)") && !matchMedia("(hover: none)").matches);
+  return [isPointed, { onMouseEnter: update, onMouseLeave: update, onFocusIn: update, onFocusOut: update }];
+}
+
+/** The text as it was at the last pause in the typing, for a search that is too costly for each key. */
+export function useSettled(text: string): string {
+  const [settled, setSettled] = useState(text);
+  useEffect(() => {
+    const timer = setTimeout(() => setSettled(text), TYPING_PAUSE_MS);
+    return () => clearTimeout(timer);
+  }, [text]);
+  return settled;
 }
 
 export function useEvent(target: EventTarget, type: string, listener: (event: Event) => void): void {

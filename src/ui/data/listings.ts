@@ -6,6 +6,7 @@ import { HISTORY_READ } from "./feed.ts";
 import type { Queue } from "./queue-history.ts";
 
 export type JobQueue = Output<"jobs.list">["queues"][number];
+export type Topic = Output<"topics.list">["topics"][number];
 
 const PAGE_ROWS = 1_000;
 export const MAX_LISTED = 10_000;
@@ -46,6 +47,14 @@ export function listQueues(caller: Caller): Promise<Listing<Queue>> {
   return readAll(async (page) => {
     const { queues, next } = await caller.call("queues.list", page, HISTORY_READ);
     return [queues, next];
+  });
+}
+
+/** Only a subscription can hold a topic's events back, and the other topics are often far more. */
+export function listSubscribedTopics(caller: Caller): Promise<Listing<Topic>> {
+  return readAll(async (page) => {
+    const { topics, next } = await caller.call("topics.list", { ...page, subscribed: true }, HISTORY_READ);
+    return [topics, next];
   });
 }
 

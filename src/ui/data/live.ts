@@ -31,7 +31,7 @@ export interface View {
   /** The last moment has the live rates. */
   readonly history: readonly Moment[];
   readonly isPaused: boolean;
-  /** Whether the cluster's feature level has the search and the jobs' JSON API. */
+  /** Whether the cluster's feature level has the search, the jobs' JSON API and topics. */
   readonly canSearch: boolean;
 }
 

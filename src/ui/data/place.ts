@@ -1,7 +1,7 @@
 /** The part of the URL after `#`. It holds all that a page shows, so that a link or a reload leads to the same view. */
 export interface Place {
   readonly page: string;
-  /** A queue, or the start of a lock's name. */
+  /** A queue, a topic, or the start of a lock's name. */
   readonly name?: string | undefined;
   /** A job or a message. */
   readonly id?: string | undefined;

@@ -2,6 +2,8 @@
 import type { Role } from "./items/source.ts";
 import type { View } from "./live.ts";
 
+export type Subsystem = "jobs" | "queues" | "topics" | "locks";
+
 const ROLES: readonly Role[] = ["reader", "writer", "operator", "admin"];
 
 export function hasRole(token: View["token"], role: Role): boolean {
@@ -9,7 +11,7 @@ export function hasRole(token: View["token"], role: Role): boolean {
 }
 
 /** @param name without it, any grant in the subsystem counts */
-export function isGranted(token: View["token"], subsystem: "jobs" | "queues" | "locks", name?: string): boolean {
+export function isGranted(token: View["token"], subsystem: Subsystem, name?: string): boolean {
   const covers = (grant: string): boolean => {
     if (name === undefined) return grant.startsWith(`${subsystem}:`);
     const wanted = `${subsystem}:${name}`;

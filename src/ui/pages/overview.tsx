@@ -8,13 +8,22 @@ import {
   lockConcerns,
   messageQueueConcerns,
   OLD_BACKLOG_MS,
+  topicConcerns,
 } from "../data/attention.ts";
 import { faultsOf } from "../data/faults.ts";
 import { useInterval, useView } from "../data/hooks.ts";
-import { listClaims, type Listing, listJobQueues, listQueues, MAX_LISTED } from "../data/listings.ts";
+import {
+  listClaims,
+  type Listing,
+  listJobQueues,
+  listQueues,
+  listSubscribedTopics,
+  MAX_LISTED,
+} from "../data/listings.ts";
 import { sum } from "../data/rates.ts";
-import { isGranted } from "../data/rights.ts";
+import { isGranted, type Subsystem } from "../data/rights.ts";
 import { type Scan, useSlowReading } from "../data/scan.ts";
+import { whyNoTopics } from "../data/topics.ts";
 import { isUnsupported } from "../data/track.ts";
 import { count, exact, plural, visible } from "../format.ts";
 import { ConcernList } from "../parts/concerns.tsx";
@@ -28,10 +37,12 @@ export function OverviewPage(): VNode {
   const view = useView();
   const jobs = useListing("jobs", listJobQueues);
   const queues = useListing("queues", listQueues);
+  const topics = useListing("topics", listSubscribedTopics);
   const claims = useListing("locks", listClaims);
   const listings = Object.entries<Scan<Listing<unknown>>>({
     "job queues": jobs,
     "message queues": queues,
+    "topics with subscriptions": topics,
     locks: claims,
   });
   const concerns: Concern[] = [
@@ -44,6 +55,7 @@ export function OverviewPage(): VNode {
     })),
     ...(jobs.value?.rows ?? []).flatMap((queue) => [...jobQueueConcerns(queue)]),
     ...messageQueueConcerns(queues.value?.rows ?? []),
+    ...(topics.value?.rows ?? []).flatMap(topicConcerns),
     ...lockConcerns(claims.value?.rows ?? []),
   ];
   const isComplete = listings.every(([, { value }]) => value?.isCut === false);
@@ -83,11 +95,9 @@ export function OverviewPage(): VNode {
 }
 
 /** A subsystem that the token may not see, or that the cluster's feature level or queue store lacks, has nothing to list. */
-function useListing<Row>(
-  subsystem: "jobs" | "queues" | "locks",
-  list: (caller: Caller) => Promise<Listing<Row>>,
-): Scan<Listing<Row>> {
-  const isWanted = isGranted(useView().token, subsystem);
+function useListing<Row>(subsystem: Subsystem, list: (caller: Caller) => Promise<Listing<Row>>): Scan<Listing<Row>> {
+  const view = useView();
+  const isWanted = subsystem === "topics" ? whyNoTopics(view) === undefined : isGranted(view.token, subsystem);
   const read = async (caller: Caller): Promise<Listing<Row>> => {
     try {
       return isWanted ? await list(caller) : NOTHING;

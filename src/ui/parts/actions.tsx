@@ -3,7 +3,8 @@ import { useContext, useState } from "preact/hooks";
 import type { Caller } from "../../library/client/caller.ts";
 import { ActionCount, useEvent, useView } from "../data/hooks.ts";
 import type { Role } from "../data/items/source.ts";
-import { hasRole } from "../data/rights.ts";
+import { hasRole, isGranted, type Subsystem } from "../data/rights.ts";
+import { visible } from "../format.ts";
 import { type BulkAction, BulkDialog } from "./bulk-dialog.tsx";
 import { Dialog, type SingleAction } from "./dialog.tsx";
 import type { Parent } from "./layout.tsx";
@@ -14,6 +15,8 @@ type ActionProps = Request & {
   /** The node enforces this too. */
   readonly needs: Role;
   readonly needsAllNames?: boolean;
+  /** A grant besides the one that lets the token see the page. */
+  readonly needsGrant?: readonly [subsystem: Subsystem, name: string];
 };
 
 const Requests = createContext({ confirm: (_request: Request): void => {}, tell: (_text: string): void => {} });
@@ -22,9 +25,11 @@ const Requests = createContext({ confirm: (_request: Request): void => {}, tell:
 export function Action(action: ActionProps): VNode {
   const { token } = useView();
   const { confirm, tell } = useContext(Requests);
-  const { label, needs, needsAllNames = false } = action;
-  const isRefused = !hasRole(token, needs) || (needsAllNames && Boolean(token?.allow));
-  const why = `“${label}” needs ${needsAllNames ? "an unrestricted" : "a"} token with the role ${needs}.`;
+  const { label, needs, needsAllNames = false, needsGrant } = action;
+  const lacksGrant = needsGrant !== undefined && !isGranted(token, ...needsGrant);
+  const grant = lacksGrant ? ` and the grant ${visible(needsGrant.join(":"))}` : "";
+  const isRefused = !hasRole(token, needs) || lacksGrant || (needsAllNames && Boolean(token?.allow));
+  const why = `“${label}” needs ${needsAllNames ? "an unrestricted" : "a"} token with the role ${needs}${grant}.`;
   return (
     <button
       aria-disabled={isRefused || undefined}

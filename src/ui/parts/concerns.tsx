@@ -33,6 +33,15 @@ export function ConcernList({ concerns }: { concerns: readonly Concern[] }): VNo
   return <ul class="concerns">{rows.flat()}</ul>;
 }
 
+export function ConcernBadges({ concerns }: { concerns: readonly Concern[] }): VNode {
+  const badge = ({ kind }: Concern): VNode => (
+    <Badge key={kind} tone={CONCERNS[kind][1]}>
+      {CONCERNS[kind][0]}
+    </Badge>
+  );
+  return <>{concerns.map(badge)}</>;
+}
+
 /** For a queue's own page, whose tabs already show the failures. */
 export function QueueConcerns({ concerns }: { concerns: readonly Concern[] }): VNode {
   const notice = ({ kind, detail }: Concern): VNode => (

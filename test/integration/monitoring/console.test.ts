@@ -13,7 +13,7 @@ import { eventually } from "../../support/eventually.ts";
 import { BullmqApp } from "../../support/jobs/bullmq-app.ts";
 import { failJob } from "../../support/jobs/sample-jobs.ts";
 import { has } from "../../support/needs.ts";
-import { card, DESKTOP, launchBrowser, PHONE, visit } from "../../support/telemetry/browser.ts";
+import { card, DESKTOP, launchBrowser, visit } from "../../support/telemetry/browser.ts";
 import { dashboardUser } from "../../support/telemetry/dashboard-user.ts";
 import { deadLetter } from "../../support/telemetry/sample-data.ts";
 import { mail, mailWorker, MISTYPED } from "../../support/telemetry/sample-shop.ts";
@@ -27,7 +27,7 @@ let app: BullmqApp;
 let browser: Browser;
 let page: Page;
 const faults: string[] = [];
-const { shows, button, tab, confirm, act, signIn, expectAccessible } = dashboardUser(() => page);
+const { shows, button, tab, confirm, act, signIn, expectBothLooksAccessible } = dashboardUser(() => page);
 
 const main = (): Locator => page.locator("main");
 const rows = (): Locator => page.locator("tr:has([type=checkbox])");
@@ -37,17 +37,6 @@ const open = (name: string, more: object = {}) => visit(page, linkTo({ page: "jo
 async function search(text: string): Promise<void> {
   await page.getByRole("searchbox").fill(text);
   await page.keyboard.press("Enter");
-}
-
-async function expectBothLooksAccessible(): Promise<void> {
-  for (const [size, colorScheme] of [
-    [PHONE, "dark"],
-    [DESKTOP, "light"],
-  ] as const) {
-    await page.setViewportSize(size);
-    await page.emulateMedia({ colorScheme });
-    await expectAccessible();
-  }
 }
 
 async function addDeadLetters(queue: string, count: number, reason: string): Promise<void> {

@@ -1,6 +1,7 @@
 import { expect } from "bun:test";
 import type axe from "axe-core";
 import type { Locator, Page } from "playwright-core";
+import { DESKTOP, PHONE } from "./browser.ts";
 
 /** What a user does and sees on the dashboard. @param page gives the page, which may be opened later */
 export function dashboardUser(page: () => Page) {
@@ -51,5 +52,16 @@ export function dashboardUser(page: () => Page) {
     await expectNoOverflow();
   }
 
-  return { shows, button, tab, confirm, act, signIn, expectAccessible, expectNoOverflow };
+  async function expectBothLooksAccessible(): Promise<void> {
+    for (const [size, colorScheme] of [
+      [PHONE, "dark"],
+      [DESKTOP, "light"],
+    ] as const) {
+      await page().setViewportSize(size);
+      await page().emulateMedia({ colorScheme });
+      await expectAccessible();
+    }
+  }
+
+  return { shows, button, tab, confirm, act, signIn, expectAccessible, expectBothLooksAccessible, expectNoOverflow };
 }

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
-import { jobQueueConcerns, lockConcerns, messageQueueConcerns } from "../../../src/ui/data/attention.ts";
+import { jobQueueConcerns, lockConcerns, messageQueueConcerns, topicConcerns } from "../../../src/ui/data/attention.ts";
 import { faultsOf } from "../../../src/ui/data/faults.ts";
-import type { JobQueue } from "../../../src/ui/data/listings.ts";
+import type { JobQueue, Topic } from "../../../src/ui/data/listings.ts";
 import type { View } from "../../../src/ui/data/live.ts";
 import type { Queue } from "../../../src/ui/data/queue-history.ts";
 
@@ -64,6 +64,21 @@ describe("a message queue", () => {
   test("that holds the dead letters of SQS needs no worker", () => {
     const found = messageQueueConcerns([queue({ dead_letter_queue: "dlq" }), queue({ queue: "dlq", ...old })]);
     expect(found).toMatchObject([{ kind: "dead", place: { name: "dlq", state: "ready" } }]);
+  });
+});
+
+describe("a topic", () => {
+  const idle = { topic: "t", bytes: 0, max_bytes: 1_000, backlog_events: 0, backlog_bytes: 0, backlog_age_ms: 0 };
+
+  test.each([
+    ["idle", {}, []],
+    ["at its limit with events that it may drop", { bytes: 1_000 }, []],
+    ["briefly ahead of a subscription", { backlog_bytes: 500, backlog_age_ms: 60_000 }, []],
+    ["long ahead of a subscription", { backlog_bytes: 1, backlog_age_ms: HOUR_MS }, ["backlog"]],
+    ["nearly filled by a new backlog", { backlog_bytes: 801 }, ["nearlyFull"]],
+    ["nearly filled by an old backlog", { backlog_bytes: 801, backlog_age_ms: HOUR_MS }, ["nearlyFull"]],
+  ] as const)("that is %s", (_, figures, kinds) => {
+    expect(topicConcerns({ ...idle, ...figures } as Topic).map(({ kind }) => kind)).toEqual([...kinds]);
   });
 });
 

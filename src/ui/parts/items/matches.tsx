@@ -1,6 +1,6 @@
 import type { VNode } from "preact";
 import { useContext, useState } from "preact/hooks";
-import { ActionCount } from "../../data/hooks.ts";
+import { ActionCount, usePointed } from "../../data/hooks.ts";
 import { describeConditions } from "../../data/items/query.ts";
 import { findPage, type Matches as Found } from "../../data/items/scanners.ts";
 import { countIn, type Filter, hasConditions, type Item, type ItemSource } from "../../data/items/source.ts";
@@ -25,7 +25,7 @@ export function Matches(props: Props): VNode {
   const { source, filter } = props;
   const { after, buttons } = usePaging("");
   const [ids, setIds] = useSelection(after);
-  const [isPointed, setPointed] = useState(false);
+  const [isPointed, pointerHandlers] = usePointed();
   const scan = useScan((caller) => findPage(caller, source, filter, after), {
     subject: after ?? "",
     revision: hasConditions(filter) ? undefined : source.revision,
@@ -35,8 +35,6 @@ export function Matches(props: Props): VNode {
   if (scan.error !== undefined) return <Notice tone="bad">{visible(scan.error)}</Notice>;
   const items = scan.value?.items ?? [];
   const selected = items.filter(({ id }) => ids.has(id));
-  const onPointer = ({ currentTarget }: { currentTarget: Element }): void =>
-    setPointed(currentTarget.matches(":hover, :has(:focus-visible)") && !matchMedia("(hover: none)").matches);
   return (
     <>
       <div class="row spread">
@@ -53,7 +51,7 @@ export function Matches(props: Props): VNode {
         </div>
         <div class="row">{items.length > 0 && <Actions {...props} items={items} selected={selected} />}</div>
       </div>
-      <div onMouseEnter={onPointer} onMouseLeave={onPointer} onFocusIn={onPointer} onFocusOut={onPointer}>
+      <div {...pointerHandlers}>
         {items.length === 0 ? (
           <Empty>{scan.isRunning ? "Searching…" : <NoMatch {...props} isFirstPage={after === undefined} />}</Empty>
         ) : (

@@ -1,10 +1,7 @@
 import type { VNode } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
-import { useEvent } from "../../data/hooks.ts";
+import { TYPING_PAUSE_MS, useEvent } from "../../data/hooks.ts";
 import type { ItemSource } from "../../data/items/source.ts";
-
-/** Each search reads the whole queue, so it waits for a pause in the typing. */
-const TYPING_PAUSE_MS = 350;
 
 const EXAMPLES = [
   ["ani@example.com", "occurs in the data, the error or the name, in any letter case, or is the id"],

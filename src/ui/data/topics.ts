@@ -1,0 +1,59 @@
+import type { Caller } from "../../library/client/caller.ts";
+import type { Output } from "../../library/client/operations.ts";
+import { visible } from "../format.ts";
+import { HISTORY_READ } from "./feed.ts";
+import { PAGE_ROWS } from "./items/scanners.ts";
+import type { View } from "./live.ts";
+import { isGranted } from "./rights.ts";
+
+export type TopicStats = Output<"topics.stats">;
+export type TopicEvent = Output<"topics.read">["events"][number];
+
+export interface EventPage {
+  readonly events: readonly TopicEvent[];
+  /** The `after` of the next page, unless this one reaches the topic's end. */
+  readonly next: string | undefined;
+  readonly hasGap: boolean;
+}
+
+interface EventQuery {
+  readonly topic: string;
+  /** Keys and prefixes, separated by commas. An empty text matches all events. */
+  readonly keys: string;
+  readonly after: string | undefined;
+}
+
+/**
+ * Lets a page explain itself without a request that the node would refuse, and count, at every poll.
+ *
+ * @param topic without it, a grant for any topic is enough
+ * @returns undefined if the cluster can have topics, and the token may see them
+ */
+export function whyNoTopics({ figures, canSearch, token }: View, topic?: string): string | undefined {
+  if (figures.cluster.redis?.some(({ store }) => store === "queues"))
+    return "Topics need the embedded queue store, and this cluster keeps its queues in Redis.";
+  if (!canSearch) return "Topics are available once every node is upgraded and runs without --hold-level.";
+  if (isGranted(token, "topics", topic)) return undefined;
+  return `This page needs a token with the grant topics:${visible(topic ?? "NAME")}.`;
+}
+
+/** Fills a page, oldest first. One reply may hold less, because it examines only so many events and bytes. */
+export async function* findEvents(caller: Caller, { topic, keys, after }: EventQuery): AsyncIterable<EventPage> {
+  const key =
+    keys
+      .trim()
+      .replace(/\s*,\s*/g, ",")
+      .replace(/,$/, "") || "*";
+  let page: EventPage = { events: [], next: after, hasGap: false };
+  do {
+    const start = page.next === undefined ? "start" : Number(page.next);
+    const limit = PAGE_ROWS - page.events.length;
+    const { events, next, more, gap } = await caller.call(
+      "topics.read",
+      { topic, key, after: start, limit },
+      HISTORY_READ,
+    );
+    page = { events: [...page.events, ...events], next: more ? String(next) : undefined, hasGap: page.hasGap || gap };
+    yield page;
+  } while (page.next !== undefined && page.events.length < PAGE_ROWS);
+}

@@ -1,0 +1,72 @@
+import type { VNode } from "preact";
+import { useState } from "preact/hooks";
+import { limits } from "../../core/kernel/limits.ts";
+import { topicConcerns } from "../data/attention.ts";
+import { HISTORY_READ } from "../data/feed.ts";
+import { useInterval, useSettled, useView } from "../data/hooks.ts";
+import type { Topic } from "../data/listings.ts";
+import { TICK_MS } from "../data/live.ts";
+import { linkTo } from "../data/place.ts";
+import { useSlowReading } from "../data/scan.ts";
+import { whyNoTopics } from "../data/topics.ts";
+import { bytes, count, duration, exact } from "../format.ts";
+import { ConcernBadges } from "../parts/concerns.tsx";
+import { Card, Loaded, Name, Notice } from "../parts/layout.tsx";
+import { type Column, Search, Table, usePaging } from "../parts/table.tsx";
+
+const COLUMNS: readonly Column<Topic>[] = [
+  [
+    "Topic",
+    (row) => (
+      <>
+        <a href={linkTo({ page: "topics", name: row.topic })}>
+          <Name text={row.topic} />
+        </a>{" "}
+        <ConcernBadges concerns={topicConcerns(row)} />
+      </>
+    ),
+  ],
+  ["Kept events", ({ events }) => count(events), "end"],
+  ["Size", (row) => bytes(row.bytes), "end"],
+  ["Retention", (row) => exact(row.retention_ms), "end"],
+  ["Subscriptions", (row) => count(row.subscription_count), "end"],
+  ["Backlog", (row) => count(row.backlog_events), "end"],
+  ["Oldest", (row) => duration(row.backlog_age_ms || undefined), "end"],
+];
+
+export function TopicsPage(): VNode {
+  const reason = whyNoTopics(useView());
+  return reason === undefined ? <TopicList /> : <Notice tone="plain">{reason}</Notice>;
+}
+
+function TopicList(): VNode {
+  const [text, setText] = useState("");
+  const [subscribed, setSubscribed] = useState(false);
+  const prefix = useSettled(text);
+  const { after, buttons } = usePaging(`${subscribed} ${prefix}`);
+  const input = { prefix, after, subscribed, limit: limits.overviewRows };
+  const reading = useSlowReading((caller) => caller.call("topics.list", input, HISTORY_READ), {
+    subject: input,
+    revision: useInterval(TICK_MS),
+  });
+  const empty =
+    prefix || subscribed || after
+      ? "No topic matches."
+      : "There are no topics now. Try: mufakat topic publish news '{}'";
+  const tools = (
+    <>
+      <button aria-pressed={subscribed} onClick={() => setSubscribed(!subscribed)}>
+        With subscriptions
+      </button>
+      <Search label="Name starts with" value={text} onChange={setText} />
+    </>
+  );
+  return (
+    <Card title="Topics by name" note="The backlog is that of the subscription that is furthest behind" tools={tools}>
+      <Loaded from={reading}>
+        {({ topics }) => <Table rows={topics} columns={COLUMNS} keyOf={({ topic }) => topic} empty={empty} />}
+      </Loaded>
+      {buttons(reading.value?.next)}
+    </Card>
+  );
+}

@@ -54,6 +54,7 @@ beforeAll(async () => {
     await using cluster = connect(nodes.url("node1"), { transport, token: nodes.adminToken });
     for (const queue of ["orders", HOSTILE]) await cluster.queue(queue).publish(1);
     await cluster.queue("orders").configure({ maxMessages: 1_000 });
+    await cluster.call("topics.subscribe", { topic: "news", queue: "orders" });
     if (transport === "http") await failJob(cluster, "mails", "welcome", "no address");
   }
 }, 120_000);

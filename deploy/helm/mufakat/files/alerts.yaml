@@ -143,6 +143,18 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The endpoint of queue {{ $labels.queue }} has taken no message for five minutes."
+      - alert: MufakatTopicNearLimit
+        expr: max by (job, topic) (mufakat_topic_fill_ratio) > 0.8
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "A subscription's backlog takes more than 80 % of topic {{ $labels.topic }}. A full topic refuses publishes."
+      - alert: MufakatSubscriptionStalled
+        expr: max by (job, topic) (mufakat_topic_backlog_age_seconds) > 300
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "A queue that subscribes to topic {{ $labels.topic }} is more than 5 minutes behind."
       - alert: MufakatJobsWaiting
         expr: max by (job, queue) (mufakat_job_queue_oldest_waiting_age_seconds unless mufakat_job_queue_paused == 1) > 900
         for: 5m

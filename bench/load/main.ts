@@ -1,4 +1,4 @@
-import { compare, jobs, python, serverless, tags } from "./commands/compare.ts";
+import { compare, jobs, python, serverless, tags, topics } from "./commands/compare.ts";
 import { costs } from "./commands/costs.ts";
 import { growth } from "./commands/growth.ts";
 import { USAGE, UsageError } from "./commands/options.ts";
@@ -10,6 +10,7 @@ const COMMANDS = new Map([
   ["jobs", jobs],
   ["serverless", serverless],
   ["tags", tags],
+  ["topics", topics],
   ["python", python],
   ["versions", versions],
   ["costs", costs],

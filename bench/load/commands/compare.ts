@@ -21,6 +21,7 @@ import { jobWorkloads } from "../workloads/jobs.ts";
 import { workloadGroups, WORKLOAD_NAMES } from "../workloads/list.ts";
 import { fillWorkloads } from "../workloads/messages/fills.ts";
 import { tagWorkloads } from "../workloads/tags/workloads.ts";
+import { topicWorkloads } from "../workloads/topics.ts";
 import { readOptions, UsageError } from "./options.ts";
 
 /** Published figures need the Node that a new application would use. */
@@ -77,6 +78,15 @@ export async function tags(flags: readonly string[]): Promise<void> {
     tagWorkloads.map(({ name }) => name),
   );
   if (comparison !== undefined) publish("tags", comparison);
+}
+
+/** Measures topics, for their separate table. */
+export async function topics(flags: readonly string[]): Promise<void> {
+  const comparison = await measure(
+    flags,
+    topicWorkloads.map(({ name }) => name),
+  );
+  if (comparison !== undefined) publish("topics", comparison);
 }
 
 /** Measures the Python client, for its separate table. */

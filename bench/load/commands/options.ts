@@ -7,6 +7,7 @@ export const USAGE = `npm run bench:load -- COMMAND [FLAGS]
   jobs [--write]               BullMQ's Queue and Worker on mufakat, Redis and PostgreSQL
   serverless [--write]         push and rate limits, beside BullMQ and rate-limiter-flexible
   tags [--write]               cache tags beside Keyv on Redis, and pages of Next.js
+  topics [--write]             topics beside JetStream, a Redis stream and Redis pub/sub
   python [--write]             the Python client beside the JavaScript one and redis-py
   versions --before CHECKOUT   this checkout beside another one; build both first
   costs [--against VERSION]    CPU time per operation beside a release, by default the last; build first

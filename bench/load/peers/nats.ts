@@ -8,6 +8,7 @@ import { HOST } from "../servers/loopback.ts";
 const NODES = 3;
 /** The cap on unacked messages, above the workload's need. */
 const MAX_UNACKED = 100_000;
+const STREAM_BYTES = 64 * 2 ** 20;
 
 /**
  * Creates a file-backed work queue with three replicas, and a consumer of the same name. Resolves with the ports of their
@@ -16,9 +17,18 @@ const MAX_UNACKED = 100_000;
  * @param syncsAlways by default, NATS confirms a message that is in a majority's page cache, and syncs every two minutes
  */
 export async function natsPorts(stage: Stage, syncsAlways: boolean, queue: string): Promise<number[]> {
-  const key = `NATS, syncs always: ${syncsAlways}`;
-  const cluster = await stage.once(key, () => startNats(stage, syncsAlways));
-  return stage.once(`${key}, ${queue}`, () => createQueue(cluster, queue));
+  const cluster = await natsCluster(stage, syncsAlways);
+  return stage.once(`NATS, ${syncsAlways}, ${queue}`, () => createStream(cluster, queue, true));
+}
+
+/** Creates a synced stream with three replicas and the size of a topic, and resolves with its leader's port. */
+export async function natsStreamPorts(stage: Stage, name: string): Promise<number[]> {
+  const cluster = await natsCluster(stage, true);
+  return stage.once(`NATS, the stream ${name}`, () => createStream(cluster, name, false));
+}
+
+function natsCluster(stage: Stage, syncsAlways: boolean): Promise<Cluster> {
+  return stage.once(`NATS, syncs always: ${syncsAlways}`, () => startNats(stage, syncsAlways));
 }
 
 async function startNats(stage: Stage, syncsAlways: boolean): Promise<Cluster> {
@@ -50,19 +60,18 @@ async function startNats(stage: Stage, syncsAlways: boolean): Promise<Cluster> {
   return cluster;
 }
 
-async function createQueue({ members, ports }: Cluster, queue: string): Promise<number[]> {
+async function createStream({ members, ports }: Cluster, queue: string, isQueue: boolean): Promise<number[]> {
   const connection = await connect({ servers: `${HOST}:${ports[0]}` });
   const { streams, consumers } = await jetstreamManager(connection);
   const stream = {
     name: queue,
     subjects: [queue],
-    retention: RetentionPolicy.Workqueue,
+    ...(isQueue ? { retention: RetentionPolicy.Workqueue } : { max_bytes: STREAM_BYTES }),
     storage: StorageType.File,
     num_replicas: NODES,
   };
   // A new leader refuses three replicas until it has heard from all nodes.
   await eventually(() => streams.add(stream), { intervalMs: 200, what: "a stream of NATS" });
-  await consumers.add(queue, { durable_name: queue, ack_policy: AckPolicy.Explicit, max_ack_pending: MAX_UNACKED });
   const leaderPort = (read: () => Promise<{ cluster?: { leader?: string } }>): Promise<number> => {
     const find = async (): Promise<number | undefined> => {
       const leader = (await read()).cluster?.leader;
@@ -70,7 +79,11 @@ async function createQueue({ members, ports }: Cluster, queue: string): Promise<
     };
     return eventually(find, { what: "a leader in NATS" });
   };
-  const leaders = [await leaderPort(() => streams.info(queue)), await leaderPort(() => consumers.info(queue, queue))];
+  const leaders = [await leaderPort(() => streams.info(queue))];
+  if (isQueue) {
+    await consumers.add(queue, { durable_name: queue, ack_policy: AckPolicy.Explicit, max_ack_pending: MAX_UNACKED });
+    leaders.push(await leaderPort(() => consumers.info(queue, queue)));
+  }
   await connection.close();
   return leaders;
 }

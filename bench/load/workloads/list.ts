@@ -16,6 +16,7 @@ import { mixedWorkloads } from "./mixed/crowd.ts";
 import { pythonWorkload } from "./python.ts";
 import { serverlessWorkloads } from "./serverless.ts";
 import { tagWorkloads } from "./tags/workloads.ts";
+import { topicWorkloads } from "./topics.ts";
 
 function eachAlone(workloads: readonly Workload[]): Workload[][] {
   return workloads.map((workload) => [workload]);
@@ -28,6 +29,7 @@ const GROUPS: readonly (readonly Workload[])[] = [
   sqsWorkloads,
   fillWorkloads,
   [replicaChangeWorkload],
+  ...eachAlone(topicWorkloads),
   jobWorkloads,
   ...eachAlone(jobFillWorkloads),
   batchWorkloads,

@@ -30,14 +30,14 @@ func connectEtcd(text []byte) (setup lockSetup, clients []*etcd.Client) {
 }
 
 // The cheapest lock that etcd can serve: it creates the key if that is absent, and deletes it if it is still its own.
-func etcdPairs(text []byte) load {
+func etcdPairs(text []byte, _ int) load {
 	setup, clients := connectEtcd(text)
 	pid := os.Getpid()
-	return load{setup.Callers, func(caller int) {
+	return looping(setup.Callers, func(caller int) {
 		client, key := clients[caller%len(clients)], fmt.Sprintf("bench-%d-%d", pid, caller)
 		transact(client, etcd.Compare(etcd.Version(key), "=", 0), etcd.OpPut(key, key, etcd.WithLease(setup.Lease)))
 		transact(client, etcd.Compare(etcd.Value(key), "=", key), etcd.OpDelete(key))
-	}}
+	})
 }
 
 func transact(client *etcd.Client, condition etcd.Cmp, action etcd.Op) {
@@ -47,13 +47,13 @@ func transact(client *etcd.Client, condition etcd.Cmp, action etcd.Op) {
 }
 
 // etcd's own mutex, with one session for the process. The nth callers of all processes share a lock.
-func etcdMutex(text []byte) load {
+func etcdMutex(text []byte, _ int) load {
 	setup, clients := connectEtcd(text)
 	session := must(concurrency.NewSession(clients[0]))
-	return load{setup.Callers, func(caller int) {
+	return looping(setup.Callers, func(caller int) {
 		mutex := concurrency.NewMutex(session, fmt.Sprintf("shared-%d", caller))
 		check(mutex.Lock(context.Background()))
 		time.Sleep(time.Duration(setup.HoldMs) * time.Millisecond)
 		check(mutex.Unlock(context.Background()))
-	}}
+	})
 }

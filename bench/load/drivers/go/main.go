@@ -15,6 +15,7 @@ import (
 type request struct {
 	Name    string
 	Setup   json.RawMessage
+	Index   int
 	Seconds *float64
 }
 
@@ -24,13 +25,12 @@ type tally struct {
 	LatenciesMs []float64 `json:"latenciesMs"`
 }
 
-// A load has some callers, each of which repeats the step.
-type load struct {
-	callers int
-	step    func(caller int)
-}
+// A load runs one turn.
+type load func(seconds float64) tally
 
-var drivers = map[string]func(setup []byte) load{"etcdPairs": etcdPairs, "etcdMutex": etcdMutex, "natsMessages": natsMessages}
+var drivers = map[string]func(setup []byte, index int) load{
+	"etcdPairs": etcdPairs, "etcdMutex": etcdMutex, "natsMessages": natsMessages, "natsEvents": natsEvents,
+}
 
 func main() {
 	input, output := json.NewDecoder(os.Stdin), json.NewEncoder(os.Stdout)
@@ -44,24 +44,29 @@ func main() {
 		check(err)
 		key := next.Name + string(next.Setup)
 		if _, found := prepared[key]; !found {
-			prepared[key] = drivers[next.Name](next.Setup)
+			prepared[key] = drivers[next.Name](next.Setup, next.Index)
 		}
 		if next.Seconds == nil {
 			check(output.Encode(nil))
 		} else {
-			check(output.Encode(repeat(prepared[key], *next.Seconds)))
+			check(output.Encode(prepared[key](*next.Seconds)))
 		}
 	}
 }
 
-func repeat(work load, seconds float64) tally {
-	latencies := make([][]float64, work.callers)
+// In this load, each caller repeats the step.
+func looping(callers int, step func(caller int)) load {
+	return func(seconds float64) tally { return repeat(callers, step, seconds) }
+}
+
+func repeat(callers int, step func(caller int), seconds float64) tally {
+	latencies := make([][]float64, callers)
 	start := time.Now()
 	var running sync.WaitGroup
 	for caller := range latencies {
 		running.Go(func() {
 			for before := start; before.Sub(start).Seconds() < seconds; {
-				work.step(caller)
+				step(caller)
 				now := time.Now()
 				latencies[caller] = append(latencies[caller], now.Sub(before).Seconds()*1000)
 				before = now

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"log"
+	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
@@ -31,7 +32,7 @@ type order struct {
 }
 
 // The same load as in ../nats.ts.
-func natsMessages(text []byte) load {
+func natsMessages(text []byte, _ int) load {
 	var setup struct {
 		Ports   []int
 		Queue   string
@@ -56,8 +57,46 @@ func natsMessages(text []byte) load {
 		check(message.Ack())
 		acked <- struct{}{}
 	}))
-	return load{setup.Callers, func(caller int) {
+	return looping(setup.Callers, func(caller int) {
 		must(publishers[caller%len(publishers)].Publish(context.Background(), setup.Queue, must(json.Marshal(setup.Data))))
 		<-acked
-	}}
+	})
+}
+
+// The same load as fanOut in ../topics.ts.
+func natsEvents(text []byte, index int) load {
+	var setup struct {
+		Ports   []int
+		Topic   string
+		Callers int
+		Data    order
+	}
+	check(json.Unmarshal(text, &setup))
+	stream := must(jetstream.New(must(nats.Connect(address(setup.Ports[0])))))
+	publish := func(data order) { must(stream.Publish(context.Background(), setup.Topic, must(json.Marshal(data)))) }
+	if index == 0 {
+		last := setup.Data
+		last.ID = 0
+		return func(seconds float64) tally {
+			defer publish(last)
+			return repeat(setup.Callers, func(int) { publish(setup.Data) }, seconds)
+		}
+	}
+	received, counts := 0, make(chan int, 1)
+	consumer := must(stream.OrderedConsumer(context.Background(), setup.Topic, jetstream.OrderedConsumerConfig{}))
+	must(consumer.Consume(func(message jetstream.Msg) {
+		var event order
+		check(json.Unmarshal(message.Data(), &event))
+		if event.ID != 0 {
+			received++
+			return
+		}
+		counts <- received
+		received = 0
+	}))
+	return func(float64) tally {
+		start := time.Now()
+		count := <-counts
+		return tally{count, time.Since(start).Seconds(), []float64{}}
+	}
 }

@@ -2,6 +2,7 @@
 import { rmSync } from "node:fs";
 import { createInterface } from "node:readline";
 import { LEVEL_0_7 } from "../../src/core/kernel/feature-level.ts";
+import { shardOf } from "../../src/core/ring/shard-of.ts";
 import { connect, RawJson } from "../../src/library/client/index.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 import { BullmqApp } from "../support/jobs/bullmq-app.ts";
@@ -26,6 +27,7 @@ const commands: Record<string, (argument: string) => unknown> = {
   leader: () => nodes.leader(),
   kill: (id) => nodes.kill(id),
   pause: (id) => nodes.signal(id, "SIGSTOP"),
+  shardOf: (given) => shardOf(...(JSON.parse(given) as [string, number])),
   async recreate() {
     await Promise.all(nodes.ids.map((id) => nodes.kill(id)));
     for (const { id, dataDirectory } of nodes.nodes) {

@@ -21,6 +21,13 @@ def blocking(cluster: mufakat.Cluster) -> None:
     assert_type(jobs.worker(lambda job: assert_type(job.children_results(), dict[str, Any])), mufakat.Worker)
     jobs.add("b", {}, atempts=3)  # type: ignore[call-arg]
     jobs.add_many([{"name": "b", "delay": "1"}])  # type: ignore[typeddict-item]
+    topic = cluster.topic("a")
+    assert_type(topic.publish_batch([{"data": 1, "key": "b"}, {"data": 2}]), list[int])
+    with topic.listen(after=topic.publish(1), keys=["b"], on_gap=lambda gap: assert_type(gap.after, int)) as listener:
+        for event in listener:
+            assert_type(event, mufakat.Event)
+    assert_type(topic.stats().subscriptions[0].backlog.age, float)
+    topic.publish_batch([{"key": "b"}])  # type: ignore[typeddict-item]
     cluster.lock("a", ttl="30")  # type: ignore[arg-type]
     cluster.claim("a")  # type: ignore[call-arg]
 
@@ -33,6 +40,11 @@ async def awaited(cluster: mufakat.aio.Cluster) -> None:
         assert_type(await lock.release(), bool)
     async for job in cluster.job_queue("a").search(text="b"):
         assert_type(await cluster.job_queue("a").logs(job), list[str])
+    async for event in cluster.topic("a").listen():
+        assert_type(event, mufakat.Event)
+    async with cluster.topic("a").listen(after="start") as listener:
+        assert_type(await anext(listener), mufakat.Event)
+    assert_type(await cluster.topic("a").listen(), mufakat.aio.Listener)
     assert_type(await cluster.lock("a"), mufakat.aio.Lock)
     assert_type(await cluster.cache_namespace("a").get_or_load("b", load), int)
     assert_type(await cluster.once("a", every=1)(load)(), int | None)

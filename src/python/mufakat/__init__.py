@@ -1,4 +1,4 @@
-"""The client of mufakat: locks that know when they are lost, queues, a coherent cache and a ledger.
+"""The client of mufakat: locks that know when they are lost, queues, topics, a coherent cache and a ledger.
 
 `mufakat.connect` returns a blocking client, and `mufakat.aio.connect` one for asyncio.
 """
@@ -12,10 +12,12 @@ from ._blocking import (
     Election,
     JobQueue,
     Ledger,
+    Listener,
     Lock,
     Queue,
     RateLimit,
     Semaphore,
+    Topic,
     Worker,
     connect,
 )
@@ -24,10 +26,12 @@ from ._errors import JobFailedError, JobPendingError, LockHeldError, LockLostErr
 from ._job_attempt import UnrecoverableError
 from ._job_types import AddedJob, JobInfo, JobOptions, NewJob
 from ._ledger import Identity, Receipt
+from ._listener import Event, Gap
 from ._locks import Leader
 from ._once import current_period
 from ._queue import Published
 from ._rate_limit import RateDecision
+from ._topic import NewEvent, TopicSettings, TopicStats
 
 __all__ = [
     "AddedJob",
@@ -37,6 +41,8 @@ __all__ = [
     "Cluster",
     "DeadLetterError",
     "Election",
+    "Event",
+    "Gap",
     "Identity",
     "Job",
     "JobFailedError",
@@ -46,10 +52,12 @@ __all__ = [
     "JobQueue",
     "Leader",
     "Ledger",
+    "Listener",
     "Lock",
     "LockHeldError",
     "LockLostError",
     "MufakatError",
+    "NewEvent",
     "NewJob",
     "Published",
     "Queue",
@@ -59,6 +67,9 @@ __all__ = [
     "RetryLaterError",
     "Semaphore",
     "StaleTokenError",
+    "Topic",
+    "TopicSettings",
+    "TopicStats",
     "UnrecoverableError",
     "Worker",
     "aio",

@@ -27,6 +27,7 @@ from ._job_types import (
     StartLimit,
 )
 from ._ledger import Receipt
+from ._listener import Event, OnGap
 from ._locks import Held, Leader, OnLost
 from ._namespace import DAY, Tags
 from ._once import Once
@@ -34,6 +35,7 @@ from ._queue import Published
 from ._rate_limit import RateDecision
 from ._serializer import Dumps, Loads
 from ._settings import Settings
+from ._topic import Keys, NewEvent, TopicSettings, TopicStats
 from ._values import Duration, Name
 from ._waiting import BLOCKING, run
 
@@ -65,8 +67,8 @@ def connect(
         name: Shows operators which process holds a lock or works on a queue. Defaults to HOST:PID.
         timeout: How long a request may take with its retries, on top of any wait that it asks for.
         discover: False limits the client to the given addresses, for example behind a load balancer.
-        dumps: Replaces `json.dumps` for messages, jobs, cached values and ledger entries. It must return JSON.
-        loads: Replaces `json.loads` for messages, jobs and cached values.
+        dumps: Replaces `json.dumps` for messages, jobs, events, cached values and ledger entries. It must return JSON.
+        loads: Replaces `json.loads` for messages, jobs, events and cached values.
     """
     return Cluster(aio.Cluster(Client(Settings(urls, token, ca, name, timeout, discover, dumps, loads), BLOCKING)))
 
@@ -339,6 +341,69 @@ class JobQueue(_Facade[aio.JobQueue]):
         )
 
 
+class Listener(_Facade[aio.Listener]):
+    """Yields a topic's events until it or its client is closed. It outlasts outages."""
+
+    @property
+    def position(self) -> int:
+        """The `after` with which another listener would continue this one. It passes an event as the loop gets it."""
+        return self._twin.position
+
+    def close(self) -> None:
+        """Ends the loop before its next event. Any thread or signal handler may call it."""
+        self._twin.close()
+
+    def __iter__(self) -> Listener:
+        return self
+
+    def __next__(self) -> Event:
+        try:
+            return run(anext(self._twin))
+        except StopAsyncIteration:
+            raise StopIteration from None
+
+    def __enter__(self) -> Listener:
+        return self
+
+    def __exit__(self, *raised: object) -> None:
+        self.close()
+
+
+class Topic(_Facade[aio.Topic]):
+    def publish(self, data: Any, *, key: Name | None = None) -> int:
+        """Stores an event once, however often the client has to retry, and returns its position."""
+        return run(self._twin.publish(data, key=key))
+
+    def publish_batch(self, events: Iterable[NewEvent]) -> list[int]:
+        """Stores all of up to 1,000 events in their order, or none. Each is a dict with the arguments of `publish`."""
+        return run(self._twin.publish_batch(events))
+
+    def listen(
+        self, *, after: int | str | None = None, keys: Keys | None = None, on_gap: OnGap | None = None
+    ) -> Listener:
+        """Starts a listener, which yields each later event once and in order, or calls `on_gap` in its place.
+
+        `after` is a position, or "start" for all events that are kept. Without `on_gap`, a gap is logged as a warning.
+        """
+        return Listener(run(self._twin.listen(after=after, keys=keys, on_gap=on_gap)))
+
+    def subscribe(self, queue: str, *, keys: Keys | None = None) -> None:
+        """Makes each later event whose key matches enter the queue once, as a message. A repeat changes the keys."""
+        run(self._twin.subscribe(queue, keys=keys))
+
+    def unsubscribe(self, queue: str, *, drop_backlog: bool = False) -> bool:
+        """Returns whether the queue was subscribed. It still gets the earlier events, unless an operator drops them."""
+        return run(self._twin.unsubscribe(queue, drop_backlog=drop_backlog))
+
+    def configure(self, *, retention: Duration | None = None, max_bytes: int | None = None) -> TopicSettings:
+        """Changes the given settings, and returns all of them."""
+        return run(self._twin.configure(retention=retention, max_bytes=max_bytes))
+
+    def stats(self) -> TopicStats:
+        """Returns what the topic keeps, and how far each subscribed queue is behind."""
+        return run(self._twin.stats())
+
+
 class RateLimit(_Facade[aio.RateLimit]):
     def take(self, key: Name, cost: int = 1) -> RateDecision:
         """Counts a call, unless it exceeds the key's limit. It is not sent again after an unknown outcome."""
@@ -406,6 +471,10 @@ class Cluster(_Facade[aio.Cluster]):
     def job_queue(self, name: str) -> JobQueue:
         """Names a queue of jobs, as `NAME` or as `PREFIX:NAME`. It is the queue that BullMQ has by that name."""
         return JobQueue(self._twin.job_queue(name))
+
+    def topic(self, name: Name) -> Topic:
+        """Names a topic. It exists from its first use, and vanishes when it is unused."""
+        return Topic(self._twin.topic(name))
 
     def rate_limit(self, name: str, *, limit: int, window: Duration) -> RateLimit:
         """Names a rate limit. A key may take `limit` at once, and regains that within `window`."""

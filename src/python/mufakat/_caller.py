@@ -21,7 +21,7 @@ from ._flights import Flights
 from ._lines import Lines
 from ._nodes import Node, Nodes
 from ._retries import Retries
-from ._routes import Fields, Route, explain_old_node, format_request, read_reply
+from ._routes import READ_TOPIC, Fields, Route, explain_old_node, format_request, read_reply
 from ._serializer import PLAIN, Serializer
 from ._settings import Settings
 from ._threads import Threads
@@ -51,6 +51,7 @@ SERVICES = {
     "fences": "locks",
     "queues": "queues",
     "jobs": "queues",
+    "topics": "queues",
     "cache": "cache",
     "ledger": "ledger",
 }
@@ -212,12 +213,13 @@ class Caller:
                 self._ids.finish(sequence)
 
     async def _retry(self, waiter: Waiter, call: Call, start: float, budget: float, sequence: int | None) -> Fields:
-        # A node has already waited for the level of jobs, so only an upgrade will bring it.
-        retries = Retries(call.route.repetition, budget, call.retry_for, awaits_level=not call.route.is_for_jobs)
+        # A node has already waited for the level of jobs and topics, so only an upgrade will bring it.
+        retries = Retries(call.route.repetition, budget, call.retry_for, awaits_level=not call.route.feature)
         wants_leader = call.route.subject in ("lock_name", "semaphore", "resource")
+        topic = call.fields["topic"] if call.route is READ_TOPIC else None
         # After a long sleep of this machine, the cluster has forgotten the request id and would execute it again.
         forgotten_at = time() + call.wait + limits.MAX_RETRY_MS / 1000
-        node = self.nodes.choose(wants_leader)
+        node = self.nodes.choose(wants_leader, topic)
         while True:
             began = monotonic()
             if sequence is not None:
@@ -236,7 +238,7 @@ class Caller:
                 # A poll can share the connection that is kept for renewals.
                 await waiter.wait(call.stop or self.closing, min(call.wait, MIN_POLL))
                 call.wait = call.fields[call.route.wait] = 0
-            node = self.nodes.most_idle() if lacks_socket else self.nodes.choose(wants_leader)
+            node = self.nodes.most_idle() if lacks_socket else self.nodes.choose(wants_leader, topic)
             pause = retries.pause(node, monotonic() - start)
             if pause is not None:
                 await waiter.wait(call.stop or self.closing, pause)

@@ -14,6 +14,7 @@ from ._descriptors import is_shortage, read_budget, shortage_error
 from ._errors import MufakatError, connection_error, copy_error, log, warn_once
 from ._routes import STATUS, Fields, foreign_reply, format_request, read_reply
 from ._settings import Settings, parse_url
+from ._shards import shard_of
 from ._threads import Threads
 from ._waiting import BLOCKING, Waiter
 
@@ -45,6 +46,8 @@ class Nodes:
         self.all = [Node(url) for url in settings.urls]
         """The node that failed last is at the end. The list is replaced and never changed, so reads need no mutex."""
         self.leader: str | None = None
+        self._replicas: list[list[str]] = []
+        """The ids of each shard's voters."""
         self.generation = 0
         """Rises when the cluster is replaced, which voids every lease."""
         self.budget = read_budget()
@@ -60,9 +63,11 @@ class Nodes:
         self._probes = Threads(8)
         self._mutex = threading.RLock()
 
-    def choose(self, wants_leader: bool) -> Node:
+    def choose(self, wants_leader: bool, topic: str | None = None) -> Node:
         """A request never waits for an untried leader, because its advertised address may be unreachable from here."""
         nodes = self.all
+        if topic is not None:
+            return self._choose_replica(nodes, topic)
         leader = next((node for node in nodes if node.id == self.leader), None) if wants_leader else None
         if self.leader is None or leader is None or leader is nodes[0] or monotonic() < leader.failed_at + AVOID:
             return nodes[0]
@@ -141,6 +146,17 @@ class Nodes:
         for connection in self._open.copy():
             connection.close()
 
+    def _choose_replica(self, nodes: list[Node], topic: str) -> Node:
+        """A replica answers a waiting read as soon as it applies an event. Any other node polls the leader."""
+        shards = self._replicas
+        voters = shards[shard_of(topic, len(shards))] if shards else []
+        for node in nodes:
+            if node.id in voters and node.works:
+                return node
+            if node.id in voters and monotonic() >= node.failed_at + AVOID:
+                self.probe(node)
+        return nodes[0]
+
     async def _probe(self, node: Node) -> None:
         try:
             self.give_back(node, await self.take(BLOCKING, node, PROBE_TIMEOUT, must_verify=True))
@@ -215,6 +231,7 @@ class Nodes:
                 other.fault = None
         if leader:
             self.leader = leader
+            self._replicas = [group.get("voters", []) for group in view["groups"][1:]]
             self._incarnations.update(incarnations)
         if is_given:
             self._given_incarnations = incarnations

@@ -31,13 +31,18 @@ class Route(NamedTuple):
     """The field whose bytes are the whole body."""
     item: str = ""
     """The field that replaces the second braces in the path."""
-    is_for_jobs: bool = False
-    """Nodes before 0.7.0 do not know the route."""
+    feature: str = ""
+    """Names the feature in errors, if nodes before 0.7.0 do not know the route."""
 
 
 def _job_route(name: str, method: str, path: str, repetition: Repetition = "deduplicated", item: str = "id") -> Route:
     item = item if "{}" in path else ""
-    return Route(f"jobs.{name}", method, "/job-queue/{}" + path, repetition, "queue", "wait", "", item, True)
+    return Route(f"jobs.{name}", method, "/job-queue/{}" + path, repetition, "queue", "wait", "", item, "Jobs")
+
+
+def _topic_route(name: str, method: str, path: str, repetition: Repetition = "deduplicated") -> Route:
+    item = "queue" if "{}" in path else ""
+    return Route(f"topics.{name}", method, "/topic/{}" + path, repetition, "topic", "wait", "", item, "Topics")
 
 
 STATUS = Route("cluster.status", "GET", "/cluster", "read")
@@ -86,6 +91,13 @@ EXTEND_JOB = _job_route("extend", "POST", "/jobs/{}/extend")
 COMPLETE_JOB = _job_route("complete", "POST", "/jobs/{}/complete")
 FAIL_JOB = _job_route("fail", "POST", "/jobs/{}/fail")
 RELEASE_JOB = _job_route("release", "POST", "/jobs/{}/release")
+PUBLISH_EVENT = _topic_route("publish", "POST", "")._replace(body="data")
+PUBLISH_EVENTS = _topic_route("publishBatch", "POST", "/batch")
+READ_TOPIC = _topic_route("read", "GET", "", "read")
+SUBSCRIBE_QUEUE = _topic_route("subscribe", "PUT", "/queues/{}")
+UNSUBSCRIBE_QUEUE = _topic_route("unsubscribe", "DELETE", "/queues/{}")
+CONFIGURE_TOPIC = _topic_route("configure", "PUT", "/settings")
+TOPIC_STATS = _topic_route("stats", "GET", "/stats", "read")
 
 
 def format_request(route: Route, given: Fields, serializer: Serializer = PLAIN) -> tuple[str, str, bytes | None]:
@@ -141,11 +153,14 @@ def read_reply(url: str, reply: Reply, serializer: Serializer = PLAIN) -> Fields
 
 def explain_old_node(route: Route, error: MufakatError) -> MufakatError:
     """An older node's 404 must not pass for a missing job. Only its wording, which is released, tells them apart."""
-    if route.is_for_jobs and error.code == "not_found" and error.message.startswith("Unknown path."):
-        message = f"Jobs from Python need mufakat 0.7.0 or later, but {error.url} is older: upgrade all nodes."
+    if route.feature and error.code == "not_found" and error.message.startswith("Unknown path."):
+        message = (
+            f"{route.feature} from Python need mufakat 0.7.0 or later, but {error.url} is older: upgrade all nodes."
+        )
         return copy_error(error, code="feature_level", message=message, retryable=True)
-    if route.is_for_jobs and error.code == "feature_level":
-        return copy_error(error, message=f"Jobs from Python need feature level 17, that of 0.7.0. {error.message}")
+    if route.feature and error.code == "feature_level":
+        message = f"{route.feature} from Python need feature level 17, that of 0.7.0. {error.message}"
+        return copy_error(error, message=message)
     return error
 
 

@@ -150,7 +150,7 @@ class Worker:
                 # A node's restart interrupts one request, and the next one repairs that without a loss.
                 if failures > 0 or error.code != "outcome_unknown":
                     log.warning("The worker of queue %r tries again after this failure: %s", self._queue, error)
-                await self._waiter.wait(self._stopping, _back_off(failures))
+                await self._waiter.wait(self._stopping, back_off(failures))
                 failures += 1
 
     def _dispatch(self, attempt: Attempt) -> None:
@@ -292,11 +292,11 @@ class Worker:
                     if error.code not in GONE or attempt.remaining() <= 0:
                         log.warning("%s may be delivered again: %s", attempt.title, error)
                     break
-                await waiter.wait(self._stopping, _back_off(failures))
+                await waiter.wait(self._stopping, back_off(failures))
         self._keeper.remove(attempt)
         self._held.discard(attempt)
         self._changed.set()
 
 
-def _back_off(failures: int) -> float:
+def back_off(failures: int) -> float:
     return min(5, 0.05 * 2.0 ** min(failures, 10)) * jitter()

@@ -15,6 +15,7 @@ from ._errors import LockHeldError, bad_request
 from ._job_attempt import ClaimedJob
 from ._job_queue import JobQueue
 from ._ledger import Ledger
+from ._listener import Listener
 from ._locks import Acquiring, Election, Lock, OnLost, Semaphore, acquire
 from ._namespace import CacheNamespace
 from ._once import Once, claim
@@ -23,6 +24,7 @@ from ._rate_limit import RateLimit
 from ._routes import ACQUIRE_LOCK, CHECK_FENCE, Route
 from ._serializer import Dumps, Loads
 from ._settings import Settings
+from ._topic import Topic
 from ._values import Duration, Name, integer, seconds, text
 from ._waiting import AsyncioWaiter
 from ._worker import Worker
@@ -35,10 +37,12 @@ __all__ = [
     "Election",
     "JobQueue",
     "Ledger",
+    "Listener",
     "Lock",
     "Queue",
     "RateLimit",
     "Semaphore",
+    "Topic",
     "Worker",
     "connect",
 ]
@@ -133,6 +137,10 @@ class Cluster:
     def job_queue(self, name: str) -> JobQueue:
         """Names a queue of jobs, as `NAME` or as `PREFIX:NAME`. It is the queue that BullMQ has by that name."""
         return JobQueue(self._client, name)
+
+    def topic(self, name: Name) -> Topic:
+        """Names a topic. It exists from its first use, and vanishes when it is unused."""
+        return Topic(self._client, name)
 
     def rate_limit(self, name: str, *, limit: int, window: Duration) -> RateLimit:
         """Names a rate limit. A key may take `limit` at once, and regains that within `window`."""

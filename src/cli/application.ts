@@ -50,6 +50,7 @@ import { serveCommand } from "./commands/serve.ts";
 import { simCommand } from "./commands/sim.ts";
 import { statusCommand } from "./commands/status.ts";
 import { tokenRoutes } from "./commands/token.ts";
+import { topicRoutes } from "./commands/topic.ts";
 import { upCommand } from "./commands/up.ts";
 import { licensesCommand, versionCommand } from "./commands/version.ts";
 
@@ -64,6 +65,7 @@ export const commands: RouteMap<CliContext> = buildRouteMap({
     semaphore: semaphoreRoutes,
     queue: queueRoutes,
     jobs: jobRoutes,
+    topic: topicRoutes,
     cache: cacheRoutes,
     ledger: ledgerRoutes,
     cluster: clusterRoutes,

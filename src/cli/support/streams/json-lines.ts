@@ -16,7 +16,7 @@ interface Batch<Item> {
 
 interface BatchOptions<Item> {
   /** The request has the items in a list whose name is the plural. */
-  readonly noun: "message" | "job";
+  readonly noun: "message" | "job" | "event";
   readonly maxItems: number;
   /** @param line counts from 1 */
   toItem(data: RawJson, line: number): Item;

@@ -1,0 +1,55 @@
+import { configureTopic } from "../../../api/topics.ts";
+import { once } from "../../support/cluster/cluster-client.ts";
+import { warnOfUnknownQueue } from "../../support/cluster/unknown-queues.ts";
+import { clientCommand } from "../../support/definition/client-command.ts";
+import { numberFlag, switchFlag } from "../../support/definition/flags.ts";
+import { plain, shortDuration } from "../../support/streams/output.ts";
+import { columns } from "../queue/inspect.ts";
+import { queueParameter } from "../queue/queue-flags.ts";
+import { callTopics, keysFlag, topicParameter } from "./requests.ts";
+
+export const subscribeCommand = clientCommand({
+  brief: "Subscribe a queue to a topic",
+  details: ["Each later event whose key matches enters the queue once, as a message. A repeat replaces the keys."],
+  args: [topicParameter, queueParameter],
+  flags: { keys: keysFlag },
+  async run(context, topic, queue) {
+    const { keys } = context.flags;
+    await warnOfUnknownQueue(context, queue, { mayBeNew: true });
+    const result = await callTopics(context, "topics.subscribe", { topic, queue, keys: keys?.split(",") }, once());
+    const filter = keys === undefined ? "" : ` with the keys ${keys}`;
+    context.print(result, plain`${queue} is subscribed to ${topic}${filter}\n`);
+  },
+});
+
+export const unsubscribeCommand = clientCommand({
+  brief: "End a queue's subscription",
+  details: ["The queue still gets the events that were published so far. Fails if it is not subscribed."],
+  args: [topicParameter, queueParameter],
+  flags: { dropBacklog: switchFlag("Drop the events that the queue has not received; needs the role operator") },
+  async run(context, topic, queue) {
+    const input = { topic, queue, drop_backlog: context.flags.dropBacklog };
+    const result = await callTopics(context, "topics.unsubscribe", input, once());
+    context.print(result, plain`${queue} is unsubscribed from ${topic}\n`);
+  },
+});
+
+export const configureCommand = clientCommand({
+  brief: "Show or change a topic's settings",
+  details: [
+    "Only the settings given as flags are changed. No setting drops an event that a subscribed queue has not received.",
+  ],
+  args: [topicParameter],
+  flags: {
+    retention: numberFlag(configureTopic.input, "retention", "Seconds to keep an event for listeners", "SECONDS"),
+    maxBytes: numberFlag(configureTopic.input, "max_bytes", "Maximum bytes of events to keep", "N"),
+  },
+  async run(context, topic) {
+    const { retention, maxBytes } = context.flags;
+    const { retention_ms, max_bytes } =
+      (retention ?? maxBytes) === undefined
+        ? await callTopics(context, "topics.stats", { topic })
+        : await callTopics(context, "topics.configure", { topic, retention, max_bytes: maxBytes }, once());
+    context.print({ topic, retention_ms, max_bytes }, columns({ retention: shortDuration(retention_ms), max_bytes }));
+  },
+});

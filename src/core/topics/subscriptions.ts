@@ -68,11 +68,19 @@ export function subscribe(
     if (periods.length > maxFilterChanges) return "maxFilterChanges";
     periods = [...endedAt(periods, head.last), { after: head.last, through: NEVER, keys }];
   }
-  const { inbox, version } = known !== undefined && known.version > given.version ? known : given;
+  const { inbox, version } = bindingOf(known, given);
   const cursor = known === undefined || isFinished(known) ? head.last : known.cursor;
   saveSubscription(table, head, { queue, inbox, version, periods, cursor });
   changed(table, topic, head);
   return undefined;
+}
+
+/** The newer of the two bindings. Concurrent subscribes may arrive in another order than they have opened the inbox. */
+function bindingOf(known: Subscription | undefined, given: Binding): Binding {
+  if (known === undefined || given.version > known.version) return given;
+  // The removal of a finished subscription's inbox may be under way, and would take the mark with it. No inbox has this
+  // id, so the leader must open the inbox again before it delivers, and the new version outdates the removal.
+  return isFinished(known) ? { inbox: NEVER, version: known.version } : known;
 }
 
 /** Ends a subscription after the events that the topic has now, or at once. @returns whether there was one */

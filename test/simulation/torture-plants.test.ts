@@ -1,4 +1,4 @@
-/** The checks of jobs, push, `drain`, rate limits and progress each find a planted fault in a simulated run. */
+/** The checks of jobs, push, `drain`, rate limits, topics and progress each find a planted fault in a simulated run. */
 import { expect, test } from "bun:test";
 import { join } from "node:path";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
@@ -13,6 +13,7 @@ const push: Run = ["push", "", 0.3];
 const drain: Run = ["drain", "", 0.7];
 const jobs: Run = ["jobs", "", 0.15];
 const rates: Run = ["rate-limits", "", 0.2];
+const topics: Run = ["topics", "kill,pause,partition", 0.3];
 
 const plants: readonly (readonly [file: string, run: Run, rules: readonly string[]])[] = [
   ["hasty-parents", ["jobs", "", 0.02], ["a parent starts after its children"]],
@@ -62,6 +63,14 @@ const plants: readonly (readonly [file: string, run: Run, rules: readonly string
   ["early-retries", rates, ["the figures of a decision agree"]],
   ["kept-counts", ["rate-limits", "pause", 0.5], ["a confirmed reset stays"]],
   ["endless-lease", ["rate-limits", "partition", 1], ["no rate limit decides without a majority"]],
+  ["second-events", topics, ["E1 an event exists once"]],
+  ["skipped-events", topics, ["E2 a listener gets every event or a gap"]],
+  ["repeated-events", topics, ["E2 a listener gets no event twice"]],
+  ["silent-gaps", topics, ["E2 a listener gets every event or a gap"]],
+  ["false-gaps", topics, ["E2 a gap is real"]],
+  ["hasty-cursors", topics, ["E4 a subscribed queue gets every matching event"]],
+  ["forgotten-marks", topics, ["E4 an event enters a queue once"]],
+  ["idle-forwarders", ["topics", "restart-all,kill", 0.2], ["work resumes after the faults"]],
   ["clients/resigned-workers", ["queues", "restart-all,partition", 0.2], ["work resumes after the faults"]],
 ];
 

@@ -55,6 +55,12 @@ function gapsOf(records: readonly HistoryRecord[], load: Load): Gap[] {
   if (load === "rate-limits") {
     return between(records.flatMap((record) => (record.type === "rate" && record.outcome === "ok" ? [record] : [])));
   }
+  if (load === "topics") {
+    const publishes = records.filter((record) => record.type === "events");
+    // A full topic refuses publishes, and that refusal has passed through its shard's log too.
+    const answered = publishes.filter(({ outcome, code }) => outcome === "ok" || code === "limit");
+    return [...Map.groupBy(answered, ({ topic }) => topic).values()].flatMap(between);
+  }
   if (load === "push") {
     const requests = records.flatMap((record) =>
       record.type === "push" && record.event === "request" ? [record] : [],

@@ -15,6 +15,8 @@ const BURST_WORDS: Partial<Record<BurstRecord["event"], string>> = {
   extended: "tokens used elsewhere",
 };
 
+const LISTENER_WORDS = { opened: ["listeners"], heard: ["heard events"], gap: ["gaps"], closed: [] };
+
 interface Unavailable {
   readonly longest_ms: number;
   readonly longest_from_ms: number;
@@ -41,6 +43,8 @@ export interface Figures {
   readonly http_jobs: Counts;
   /** What the Workers of the bursts did. A share is a claim of several jobs. */
   readonly bursts: Counts;
+  /** The publishes to topics by outcome, and what listeners and subscribed queues got. */
+  readonly topics: Counts;
   readonly pushes: number;
   /** Calls of `drain`. */
   readonly drains: number;
@@ -80,6 +84,7 @@ export function figuresOf(records: readonly HistoryRecord[], violations: readonl
     jobs: records.filter((record) => record.type === "job" && record.event === "kept").length,
     http_jobs: httpJobCounts(records),
     bursts: burstCounts(records),
+    topics: counted(records.flatMap(topicWords)),
     pushes: records.filter((record) => record.type === "push" && record.event === "request").length,
     drains: records.filter((record) => record.type === "drain").length,
     rate_decisions: records.filter((record) => record.type === "rate" && record.allowed !== undefined).length,
@@ -120,6 +125,15 @@ function burstCounts(records: readonly HistoryRecord[]): Counts {
       return BURST_WORDS[record.event] ?? [];
     }),
   );
+}
+
+function topicWords(record: HistoryRecord): string[] {
+  if (record.type === "copy") return ["copies"];
+  if (record.type === "subscription") return ["changes of subscriptions"];
+  if (record.type === "listener") return LISTENER_WORDS[record.event];
+  if (record.type !== "events") return [];
+  if (record.code === "limit") return ["publishes to a full topic"];
+  return [{ ok: "confirmed publishes", error: "refused publishes", unknown: "uncertain publishes" }[record.outcome]];
 }
 
 function unavailable(records: readonly HistoryRecord[], load: Load): Unavailable {

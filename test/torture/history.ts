@@ -240,6 +240,80 @@ export interface DrainedRecord {
   readonly to_us: number;
 }
 
+/** The settings that a topic has for the whole run. */
+export interface TopicRecord {
+  readonly type: "topic";
+  readonly n: number;
+  readonly topic: string;
+  readonly retention_us: number;
+  readonly max_bytes: number;
+}
+
+/** One call that publishes events to a topic, with the client's own retries. */
+export interface EventsRecord {
+  readonly type: "events";
+  readonly n: number;
+  readonly topic: string;
+  /** A publisher gets a new name when it restarts. */
+  readonly client: string;
+  /** Names the first event within the run. The others have the next numbers, and later calls have higher ones. */
+  readonly number: number;
+  /** One for each event. An event without a key has the empty one. */
+  readonly keys: readonly string[];
+  /** No less than the topic counts for these events. */
+  readonly bytes: number;
+  readonly outcome: OperationRecord["outcome"];
+  readonly code?: string;
+  /** The first event's position, if the outcome is `ok`. */
+  readonly position?: number;
+  readonly from_us: number;
+  readonly to_us: number;
+}
+
+/** A step of one listener, from `listen` until it is closed or killed. */
+export interface ListenerRecord {
+  readonly type: "listener";
+  readonly n: number;
+  readonly event: "opened" | "heard" | "gap" | "closed";
+  readonly topic: string;
+  /** Numbers the calls of `listen`. */
+  readonly listener: number;
+  /** That of the event for `heard`, and otherwise the listener's. */
+  readonly position: number;
+  /** For `opened`: the options, and when `listen` was called. */
+  readonly after?: number | "start" | undefined;
+  readonly filters?: readonly string[];
+  readonly from_us?: number;
+  /** For `heard`. */
+  readonly number?: number;
+  readonly key?: string;
+  readonly to_us: number;
+}
+
+/** A subscribe that has taken effect, or may do so at any later time. An unsubscribe has no filters. */
+export interface SubscriptionRecord {
+  readonly type: "subscription";
+  readonly n: number;
+  readonly topic: string;
+  readonly queue: string;
+  readonly filters: readonly string[];
+  readonly outcome: "ok" | "unknown";
+  readonly from_us: number;
+  readonly to_us: number;
+}
+
+/** A worker of a subscribed queue has got an event. */
+export interface CopyRecord {
+  readonly type: "copy";
+  readonly n: number;
+  readonly topic: string;
+  readonly queue: string;
+  readonly number: number;
+  /** The number in the message's id, which rises in the order in which messages enter the queue. */
+  readonly message: number;
+  readonly to_us: number;
+}
+
 /** A call of a rate limit that has taken effect, or may do so at any later time. */
 export interface RateRecord {
   readonly type: "rate";
@@ -437,6 +511,11 @@ export type HistoryRecord =
   | ShardRecord
   | DrainRecord
   | DrainedRecord
+  | TopicRecord
+  | EventsRecord
+  | ListenerRecord
+  | SubscriptionRecord
+  | CopyRecord
   | RateRecord
   | EpochRecord
   | ProgressRecord

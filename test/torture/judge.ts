@@ -29,6 +29,7 @@ import { checkOneGrant, checkRetries } from "./checks/retries.ts";
 import { checkSessionEnds, checkSessionLeases } from "./checks/sessions.ts";
 import { checkSqs } from "./checks/sqs.ts";
 import { checkTokenOrder, checkTokenOwners } from "./checks/tokens.ts";
+import { checkTopics } from "./checks/topics/topics.ts";
 import type { Check, Evidence, Violation } from "./checks/violation.ts";
 import type { HistoryRecord } from "./history.ts";
 import { Holds } from "./holds.ts";
@@ -87,6 +88,7 @@ const checks: readonly Check[] = [
   checkBursts,
   checkPushes,
   checkDrains,
+  checkTopics,
   checkRateLimits,
   checkItems,
   checkCachedValues,

@@ -44,7 +44,7 @@ function withTimes(record: OperationRecord, shortest: (seconds: number) => numbe
 }
 
 /** Maps a TTL to its guaranteed length, in seconds. Undefined if the run has no clock faults. */
-function shortestLeases(records: readonly HistoryRecord[]): ((seconds: number) => number) | undefined {
+export function shortestLeases(records: readonly HistoryRecord[]): ((seconds: number) => number) | undefined {
   const [run] = records;
   const drift = (run?.type === "run" ? run.max_drift : undefined) ?? 0;
   const steps = records.flatMap((record) => {

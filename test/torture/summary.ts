@@ -30,6 +30,7 @@ export function summaryOf({ records, violations, keptAt }: TortureReport): strin
         drain: "drained message",
         "rate-limits": "decision of a rate limit",
         tags: "invalidation of a tag",
+        topics: "publish to a topic",
         python: "publish of a client library",
       }[load];
       return `longest time without an acknowledged ${what}: ${longest}; while a majority was up and connected: ${withMajority}`;
@@ -37,6 +38,7 @@ export function summaryOf({ records, violations, keptAt }: TortureReport): strin
     ...(Object.keys(figures.resumed_ms).length === 0 ? [] : [`ms until work resumed: ${inWords(figures.resumed_ms)}`]),
     ...(Object.keys(figures.http_jobs).length === 0 ? [] : [`jobs over HTTP: ${inWords(figures.http_jobs)}`]),
     ...(Object.keys(figures.bursts).length === 0 ? [] : [`bursts of jobs: ${inWords(figures.bursts)}`]),
+    ...(Object.keys(figures.topics).length === 0 ? [] : [`topics: ${inWords(figures.topics)}`]),
     `${figures.requests} operations, ${figures.grants} grants, ${figures.deliveries} deliveries, ${figures.near_hits} near hits, ${figures.tagged_hits} tagged hits, ${figures.jobs} jobs, ${figures.pushes} pushes, ${figures.drains} drains, ${figures.rate_decisions} rate decisions, ${figures.items} items checked`,
     ...[...Map.groupBy(violations, ({ rule }) => rule)].map(([rule, broken]) => told(rule, broken, records)),
     ...(keptAt === undefined ? [] : [`history: ${keptAt}/history.jsonl`]),

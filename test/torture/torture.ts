@@ -44,6 +44,7 @@ import { Sentinels } from "./workload/sentinels.ts";
 import { startServices } from "./workload/services.ts";
 import { createSqsQueues, drainSqs } from "./workload/sqs/scenarios.ts";
 import { TaggedApplications } from "./workload/tags.ts";
+import { refusalOfTopics } from "./workload/topics/topics.ts";
 
 export interface TortureOptions {
   readonly minutes: number;
@@ -273,7 +274,8 @@ class Run {
         })
       : undefined;
     const place = { hosts, isReachable: options.network === "proxy", isSimulated: options.simulation !== undefined };
-    await using services = await startServices({ ...place, load: options.load, seed: options.seed, urls, history });
+    const load = await this.servedLoads(urls);
+    await using services = await startServices({ ...place, load, seed: options.seed, urls, history });
     supervisor.begin("the phase of faults", options.minutes * 60_000 + OVERTIME_MS + STEP_MS);
     await this.withApplications(urls, () => this.strike({ cluster, members, observer, pipelines }));
     const healedUs = history.nowUs();
@@ -300,6 +302,14 @@ class Run {
     await counters.end();
     supervisor.begin("closing the applications", STEP_MS);
     return healedUs;
+  }
+
+  private async servedLoads(urls: readonly string[]): Promise<readonly Load[]> {
+    const { load } = this.options;
+    const refusal = load.includes("topics") ? await refusalOfTopics(urls[0] ?? "") : undefined;
+    if (refusal === undefined) return load;
+    this.log(`this cluster answers topics with ${refusal}, so that load is left out`);
+    return load.filter((each) => each !== "topics");
   }
 
   private async startJobs(urls: readonly string[]): Promise<JobApplications> {

@@ -5,7 +5,7 @@ import { defaultProgram, sourceProgram } from "../../support/cluster/process-clu
 import { checkItems } from "../../torture/checks/items.ts";
 import { checkTags } from "../../torture/checks/tags.ts";
 import { faultKinds, type FaultKind } from "../../torture/faults.ts";
-import { type HistoryRecord, NEAR, type OperationName } from "../../torture/history.ts";
+import { type HistoryRecord, type ListenerRecord, NEAR, type OperationName } from "../../torture/history.ts";
 import { evidenceOf } from "../../torture/judge.ts";
 import { plant as trustingStamps } from "../../torture/plants/clients/trusting-stamps.ts";
 import { sweepLeftovers } from "../../torture/run-folders.ts";
@@ -29,6 +29,8 @@ type Counts = Partial<
     | "push"
     | "drained"
     | "rate decision"
+    | `listener ${ListenerRecord["event"]}`
+    | "copy"
     | "near hit"
     | "tagged hit",
     number
@@ -42,6 +44,8 @@ function lacking(records: readonly HistoryRecord[], wanted: Counts): string[] {
     if (record.type === "push" && record.event === "request") return ["push"];
     if (record.type === "drained" && record.event === "completed") return ["drained"];
     if (record.type === "rate" && record.allowed !== undefined) return ["rate decision"];
+    if (record.type === "listener") return [`listener ${record.event}`];
+    if (record.type === "copy") return ["copy"];
     if (record.type === "tag" && record.event === "hit") return ["tagged hit"];
     if (record.type === "library") return [`${record.client}: ${record.event}`];
     if (record.type !== "operation" || record.outcome !== "ok") return [];
@@ -115,6 +119,17 @@ test(
     const faults = ["kill", "pause", "partition"] as const;
     const wanted = { "rate decision": 300, drained: 20 };
     await survive({ minutes: 0.2, network: "proxy", faults, seed: 9, load: ["drain", "rate-limits"] }, wanted);
+  },
+  LIMIT_MS,
+);
+
+// Rules E1 to E4.
+test(
+  "topics under faults give each listener every event or a gap, and each subscribed queue its events once",
+  async () => {
+    const faults = ["kill", "pause", "partition", "transfer"] as const;
+    const wanted = { "listener heard": 1_000, "listener gap": 1, copy: 500 };
+    await survive({ minutes: 0.2, network: "proxy", faults, seed: 10, load: ["topics"] }, wanted);
   },
   LIMIT_MS,
 );

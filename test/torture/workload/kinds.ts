@@ -30,6 +30,7 @@ export const loads = [
   "drain",
   "rate-limits",
   "tags",
+  "topics",
   "python",
 ] as const;
 export type Load = (typeof loads)[number];
@@ -46,7 +47,8 @@ const kinds: Readonly<Record<Load, readonly WorkloadKind[]>> = {
   sqs: [sqsSenders, sqsConsumers],
   // These have their own clients, which a restore replaces: see pipelines/pipelines.ts.
   pipelines: [],
-  // See services.ts for these three.
+  // See services.ts for these four.
+  topics: [],
   push: [],
   drain: [],
   "rate-limits": [],

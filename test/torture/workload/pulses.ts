@@ -107,6 +107,32 @@ const pulses: Readonly<Partial<Record<Load, (tools: Tools) => Round>>> = {
       if ((await namespace.get(name, { failOpen: false })) !== mark) throw new Error("The value was not kept.");
     });
   },
+  topics({ cluster }) {
+    const arrived = new Set<string>();
+    const listening = new Set<string>();
+    const confirmed = new Map<string, number>();
+    const arrivalOf = (name: string) => {
+      const places = ["heard", "copied"].map((place) => `${place} ${name} ${confirmed.get(name)}`);
+      return eventually(() => !confirmed.has(name) || places.every((place) => arrived.has(place)), ARRIVAL);
+    };
+    for (const name of NAMES) {
+      const options = { concurrency: 5, visibilityMs: LEASE_MS, onError() {} };
+      cluster.queue<number>(`copied-${name}`).work((mark) => arrived.add(`copied ${name} ${mark}`), options);
+    }
+    return forEachName(async (name, mark) => {
+      const topic = cluster.topic<number>(name);
+      if (!listening.has(name)) {
+        await topic.subscribe(`copied-${name}`);
+        await topic.listen((each) => arrived.add(`heard ${name} ${each}`), { onError() {} });
+        listening.add(name);
+      }
+      // A further event would wake a subscription or a listener that has stalled, and hide the stall.
+      await arrivalOf(name);
+      await topic.publish(mark);
+      confirmed.set(name, mark);
+      await arrivalOf(name);
+    });
+  },
   "rate-limits"({ cluster }) {
     return forEachName((name) => cluster.rateLimit("pulse", { limit: 1, windowMs: 1 }).take(name));
   },

@@ -28,6 +28,7 @@ import { JobClient } from "../../src/sim/workloads/job-client.ts";
 import { type RandomEntry, randomLog, encodeEntry } from "../unit/core/locks/random-log.ts";
 import { Harness, message, small, subscribing } from "../unit/core/queue/harness.ts";
 import { pushCommand, type QueueDelivery, queueCommand } from "./random-queue-command.ts";
+import { topicCommand } from "./random-topic-command.ts";
 
 const LENGTH = 40;
 /** Every level once, and the newest three again with other seeds. */
@@ -128,6 +129,19 @@ export function jobRun(seed: number): Harness {
     const request = client.next();
     client.learn(request, harness.ask(request)!);
     if (harness.index % 8 === 0) harness.pass(100);
+  }
+  return harness;
+}
+
+export function topicRun(seed: number, length: number = LENGTH): Harness {
+  const random = new Prng(seed);
+  const harness = new Harness(QUEUE_LIMITS);
+  while (harness.index < length) {
+    const command = topicCommand(random, harness.machine.topics, harness.nowMs);
+    const id = { client: 9, sequence: 1 + random.int(4), floor: 1 };
+    const isNumbered = (command.type === "publishEvents" || command.type === "subscribeQueue") && random.chance(0.1);
+    harness.ask(isNumbered ? { type: "numbered", id, command } : command);
+    if (random.chance(0.15)) harness.pass(random.int(2_000));
   }
   return harness;
 }

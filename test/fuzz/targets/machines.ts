@@ -25,7 +25,7 @@ import {
   SQS_COMMANDS,
 } from "../../support/queues/queue-commands.ts";
 import { joinParts, splitParts } from "../inputs.ts";
-import { jobRun, LEVELS, lockLog, QUEUE_LIMITS, queueRun } from "../machine-logs.ts";
+import { jobRun, LEVELS, lockLog, QUEUE_LIMITS, queueRun, topicRun } from "../machine-logs.ts";
 import { assertSame, encoderOf, roundTrip, type Subject, type Target, unlessRefused } from "../target.ts";
 
 type Machine = ControlMachine | QueueMachine;
@@ -41,6 +41,9 @@ const lockLogs = () => (lockSamples ??= LEVELS.map((level, seed) => lockLog(leve
 const queueRuns = () => (queueSamples ??= LEVELS.map((level, seed) => queueRun(level, seed)));
 const queueLogs = () => queueRuns().map(({ log }) => log);
 const jobLogs = () => [1, 2, 3, 4].map((seed) => jobRun(seed).log);
+let topicSamples: ReturnType<typeof topicRun>[] | undefined;
+const topicRuns = () => (topicSamples ??= [1, 2, 3, 4, 5, 6].map((seed) => topicRun(seed)));
+const topicLogs = () => topicRuns().map(({ log }) => log);
 
 function apply(machine: Machine, kind: MachineEntry["kind"], afterMs: number, payload: Uint8Array): void {
   const entry = { index: machine.appliedIndex + 1, kind, leaseTimeMs: machine.leaseTimeMs + afterMs, payload };
@@ -120,7 +123,7 @@ function lockCommands(): Subject {
 }
 
 function queueCommands(): Subject {
-  const values = payloads(queueLogs()).map((payload) => queueCodec.decodeCommand(payload));
+  const values = payloads([...queueLogs(), ...topicLogs()]).map((payload) => queueCodec.decodeCommand(payload));
   values.push(
     ...[
       ...COMMANDS,
@@ -157,7 +160,9 @@ function lockResultCodec(): Subject {
 }
 
 function queueResults(): Subject {
-  const values = queueRuns().flatMap(({ outcomes }) => outcomes.flatMap(({ result }) => result ?? []));
+  const values = [...queueRuns(), ...topicRuns()].flatMap(({ outcomes }) =>
+    outcomes.flatMap(({ result }) => result ?? []),
+  );
   return roundTrip({ values, encode: encodeResult, decode: decodeResult });
 }
 
@@ -178,16 +183,29 @@ const QUESTIONS: readonly QueueQuestion[] = [
   { type: "record", queue: "a" },
   { type: "recorded", prefix: "", after: "", limit: 5, deadLetterQueue: "b" },
   { type: "level" },
+  ...(["now", "start", "position"] as const).map((from) => ({
+    type: "events" as const,
+    topic: "t",
+    from,
+    after: 0,
+    keys: ["paid", "refund.*"],
+    limit: 3,
+  })),
+  { type: "topic", topic: "t" },
+  { type: "topics", prefix: "", after: "", limit: 5, isSubscribed: true, isBySize: true },
 ];
 
 function questions(): Subject {
-  const { machine } = queueRuns().at(-1)!;
-  const use = (question: QueueQuestion) => decodeAnswer(machine.answer(encodeQuestion(question), 0));
+  const machines = [queueRuns().at(-1)!.machine, topicRuns().at(-1)!.machine];
+  const use = (question: QueueQuestion) =>
+    machines.map((machine) => decodeAnswer(machine.answer(encodeQuestion(question), 0)));
   return roundTrip({ values: QUESTIONS, encode: encodeQuestion, decode: decodeQuestion, use });
 }
 
 function answers(): Subject {
-  const values = queueRuns().flatMap(({ machine }) => QUESTIONS.map((question) => answerTo(machine, question, 0)));
+  const values = [...queueRuns(), ...topicRuns()].flatMap(({ machine }) =>
+    QUESTIONS.map((question) => answerTo(machine, question, 0)),
+  );
   return roundTrip({ values, encode: encodeAnswer, decode: decodeAnswer });
 }
 
@@ -222,4 +240,6 @@ export const machineTargets: readonly Target[] = [
   { name: "queue-snapshots", weight: 6, open: () => states(newQueues, queueLogs()) },
   { name: "job-machine", weight: 2, open: () => logs(newQueues, jobLogs()) },
   { name: "job-snapshots", weight: 3, open: () => states(newQueues, jobLogs()) },
+  { name: "topic-machine", weight: 2, open: () => logs(newQueues, topicLogs()) },
+  { name: "topic-snapshots", weight: 3, open: () => states(newQueues, topicLogs()) },
 ];

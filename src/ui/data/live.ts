@@ -33,6 +33,8 @@ export interface View {
   readonly isPaused: boolean;
   /** Whether the cluster's feature level has the search, the jobs' JSON API and topics. */
   readonly canSearch: boolean;
+  /** Such a cluster has neither jobs nor topics. */
+  readonly hasQueuesInRedis: boolean;
 }
 
 /**
@@ -94,6 +96,7 @@ export class Live {
       history: this.history,
       isPaused: this.isPaused,
       canSearch: (figures.cluster.feature_level?.current ?? 0) >= LEVEL_0_7,
+      hasQueuesInRedis: figures.cluster.redis?.some(({ store }) => store === "queues") ?? false,
     };
   }
 

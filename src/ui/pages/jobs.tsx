@@ -1,7 +1,7 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { limits } from "../../core/kernel/limits.ts";
-import { useInterval } from "../data/hooks.ts";
+import { useInterval, useView } from "../data/hooks.ts";
 import { type JobQueue, listJobQueues, MAX_LISTED } from "../data/listings.ts";
 import { TICK_MS } from "../data/live.ts";
 import { linkTo } from "../data/place.ts";
@@ -32,8 +32,17 @@ const COLUMNS: readonly Column<JobQueue>[] = [
   ["Failed", ({ failed }) => (failed > 0 ? <Badge tone="bad">{count(failed)}</Badge> : "0"), "end"],
 ];
 
-/** Reads all job queues, because the node finds names only by their start, which is `bull:` for most. */
 export function JobsPage(): VNode {
+  if (!useView().hasQueuesInRedis) return <JobQueueList />;
+  return (
+    <Notice tone="plain">
+      This cluster keeps its queues in Redis, so it has no jobs: use BullMQ directly with Redis.
+    </Notice>
+  );
+}
+
+/** Reads all job queues, because the node finds names only by their start, which is `bull:` for most. */
+function JobQueueList(): VNode {
   const [text, setText] = useState("");
   const { after, buttons } = usePaging(text);
   const listing = useSlowReading(listJobQueues, { subject: "jobs", revision: useInterval(TICK_MS) });

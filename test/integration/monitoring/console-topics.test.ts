@@ -48,8 +48,7 @@ async function signInAs(role: "reader" | "writer" | "operator", allow: readonly 
   await signIn(token);
 }
 
-async function expectExplanation(flags: readonly string[], explanation: string): Promise<void> {
-  await using other = await ProcessCluster.start({ size: 1, flags });
+async function expectExplanation(other: ProcessCluster, explanation: string): Promise<void> {
   await other.ready("node1");
   await page.goto(`${other.url("node1")}/ui`);
   await shows(card(page, "Needs attention"), "Nothing needs attention");
@@ -182,11 +181,20 @@ describe.if(has("chromium"))("the dashboard's pages for topics", () => {
     expect((await client.call("queues.stats", { queue: "shipping" })).ready).toBe(1);
   });
 
-  test("a cluster at an earlier feature level explains why it has no topics", () =>
-    expectExplanation(["--hold-level", String(LEVEL_0_6)], "once every node is upgraded"));
+  test("a cluster at an earlier feature level explains why it has no topics", async () => {
+    await using held = await ProcessCluster.start({ size: 1, flags: ["--hold-level", String(LEVEL_0_6)] });
+    await expectExplanation(held, "once every node is upgraded");
+  });
 
-  test.if(has("redis-server"))("a cluster with the Redis store explains why it has no topics", async () => {
+  test.if(has("redis-server"))("a cluster with the Redis store explains why it has no topics or jobs", async () => {
     await using redis = await RedisServer.start();
-    await expectExplanation(["--queue-store", "redis", "--redis", redis.url], "keeps its queues in Redis");
+    await using other = await ProcessCluster.start({
+      size: 1,
+      flags: ["--queue-store", "redis", "--redis", redis.url],
+    });
+    await expectExplanation(other, "keeps its queues in Redis");
+    await visit(page, "jobs");
+    await shows(main(), "use BullMQ directly");
+    expect(await page.getByRole("alert").count()).toBe(0);
   });
 });

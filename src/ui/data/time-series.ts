@@ -2,6 +2,7 @@
 import type { Caller } from "../../library/client/caller.ts";
 import type { Input, Output } from "../../library/client/operations.ts";
 import { HISTORY_READ } from "./feed.ts";
+import { sum } from "./rates.ts";
 
 type Reply = Output<"jobs.timeSeries">;
 type Bucket = Reply["points"][number];
@@ -19,6 +20,9 @@ export interface TimeSeries {
 }
 
 const HOUR_MS = 3_600_000;
+/** A node that was away for up to this long adds the counts of that time to its next bucket. */
+const MAX_CARRY_MS = 90_000;
+const COUNTS = ["added", "completed", "failed"] as const;
 
 /** @param range without it, the day, unless the nodes have recorded less than an hour */
 export async function readTimeSeries(
@@ -39,21 +43,44 @@ export async function readTimeSeries(
 
 /**
  * Takes each bucket from the first node that has all of it. The nodes sample at different moments, so changing between
- * them more often would count some items twice and others never.
+ * them more often would count some items twice and others never. If no node has all of it, as in a rolling restart,
+ * the highest counts are the closest.
  */
 export function mergeReplies(replies: readonly Reply[], range: Range): TimeSeries {
-  const buckets = new Map<number, Bucket>();
-  for (const bucket of replies.flatMap(({ points }) => points)) {
-    const known = buckets.get(bucket.at_ms);
-    if (known === undefined || (known.partial && !bucket.partial)) buckets.set(bucket.at_ms, bucket);
-  }
   const { step_ms: stepMs = 1, now_ms: nowMs = 0 } = replies[0] ?? {};
   const rangeMs = range === "hour" ? HOUR_MS : 24 * HOUR_MS;
   // A node with a wrong clock must not stretch the axis.
-  const times = [...buckets.keys()].filter((atMs) => atMs > nowMs - rangeMs && atMs <= nowMs);
+  const times = replies
+    .flatMap(({ points }) => points.map((point) => point.at_ms))
+    .filter((atMs) => atMs > nowMs - rangeMs && atMs <= nowMs);
   // The present bucket is no gap while it waits for its first sample.
   const lastMs = Math.max(nowMs - stepMs, ...times);
   const slots: Slot[] = [];
-  for (let atMs = Math.min(...times); atMs <= lastMs; atMs += stepMs) slots.push(buckets.get(atMs) ?? { at_ms: atMs });
+  for (let atMs = Math.min(...times); atMs <= lastMs; atMs += stepMs) {
+    const buckets = replies.flatMap((reply) => bucketAt(reply, atMs, slots) ?? []);
+    slots.push(buckets.find(({ partial }) => !partial) ?? highestOf(buckets) ?? { at_ms: atMs });
+  }
   return { range, stepMs, slots, isBeyondLimit: replies.every((reply) => reply.beyond_limit) };
+}
+
+/** A node's bucket, without the counts that it may have carried over and that the `earlier` slots already have. */
+function bucketAt({ points, step_ms: stepMs }: Reply, atMs: number, earlier: readonly Slot[]): Bucket | undefined {
+  const index = points.findIndex((point) => point.at_ms === atMs);
+  const [previous, bucket] = [points[index - 1], points[index]];
+  if (!bucket?.partial || previous === undefined || atMs - previous.at_ms - stepMs > MAX_CARRY_MS) return bucket;
+  const since = earlier.filter((slot) => slot.at_ms >= previous.at_ms);
+  const own = { ...bucket };
+  for (const name of COUNTS) {
+    const missed = sum(since, (slot) => slot[name] ?? 0) - previous[name];
+    own[name] = Math.max(0, bucket[name] - Math.max(0, missed));
+  }
+  return own;
+}
+
+function highestOf([first, ...others]: readonly Bucket[]): Bucket | undefined {
+  if (first === undefined) return undefined;
+  const highest = { ...first };
+  for (const name of [...COUNTS, "depth", "oldest_wait_ms"] as const)
+    highest[name] = Math.max(first[name], ...others.map((bucket) => bucket[name]));
+  return highest;
 }

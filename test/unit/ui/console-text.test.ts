@@ -122,6 +122,28 @@ describe("a queue's history", () => {
     expect(added(reply([3, 7], [2, 1, true], [0, 8]), reply([3, 6], [2, 5], [1, 4], [0, 9]))).toEqual([7, 5, 4, 8]);
   });
 
+  test("takes a step that no node has in full from the node that missed least of it", () => {
+    expect(added(reply([1, 60], [0, 10, true]), reply([1, 60], [0, 55, true]))).toEqual([60, 55]);
+  });
+
+  test("does not count again what a restarted node has carried into the next step", () => {
+    expect(added(reply([1, 40, true], [0, 80, true]), reply([1, 60], [0, 30, true]))).toEqual([60, 60]);
+  });
+
+  test("does not count again what a node has carried over a whole step", () => {
+    const restarted = reply([2, 50, true], [0, 130, true]);
+    expect(added(restarted, reply([2, 60], [1, 60], [0, 30, true]))).toEqual([60, 60, 60]);
+  });
+
+  test("keeps the carried counts that no other node has recorded", () => {
+    expect(added(reply([1, 40, true], [0, 80, true]))).toEqual([40, 80]);
+  });
+
+  test("keeps the counts of a node that was away for too long to carry any", () => {
+    const others = reply([3, 60], [2, 60], [1, 60], [0, 10, true]);
+    expect(added(reply([3, 50, true], [0, 40, true]), others)).toEqual([60, 60, 60, 40]);
+  });
+
   test("ends in a gap if the nodes have stopped recording", () => {
     expect(added(reply([3, 7]))).toEqual([7, undefined, undefined]);
   });

@@ -26,6 +26,8 @@ export const libraryLimits = {
   maxJobWaitStepMs: 20_000,
   /** One request of a topic's listener, in ms, for the same reason. */
   maxListenStepMs: 20_000,
+  /** The packets that a returning Socket.IO client may have missed. Beyond that, it gets a new session. */
+  maxRecoveredPackets: 10_000,
 
   /** The name of a cache namespace in bytes, and the tags of one entry or one invalidation. */
   maxCacheNamespaceBytes: 256,

@@ -79,6 +79,7 @@ const GATE_FILES = [
   "test/unit/node/engine/shard-moves.test.ts",
   "test/unit/node/engine/snapshots.test.ts",
   "test/unit/library/keyv/keyv.test.ts",
+  "test/unit/library/socket-io/adapter.test.ts",
   "test/unit/library/next/path-stamps-random.test.ts",
   "test/unit/core/locks/model.test.ts",
   "test/unit/core/locks/transitions.test.ts",

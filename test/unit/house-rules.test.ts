@@ -77,6 +77,7 @@ const allowed: Readonly<Record<string, readonly string[]>> = {
   ],
   bullmq: ["kernel", "text", "machine", "jobs", "client"],
   keyv: ["kernel", "client"],
+  "socket-io": ["kernel", "client"],
   next: ["kernel", "text", "ring", "client"],
   ui: ["kernel", "text", "ring", "client"],
   main: ["cli", "server", "routes"],
@@ -92,7 +93,7 @@ const shared: Record<string, readonly string[]> = {
   "src/core/raft/group-generation.ts": ["cli", "queue"],
   "src/core/wal/age-form.ts": ["cli"],
   "src/core/wal/backup-error.ts": ["cli"],
-  "src/library/limits.ts": ["bullmq", "keyv", "next", "testing"],
+  "src/library/limits.ts": ["bullmq", "keyv", "next", "socket-io", "testing"],
   "src/node/io/job-object.ts": ["cli"],
   "src/node/io/platform.ts": ["cli"],
   "src/node/limits.ts": ["engine", "io", "server", "settings", "routes", "cli", "sim", "testing"],
@@ -101,7 +102,7 @@ const shared: Record<string, readonly string[]> = {
 /** `src/core/raft/log.ts` → `raft`; `src/main.ts` → `main`; `routes/app.ts` → `routes`. */
 function partOf(path: string): string {
   if (path.startsWith("src/api/text/")) return "text";
-  return /^(?:src\/(?:core\/|node\/|library\/)?)?(\w+)/.exec(path)?.[1] ?? "";
+  return /^(?:src\/(?:core\/|node\/|library\/)?)?([\w-]+)/.exec(path)?.[1] ?? "";
 }
 
 function importsOf(file: SourceFile): string[] {

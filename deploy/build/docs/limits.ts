@@ -159,6 +159,7 @@ export const documentedLimits: Readonly<Record<string, Rows>> = {
     maxSubscriptionsPerTopic: ["queues subscribed to one topic", REFUSED],
     maxSubscriptionsPerQueue: ["topics to which one queue is subscribed", REFUSED],
     maxShardSubscriptions: ["subscriptions per shard", REFUSED],
+    maxRecoveredPackets: ["the missed packets of a returning Socket.IO client", "it gets a new session"],
     maxFilterChanges: ["changes of a subscription's keys while its queue is behind", REFUSED],
   },
   "Rate limits": {

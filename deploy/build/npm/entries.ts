@@ -20,6 +20,7 @@ export const clientEntries: readonly Entry[] = [
   { subpath: "./hono", module: "client/hono" },
   { subpath: "./keyv", module: "keyv/index" },
   nextEntry,
+  { subpath: "./socket.io", module: "socket-io/index" },
   { subpath: "./bullmq", module: "bullmq/index" },
   { subpath: "./bullmq/register", module: "bullmq/register" },
 ];
@@ -32,7 +33,7 @@ export function sourceOf(module: string): string {
   return module.startsWith("testing/") ? module : `library/${module}`;
 }
 
-const peers = { bullmq: "*", hono: ">=4", keyv: "*", next: "*" };
+const peers = { bullmq: "*", hono: ">=4", keyv: "*", next: "*", "socket.io-adapter": "*" };
 
 /** Bundlers for these platforms may set the `node` condition as well. */
 const WEB_CONDITIONS = ["workerd", "edge-light", "browser"];

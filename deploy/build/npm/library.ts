@@ -64,7 +64,7 @@ function optionsFor(format: "esm" | "cjs", dir: string, entries: readonly Entry[
     // The platform `node` would add an import of `node:module` to the client.
     platform: "neutral",
     resolve: { mainFields: ["module", "main"], alias: { bufferutil: MASK } },
-    external: [/^node:/, "bullmq"],
+    external: [/^node:/, "bullmq", "socket.io-adapter"],
     // These libraries load Node's modules with `require`, which an ES module lacks.
     plugins: [esmExternalRequirePlugin({ external: REQUIRED_MODULES })],
     // This leaves out the server of `ws`.

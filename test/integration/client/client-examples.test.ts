@@ -138,7 +138,7 @@ describe("the in-memory cluster", () => {
       outdir: folder.path,
       naming: "[name].js",
       target: "node",
-      external: ["mufakat", "mufakat/*", "bullmq"],
+      external: ["mufakat", "mufakat/*", "bullmq", "socket.io"],
     });
   });
 

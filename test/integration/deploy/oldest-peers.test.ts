@@ -1,4 +1,4 @@
-/** Runs the tests of `mufakat/hono` and `mufakat/keyv` with the oldest versions that the manual allows. */
+/** Runs the tests of `mufakat/hono`, `mufakat/keyv` and `mufakat/socket.io` with the oldest versions that the manual allows. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { createRequire } from "node:module";
 import { join } from "node:path";
@@ -22,7 +22,13 @@ const HONO_TESTS = [
 
 test("a new peer or range needs a test of its oldest version", () => {
   // docs/internals/testing.md says where those of BullMQ and Next.js run.
-  expect(packageJson.peerDependencies).toEqual({ bullmq: "*", hono: ">=4", keyv: "*", next: "*" });
+  expect(packageJson.peerDependencies).toEqual({
+    bullmq: "*",
+    hono: ">=4",
+    keyv: "*",
+    next: "*",
+    "socket.io-adapter": "*",
+  });
 });
 
 describe.if(has("registry"))("the oldest peers", () => {
@@ -51,6 +57,16 @@ describe.if(has("registry"))("the oldest peers", () => {
       [Bun.resolveSync("keyv", own("cache-manager"))]: old("keyv-5.5"),
       [own("keyv")]: old("keyv-6.1"),
     }));
+
+  test(
+    "Socket.IO 4.8.0 passes the tests of the adapter",
+    () =>
+      expectToPass("test/unit/library/socket-io/adapter.test.ts", ".", {
+        [own("socket.io")]: old("socket.io"),
+        [own("socket.io-adapter")]: old("socket.io-adapter"),
+      }),
+    180_000,
+  );
 
   test("Keyv 5.0, which lacks much of what those tests call, keeps, expires and deletes values", async () => {
     // The ES module of this version does not load.

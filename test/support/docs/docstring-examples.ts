@@ -20,9 +20,15 @@ export function docstringExamples(): DocstringExample[] {
 
 /** A TypeScript program that runs each example against a new cluster, and prints `ok PLACE` or the failure. */
 export async function programOf(examples: readonly DocstringExample[]): Promise<string> {
-  const exported = ["mufakat", "mufakat/bullmq", "mufakat/hono", "mufakat/keyv", "mufakat/next", "mufakat/testing"].map(
-    async (entry) => `import { ${Object.keys(await import(entry)).join(", ")} } from "${entry}";`,
-  );
+  const exported = [
+    "mufakat",
+    "mufakat/bullmq",
+    "mufakat/hono",
+    "mufakat/keyv",
+    "mufakat/next",
+    "mufakat/socket.io",
+    "mufakat/testing",
+  ].map(async (entry) => `import { ${Object.keys(await import(entry)).join(", ")} } from "${entry}";`);
   const runs = examples.map(
     ({ place, code }) => `
       try {
@@ -36,7 +42,7 @@ export async function programOf(examples: readonly DocstringExample[]): Promise<
   // Workers and the node log their failures instead of throwing them.
   const silence = "const report = console.log; console.log = () => {}; console.error = report;";
   const peers =
-    'import { Hono } from "hono"; import { Keyv } from "keyv"; import { Queue, setDefaultBackendFactory, Worker } from "bullmq";';
+    'import { Hono } from "hono"; import { Keyv } from "keyv"; import { Queue, setDefaultBackendFactory, Worker } from "bullmq"; import { Server } from "socket.io";';
   // With this variable, `mufakat/next` keeps its entries in memory.
   const building = 'process.env.NEXT_PHASE = "phase-production-build";';
   return [...(await Promise.all(exported)), peers, building, silence, ...runs].join("\n");

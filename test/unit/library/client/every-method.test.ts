@@ -16,6 +16,7 @@ import type {
 } from "../../../../src/library/client/index.ts";
 import { connect, RawJson, verifyReceipt } from "../../../../src/library/client/index.ts";
 import { keyvStore } from "../../../../src/library/keyv/index.ts";
+import { createAdapter } from "../../../../src/library/socket-io/index.ts";
 import { libraryLimits } from "../../../../src/library/limits.ts";
 import { scripted } from "../../../support/client/scripted-nodes.ts";
 
@@ -142,6 +143,7 @@ const others: Record<string, Call> = {
   "hono rateLimit": (cluster, options) => rateLimit(cluster, { ...RATE, key: () => "k", ...options }),
   "hono pushed": (_, options, handler) => pushed({ secret: SECRET, ...options }, handler),
   keyvStore: (cluster, options) => keyvStore(cluster, options),
+  createAdapter: (cluster, options) => createAdapter(cluster, options),
   "hono cached": (cluster, options) => new Hono().use(cached(cluster, { ttlMs: 1_000, ...options })),
 };
 

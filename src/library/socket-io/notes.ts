@@ -1,0 +1,69 @@
+// What Socket.IO servers publish to their topic. Servers of different releases share a topic, so only add to this format.
+import { Buffer } from "node:buffer";
+import type { ClusterMessage, ClusterResponse, Session } from "socket.io-adapter";
+import { limits } from "../../core/kernel/limits.ts";
+import { MufakatError } from "../client/errors.ts";
+import { byteLength, RawJson } from "../client/json.ts";
+
+export type SavedSession = Omit<Session, "missedPackets">;
+
+export type Note =
+  | { readonly kind: "message"; readonly message: ClusterMessage }
+  /** An answer to `fetchSockets` comes in parts, and `total` counts the sockets of all of them. */
+  | { readonly kind: "response"; readonly to: string; readonly response: ClusterResponse; readonly total?: number }
+  /** Without a namespace, a new server asks which others exist. */
+  | { readonly kind: "roll-call"; readonly call: number; readonly nsp?: string }
+  | {
+      readonly kind: "present";
+      readonly to: string;
+      readonly call: number;
+      readonly hasNamespace: boolean;
+      readonly servers: readonly string[];
+    }
+  | { readonly kind: "gone"; readonly server: string }
+  /** `position` is that of the last note that was applied to the socket. */
+  | { readonly kind: "session"; readonly nsp: string; readonly session: SavedSession; readonly position: number }
+  /** Uses up the session that has the same key. */
+  | { readonly kind: "claim" }
+  /** Tests whether an outage has ended. */
+  | { readonly kind: "probe" }
+  /** The sender has emitted packets that may not be in the topic. */
+  | { readonly kind: "gap" };
+
+export type SentNote = Note & { readonly from: string; readonly id: number };
+
+/** The keys by which a recovery finds its events. */
+export const PACKET_KEY = "packet";
+export const GAP_KEY = "gap";
+export const sessionKey = (pid: string): string => `session:${pid}`;
+
+/** Marks binary data. It contains the server's random id, so that no object from a browser is taken for it. */
+const bytesField = (from: string): string => `$bytes:${from}`;
+
+/** @throws if the note is too large, or JSON cannot hold it */
+export function encodeNote(note: SentNote): RawJson {
+  const text = JSON.stringify(note, function (this: Record<string, unknown>, name: string, value: unknown) {
+    // `value` is the result of `toJSON`, which has turned a Buffer into an object.
+    const bytes = bytesOf(this[name]);
+    return bytes === undefined ? value : { [bytesField(note.from)]: bytes.toString("base64") };
+  });
+  const size = byteLength(text);
+  if (size <= limits.maxEventBytes) return new RawJson(text);
+  const message = `The packet takes ${size} bytes as JSON, with binary data in Base64: the limit is ${limits.maxEventBytes}. Store the data elsewhere, and emit its id.`;
+  throw new MufakatError("too_large", message, { details: { max_bytes: limits.maxEventBytes } });
+}
+
+export function decodeNote(text: string): SentNote {
+  const note = JSON.parse(text) as SentNote;
+  const field = bytesField(note.from);
+  if (!text.includes(field)) return note;
+  return JSON.parse(text, (_, value: Record<string, unknown> | null) => {
+    const base64 = value?.[field];
+    return typeof base64 === "string" ? Buffer.from(base64, "base64") : value;
+  }) as SentNote;
+}
+
+function bytesOf(value: unknown): Buffer | undefined {
+  if (ArrayBuffer.isView(value)) return Buffer.from(value.buffer, value.byteOffset, value.byteLength);
+  return value instanceof ArrayBuffer ? Buffer.from(value) : undefined;
+}

@@ -1,0 +1,138 @@
+/*
+ * Connection state recovery. A server publishes the session of a client that disconnects. The server to which the client
+ * returns claims the session, and reads the packets after the client's offset from the topic. From then until the socket
+ * is connected, it adds the packets that its listener receives.
+ */
+import { type ClusterMessage, MessageType } from "socket.io-adapter";
+import type { RawJson } from "../client/json.ts";
+import { libraryLimits } from "../limits.ts";
+import type { Channel } from "./channel.ts";
+import { decodeNote, GAP_KEY, PACKET_KEY, type SavedSession, type SentNote, sessionKey } from "./notes.ts";
+
+type Broadcast = Extract<ClusterMessage, { type: MessageType.BROADCAST }>["data"];
+
+export interface EventPacket {
+  readonly type: number;
+  readonly id?: number;
+  readonly data: unknown[];
+}
+
+interface Stored {
+  readonly note: SentNote;
+  readonly position: number;
+  readonly publishedAtMs: number;
+}
+
+const EVENT_PACKET = 2;
+/** The client takes the last argument of any event for its offset if that is a string, so a bare number will not do. */
+const OFFSET = /^mufakat:(\d{1,16})$/;
+const PRIVATE_ID = /^[\w-]{1,64}$/;
+
+/** A packet that is not in the topic gets an offset from which no client can recover. */
+export function offsetOf(position: number | undefined): string {
+  return `mufakat:${position ?? "none"}`;
+}
+
+/** Socket.IO gives only these packets an offset. Its rule is in `ClusterAdapter.addOffsetIfNecessary`. */
+export function recoverablePart(message: ClusterMessage): Broadcast | undefined {
+  if (message.type !== MessageType.BROADCAST) return undefined;
+  const { packet, opts, requestId } = message.data;
+  const { type, id } = packet as EventPacket;
+  const hasAck = id !== undefined || requestId !== undefined;
+  return type === EVENT_PACKET && !hasAck && opts.flags?.volatile === undefined ? message.data : undefined;
+}
+
+/** The sockets that the message moves between rooms, or disconnects. */
+export function changedSockets(message: ClusterMessage): Broadcast["opts"] | undefined {
+  const isChange =
+    message.type === MessageType.SOCKETS_JOIN ||
+    message.type === MessageType.SOCKETS_LEAVE ||
+    message.type === MessageType.DISCONNECT_SOCKETS;
+  return isChange ? message.data.opts : undefined;
+}
+
+/** The packets that one returning client has missed. */
+export class Recovery {
+  /** False if a packet may be missing. */
+  isComplete = true;
+  private readonly read: EventPacket[] = [];
+  private readonly live: EventPacket[] = [];
+
+  constructor(
+    private readonly nsp: string,
+    readonly session: SavedSession,
+    private readonly after: number,
+    private readonly savedAt: number,
+  ) {}
+
+  get packets(): EventPacket[] {
+    return [...this.read, ...this.live];
+  }
+
+  addLive(message: ClusterMessage, position: number | undefined): void {
+    this.add(this.live, message, position);
+  }
+
+  /** Call this in the same turn in which `addLive` begins to get the listener's packets. */
+  async readMissed(channel: Channel): Promise<void> {
+    const isWhole = await scan(channel, [PACKET_KEY, GAP_KEY], this.after, channel.position, ({ note, position }) => {
+      if (note.kind === "message") this.add(this.read, note.message, position);
+      else this.isComplete = false;
+    });
+    this.isComplete &&= isWhole;
+  }
+
+  private add(packets: EventPacket[], message: ClusterMessage, position: number | undefined): void {
+    const broadcast = recoverablePart(message);
+    const target = broadcast?.opts ?? changedSockets(message);
+    if (target === undefined || message.nsp !== this.nsp) return;
+    const { rooms, except } = target;
+    const isJoined = (room: string): boolean => this.session.rooms.includes(room);
+    if ((rooms.length > 0 && !rooms.some(isJoined)) || except.some(isJoined)) return;
+    if (broadcast === undefined) {
+      // The saved rooms are out of date. The client would miss a new room's packets, or return to one that it had to leave.
+      if (position === undefined || position > this.savedAt) this.isComplete = false;
+      return;
+    }
+    this.isComplete &&= this.read.length + this.live.length < libraryLimits.maxRecoveredPackets;
+    const { type, data } = broadcast.packet as EventPacket;
+    if (this.isComplete) packets.push({ type, data: [...data, offsetOf(position)] });
+  }
+}
+
+/** A session can be claimed once. @returns undefined if it is unknown, used or too old */
+export async function claimSession(
+  channel: Channel,
+  { nsp, pid, offset, maxAgeMs }: { nsp: string; pid: string; offset: string; maxAgeMs: number },
+): Promise<Recovery | undefined> {
+  const after = Number(OFFSET.exec(offset)?.[1]);
+  if (!Number.isSafeInteger(after) || !PRIVATE_ID.test(pid)) return undefined;
+  // The echo also shows that this server has passed the client's offset, so its listener repeats no packet.
+  const claimed = await channel.send({ kind: "claim" }, sessionKey(pid));
+  if (claimed === undefined) return undefined;
+  let saved: Stored | undefined;
+  let claim: Stored | undefined;
+  await scan(channel, [sessionKey(pid)], after, claimed, (stored) => void ([saved, claim] = [claim, stored]));
+  if (claim?.position !== claimed || saved?.note.kind !== "session" || saved.note.nsp !== nsp) return undefined;
+  if (claim.publishedAtMs - saved.publishedAtMs > maxAgeMs) return undefined;
+  return new Recovery(nsp, saved.note.session, after, saved.note.position);
+}
+
+/** Visits the notes that have one of the keys. @returns false if it has stopped at a gap */
+async function scan(
+  { cluster, settings: { topic, timeoutMs } }: Channel,
+  keys: readonly string[],
+  after: number,
+  through: number,
+  visit: (stored: Stored) => void,
+): Promise<boolean> {
+  while (after < through) {
+    const page = await cluster.call("topics.read", { topic, key: keys.join(), after }, { timeoutMs });
+    if (page.gap) return false;
+    for (const { data, position, published_at_ms: publishedAtMs } of page.events) {
+      if (position <= through) visit({ note: decodeNote((data as RawJson).text), position, publishedAtMs });
+    }
+    after = page.next;
+  }
+  return true;
+}

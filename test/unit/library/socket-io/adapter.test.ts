@@ -1,0 +1,393 @@
+import { afterEach, beforeEach, describe, expect, mock, spyOn, test } from "bun:test";
+import type { Cluster, Topic } from "../../../../src/library/client/index.ts";
+import { libraryLimits } from "../../../../src/library/limits.ts";
+import { type MemoryCluster, memoryCluster } from "../../../../src/testing/index.ts";
+import { eventually } from "../../../support/eventually.ts";
+import { dropOut, hears, type Site, Sites, type Visitor } from "../../../support/frameworks/socket-io.ts";
+
+const RECOVERY = { connectionStateRecovery: {} };
+const HOUR_MS = 3_600_000;
+const SHORT = { timeoutMs: 1_000 };
+
+let cluster: MemoryCluster;
+let sites: Sites;
+beforeEach(() => {
+  cluster = memoryCluster();
+  sites = new Sites();
+});
+afterEach(async () => {
+  await sites[Symbol.asyncDispose]();
+  await cluster.close();
+  mock.restore();
+});
+
+/** A client whose publishes can be made to hang, and whose listener can be held up. */
+function faultyClient(): { client: Cluster; faults: { isMute: boolean; held: Promise<void> | undefined } } {
+  const real = cluster.connect();
+  const faults = { isMute: false, held: undefined as Promise<void> | undefined };
+  const topic = (name: string): Topic => {
+    const handle = real.topic(name);
+    return {
+      ...handle,
+      publish: (data, options) => (faults.isMute ? new Promise(() => {}) : handle.publish(data, options)),
+      listen: (handler, options) =>
+        handle.listen(async (data, event) => {
+          await faults.held;
+          return handler(data, event);
+        }, options),
+    };
+  };
+  return { client: { ...real, topic } as Cluster, faults };
+}
+
+async function twoSites(options: Parameters<Sites["start"]>[1] = {}): Promise<[Site, Site]> {
+  const pair = [await sites.start(cluster.connect(), options), await sites.start(cluster.connect(), options)] as const;
+  for (const site of pair) await counts(site, 2);
+  return [...pair];
+}
+
+async function counts({ io }: Site, servers: number): Promise<void> {
+  await eventually(async () => (await io.sockets.adapter.serverCount()) === servers, { what: `${servers} servers` });
+}
+
+const published = async (): Promise<number> => (await cluster.topic("socket.io").stats()).published;
+
+describe("a broadcast", () => {
+  test("reaches the clients of all servers once, in one order", async () => {
+    const [one, other] = await twoSites();
+    const [near, far] = [await sites.visit(one), await sites.visit(other)];
+    for (let item = 0; item < 100; item++) {
+      (item % 3 === 0 ? one : other).io.emit("news", item);
+      if (item % 10 === 0) await new Promise(setImmediate);
+    }
+    await eventually(() => near.news.length >= 100 && far.news.length >= 100, { what: "all packets" });
+    expect(near.news).toEqual(far.news);
+    expect(new Set(near.news).size).toBe(100);
+  });
+
+  test("follows rooms, which another server can change", async () => {
+    const [one, other] = await twoSites();
+    const { io } = one;
+    const visitor = await sites.visit(other);
+    io.to("kitchen").emit("news", "before");
+    io.in(visitor.socket.id!).socketsJoin("kitchen");
+    io.to("kitchen").emit("news", "inside");
+    io.except("kitchen").emit("news", "outside");
+    io.socketsLeave("kitchen");
+    io.to("kitchen").emit("news", "after");
+    io.local.emit("news", "local");
+    io.emit("news", "end");
+    io.disconnectSockets();
+    await eventually(() => visitor.socket.disconnected, { what: "the disconnection" });
+    expect(visitor.news).toEqual(["inside", "end"]);
+  });
+
+  test("carries binary data, and leaves objects that resemble it alone", async () => {
+    const [one, other] = await twoSites();
+    const visitor = await sites.visit(other);
+    const lookalikes = [{ type: "Buffer", data: [1] }, { "$bytes:": "AQ==" }, null];
+    const view = new Uint8Array([0, 1, 2, 3]).subarray(1, 3);
+    one.io.emit("news", { bytes: [Buffer.from([255]), view, new ArrayBuffer(1), Buffer.alloc(0)], lookalikes });
+    await eventually(() => visitor.news.length > 0, { what: "the packet" });
+    expect(visitor.news).toEqual([{ bytes: [[255], [1, 2], [0], []].map((bytes) => Buffer.from(bytes)), lookalikes }]);
+  });
+
+  test("collects the acknowledgements of all clients", async () => {
+    const [one, other] = await twoSites();
+    (await sites.visit(one)).socket.on("ask", (answer) => answer("near"));
+    (await sites.visit(other)).socket.on("ask", (answer) => answer(Buffer.from("far")));
+    expect(await one.io.timeout(30_000).emitWithAck("ask")).toEqual(["near", Buffer.from("far")]);
+  });
+
+  test("that is too large is reported with the limit, and reaches no client", async () => {
+    const [one] = await twoSites();
+    const visitor = await sites.visit(one);
+    one.io.emit("news", "x".repeat(750_000));
+    one.io.emit("news", "x".repeat(749_000));
+    await eventually(() => visitor.news.length > 0, { what: "the smaller packet" });
+    expect(visitor.news.map((item) => String(item).length)).toEqual([749_000]);
+    expect(one.errors).toMatchObject([{ code: "too_large", details: { max_bytes: 750_000 } }]);
+  });
+
+  test("does not depend on the client's `stringify`", async () => {
+    const site = await sites.start(cluster.connect({ stringify: (value) => JSON.stringify({ wrapped: value }) }));
+    const visitor = await sites.visit(site);
+    site.io.emit("news", "plain");
+    await hears(visitor, "plain");
+  });
+});
+
+describe("a request to the servers", () => {
+  test("fetches more sockets than one event could hold", async () => {
+    const [one, other] = await twoSites();
+    other.io.on("connection", (socket) => (socket.data = "x".repeat(10_000)));
+    const visitors = await Promise.all(Array.from({ length: 80 }, () => sites.visit(other)));
+    const fetched = await one.io.timeout(30_000).fetchSockets();
+    expect(new Set(fetched.map(({ id }) => id))).toEqual(new Set(visitors.map(({ socket }) => socket.id!)));
+  });
+
+  test("gets an answer to `serverSideEmit` from each other server", async () => {
+    const [one, other] = await twoSites();
+    one.io.on("ask", (_, answer) => answer("self"));
+    other.io.on("ask", (number, answer) => answer(number + 1));
+    expect(await one.io.serverSideEmitWithAck("ask", 1)).toEqual([2]);
+  });
+
+  test("from a server that has just started includes the others", async () => {
+    const [one] = await twoSites();
+    await sites.visit(one);
+    expect(await (await sites.start(cluster.connect())).io.fetchSockets()).toHaveLength(1);
+  });
+
+  test("includes the servers that have started together", async () => {
+    const all = await Promise.all([1, 2, 3].map(() => sites.start(cluster.connect())));
+    await cluster.idle();
+    for (const { io } of all) expect(await io.sockets.adapter.serverCount()).toBe(3);
+  });
+
+  test("does not wait for a server that has closed", async () => {
+    const [one, other] = await twoSites();
+    await other.io.close();
+    expect(await one.io.sockets.adapter.serverCount()).toBe(1);
+    expect(one.errors).toEqual([]);
+  });
+
+  test("reports a silent server and leaves it out, until it returns", async () => {
+    const { client, faults } = faultyClient();
+    const one = await sites.start(cluster.connect(), {}, SHORT);
+    await sites.start(client, {}, SHORT);
+    await counts(one, 2);
+    faults.isMute = true;
+    expect(await one.io.sockets.adapter.serverCount()).toBe(1);
+    expect(one.errors).toMatchObject([{ code: "no_connection" }]);
+    faults.isMute = false;
+    await counts(one, 2);
+  });
+});
+
+describe("namespaces", () => {
+  test("cost no event", async () => {
+    const [one] = await twoSites();
+    const before = await published();
+    for (let number = 0; number < 1_000; number++) one.io.of(`/team-${number}`);
+    await cluster.idle();
+    expect(await published()).toBe(before);
+  });
+
+  test("that are dynamic stay apart, and may exist on only some servers", async () => {
+    const [one, other] = await twoSites({ cleanupEmptyChildNamespaces: true });
+    for (const { io } of [one, other]) io.of(/^\/team-/);
+    const [red, blue] = [await sites.visit(other, "/team-red"), await sites.visit(other, "/team-blue")];
+    await sites.visit(one, "/team-green");
+    one.io.of("/team-red").emit("news", "red");
+    one.io.of("/team-blue").emit("news", "blue");
+    await Promise.all([hears(red, "red"), hears(blue, "blue")]);
+    expect(blue.news).toEqual(["blue"]);
+    expect(await one.io.of("/team-green").fetchSockets()).toHaveLength(1);
+
+    red.socket.disconnect();
+    await eventually(async () => (await one.io.of("/team-red").adapter.serverCount()) === 1, { what: "the clean-up" });
+    const returned = await sites.visit(other, "/team-red");
+    one.io.of("/team-red").emit("news", "again");
+    await hears(returned, "again");
+  });
+});
+
+describe("an outage", () => {
+  test("lets a server reach its own clients in order, and then tells the others of the gap", async () => {
+    const { client, faults } = faultyClient();
+    const [one, other] = [await sites.start(client, {}, SHORT), await sites.start(cluster.connect())];
+    await counts(one, 2);
+    const [near, far] = [await sites.visit(one), await sites.visit(other)];
+    faults.isMute = true;
+    for (const item of [1, 2]) one.io.emit("news", item);
+    await hears(near, 2);
+    expect(one.errors).toMatchObject([{ code: "no_connection" }]);
+    one.io.emit("news", 3);
+    faults.isMute = false;
+    await eventually(() => other.gaps > 0, { what: "the gap" });
+    one.io.emit("news", 4);
+    await Promise.all([hears(near, 4), hears(far, 4)]);
+    expect(near.news).toEqual([1, 2, 3, 4]);
+    expect(far.news).toEqual([4]);
+  });
+
+  test("repeats no packet whose echo is only late", async () => {
+    const { client, faults } = faultyClient();
+    const site = await sites.start(client, {}, SHORT);
+    const visitor = await sites.visit(site);
+    const { promise, resolve } = Promise.withResolvers<void>();
+    faults.held = promise;
+    site.io.emit("news", 1);
+    await hears(visitor, 1);
+    resolve();
+    await eventually(() => site.gaps > 0, { what: "the end of the outage" });
+    site.io.emit("news", 2);
+    await hears(visitor, 2);
+    expect(visitor.news).toEqual([1, 2]);
+  });
+
+  test("that outlasts the retention is printed as a gap by default", async () => {
+    const warn = spyOn(console, "warn").mockImplementation(() => {});
+    const { client, faults } = faultyClient();
+    const one = await sites.start(cluster.connect());
+    await counts(await sites.start(client, {}, { onGap: undefined }), 2);
+    const { promise, resolve } = Promise.withResolvers<void>();
+    faults.held = promise;
+    const visitor = await sites.visit(one);
+    // A listener that is held up has already read two pages.
+    for (const item of [1, 2, 3, 4]) {
+      one.io.emit("news", item);
+      await hears(visitor, item);
+    }
+    await cluster.advance(HOUR_MS);
+    resolve();
+    await eventually(() => warn.mock.calls.join().includes("may have missed packets"), { what: "the warning" });
+  });
+});
+
+describe("connection state recovery", () => {
+  /** A visitor in the room `kitchen` gets one packet, and loses its connection. @returns its `auth` */
+  async function leave(site: Site): Promise<{ pid: string; offset: string }> {
+    site.io.once("connection", (socket) => {
+      socket.data = { user: "ann" };
+      void socket.join("kitchen");
+      socket.emit("news", "welcome");
+    });
+    const visitor = await sites.visit(site);
+    await hears(visitor, "welcome");
+    const auth = await dropOut(visitor, site);
+    await cluster.idle();
+    return auth;
+  }
+
+  const isRecovered = ({ io }: Site, { socket }: Visitor): boolean => io.sockets.sockets.get(socket.id!)!.recovered;
+  const recovers = async (site: Site, auth: object): Promise<boolean> =>
+    isRecovered(site, await sites.visit(site, "/", auth));
+
+  test("through another server restores the session and the missed packets", async () => {
+    const [one, other] = await twoSites(RECOVERY);
+    const auth = await leave(one);
+    one.io.emit("news", Buffer.from("all"));
+    one.io.to("kitchen").emit("news", "room");
+    one.io.to("garden").emit("news", "other room");
+    one.io.except("kitchen").emit("news", "except");
+    one.io.volatile.emit("news", "volatile");
+    one.io.of("/other").emit("news", "other namespace");
+    await cluster.idle();
+    const visitor = await sites.visit(other, "/", auth);
+    one.io.to("kitchen").emit("news", "live");
+    await hears(visitor, "live");
+    expect(visitor.news).toEqual([Buffer.from("all"), "room", "live"]);
+    expect(other.io.sockets.sockets.get(visitor.socket.id!)).toMatchObject({ recovered: true, data: { user: "ann" } });
+  });
+
+  test("includes the packets that arrive while the middleware runs", async () => {
+    const [one, other] = await twoSites({ connectionStateRecovery: { skipMiddlewares: false } });
+    const auth = await leave(one);
+    const witness = await sites.visit(other);
+    other.io.use((_, next) => {
+      witness.socket.on("news", (item) => item === "meanwhile" && next());
+      one.io.emit("news", "meanwhile");
+    });
+    one.io.emit("news", "missed");
+    expect((await sites.visit(other, "/", auth)).news).toEqual(["missed", "meanwhile"]);
+  });
+
+  test("repeats nothing on a server that is behind the client", async () => {
+    const { client, faults } = faultyClient();
+    const [one, slow] = [await sites.start(cluster.connect(), RECOVERY), await sites.start(client, RECOVERY)];
+    await counts(slow, 2);
+    const visitor = await sites.visit(one);
+    const { promise, resolve } = Promise.withResolvers<void>();
+    faults.held = promise;
+    one.io.emit("news", "seen");
+    await hears(visitor, "seen");
+    const before = await published();
+    const returning = sites.visit(slow, "/", await dropOut(visitor, one));
+    await eventually(async () => (await published()) === before + 2, { what: "the session and its claim" });
+    resolve();
+    const returned = await returning;
+    one.io.emit("news", "new");
+    await hears(returned, "new");
+    expect(isRecovered(slow, returned)).toBe(true);
+    expect(returned.news).toEqual(["new"]);
+  });
+
+  test("uses a session only once", async () => {
+    const [one, other] = await twoSites(RECOVERY);
+    const auth = await leave(one);
+    expect(await recovers(other, auth)).toBe(true);
+    expect(await recovers(one, auth)).toBe(false);
+  });
+
+  test.each([{ pid: "unknown" }, { pid: "*" }, { offset: "1" }, { offset: "mufakat:9007199254740991" }])(
+    "fails with %j",
+    async (wrong) => {
+      const site = await sites.start(cluster.connect(), RECOVERY);
+      expect(await recovers(site, { ...(await leave(site)), ...wrong })).toBe(false);
+    },
+  );
+
+  test.each(["socketsJoin", "socketsLeave", "disconnectSockets"] as const)(
+    "fails after the client has missed a call of %s",
+    async (method) => {
+      const site = await sites.start(cluster.connect(), RECOVERY);
+      const auth = await leave(site);
+      if (method === "disconnectSockets") site.io.in("kitchen").disconnectSockets();
+      else site.io.in("kitchen")[method]("kitchen");
+      expect(await recovers(site, auth)).toBe(false);
+    },
+  );
+
+  test("succeeds after a change of rooms that the client has had, or that is for others", async () => {
+    const site = await sites.start(cluster.connect(), RECOVERY);
+    const visitor = await sites.visit(site);
+    site.io.emit("news", "first");
+    site.io.socketsJoin("kitchen");
+    await hears(visitor, "first");
+    await eventually(() => site.io.sockets.adapter.rooms.has("kitchen"), { what: "the room" });
+    const auth = await dropOut(visitor, site);
+    site.io.in("garden").disconnectSockets();
+    expect(await recovers(site, auth)).toBe(true);
+  });
+
+  test("fails after `maxDisconnectionDuration`", async () => {
+    const site = await sites.start(cluster.connect(), RECOVERY);
+    const auth = await leave(site);
+    await cluster.advance(121_000);
+    expect(await recovers(site, auth)).toBe(false);
+  });
+
+  test("fails if the topic has dropped a packet, although it still has the session", async () => {
+    const site = await sites.start(cluster.connect(), RECOVERY);
+    const visitor = await sites.visit(site);
+    site.io.emit("news", "first");
+    await hears(visitor, "first");
+    const { _lastOffset: offset } = visitor.socket as unknown as { _lastOffset: string };
+    site.io.emit("news", "lost in transit");
+    await hears(visitor, "lost in transit");
+    await cluster.advance(HOUR_MS);
+    const { pid } = await dropOut(visitor, site);
+    expect(await recovers(site, { pid, offset })).toBe(false);
+  });
+
+  test("fails if a server could not publish a packet", async () => {
+    const { client, faults } = faultyClient();
+    const [one, mute] = [await sites.start(cluster.connect(), RECOVERY), await sites.start(client, RECOVERY, SHORT)];
+    await counts(mute, 2);
+    const auth = await leave(one);
+    faults.isMute = true;
+    mute.io.emit("news", "lost");
+    faults.isMute = false;
+    await eventually(() => one.gaps > 0, { what: "the gap" });
+    expect(await recovers(one, auth)).toBe(false);
+  });
+
+  test("fails if the client has missed too many packets", async () => {
+    const site = await sites.start(cluster.connect(), RECOVERY);
+    const auth = await leave(site);
+    for (let item = 0; item <= libraryLimits.maxRecoveredPackets; item++) site.io.emit("news", item);
+    expect(await recovers(site, auth)).toBe(false);
+  });
+});

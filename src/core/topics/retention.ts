@@ -1,5 +1,5 @@
 import { type Backlog, DEFAULT_TOPIC_SETTINGS, NEVER, type TopicSettings } from "./fields.ts";
-import type { Batch, TopicHead, TopicTable } from "./table.ts";
+import { type Batch, keptBytes, type TopicHead, type TopicTable } from "./table.ts";
 
 /** Due times are rounded up to this, so that the events of one second expire in one log entry. */
 const DUE_STEP_MS = 1_000;
@@ -70,10 +70,12 @@ export function saveTopic(
   if (oldest === undefined && vanishesAtMs <= nowMs) {
     table.vanishedFloor = Math.max(table.vanishedFloor, head.floor);
     topics.delete(0, topic);
+    table.sizes?.delete(topic);
   } else {
     const dueMs = oldest === undefined ? vanishesAtMs : dropTimeMs(head, oldest, cursor);
     const score = dueMs <= nowMs ? nowMs : Math.min(NEVER, Math.ceil(dueMs / DUE_STEP_MS) * DUE_STEP_MS);
     topics.put({ scope: 0, id: topic, list: isSubscribed ? "subscribed" : "plain", score, head });
+    table.sizes?.set(topic, keptBytes(head));
   }
   return count;
 }
@@ -82,7 +84,7 @@ export function saveTopic(
 function dropTimeMs(head: TopicHead, oldest: Batch, cursor: number): number {
   if (oldest.score > cursor) return NEVER;
   const { retentionMs, maxBytes } = settingsOf(head);
-  const isTooLarge = head.published.bytes - head.dropped.bytes > maxBytes && oldest.score < head.last;
+  const isTooLarge = keptBytes(head) > maxBytes && oldest.score < head.last;
   return isTooLarge ? 0 : oldest.head.leaseTimeMs + retentionMs;
 }
 

@@ -17,6 +17,7 @@
  */
 import type { Row } from "../jobs/store/rows.ts";
 import { JobStore, type StoreHost } from "../jobs/store/store.ts";
+import { ChurnMap } from "../kernel/churn.ts";
 import type { limits } from "../kernel/limits.ts";
 import type { BlockReader, Frozen } from "../kernel/snapshot-blocks.ts";
 import type { SnapshotPiece } from "../kernel/snapshot-pages.ts";
@@ -57,6 +58,10 @@ const topicHead = struct({
   settings: optional(topicSettings),
 });
 export type TopicHead = ValueOf<typeof topicHead>;
+
+export function keptBytes({ published, dropped }: TopicHead): number {
+  return published.bytes - dropped.bytes;
+}
 
 /** The events of one publish, whose positions are consecutive. `before` is the topic's `published` without them. */
 const batchHead = struct({ size: totals, before: totals, leaseTimeMs: varint, wallMs: varint });
@@ -106,6 +111,11 @@ export class TopicTable {
   private generation = 0;
   /** The topics that have new events or changed subscriptions. It is no part of the state, and the host clears it. */
   readonly touched = new Set<string>();
+  /**
+   * The bytes that each topic keeps, so that a listing need not load all rows from their pages. It is no part of the
+   * state. After a restore it is missing until the first listing.
+   */
+  sizes: ChurnMap<string, number> | undefined = new ChurnMap();
 
   constructor(readonly host: TopicHost) {
     this.store = new JobStore(host);
@@ -163,5 +173,6 @@ export class TopicTable {
     if (input.isEmpty) yield;
     Object.assign(this, counters.read(input.bytes));
     yield* this.store.read(input);
+    if (this.tables.topics.size > 0) this.sizes = undefined;
   }
 }

@@ -1,7 +1,8 @@
+import { ChurnMap } from "../kernel/churn.ts";
 import { DEFAULT_TOPIC_SETTINGS, NEVER, type SubscriptionView, type TopicView } from "./fields.ts";
 import { backlogAfter, lowestCursor, settingsOf } from "./retention.ts";
 import { isFinished, subscriptionsOf } from "./subscriptions.ts";
-import type { TopicHead, TopicTable } from "./table.ts";
+import { keptBytes, type TopicHead, type TopicTable } from "./table.ts";
 
 /** An unknown topic appears empty. */
 export function viewTopic(
@@ -18,7 +19,7 @@ export function viewTopic(
     topic,
     settings: settingsOf(head),
     events: published.events - dropped.events,
-    bytes: published.bytes - dropped.bytes,
+    bytes: keptBytes(head),
     published: published.events,
     subscriptions: table.tables.subscriptions.count({ scope: serial, list: "all", maxScore: NEVER - 1 }),
     backlog: backlogAfter(table, head, lowestCursor(table, head)),
@@ -50,19 +51,37 @@ export interface TopicListing {
   readonly isBySize: boolean;
 }
 
+type Listed = Pick<TopicView, "topic" | "bytes">;
+
+/** It passes over all names, but sorts only those that could still be among the first. */
 export function listTopics(table: TopicTable, listing: TopicListing): TopicView[] {
-  const { prefix, after, isSubscribed } = listing;
-  const found = table.tables.topics
-    .range({ scope: 0, list: isSubscribed ? "subscribed" : undefined }, { limit: Infinity })
-    .filter(({ id }) => id > after && id.startsWith(prefix))
-    .map(({ id, head }) => ({ topic: id, bytes: head.published.bytes - head.dropped.bytes, head }));
-  return firstListed(found, listing).map(({ topic, head }) => viewTopic(table, topic, head));
+  const { prefix, after, limit, isSubscribed } = listing;
+  let found: Listed[] = [];
+  let last: Listed | undefined;
+  const sizes = isSubscribed
+    ? readSizes(table, "subscribed")
+    : (table.sizes ??= new ChurnMap(readSizes(table))).entries();
+  for (const [topic, bytes] of sizes) {
+    if (topic <= after || !topic.startsWith(prefix)) continue;
+    const listed = { topic, bytes };
+    if (last !== undefined && compare(listed, last, listing) > 0) continue;
+    if (found.push(listed) < 2 * limit) continue;
+    found = firstListed(found, listing);
+    last = found.at(-1);
+  }
+  return firstListed(found, listing).map(({ topic }) => viewTopic(table, topic));
 }
 
 /** Sorts the topics in place, and returns those that the listing has room for. */
-export function firstListed<Item extends Pick<TopicView, "topic" | "bytes">>(
-  topics: Item[],
-  { limit, isBySize }: TopicListing,
-): Item[] {
-  return topics.sort((a, b) => (isBySize && b.bytes - a.bytes) || (a.topic < b.topic ? -1 : 1)).slice(0, limit);
+export function firstListed<Item extends Listed>(topics: Item[], listing: TopicListing): Item[] {
+  return topics.sort((a, b) => compare(a, b, listing)).slice(0, listing.limit);
+}
+
+function compare(a: Listed, b: Listed, { isBySize }: TopicListing): number {
+  return (isBySize && b.bytes - a.bytes) || (a.topic < b.topic ? -1 : 1);
+}
+
+function readSizes({ tables }: TopicTable, list?: "subscribed"): [topic: string, bytes: number][] {
+  const rows = tables.topics.range({ scope: 0, list }, { limit: Infinity });
+  return rows.map(({ id, head }) => [id, keptBytes(head)]);
 }

@@ -88,6 +88,22 @@ test.each([
   expect(JSON.stringify(add(harness, "c"))).toContain(`"${limit}"`);
 });
 
+test("pages list every topic once, by name, also after a snapshot", () => {
+  const harness = new Harness();
+  publish(harness, "vanished", "1");
+  harness.pass(6 * MINUTE_MS);
+  const names = Array.from({ length: 100 }, (_, index) => `t${(index * 37) % 100}`);
+  for (const name of names) publish(harness, name, "1");
+  for (const { topics } of [harness.machine, harness.restored()]) {
+    const listed: string[] = [];
+    for (let page = 0; page < 16; page++) {
+      const listing = { prefix: "", after: listed.at(-1) ?? "", limit: 7, isSubscribed: false, isBySize: false };
+      listed.push(...listTopics(topics, listing).map(({ topic }) => topic));
+    }
+    expect(listed).toEqual(names.toSorted());
+  }
+});
+
 test("a listing by size begins with the largest topic", () => {
   const harness = new Harness();
   for (const [topic, size] of Object.entries({ a: 2, b: 3, c: 1 })) publish(harness, topic, "1".repeat(size));

@@ -5,7 +5,7 @@ import { temporaryDirectory } from "../support/temporary-directory.ts";
 import { runSeed } from "../torture/seeds.ts";
 
 /** Any change of the product gives a seed another history, so a plant gets several. Most need only the first. */
-const SEEDS = [2, 4, 6, 8, 10, 12];
+const SEEDS = [2, 4, 6, 8, 10, 12, 14, 16, 18, 20];
 const LIMIT_MS = 1_200_000;
 
 type Run = readonly [load: string, faults: string, minutes: number];
@@ -70,7 +70,7 @@ const plants: readonly (readonly [file: string, run: Run, rules: readonly string
   ["false-gaps", topics, ["E2 a gap is real"]],
   ["hasty-cursors", topics, ["E4 a subscribed queue gets every matching event"]],
   ["forgotten-marks", topics, ["E4 an event enters a queue once"]],
-  ["idle-forwarders", ["topics", "restart-all,kill", 0.2], ["work resumes after the faults"]],
+  ["idle-forwarders", ["topics", "restart-all,kill", 0.2], ["E4 a subscribed queue gets every matching event"]],
   ["clients/resigned-workers", ["queues", "restart-all,partition", 0.2], ["work resumes after the faults"]],
 ];
 

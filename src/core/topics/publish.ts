@@ -1,10 +1,12 @@
 import { ByteWriter } from "../kernel/bytes.ts";
 import { DEFAULT_TOPIC_SETTINGS, type NewEvent, newEvents } from "./fields.ts";
-import { backlogAfter, lowestCursor, openTopic, saveTopic, settingsOf } from "./retention.ts";
-import type { TopicLimit, TopicTable } from "./table.ts";
+import { backlogAfter, batchAfter, lowestCursor, openTopic, saveTopic, settingsOf } from "./retention.ts";
+import type { TopicHead, TopicLimit, TopicTable } from "./table.ts";
 
 /** About the memory that a batch's row takes. It counts as stored bytes, so that tiny events are bounded too. */
 const ROW_BYTES = 100;
+/** A subscription that keeps up moves its cursor well within this time. */
+const DELIVERY_MS = 1_000;
 const scratch = new ByteWriter();
 
 /** Appends all events or none (rule E1). @returns the position of the first, or the limit that refuses them */
@@ -23,9 +25,7 @@ export function appendEvents(
   if (batches.bytes + size.bytes > limits.maxShardTopicBytes) return "maxShardTopicBytes";
   const head = openTopic(table, topic);
   if (head === undefined) return "maxTopics";
-  // Only subscriptions can fill a topic, because it drops all other events to make room (rule E3).
-  const heldBytes = backlogAfter(table, head, lowestCursor(table, head)).bytes;
-  if (heldBytes > 0 && heldBytes + size.bytes > settingsOf(head).maxBytes) return "topicMaxBytes";
+  if (isFull(table, head, size.bytes)) return "topicMaxBytes";
 
   const last = table.takePositions(events.length, wallMs);
   const before = head.published;
@@ -38,4 +38,12 @@ export function appendEvents(
   saveTopic(table, topic, { ...head, last, keepUntilMs, published });
   table.touched.add(topic);
   return last - events.length + 1;
+}
+
+/** Only a subscription that is behind can fill a topic, because it drops all other events to make room (rule E3). */
+function isFull(table: TopicTable, head: TopicHead, addedBytes: number): boolean {
+  const cursor = lowestCursor(table, head);
+  const oldest = batchAfter(table, head, cursor);
+  if (oldest === undefined || table.host.nowMs - oldest.head.leaseTimeMs < DELIVERY_MS) return false;
+  return backlogAfter(table, head, cursor).bytes + addedBytes > settingsOf(head).maxBytes;
 }

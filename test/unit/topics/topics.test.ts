@@ -172,6 +172,18 @@ describe("a subscribed queue (rules E3, E4)", () => {
     await topic.publish("fits again");
   });
 
+  test("that keeps up does not make a small topic refuse a burst", async () => {
+    await using cluster = memoryCluster();
+    const topic = cluster.topic("t");
+    await topic.configure({ maxBytes: 65_536 });
+    await topic.subscribe("q");
+    const events = numbers(10).map((number) => String(number).repeat(30_000));
+    for (const event of events) await topic.publish(event);
+    await cluster.advance(1_000);
+    expect(await takeAll(cluster, "q")).toEqual(events);
+    expect((await topic.stats()).bytes).toBeLessThan(65_536);
+  });
+
   test("gets its backlog under the keys that were in force, also after it has unsubscribed", async () => {
     await using cluster = memoryCluster();
     const topic = cluster.topic("t");

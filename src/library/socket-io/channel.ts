@@ -13,9 +13,10 @@ import type { Cluster } from "../client/cluster.ts";
 import { MufakatError } from "../client/errors.ts";
 import type { RawJson } from "../client/json.ts";
 import { failureWarning, warn } from "../client/warnings.ts";
-import { decodeNote, encodeNote, GAP_KEY, type Note, type SentNote } from "./notes.ts";
+import { decodeNote, encodeNote, GAP_KEY, type Note, RECOVERY_KEYS, type SentNote, sessionKey } from "./notes.ts";
 import type { AdapterOptions } from "./options.ts";
 import { RollCalls } from "./roll-calls.ts";
+import { Scanner } from "./scanner.ts";
 
 export type Settings = AdapterOptions & { readonly topic: string; readonly timeoutMs: number };
 
@@ -40,6 +41,8 @@ export class Channel {
   readonly id: string = randomUUID();
   readonly namespaces = new Map<string, Receiver>();
   readonly rollCalls: RollCalls;
+  readonly sessions: Scanner = new Scanner(this, [sessionKey("*")]);
+  readonly packets: Scanner = new Scanner(this, RECOVERY_KEYS);
   /** Of the last note that this server has acted on. */
   position = 0;
   private readonly unechoed = new Map<number, Unechoed>();

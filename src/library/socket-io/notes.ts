@@ -35,6 +35,7 @@ export type SentNote = Note & { readonly from: string; readonly id: number };
 /** The keys by which a recovery finds its events. */
 export const PACKET_KEY = "packet";
 export const GAP_KEY = "gap";
+export const RECOVERY_KEYS: readonly string[] = [PACKET_KEY, GAP_KEY];
 export const sessionKey = (pid: string): string => `session:${pid}`;
 
 /** Marks binary data. It contains the server's random id, so that no object from a browser is taken for it. */

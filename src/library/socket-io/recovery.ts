@@ -4,10 +4,10 @@
  * is connected, it adds the packets that its listener receives.
  */
 import { type ClusterMessage, MessageType } from "socket.io-adapter";
-import type { RawJson } from "../client/json.ts";
 import { libraryLimits } from "../limits.ts";
 import type { Channel } from "./channel.ts";
-import { decodeNote, GAP_KEY, PACKET_KEY, type SavedSession, type SentNote, sessionKey } from "./notes.ts";
+import { RECOVERY_KEYS, type SavedSession, sessionKey } from "./notes.ts";
+import type { StoredNote } from "./scanner.ts";
 
 type Broadcast = Extract<ClusterMessage, { type: MessageType.BROADCAST }>["data"];
 
@@ -15,12 +15,6 @@ export interface EventPacket {
   readonly type: number;
   readonly id?: number;
   readonly data: unknown[];
-}
-
-interface Stored {
-  readonly note: SentNote;
-  readonly position: number;
-  readonly publishedAtMs: number;
 }
 
 const EVENT_PACKET = 2;
@@ -75,10 +69,12 @@ export class Recovery {
 
   /** Call this in the same turn in which `addLive` begins to get the listener's packets. */
   async readMissed(channel: Channel): Promise<void> {
-    const isWhole = await scan(channel, [PACKET_KEY, GAP_KEY], this.after, channel.position, ({ note, position }) => {
+    const visit = ({ note, position }: StoredNote): void => {
       if (note.kind === "message") this.add(this.read, note.message, position);
       else this.isComplete = false;
-    });
+    };
+    const span = { after: this.after, through: channel.position };
+    const isWhole = await channel.packets.scan({ keys: RECOVERY_KEYS, ...span, visit });
     this.isComplete &&= isWhole;
   }
 
@@ -110,29 +106,11 @@ export async function claimSession(
   // The echo also shows that this server has passed the client's offset, so its listener repeats no packet.
   const claimed = await channel.send({ kind: "claim" }, sessionKey(pid));
   if (claimed === undefined) return undefined;
-  let saved: Stored | undefined;
-  let claim: Stored | undefined;
-  await scan(channel, [sessionKey(pid)], after, claimed, (stored) => void ([saved, claim] = [claim, stored]));
+  let saved: StoredNote | undefined;
+  let claim: StoredNote | undefined;
+  const visit = (stored: StoredNote): void => void ([saved, claim] = [claim, stored]);
+  await channel.sessions.scan({ keys: [sessionKey(pid)], after, through: claimed, visit });
   if (claim?.position !== claimed || saved?.note.kind !== "session" || saved.note.nsp !== nsp) return undefined;
   if (claim.publishedAtMs - saved.publishedAtMs > maxAgeMs) return undefined;
   return new Recovery(nsp, saved.note.session, after, saved.note.position);
-}
-
-/** Visits the notes that have one of the keys. @returns false if it has stopped at a gap */
-async function scan(
-  { cluster, settings: { topic, timeoutMs } }: Channel,
-  keys: readonly string[],
-  after: number,
-  through: number,
-  visit: (stored: Stored) => void,
-): Promise<boolean> {
-  while (after < through) {
-    const page = await cluster.call("topics.read", { topic, key: keys.join(), after }, { timeoutMs });
-    if (page.gap) return false;
-    for (const { data, position, published_at_ms: publishedAtMs } of page.events) {
-      if (position <= through) visit({ note: decodeNote((data as RawJson).text), position, publishedAtMs });
-    }
-    after = page.next;
-  }
-  return true;
 }

@@ -384,6 +384,29 @@ describe("connection state recovery", () => {
     expect(await recovers(one, auth)).toBe(false);
   });
 
+  test("of many clients at once shares the reads, and fails only those that are too far behind", async () => {
+    const client = cluster.connect();
+    let reads = 0;
+    const call = (name: string, ...rest: unknown[]) => {
+      if (name === "topics.read") reads++;
+      return (client.call as (...all: unknown[]) => unknown)(name, ...rest);
+    };
+    const site = await sites.start({ ...client, call } as Cluster, RECOVERY);
+    const { offset: expired } = await leave(site);
+    site.io.emit("news", "dropped");
+    await cluster.advance(HOUR_MS);
+    const auths = [];
+    for (let count = 0; count < 40; count++) auths.push(await leave(site));
+    auths[7]!.offset = expired;
+    for (let item = 0; item < 5_000; item++) site.io.to("garden").emit("news", item);
+    site.io.to("kitchen").emit("news", "missed");
+    await cluster.idle();
+    const { adapter } = site.io.sockets;
+    const sessions = await Promise.allSettled(auths.map(({ pid, offset }) => adapter.restoreSession(pid, offset)));
+    expect(sessions.flatMap(({ status }, index) => (status === "rejected" ? [index] : []))).toEqual([7]);
+    expect(reads).toBeLessThan(auths.length);
+  });
+
   test("fails if the client has missed too many packets", async () => {
     const site = await sites.start(cluster.connect(), RECOVERY);
     const auth = await leave(site);

@@ -1,8 +1,10 @@
 // Streams an answer to a browser with server-sent events. Each answer is a topic, so any server can continue the stream.
-// Run `PORT=3000 bun server.mjs`, open http://127.0.0.1:3000, and reload the page while it writes.
+// Install hono and @hono/node-server. Run `node server.mjs`, open http://127.0.0.1:3000, and reload the page while it writes.
 import { readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
+import { serve } from "@hono/node-server";
 import { Hono } from "hono";
+import { bodyLimit } from "hono/body-limit";
 import { streamSSE } from "hono/streaming";
 import { connect } from "mufakat";
 
@@ -29,7 +31,8 @@ async function write(topic, question) {
 
 /** Sends the tokens after `lastId`, or else all of them. Returns why the answer has ended, or nothing if the browser has left. */
 async function relay(topic, lastId, stream) {
-  const { promise: ended, resolve: end } = Promise.withResolvers();
+  let end;
+  const ended = new Promise((resolve) => (end = resolve));
   stream.onAbort(() => end());
   // A topic vanishes five minutes after its last event.
   if ((await topic.stats()).events === 0) return "unknown";
@@ -41,7 +44,7 @@ async function relay(topic, lastId, stream) {
   };
   // If the server that writes the answer crashes, the topic never gets an end.
   const stall = setTimeout(finish, Number(STALL_MS), "stalled");
-  // Bun and most proxies close a silent connection.
+  // Most proxies close a silent connection.
   const ping = setInterval(() => stream.write(":\n\n"), 5_000);
   let hasBeginning = Boolean(lastId);
   const onEvent = async (data, { key, position }) => {
@@ -64,7 +67,7 @@ async function relay(topic, lastId, stream) {
 
 const app = new Hono()
   .get("/", (c) => c.html(page))
-  .post("/answers", async (c) => {
+  .post("/answers", bodyLimit({ maxSize: 10_000 }), async (c) => {
     // Whoever knows the id can read the answer. A real application also checks the user.
     const id = crypto.randomUUID();
     const question = await c.req.text();
@@ -83,4 +86,4 @@ const app = new Hono()
     });
   });
 
-Bun.serve({ hostname: "127.0.0.1", port: Number(PORT), maxRequestBodySize: 10_000, fetch: app.fetch });
+serve({ hostname: "127.0.0.1", port: Number(PORT), fetch: app.fetch });

@@ -25,7 +25,7 @@ let one: Server;
 let other: Server;
 
 function start(variables: Record<string, string> = {}, port?: number): Promise<Server> {
-  const program = [process.execPath, "--no-install", join(folder, "server.mjs")];
+  const program = ["node", join(folder, "server.mjs")];
   const all = { MUFAKAT_URL: nodes.url("node1"), ...variables };
   return Server.start((chosen) => ["env", `PORT=${chosen}`, ...program], all, port);
 }

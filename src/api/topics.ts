@@ -13,6 +13,9 @@ const topicReadErrors = [...readErrors, "feature_level"] as const;
 const ofTopic = { scope: "topics", names: ({ topic }: { readonly topic: string }) => [topic] } as const;
 const ofQueue = { scope: "queues", names: ({ queue }: { readonly queue: string }) => [queue] } as const;
 
+const TopicName = Name.regex(/^[^*]*$/, {
+  error: "must not contain *, because topics have no wildcards: use one topic, and filter its events by key",
+});
 const EventKey = text(limits.maxEventKeyBytes).regex(/^[^*,]*$/, {
   error: "must not contain * or a comma, because filters use them",
 });
@@ -41,7 +44,7 @@ const After = z.union([z.literal("start"), integer(0, Number.MAX_SAFE_INTEGER, a
 export const publishEvent = operation({
   name: "topics.publish",
   summary: "Publish any JSON value to a topic's listeners and subscribed queues.",
-  input: z.strictObject({ topic: Name, data: AnyJson, key: EventKey.optional(), ...numbered }),
+  input: z.strictObject({ topic: TopicName, data: AnyJson, key: EventKey.optional(), ...numbered }),
   output: z.strictObject({ topic: z.string(), position: z.int() }),
   errors: numberedErrors,
   access: { role: "writer", ...ofTopic },
@@ -58,7 +61,7 @@ export const publishEventBatch = operation({
   name: "topics.publishBatch",
   summary: "Publish several events atomically, in their order.",
   input: z.strictObject({
-    topic: Name,
+    topic: TopicName,
     events: z
       .array(z.strictObject({ data: AnyJson, key: EventKey.optional() }), { error: eventsError })
       .min(1, { error: eventsError })
@@ -79,7 +82,7 @@ export const readTopic = operation({
   name: "topics.read",
   summary: "Read a topic's events after a position, waiting up to `wait` seconds for the first.",
   input: z.strictObject({
-    topic: Name,
+    topic: TopicName,
     /** Without it, the read begins at the topic's end. `start` begins with the oldest event that is kept. */
     after: After.optional(),
     key: KeyText.default("*"),
@@ -111,7 +114,7 @@ export const readTopic = operation({
 export const subscribeToTopic = operation({
   name: "topics.subscribe",
   summary: "Copy each later event whose key matches into a queue. A repeat with other keys changes the filter.",
-  input: z.strictObject({ topic: Name, queue: QueueName, keys: KeyList.default(["*"]), ...numbered }),
+  input: z.strictObject({ topic: TopicName, queue: QueueName, keys: KeyList.default(["*"]), ...numbered }),
   output: z.strictObject({
     status: z.literal("subscribed"),
     topic: z.string(),
@@ -129,7 +132,7 @@ export const subscribeToTopic = operation({
 export const unsubscribeFromTopic = operation({
   name: "topics.unsubscribe",
   summary: "End a subscription. The queue still gets the events published so far, unless `drop_backlog` is set.",
-  input: z.strictObject({ topic: Name, queue: QueueName, drop_backlog: Switch.default(false), ...numbered }),
+  input: z.strictObject({ topic: TopicName, queue: QueueName, drop_backlog: Switch.default(false), ...numbered }),
   output: z.strictObject({ status: z.literal("unsubscribed"), topic: z.string(), queue: z.string() }),
   errors: ["not_found", ...numberedErrors],
   access: {
@@ -150,7 +153,7 @@ export const configureTopic = operation({
   name: "topics.configure",
   summary: "Change how long a topic keeps its events, or how many bytes of them.",
   input: z.strictObject({
-    topic: Name,
+    topic: TopicName,
     retention: duration(limits.minTopicRetentionMs, limits.maxTopicRetentionMs).optional(),
     max_bytes: integer(limits.minTopicBytes, limits.maxTopicBytes).optional(),
     ...numbered,
@@ -188,7 +191,7 @@ const topicFigures = {
 export const topicStatistics = operation({
   name: "topics.stats",
   summary: "Get a topic's size, settings and subscriptions. An unknown topic appears empty.",
-  input: z.strictObject({ topic: Name }),
+  input: z.strictObject({ topic: TopicName }),
   output: z.strictObject({
     ...topicFigures,
     subscriptions: z

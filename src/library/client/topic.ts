@@ -246,7 +246,7 @@ function readEvent(event: unknown): BatchEvent<unknown> {
 function readKeys(value: unknown, name: string): string[] {
   const keys = (typeof value === "string" ? [value] : readList(value, name)).map((key) => readText(key, name));
   if (keys.length > 0 && !keys.some((key) => key.includes(","))) return keys;
-  throw wrongValue(name, "a list of at least one key, without commas", value);
+  throw new MufakatError("bad_request", `${name} must be a list of at least one key, without commas.`);
 }
 
 /** A position often arrives as text, such as a `Last-Event-ID` header. An empty header stands for none. */

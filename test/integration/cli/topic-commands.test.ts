@@ -141,7 +141,7 @@ describe("listen", () => {
 
 describe("a subscription", () => {
   test("sends the matching events to its queue", async () => {
-    await run("subscribe T T --keys a,b.*");
+    await cli([...wordsOf("subscribe T T"), "--keys", "a, b.*"]);
     await topic.publishBatch([{ data: 1 }, { data: 2, key: "b.c" }]);
     const received = await cli(["queue", "receive", topic.name, "--wait", "30", "--url", nodes.url("node1")]);
     expect(received.stdout).toBe("2\n");

@@ -46,6 +46,12 @@ describe("a listener (rule E2)", () => {
     expect(all.seen).toEqual([1, 2, 3]);
   });
 
+  test("is refused a pattern as the topic's name, which would never match", async () => {
+    await using cluster = memoryCluster();
+    const refusal = await collect(cluster, "orders.*").catch((error) => error);
+    expect(refusal).toMatchObject({ code: "bad_request", message: expect.stringContaining("no wildcards") });
+  });
+
   test("filters by key and by prefix", async () => {
     await using cluster = memoryCluster();
     const { seen } = await collect(cluster, "t", { keys: ["paid", "refund.*"] });

@@ -12,7 +12,7 @@ export const topicParameter = { brief: "Name of the topic", placeholder: "TOPIC"
 export const keysFlag = optionalFlag(
   "Only events with these keys, or with prefixes that end in * (default: all)",
   "KEY,KEY…",
-  fieldParser("--keys", readTopic.input.shape.key),
+  (keys) => fieldParser("--keys", readTopic.input.shape.key)(keys.replaceAll(/, +/g, ",")),
 );
 
 /** Like `context.call`, but checks the names first, and explains the refusal of a node that has no topics. */

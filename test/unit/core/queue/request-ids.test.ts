@@ -34,7 +34,12 @@ test("120,000 publishes use no key and no dedupe id, and leave only the results 
   expect(shard.ask(PURGE)).toEqual({ type: "counted", count: 120_000 });
   expect(bytesOf(shard.machine).length).toBeLessThan(1_500);
   shard.pass(limits.requestClientKeepMs);
-  expect(bytesOf(shard.machine).length).toBeLessThan(300);
+  const once = new Harness();
+  once.ask(PUBLISH);
+  once.ask(PURGE);
+  once.pass(limits.requestClientKeepMs);
+  // Only the counters take more bytes than after a single publish.
+  expect(bytesOf(shard.machine).length).toBeLessThan(bytesOf(once.machine).length + 30);
 });
 
 // Rules Q2, R9.

@@ -147,6 +147,13 @@ const cases: Readonly<Record<string, string | (() => Promise<string[]>)>> = {
     await nodes.client("node1").call("POST", "/jobs/execute", { body: jobCommands(add("purged", {})) });
     return ["purged"];
   },
+  "topic configure": "t --retention 1h",
+  "topic subscribe": "t subscribed",
+  "topic publish": 't {"own":1}',
+  "topic listen": "t --after start --count 1",
+  "topic stats": "t",
+  "topic ls": "",
+  "topic unsubscribe": "t subscribed",
   "cache set": "k 1",
   "cache get": "k",
   "cache watch": "k",

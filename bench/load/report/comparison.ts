@@ -117,6 +117,7 @@ export function publishedText(comparison: Comparison): string {
 
 /** The page under docs/ that has a command's table. */
 export function pageOf(command: string): string {
+  if (command === "topics") return "reference/topic-benchmarks.md";
   return command === "compare" ? "reference/benchmarks.md" : "reference/feature-benchmarks.md";
 }
 

@@ -64,7 +64,7 @@ test("a backup taken under load restores every acknowledged write, and new token
   const after = running.holds.length;
   await eventually(() => running.holds.length > after + 50, { deadlineMs: 30_000, what: "load after the backup" });
   await running.stop();
-  expect([running.surprises, running.refusals]).toEqual([[], 0]);
+  expect([running.surprises, running.refusals]).toEqual([[], []]);
   const last = success(await cluster.client("node1").acquire("last", { owner: "o", ttl: 3_600 }));
   const oldTokens = [...running.holds.map(({ token }) => token), last.fencing_token];
   for (const id of cluster.ids) {

@@ -96,7 +96,7 @@ test("growing from three nodes to five and removing two leaders under load fails
   );
   expect([messages.surprises, messages.missing, messages.repeated]).toEqual([[], [], []]);
   expect(running.surprises).toEqual([]);
-  expect(running.refusals).toBe(0);
+  expect(running.refusals).toEqual([]);
   expect(faultsOf(running.holds)).toEqual([]);
   const [left = ""] = cluster.runningIds;
   expect(cluster.runningIds).toHaveLength(3);

@@ -59,7 +59,7 @@ test("a rolling restart of all nodes with SIGTERM under load fails no request", 
   expect(running.unknown.filter((request) => !request.endsWith("ECONNRESET"))).toEqual([]);
   // A stopping node closes its port once it has been quiet. A busy machine can stall a client that has just connected.
   expect(running.resetsAfterMs.filter((ms) => ms < QUIET_MS)).toEqual([]);
-  expect(running.refusals).toBe(0);
+  expect(running.refusals).toEqual([]);
   expect(faultsOf(running.holds)).toEqual([]);
   const held = { status: "held", owners: ["sentinel"], fencing_token: sentinel.fencing_token };
   for (const id of cluster.ids) {

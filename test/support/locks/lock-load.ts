@@ -35,8 +35,8 @@ export class LockLoad {
   readonly unknown: string[] = [];
   /** For each of those whose connection was reset, how long it had been under way. */
   readonly resetsAfterMs: number[] = [];
-  /** Requests that found no leader. */
-  refusals = 0;
+  /** Requests that found no leader, each with the time, the node and its error. */
+  readonly refusals: string[] = [];
   /** Requests that were retried elsewhere because the node was stopping, not ready or down. */
   turnedAway = 0;
   /** The longest wait for a definite answer, including retries. */
@@ -130,7 +130,7 @@ export class LockLoad {
       } else if (reply.status === 503) {
         const { code, details } = reply.body.error;
         if (details?.["reason"] === "stopping" || code === "not_ready") this.turnAway(node);
-        else this.refusals++;
+        else this.refusals.push(`${new Date().toISOString()} ${what} at ${node.url}: ${JSON.stringify(reply.body)}`);
         key++;
       } else if (expected.includes(reply.status)) {
         this.longestMs = Math.max(this.longestMs, performance.now() - startMs);

@@ -10,7 +10,7 @@ import { ScriptedControlGroup } from "../../support/engine/scripted-control-grou
 import { eventually } from "../../support/eventually.ts";
 import { metricsOver } from "../../support/http/run-over.ts";
 
-function nodeThat(run: () => Promise<never>, isStopping: boolean) {
+function nodeThat(run: () => Promise<never>, stopCause?: "planned" | "failed") {
   const waits = new ChurnSet<Interrupt>();
   const statistics = new HttpStatistics();
   const metrics = metricsOver({ group: new ScriptedControlGroup() }, statistics);
@@ -19,7 +19,7 @@ function nodeThat(run: () => Promise<never>, isStopping: boolean) {
     metrics,
     statistics,
     waits,
-    isStopping: () => isStopping,
+    stopCause: () => stopCause,
     backups: { open: run },
     allowedHosts: [],
   });
@@ -29,7 +29,7 @@ function nodeThat(run: () => Promise<never>, isStopping: boolean) {
 }
 
 test("a ledger request that still waits is told that it may yet take effect", async () => {
-  const { app, waits, counted } = nodeThat(() => new Promise(() => {}), true);
+  const { app, waits, counted } = nodeThat(() => new Promise(() => {}), "planned");
   const replying = app.request("/pbft/request", { method: "POST", body: "{}" });
   await eventually(() => waits.size === 1, { what: "the request waits" });
   endWaits(waits);
@@ -40,7 +40,7 @@ test("a ledger request that still waits is told that it may yet take effect", as
 });
 
 test("a ledger request does not watch its client, since it cannot be cancelled", async () => {
-  const { app, waits } = nodeThat(() => new Promise(() => {}), true);
+  const { app, waits } = nodeThat(() => new Promise(() => {}), "planned");
   const client = new AbortController();
   const replying = app.request("/pbft/request", { method: "POST", body: "{}", signal: client.signal });
   await eventually(() => waits.size === 1, { what: "the request waits" });
@@ -51,13 +51,20 @@ test("a ledger request does not watch its client, since it cannot be cancelled",
 });
 
 test.each([
-  ["outcome_unknown", true, "499"],
-  ["no_leader", true, "499"],
-  ["internal", true, "500"],
-  ["outcome_unknown", false, "504"],
-] as const)("%s from a node that stops (%p) is counted as %s", async (code, isStopping, status) => {
+  ["outcome_unknown", "planned", "499"],
+  ["no_leader", "planned", "499"],
+  ["internal", "planned", "500"],
+  ["no_leader", "failed", "503"],
+  ["outcome_unknown", undefined, "504"],
+] as const)("%s from a node that stops (%p) is counted as %s", async (code, stopCause, status) => {
   const error = new ApiError(code);
-  const { app, counted } = nodeThat(() => Promise.reject(error), isStopping);
+  const { app, counted } = nodeThat(() => Promise.reject(error), stopCause);
   expect((await app.request("/lock/x?timeout=30", { method: "POST" })).status).toBe(error.status);
   expect(await counted()).toBe(status);
+});
+
+test.each(["planned", "failed"] as const)("a %s stop is not reported as a cluster without a leader", async (cause) => {
+  const { app } = nodeThat(() => Promise.reject(new ApiError("no_leader")), cause);
+  const reply = await app.request("/lock/x", { method: "POST" });
+  expect(await reply.json()).toMatchObject({ error: { code: "no_leader", details: { reason: "stopping" } } });
 });

@@ -96,7 +96,7 @@ export class ServingNode {
   private readonly counters: NonNullable<NodeContext["counters"]>;
   private readonly leaderChanges: LeaderChangeLogger;
   /** Set once a planned stop turns requests away. */
-  private isStopping = false;
+  private stopCause: "planned" | "failed" | undefined;
   private core: NodeCore | undefined;
   private running: Running | undefined;
 
@@ -175,7 +175,7 @@ export class ServingNode {
       // Transfer leadership while still accepting requests, so that clients see only a short delay.
       await handOver();
       if (!isBroken()) await subsystems.finish();
-      this.isStopping = !isBroken();
+      this.stopCause = isBroken() ? "failed" : "planned";
       await subsystems.refuse();
       const stopTimer = systemClock.after(WAIT_MS, () => endWaits(this.waits));
       await http.stop(STOP_GRACE_MS);
@@ -251,7 +251,7 @@ export class ServingNode {
       statistics: this.counters.http,
       absences: watchAbsences(node, log),
       waits: this.waits,
-      isStopping: () => this.isStopping,
+      stopCause: () => this.stopCause,
       cache: opened.cache.api,
       sqs: sqs.credentials,
       access: gate,

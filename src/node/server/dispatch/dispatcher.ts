@@ -1,3 +1,4 @@
+import { stoppingError } from "../../../api/connection.ts";
 import { ApiError } from "../../../api/errors.ts";
 import { isLongPoll, type Operation } from "../../../api/operation.ts";
 import type { ChurnSet } from "../../../core/kernel/churn.ts";
@@ -29,8 +30,8 @@ export interface DispatcherOptions {
   readonly absences?: Absences | undefined;
   /** Is kept equal to the HTTP requests that may wait. A connection ends its own requests when the node stops. */
   readonly waits?: ChurnSet<Interrupt>;
-  /** Whether the node turns requests away because it was told to stop. */
-  readonly isStopping?: () => boolean;
+  /** Why the node turns requests away, if it does: it was told to stop, or it had a fatal error, such as its removal. */
+  readonly stopCause?: () => "planned" | "failed" | undefined;
   /** Enables spans. */
   readonly tracer?: Tracer | undefined;
   /** Receives unexpected errors. The client sees only `internal`. */
@@ -150,13 +151,16 @@ export class Dispatcher {
     }
     if (traceId !== undefined) this.options.onTracedError?.(thrown.code, request.label, traceId);
     this.statistics.countRefusal(thrown);
-    return thrown;
+    // A stopping node closes its groups before its port. They then report no leader, although the cluster has one.
+    const isTurnedAway =
+      thrown.code === "no_leader" && thrown.details === undefined && this.options.stopCause?.() !== undefined;
+    return isTurnedAway ? stoppingError() : thrown;
   }
 
   /** Whether a request failed because its client left or the node stops as planned. Neither is a server error. */
   private isCutShort(exchange: AnyExchange, status: number): boolean {
     if (status === 504 && exchange.isAbandoned) return true;
-    return (status === 503 || status === 504) && this.options.isStopping?.() === true;
+    return (status === 503 || status === 504) && this.options.stopCause?.() === "planned";
   }
 
   /** Gives a write that could undo a later one its `sender` (rule Q5). @throws {ApiError} if it is late already */

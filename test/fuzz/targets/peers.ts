@@ -4,6 +4,7 @@ import {
   FRAME_OVERHEAD_BYTES,
   FrameDecoder,
   type FrameType,
+  checksum,
   frameTypes,
   writeFrame,
 } from "../../../src/node/io/peer/frames.ts";
@@ -16,7 +17,6 @@ import {
   isRefusal,
 } from "../../../src/node/io/peer/handshake.ts";
 import type { Greeting } from "../../../src/node/io/peer/options.ts";
-import { crc32c } from "../../../src/core/kernel/crc32c.ts";
 import { decodeConfiguration, encodeConfiguration } from "../../../src/core/raft/configuration.ts";
 import type { Configuration } from "../../../src/core/raft/types.ts";
 import { readU32, writeU32 } from "../../../src/core/wal/integers.ts";
@@ -84,7 +84,7 @@ function sealFrames(input: Uint8Array): Uint8Array {
   const stream = input.slice();
   for (let at = 0, end = 0; at + 8 <= stream.length; at = end) {
     end = at + 8 + readU32(stream, at);
-    if (end <= stream.length && readU32(stream, at + 4) === 0) writeU32(stream, at + 4, crc32c(stream, at + 8, end));
+    if (end <= stream.length && readU32(stream, at + 4) === 0) writeU32(stream, at + 4, checksum(stream, at + 8, end));
   }
   return stream;
 }
@@ -97,7 +97,7 @@ function readFrames(chunks: readonly Uint8Array[]): { fault: string | undefined;
 }
 
 function frames(): Subject {
-  const all = Object.values(frameTypes).map((type) => framed(type, filler(8 * (6 - type))).fill(0, 4, 8));
+  const all = Object.values(frameTypes).map((type) => framed(type, filler(8 * (7 - type))).fill(0, 4, 8));
   return {
     samples: [...all, joined(all)],
     run(input) {

@@ -3,11 +3,11 @@ import { crc32c } from "../../../core/kernel/crc32c.ts";
 import { readU32, writeU32 } from "../../../core/wal/integers.ts";
 
 /** The first byte covered by the CRC. Append only, never renumber. */
-export const frameTypes = { hello: 1, welcome: 2, refusal: 3, payload: 4, ping: 5, pong: 6 } as const;
+export const frameTypes = { hello: 1, welcome: 2, refusal: 3, payload: 4, ping: 5, pong: 6, crc32Payload: 7 } as const;
 
 export type FrameType = (typeof frameTypes)[keyof typeof frameTypes];
 
-/** [u32 length of type and body][u32 CRC32C of type and body], then [u8 type][body]; little-endian. */
+/** [u32 length of type and body][u32 checksum of type and body], then [u8 type][body]; little-endian. */
 const PREFIX_BYTES = 8;
 export const FRAME_OVERHEAD_BYTES = PREFIX_BYTES + 1;
 
@@ -22,8 +22,19 @@ export function writeFrame(target: Uint8Array, type: FrameType, body: Uint8Array
   target[PREFIX_BYTES] = type;
   target.set(body, FRAME_OVERHEAD_BYTES);
   writeU32(target, 0, size - PREFIX_BYTES);
-  writeU32(target, 4, crc32c(target, PREFIX_BYTES, size));
+  writeU32(target, 4, checksum(target, PREFIX_BYTES, size));
   return size;
+}
+
+/**
+ * The runtime computes CRC-32 about six times faster than JavaScript computes CRC-32C. Releases up to 0.6.0 know only
+ * CRC-32C, so the type says which one a frame has.
+ *
+ * @param start the offset of the type
+ */
+export function checksum(bytes: Uint8Array, start: number, end: number): number {
+  if (bytes[start] === frameTypes.crc32Payload) return Bun.hash.crc32(bytes.subarray(start, end));
+  return crc32c(bytes, start, end);
 }
 
 /** A fatal stream error: `length` is out of bounds, `checksum` is wrong, or the receiver `rejected` a frame. */
@@ -120,7 +131,7 @@ export class FrameDecoder {
 }
 
 function deliver(source: Uint8Array, start: number, end: number, receive: FrameReceiver): FrameFault | undefined {
-  if (crc32c(source, start + PREFIX_BYTES, end) !== readU32(source, start + 4)) return "checksum";
+  if (checksum(source, start + PREFIX_BYTES, end) !== readU32(source, start + 4)) return "checksum";
   const body = source.subarray(start + FRAME_OVERHEAD_BYTES, end);
   return receive(source[start + PREFIX_BYTES] ?? 0, body) ? undefined : "rejected";
 }

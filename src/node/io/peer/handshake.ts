@@ -44,6 +44,7 @@ export function encodeGreeting(greeting: Greeting): Uint8Array {
     writer.varint(greeting.processId);
     writer.string(greeting.targetRecord?.incarnation ?? "");
     writePositions(writer, greeting.targetRecord?.positions ?? []);
+    if (greeting.readsCrc32 === true) writer.u8(1);
   }
   return writer.copy();
 }
@@ -68,8 +69,19 @@ export function decodeGreeting(body: Uint8Array, self: PeerIdentity): Greeting |
     const sqsKey = (reader.remaining > 0 && printable(reader.string(), MAX_NAME_CHARACTERS)) || undefined;
     const settingDigests = (reader.remaining > 0 && reader.string()) || undefined;
     const settings = { queueStore, sqsKey, settingDigests, ...(reader.remaining > 0 && readHistory(reader)) };
+    const abilities = reader.remaining > 0 && reader.u8() === 1 && { readsCrc32: true };
     // Ignore trailing bytes, so later versions can add fields.
-    return { clusterId, nodeId, replica, incarnation, targetNodeId, peerAddress, clientAddress, ...settings };
+    return {
+      clusterId,
+      nodeId,
+      replica,
+      incarnation,
+      targetNodeId,
+      peerAddress,
+      clientAddress,
+      ...settings,
+      ...abilities,
+    };
   });
 }
 

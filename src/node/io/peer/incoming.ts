@@ -104,7 +104,7 @@ export class IncomingConnection {
   private onFrame(type: number, body: Uint8Array): boolean {
     const { member } = this;
     if (member === undefined) return type === frameTypes.hello && this.onHello(body);
-    if (type === frameTypes.payload) {
+    if (type === frameTypes.payload || type === frameTypes.crc32Payload) {
       this.context.statistics.framesReceived++;
       return this.events.onFrame(member, body);
     }

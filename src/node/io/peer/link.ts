@@ -31,6 +31,8 @@ export class OutgoingLink {
   established = false;
   /** Set when the welcome arrives. */
   incarnation: string | undefined;
+  /** The type for payloads, with the fastest checksum that the peer knows. */
+  payloadType: FrameType = frameTypes.payload;
   private ended = false;
   private socket: PeerSocket | undefined;
   private peer: CertifiedPeer | undefined;
@@ -200,6 +202,7 @@ export class OutgoingLink {
     clearTimeout(this.timer);
     this.established = true;
     this.incarnation = greeting.incarnation;
+    if (greeting.readsCrc32 === true) this.payloadType = frameTypes.crc32Payload;
     this.events.onEstablished(this, greeting);
     return !this.ended;
   }

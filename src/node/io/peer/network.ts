@@ -96,6 +96,7 @@ export class TcpPeerNetwork implements PeerNetwork {
       ...self(),
       targetNodeId: nodeId,
       processId,
+      readsCrc32: true,
       targetRecord: { incarnation: admitted, positions: options.host.progressOf?.(replica) ?? [] },
     });
     this.context = { self, greetingFor, random, resolve, logger, timings, bounds, statistics, tls, refusals, sources };

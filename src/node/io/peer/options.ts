@@ -94,6 +94,8 @@ export interface Greeting extends PeerIdentity {
   readonly processId?: number | undefined;
   /** What the sender remembers of the target. It is sent only together with `processId`. */
   readonly targetRecord?: ProgressRecord | undefined;
+  /** The sender reads frames of the type `crc32Payload`. It is sent only together with `processId`. */
+  readonly readsCrc32?: boolean | undefined;
 }
 
 /** Another node of the cluster. Its addresses are read at every dial, and change when the node moves. */

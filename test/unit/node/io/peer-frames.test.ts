@@ -58,8 +58,9 @@ describe("FrameDecoder", () => {
     expect(decodeAll([new Uint8Array(8)]).fault).toBe("length");
   });
 
-  test("never delivers a body with a flipped bit", () => {
-    const frame = frameOf(frameTypes.payload, bodyOf(20));
+  test.each(["payload", "crc32Payload"] as const)("never delivers a %s with a flipped bit", (type) => {
+    const frame = frameOf(frameTypes[type], bodyOf(20));
+    expect(decodeAll([frame]).bodies).toEqual([bodyOf(20)]);
     for (let bit = 0; bit < frame.length * 8; bit++) {
       const broken = frame.slice();
       broken[bit >> 3]! ^= 1 << (bit & 7);

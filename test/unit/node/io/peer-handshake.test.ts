@@ -75,7 +75,7 @@ describe("a peer's greeting", () => {
 
   test("may have unknown trailing fields", () => {
     const targetRecord = { incarnation: "7", positions: [{ group: 1, index: 900, term: 3 }] };
-    const greeting = { ...greetingOf(), processId: 5, targetRecord };
+    const greeting = { ...greetingOf(), processId: 5, targetRecord, readsCrc32: true };
     expect(decodeGreeting(Uint8Array.of(...encodeGreeting(greeting), 1, 2, 3), self)).toEqual(greeting);
   });
 

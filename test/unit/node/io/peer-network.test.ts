@@ -350,6 +350,17 @@ describe("a dialing node", () => {
     expect(node.network.send(2, frame)).toBe(true);
   });
 
+  test.each([
+    ["payload", {}],
+    ["crc32Payload", { processId: 1, readsCrc32: true }],
+  ] as const)("sends a %s after the welcome %j", async (type, abilities) => {
+    const { node, peer } = scripted((by) => by.welcome(abilities), { timings: PATIENT_KEEPALIVES });
+    await eventually("it is connected", () => node.network.isConnected(2));
+    node.network.send(2, Uint8Array.of(9));
+    await eventually("the frame arrives", () => peer.received.some(({ body }) => body.length === 1));
+    expect(peer.received).toContainEqual({ type: frameTypes[type], body: Uint8Array.of(9) });
+  });
+
   test("disconnects a peer that stops reading and answering", async () => {
     const timings = { keepaliveIntervalMs: 20, unansweredKeepalives: 3 };
     const { node } = scripted((by) => by.welcome({}), { timings, deaf: true });

@@ -79,7 +79,9 @@ test("growing from three nodes to five and removing two leaders under load fails
   for (let round = 0; round < 2; round++) {
     const leader = await cluster.leader();
     const [through = ""] = cluster.runningIds.filter((id) => id !== leader);
-    const removed = await remove(cluster, through, leader);
+    let removed = await remove(cluster, through, leader);
+    // On a busy machine, copying the shards outlasts one request. Its error says to try again.
+    while (removed.body.error?.code === "change_under_way") removed = await remove(cluster, through, leader);
     expect([removed.status, removed.body]).toEqual([
       200,
       expect.objectContaining({ status: "removed", node_id: leader }),

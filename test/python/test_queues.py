@@ -178,6 +178,13 @@ def test_a_receipt_verifies_and_an_identity_appends_once(cluster, nodes, name, t
         cluster.ledger.submit({"to": "b"}, identity=(name, 1))
 
 
+def test_an_entry_can_be_submitted_without_its_certificate(cluster, name):
+    confirmation = cluster.ledger.submit({"to": "é"}, identity=(name, 1), certificate=False)
+    receipt = cluster.ledger.submit({"to": "é"}, identity=(name, 1))
+    del receipt["certificate"]
+    assert confirmation == receipt
+
+
 def test_a_handler_past_its_time_limit_fails_and_frees_its_slot(cluster, other, name, work, stack):
     other.request("PUT", f"/queue/{name}/settings", {"max_deliveries": 1})
     jobs, may_end = [], threading.Event()

@@ -2,7 +2,7 @@ import { z } from "zod";
 import { CONTINUITY_LEVEL } from "../../core/kernel/feature-level.ts";
 import { limits } from "../../core/kernel/limits.ts";
 import { AnyJson } from "../json-text.ts";
-import { integer, text } from "../names.ts";
+import { integer, Switch, text } from "../names.ts";
 import { operation } from "../operation.ts";
 import {
   BatchText,
@@ -49,6 +49,8 @@ export const submitEntry = operation({
       /** For a client that signs its own requests, so that no node can impersonate it. */
       public_key: PublicKeyText.optional(),
       signature: SignatureText.optional(),
+      /** False leaves out the certificate, which is most of a reply. `ledger.entry` returns it later. */
+      certificate: Switch.optional(),
     })
     .refine(({ client, public_key: key, timestamp }) => (timestamp === undefined) === ((client ?? key) === undefined), {
       error: "is required with `client` or `public_key`, and not allowed without one of them",
@@ -62,7 +64,7 @@ export const submitEntry = operation({
       error: "cannot be combined with `public_key`",
       path: ["client"],
     }),
-  output: z.strictObject({ status: z.literal("executed"), ...certified }),
+  output: z.strictObject({ status: z.literal("executed"), ...certified, certificate: Certificate.optional() }),
   errors: changeErrors,
   access: {
     role: "writer",

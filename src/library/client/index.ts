@@ -49,7 +49,7 @@ export type {
 } from "./namespace.ts";
 export type { TaggedLoader, Tags } from "./namespace/tagged-load.ts";
 export type { RateDecision, RateLimit, RateLimitOptions, TakeOptions } from "./rate-limit.ts";
-export type { Ledger, ReceiptOptions, SubmitOptions } from "./ledger.ts";
+export type { Ledger, ReceiptOptions, SubmitOptions, UncertifiedOptions } from "./ledger.ts";
 export type { Certificate, Genesis } from "./ledger/certificate.ts";
 export type { Identity } from "./ledger/identities.ts";
-export { type LedgerEntry, type Receipt, verifyReceipt } from "./ledger/receipt.ts";
+export { type Confirmation, type LedgerEntry, type Receipt, verifyReceipt } from "./ledger/receipt.ts";

@@ -5,10 +5,20 @@ import type { RawJson } from "./json.ts";
 import { type Certificate, checkCertificate, type Genesis, readGenesis } from "./ledger/certificate.ts";
 import { demand } from "./ledger/encoding.ts";
 import { Identities, type Identity } from "./ledger/identities.ts";
-import { badProof, entryOf, jsonOf, type LedgerEntry, type Parse, type Receipt, receiptOf } from "./ledger/receipt.ts";
+import {
+  badProof,
+  type Confirmation,
+  confirmationOf,
+  entryOf,
+  jsonOf,
+  type LedgerEntry,
+  type Parse,
+  type Receipt,
+  receiptOf,
+} from "./ledger/receipt.ts";
 import type { Output } from "./operations.ts";
 import { type OptionReaders, readIteratorOptions, readOptions, requestOptions } from "./options.ts";
-import { keepAsGiven, readNumber, readObject, readText, unlessNaN } from "./values.ts";
+import { keepAsGiven, readFlag, readNumber, readObject, readText, unlessNaN } from "./values.ts";
 
 export interface ReceiptOptions extends RequestOptions {
   /** The contents of genesis.json. The call then fails with `bad_proof` unless the receipt proves the wanted entry. */
@@ -18,7 +28,15 @@ export interface ReceiptOptions extends RequestOptions {
 export interface SubmitOptions extends ReceiptOptions {
   /** Your own identity for the request, so that another call or process can repeat it. */
   readonly identity?: Identity | undefined;
+  readonly certificate?: true | undefined;
 }
+
+export interface UncertifiedOptions extends Omit<SubmitOptions, "genesis" | "certificate"> {
+  /** Saves the work for the proof. You then trust the answering node, until `entry` fetches the proof. */
+  readonly certificate: false;
+}
+
+type AnySubmitOptions = Omit<SubmitOptions, "certificate"> & { readonly certificate?: boolean | undefined };
 
 export interface Ledger {
   /**
@@ -31,6 +49,7 @@ export interface Ledger {
    * console.log(receipt.sequence);
    * ```
    */
+  submit<T extends object>(operation: T | RawJson, options: UncertifiedOptions): Promise<Confirmation<T>>;
   submit<T extends object>(operation: T | RawJson, options?: SubmitOptions): Promise<Receipt<T>>;
 
   /**
@@ -86,7 +105,11 @@ export interface LedgerMethods {
 const MAX_NAMES = 8;
 /** A genesis of `null` is refused. If it counted as absent, the receipt would silently go unverified. */
 const receiptOptions: OptionReaders<ReceiptOptions> = { ...requestOptions, genesis: keepAsGiven };
-const submitOptions: OptionReaders<SubmitOptions> = { ...receiptOptions, identity: readIdentity };
+const submitOptions: OptionReaders<AnySubmitOptions> = {
+  ...receiptOptions,
+  identity: readIdentity,
+  certificate: readFlag,
+};
 
 export function ledgerMethods(caller: Caller): LedgerMethods {
   const identities = new Identities(caller.clock);
@@ -118,10 +141,13 @@ export function ledgerMethods(caller: Caller): LedgerMethods {
     } while (from !== undefined);
   }
   const ledger: Ledger = {
-    async submit(operation, given) {
+    // The cast is safe: only `certificate: false` gives no receipt, and it selects the first overload.
+    submit: (async (operation: object, given?: AnySubmitOptions) => {
       const options = readOptions("ledger.submit", given, submitOptions);
-      return receiptOf(await submit(caller, identities, caller.stringify(operation), options), parse);
-    },
+      const json = caller.stringify(operation);
+      const reply = await submit(caller, identities, json, options);
+      return options.certificate === false ? confirmationOf(reply, parse(json)) : receiptOf(reply.certificate, parse);
+    }) as Ledger["submit"],
     entry: reader("ledger.entry"),
     proof: reader("ledger.proof"),
     entries: (given) =>
@@ -135,30 +161,40 @@ async function submit(
   caller: Caller,
   identities: Identities,
   operation: RawJson,
-  options: SubmitOptions,
-): Promise<Certificate> {
+  options: AnySubmitOptions,
+): Promise<Output<"ledger.submit">> {
   const { signal, timeoutMs: budgetMs = caller.timeoutMs } = options;
   const startMs = caller.clock.monotonicMs();
+  let omitsCertificate = options.certificate === false;
+  if (omitsCertificate && options.genesis !== undefined) {
+    throw new MufakatError("bad_request", "genesis verifies the certificate, so it cannot go with certificate: false.");
+  }
   const genesis = await genesisOf(options);
   for (let names = 1; ; names++) {
     const identity = options.identity ?? identities.next();
     const { client, timestamp } = identity;
     try {
-      const input = { operation, client, timestamp };
+      const input = { operation, client, timestamp, certificate: omitsCertificate ? false : undefined };
       const timeoutMs = names === 1 ? budgetMs : Math.max(1, startMs + budgetMs - caller.clock.monotonicMs());
-      const { certificate } = await caller.call("ledger.submit", input, { signal, timeoutMs, repeatable: true });
+      const reply = await caller.call("ledger.submit", input, { signal, timeoutMs, repeatable: true });
+      const { certificate } = reply;
       const isWanted = (): boolean =>
         certificate.client === client &&
         certificate.timestamp === timestamp &&
         jsonOf(certificate.operation).text.trim() === operation.text.trim();
       await verify(certificate, genesis, "unknown", isWanted);
-      return certificate;
+      return reply;
     } catch (thrown) {
       const error = thrown as MufakatError;
       const { code, message, details } = error;
       // An attempt may have taken effect, so a retry with a new identity would append the operation again.
       if (error.outcome === "unknown") {
         throw Object.assign(new MufakatError(code, message, error), { details: { ...details, identity } });
+      }
+      if (omitsCertificate && message.includes("certificate: unknown field")) {
+        // A node before 0.7.0 always sends the certificate.
+        omitsCertificate = false;
+        continue;
       }
       const isConflict = code === "stale_timestamp" || code === "timestamp_reused";
       if (!isConflict || identity === options.identity || names === MAX_NAMES) throw error;

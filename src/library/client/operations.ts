@@ -6,11 +6,15 @@ import { type QueueOperations, queueRoutes } from "./api/queues.ts";
 import { type TopicOperations, topicRoutes } from "./api/topics.ts";
 import type { Route } from "./transport.ts";
 
+/** The type keeps the certificate that released programs rely on. Only `certificate: false` leaves it out. */
+type CertifiedSubmit = { "ledger.submit": { output: Pick<LedgerOperations["ledger.entry"]["output"], "certificate"> } };
+
 type Operations = LockOperations &
   QueueOperations &
   TopicOperations &
   CacheOperations &
   LedgerOperations &
+  CertifiedSubmit &
   ClusterOperations;
 
 export type OperationName = keyof Operations;

@@ -25,7 +25,7 @@ from ._delivery import DeadLetterError, Job, RetryLaterError
 from ._errors import JobFailedError, JobPendingError, LockHeldError, LockLostError, MufakatError, StaleTokenError
 from ._job_attempt import UnrecoverableError
 from ._job_types import AddedJob, JobInfo, JobOptions, NewJob
-from ._ledger import Identity, Receipt
+from ._ledger import Confirmation, Identity, Receipt
 from ._listener import Event, Gap
 from ._locks import Leader
 from ._once import current_period
@@ -39,6 +39,7 @@ __all__ = [
     "CacheNamespace",
     "ClaimedJob",
     "Cluster",
+    "Confirmation",
     "DeadLetterError",
     "Election",
     "Event",

@@ -9,7 +9,7 @@ from __future__ import annotations
 import functools
 import os
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping
-from typing import TYPE_CHECKING, Any, Generic, ParamSpec, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Generic, Literal, ParamSpec, TypeVar, cast, overload
 
 from . import aio
 from ._client import Client
@@ -26,7 +26,7 @@ from ._job_types import (
     SchedulerOptions,
     StartLimit,
 )
-from ._ledger import Receipt
+from ._ledger import Confirmation, Receipt
 from ._listener import Event, OnGap
 from ._locks import Held, Leader, OnLost
 from ._namespace import DAY, Tags
@@ -415,9 +415,24 @@ class RateLimit(_Facade[aio.RateLimit]):
 
 
 class Ledger(_Facade[aio.Ledger]):
-    def submit(self, operation: Mapping[str, Any], *, identity: tuple[str, int] | None = None) -> Receipt:
-        """Appends a JSON object once. After an unknown outcome, submit it again with `error.details["identity"]`."""
-        return run(self._twin.submit(operation, identity=identity))
+    @overload
+    def submit(
+        self, operation: Mapping[str, Any], *, identity: tuple[str, int] | None = None, certificate: Literal[True] = True
+    ) -> Receipt: ...
+
+    @overload
+    def submit(
+        self, operation: Mapping[str, Any], *, identity: tuple[str, int] | None = None, certificate: bool
+    ) -> Confirmation: ...
+
+    def submit(
+        self, operation: Mapping[str, Any], *, identity: tuple[str, int] | None = None, certificate: bool = True
+    ) -> Confirmation:
+        """Appends a JSON object once. After an unknown outcome, submit it again with `error.details["identity"]`.
+
+        `certificate=False` saves the work for the proof. You then trust the answering node.
+        """
+        return run(self._twin.submit(operation, identity=identity, certificate=certificate))
 
 
 class Cluster(_Facade[aio.Cluster]):

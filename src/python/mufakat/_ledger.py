@@ -6,7 +6,7 @@ import json
 import os
 import threading
 from collections.abc import Mapping
-from typing import Any, NamedTuple, TypedDict
+from typing import Any, Literal, NamedTuple, TypedDict, overload
 
 from . import _limits as limits
 from ._caller import Call
@@ -30,14 +30,19 @@ class Identity(NamedTuple):
     timestamp: int
 
 
-class Receipt(TypedDict):
-    """An entry with its proof. `mufakat ledger verify` accepts it as JSON."""
+class Confirmation(TypedDict):
+    """One node's word that an entry was appended. It proves nothing."""
 
     sequence: int
     view: int
     digest: str
     operation: dict[str, Any]
     result: Any
+
+
+class Receipt(Confirmation):
+    """An entry with its proof. `mufakat ledger verify` accepts it as JSON."""
+
     certificate: dict[str, Any]
 
 
@@ -46,34 +51,54 @@ class Ledger:
         self._client = client
         self._identities = _Identities()
 
-    async def submit(self, operation: Mapping[str, Any], *, identity: tuple[str, int] | None = None) -> Receipt:
-        """Appends a JSON object once. After an unknown outcome, submit it again with `error.details["identity"]`."""
+    @overload
+    async def submit(
+        self, operation: Mapping[str, Any], *, identity: tuple[str, int] | None = None, certificate: Literal[True] = True
+    ) -> Receipt: ...
+
+    @overload
+    async def submit(
+        self, operation: Mapping[str, Any], *, identity: tuple[str, int] | None = None, certificate: bool
+    ) -> Confirmation: ...
+
+    async def submit(
+        self, operation: Mapping[str, Any], *, identity: tuple[str, int] | None = None, certificate: bool = True
+    ) -> Confirmation:
+        """Appends a JSON object once. After an unknown outcome, submit it again with `error.details["identity"]`.
+
+        `certificate=False` saves the work for the proof. You then trust the answering node.
+        """
         body = self._client.serializer.dump(dict(operation) if isinstance(operation, Mapping) else operation)
         if self._identities.pid != os.getpid():
             self._identities = _Identities()
         names = 0
+        omission = {} if certificate else {"certificate": "0"}
         while True:
             own = self._identities.next() if identity is None else _read_identity(identity)
             try:
-                reply = await self._client.call(Call(SUBMIT, {"operation": body, **own._asdict()}))
+                reply = await self._client.call(Call(SUBMIT, {"operation": body, **own._asdict(), **omission}))
             except MufakatError as error:
                 # An attempt may have taken effect, so a retry with a new identity would append the operation again.
                 if error.outcome == "unknown":
                     error.details = {**error.details, "identity": own}
                     raise
+                if omission and "certificate: unknown field" in str(error):
+                    # A node before 0.7.0 always sends the certificate.
+                    omission = {}
+                    continue
                 names += 1
                 if error.code not in ("stale_timestamp", "timestamp_reused") or identity or names == MAX_NAMES:
                     raise
                 self._identities.uses_left = 0
             else:
-                return Receipt(
+                confirmation = Confirmation(
                     sequence=reply["sequence"],
                     view=reply["view"],
                     digest=reply["digest"],
                     operation=json.loads(body),
                     result=reply["result"],
-                    certificate=reply["certificate"],
                 )
+                return Receipt(**confirmation, certificate=reply["certificate"]) if certificate else confirmation
 
 
 def _read_identity(identity: object) -> Identity:

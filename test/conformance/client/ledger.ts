@@ -21,6 +21,34 @@ export function describeArea(subject: ClientSubject): void {
     }
   });
 
+  test("an entry without its certificate can be proven later", async () => {
+    await using cluster = subject.connect();
+    const genesis = subject.genesis();
+    const identity = { client: uniqueName(), timestamp: 1 };
+    const confirmation = await cluster.ledger.submit({ to: "é" }, { certificate: false, identity });
+    const { certificate, ...proven } = await cluster.ledger.submit({ to: "é" }, { genesis, identity });
+    expect(confirmation).toStrictEqual(proven);
+    expect((await cluster.ledger.entry(confirmation.sequence, { genesis })).certificate.client).toBe(
+      certificate.client!,
+    );
+    expect(await settled(verifyReceipt(confirmation, genesis))).toMatchObject({
+      code: "bad_proof",
+      message: expect.stringContaining("no certificate"),
+    });
+  });
+
+  test("the node leaves the certificate out of its reply", async () => {
+    await using cluster = subject.connect();
+    const reply = await cluster.call("ledger.submit", { operation: {}, certificate: false });
+    expect(Object.keys(reply)).toEqual(["status", "sequence", "view", "digest", "result"]);
+  });
+
+  test("a submission cannot be verified without its certificate", async () => {
+    await using cluster = subject.connect();
+    const options = { certificate: false, genesis: subject.genesis() } as const;
+    expect(await settled(cluster.ledger.submit({}, options))).toMatchObject({ code: "bad_request" });
+  });
+
   test("equal operations become separate entries, which are listed in order across pages", async () => {
     await using cluster = subject.connect();
     const operation = { id: uniqueName() };

@@ -461,7 +461,11 @@ const readEntry = (method: "entry" | "proof"): Row => ({
 const ofLedger: Rows<api.Ledger> = {
   submit: {
     takes: { a: json },
-    options: { ...receipt, identity: optional(exactly(undefined)) } satisfies Places<api.SubmitOptions>,
+    options: {
+      ...receipt,
+      identity: optional(exactly(undefined)),
+      certificate: toggle,
+    } satisfies Places<api.SubmitOptions>,
     call: async (cluster, { a }, options) => (await cluster.ledger.submit(a, options)).operation,
   },
   entry: readEntry("entry"),

@@ -116,7 +116,7 @@ export const inputShapes: Readonly<Record<string, Shape>> = {
   "cache.loans": {},
   "rateLimits.take": { name: "text", key: "text", limit: "number", window: "number", cost: "number" },
   "rateLimits.reset": { name: "text", key: "text", limit: "number", window: "number" },
-  "ledger.submit": { operation: "json", client: "text", timestamp: "number", public_key: "text", signature: "text" },
+  "ledger.submit": { operation: "json", client: "text", timestamp: "number", public_key: "text", signature: "text", certificate: "switch" },
   "ledger.entries": { from: "number", limit: "number" },
   "ledger.entry": { sequence: "number" },
   "ledger.batches": { from: "number", limit: "number", ledger: "text" },

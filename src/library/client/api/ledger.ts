@@ -75,6 +75,7 @@ export interface LedgerOperations {
       timestamp?: number | undefined;
       public_key?: string | undefined;
       signature?: string | undefined;
+      certificate?: boolean | undefined;
     };
     output: {
       status: "executed";
@@ -82,7 +83,7 @@ export interface LedgerOperations {
       view: number;
       digest: string;
       result: RawJson;
-      certificate: Certificate;
+      certificate?: Certificate;
     };
   };
   /** List ledger entries in order. */

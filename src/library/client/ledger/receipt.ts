@@ -9,14 +9,18 @@ import { isPromise, readHook } from "../values.ts";
 import { bytesOf, type Certificate, checkCertificate, type Genesis, readGenesis } from "./certificate.ts";
 import { demand } from "./encoding.ts";
 
-/** An entry with its proof. As JSON it is a reply of `GET /pbft/log/N`, so `mufakat ledger verify` accepts it. */
-export interface Receipt<T = unknown> {
+/** One node's word that an entry was appended. It proves nothing. */
+export interface Confirmation<T = unknown> {
   readonly sequence: number;
   readonly view: number;
   /** The digest of the entry's batch. */
   readonly digest: string;
   readonly operation: T;
   readonly result: unknown;
+}
+
+/** An entry with its proof. As JSON it is a reply of `GET /pbft/log/N`, so `mufakat ledger verify` accepts it. */
+export interface Receipt<T = unknown> extends Confirmation<T> {
   readonly certificate: Certificate;
 }
 
@@ -64,6 +68,7 @@ export async function verifyReceipt<T = unknown>(
     demand(!isPromise(receipt), "it is a promise, so await it first");
     const isText = isFileContents(receipt);
     const given = (isText ? JSON.parse(readFileText(receipt, "it")) : receipt) as Partial<Receipt> | null;
+    demand(!isConfirmation(given), "it has no certificate, which `ledger.entry(sequence)` fetches");
     const { certificate: original, ...claims } = (given?.certificate ? given : { certificate: given ?? {} }) as Receipt;
     // A copy holds only JSON values, and cannot change between the check and the result.
     const certificate = JSON.parse(JSON.stringify(original)) as Certificate;
@@ -76,6 +81,15 @@ export async function verifyReceipt<T = unknown>(
   } catch (cause) {
     throw badProof(cause);
   }
+}
+
+function isConfirmation(given: Partial<Receipt> | null): boolean {
+  return given?.digest !== undefined && given.certificate === undefined;
+}
+
+export function confirmationOf<T>(reply: Output<"ledger.submit">, operation: T): Confirmation<T> {
+  const { sequence, view, digest, result } = reply;
+  return { sequence, view, digest, operation, result: plain(result) };
 }
 
 export function badProof(cause: unknown, outcome?: MufakatError["outcome"]): MufakatError {

@@ -28,7 +28,7 @@ export class SubmitForwarder {
   /** @throws {ApiError} */
   async submit(
     { nodeId, address }: MemberStatus,
-    { operation, ...fields }: z.output<typeof submitEntry.input>,
+    { operation, certificate, ...fields }: z.output<typeof submitEntry.input>,
     token: string | undefined,
   ): Promise<Submitted> {
     if (this.pending >= nodeLimits.maxLedgerRequests)
@@ -50,7 +50,9 @@ export class SubmitForwarder {
     const answer = await askMember(this.dial, { nodeId, url: `http://${address}` }, post)
       .catch((error: MemberError) => Promise.reject(toForwardingError(error)))
       .finally(() => this.pending--);
-    return parseSubmitReply(nodeId, answer);
+    const reply = parseSubmitReply(nodeId, answer);
+    // The validator is not asked to leave the certificate out, because one before 0.7.0 would refuse that field.
+    return certificate === false ? { ...reply, certificate: undefined } : reply;
   }
 }
 

@@ -152,7 +152,10 @@ async function append(service: LedgerService, input: OperationInput<typeof submi
     "pbft.commit",
     service.submit({ operation: bytes, client: clientOf(client, key, signature), timestamp }),
   );
-  return { status: "executed" as const, ...certifiedEntry(service, proof) };
+  return {
+    status: "executed" as const,
+    ...(input.certificate === false ? entryResult(proof) : certifiedEntry(service, proof)),
+  };
 }
 
 /**
@@ -236,9 +239,11 @@ function findPastLedger({ ledger, past }: LedgerParts, clusterId: string | undef
 }
 
 function certifiedEntry({ texts }: Pick<Readable, "texts">, proof: EntryProof) {
-  const { sequence, result, commit } = proof;
-  const { view, digest } = commit;
-  return { sequence, view, digest, result: toJsonOrHex(result), certificate: texts.certificate(proof) };
+  return { ...entryResult(proof), certificate: texts.certificate(proof) };
+}
+
+function entryResult({ sequence, result, commit: { view, digest } }: EntryProof) {
+  return { sequence, view, digest, result: toJsonOrHex(result) };
 }
 
 /** @param by the certificate to prove the entry with, if it covers the entry */

@@ -131,6 +131,11 @@ export class TextVerifier {
       const parsed = schema.safeParse(value);
       if (!parsed.success) continue;
       const { certificate, ...said } = parsed.data;
+      if (certificate === undefined) {
+        throw new NotProvenError(
+          `this reply has no certificate: fetch it with "mufakat ledger get ${said.sequence} --json".`,
+        );
+      }
       const proven = this.verifyEntry(certificate);
       checkSaid(said, certificate);
       return proven;

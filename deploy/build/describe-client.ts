@@ -170,6 +170,7 @@ function routeOf(route: HttpRoute): { [Field in keyof Route]: Route[Field] | und
     takesKey: retry === "key" || undefined,
     sends: placesOf(input),
     returns: placesOf(schemaOf(operation.output)),
+    attaches: operation.attaches,
   };
 }
 

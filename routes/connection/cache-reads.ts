@@ -3,12 +3,11 @@
  * promise, and reuse the reply that was already serialized for HTTP.
  */
 import { ApiError } from "../../src/api/errors.ts";
-import { printJsonText } from "../../src/api/json-text.ts";
 import type { CacheApi } from "../../src/node/server/cache/cache-api.ts";
 import { entryOutput, shownValue } from "../../src/node/server/cache/operations.ts";
 import type { Run, RunContext } from "../../src/node/server/dispatch/handler.ts";
 import { type CacheHit, ReadyReply, readyReply, rememberReply } from "../http/cache/entry-reply.ts";
-import type { CallEndpoint } from "./call.ts";
+import { type CallEndpoint, printPayload } from "./call.ts";
 
 type Reads = Pick<CallEndpoint, "handler" | "print" | "takesKeyAlone">;
 
@@ -17,7 +16,7 @@ export function entryReads(cache: CacheApi): Reads {
     handler: createReadHandler(cache, entryOutput, async (key, { signal }) =>
       entryOutput(key, await cache.read(key, signal)),
     ),
-    print: (output) => (output instanceof ReadyReply ? output.text : printJsonText(output)),
+    print: (output, isBinary) => (output instanceof ReadyReply ? output.text : printPayload(output, isBinary)),
   };
 }
 
@@ -31,7 +30,8 @@ export function valueReads(cache: CacheApi): Reads {
   return {
     takesKeyAlone: true,
     handler: createReadHandler(cache, (_, hit) => shownValue(hit.value), fetch),
-    print: (output) => (output instanceof ReadyReply ? `{"data":${output.data}}` : printJsonText(output)),
+    print: (output, isBinary) =>
+      output instanceof ReadyReply ? `{"data":${output.data}}` : printPayload(output, isBinary),
   };
 }
 

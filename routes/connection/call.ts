@@ -1,5 +1,7 @@
+import type { FrameBuilder } from "../../src/api/binary-frame.ts";
 import { RequestOptions } from "../../src/api/connection.ts";
 import { type ApiError, badField, errorCodes, suggestsRetry } from "../../src/api/errors.ts";
+import { printJsonParts, printJsonText } from "../../src/api/json-text.ts";
 import { isObject } from "../../src/api/text/json.ts";
 import { type CancelSignal, Interrupt, type Sender } from "../../src/core/kernel/interrupt.ts";
 import type { Absences } from "../../src/node/server/dispatch/absences.ts";
@@ -10,11 +12,19 @@ import { type RawInput, validated } from "../../src/node/server/dispatch/validat
 import type { OldFrameDetector } from "./old-frame-detector.ts";
 import type { RequestFrame } from "./frames.ts";
 
+export type Printed = string | FrameBuilder;
+
+/** Prints an output that holds the user's JSON. */
+export function printPayload(output: unknown, isBinary: boolean): Printed {
+  return isBinary ? printJsonParts(output) : printJsonText(output);
+}
+
 /** An operation as connections offer it. */
 export interface CallEndpoint extends Endpoint {
   /** The fields that HTTP takes from the path. */
   readonly segments: readonly string[];
-  readonly print: (output: unknown) => string;
+  /** @param isBinary the client takes binary frames */
+  readonly print: (output: unknown, isBinary: boolean) => Printed;
   /** Answers in place of the operation's handler. */
   readonly handler?: Run;
   /** The input is not an object, but the value of its only field, `key`. */
@@ -46,6 +56,8 @@ export class Call implements Exchange<Call> {
   isAbandoned = false;
   isWaiting = false;
   readonly isOld: boolean;
+  /** The request had an attachment, so its reply gets one. */
+  readonly hasAttachment: boolean;
   sender: Sender | undefined;
   /** What a call that stores data counts towards the node's intake. */
   workBytes = 0;
@@ -70,6 +82,7 @@ export class Call implements Exchange<Call> {
     readonly isCrowded: boolean,
   ) {
     this.options = frame?.requests[at]?.[3] ?? undefined;
+    this.hasAttachment = frame?.hasAttachment(at) === true;
     this.requester = host.requester;
     this.isOld = host.doubt?.isOld === true;
   }

@@ -9,14 +9,14 @@ import { overLimit } from "../../src/node/server/access/refusals.ts";
 import type { TokenShare } from "../../src/node/server/access/token-share.ts";
 import type { Watch } from "../../src/node/server/access/watches.ts";
 import { sleep } from "../../src/node/server/promises.ts";
-import type { ClientSocket, SocketHandler } from "../../src/node/server/request-controls.ts";
+import type { ClientSocket, SocketHandler, WireFrame } from "../../src/node/server/request-controls.ts";
 import type { Requester } from "../../src/node/server/dispatch/handler.ts";
 import type { Dispatcher } from "../../src/node/server/dispatch/dispatcher.ts";
 import type { ClientLimit } from "../../src/node/server/telemetry/http-statistics.ts";
 import { Call, type CallEndpoint, type CallHost, errorReply } from "./call.ts";
 import { CallTable } from "./call-table.ts";
 import { OldFrameDetector } from "./old-frame-detector.ts";
-import { ProtocolError, readHello, RequestFrame } from "./frames.ts";
+import { earlyText, mayCancel, ProtocolError, readHello, RequestFrame } from "./frames.ts";
 import { Outbox } from "./outbox.ts";
 import { type FrameTarget, Throttle } from "./throttle.ts";
 
@@ -65,7 +65,7 @@ export class Connection implements SocketHandler, CallHost, FrameTarget {
   /** Set once the connection counts towards its token. */
   private share: TokenShare | undefined;
   private watch: Watch | undefined;
-  private heldBack: string[] = [];
+  private heldBack: WireFrame[] = [];
   private heldBackLength = 0;
   /** The ids that a frame cancels which has arrived, but has not started. */
   private readonly withdrawn = new Set<number>();
@@ -104,15 +104,15 @@ export class Connection implements SocketHandler, CallHost, FrameTarget {
     return this.calls.size > 0;
   }
 
-  received(frame: string | Uint8Array): void {
+  received(frame: WireFrame): void {
     if (this.state !== "greeting") this.doubt?.frameReceived();
     this.take(frame);
-    if (this.doubt?.hasBacklog === true && typeof frame === "string") this.cancelEarly(frame);
+    if (this.doubt?.hasBacklog === true) this.cancelEarly(frame);
   }
 
   /** A cancel does not wait with its frame, because the write that it withdraws could begin meanwhile (rule Q5). */
-  private cancelEarly(frame: string): void {
-    if (this.state === "closed" || !frame.includes('"cancel"')) return;
+  private cancelEarly(frame: WireFrame): void {
+    if (this.state === "closed" || !mayCancel(frame)) return;
     try {
       for (const [id, name] of new RequestFrame(frame, this.host.endpoints).requests) {
         if (name !== "cancel") continue;
@@ -134,12 +134,11 @@ export class Connection implements SocketHandler, CallHost, FrameTarget {
   }
 
   /** Starts a frame or holds it back. A frame that was held back comes here again. */
-  private take(frame: string | Uint8Array): void {
+  private take(frame: WireFrame): void {
     if (this.state === "closed") return;
     try {
-      if (typeof frame !== "string") throw new ProtocolError(closeCodes.binary, "frames must be text");
-      if (this.state === "greeting") this.readHello(frame);
-      else if (this.state === "verifying") this.holdUnverified(frame);
+      if (this.state === "greeting") this.readHello(earlyText(frame));
+      else if (this.state === "verifying") this.holdUnverified(earlyText(frame));
       else if (this.outbox.isPaused || this.heldBack.length > 0) this.holdBack(frame);
       else if (this.throttle === undefined) this.start(frame, true);
       else this.throttle.offer(frame);
@@ -148,14 +147,15 @@ export class Connection implements SocketHandler, CallHost, FrameTarget {
     }
   }
 
-  stores(frame: string): boolean {
+  stores(frame: WireFrame): boolean {
     return new RequestFrame(frame, this.host.endpoints).requests.some(([, name, input]) =>
       storesData(this.host.endpoints.get(name), input),
     );
   }
 
-  start(frame: string, hasRoom: boolean): void {
+  start(frame: WireFrame, hasRoom: boolean): void {
     if (this.state === "closed") return;
+    if (typeof frame !== "string") this.outbox.isBinary = true;
     try {
       this.outbox.gather(() => this.startAll(new RequestFrame(frame, this.host.endpoints), frame.length, hasRoom));
     } catch (error) {
@@ -272,7 +272,7 @@ export class Connection implements SocketHandler, CallHost, FrameTarget {
     );
   }
 
-  private takeHeldBack(): string[] {
+  private takeHeldBack(): WireFrame[] {
     if (this.share !== undefined) this.share.heldBackBytes -= this.heldBackLength;
     const frames = this.heldBack;
     for (const frame of frames) this.dispatcher.intake?.free(frame.length);
@@ -281,7 +281,7 @@ export class Connection implements SocketHandler, CallHost, FrameTarget {
     return frames;
   }
 
-  private holdBack(frame: string): void {
+  private holdBack(frame: WireFrame): void {
     const { intake } = this.dispatcher;
     this.heldBack.push(frame);
     this.heldBackLength += frame.length;

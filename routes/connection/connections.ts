@@ -2,7 +2,6 @@ import { readEntry } from "../../src/api/cache/entries.ts";
 import { greet, RequestOptions, SUBPROTOCOL } from "../../src/api/connection.ts";
 import { upgradeConnection } from "../../src/api/documents.ts";
 import { ApiError } from "../../src/api/errors.ts";
-import { printJsonText } from "../../src/api/json-text.ts";
 import type { Operation } from "../../src/api/operation.ts";
 import { nodeLimits } from "../../src/node/limits.ts";
 import { FairPool } from "../../src/node/server/access/addresses.ts";
@@ -17,7 +16,7 @@ import { hasTls } from "../http/guard.ts";
 import { documentRoute, type Route } from "../http/route.ts";
 import { type Router, routerOf } from "../http/router.ts";
 import { entryReads, valueReads } from "./cache-reads.ts";
-import type { CallEndpoint } from "./call.ts";
+import { type CallEndpoint, printPayload } from "./call.ts";
 import { Connection, type ConnectionHost } from "./connection.ts";
 import { afterMicrotasks, type Outbox } from "./outbox.ts";
 
@@ -74,7 +73,7 @@ export class Connections implements ConnectionHost {
       segments,
       statistics: dispatcher.statistics.route("WS", operation.name, operation),
       attributes: { "mufakat.transport": "connection" },
-      print: operation.returnsPayload === true ? printJsonText : JSON.stringify,
+      print: operation.returnsPayload === true ? printPayload : (output) => JSON.stringify(output),
     });
     const endpoints = new Map(
       offered.map(({ operation, segments }) => [operation.name, endpointOf(operation, segments)]),
@@ -107,7 +106,9 @@ export class Connections implements ConnectionHost {
       this.timer ??= setInterval(() => this.announce(this.viewOf(this.status())), ANNOUNCE_MS);
     const abilities = [...this.endpoints.keys()];
     const options = Object.keys(RequestOptions.shape);
-    outbox.announce(JSON.stringify({ type: "welcome", version: status.version, ...view, abilities, options }));
+    outbox.announce(
+      JSON.stringify({ type: "welcome", version: status.version, ...view, abilities, options, binary: true }),
+    );
   }
 
   leave(outbox: Outbox): void {

@@ -1,16 +1,19 @@
+import { isUtf8 } from "node:buffer";
 import type { z } from "zod";
+import { BinaryFrame } from "../../src/api/binary-frame.ts";
 import { closeCodes, Hello } from "../../src/api/connection.ts";
 import { ApiError, badField } from "../../src/api/errors.ts";
 import { type JsonText, parseAroundBodies } from "../../src/api/json-text.ts";
-import type { Payload } from "../../src/api/operation.ts";
+import type { Operation, Payload } from "../../src/api/operation.ts";
 import { limits } from "../../src/core/kernel/limits.ts";
 import { utf8Length } from "../../src/core/kernel/utf8.ts";
 import { nodeLimits } from "../../src/node/limits.ts";
 import type { RawInput } from "../../src/node/server/dispatch/validate.ts";
+import type { WireFrame } from "../../src/node/server/request-controls.ts";
 import type { ClientLimit } from "../../src/node/server/telemetry/http-statistics.ts";
 import { JsonSplit } from "../../src/api/text/json-split.ts";
 import { checkBounds, isObject } from "../../src/api/text/json.ts";
-import { checkedContent, placesOf, readOrRefuse, tooLarge } from "../http/input.ts";
+import { add, checkedContent, placesOf, readOrRefuse, tooLarge } from "../http/input.ts";
 
 /** The client broke the protocol in a way that no reply can report. The connection closes. */
 export class ProtocolError extends Error {
@@ -25,10 +28,16 @@ export class ProtocolError extends Error {
   }
 }
 
-export type WireRequest = readonly [id: number, name: string, input?: unknown, options?: unknown];
+export type WireRequest = readonly [
+  id: number,
+  name: string,
+  input?: unknown,
+  options?: unknown,
+  attachmentBytes?: unknown,
+];
 
 /** The operations of a connection, by name. */
-type Offered = ReadonlyMap<unknown, { readonly operation: { readonly payload?: Payload | undefined } }>;
+type Offered = ReadonlyMap<unknown, { readonly operation: Pick<Operation, "payload" | "attaches"> }>;
 
 interface ScannedFrame {
   readonly split: JsonSplit;
@@ -57,18 +66,41 @@ export function readHello(text: string): z.output<typeof Hello> {
   throw new ProtocolError(closeCodes.malformed, 'the first frame must be {"version": 1}, with an optional "token"');
 }
 
+/** A frame that arrives before the welcome, which is what offers binary frames. @throws {ProtocolError} */
+export function earlyText(frame: WireFrame): string {
+  if (typeof frame === "string") return frame;
+  throw new ProtocolError(closeCodes.binary, "frames must be text until the welcome");
+}
+
+/** False if the frame surely has no `cancel`. */
+export function mayCancel(frame: WireFrame): boolean {
+  const searched = typeof frame === "string" ? frame : Buffer.from(frame.buffer, frame.byteOffset, frame.length);
+  return searched.includes('"cancel"');
+}
+
 /** A frame of requests. Its shape is checked as a whole, so a malformed frame executes nothing. */
 export class RequestFrame {
   readonly requests: readonly WireRequest[];
   private scanned: ScannedFrame | undefined;
+  /** The JSON, until it has been scanned. */
+  private json: WireFrame;
+  /** By the request's position. */
+  private readonly attachments: readonly (Uint8Array | undefined)[] | undefined;
 
   /** @throws {ProtocolError} */
   constructor(
-    private text: string,
+    frame: WireFrame,
     private readonly offered: Offered,
   ) {
-    const requests: unknown = readFrame(() => (LIKELY_BODY.test(text) ? this.scan().requests : JSON.parse(text)));
-    if (!Array.isArray(requests) || !requests.every(isRequest)) {
+    const binary = typeof frame === "string" ? undefined : openBinary(frame);
+    const json = (this.json = binary?.json ?? frame);
+    // The runtime checks this for a text frame.
+    if (typeof json !== "string" && !isUtf8(json))
+      throw new ProtocolError(closeCodes.malformed, "the JSON is not UTF-8");
+    const requests: unknown = readFrame(() =>
+      typeof json !== "string" || LIKELY_BODY.test(json) ? this.scan().requests : JSON.parse(json),
+    );
+    if (!Array.isArray(requests) || !requests.every(binary === undefined ? isTextRequest : isRequest)) {
       throw new ProtocolError(closeCodes.malformed, "a frame must be a list of [id, operation, input, options]");
     }
     if (requests.length > nodeLimits.maxConnectionRequests) {
@@ -79,6 +111,11 @@ export class RequestFrame {
       );
     }
     this.requests = requests;
+    this.attachments = binary && readBinary(closeCodes.malformed, () => takeAttachments(binary, requests, offered));
+  }
+
+  hasAttachment(at: number): boolean {
+    return this.attachments?.[at] !== undefined;
   }
 
   /** The unvalidated input of one request, in the form that the HTTP route would have read. @throws {ApiError} */
@@ -90,6 +127,9 @@ export class RequestFrame {
       // No URL can name these, so HTTP clients and the command line could never reach them.
       if (input[field] === "." || input[field] === "..") throw badField(field, 'must not be "." or ".."');
     }
+    const attachment = this.attachments?.[at];
+    const [attachedField] = (attachment && this.offered.get(this.requests[at]?.[1])?.operation.attaches) ?? [];
+    if (attachedField !== undefined) return add({ ...input }, attachedField, attachment);
     if (payload === undefined) return input;
     if ("content" in payload)
       return { ...input, [payload.content]: decodeContent(payload.content, input[payload.content]) };
@@ -104,11 +144,11 @@ export class RequestFrame {
   }
 
   private scan(): ScannedFrame {
-    const split = JsonSplit.frame(encoder.encode(this.text), (_, name) =>
-      placesOf(this.offered.get(name)?.operation.payload),
-    );
+    // The bodies that a binary frame lists are scanned too, because a client is not trusted.
+    const bytes = typeof this.json === "string" ? encoder.encode(this.json) : this.json;
+    const split = JsonSplit.frame(bytes, (_, name) => placesOf(this.offered.get(name)?.operation.payload));
     // The frame stays in memory until its last call ends, and only the bytes are still needed.
-    this.text = "";
+    this.json = "";
     return (this.scanned = { split, requests: parseAroundBodies(split) as WireRequest[] });
   }
 }
@@ -121,8 +161,41 @@ function readFrame(read: () => unknown): unknown {
   }
 }
 
+function openBinary({ buffer, byteOffset, length }: Uint8Array): BinaryFrame {
+  // The runtime delivers a `Buffer`, whose `slice` does not copy. A stored body would then keep its whole frame in memory.
+  return readBinary(closeCodes.binary, () => new BinaryFrame(new Uint8Array(buffer, byteOffset, length)));
+}
+
+function readBinary<Value>(closeCode: number, read: () => Value): Value {
+  try {
+    return read();
+  } catch (error) {
+    if (!(error instanceof SyntaxError)) throw error;
+    throw new ProtocolError(closeCode, error.message);
+  }
+}
+
+/** @throws {SyntaxError} */
+function takeAttachments(
+  frame: BinaryFrame,
+  requests: readonly WireRequest[],
+  offered: Offered,
+): (Uint8Array | undefined)[] {
+  const attachments = requests.map(([, name, , , length]) => {
+    if (length === undefined) return undefined;
+    if (offered.get(name)?.operation.attaches === undefined) throw new SyntaxError("the operation takes no attachment");
+    return frame.takeAttachment(length);
+  });
+  frame.finish();
+  return attachments;
+}
+
 function isRequest(value: unknown): value is WireRequest {
-  return Array.isArray(value) && value.length <= 4 && Number.isSafeInteger(value[0]) && typeof value[1] === "string";
+  return Array.isArray(value) && value.length <= 5 && Number.isSafeInteger(value[0]) && typeof value[1] === "string";
+}
+
+function isTextRequest(value: unknown): value is WireRequest {
+  return isRequest(value) && value.length <= 4;
 }
 
 function decodeContent(field: string, value: unknown): unknown {

@@ -1,7 +1,8 @@
+import { type Attachment, FrameBuilder } from "../../src/api/binary-frame.ts";
 import { WAITING } from "../../src/api/connection.ts";
 import { nodeLimits } from "../../src/node/limits.ts";
-import type { ClientSocket } from "../../src/node/server/request-controls.ts";
-import type { Call } from "./call.ts";
+import type { ClientSocket, WireFrame } from "../../src/node/server/request-controls.ts";
+import type { Call, Printed } from "./call.ts";
 
 interface OutboxEvents {
   /** The socket has taken the call's final reply. */
@@ -22,6 +23,8 @@ export function afterMicrotasks(run: () => void): void {
  */
 export class Outbox {
   isPaused = false;
+  /** The client has sent a binary frame, and so takes them too. */
+  isBinary = false;
   /** Finished calls, and the ids of calls that have begun to wait. */
   private replies: (Call | number)[] = [];
   private announcement: string | undefined;
@@ -76,24 +79,26 @@ export class Outbox {
   private flush(): void {
     this.isScheduled = false;
     /** The printed reply that did not fit into the last frame. */
-    let next: string | undefined;
+    let next: Printed | undefined;
     while (!this.isPaused && this.replies.length > 0) {
-      let frame = "";
+      const frame = new FrameBuilder();
       let count = 0;
       for (const reply of this.replies) {
-        next ??= printReply(reply);
+        next ??= printReply(reply, this.isBinary);
         if (count > 0 && frame.length + next.length + 2 > nodeLimits.maxReplyFrameLength) break;
-        frame += (count++ === 0 ? "[" : ",") + next;
+        frame.text += count++ === 0 ? "[" : ",";
+        frame.append(next);
         next = undefined;
       }
       const sent = this.replies.splice(0, count);
-      if (!this.send(`${frame}]`)) return;
+      frame.text += "]";
+      if (!this.send(frame.isText ? frame.text : frame.encode())) return;
       for (const reply of sent) if (typeof reply !== "number") this.events.written(reply);
     }
   }
 
   /** @returns false if the frame was dropped */
-  private send(frame: string): boolean {
+  private send(frame: WireFrame): boolean {
     const result = this.socket.send(frame);
     if (result > 0) return true;
     this.isPaused = true;
@@ -103,8 +108,27 @@ export class Outbox {
   }
 }
 
-function printReply(reply: Call | number): string {
+function printReply(reply: Call | number, isBinary: boolean): Printed {
   if (typeof reply === "number") return `[${reply},${WAITING}]`;
   const { id, status, body, endpoint } = reply;
-  return `[${id},${status},${status === 200 ? endpoint.print(body) : JSON.stringify(body)}]`;
+  if (status !== 200) return `[${id},${status},${JSON.stringify(body)}]`;
+  if (reply.hasAttachment) return printWithAttachment(reply);
+  const output = endpoint.print(body, isBinary);
+  if (typeof output === "string") return `[${id},200,${output}]`;
+  const printed = new FrameBuilder();
+  printed.text = `[${id},200,`;
+  printed.append(output);
+  printed.text += "]";
+  return printed;
+}
+
+function printWithAttachment({ id, body, endpoint }: Call): FrameBuilder {
+  const [, field = ""] = endpoint.operation.attaches ?? [];
+  // The casts are safe: only an operation that declares the field takes an attachment.
+  const { [field]: attachment, ...others } = body as Record<string, unknown>;
+  const { bytes } = attachment as Attachment;
+  const printed = new FrameBuilder();
+  printed.text = `[${id},200,${JSON.stringify(others)},${bytes.length}]`;
+  printed.attach(bytes);
+  return printed;
 }

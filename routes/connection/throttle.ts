@@ -1,6 +1,6 @@
 import { nodeLimits } from "../../src/node/limits.ts";
 import { type Intake, MAX_INSPECTED_BYTES } from "../../src/node/server/memory/intake.ts";
-import type { ClientSocket } from "../../src/node/server/request-controls.ts";
+import type { ClientSocket, WireFrame } from "../../src/node/server/request-controls.ts";
 
 /** The total length of the waiting frames that start in one turn. It is about one read of the socket. */
 const TURN_LENGTH = 512 * 1024;
@@ -16,9 +16,9 @@ const CATCH_UP_MS = 500;
 
 export interface FrameTarget {
   /** Whether a request of the frame stores data. */
-  stores(frame: string): boolean;
+  stores(frame: WireFrame): boolean;
   /** @param hasRoom if false, the requests that store data are refused */
-  start(frame: string, hasRoom: boolean): void;
+  start(frame: WireFrame, hasRoom: boolean): void;
   /** Reports that the socket was not read for `ms` milliseconds. */
   wasUnread(ms: number): void;
 }
@@ -35,7 +35,7 @@ export class Throttle {
   private readsAhead = false;
   /** When the socket was paused, or undefined while it is being read. */
   private pausedAtMs: number | undefined;
-  private frames: string[] = [];
+  private frames: WireFrame[] = [];
   private workBytes = 0;
   private longestFrame = 0;
   private pauseEndsAtMs = 0;
@@ -52,7 +52,7 @@ export class Throttle {
     return this.pausedAtMs !== undefined;
   }
 
-  offer(frame: string): void {
+  offer(frame: WireFrame): void {
     const { intake, target } = this;
     if (frame.length > this.longestFrame) {
       intake.bufferBytes += frame.length - this.longestFrame;
@@ -102,7 +102,7 @@ export class Throttle {
     this.intake.bufferBytes -= this.longestFrame;
   }
 
-  private mustWait(frame: string): boolean {
+  private mustWait(frame: WireFrame): boolean {
     if (frame.length <= nodeLimits.smallRequestBytes && this.workBytes < LIGHT_BYTES) return false;
     return frame.length > MAX_INSPECTED_BYTES || this.target.stores(frame);
   }

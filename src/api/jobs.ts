@@ -12,6 +12,7 @@ import { decode } from "../core/machine/variants.ts";
 import { duration, integer, Name, NamePart, PageLimit, text } from "./names.ts";
 import { EVERY_NAME, operation } from "./operation.ts";
 import { numbered, numberedErrors, readErrors } from "./queues/fields.ts";
+import { Base64Bytes, bytesOfField } from "./text/base64.ts";
 
 // `mufakat/bullmq` sends commands and questions in the formats of src/core/jobs, as base64, so
 // the log's declarations serve the API too.
@@ -21,12 +22,25 @@ const DEFAULT_FAILURES = 20;
 
 /** BullMQ's `prefix`. It decides the shard, and may be empty from feature level 14. */
 const KeyPrefix = z.union([Name, z.literal("")]);
-const Base64 = z.string({ error: "must be base64" }).max(Math.ceil(limits.maxJobRequestBytes / 3) * 4);
+const MAX_BASE64_LENGTH = Math.ceil(limits.maxJobRequestBytes / 3) * 4;
+/** It is bytes if it has arrived as the attachment of a binary frame. */
+const Base64 = z
+  .custom<string | Uint8Array>(
+    (value) =>
+      typeof value === "string"
+        ? value.length <= MAX_BASE64_LENGTH
+        : value instanceof Uint8Array && value.length <= limits.maxJobRequestBytes,
+    { error: `must be base64 of at most ${limits.maxJobRequestBytes} bytes` },
+  )
+  .meta({ type: "string", maxLength: MAX_BASE64_LENGTH });
+const Results = z
+  .custom<string | Base64Bytes>((value) => typeof value === "string" || value instanceof Base64Bytes)
+  .meta({ type: "string" });
 
 function base64Encoded<Value>(field: Field<Value>) {
   return Base64.transform((base64, context) => {
     try {
-      return decode(field, Buffer.from(base64, "base64"));
+      return decode(field, bytesOfField(base64));
     } catch (error) {
       if (!(error instanceof DecodeError)) throw error;
       context.issues.push({ code: "custom", message: `is not from mufakat/bullmq: ${error.message}`, input: base64 });
@@ -51,7 +65,7 @@ export const executeJobs = operation({
         .filter(({ type }) => OPERATOR_COMMANDS.has(type))
         .map((act) => (act.type === "sweep" ? `${act.action} ${act.state}` : commandName(act))),
     })),
-  output: z.strictObject({ results: z.string() }),
+  output: z.strictObject({ results: Results }),
   errors: numberedErrors,
   access: {
     role: "writer",
@@ -70,6 +84,7 @@ export const executeJobs = operation({
   since: JOBS_LEVEL,
   reserved: "renewals",
   stores: true,
+  attaches: ["commands", "results"],
 });
 
 function commandName(act: { readonly type: string; readonly paused?: boolean }): string {

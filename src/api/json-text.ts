@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { FrameBuilder } from "./binary-frame.ts";
 import { parseExactly } from "./text/exact-json.ts";
 import { withoutMark } from "./text/decode.ts";
 import { JsonSplit } from "./text/json-split.ts";
@@ -73,49 +74,52 @@ export const AnyJson = z.unknown().transform((value, context) => {
 
 /** Longer values are copied as bytes. Shorter ones are joined as strings and encoded once. */
 const MAX_TEXT_BYTES = 4096;
+/** The same for a binary frame. It pays earlier, because the client need not scan a body that stays bytes. */
+const MAX_FRAME_TEXT_BYTES = 256;
 
 /** Serializes a value, copying any {@link JsonText} in it verbatim. */
 export function printJson(value: unknown): Uint8Array<ArrayBuffer> {
-  const printer = new Printer(MAX_TEXT_BYTES);
-  printer.print(value);
-  return printer.bytes();
+  const { parts, text } = new Printer(value, MAX_TEXT_BYTES).printed;
+  if (parts.length === 0) return Buffer.from(text);
+  return Buffer.concat([...parts, text].map((part) => (typeof part === "string" ? Buffer.from(part) : part)));
 }
 
 /** Like {@link printJson}, for a WebSocket text frame. */
 export function printJsonText(value: unknown): string {
-  const printer = new Printer(Number.POSITIVE_INFINITY);
-  printer.print(value);
-  return printer.text;
+  return new Printer(value, Number.POSITIVE_INFINITY).printed.text;
+}
+
+/** Like {@link printJson}, for a binary frame. */
+export function printJsonParts(value: unknown): FrameBuilder {
+  return new Printer(value, MAX_FRAME_TEXT_BYTES).printed;
 }
 
 class Printer {
-  private readonly parts: Uint8Array[] = [];
-  text = "";
+  readonly printed = new FrameBuilder();
 
-  constructor(private readonly maxTextBytes: number) {}
+  constructor(
+    value: unknown,
+    private readonly maxTextBytes: number,
+  ) {
+    this.print(value);
+  }
 
-  print(value: unknown): void {
-    if (typeof value === "number" && Number.isFinite(value)) this.text += value;
-    else if (typeof value !== "object" || value === null) this.text += JSON.stringify(value);
+  private print(value: unknown): void {
+    if (typeof value === "number" && Number.isFinite(value)) this.printed.text += value;
+    else if (typeof value !== "object" || value === null) this.printed.text += JSON.stringify(value);
     else if (value instanceof JsonText) this.raw(value.bytes);
     else if (Array.isArray(value)) this.list(value);
     else if (value instanceof Content) this.object(value.toJSON());
     else this.object(value);
   }
 
-  bytes(): Uint8Array<ArrayBuffer> {
-    if (this.parts.length === 0) return Buffer.from(this.text);
-    this.flush();
-    return Buffer.concat(this.parts);
-  }
-
   private list(values: readonly unknown[]): void {
-    this.text += "[";
+    this.printed.text += "[";
     for (const [index, value] of values.entries()) {
-      if (index > 0) this.text += ",";
+      if (index > 0) this.printed.text += ",";
       this.print(value);
     }
-    this.text += "]";
+    this.printed.text += "]";
   }
 
   private object(value: object): void {
@@ -123,26 +127,16 @@ class Printer {
     for (const name in value) {
       const member: unknown = value[name as keyof typeof value];
       if (member === undefined) continue;
-      this.text += separator + nameText(name);
+      this.printed.text += separator + nameText(name);
       this.print(member);
       separator = ",";
     }
-    this.text += separator === "{" ? "{}" : "}";
+    this.printed.text += separator === "{" ? "{}" : "}";
   }
 
   private raw(bytes: Uint8Array): void {
-    if (bytes.length <= this.maxTextBytes) {
-      this.text += utf8.decode(bytes);
-      return;
-    }
-    this.flush();
-    this.parts.push(bytes);
-  }
-
-  private flush(): void {
-    if (this.text === "") return;
-    this.parts.push(Buffer.from(this.text));
-    this.text = "";
+    if (bytes.length <= this.maxTextBytes) this.printed.text += utf8.decode(bytes);
+    else this.printed.addBody(bytes);
   }
 }
 

@@ -56,6 +56,8 @@ export interface Operation<
   readonly payload?: Payload<FieldOf<Fields>>;
   /** The reply holds such data as `JsonText`, which every transport sends byte for byte. */
   readonly returnsPayload?: true;
+  /** The base64 fields of the input and of the reply that a binary frame may carry as attachments. */
+  readonly attaches?: readonly [input: string, output: string];
 }
 
 export type Subsystem = "locks" | "queues" | "jobs" | "topics" | "cache" | "rate-limits" | "ledger";

@@ -1,7 +1,7 @@
 import { Connections } from "../../routes/connection/connections.ts";
 import { registry } from "../../routes/registry.ts";
 import type { Socket, SocketClass } from "../library/client/socket-transport.ts";
-import type { ClientSocket, SocketHandler } from "../node/server/request-controls.ts";
+import type { ClientSocket, SocketHandler, WireFrame } from "../node/server/request-controls.ts";
 import { Dispatcher } from "../node/server/dispatch/dispatcher.ts";
 import type { MemoryClock } from "./memory-clock.ts";
 import type { MemoryNode } from "./memory-node.ts";
@@ -26,6 +26,7 @@ export function socketsTo(node: MemoryNode, clock: MemoryClock): SocketClass {
 
 /** Delivers each event in a later step, so that neither side is re-entered while it sends. */
 class MemorySocket implements Socket {
+  static readonly hasBinaryFrames = true;
   readonly isInMemory = true;
   private readonly listeners: { readonly type: string; readonly listener: (event: never) => void }[] = [];
   private handler: SocketHandler | undefined;
@@ -37,8 +38,9 @@ class MemorySocket implements Socket {
     this.listeners.push({ type, listener });
   }
 
-  send(text: string): void {
-    this.clock.defer(() => this.handler?.received(text));
+  send(frame: WireFrame): void {
+    const copy = copyOf(frame);
+    this.clock.defer(() => this.handler?.received(copy));
   }
 
   close(code = 1005, reason = ""): void {
@@ -51,7 +53,7 @@ class MemorySocket implements Socket {
   protected open(accept: (socket: ClientSocket) => SocketHandler): void {
     this.handler = accept({
       send: (data) => {
-        this.emit("message", { data });
+        this.emit("message", { data: copyOf(data) });
         return data.length;
       },
       close: (code, reason) => this.close(code, reason),
@@ -64,4 +66,8 @@ class MemorySocket implements Socket {
       for (const { type, listener } of this.listeners) if (type === emitted) listener(event as never);
     });
   }
+}
+
+function copyOf(frame: WireFrame): WireFrame {
+  return typeof frame === "string" ? frame : Buffer.from(frame);
 }

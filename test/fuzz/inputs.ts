@@ -2,7 +2,7 @@
 import { closeSync, constants, ftruncateSync, openSync, writeSync } from "node:fs";
 import fc from "fast-check";
 import { crc32c } from "../../src/core/kernel/crc32c.ts";
-import { writeU32 } from "../../src/core/wal/integers.ts";
+import { writeU32 } from "../../src/core/kernel/integers.ts";
 import { joined } from "../support/cluster/backup-file.ts";
 
 const encoder = new TextEncoder();

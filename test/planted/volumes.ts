@@ -1,5 +1,5 @@
 import { encodeMark, MARK_BYTES, UNIT_HEAD_BYTES } from "../../src/core/wal/frame.ts";
-import { readU32, readU64 } from "../../src/core/wal/integers.ts";
+import { readU32, readU64 } from "../../src/core/kernel/integers.ts";
 import type { MemoryVolume } from "../../src/sim/fakes/memory-volume.ts";
 import type { Volume } from "../../src/core/wal/volume.ts";
 

@@ -5,6 +5,20 @@ export function base64Of({ buffer, byteOffset, length }: Uint8Array): string {
   return Buffer.from(buffer, byteOffset, length).toString("base64");
 }
 
+/** Bytes that become base64 only if they are sent as JSON. A binary frame takes them as an attachment. */
+export class Base64Bytes {
+  constructor(readonly bytes: Uint8Array) {}
+
+  toJSON(): string {
+    return base64Of(this.bytes);
+  }
+}
+
+/** The bytes of a field that may have arrived as an attachment. */
+export function bytesOfField(value: string | Uint8Array): Uint8Array {
+  return typeof value === "string" ? Buffer.from(value, "base64") : value;
+}
+
 /** Encodes for URLs, without padding. `toBase64` saves creating a `Buffer`, but Node lacks it before version 25. */
 export function base64UrlOf(bytes: Uint8Array & { toBase64?(options: typeof FOR_URLS): string }): string {
   return bytes.toBase64?.(FOR_URLS) ?? Buffer.from(bytes).toString("base64url");

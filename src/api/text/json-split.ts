@@ -52,6 +52,9 @@ export class JsonSplit {
   /** By position in a frame. */
   private readonly carriers: (Carrier | undefined)[] = [];
   private at = 0;
+  /** The start and the end of the bodies that need no scan, and the position of the next one in that list. */
+  private known: readonly number[] = [];
+  private nextKnown = 0;
   /** The present and the greatest nesting of the containers that this class enters itself. */
   private depth = 0;
   private deepest = 0;
@@ -70,9 +73,14 @@ export class JsonSplit {
     return split.finish();
   }
 
-  /** Scans a frame of the WebSocket protocol, which is a list of requests or of replies. */
-  static frame(json: Uint8Array, placesOf: PlacesOf): JsonSplit {
+  /**
+   * Scans a frame of the WebSocket protocol, which is a list of requests or of replies.
+   *
+   * @param known the start and the end of bodies that a trusted sender has validated, in ascending order
+   */
+  static frame(json: Uint8Array, placesOf: PlacesOf, known?: readonly number[]): JsonSplit {
     const split = new JsonSplit(json);
+    if (known !== undefined) split.known = known;
     for (let more = split.enter(OPEN_LIST); more; more = split.next(CLOSE_LIST))
       split.carriers.push(split.call(placesOf));
     return split.finish();
@@ -115,7 +123,7 @@ export class JsonSplit {
   private value(places: JsonPlaces | true | undefined): void {
     const start = skipSpace(this.json, this.at);
     if (places === undefined) this.skip();
-    else if (places === true) this.cuts.push(start, this.skip());
+    else if (places === true) this.cuts.push(start, this.skipBody(start));
     else if (this.json[start] !== OPEN_LIST) this.object(places);
     else for (let more = this.enter(OPEN_LIST); more; more = this.next(CLOSE_LIST)) this.object(places);
   }
@@ -159,6 +167,13 @@ export class JsonSplit {
 
   private skip(): number {
     return (this.at = this.scanner.skipValue(this.at));
+  }
+
+  private skipBody(start: number): number {
+    const { known } = this;
+    while (this.nextKnown < known.length && (known[this.nextKnown] as number) < start) this.nextKnown += 2;
+    const isKnown = this.nextKnown < known.length && known[this.nextKnown] === start;
+    return isKnown ? (this.at = known[this.nextKnown + 1] as number) : this.skip();
   }
 
   /** Parses an id, a status or the name of an operation. */

@@ -1,7 +1,7 @@
 import { ByteReader, ByteWriter, unlessMalformed } from "../kernel/bytes.ts";
 import { crc32c } from "../kernel/crc32c.ts";
 import type { GroupId, Snapshot } from "../raft/types.ts";
-import { readU32, readU64, writeU32, writeU64 } from "./integers.ts";
+import { readU32, readU64, writeU32, writeU64 } from "../kernel/integers.ts";
 import { encodeSnapshotHead } from "./snapshot-header.ts";
 
 /**

@@ -15,7 +15,7 @@ import {
   isBackupEnd,
   partKinds,
 } from "./backup-format.ts";
-import { readU32 } from "./integers.ts";
+import { readU32 } from "../kernel/integers.ts";
 import { SNAPSHOT_HEAD_BYTES, decodeSnapshotHead } from "./snapshot-header.ts";
 import { ageFormOf } from "./age-form.ts";
 

@@ -1,6 +1,6 @@
 import { assert } from "../kernel/assert.ts";
 import { crc32c } from "../kernel/crc32c.ts";
-import { readU32, readU64, writeU32, writeU64 } from "./integers.ts";
+import { readU32, readU64, writeU32, writeU64 } from "../kernel/integers.ts";
 import type { Segment } from "./segment.ts";
 
 /**

@@ -3,7 +3,7 @@ import { ByteReader, ByteWriter, unlessMalformed } from "../kernel/bytes.ts";
 import { crc32c } from "../kernel/crc32c.ts";
 import type { GroupId, HardState } from "../raft/types.ts";
 import { LogFormatError, tryWrite, UnwrittenError } from "./errors.ts";
-import { readU32, writeU32 } from "./integers.ts";
+import { readU32, writeU32 } from "../kernel/integers.ts";
 import type { Volume } from "./volume.ts";
 
 export const HARD_STATE_FILE = "hard-state";

@@ -1,6 +1,6 @@
 import { assert } from "../kernel/assert.ts";
 import { crc32c } from "../kernel/crc32c.ts";
-import { readU32, writeU32, writeU64, readU64 } from "./integers.ts";
+import { readU32, writeU32, writeU64, readU64 } from "../kernel/integers.ts";
 
 /**
  * The segment header fills one sector: magic, format version, number, salt, file size and, at the end, a CRC of the

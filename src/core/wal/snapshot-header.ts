@@ -3,7 +3,7 @@ import { ByteReader, ByteWriter, unlessMalformed } from "../kernel/bytes.ts";
 import { crc32c } from "../kernel/crc32c.ts";
 import { decodeConfiguration, encodeConfiguration, isSame } from "../raft/configuration.ts";
 import type { GroupId, Snapshot } from "../raft/types.ts";
-import { readU32, writeU32 } from "./integers.ts";
+import { readU32, writeU32 } from "../kernel/integers.ts";
 
 /**
  * The header of a snapshot file takes two pages. Its first sector holds the magic, format version, group, metadata and

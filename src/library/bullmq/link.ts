@@ -7,7 +7,7 @@ import { type JobResult, jobResult } from "../../core/jobs/results.ts";
 import { ByteReader, ByteWriter } from "../../core/kernel/bytes.ts";
 import { limits } from "../../core/kernel/limits.ts";
 import { decode, encode } from "../../core/machine/variants.ts";
-import { base64Of } from "../../api/text/base64.ts";
+import { Base64Bytes, base64Of, bytesOfField } from "../../api/text/base64.ts";
 
 /** The most that the encoded commands of a request may take. Their count takes the rest. */
 export const MAX_COMMAND_BYTES: number = limits.maxJobRequestBytes - 2;
@@ -139,9 +139,10 @@ export class JobLink {
     writer.varint(batch.length);
     for (const { bytes } of batch) writer.raw(bytes);
     try {
-      const input = { key_prefix: this.prefix, commands: base64Of(writer.written()) };
+      // The public type of this field is text. The client also takes it as an attachment, and may then return one.
+      const input = { key_prefix: this.prefix, commands: new Base64Bytes(writer.written()) as unknown as string };
       const reply = await this.cluster.call("jobs.execute", input, this.options);
-      const reader = new ByteReader(Buffer.from(reply.results, "base64"));
+      const reader = new ByteReader(bytesOfField(reply.results));
       const results: JobResult[] = [];
       while (reader.remaining > 0) results.push(jobResult.read(reader));
       // The shard may stop early, even before the first command (rule J5). The other commands stay pending.

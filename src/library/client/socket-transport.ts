@@ -1,3 +1,4 @@
+import { BinaryFrame, FrameBuilder, isAttachment } from "../../api/binary-frame.ts";
 import { type JsonPlaces, JsonSplit } from "../../api/text/json-split.ts";
 import { messageOf } from "../../core/kernel/thrown.ts";
 import { limits } from "./api/limits.ts";
@@ -12,16 +13,27 @@ import type { Attempt, ClusterView, Link, LinkEvents, Transport } from "./transp
 export interface Socket {
   /** Only the sockets of `memoryCluster` set it. */
   readonly isInMemory?: boolean;
+  /** It gets bytes only if its class has `hasBinaryFrames`. */
   send(text: string): void;
   close(code?: number): void;
   /** Closes without waiting for the peer. Bun and `ws` have it. */
   terminate?(): void;
   addEventListener(type: "open" | "error", listener: () => void): void;
-  addEventListener(type: "message", listener: (event: { data: unknown }) => void): void;
+  addEventListener(type: "message", listener: (event: Message) => void): void;
   addEventListener(type: "close", listener: (event: { code: number; reason: string }) => void): void;
 }
 
-export type SocketClass = new (url: string, protocol: string) => Socket;
+export interface SocketClass {
+  new (url: string, protocol: string): Socket;
+  /** Its sockets copy the bytes that they send, and deliver a binary frame as a `Buffer`. */
+  readonly hasBinaryFrames?: boolean;
+}
+
+/** `ws` delivers a text frame as a `Buffer` too, and then says which kind it is. */
+interface Message {
+  readonly data: unknown;
+  readonly isBinary?: boolean;
+}
 
 interface SocketOptions {
   readonly clock: Clock;
@@ -30,12 +42,14 @@ interface SocketOptions {
 }
 
 /** The text of a frame, or a `Buffer` with its bytes. */
-type FrameData = string | (Uint8Array & { toString(encoding?: "latin1", start?: number, end?: number): string });
-type Reply = readonly [id: number, status: number, body: unknown];
+type FrameData = string | FrameBytes;
+type FrameBytes = Uint8Array & { toString(encoding?: "latin1", start?: number, end?: number): string };
+type Reply = readonly [id: number, status: number, body: unknown, attachmentBytes?: number];
 type Announcement = ClusterView & {
   readonly type: string;
   readonly abilities: readonly string[];
   readonly options?: readonly string[];
+  readonly binary?: boolean;
 };
 type Stopping = { readonly type: "stopping"; readonly started: readonly number[] };
 type Refused = { readonly type: "refused"; readonly status: number; readonly error: Refusal };
@@ -44,8 +58,10 @@ type Refused = { readonly type: "refused"; readonly status: number; readonly err
 const FRAME_LENGTH = 256 * 1024;
 /** A paused node never completes the closing handshake, and the open socket would keep the process alive. */
 const CLOSE_WAIT_MS = 500;
-/** The id of a request, and the brackets of its frame. */
-const MAX_ID_BYTES = 12;
+/** The id of a request, and the brackets and the trailer of its frame. */
+const MAX_ID_BYTES = 20;
+/** A request with bodies makes its frame binary from this length on. Shorter ones are faster as text. */
+const MIN_BINARY_LENGTH = 4096;
 /** The start of a successful reply, with its id. It may also match inside a body. */
 const SUCCESS = /\[(\d+),200,/g;
 /** The start of a frame is searched first, which mostly saves decoding the whole. */
@@ -73,12 +89,13 @@ export function socketTransport({ clock, WebSocket, token }: SocketOptions): Tra
       socket.addEventListener("close", ({ code, reason }) =>
         fail(`the connection closed (${`${code} ${reason}`.trim()})`),
       );
-      socket.addEventListener("message", ({ data }) => {
+      socket.addEventListener("message", ({ data, isBinary = typeof data !== "string" }) => {
         try {
-          if (link !== undefined) return link.receive(data as FrameData);
+          if (link !== undefined) return link.receive(data as FrameData, isBinary);
           const first = JSON.parse((data as FrameData).toString()) as Announcement | Refused;
           if ("error" in first) return reject(refusalError(url, first.status, first.error));
           link = new SocketLink(url, socket, first, clock, events);
+          if (first.binary === true && hasBinaryFrames(WebSocket)) link.startBinary();
           resolve(link);
         } catch (error) {
           fail(`it sent a malformed frame (${messageOf(error)})`);
@@ -86,6 +103,11 @@ export function socketTransport({ clock, WebSocket, token }: SocketOptions): Tra
         }
       });
     });
+}
+
+/** Bun's own class has them too. An application's class may take only text. */
+function hasBinaryFrames(sockets: SocketClass): boolean {
+  return sockets.hasBinaryFrames ?? ("Bun" in globalThis && sockets === (globalThis.WebSocket as unknown));
 }
 
 /** A silent node would never complete the closing handshake. */
@@ -98,8 +120,10 @@ class SocketLink implements Link {
   /** By id. A withdrawn request keeps its id, as null, until its final reply has come. */
   private attempts = new NumberedItems<Attempt | null>();
   private readonly offered: ReadonlySet<string>;
-  /** The requests of this turn, separated by commas. */
-  private unsent = "";
+  /** The requests of this turn, without the closing bracket. */
+  private unsent: FrameBuilder | undefined;
+  private isUnsentBinary = false;
+  private hasBinaryFrames = false;
 
   constructor(
     private readonly url: string,
@@ -114,6 +138,13 @@ class SocketLink implements Link {
 
   get isInMemory(): boolean | undefined {
     return this.socket.isInMemory;
+  }
+
+  /** An empty binary frame tells the node that this client takes them. */
+  startBinary(): void {
+    this.hasBinaryFrames = true;
+    this.write("", true);
+    this.flush();
   }
 
   offers(name: string): boolean {
@@ -133,12 +164,17 @@ class SocketLink implements Link {
         ? ""
         : `,${JSON.stringify({ idempotencyKey, traceparent, tracestate })}`;
     const isShort = route.short && !options && this.offered.has(route.short);
-    const request = `,"${isShort ? route.short : name}",${printJson(isShort ? input["key"] : input, route.sends)}${options}]`;
+    const attached = this.hasBinaryFrames && route.attaches ? input[route.attaches[0]] : undefined;
+    const attachment = isAttachment(attached) ? attached.bytes : undefined;
+    const fields = attachment && route.attaches ? { ...input, [route.attaches[0]]: undefined } : input;
+    const rest = attachment ? `${options || ",null"},${attachment.length}` : options;
+    const request = `,"${isShort ? route.short : name}",${printJson(isShort ? input["key"] : fields, route.sends)}${rest}]`;
     // An oversized frame would close the connection under all other requests.
-    const maxBytes = limits.maxRequestFrameBytes - MAX_ID_BYTES;
+    const maxBytes = limits.maxRequestFrameBytes - MAX_ID_BYTES - (attachment?.length ?? 0);
     if (3 * request.length > maxBytes && byteLength(request) > maxBytes) throw tooLarge();
     const id = this.attempts.add(attempt);
-    this.write(`[${id}${request}`);
+    const hasLargeBodies = this.hasBinaryFrames && route.sends !== undefined && request.length >= MIN_BINARY_LENGTH;
+    this.write(`[${id}${request}`, hasLargeBodies || attachment !== undefined, attachment);
     return () => {
       const { items } = this.attempts;
       if (items[id] !== attempt) return;
@@ -149,7 +185,7 @@ class SocketLink implements Link {
 
   close(willRetry: boolean): void {
     this.attempts = new NumberedItems();
-    this.unsent = "";
+    this.unsent = undefined;
     const { socket } = this;
     if (willRetry) return abandon(socket);
     if (socket.terminate !== undefined) {
@@ -159,26 +195,29 @@ class SocketLink implements Link {
     socket.close(CLOSE_NORMAL);
   }
 
-  receive(data: FrameData): void {
-    const frame = this.parse(data) as Reply[] | Announcement | Stopping;
+  receive(data: FrameData, isBinary: boolean): void {
+    const binary = isBinary && this.hasBinaryFrames ? new BinaryFrame(data as FrameBytes) : undefined;
+    const frame = this.parse(binary?.json ?? data, binary?.bodies) as Reply[] | Announcement | Stopping;
     if (!Array.isArray(frame)) {
       if (frame.type === "leaders") this.events.onView(frame);
       else if (frame.type === "stopping" && "started" in frame) this.stopping(new Set(frame.started));
       return;
     }
-    frame.forEach(([id, status, body]) => {
+    frame.forEach(([id, status, body, attachmentBytes]) => {
+      const attachment = attachmentBytes === undefined ? undefined : binary?.takeAttachment(attachmentBytes);
       const attempt = this.attempts.items[id];
       if (attempt === undefined) return;
       if (status === WAITING) return attempt?.onWaiting?.();
       this.attempts.delete(id, attempt);
       if (attempt === null) return;
       if (status !== 200) return attempt.reject(refusalError(this.url, status, body as Refusal));
-      attempt.resolve(body);
+      const { attaches } = attempt.route;
+      attempt.resolve(attachment && attaches ? { ...(body as object), [attaches[1]]: attachment } : body);
     });
   }
 
   /** `JSON.parse` alone is faster unless a reply has bodies to keep, so a search for such replies comes first. */
-  private parse(data: FrameData): unknown {
+  private parse(data: FrameData, bodies: readonly number[] | undefined): unknown {
     const { placesOf } = this;
     const isFound =
       typeof data !== "string" && data.length > HEAD_BYTES && this.findsBodies(data.toString("latin1", 0, HEAD_BYTES));
@@ -188,7 +227,7 @@ class SocketLink implements Link {
       // The search misses a reply that is written with whitespace.
       if (!Array.isArray(frame) || !frame.some((reply: Reply) => placesOf(reply[0], reply[1]))) return frame;
     }
-    return parseReplyJson(JsonSplit.frame(typeof data === "string" ? encoder.encode(data) : data, placesOf));
+    return parseReplyJson(JsonSplit.frame(typeof data === "string" ? encoder.encode(data) : data, placesOf, bodies));
   }
 
   private findsBodies(text: string): boolean {
@@ -209,10 +248,16 @@ class SocketLink implements Link {
     this.events.onBroken(why);
   }
 
-  private write(request: string): void {
-    if (this.unsent.length + request.length > FRAME_LENGTH) this.flush();
-    if (this.unsent === "") this.clock.defer(this.flushSoon);
-    this.unsent += this.unsent === "" ? request : `,${request}`;
+  private write(request: string, isBinary = false, attachment?: Uint8Array): void {
+    if ((this.unsent?.length ?? 0) + request.length + (attachment?.length ?? 0) > FRAME_LENGTH) this.flush();
+    if (this.unsent === undefined) {
+      this.clock.defer(this.flushSoon);
+      this.unsent = new FrameBuilder();
+      this.isUnsentBinary = false;
+    }
+    this.unsent.text += this.unsent.text === "" ? `[${request}` : `,${request}`;
+    if (attachment !== undefined) this.unsent.attach(attachment);
+    this.isUnsentBinary ||= isBinary;
   }
 
   /** One more turn lets the replies of other nodes arrive, so that the calls that follow them share this frame. */
@@ -220,9 +265,11 @@ class SocketLink implements Link {
 
   readonly flush = (): void => {
     const { unsent } = this;
-    this.unsent = "";
+    if (unsent === undefined) return;
+    this.unsent = undefined;
+    unsent.text += "]";
     try {
-      if (unsent !== "") this.socket.send(`[${unsent}]`);
+      this.socket.send(this.isUnsentBinary ? (unsent.encode() as never) : unsent.text);
     } catch (error) {
       // workerd throws once the socket has closed. A full frame is flushed inside `send`, which must not fail attempts.
       queueMicrotask(() => this.events.onBroken(messageOf(error)));

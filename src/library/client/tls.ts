@@ -48,6 +48,8 @@ export function bunNetwork(ca: string, { fetch, WebSocket }: Network): Network |
     WebSocket:
       WebSocket ??
       class extends (globalThis.WebSocket as SocketClass) {
+        static override readonly hasBinaryFrames = true;
+
         constructor(url: string, protocol: string) {
           super(url, { protocol, tls } as never);
         }

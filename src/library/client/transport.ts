@@ -20,6 +20,8 @@ export interface Route {
   readonly short?: string;
   readonly sends?: JsonPlaces;
   readonly returns?: JsonPlaces | undefined;
+  /** The base64 fields of the input and of the reply that a binary frame may carry as attachments. */
+  readonly attaches?: readonly [input: string, output: string];
 }
 
 /** One node's view of its cluster. */

@@ -12,13 +12,19 @@ export interface RequestControls {
   upgrade(request: Request, protocol: string, accept: AcceptSocket): boolean;
 }
 
+/** A text frame or a binary one. */
+export type WireFrame = string | Uint8Array;
+
 export type AcceptSocket = (socket: ClientSocket) => SocketHandler;
 
 /** The node's end of a WebSocket. */
 export interface ClientSocket {
   readonly remoteAddress?: string;
-  /** @returns −1 if the frame was queued behind unread ones, 0 if it was dropped, and otherwise its size */
-  send(text: string): number;
+  /**
+   * @param frame bytes make a binary frame, and are copied before this returns
+   * @returns −1 if the frame was queued behind unread ones, 0 if it was dropped, and otherwise its size
+   */
+  send(frame: WireFrame): number;
   close(code: number, reason: string): void;
   ping?(payload: string): void;
   /** Stops reading, which slows the client. Frames that have been read are still delivered. */
@@ -29,7 +35,7 @@ export interface ClientSocket {
 export interface SocketHandler {
   /** Whether requests are under way. Waiters for locks outlive a broken socket by `waiterGraceMs`. */
   readonly hasCalls: boolean;
-  received(frame: string | Uint8Array): void;
+  received(frame: WireFrame): void;
   ponged?(payload: string): void;
   /** The queued frames have been written. */
   drained(): void;

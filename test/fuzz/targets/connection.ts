@@ -4,6 +4,7 @@ import { registry } from "../../../routes/registry.ts";
 import { RequestOptions } from "../../../src/api/connection.ts";
 import { ApiError } from "../../../src/api/errors.ts";
 import { examples } from "../../../src/api/examples.ts";
+import { printJsonParts, toJsonText } from "../../../src/api/json-text.ts";
 import { systemClock } from "../../../src/library/client/clock.ts";
 import { MufakatError } from "../../../src/library/client/errors.ts";
 import { httpTransport } from "../../../src/library/client/http-transport.ts";
@@ -13,6 +14,7 @@ import { type Socket, socketTransport } from "../../../src/library/client/socket
 import type { Link } from "../../../src/library/client/transport.ts";
 import { crc32c } from "../../../src/core/kernel/crc32c.ts";
 import { validated } from "../../../src/node/server/dispatch/validate.ts";
+import { binaryFrame } from "../../support/http/wire-client.ts";
 import { bytesOf, jsonOf, textOf } from "../inputs.ts";
 import { assertSame, roundTrip, type Subject, type Target, unlessRefused } from "../target.ts";
 
@@ -32,7 +34,7 @@ function hellos(): Subject {
   return { ...codec, format: "json" };
 }
 
-function requests(): Subject {
+function requests(isBinary: boolean): Subject {
   const offered = new Map(registry.map((route) => [route.operation.name, route]));
   const read = (frame: RequestFrame): boolean =>
     frame.requests.every(([, name, , options], at) => {
@@ -50,8 +52,13 @@ function requests(): Subject {
       return bytesOf(`[[${id},"${name}",${input}${id % 4 === 0 ? ',{"timeoutMs":500,"idempotencyKey":"k"}' : ""}]]`);
     });
   const run = (input: Uint8Array) =>
-    unlessRefused([ProtocolError, ApiError], () => read(new RequestFrame(textOf(input), offered))) === true;
-  return { format: "json", samples, run };
+    unlessRefused([ProtocolError, ApiError], () =>
+      read(new RequestFrame(isBinary ? input : textOf(input), offered)),
+    ) === true;
+  if (!isBinary) return { format: "json", samples, run };
+  const commands = [...Buffer.from(String(examples["jobs.execute"]!.input["commands"]), "base64")];
+  const attached = binaryFrame(`[[1,"jobs.execute",{"key_prefix":"bull"},null,${commands.length}]]`, commands);
+  return { samples: [attached, ...samples.map((json) => binaryFrame(Buffer.from(json)))], run };
 }
 
 /** Resolves to whether the client understood the reply. A call may only fail with a `MufakatError`. */
@@ -73,9 +80,10 @@ function call(link: Link, name: OperationName): Promise<boolean> {
 const called = names.filter((name) => routes[name].returns !== undefined);
 const replies = called.map((name) => examples[name]!.output);
 
-function socketReplies(): Subject {
-  let deliver = (_event: { data: string }): void => {};
+function socketReplies(isBinary: boolean): Subject {
+  let deliver = (_event: { data: string | Buffer }): void => {};
   class ScriptedSocket implements Socket {
+    static readonly hasBinaryFrames = true;
     send(): void {}
     close(): void {}
     addEventListener(type: string, listener: (event: never) => void): void {
@@ -83,7 +91,7 @@ function socketReplies(): Subject {
     }
   }
   const transport = socketTransport({ clock: { ...systemClock, defer() {} }, WebSocket: ScriptedSocket });
-  const welcome = JSON.stringify({ type: "welcome", ...VIEW, abilities: called });
+  const welcome = JSON.stringify({ type: "welcome", ...VIEW, abilities: called, binary: true });
   const frames = [
     ...replies.map((reply, i) => [[i + 1, 200, reply]]),
     [
@@ -92,9 +100,17 @@ function socketReplies(): Subject {
     ],
     { type: "leaders", ...VIEW },
   ];
+  const body = toJsonText("x".repeat(300));
+  const binaryFrames = [
+    ...called.map((_, i) =>
+      printJsonParts([[i + 1, 200, { data: body, messages: [{ data: body }] }]])
+        .encode()
+        .slice(),
+    ),
+    binaryFrame("[[1,200,{},2]]", [1, 2]),
+  ];
   return {
-    format: "json",
-    samples: frames.map(jsonOf),
+    ...(isBinary ? { samples: binaryFrames } : { format: "json", samples: frames.map(jsonOf) }),
     async run(input) {
       let isBroken = false;
       const opening = transport(NODE_URL, {
@@ -113,7 +129,7 @@ function socketReplies(): Subject {
           resolve: () => ended.push(name),
           reject: () => ended.push(name),
         });
-      deliver({ data: textOf(input) });
+      deliver({ data: isBinary ? Buffer.from(input) : textOf(input) });
       assertSame(new Set(ended).size, ended.length, "a call ended twice");
       return !isBroken;
     },
@@ -140,7 +156,9 @@ async function httpReplies(): Promise<Subject> {
 
 export const connectionTargets: readonly Target[] = [
   { name: "connection-hellos", weight: 10, open: hellos },
-  { name: "connection-requests", weight: 50, open: requests },
-  { name: "client-frames", weight: 10, open: socketReplies },
+  { name: "connection-requests", weight: 50, open: () => requests(false) },
+  { name: "connection-binary-requests", weight: 30, open: () => requests(true) },
+  { name: "client-frames", weight: 10, open: () => socketReplies(false) },
+  { name: "client-binary-frames", weight: 10, open: () => socketReplies(true) },
   { name: "client-http-replies", weight: 10, open: httpReplies },
 ];

@@ -19,7 +19,7 @@ import {
 import type { Greeting } from "../../../src/node/io/peer/options.ts";
 import { decodeConfiguration, encodeConfiguration } from "../../../src/core/raft/configuration.ts";
 import type { Configuration } from "../../../src/core/raft/types.ts";
-import { readU32, writeU32 } from "../../../src/core/wal/integers.ts";
+import { readU32, writeU32 } from "../../../src/core/kernel/integers.ts";
 import { joined } from "../../support/cluster/backup-file.ts";
 import { parcel } from "../../support/cache/cache-messages.ts";
 import { nodeFactsOf } from "../../support/engine/engine-fakes.ts";

@@ -9,7 +9,7 @@ import { readPage } from "../../support/docs/manual.ts";
 import { eventually } from "../../support/eventually.ts";
 import { ProcessCluster, SLOW_HEARTBEATS } from "../../support/cluster/process-cluster.ts";
 import { TcpProxy } from "../../support/cluster/tcp-proxy.ts";
-import { unreadSocket, WireClient } from "../../support/http/wire-client.ts";
+import { binaryFrame, unreadSocket, WireClient } from "../../support/http/wire-client.ts";
 
 let nodes: ProcessCluster;
 let observer: WireClient;
@@ -141,13 +141,30 @@ describe.concurrent("the connection", () => {
     ["is not JSON", "[[1,", 4400],
     ["has a request without an id", '[[1,"locks.acquire",{"lock_name":"malformed"}],["node.health"]]', 4400],
     ["repeats an id", '[[1,"node.health"],[1,"node.health"]]', 4400],
-    ["is binary", new Uint8Array(3), 1003],
+    ["is binary and has no trailer", new Uint8Array(3), 1003],
+    ["is binary and not JSON", binaryFrame("[[1,"), 4400],
     ["is too long", `[${" ".repeat(limits.maxRequestFrameBytes)}]`, 1009],
   ])("closes on a frame that %s", async (_, frame, code) => {
     using client = await greet();
     client.socket.send(frame);
     expect(await client.closed).toBe(code);
     expect(await observer.call("locks.inspect", { lock_name: "malformed" })).toMatchObject([200, { owners: [] }]);
+  });
+
+  test("sends a large body in a binary frame, but only to a client that has sent one", async () => {
+    using client = await greet();
+    const data = "é".repeat(500);
+    for (let i = 0; i < 2; i++) await client.call("queues.publish", { queue: "binary", data });
+    expect(await client.call("queues.receiveBatch", { queue: "binary", max: 1 })).toMatchObject([
+      200,
+      { messages: [{ data }] },
+    ]);
+    client.socket.send(binaryFrame('[[99,"queues.receiveBatch",{"queue":"binary","max":1}]]'));
+    const frame = await eventually(() => client.binaryFrames[0], { what: "the binary reply" });
+    const [start, end, count, jsonBytes] = [16, 12, 8, 4].map((back) => frame.readUInt32LE(frame.length - back));
+    expect(count).toBe(1);
+    expect(frame.toString("utf8", start, end)).toBe(`"${data}"`);
+    expect(JSON.parse(frame.toString("utf8", 0, jsonBytes))).toMatchObject([[99, 200, { messages: [{ data }] }]]);
   });
 
   test("answers a bad request with an error and stays open", async () => {

@@ -6,7 +6,7 @@ import { Raft } from "../../../src/core/raft/raft.ts";
 import { EntrySource } from "../../../src/core/wal/entry-source.ts";
 import { MARK_BYTES, readFrame } from "../../../src/core/wal/frame.ts";
 import { FrameReader } from "../../../src/core/wal/frame-reader.ts";
-import { readU32 } from "../../../src/core/wal/integers.ts";
+import { readU32 } from "../../../src/core/kernel/integers.ts";
 import { ApartLog, BoastfulLog, CarelessLog, EarlyLog, ForgetfulLog } from "../logs.ts";
 import { raftOnly } from "../messages.ts";
 import { patch, patchGetter } from "../patch.ts";

@@ -10,12 +10,15 @@ export class WireClient implements Disposable {
   /** Resolves with the close code. */
   readonly closed: Promise<number>;
   replyFrames = 0;
+  /** They are kept unread. */
+  readonly binaryFrames: Buffer[] = [];
   private readonly replies = new Map<number, [status: number, body: unknown]>();
   private lastId = 0;
 
   private constructor(readonly socket: WebSocket) {
     this.closed = new Promise((resolve) => socket.addEventListener("close", ({ code }) => resolve(code)));
     socket.addEventListener("message", ({ data }) => {
+      if (typeof data !== "string") return void this.binaryFrames.push(data as Buffer);
       const frame = JSON.parse(data as string) as ClusterView | [number, number, unknown][];
       if (!Array.isArray(frame)) return void this.announcements.push(frame);
       this.replyFrames++;
@@ -56,6 +59,12 @@ export class WireClient implements Disposable {
   [Symbol.dispose](): void {
     (this.socket as unknown as { terminate(): void }).terminate();
   }
+}
+
+/** A binary frame, as docs/reference/connection.md describes it. @param bounds the start and the end of each body */
+export function binaryFrame(json: string | Buffer, attached: readonly number[] = [], bounds: readonly number[] = []) {
+  const trailer = Uint32Array.of(...bounds, bounds.length / 2, Buffer.byteLength(json));
+  return new Uint8Array(Buffer.concat([Buffer.from(json), Buffer.from(attached), Buffer.from(trailer.buffer)]));
 }
 
 /** Sends the hello and one frame of 126 to 65,535 ASCII characters. The socket reads nothing until it is resumed. */

@@ -14,6 +14,7 @@ import type { MufakatError } from "../../../src/library/client/errors.ts";
 import { jobCommands } from "../../../src/core/jobs/batch.ts";
 import type { CommandOf, JobCommand } from "../../../src/core/jobs/commands.ts";
 import { type JobQuestion, jobQuestion } from "../../../src/core/jobs/questions.ts";
+import type { Attachment } from "../../../src/api/binary-frame.ts";
 import { decode } from "../../../src/core/machine/variants.ts";
 
 /** BullMQ's objects on one client, as a process of an application has them. Disposing closes them and the client. */
@@ -31,7 +32,7 @@ export class BullmqApp implements AsyncDisposable {
   constructor(readonly cluster: Cluster) {
     const call: Cluster["call"] = async (name, input, options) => {
       if (name === "jobs.execute") {
-        const commands = decode(jobCommands, Buffer.from((input as { commands: string }).commands, "base64"));
+        const commands = decode(jobCommands, (input as unknown as { commands: Attachment }).commands.bytes);
         this.commands.push(...commands);
         await this.beforeSending(commands);
       }

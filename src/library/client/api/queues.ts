@@ -1642,7 +1642,7 @@ export const queueRoutes: Record<keyof QueueOperations, Route> = {
   "jobs.failures": { method: "GET", path: "/jobs/{queue}/failures", isRead: true },
   "jobs.bound": { method: "GET", path: "/job-bound", isRead: true },
   "jobs.setBound": { method: "PUT", path: "/job-bound" },
-  "jobs.execute": { method: "POST", path: "/jobs/execute", takesId: true },
+  "jobs.execute": { method: "POST", path: "/jobs/execute", takesId: true, attaches: ["commands", "results"] },
   "jobs.ask": { method: "POST", path: "/jobs/ask", wait: ["wait", 0], isRead: true },
   "jobs.add": { method: "POST", path: "/job-queue/{queue}/jobs", takesId: true, sends: { data: true } },
   "jobs.addBatch": { method: "POST", path: "/job-queue/{queue}/batch", takesId: true, sends: { jobs: { data: true } } },

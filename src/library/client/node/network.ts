@@ -1,3 +1,4 @@
+import { randomFillSync } from "node:crypto";
 import type { IncomingMessage } from "node:http";
 import { Agent, request } from "node:https";
 import { buffer } from "node:stream/consumers";
@@ -7,26 +8,42 @@ import type { Fetch, Network } from "../runtime.ts";
 /** Uses `ws`: Node 20 has no WebSocket, and those of later versions and of Deno cannot be destroyed. */
 export function nodeNetwork(ca: string | undefined): Network {
   // `maxPayload: 0` removes the size limit, because release 0.2.0 sends frames of any size.
-  const options = { perMessageDeflate: false, maxPayload: 0, ...(ca !== undefined && { ca }) };
+  const options = { perMessageDeflate: false, maxPayload: 0, generateMask, ...(ca !== undefined && { ca }) };
   return {
     fetch: ca === undefined ? undefined : fetchTrusting(ca),
     WebSocket: class extends WebSocket {
+      static readonly hasBinaryFrames = true;
+
       constructor(url: string, protocol: string) {
         super(url, protocol, options);
       }
 
       /** Given a string, `ws` would count its bytes twice, and write the frame in two parts. */
-      override send(text: string): void {
-        super.send(Buffer.from(text), { binary: false });
+      override send(frame: string | Uint8Array): void {
+        // Masking copies the bytes before `send` returns: see `generateMask`.
+        if (typeof frame !== "string") super.send(frame, { binary: true });
+        else super.send(Buffer.from(frame), { binary: false });
       }
 
       /** Passes on the bytes of a frame. The client scans bytes, and would have to encode a string again. */
       override addEventListener(type: string, listener: (event: never) => void): void {
-        if (type === "message") this.on(type, (data) => listener({ data } as never));
+        if (type === "message") this.on(type, (data, isBinary) => listener({ data, isBinary } as never));
         else super.addEventListener(type, listener);
       }
     },
   };
+}
+
+const maskKeys = new Uint32Array(2048);
+let unusedKeys = 0;
+
+/**
+ * Draws a random masking key (RFC 6455 §5.3), but never zero. `ws` would then skip the masking, and with it the copy of
+ * bytes that the next frame overwrites.
+ */
+function generateMask(key: Buffer): void {
+  if (unusedKeys === 0) unusedKeys = randomFillSync(maskKeys).length;
+  key.writeUInt32LE(maskKeys[--unusedKeys] || 1);
 }
 
 /** The part of `fetch` that the client uses. The standard one takes no CA. */

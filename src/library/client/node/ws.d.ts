@@ -5,7 +5,7 @@ declare module "ws" {
     send(data: string | Uint8Array, options?: { binary: boolean }): void;
     close(code?: number): void;
     terminate(): void;
-    on(type: "message", listener: (data: Uint8Array) => void): void;
+    on(type: "message", listener: (data: Uint8Array, isBinary: boolean) => void): void;
     addEventListener(type: string, listener: (event: never) => void): void;
   }
 }

@@ -1,4 +1,5 @@
 import { ChurnSet } from "../../../core/kernel/churn.ts";
+import { Interrupt } from "../../../core/kernel/interrupt.ts";
 import { messageOf } from "../../../core/kernel/thrown.ts";
 import { onAbort } from "../abort.ts";
 import { limits } from "../api/limits.ts";
@@ -225,7 +226,7 @@ export class Publisher<Given, Wire, Published> {
 
   private async request(name: string, batch: readonly Publish[]): Promise<undefined> {
     const { caller } = this;
-    const abandoned = new AbortController();
+    const abandoned = new Interrupt();
     let wanted = batch.length;
     const withdraw = (): void => {
       if (--wanted === 0) abandoned.abort();
@@ -233,7 +234,7 @@ export class Publisher<Given, Wire, Published> {
     for (const publish of batch) publish.withdraw = withdraw;
     const lists = batch.map(({ parts }) => parts[0]?.messages ?? []);
     const restMs = Math.max(...batch.map(({ deadlineMs }) => deadlineMs)) - caller.clock.monotonicMs();
-    const options = { signal: abandoned.signal, timeoutMs: Math.max(1, Math.floor(restMs)) };
+    const options = { signal: abandoned as unknown as AbortSignal, timeoutMs: Math.max(1, Math.floor(restMs)) };
     const results = await this.destination.send(name, lists.flat() as Wire[], options);
     let at = 0;
     batch.forEach((publish, index) => {

@@ -1,6 +1,6 @@
 import { assert } from "../../../core/kernel/assert.ts";
 import { crc32c } from "../../../core/kernel/crc32c.ts";
-import { readU32, writeU32 } from "../../../core/wal/integers.ts";
+import { readU32, writeU32 } from "../../../core/kernel/integers.ts";
 
 /** The first byte covered by the CRC. Append only, never renumber. */
 export const frameTypes = { hello: 1, welcome: 2, refusal: 3, payload: 4, ping: 5, pong: 6, crc32Payload: 7 } as const;

@@ -6,7 +6,7 @@ import { isDrop } from "../../../core/jobs/transfer-fields.ts";
 import { JOBS_LEVEL } from "../../../core/kernel/feature-level.ts";
 import { encode } from "../../../core/machine/variants.ts";
 import { isReservedBatch, runJobs } from "../../../core/queue/jobs.ts";
-import { base64Of } from "../../../api/text/base64.ts";
+import { Base64Bytes, base64Of } from "../../../api/text/base64.ts";
 import type { Register } from "../dispatch/handler.ts";
 import { QueueError } from "../queues/backend.ts";
 import { changeOptions } from "../queues/operations/store.ts";
@@ -27,7 +27,8 @@ export function jobOperations(register: Register, { shards, admit, wallMs }: Job
     // A scheduler needs no admission, because an application sets it at startup, before its workers can free memory.
     if (commands.some((each) => "jobs" in each || (each.type === "transfer" && !isDrop(each.step)))) admit();
     try {
-      return { results: base64Of(await shards().execute({ prefix, commands }, changeOptions(request_id, context))) };
+      const results = await shards().execute({ prefix, commands }, changeOptions(request_id, context));
+      return { results: new Base64Bytes(results) };
     } catch (error) {
       throw toFinalRefusal(
         error,

@@ -10,7 +10,7 @@ import { type NodeClient, type Reply, success } from "../../cluster/node-client.
 import type { Deployment } from "./deployment.ts";
 import { DEADLINE_MS, type NodeMachine } from "./machine.ts";
 
-type Receipt = OperationOutput<typeof submitEntry>;
+type Receipt = OperationOutput<typeof submitEntry> & Pick<OperationOutput<typeof readEntry>, "certificate">;
 type LedgerStatus = OperationOutput<typeof ledgerStatus>;
 
 interface Message {

@@ -1,5 +1,7 @@
 import { type Job, Worker, type WorkerOptions } from "bullmq";
 import type { Cluster } from "../../../../src/library/client/index.ts";
+import type { Attachment } from "../../../../src/api/binary-frame.ts";
+import { bytesOfField } from "../../../../src/api/text/base64.ts";
 import { jobCommands } from "../../../../src/core/jobs/batch.ts";
 import type { JobCommand } from "../../../../src/core/jobs/commands.ts";
 import { jobResult } from "../../../../src/core/jobs/results.ts";
@@ -36,7 +38,7 @@ export class WatchedWorker {
     const call: Cluster["call"] = (name, input, callOptions) => {
       const reply = cluster.call(name, input, callOptions);
       if (name === "jobs.execute")
-        void this.watch(input as { commands: string }, reply as Promise<{ results: string }>);
+        void this.watch(input as unknown as { commands: Attachment }, reply as Promise<{ results: string }>);
       return reply;
     };
     const start = (job: Job): Promise<unknown> => {
@@ -56,10 +58,10 @@ export class WatchedWorker {
   }
 
   /** This awaits the reply before the Worker does, so a claim is recorded before its jobs are fetched. */
-  private async watch(input: { commands: string }, reply: Promise<{ results: string }>): Promise<void> {
+  private async watch(input: { commands: Attachment }, reply: Promise<{ results: string }>): Promise<void> {
     const request = ++this.requests;
     const from_us = this.place.history.nowUs();
-    const commands = decode(jobCommands, Buffer.from(input.commands, "base64"));
+    const commands = decode(jobCommands, input.commands.bytes);
     for (const id of commands.flatMap(returnedBy)) this.record("returning", { job: Number(id) });
     let results: string;
     try {
@@ -67,7 +69,7 @@ export class WatchedWorker {
     } catch {
       return this.record("failed", { from_us });
     }
-    this.recordResults(commands, new ByteReader(Buffer.from(results, "base64")), from_us);
+    this.recordResults(commands, new ByteReader(bytesOfField(results)), from_us);
     for (let turn = 0; this.hasClaimed && request === this.requests; turn++) {
       if (turn < QUIET_TURNS) await new Promise((resolve) => setImmediate(resolve));
       else {

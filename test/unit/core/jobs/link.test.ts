@@ -6,6 +6,7 @@ import { MufakatError } from "../../../../src/library/client/errors.ts";
 import { jobCommands } from "../../../../src/core/jobs/batch.ts";
 import type { JobCommand } from "../../../../src/core/jobs/commands.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
+import type { Attachment } from "../../../../src/api/binary-frame.ts";
 import { decode } from "../../../../src/core/machine/variants.ts";
 import { type MemoryCluster, memoryCluster } from "../../../../src/testing/index.ts";
 import { add, claim, commands, finish, question } from "../../../support/jobs/sample-jobs.ts";
@@ -19,7 +20,7 @@ function watchedLink(refuse: (sent: readonly JobCommand[]) => string | undefined
   const requests: string[] = [];
   const call = async (name: "jobs.execute", input: ReturnType<typeof commands>) => {
     if ((name as string) !== "jobs.execute") return await cluster.call(name, input);
-    const sent = decode(jobCommands, Buffer.from(input.commands, "base64"));
+    const sent = decode(jobCommands, (input.commands as unknown as Attachment).bytes);
     requests.push(sent.map(({ type }) => type).join());
     const code = refuse(sent);
     if (code !== undefined) {

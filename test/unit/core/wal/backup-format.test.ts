@@ -10,7 +10,7 @@ import {
   MAX_BACKUP_FIELD_BYTES,
 } from "../../../../src/core/wal/backup-format.ts";
 import { BackupReader } from "../../../../src/core/wal/backup-reader.ts";
-import { readU32, writeU32 } from "../../../../src/core/wal/integers.ts";
+import { readU32, writeU32 } from "../../../../src/core/kernel/integers.ts";
 import { SNAPSHOT_HEAD_BYTES } from "../../../../src/core/wal/snapshot-header.ts";
 import { backupFile, backupHead, joined, snapshotOf } from "../../../support/cluster/backup-file.ts";
 import { filler } from "../../../support/storage/wal.ts";

@@ -3,7 +3,7 @@ import { MemoryVolume } from "../../../../src/sim/fakes/memory-volume.ts";
 import { crc32c } from "../../../../src/core/kernel/crc32c.ts";
 import { LogCorruptError, LogFormatError } from "../../../../src/core/wal/errors.ts";
 import { MARK_BYTES } from "../../../../src/core/wal/frame.ts";
-import { writeU32 } from "../../../../src/core/wal/integers.ts";
+import { writeU32 } from "../../../../src/core/kernel/integers.ts";
 import { SEGMENT_HEAD_BYTES, segmentName } from "../../../../src/core/wal/segment.ts";
 import { entries, entry, filler, flush, hardState, open, readAll } from "../../../support/storage/wal.ts";
 

@@ -3,7 +3,7 @@ import { crc32c } from "../../../../src/core/kernel/crc32c.ts";
 import type { HardState } from "../../../../src/core/raft/types.ts";
 import { MemoryVolume } from "../../../../src/sim/fakes/memory-volume.ts";
 import { HARD_STATE_FILE, HARD_STATE_SLOT_BYTES, HardStateCopy } from "../../../../src/core/wal/hard-state-copy.ts";
-import { writeU32 } from "../../../../src/core/wal/integers.ts";
+import { writeU32 } from "../../../../src/core/kernel/integers.ts";
 import { SEGMENT_HEAD_BYTES, segmentName } from "../../../../src/core/wal/segment.ts";
 import { entries, entry, filler, flush, hardState, open } from "../../../support/storage/wal.ts";
 

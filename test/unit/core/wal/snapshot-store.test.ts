@@ -11,7 +11,7 @@ import {
   SnapshotLostError,
   isNoRoom,
 } from "../../../../src/core/wal/errors.ts";
-import { writeU32 } from "../../../../src/core/wal/integers.ts";
+import { writeU32 } from "../../../../src/core/kernel/integers.ts";
 import { SNAPSHOT_HEAD_BYTES } from "../../../../src/core/wal/snapshot-header.ts";
 import { readSnapshot } from "../../../../src/core/wal/snapshot-content.ts";
 import { SnapshotStore } from "../../../../src/core/wal/snapshot-store.ts";

@@ -123,8 +123,8 @@ describe("a connection of a node without room", () => {
     };
     const throttle = new Throttle(intake, socket, {
       wasUnread() {},
-      stores: (frame) => frame.startsWith("publish"),
-      start: (frame, hasRoom) =>
+      stores: (frame: string) => frame.startsWith("publish"),
+      start: (frame: string, hasRoom) =>
         events.push(`${hasRoom || !frame.startsWith("publish") ? "" : "refused "}${frame.trim()}`),
     });
     return { intake, events, offer: (name: string, length = 10_000) => throttle.offer(name.padEnd(length)) };

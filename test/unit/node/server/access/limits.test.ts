@@ -19,7 +19,7 @@ async function open(node: GuardedApp, token?: string, remoteAddress = "127.0.0.7
   const seen = { frame: {}, code: 0 };
   const handler = (await upgraded.promise)({
     remoteAddress,
-    send: (text) => ((seen.frame = JSON.parse(text) as object), isReading ? text.length : -1),
+    send: (text) => ((seen.frame = JSON.parse(String(text)) as object), isReading ? text.length : -1),
     close: (code) => (seen.code = code),
   });
   if (token !== undefined) handler.received(JSON.stringify({ version: 1, token }));

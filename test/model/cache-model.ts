@@ -122,7 +122,7 @@ export interface State {
   readonly transitions: Map<string, Transition>;
 }
 
-const VALUE = { body: new Uint8Array(1), contentType: "" };
+const VALUE = { body: new Uint8Array(1), contentType: "application/json" };
 const ALL = Number.MAX_SAFE_INTEGER;
 
 /** Picks the first present node in a fixed order per key, so keys move away and back as members change. */

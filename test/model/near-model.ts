@@ -2,6 +2,7 @@ import type { CacheNode } from "../../src/core/cache/cache-node.ts";
 import { LEASE_MS } from "../../src/core/cache/lease.ts";
 import type { Poll, PollReply } from "../../src/core/cache/loan-messages.ts";
 import { Lender, type Moment, NearCopies } from "../../src/core/cache/near-copies.ts";
+import { asReceived } from "../../src/sim/workloads/poll-replies.ts";
 import {
   cacheModel,
   type CacheModelOptions,
@@ -26,6 +27,8 @@ interface NearBudget {
   readonly timeouts?: number;
   /** Steps of time. */
   readonly waits?: number;
+  /** Reads that a copy serves. A client asks for the new value of such a copy when it is recalled. */
+  readonly hits?: number;
 }
 
 export interface NearModelOptions extends CacheModelOptions, NearBudget {
@@ -49,7 +52,7 @@ interface Polling {
   readonly stage: "sent" | "held" | "answered";
   readonly poll: Poll;
   readonly sentAt: Moment;
-  readonly reply?: PollReply;
+  readonly reply?: PollReply<string>;
 }
 
 interface Borrowing {
@@ -114,7 +117,16 @@ export function nearModel(options: NearModelOptions): Model<State> {
 
 /** Node 1 has written the first key. Each client has a lease and a copy from its first node. */
 function initialState(cluster: Cluster, options: NearModelOptions, steps: Model<State>["steps"]): State {
-  const { clients: nodes = [], polls = 0, rests = 0, goodbyes = 0, borrows = 0, timeouts = 0, waits = 0 } = options;
+  const {
+    clients: nodes = [],
+    polls = 0,
+    rests = 0,
+    goodbyes = 0,
+    borrows = 0,
+    timeouts = 0,
+    waits = 0,
+    hits = 0,
+  } = options;
   const clients = nodes.map((own) => {
     return { copies: new NearCopies(1_000_000), lenders: new Map(own.map((node) => [node, new Lender()])) };
   });
@@ -132,7 +144,7 @@ function initialState(cluster: Cluster, options: NearModelOptions, steps: Model<
     if (servedCopy(state, client, options.keys[0] ?? "") === undefined)
       throw new Error("a client must start with a copy");
   }
-  const left = { polls, rests, goodbyes, borrows, timeouts, waits };
+  const left = { polls, rests, goodbyes, borrows, timeouts, waits, hits };
   return { ...state, left, cluster: { ...state.cluster, left: cluster.left, transitions: new Map() } };
 }
 
@@ -149,6 +161,17 @@ function* requests(state: State, client: number, keys: readonly string[]): Gener
           return { type: "poll", client, node, id, stage: "sent", poll, sentAt };
         });
       yield { name: () => `client ${client + 1} polls node ${node}: ${intents[kind]}`, take };
+    }
+    for (const key of has(state, "hits") ? keys : []) {
+      if (servedCopy(state, client, key)?.node !== node) continue;
+      const take = (): State =>
+        onClient(
+          spend(state, "hits"),
+          client,
+          node,
+          (copies) => void copies.find(key, sentAt.monotonicMs, sentAt.wallMs),
+        );
+      yield { name: () => `client ${client + 1} reads its copy of ${key}`, take };
     }
     for (const key of has(state, "borrows") ? keys : []) {
       // The client need not have missed: it may have evicted its copy.
@@ -330,7 +353,7 @@ function withCluster(state: State, cluster: Cluster): State {
   const exchanges = state.exchanges.map((exchange): Exchange => {
     if (exchange.type !== "poll") return exchange;
     const reply = cluster.polled.find(({ id }) => id === exchange.id)?.reply;
-    return reply === undefined ? exchange : { ...exchange, stage: "answered", reply };
+    return reply === undefined ? exchange : { ...exchange, stage: "answered", reply: asReceived(reply) };
   });
   return { ...state, cluster: { ...cluster, polled: [] }, exchanges };
 }

@@ -378,6 +378,21 @@ export const modelPlants: Readonly<Record<string, ModelPlant>> = {
     ],
     options: { ...alone, writes: 1, crashes: 1, joins: 1, polls: 1, waits: 1 },
   },
+  "forgets-a-refresh": {
+    rules: ["C8"],
+    breaks: "a node sends a near cache the new value without recording the copy",
+    promise: STALE_COPY,
+    patches: [
+      patch(Loans.prototype, Loans.prototype["refresh"], (original) => {
+        return function refresh(borrower) {
+          const refreshed = original.call(this, borrower);
+          for (const { key } of refreshed) this["lines"].setLoan(this["lines"].get(key)!, undefined);
+          return refreshed;
+        };
+      }),
+    ],
+    options: { ...alone, writes: 2, hits: 1, polls: 2, waits: 1, leaseSteps: 2 },
+  },
   "waits-for-a-dead-client": {
     rules: ["C8"],
     breaks: "a recall stays open after the client's lease has ended",

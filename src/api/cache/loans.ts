@@ -1,5 +1,6 @@
 import { z } from "zod";
 import { limits } from "../../core/kernel/limits.ts";
+import { AnyJson } from "../json-text.ts";
 import { integer, text } from "../names.ts";
 import { operation } from "../operation.ts";
 import { absences, CacheKey, entryFields } from "./fields.ts";
@@ -50,6 +51,8 @@ export const pollLoans = operation({
     hits: integer(0, 2 ** 32).default(0),
     /** The name under which the node reports this client if it is slow. Nodes without `cache.keep` refuse it. */
     client: text(limits.maxClientNameBytes).optional(),
+    /** The keys of the last reply whose new values the client wants. Send it only if that reply had `refreshed`. */
+    refresh: z.array(CacheKey).max(limits.maxRecalls).readonly().optional(),
   }),
   output: z.strictObject({
     /** The client's borrower id. If it differs from the request's, the client must drop all copies from this node. */
@@ -64,13 +67,19 @@ export const pollLoans = operation({
      * node is stopping, or the feature level is below 13.
      */
     barred_ms: z.int(),
+    /** New values for `refresh`, which the client may keep after it has dropped `recalled`. A TTL counts like the lease. */
+    refreshed: z
+      .array(z.strictObject({ key: z.string(), data: AnyJson, version, expires_in_ms }))
+      .readonly()
+      .optional(),
   }),
   errors: [],
-  access: { role: "reader", scope: "cache", names: () => [], spared: true },
+  access: { role: "reader", scope: "cache", names: ({ refresh = [] }) => refresh, spared: true },
   // A poll cannot be retried, because the node gives an empty reply to a round that it has already seen.
   retry: "unsafe",
   audit: false,
   reserved: true,
+  returnsPayload: true,
 });
 
 export const loanStatistics = operation({

@@ -12,9 +12,21 @@ export interface Poll {
   readonly hits: number;
   /** The client's name. The node only reports it if the client is slow. */
   readonly client?: string | undefined;
+  /** The keys of the last reply whose new values the client would like to get. */
+  readonly refresh?: readonly string[] | undefined;
 }
 
-export interface PollReply {
+/** The new value of a recalled key. It is lent, like one that the client has asked for. */
+export interface Refreshed<Json> {
+  readonly key: string;
+  readonly json: Json;
+  readonly version: string;
+  /** Counts from when the poll was sent. */
+  readonly expiresInMs: number | undefined;
+}
+
+/** A node has its values as bytes, and a client has them as text. */
+export interface PollReply<Json = Uint8Array> {
   /** If it differs from the poll's, the node does not know the client's copies, and the client must drop them all. */
   readonly borrower: number;
   /** The keys that the client must drop before it uses the lease. */
@@ -25,4 +37,6 @@ export interface PollReply {
   readonly leaseMs: number;
   /** If positive, the client must rest, and gets neither a loan nor a lease for this long. */
   readonly barredMs: number;
+  /** They are newer than every recall in this reply. Nodes before 0.7.0 omit the field, and refuse `refresh`. */
+  readonly refreshed?: readonly Refreshed<Json>[] | undefined;
 }

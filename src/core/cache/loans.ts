@@ -5,7 +5,7 @@ import type { CacheContext } from "./cache-context.ts";
 import { DRIFT, LEASE_MS } from "./lease.ts";
 import type { Line } from "./line.ts";
 import type { Lines } from "./lines.ts";
-import type { Poll, PollReply } from "./loan-messages.ts";
+import type { Poll, PollReply, Refreshed } from "./loan-messages.ts";
 
 /** The clients that have a copy of a line. */
 export interface Loan {
@@ -46,6 +46,8 @@ interface Borrower {
   acked: number;
   /** The recalls after the first `acked`, oldest first. */
   recalls: Recall[];
+  /** The recalled keys whose new values go into a later reply. */
+  readonly refreshes: Set<string>;
 }
 
 /** The longest wait of a poll. This and the next four constants are fractions of a lease. */
@@ -60,6 +62,7 @@ const LAST_STRETCH = 1.25;
 const TTL_SLACK = 0.01;
 /** The most loans that a tick takes back from forgotten borrowers, and the most that it recalls early (rule D10). */
 const MAX_SWEPT = 2_000;
+const JSON_TYPE = "application/json";
 
 /**
  * The node's side of the near cache (rule C8). It lends lines to clients, recalls them before they change, and grants the
@@ -70,6 +73,9 @@ const MAX_SWEPT = 2_000;
  *
  * An expiry waits for no client. A copy that is lent in the value's last stretch gets a shorter TTL, so that it ends
  * first even by a slow clock. An older copy is recalled when that stretch begins.
+ *
+ * A client that acknowledges a recall may ask for a *refresh*. The first reply after the write then lends it the new
+ * value, which saves it a request. No reply is sent early for that, and a client that misses meanwhile borrows as usual.
  */
 export class Loans {
   readonly counts = { hits: 0, loans: 0, recalls: 0, slowClients: 0 };
@@ -139,7 +145,7 @@ export class Loans {
     if (borrower === undefined || this.barredMs(borrower) > 0 || (line.loan?.awaited ?? 0) > 0) return false;
     if (ttlMs <= 0) return false;
     if (line.loan?.borrowers.includes(id) !== true) {
-      if (this.copies >= limits.maxLoans || (line.loan === undefined && !this.lines.mayLend(line))) {
+      if (!this.hasRoomFor(line)) {
         this.recallOldest();
         return false;
       }
@@ -206,6 +212,7 @@ export class Loans {
     borrower.acked += acked.length;
     this.close(acked);
     if (poll.intent === "reading") {
+      if (poll.refresh !== undefined) noteRefreshes(borrower, acked, poll.refresh);
       borrower.poll = id;
       this.active.add(borrower);
       const isNew = borrower.leaseEndMs <= this.nowMs && this.context.isServing;
@@ -258,6 +265,41 @@ export class Loans {
     this.copies = 0;
   }
 
+  private hasRoomFor(line: Line): boolean {
+    return this.copies < limits.maxLoans && (line.loan !== undefined || this.lines.mayLend(line));
+  }
+
+  /** Lends the new values that the borrower has asked for, as far as their writes have ended. */
+  private refresh(borrower: Borrower): Refreshed<Uint8Array>[] {
+    const { id, refreshes, polledAtMs } = borrower;
+    const refreshed: Refreshed<Uint8Array>[] = [];
+    let roomBytes: number = limits.maxReplyRefreshBytes;
+    for (const key of refreshes) {
+      const line = this.lines.get(key);
+      if (line !== undefined && line.changes.length > 0) continue;
+      refreshes.delete(key);
+      if (line?.copy === undefined || !this.lines.isAtRest(line) || line.loan?.borrowers.includes(id) === true)
+        continue;
+      const { value, version, expiresAtMs } = line.copy;
+      const leftMs = expiresAtMs - this.context.nowMs;
+      const isSmall = value.body.length <= Math.min(limits.maxRefreshBytes, roomBytes);
+      // A near cache keeps only JSON. A value in its last stretch is not worth a copy that may never be read.
+      const isWorthwhile = isSmall && value.contentType === JSON_TYPE && leftMs > LAST_STRETCH * this.leaseMs;
+      // Without room, `lend` would begin a recall that this reply does not list.
+      if (!isWorthwhile || !this.hasRoomFor(line) || !this.lend(line, id, Math.floor(leftMs))) continue;
+      roomBytes -= value.body.length;
+      // The client counts the TTL from its poll, which has waited here. Its clock may be slow.
+      const expiresInMs = Math.floor(leftMs) + Math.floor((this.nowMs - polledAtMs) / (1 + DRIFT));
+      refreshed.push({
+        key,
+        json: value.body,
+        version,
+        expiresInMs: Number.isFinite(leftMs) ? expiresInMs : undefined,
+      });
+    }
+    return refreshed;
+  }
+
   /** How much longer than `ms` a client may take to count that time. A jump of this node's clock is covered too. */
   private driftMs(ms: number): number {
     return DRIFT * Math.max(ms, this.leaseMs);
@@ -291,7 +333,16 @@ export class Loans {
 
   private admit(id: number): Borrower {
     const times = { polledAtMs: 0, leaseEndMs: 0, barredUntilMs: 0 };
-    const borrower = { id, client: undefined, round: 0, poll: 0, acked: 0, recalls: [], ...times };
+    const borrower = {
+      id,
+      client: undefined,
+      round: 0,
+      poll: 0,
+      acked: 0,
+      recalls: [],
+      refreshes: new Set<string>(),
+      ...times,
+    };
     this.borrowers.set(id, borrower);
     return borrower;
   }
@@ -310,7 +361,10 @@ export class Loans {
     // Without a lease to grant, a client that has none would otherwise poll in a tight loop.
     else if (barredMs === 0 && recalls.length === 0 && this.nowMs - polledAtMs < POLL * this.leaseMs) return;
     borrower.poll = 0;
-    this.reply(poll, { borrower: id, recalled, recalls: borrower.acked + recalled.length, leaseMs, barredMs });
+    // Without a lease the client could not serve the new values, and an unlisted older recall would drop them.
+    const refreshed = leaseMs > 0 && !this.context.isLeaving ? this.refresh(borrower) : [];
+    const count = borrower.acked + recalled.length;
+    this.reply(poll, { borrower: id, recalled, recalls: count, leaseMs, barredMs, refreshed });
   }
 
   private answerEmpty(poll: number, { id, acked }: Borrower): void {
@@ -337,6 +391,7 @@ export class Loans {
 
   private endLease(borrower: Borrower): void {
     borrower.leaseEndMs = 0;
+    borrower.refreshes.clear();
     this.close(borrower.recalls);
     if (borrower.poll === 0) this.active.delete(borrower);
   }
@@ -374,6 +429,12 @@ export class Loans {
     }
     this.needsSweep = left === 0;
   }
+}
+
+/** Only a key that was lent to the borrower counts, so that a poll cannot serve as a read. */
+function noteRefreshes({ refreshes }: Borrower, acked: readonly Recall[], keys: readonly string[]): void {
+  const wanted = new Set(keys);
+  for (const { key } of acked) if (wanted.has(key) && refreshes.size < limits.maxRecalls) refreshes.add(key);
 }
 
 function isEarlier(one: EarlyRecall, other: EarlyRecall): boolean {

@@ -18,6 +18,8 @@ export class Lender {
   acked = 0;
   /** The hits since the last poll. The host counts them, because it may look one read up twice. */
   hits = 0;
+  /** The keys whose new values the next poll asks for. */
+  refresh: string[] = [];
   /** The client asks this node for no loan before this time, on the monotonic clock. */
   barredUntilMs = Number.NEGATIVE_INFINITY;
 
@@ -123,7 +125,10 @@ export class NearCopies {
     assert(borrowing !== undefined, "a request for a loan must end exactly once");
     const { lender, borrower, askedAt, isRecalled } = borrowing;
     this.borrowings.delete(key);
-    if (value === undefined || isRecalled || borrower !== lender.borrower) return;
+    if (value !== undefined && !isRecalled && borrower === lender.borrower) this.keep(key, value, lender, askedAt);
+  }
+
+  private keep(key: string, value: LentValue, lender: Lender, askedAt: Moment): void {
     const bytes = COPY_BYTES + 2 * (key.length + value.text.length + value.version.length);
     const known = this.byKey.get(key);
     if (bytes > this.maxBytes) return known && this.remove(known);
@@ -168,29 +173,40 @@ export class NearCopies {
     // The node takes any other intent as a promise that this client serves none of its copies.
     if (intent !== "reading") lender.lease.end();
     const { borrower, acked, hits } = lender;
+    const refresh = lender.refresh.length > 0 ? lender.refresh.splice(0) : undefined;
     lender.hits = 0;
-    return { borrower, round: ++lender.round, acked, intent, hits };
+    return { borrower, round: ++lender.round, acked, intent, hits, refresh };
   }
 
-  polled(lender: Lender, poll: Poll, sentAt: Moment, reply: PollReply): void {
+  polled(lender: Lender, poll: Poll, sentAt: Moment, reply: PollReply<string>): void {
     if (poll.round !== lender.round) return;
     if (reply.borrower !== lender.borrower) {
       lender.lease.end();
       lender.borrower = reply.borrower;
       for (const copy of this.byKey.values()) if (copy.lender === lender) this.remove(copy);
     }
-    for (const key of reply.recalled) this.drop(key);
+    for (const key of reply.recalled) {
+      // A value that was never read is not refreshed, so the writes of a key that nobody reads soon cost nothing.
+      if (this.drop(key) && reply.refreshed !== undefined) lender.refresh.push(key);
+    }
+    for (const { key, json: text, version, expiresInMs } of reply.refreshed ?? []) {
+      this.keep(key, { text, version, expiresInMs }, lender, sentAt);
+    }
     lender.acked = reply.recalls;
     if (reply.barredMs > 0) lender.barredUntilMs = sentAt.monotonicMs + reply.barredMs;
     if (reply.leaseMs > 0) lender.lease.renewed(sentAt.monotonicMs, sentAt.wallMs, reply.leaseMs);
   }
 
-  /** Drops a recalled copy, and records whether it had a hit. Keys whose copies get no hits are borrowed less often. */
-  private drop(key: string): void {
+  /**
+   * Drops a recalled copy. Keys whose copies get no hits are borrowed less often.
+   *
+   * @returns whether it had a hit
+   */
+  private drop(key: string): boolean {
     const borrowing = this.borrowings.get(key);
     if (borrowing !== undefined) borrowing.isRecalled = true;
     const copy = this.byKey.get(key);
-    if (copy?.value === undefined) return;
+    if (copy?.value === undefined) return false;
     const freed = 2 * copy.value.text.length + (copy.shared?.bytes ?? 0);
     copy.value = copy.shared = undefined;
     copy.bytes -= freed;
@@ -199,6 +215,7 @@ export class NearCopies {
     this.bytes -= freed;
     this.uncountCopy();
     this.counts.invalidations++;
+    return copy.hasServed;
   }
 
   /** Evicts one record or gives it a second chance. The node is not told, so it may recall the key once in vain. */

@@ -248,6 +248,9 @@ export const limits = {
   maxLoans: 1_000_000,
   /** The recalled keys in one reply to a near cache, and those that a node remembers for one that rests. */
   maxRecalls: 2_000,
+  /** The largest value that a near cache gets unasked after a write, and all such values in one reply, in bytes. */
+  maxRefreshBytes: 16 * 1024,
+  maxReplyRefreshBytes: 256 * 1024,
   /** How long a client that has delayed a write keeps no copies, in ms. */
   slowClientMs: 60_000,
 

@@ -133,7 +133,8 @@ export class CacheWorkload {
     if (dice < 0.6) return undefined;
     const newest = this.judge.newest(key);
     const condition = dice < 0.7 && newest !== "" ? { version: newest } : dice < 0.73 ? ("none" as const) : undefined;
-    const value = dice > 0.96 ? undefined : { body: utf8.encode(`${++this.lastText}`), contentType: "" };
+    const value =
+      dice > 0.96 ? undefined : { body: utf8.encode(`${++this.lastText}`), contentType: "application/json" };
     return { condition, value, ttlMs: random.chance(EXPIRING) ? 100 * random.next() : undefined };
   }
 

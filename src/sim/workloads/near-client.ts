@@ -11,6 +11,7 @@ import type { SimNode } from "../nodes/sim-node.ts";
 import type { World } from "../world.ts";
 
 type LentValue = Parameters<NearCopies["borrowed"]>[1];
+import { asReceived } from "./poll-replies.ts";
 
 /** A node that lends to a client. */
 interface Source {
@@ -115,7 +116,7 @@ export class NearClient {
       this.note(node, "has a reply to its poll", { poll, reply });
       source.isPolling = false;
       if (reply === undefined) return;
-      this.copies.polled(lender, poll, sentAt, reply);
+      this.copies.polled(lender, poll, sentAt, asReceived(reply));
       if (intent !== "reading" || lender.borrower === 0) return;
       this.poll(source, reply.barredMs === 0 && this.state === "reading" ? "reading" : "resting");
     };

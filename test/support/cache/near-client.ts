@@ -1,5 +1,6 @@
 import type { Poll, PollReply } from "../../../src/core/cache/loan-messages.ts";
 import { Lender, NearCopies } from "../../../src/core/cache/near-copies.ts";
+import { asReceived } from "../../../src/sim/workloads/poll-replies.ts";
 import type { CacheHosts } from "./cache-hosts.ts";
 
 /** A near cache on one of the hosts. Unless it is paused, it answers each reply with the next poll. */
@@ -50,7 +51,7 @@ export class NearClient {
       const take = (): void => {
         if (poll.round !== this.lender.round) return;
         this.replies.push(reply);
-        this.copies.polled(this.lender, poll, sentAt, reply);
+        this.copies.polled(this.lender, poll, sentAt, asReceived(reply));
         if (intent === "reading") this.poll(reply.barredMs > 0 ? "resting" : "reading");
       };
       if (this.isPaused) this.held = take;

@@ -251,8 +251,16 @@ export interface CacheOperations {
       intent: "reading" | "resting" | "leaving";
       hits?: number | undefined;
       client?: string | undefined;
+      refresh?: readonly string[] | undefined;
     };
-    output: { borrower: number; recalled: readonly string[]; recalls: number; lease_ms: number; barred_ms: number };
+    output: {
+      borrower: number;
+      recalled: readonly string[];
+      recalls: number;
+      lease_ms: number;
+      barred_ms: number;
+      refreshed?: readonly { key: string; data: RawJson; version: string; expires_in_ms?: number }[];
+    };
   };
   /** Get the hits of the near caches that borrow from this node, and the latest clients that delayed a write. */
   "cache.loans": {
@@ -312,7 +320,7 @@ export const cacheRoutes: Record<keyof CacheOperations, Route> = {
   "cache.cancelFill": { method: "DELETE", path: "/cache-fill/{key}" },
   "cache.borrow": { method: "GET", path: "/cache-loan/{key}", isRead: true, returns: { data: true } },
   "cache.keep": { method: "GET", path: "/cache-loan/{key}/keep", isRead: true, returns: { data: true } },
-  "cache.poll": { method: "POST", path: "/cache-loan" },
+  "cache.poll": { method: "POST", path: "/cache-loan", returns: { refreshed: { data: true } } },
   "cache.loans": { method: "GET", path: "/cache-loans", isRead: true },
   "rateLimits.take": { method: "POST", path: "/rate-limit/{name}/take" },
   "rateLimits.reset": { method: "POST", path: "/rate-limit/{name}/reset" },

@@ -112,7 +112,7 @@ export const inputShapes: Readonly<Record<string, Shape>> = {
   "cache.cancelFill": { key: "text", fill_token: "text" },
   "cache.borrow": { key: "text", borrower: "number" },
   "cache.keep": { key: "text", borrower: "number" },
-  "cache.poll": { borrower: "number", round: "number", acked: "number", intent: "text", hits: "number", client: "text" },
+  "cache.poll": { borrower: "number", round: "number", acked: "number", intent: "text", hits: "number", client: "text", refresh: ["text"] },
   "cache.loans": {},
   "rateLimits.take": { name: "text", key: "text", limit: "number", window: "number", cost: "number" },
   "rateLimits.reset": { name: "text", key: "text", limit: "number", window: "number" },

@@ -109,7 +109,10 @@ export class Lenders {
     const request = { name: "cache.poll", route: routes["cache.poll"], input };
     const reply = (await node.send(request, timeoutMs)) as Output<"cache.poll">;
     const { borrower, recalled, recalls, lease_ms: leaseMs, barred_ms: barredMs } = reply;
-    this.copies.polled(lender, poll, sentAt, { borrower, recalled, recalls, leaseMs, barredMs });
+    const refreshed = reply.refreshed?.map(({ key, data, version, expires_in_ms: expiresInMs }) => {
+      return { key, json: data.text, version, expiresInMs };
+    });
+    this.copies.polled(lender, poll, sentAt, { borrower, recalled, recalls, leaseMs, barredMs, refreshed });
     return reply;
   }
 

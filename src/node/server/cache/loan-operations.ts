@@ -1,5 +1,6 @@
 import { borrowEntry, keepEntry, loanStatistics, NEAR_CACHE_GRANT, pollLoans } from "../../../api/cache/loans.ts";
 import { ApiError } from "../../../api/errors.ts";
+import { type JsonBytes, JsonText } from "../../../api/json-text.ts";
 import type { OperationOutput } from "../../../api/operation.ts";
 import type { PollReply } from "../../../core/cache/loan-messages.ts";
 import type { CacheHit } from "../../engine/cache/cache-backend.ts";
@@ -48,7 +49,11 @@ export function loanOperations(
     const client = poll.client ?? describeUnnamed(context);
     const reply = await new Promise<PollReply>((resolve) => host.poll({ ...poll, client }, resolve));
     const { borrower, recalled, recalls, leaseMs, barredMs } = reply;
-    return { borrower, recalled, recalls, lease_ms: leaseMs, barred_ms: barredMs };
+    const refreshed = reply.refreshed?.map(({ key, json, version, expiresInMs }) => {
+      // The cast is safe: only JSON is refreshed.
+      return { key, data: new JsonText(json as JsonBytes), version, expires_in_ms: expiresInMs };
+    });
+    return { borrower, recalled, recalls, lease_ms: leaseMs, barred_ms: barredMs, refreshed };
   });
 }
 

@@ -1,5 +1,6 @@
 /** Rule C8, with the pure cores of both sides and a manual clock. */
 import { describe, expect, test } from "bun:test";
+import { leftMs, Lender, NearCopies } from "../../../../src/core/cache/near-copies.ts";
 import { NEAR_CACHE_LEVEL } from "../../../../src/core/kernel/feature-level.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import { CacheHosts } from "../../../support/cache/cache-hosts.ts";
@@ -336,5 +337,76 @@ describe("a node that crashes and restarts at once", () => {
     const cluster = new CacheHosts(1, { loanMark: newMark(false) });
     await cluster.caches[0]!.write("k", valueOf("old"));
     expect(await new NearClient(cluster).borrow("k")).toBe(false);
+  });
+});
+
+describe("the new value of a recalled copy", () => {
+  /** Long enough for the reply to a waiting poll. */
+  const POLL_MS = 250;
+
+  test("arrives without a request, and is recalled in turn", async () => {
+    const { cluster, client, write } = await lent();
+    for (const text of ["second", "third"]) {
+      await write(0, text);
+      expect(client.served("k")).toBeUndefined();
+      cluster.pass(POLL_MS);
+      expect(client.served("k")).toBe(text);
+    }
+  });
+
+  test("is sent only once if the client never reads it", async () => {
+    const { cluster, client, write, loans } = await lent();
+    for (const text of ["second", "third", "fourth", "fifth"]) {
+      await write(0, text);
+      cluster.pass(POLL_MS);
+    }
+    expect(client.replies.flatMap(({ refreshed = [] }) => refreshed)).toHaveLength(1);
+    expect(loans.copies).toBe(0);
+  });
+
+  test("keeps its TTL, although the poll has waited", async () => {
+    const { cluster, client, write } = await lent();
+    await write(0, "new", "k", 10_000);
+    cluster.pass(POLL_MS);
+    const { monotonicMs, wallMs } = client.now;
+    const restMs = leftMs(client.copies.find("k", monotonicMs, wallMs)!, monotonicMs, wallMs);
+    expect(restMs).toBeLessThanOrEqual(10_000 - POLL_MS);
+    expect(restMs).toBeGreaterThan(10_000 - POLL_MS - 30);
+    cluster.pass(10_000 - POLL_MS);
+    expect(client.served("k")).toBeUndefined();
+  });
+
+  test.each([
+    ["is large", valueOf("1".repeat(limits.maxRefreshBytes + 1)), undefined],
+    ["is not JSON", { ...valueOf("new"), contentType: "text/plain" }, undefined],
+    ["is about to expire", valueOf("new"), 1_000],
+  ])("is not sent if it %s", async (_, value, ttlMs) => {
+    const { cluster, client, loans } = await lent();
+    await cluster.answer(cluster.caches[0]!.write("k", value, { ttlMs }));
+    cluster.pass(POLL_MS);
+    expect(client.served("k")).toBeUndefined();
+    expect(loans.copies).toBe(0);
+  });
+
+  test("is not sent for a key that the client has never borrowed", async () => {
+    const { cluster, client, write } = await lent();
+    await write(0, "secret", "other");
+    client.lender.refresh.push("other");
+    await write(0, "new");
+    cluster.pass(POLL_MS);
+    expect(client.served("other")).toBeUndefined();
+  });
+
+  test("is not asked of a node that does not offer it", () => {
+    const copies = new NearCopies(10_000);
+    const lender = new Lender();
+    const now = { monotonicMs: 0, wallMs: 0 };
+    const released = { borrower: 7, recalled: [], recalls: 0, leaseMs: 500, barredMs: 0 };
+    copies.polled(lender, copies.poll(lender, "reading"), now, released);
+    copies.borrow("k", lender, now);
+    copies.borrowed("k", { text: "1", version: "v", expiresInMs: undefined });
+    expect(copies.find("k", 0, 0)).toBeDefined();
+    copies.polled(lender, copies.poll(lender, "reading"), now, { ...released, recalled: ["k"], recalls: 1 });
+    expect(copies.poll(lender, "reading").refresh).toBeUndefined();
   });
 });

@@ -2,6 +2,7 @@
 import { afterEach, expect, test } from "bun:test";
 import type { CacheNode } from "../../../../src/core/cache/cache-node.ts";
 import { LEASE_MS } from "../../../../src/core/cache/lease.ts";
+import { asReceived } from "../../../../src/sim/workloads/poll-replies.ts";
 import { Lender, NearCopies } from "../../../../src/core/cache/near-copies.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import { Prng } from "../../../../src/core/kernel/prng.ts";
@@ -124,7 +125,7 @@ test.each(SEEDS)("seed %d: a near cache keeps to its size whatever the nodes rep
         leaseMs: number(),
         barredMs: prng.int(3),
       };
-      replies.push(() => copies.polled(lender, poll, now, reply));
+      replies.push(() => copies.polled(lender, poll, now, asReceived(reply)));
     } else if (copies.find(key, step, step) === undefined && copies.borrow(key, lender, now)) {
       const value = { text: "x".repeat(prng.pick([0, 5, 400, 2_000])), version: "1", expiresInMs: number() };
       replies.push(() => copies.borrowed(key, prng.chance(0.9) ? value : undefined));

@@ -1,6 +1,6 @@
 /** Locks, messages and the ledger through mufakat's built package. */
 import { setTimeout as sleep } from "node:timers/promises";
-import { type Cluster, connect, type ConnectOptions } from "mufakat";
+import { type Cluster, connect, type ConnectOptions, type Ledger } from "mufakat";
 import { checkBody } from "../clients/body.ts";
 import { loop } from "../clients/closed-loop.ts";
 import { Credits } from "../clients/credits.ts";
@@ -48,9 +48,21 @@ export async function messages({ ports, clients, callers, queue, data, batch }: 
 }
 
 /** Each entry returns its receipt. The client does not verify it, since that of CometBFT verifies nothing either. */
-export function entries({ ports, callers, data }: LedgerSetup): Run {
+export function entries(setup: LedgerSetup): Run {
+  return submitting(setup, (ledger, entry) => ledger.submit(entry));
+}
+
+/** Like the driver of CometBFT, this one gets no proof. */
+export function uncertifiedEntries(setup: LedgerSetup): Run {
+  return submitting(setup, (ledger, entry) => ledger.submit(entry, { certificate: false }));
+}
+
+function submitting(
+  { ports, callers, data }: LedgerSetup,
+  submit: (ledger: Ledger, entry: object) => Promise<unknown>,
+): Run {
   // On a busy machine, thousands of outstanding entries can wait longer than the default allows.
   const { ledger } = connectTo(ports, { timeoutMs: 120_000 });
   let id = data.id;
-  return (seconds) => loop(callers, seconds, () => ledger.submit({ ...data, id: id++ }));
+  return (seconds) => loop(callers, seconds, () => submit(ledger, { ...data, id: id++ }));
 }

@@ -16,7 +16,7 @@ const PEERS = [
     working: "6.2",
     clients: ["redlock", "bullmq"],
   },
-  { program: "nats-server", name: "NATS", current: "2.15", working: "2.11", clients: ["@nats-io/jetstream"] },
+  { program: "nats-server", name: "NATS", current: "2.15", working: "2.12", clients: ["@nats-io/jetstream"] },
   { program: "cometbft", name: "CometBFT", current: "0.38", working: "0.38", clients: [] },
   { program: "cc", name: "the slow disk", current: "0", working: "0", clients: [] },
   { program: "elasticmq", name: "ElasticMQ", current: "1.6", working: "1.5", clients: [] },

@@ -66,7 +66,7 @@ async function createStream({ members, ports }: Cluster, queue: string, isQueue:
   const stream = {
     name: queue,
     subjects: [queue],
-    ...(isQueue ? { retention: RetentionPolicy.Workqueue } : { max_bytes: STREAM_BYTES }),
+    ...(isQueue ? { retention: RetentionPolicy.Workqueue, allow_atomic: true } : { max_bytes: STREAM_BYTES }),
     storage: StorageType.File,
     num_replicas: NODES,
   };

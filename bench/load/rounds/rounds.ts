@@ -1,5 +1,6 @@
 import { cpuSecondsOf, loopSecondsOf, untilQuiet, watchBusiest } from "../servers/usage.ts";
 import type { Stage } from "./stage.ts";
+import { isSteady } from "./steady.ts";
 import type { Contender, Sample, Workload } from "./workload.ts";
 
 export interface Effort {
@@ -33,11 +34,21 @@ export interface Result {
   readonly turns: readonly Turn[];
   /** Why a peer has failed. It took no further turns. */
   readonly failure?: string;
+  readonly warmUp?: readonly WarmTurn[];
+}
+
+/** A turn of a warm-up. */
+export interface WarmTurn {
+  /** All operations until the end of this turn. */
+  readonly operations: number;
+  /** The CPU seconds of servers and clients for each operation of this turn. The first includes the servers' start. */
+  readonly cost: number;
 }
 
 interface Progress extends Entry {
   readonly turns: Turn[];
   failure?: string;
+  warmUp?: readonly WarmTurn[];
 }
 
 /** A turn that overruns by this much has lost a message or a reply. */
@@ -117,24 +128,32 @@ function roundsOf({ startsCold }: Workload, { rounds, coldRounds = rounds }: Eff
 }
 
 /**
- * Warms up by count, because a JIT compiles a function after a number of calls: in equal times, the slower contender would
- * stay colder. A load that has reached its count on this stage need not reach it again.
+ * Warms up to a count, because a JIT compiles a function after a number of calls: in equal times, the slower contender would
+ * stay colder. It then goes on until the cost is steady. A load that is warm on this stage need not warm up again.
  */
-async function warmUp(workload: Workload, { contender, stage }: Entry, effort: Effort): Promise<void> {
+async function warmUp(workload: Workload, progress: Progress, effort: Effort): Promise<void> {
+  const { contender, stage } = progress;
   const { warmOperations = 0 } = workload;
   const { name, load, warmLoad = load } = contender;
   const seconds = Math.min(effort.seconds, effort.warmSeconds);
   await stage.once(warmLoad, async () => {
     let operations = 0;
-    for (let spent = 0; operations < warmOperations && spent < effort.warmSeconds; spent += seconds) {
-      operations +=
-        (await runLoad(workload, { contender: { ...contender, load: warmLoad }, stage }, seconds)).operations ?? 0;
+    const costs: number[] = [];
+    const isWarm = (): boolean => operations >= warmOperations && (warmOperations === 0 || isSteady(costs));
+    for (let spent = 0; !isWarm() && spent < effort.warmSeconds; spent += seconds) {
+      const cpuBefore = cpuSecondsOf(stage.serverPids);
+      const sample = await runLoad(workload, { contender: { ...contender, load: warmLoad }, stage }, seconds);
+      const cpuSeconds = cpuSecondsOf(stage.serverPids) - cpuBefore + (sample.clientCpuSeconds ?? 0);
+      operations += sample.operations ?? 0;
+      costs.push(cpuSeconds / Math.max(1, sample.operations ?? 0));
+      progress.warmUp = [...(progress.warmUp ?? []), { operations, cost: costs.at(-1) ?? 0 }];
     }
-    if (operations < warmOperations) {
-      console.log(
-        `  ${name} has warmed up with only ${operations} of ${warmOperations} operations. --warm allows more time.`,
-      );
-    }
+    if (isWarm()) return;
+    const state =
+      operations < warmOperations
+        ? `has done only ${operations} of ${warmOperations} operations`
+        : "is still getting cheaper";
+    console.log(`  ${name} ${state} at the end of its warm-up. --warm allows more time.`);
   });
   await takeTurn(workload, { contender, stage }, seconds / 2);
 }

@@ -13,7 +13,7 @@ export interface Workload {
   readonly unit: Unit;
   /** Each turn starts its own servers and takes as long as its work, so there is no warm-up. */
   readonly startsCold?: boolean;
-  /** Each contender completes this many operations before it is measured. Without a count, it takes one unmeasured turn. */
+  /** The least operations of a warm-up, which then lasts until the cost is steady. Without a count, it is one turn. */
   readonly warmOperations?: number;
   /** The further figures that its rows show beside other systems. */
   readonly details?: readonly Detail[];

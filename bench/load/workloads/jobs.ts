@@ -52,7 +52,7 @@ function contenders(
 const oneWorker = contenders("jobs.circulate", () => 1, rateOf);
 
 function workload(name: string, title: string, unit: Workload["unit"], all: readonly Contender[]): Workload {
-  return { name, title, unit, warmOperations: 20_000, contenders: warmedBy(oneWorker, all) };
+  return { name, title, unit, warmOperations: 100_000, contenders: warmedBy(oneWorker, all) };
 }
 
 export const jobWorkloads: readonly Workload[] = [

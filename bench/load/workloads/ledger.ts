@@ -45,7 +45,7 @@ export async function appendEntries(stage: Stage, seconds: number): Promise<Rate
   return await clients.repeat(seconds, (connection) => connection.call("POST", PATH, BODY));
 }
 
-function withOutstanding(name: string, title: string, callers: number): Workload {
+function withOutstanding(name: string, title: string, callers: number, hasCertificates = true): Workload {
   const entries = (driver: DriverName, portsOf: (stage: Stage) => Promise<number[]>): Load =>
     driven<LedgerSetup>({
       driver,
@@ -55,19 +55,24 @@ function withOutstanding(name: string, title: string, callers: number): Workload
         data: structuredBody(128),
       }),
     });
-  const onMufakat = entries("mufakat.entries", async (stage) => (await sharedValidators(stage)).ports);
+  const validators = async (stage: Stage): Promise<number[]> => (await sharedValidators(stage)).ports;
+  const certified = ours("", entries("mufakat.entries", validators), { since: LIBRARY_SINCE });
+  const uncertified = ours("no certificates", entries("mufakat.uncertifiedEntries", validators), {
+    since: "0.7.0",
+    predecessor: lengthened(certified),
+  });
   const onCometBft = entries("cometbft.entries", (stage) =>
     stage.once("CometBFT", () => startCometBft(stage, callers <= OUTSTANDING)),
   );
   const contenders = [
-    ours("", onMufakat, { since: LIBRARY_SINCE }),
+    hasCertificates ? certified : uncertified,
     peer("CometBFT, tuned", onCometBft, { needs: ["cometbft"] }),
   ];
   return {
     name,
     title,
     unit: "/s",
-    warmOperations: 25_000,
+    warmOperations: 100_000,
     contenders: callers > OUTSTANDING ? contenders.map(lengthened) : contenders,
   };
 }
@@ -76,4 +81,5 @@ function withOutstanding(name: string, title: string, callers: number): Workload
 export const ledgerWorkloads: readonly Workload[] = [
   withOutstanding("ledger", "ledger entries, 256 outstanding", OUTSTANDING),
   withOutstanding("ledger-peak", "ledger entries, 2,048 outstanding", 2_048),
+  withOutstanding("ledger-plain", "ledger entries without certificates, 2,048 outstanding", 2_048, false),
 ];

@@ -26,7 +26,7 @@ const ONE_CALLER: Shape = { processes: 1, clients: 1, callers: 1 };
 /** With a process for each client, the benchmark would mostly measure the scheduler and 64 JIT compilers. */
 const SEPARATE_CLIENTS: Shape = { processes: 2, clients: 32, callers: 32 };
 const CONTENDED: Shape = { processes: 8, clients: 1, callers: 1, holdMs: 1 };
-const WARM_PAIRS = 25_000;
+const WARM_PAIRS = 100_000;
 
 /**
  * The handoffs of one lock. The turn ends when the first process stops. Each other process then still waits for one grant,

@@ -8,6 +8,7 @@ import { drawBars } from "../../../bench/load/report/charts.ts";
 import {
   type Comparison,
   comparisonText,
+  coldCost,
   comparisonRows,
   failuresIn,
   pageOf,
@@ -17,6 +18,7 @@ import { withMeasured } from "../../../bench/load/report/files.ts";
 import { type Growth, growthText } from "../../../bench/load/report/growth.ts";
 import { type Sizes, sizesText } from "../../../bench/load/report/sizes.ts";
 import { runTogether, takeTurns, type Turn } from "../../../bench/load/rounds/rounds.ts";
+import { isSteady } from "../../../bench/load/rounds/steady.ts";
 import { Stage } from "../../../bench/load/rounds/stage.ts";
 import { type Load, ours, peer, type Workload } from "../../../bench/load/rounds/workload.ts";
 import { longestGapMs } from "../../../bench/load/workloads/failover/probe.ts";
@@ -76,6 +78,22 @@ test("contenders warm up to a count or a time limit, once for each stage, then t
   // Each warm-up ends with one short turn.
   expect(calls).toBe(["aa", "bbbb", "ccccc", "abc", "cba", "abc"].join(""));
   expect(first?.turns.map(({ value }) => value)).toEqual([12, 17]);
+});
+
+test.each([
+  ["too few turns", [5, 5, 5, 5, 5], false],
+  ["a falling cost", [9, 8, 7, 6, 5, 4], false],
+  ["a falling cost and one disturbed turn", [9, 8, 7, 6, 5, 20], false],
+  ["a cost that has levelled off", [9, 7, 5.1, 5, 5.2, 5, 4.9, 5.1], true],
+  ["no readable CPU time", [0], true],
+])("a warm-up with %s is judged by its last turns", (_, costs, expected) => {
+  expect(isSteady(costs)).toBe(expected);
+});
+
+test("the cost of a cold node leaves out the turn in which the nodes start", () => {
+  const warmUp = [50, 12, 8, 4, 4, 4].map((cost, turn) => ({ operations: 1_000 * (turn + 1), cost }));
+  const cold = coldCost(pairs, { contender: ours("", load), turns: [], warmUp });
+  expect(cold).toEqual({ workload: pairs.title, after: 1_000, warmAfter: 6_000, ratio: 3 });
 });
 
 test("a process that gets a contended lock only after the turn has no share, and does not lower the rate", () => {

@@ -2,8 +2,10 @@ package main
 
 import (
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"log"
+	"strconv"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -38,6 +40,7 @@ func natsMessages(text []byte, _ int) load {
 		Queue   string
 		Clients int
 		Callers int
+		Batch   int
 		Data    order
 	}
 	check(json.Unmarshal(text, &setup))
@@ -46,7 +49,7 @@ func natsMessages(text []byte, _ int) load {
 	for range setup.Clients {
 		publishers = append(publishers, connect(setup.Ports[0]))
 	}
-	acked := make(chan struct{}, setup.Callers)
+	acked := make(chan struct{}, setup.Callers*setup.Batch)
 	consumer := must(connect(setup.Ports[1]).Consumer(context.Background(), setup.Queue, setup.Queue))
 	must(consumer.Consume(func(message jetstream.Msg) {
 		var received order
@@ -56,11 +59,33 @@ func natsMessages(text []byte, _ int) load {
 		}
 		check(message.Ack())
 		acked <- struct{}{}
-	}))
+	}, jetstream.PullMaxMessages(max(jetstream.DefaultMaxMessages, setup.Callers*setup.Batch))))
 	return looping(setup.Callers, func(caller int) {
-		must(publishers[caller%len(publishers)].Publish(context.Background(), setup.Queue, must(json.Marshal(setup.Data))))
-		<-acked
+		publisher := publishers[caller%len(publishers)]
+		if setup.Batch == 1 {
+			must(publisher.Publish(context.Background(), setup.Queue, must(json.Marshal(setup.Data))))
+		} else {
+			publishBatch(publisher, setup.Queue, setup.Data, setup.Batch)
+		}
+		for range setup.Batch {
+			<-acked
+		}
 	})
+}
+
+// Sends an atomic batch. The client has no method for one, so this sets its headers.
+func publishBatch(publisher jetstream.JetStream, subject string, data order, size int) {
+	id := rand.Text()
+	for sequence := 1; sequence <= size; sequence++ {
+		header := nats.Header{"Nats-Batch-Id": {id}, "Nats-Batch-Sequence": {strconv.Itoa(sequence)}}
+		message := &nats.Msg{Subject: subject, Header: header, Data: must(json.Marshal(data))}
+		if sequence < size {
+			check(publisher.Conn().PublishMsg(message))
+		} else {
+			header.Set("Nats-Batch-Commit", "1")
+			must(publisher.PublishMsg(context.Background(), message))
+		}
+	}
 }
 
 // The same load as fanOut in ../topics.ts.

@@ -16,7 +16,7 @@ type Mix = Pick<CacheSetup, "keys" | "data" | "processes" | "writeEvery">;
 
 const SMALL = { keys: 10_000, data: structuredBody(100) };
 const READS: Mix = { keys: 1_000, data: structuredBody(1_000), processes: 1 };
-const WARM_OPERATIONS = 200_000;
+const WARM_OPERATIONS = 1_000_000;
 const since = LIBRARY_SINCE;
 
 /** Writes one key through each node until all have joined the cache. Resolves with their ports. */

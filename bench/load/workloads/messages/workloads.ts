@@ -21,13 +21,14 @@ interface Shape {
   readonly bytes: number;
   readonly clients?: number;
   readonly batch?: number;
+  readonly callers?: number;
 }
 
 /** A driver's worker stays between the turns, so each driver has a queue of its own. */
 function worked(
   driver: DriverName,
   portsOf: (stage: Stage, queue: string) => ReturnType<Ports>,
-  { bytes, clients = 1, batch = 1 }: Shape,
+  { bytes, clients = 1, batch = 1, callers = OUTSTANDING }: Shape,
 ): Load {
   const queue = driver.replace(".", "-");
   return driven<MessageSetup>({
@@ -36,7 +37,7 @@ function worked(
       ports: await portsOf(stage, queue),
       queue,
       clients,
-      callers: OUTSTANDING,
+      callers,
       batch,
       data: structuredBody(bytes),
     }),
@@ -63,7 +64,7 @@ function nats(syncsAlways: boolean, shape: Shape): Contender[] {
 
 function singles(name: string, title: string, shape: Shape, further: readonly Contender[] = []): Workload {
   const contenders = [...besideBullmq(shape), ...nats(true, shape), ...further];
-  const warmOperations = shape.bytes > 1_000 ? 10_000 : 20_000;
+  const warmOperations = shape.bytes > 1_000 ? 50_000 : 100_000;
   return { name, title, unit: "/s", warmOperations, details: ["clientMicros", "busiestMicros"], contenders };
 }
 
@@ -85,12 +86,14 @@ function onFiveNodes(count: "3" | "all"): Load {
   return worked("mufakat.messages", (stage) => stage.once(start, () => start(stage)), { bytes: 1_000 });
 }
 
+const BATCHES: Shape = { bytes: 1_000, batch: 100, callers: 8 };
+
 export const messageWorkloads: readonly Workload[] = [
   {
     name: "messages-five",
     title: "messages of 1 kB on five nodes, 64 outstanding",
     unit: "/s",
-    warmOperations: 20_000,
+    warmOperations: 100_000,
     contenders: [
       ours("3 replicas", onFiveNodes("3"), { since: "0.4.0" }),
       ours("all", onFiveNodes("all"), { since: "0.6.0", against: "mufakat, 3 replicas" }),
@@ -104,10 +107,10 @@ export const messageWorkloads: readonly Workload[] = [
   singles("message-clients", "messages of 1 kB, 64 clients", { bytes: 1_000, clients: OUTSTANDING }),
   {
     name: "batches",
-    title: "messages in 64 batches of 10",
+    title: "messages of 1 kB in batches of 100, 8 outstanding",
     unit: "/s",
-    warmOperations: 50_000,
-    contenders: besideBullmq({ bytes: 100, batch: 10 }),
+    warmOperations: 200_000,
+    contenders: [...besideBullmq(BATCHES), ...nats(true, BATCHES)],
   },
 ];
 

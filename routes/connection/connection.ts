@@ -16,7 +16,7 @@ import type { ClientLimit } from "../../src/node/server/telemetry/http-statistic
 import { Call, type CallEndpoint, type CallHost, errorReply } from "./call.ts";
 import { CallTable } from "./call-table.ts";
 import { OldFrameDetector } from "./old-frame-detector.ts";
-import { earlyText, mayCancel, ProtocolError, readHello, RequestFrame } from "./frames.ts";
+import { earlyText, mayCancel, ProtocolError, readHello, RequestFrame, textLength } from "./frames.ts";
 import { Outbox } from "./outbox.ts";
 import { type FrameTarget, Throttle } from "./throttle.ts";
 
@@ -284,13 +284,14 @@ export class Connection implements SocketHandler, CallHost, FrameTarget {
   private holdBack(frame: WireFrame): void {
     const { intake } = this.dispatcher;
     this.heldBack.push(frame);
-    this.heldBackLength += frame.length;
+    const length = textLength(frame);
+    this.heldBackLength += length;
     intake?.hold(frame.length);
     if (intake?.holdsTooMuch === true) {
       this.socket.pause?.();
       this.wasUnread(Number.POSITIVE_INFINITY);
     }
-    if (this.share !== undefined) this.share.heldBackBytes += frame.length;
+    if (this.share !== undefined) this.share.heldBackBytes += length;
     if ((this.share?.heldBackBytes ?? 0) > limits.maxTokenHeldBackBytes) {
       throw new ProtocolError(
         closeCodes.limit,

@@ -1,4 +1,4 @@
-import { isUtf8 } from "node:buffer";
+import { isAscii, isUtf8 } from "node:buffer";
 import type { z } from "zod";
 import { BinaryFrame } from "../../src/api/binary-frame.ts";
 import { closeCodes, Hello } from "../../src/api/connection.ts";
@@ -70,6 +70,16 @@ export function readHello(text: string): z.output<typeof Hello> {
 export function earlyText(frame: WireFrame): string {
   if (typeof frame === "string") return frame;
   throw new ProtocolError(closeCodes.binary, "frames must be text until the welcome");
+}
+
+/** The frame's length in characters, so that a limit allows as much text in any script, in either kind of frame. */
+export function textLength(frame: WireFrame): number {
+  if (typeof frame === "string" || isAscii(frame)) return frame.length;
+  let characters = 0;
+  // A byte of the form 10xxxxxx continues a character.
+  for (const byte of frame) if (byte >> 6 !== 2) characters++;
+  // An attachment may consist of such bytes alone.
+  return Math.max(characters, Math.ceil(frame.length / 3));
 }
 
 /** False if the frame surely has no `cancel`. */

@@ -114,7 +114,7 @@ export class BinaryFrame<Bytes extends Uint8Array = Uint8Array> {
     for (let at = trailerAt, previous = 0; at < footerAt; at += WORD_BYTES) {
       const bound = readU32(frame, at);
       if (bound <= previous || bound > jsonBytes) {
-        throw new SyntaxError("the bodies of a binary frame must lie within its JSON, in order");
+        throw new SyntaxError("the bodies of a binary frame must lie inside its JSON list, in order");
       }
       this.bodies.push((previous = bound));
     }

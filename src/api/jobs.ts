@@ -30,7 +30,7 @@ const Base64 = z
       typeof value === "string"
         ? value.length <= MAX_BASE64_LENGTH
         : value instanceof Uint8Array && value.length <= limits.maxJobRequestBytes,
-    { error: `must be base64 of at most ${limits.maxJobRequestBytes} bytes` },
+    { error: `must be at most ${limits.maxJobRequestBytes} bytes, as base64 or as an attachment` },
   )
   .meta({ type: "string", maxLength: MAX_BASE64_LENGTH });
 const Results = z

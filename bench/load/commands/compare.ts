@@ -112,7 +112,7 @@ async function measure(flags: readonly string[], only: readonly string[]): Promi
     known: WORKLOAD_NAMES,
     only,
     flags: ["rounds", "write"],
-    warmSeconds: 60,
+    warmSeconds: 120,
     coldRounds: 3,
     rounds: 5,
     seconds: 1.5,

@@ -265,6 +265,7 @@ export class LineController {
     // The value was deleted or did not fit.
     if (line.copy === undefined && (isOwner(line) || line.state === "S")) this.step(line, "discard");
     this.lines.tidy(line);
+    this.loans.written(line);
     if (line.state !== "I" || isAwaited(line)) return;
     this.lines.remove(line);
     this.stalled.delete(line);

@@ -3,7 +3,7 @@ import { Heap, type HeapElement } from "../kernel/heap.ts";
 import { limits } from "../kernel/limits.ts";
 import type { CacheContext } from "./cache-context.ts";
 import { DRIFT, LEASE_MS } from "./lease.ts";
-import type { Line } from "./line.ts";
+import type { Copy, Line } from "./line.ts";
 import type { Lines } from "./lines.ts";
 import type { Poll, PollReply, Refreshed } from "./loan-messages.ts";
 
@@ -48,9 +48,11 @@ interface Borrower {
   recalls: Recall[];
   /** The recalled keys whose new values go into a later reply. */
   readonly refreshes: Set<string>;
+  /** When it last asked for a refresh. */
+  refreshAskedAtMs: number;
 }
 
-/** The longest wait of a poll. This and the next four constants are fractions of a lease. */
+/** The longest wait of a poll. This and the next five constants are fractions of a lease. */
 const POLL = 0.2;
 /** A client is slow if a recall waits for it this long. */
 const SLOW = 0.25;
@@ -60,9 +62,10 @@ const MAX_STEP = 0.1;
 const LAST_STRETCH = 1.25;
 /** Covers the time between reading a value's TTL and lending it. */
 const TTL_SLACK = 0.01;
+/** A client that asks for refreshes more often than this gets them with its next recalls, which saves a poll for each. */
+const FREQUENT_REFRESH = 0.02;
 /** The most loans that a tick takes back from forgotten borrowers, and the most that it recalls early (rule D10). */
 const MAX_SWEPT = 2_000;
-const JSON_TYPE = "application/json";
 
 /**
  * The node's side of the near cache (rule C8). It lends lines to clients, recalls them before they change, and grants the
@@ -74,8 +77,8 @@ const JSON_TYPE = "application/json";
  * An expiry waits for no client. A copy that is lent in the value's last stretch gets a shorter TTL, so that it ends
  * first even by a slow clock. An older copy is recalled when that stretch begins.
  *
- * A client that acknowledges a recall may ask for a *refresh*. The first reply after the write then lends it the new
- * value, which saves it a request. No reply is sent early for that, and a client that misses meanwhile borrows as usual.
+ * A client that acknowledges a recall may ask for a *refresh*. The reply after the write then lends it the new value, so
+ * that its next read is a hit. A client that misses meanwhile borrows as usual.
  */
 export class Loans {
   readonly counts = { hits: 0, loans: 0, recalls: 0, slowClients: 0 };
@@ -90,6 +93,8 @@ export class Loans {
   private readonly active = new Set<Borrower>();
   /** The ids of the borrowers whose poll must be answered in this turn. */
   private readonly due = new Set<number>();
+  /** The borrowers whose refreshes are worth a reply of their own. */
+  private readonly refreshing = new Set<Borrower>();
   private earlyRecalls = new Heap(isEarlier);
   private isOpen = false;
   private needsSweep = false;
@@ -212,16 +217,24 @@ export class Loans {
     borrower.acked += acked.length;
     this.close(acked);
     if (poll.intent === "reading") {
-      if (poll.refresh !== undefined) noteRefreshes(borrower, acked, poll.refresh);
+      if (poll.refresh !== undefined) this.noteRefreshes(borrower, acked, poll.refresh);
       borrower.poll = id;
       this.active.add(borrower);
       const isNew = borrower.leaseEndMs <= this.nowMs && this.context.isServing;
-      if (isNew || borrower.recalls.length > 0 || this.barredMs(borrower) > 0) this.due.add(borrower.id);
+      const hasRefresh =
+        this.refreshing.has(borrower) && [...borrower.refreshes].some((key) => this.isRefreshable(this.lines.get(key)));
+      if (isNew || hasRefresh || borrower.recalls.length > 0 || this.barredMs(borrower) > 0) this.due.add(borrower.id);
       return;
     }
     this.endLease(borrower);
     this.answerEmpty(id, borrower);
     if (poll.intent === "leaving") this.forget(borrower);
+  }
+
+  /** Marks the polls that wait for the line's new value. */
+  written(line: Line): void {
+    if (this.refreshing.size === 0 || !this.isRefreshable(line)) return;
+    for (const { id, poll, refreshes } of this.refreshing) if (poll !== 0 && refreshes.has(line.key)) this.due.add(id);
   }
 
   /** Answers the polls that are due. @param ownLeaseMs what is left of this node's lease */
@@ -259,7 +272,7 @@ export class Loans {
   /** Forgets all borrowers when this node's membership ends. Their leases end before another node can write. */
   clear(): void {
     for (const { poll } of this.active) if (poll !== 0) this.refuse(poll);
-    for (const each of [this.borrowers, this.active, this.due]) each.clear();
+    for (const each of [this.borrowers, this.active, this.due, this.refreshing]) each.clear();
     this.earlyRecalls = new Heap(isEarlier);
     this.returned = [];
     this.copies = 0;
@@ -267,6 +280,24 @@ export class Loans {
 
   private hasRoomFor(line: Line): boolean {
     return this.copies < limits.maxLoans && (line.loan !== undefined || this.lines.mayLend(line));
+  }
+
+  /** Only a key that was lent to the borrower counts, so that a poll cannot serve as a read. */
+  private noteRefreshes(borrower: Borrower, acked: readonly Recall[], keys: readonly string[]): void {
+    const { refreshes } = borrower;
+    const wanted = new Set(keys);
+    for (const { key } of acked) if (wanted.has(key) && refreshes.size < limits.maxRecalls) refreshes.add(key);
+    if (this.nowMs - borrower.refreshAskedAtMs >= FREQUENT_REFRESH * this.leaseMs) this.refreshing.add(borrower);
+    borrower.refreshAskedAtMs = this.nowMs;
+  }
+
+  /** Whether the line's value is worth a copy that the client may never read. */
+  private isRefreshable(line: Line | undefined): line is Line & { readonly copy: Copy } {
+    if (line?.copy === undefined || !this.lines.isAtRest(line)) return false;
+    const { value, expiresAtMs } = line.copy;
+    const isLasting = expiresAtMs - this.context.nowMs > LAST_STRETCH * this.leaseMs;
+    // The type must match exactly. An origin's value has a parameter if its line outlives its TTL, to be served stale.
+    return isLasting && value.body.length <= limits.maxRefreshBytes && value.contentType === "application/json";
   }
 
   /** Lends the new values that the borrower has asked for, as far as their writes have ended. */
@@ -278,25 +309,17 @@ export class Loans {
       const line = this.lines.get(key);
       if (line !== undefined && line.changes.length > 0) continue;
       refreshes.delete(key);
-      if (line?.copy === undefined || !this.lines.isAtRest(line) || line.loan?.borrowers.includes(id) === true)
-        continue;
+      if (!this.isRefreshable(line) || line.loan?.borrowers.includes(id) === true) continue;
       const { value, version, expiresAtMs } = line.copy;
-      const leftMs = expiresAtMs - this.context.nowMs;
-      const isSmall = value.body.length <= Math.min(limits.maxRefreshBytes, roomBytes);
-      // A near cache keeps only JSON. A value in its last stretch is not worth a copy that may never be read.
-      const isWorthwhile = isSmall && value.contentType === JSON_TYPE && leftMs > LAST_STRETCH * this.leaseMs;
+      const ttlMs = Math.floor(expiresAtMs - this.context.nowMs);
       // Without room, `lend` would begin a recall that this reply does not list.
-      if (!isWorthwhile || !this.hasRoomFor(line) || !this.lend(line, id, Math.floor(leftMs))) continue;
+      if (value.body.length > roomBytes || !this.hasRoomFor(line) || !this.lend(line, id, ttlMs)) continue;
       roomBytes -= value.body.length;
       // The client counts the TTL from its poll, which has waited here. Its clock may be slow.
-      const expiresInMs = Math.floor(leftMs) + Math.floor((this.nowMs - polledAtMs) / (1 + DRIFT));
-      refreshed.push({
-        key,
-        json: value.body,
-        version,
-        expiresInMs: Number.isFinite(leftMs) ? expiresInMs : undefined,
-      });
+      const expiresInMs = ttlMs + Math.floor((this.nowMs - polledAtMs) / (1 + DRIFT));
+      refreshed.push({ key, json: value.body, version, expiresInMs: Number.isFinite(ttlMs) ? expiresInMs : undefined });
     }
+    if (refreshes.size === 0) this.refreshing.delete(borrower);
     return refreshed;
   }
 
@@ -332,7 +355,7 @@ export class Loans {
   }
 
   private admit(id: number): Borrower {
-    const times = { polledAtMs: 0, leaseEndMs: 0, barredUntilMs: 0 };
+    const times = { polledAtMs: 0, leaseEndMs: 0, barredUntilMs: 0, refreshAskedAtMs: Number.NEGATIVE_INFINITY };
     const borrower = {
       id,
       client: undefined,
@@ -392,6 +415,7 @@ export class Loans {
   private endLease(borrower: Borrower): void {
     borrower.leaseEndMs = 0;
     borrower.refreshes.clear();
+    this.refreshing.delete(borrower);
     this.close(borrower.recalls);
     if (borrower.poll === 0) this.active.delete(borrower);
   }
@@ -429,12 +453,6 @@ export class Loans {
     }
     this.needsSweep = left === 0;
   }
-}
-
-/** Only a key that was lent to the borrower counts, so that a poll cannot serve as a read. */
-function noteRefreshes({ refreshes }: Borrower, acked: readonly Recall[], keys: readonly string[]): void {
-  const wanted = new Set(keys);
-  for (const { key } of acked) if (wanted.has(key) && refreshes.size < limits.maxRecalls) refreshes.add(key);
 }
 
 function isEarlier(one: EarlyRecall, other: EarlyRecall): boolean {

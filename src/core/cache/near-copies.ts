@@ -55,6 +55,8 @@ export interface NearCopy extends Linked<NearCopy> {
   bytes: number;
   /** The copy has had a hit. */
   hasServed: boolean;
+  /** The copy came as a refresh, and not for a read. */
+  readonly isRefreshed: boolean;
   /** Reference bit: the copy had a hit since eviction last considered it. */
   isUsed: boolean;
   /** How many copies in a row were recalled without a hit. */
@@ -76,6 +78,12 @@ interface Borrowing {
 const COPY_BYTES = 480;
 /** After n wasted copies in a row, 2ⁿ − 2 reads of the key go without a loan, up to this n. */
 const MAX_WASTED = 8;
+/**
+ * An unread refresh adds two to a score, because it costs two polls, and one that is read takes one off. From this score
+ * on, only one recall in `REFRESH_PROBE` asks for a refresh, until those pay again.
+ */
+const MAX_REFRESH_WASTE = 16;
+const REFRESH_PROBE = 32;
 
 /**
  * The client's side of the near cache (rule C8): the copies that nodes have lent, and the leases under which it serves
@@ -90,6 +98,8 @@ export class NearCopies {
   /** The copies and records in the order of eviction. */
   private readonly used = new LinkedList<NearCopy>();
   private readonly borrowings = new Map<string, Borrowing>();
+  private refreshWaste = 0;
+  private skippedRefreshes = 0;
 
   constructor(private readonly maxBytes: number) {}
 
@@ -125,10 +135,11 @@ export class NearCopies {
     assert(borrowing !== undefined, "a request for a loan must end exactly once");
     const { lender, borrower, askedAt, isRecalled } = borrowing;
     this.borrowings.delete(key);
-    if (value !== undefined && !isRecalled && borrower === lender.borrower) this.keep(key, value, lender, askedAt);
+    if (value !== undefined && !isRecalled && borrower === lender.borrower)
+      this.keep(key, value, lender, askedAt, false);
   }
 
-  private keep(key: string, value: LentValue, lender: Lender, askedAt: Moment): void {
+  private keep(key: string, value: LentValue, lender: Lender, askedAt: Moment, isRefreshed: boolean): void {
     const bytes = COPY_BYTES + 2 * (key.length + value.text.length + value.version.length);
     const known = this.byKey.get(key);
     if (bytes > this.maxBytes) return known && this.remove(known);
@@ -143,6 +154,7 @@ export class NearCopies {
       askedAt,
       bytes,
       hasServed: false,
+      isRefreshed,
       isUsed: false,
       wasted: known?.wasted ?? 0,
       skips: 0,
@@ -187,10 +199,10 @@ export class NearCopies {
     }
     for (const key of reply.recalled) {
       // A value that was never read is not refreshed, so the writes of a key that nobody reads soon cost nothing.
-      if (this.drop(key) && reply.refreshed !== undefined) lender.refresh.push(key);
+      if (this.drop(key) && reply.refreshed !== undefined && this.mayRefresh()) lender.refresh.push(key);
     }
     for (const { key, json: text, version, expiresInMs } of reply.refreshed ?? []) {
-      this.keep(key, { text, version, expiresInMs }, lender, sentAt);
+      this.keep(key, { text, version, expiresInMs }, lender, sentAt, true);
     }
     lender.acked = reply.recalls;
     if (reply.barredMs > 0) lender.barredUntilMs = sentAt.monotonicMs + reply.barredMs;
@@ -215,7 +227,16 @@ export class NearCopies {
     this.bytes -= freed;
     this.uncountCopy();
     this.counts.invalidations++;
+    if (copy.isRefreshed) {
+      const waste = this.refreshWaste + (copy.hasServed ? -1 : 2);
+      this.refreshWaste = Math.max(0, Math.min(waste, MAX_REFRESH_WASTE + 2));
+    }
     return copy.hasServed;
+  }
+
+  /** Refreshes do not pay if a key's next reader is mostly another process, as with sessions behind a load balancer. */
+  private mayRefresh(): boolean {
+    return this.refreshWaste < MAX_REFRESH_WASTE || ++this.skippedRefreshes % REFRESH_PROBE === 0;
   }
 
   /** Evicts one record or gives it a second chance. The node is not told, so it may recall the key once in vain. */

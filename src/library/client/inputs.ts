@@ -50,7 +50,8 @@ export function readInput(operation: string, input: unknown): unknown {
 function read(value: unknown, name: string, shape: Shape | undefined): unknown {
   if (shape === undefined || shape === "any") return value;
   if (shape === "json") return toRawJson(value);
-  if (shape === "text") return isAttachment(value) ? value : readText(value, name);
+  // `mufakat/bullmq` passes its commands as bytes.
+  if (shape === "text") return name === "commands" && isAttachment(value) ? value : readText(value, name);
   if (shape === "number") return (DISPENSABLE.has(name) ? readNumberIfFinite : readNumber)(value, name);
   if (shape === "switch") return readSwitch(value, name);
   if (Array.isArray(shape)) return readList(value, name).map((element) => read(element, name, shape[0] as Shape));

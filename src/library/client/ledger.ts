@@ -28,15 +28,14 @@ export interface ReceiptOptions extends RequestOptions {
 export interface SubmitOptions extends ReceiptOptions {
   /** Your own identity for the request, so that another call or process can repeat it. */
   readonly identity?: Identity | undefined;
-  readonly certificate?: true | undefined;
 }
 
-export interface UncertifiedOptions extends Omit<SubmitOptions, "genesis" | "certificate"> {
-  /** Saves the work for the proof. You then trust the answering node, until `entry` fetches the proof. */
-  readonly certificate: false;
+export interface UncertifiedOptions extends Omit<SubmitOptions, "genesis"> {
+  /** False saves the work for the proof. You then trust the answering node, until `entry` fetches the proof. */
+  readonly certificate: boolean;
 }
 
-type AnySubmitOptions = Omit<SubmitOptions, "certificate"> & { readonly certificate?: boolean | undefined };
+type AnySubmitOptions = SubmitOptions & { readonly certificate?: boolean | undefined };
 
 export interface Ledger {
   /**
@@ -141,7 +140,7 @@ export function ledgerMethods(caller: Caller): LedgerMethods {
     } while (from !== undefined);
   }
   const ledger: Ledger = {
-    // The cast is safe: only `certificate: false` gives no receipt, and it selects the first overload.
+    // The cast is safe: only `certificate: false` gives no receipt, and that option selects the first overload.
     submit: (async (operation: object, given?: AnySubmitOptions) => {
       const options = readOptions("ledger.submit", given, submitOptions);
       const json = caller.stringify(operation);
@@ -165,7 +164,7 @@ async function submit(
 ): Promise<Output<"ledger.submit">> {
   const { signal, timeoutMs: budgetMs = caller.timeoutMs } = options;
   const startMs = caller.clock.monotonicMs();
-  let omitsCertificate = options.certificate === false;
+  const omitsCertificate = options.certificate === false;
   if (omitsCertificate && options.genesis !== undefined) {
     throw new MufakatError("bad_request", "genesis verifies the certificate, so it cannot go with certificate: false.");
   }
@@ -174,9 +173,11 @@ async function submit(
     const identity = options.identity ?? identities.next();
     const { client, timestamp } = identity;
     try {
-      const input = { operation, client, timestamp, certificate: omitsCertificate ? false : undefined };
+      const input = { operation, client, timestamp };
       const timeoutMs = names === 1 ? budgetMs : Math.max(1, startMs + budgetMs - caller.clock.monotonicMs());
-      const reply = await caller.call("ledger.submit", input, { signal, timeoutMs, repeatable: true });
+      const send = (certificate?: false): Promise<Output<"ledger.submit">> =>
+        caller.call("ledger.submit", { ...input, certificate }, { signal, timeoutMs, repeatable: true });
+      const reply = await (omitsCertificate ? sendUncertified(send) : send());
       const { certificate } = reply;
       const isWanted = (): boolean =>
         certificate.client === client &&
@@ -191,15 +192,24 @@ async function submit(
       if (error.outcome === "unknown") {
         throw Object.assign(new MufakatError(code, message, error), { details: { ...details, identity } });
       }
-      if (omitsCertificate && message.includes("certificate: unknown field")) {
-        // A node before 0.7.0 always sends the certificate.
-        omitsCertificate = false;
-        continue;
-      }
       const isConflict = code === "stale_timestamp" || code === "timestamp_reused";
       if (!isConflict || identity === options.identity || names === MAX_NAMES) throw error;
       identities.abandon(client);
     }
+  }
+}
+
+/** A node before 0.7.0 refuses the field, and gets the same request without it. */
+async function sendUncertified<Reply>(send: (certificate?: false) => Promise<Reply>): Promise<Reply> {
+  try {
+    return await send(false);
+  } catch (thrown) {
+    const refusal = thrown as MufakatError;
+    if (!refusal.message.includes("certificate: unknown field")) throw refusal;
+    return send().catch((error: MufakatError) => {
+      // An attempt before the refusal may have taken effect.
+      throw refusal.outcome === "unknown" ? Object.assign(error, { outcome: "unknown" }) : error;
+    });
   }
 }
 

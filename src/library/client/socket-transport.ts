@@ -2,6 +2,7 @@ import { BinaryFrame, FrameBuilder, isAttachment } from "../../api/binary-frame.
 import { type JsonPlaces, JsonSplit } from "../../api/text/json-split.ts";
 import { messageOf } from "../../core/kernel/thrown.ts";
 import { limits } from "./api/limits.ts";
+import { supportsBinaryFrames } from "./binary-sockets.ts";
 import type { Clock } from "./clock.ts";
 import { connectionError, MufakatError, type Refusal, refusalError } from "./errors.ts";
 import { tooLarge } from "./http-transport.ts";
@@ -95,7 +96,7 @@ export function socketTransport({ clock, WebSocket, token }: SocketOptions): Tra
           const first = JSON.parse((data as FrameData).toString()) as Announcement | Refused;
           if ("error" in first) return reject(refusalError(url, first.status, first.error));
           link = new SocketLink(url, socket, first, clock, events);
-          if (first.binary === true && hasBinaryFrames(WebSocket)) link.startBinary();
+          if (first.binary === true && supportsBinaryFrames(WebSocket)) link.startBinary();
           resolve(link);
         } catch (error) {
           fail(`it sent a malformed frame (${messageOf(error)})`);
@@ -103,11 +104,6 @@ export function socketTransport({ clock, WebSocket, token }: SocketOptions): Tra
         }
       });
     });
-}
-
-/** Bun's own class has them too. An application's class may take only text. */
-function hasBinaryFrames(sockets: SocketClass): boolean {
-  return sockets.hasBinaryFrames ?? ("Bun" in globalThis && sockets === (globalThis.WebSocket as unknown));
 }
 
 /** A silent node would never complete the closing handshake. */
@@ -123,7 +119,7 @@ class SocketLink implements Link {
   /** The requests of this turn, without the closing bracket. */
   private unsent: FrameBuilder | undefined;
   private isUnsentBinary = false;
-  private hasBinaryFrames = false;
+  private usesBinaryFrames = false;
 
   constructor(
     private readonly url: string,
@@ -142,7 +138,7 @@ class SocketLink implements Link {
 
   /** An empty binary frame tells the node that this client takes them. */
   startBinary(): void {
-    this.hasBinaryFrames = true;
+    this.usesBinaryFrames = true;
     this.write("", true);
     this.flush();
   }
@@ -164,7 +160,7 @@ class SocketLink implements Link {
         ? ""
         : `,${JSON.stringify({ idempotencyKey, traceparent, tracestate })}`;
     const isShort = route.short && !options && this.offered.has(route.short);
-    const attached = this.hasBinaryFrames && route.attaches ? input[route.attaches[0]] : undefined;
+    const attached = this.usesBinaryFrames && route.attaches ? input[route.attaches[0]] : undefined;
     const attachment = isAttachment(attached) ? attached.bytes : undefined;
     const fields = attachment && route.attaches ? { ...input, [route.attaches[0]]: undefined } : input;
     const rest = attachment ? `${options || ",null"},${attachment.length}` : options;
@@ -173,7 +169,7 @@ class SocketLink implements Link {
     const maxBytes = limits.maxRequestFrameBytes - MAX_ID_BYTES - (attachment?.length ?? 0);
     if (3 * request.length > maxBytes && byteLength(request) > maxBytes) throw tooLarge();
     const id = this.attempts.add(attempt);
-    const hasLargeBodies = this.hasBinaryFrames && route.sends !== undefined && request.length >= MIN_BINARY_LENGTH;
+    const hasLargeBodies = this.usesBinaryFrames && route.sends !== undefined && request.length >= MIN_BINARY_LENGTH;
     this.write(`[${id}${request}`, hasLargeBodies || attachment !== undefined, attachment);
     return () => {
       const { items } = this.attempts;
@@ -196,7 +192,7 @@ class SocketLink implements Link {
   }
 
   receive(data: FrameData, isBinary: boolean): void {
-    const binary = isBinary && this.hasBinaryFrames ? new BinaryFrame(data as FrameBytes) : undefined;
+    const binary = isBinary && this.usesBinaryFrames ? new BinaryFrame(data as FrameBytes) : undefined;
     const frame = this.parse(binary?.json ?? data, binary?.bodies) as Reply[] | Announcement | Stopping;
     if (!Array.isArray(frame)) {
       if (frame.type === "leaders") this.events.onView(frame);

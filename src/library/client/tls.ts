@@ -1,3 +1,4 @@
+import { supportsBinaryFrames } from "./binary-sockets.ts";
 import { connectionError, MufakatError } from "./errors.ts";
 import type { Network } from "./runtime.ts";
 import type { SocketClass } from "./socket-transport.ts";
@@ -48,7 +49,7 @@ export function bunNetwork(ca: string, { fetch, WebSocket }: Network): Network |
     WebSocket:
       WebSocket ??
       class extends (globalThis.WebSocket as SocketClass) {
-        static override readonly hasBinaryFrames = true;
+        static override readonly hasBinaryFrames = supportsBinaryFrames(globalThis.WebSocket as SocketClass);
 
         constructor(url: string, protocol: string) {
           super(url, { protocol, tls } as never);

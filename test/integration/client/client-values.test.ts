@@ -465,7 +465,7 @@ const ofLedger: Rows<api.Ledger> = {
       ...receipt,
       identity: optional(exactly(undefined)),
       certificate: toggle,
-    } satisfies Places<api.SubmitOptions>,
+    } satisfies Places<api.SubmitOptions & api.UncertifiedOptions>,
     call: async (cluster, { a }, options) => (await cluster.ledger.submit(a, options)).operation,
   },
   entry: readEntry("entry"),

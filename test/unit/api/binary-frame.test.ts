@@ -53,7 +53,7 @@ test("a frame of several megabytes does not disturb the next", () => {
 test.each([
   ["has no trailer", Buffer.from("[]"), "shorter than its trailer"],
   ["is JSON alone", Buffer.from('[[1,"node.health"]]'), "shorter than its trailer says"],
-  ["lists a body beyond its JSON", binaryFrame("[1]", [0], [1, 4]), "within its JSON"],
+  ["lists a body beyond its JSON", binaryFrame("[1]", [0], [1, 4]), "inside its JSON"],
   ["lists its bodies out of order", binaryFrame("[1,2]", [], [3, 4, 1, 2]), "in order"],
   ["lists an empty body", binaryFrame("[1]", [], [1, 1]), "in order"],
 ])("a frame that %s is refused", (_, frame, message) => {

@@ -1,5 +1,5 @@
 import { expect, spyOn, test } from "bun:test";
-import { RequestFrame } from "../../../routes/connection/frames.ts";
+import { RequestFrame, textLength } from "../../../routes/connection/frames.ts";
 import { registry } from "../../../routes/registry.ts";
 import type { JsonText } from "../../../src/api/json-text.ts";
 import { limits } from "../../../src/core/kernel/limits.ts";
@@ -74,4 +74,10 @@ test.each([
 
 test("a text frame has no attachments", () => {
   expect(() => new RequestFrame('[[1,"jobs.execute",{},null,0]]', offered)).toThrow("a frame must be a list");
+});
+
+test("held-back text counts the same in a binary frame as in a text frame", () => {
+  const text = `["${"語é".repeat(1_000)}"]`;
+  expect(textLength(Buffer.from(text))).toBe(textLength(text));
+  expect(textLength(new Uint8Array(3_000).fill(0x80))).toBe(1_000);
 });

@@ -95,7 +95,7 @@ export class ServingNode {
   private readonly waits = new ChurnSet<Interrupt>();
   private readonly counters: NonNullable<NodeContext["counters"]>;
   private readonly leaderChanges: LeaderChangeLogger;
-  /** Set once a planned stop turns requests away. */
+  /** Set once a stop turns requests away. */
   private stopCause: "planned" | "failed" | undefined;
   private core: NodeCore | undefined;
   private running: Running | undefined;

@@ -33,7 +33,7 @@ describe.each([
     cluster.pass(5_000);
     expect(client.served("k")).toBe("old");
     expect(await write(at, "new")).toBe(0);
-    expect(client.served("k")).toBeUndefined();
+    expect(client.served("k")).not.toBe("old");
   });
 
   test("waits for the lease of a paused client, and only once", async () => {
@@ -257,7 +257,7 @@ test("an invalidation of a lent value makes the next read ask the origin", async
   await client.borrow("k");
   expect([client.served("k"), await cluster.caches[0]!.invalidate("k")]).toEqual(["load 1", true]);
   expect(await cluster.answer(cluster.caches[0]!.read("k"))).toMatchObject({ value: valueOf("load 2") });
-  expect(client.served("k")).toBeUndefined();
+  expect(client.served("k")).not.toBe("load 1");
 });
 
 test("a node lends nothing below the feature level", async () => {
@@ -344,14 +344,27 @@ describe("the new value of a recalled copy", () => {
   /** Long enough for the reply to a waiting poll. */
   const POLL_MS = 250;
 
-  test("arrives without a request, and is recalled in turn", async () => {
+  test("arrives at once without a request, and is recalled in turn", async () => {
     const { cluster, client, write } = await lent();
     for (const text of ["second", "third"]) {
       await write(0, text);
-      expect(client.served("k")).toBeUndefined();
-      cluster.pass(POLL_MS);
       expect(client.served("k")).toBe(text);
+      cluster.pass(50);
     }
+  });
+
+  test("shares the reply to the next recall while writes are frequent", async () => {
+    const { client, write } = await lent();
+    for (const key of ["a", "b"]) {
+      await write(0, "old", key);
+      await client.borrow(key);
+      client.served(key);
+    }
+    await write(0, "new");
+    await write(0, "new", "a");
+    expect(client.served("a")).toBeUndefined();
+    await write(0, "new", "b");
+    expect(client.served("a")).toBe("new");
   });
 
   test("is sent only once if the client never reads it", async () => {
@@ -364,9 +377,32 @@ describe("the new value of a recalled copy", () => {
     expect(loans.copies).toBe(0);
   });
 
-  test("keeps its TTL, although the poll has waited", async () => {
+  test("is seldom sent while most go unread, and again once they are read", async () => {
     const { cluster, client, write } = await lent();
-    await write(0, "new", "k", 10_000);
+    const sent = () => client.replies.splice(0).flatMap(({ refreshed = [] }) => refreshed).length;
+    const readAndWrite = async (writes: number) => {
+      cluster.pass(50);
+      if (client.served("k") === undefined) await client.borrow("k");
+      client.served("k");
+      for (let i = 0; i < writes; i++) await write(0, "new");
+    };
+    for (let round = 0; round < 200; round++) await readAndWrite(2);
+    expect(sent()).toBeLessThan(20);
+    for (let round = 0; round < 200; round++) await readAndWrite(1);
+    sent();
+    for (let round = 0; round < 20; round++) await readAndWrite(1);
+    expect(sent()).toBe(20);
+  });
+
+  test("keeps its TTL, although the poll has waited for another client's recall", async () => {
+    const { cluster, client } = await lent();
+    const slow = new NearClient(cluster);
+    await slow.borrow("k");
+    slow.pause();
+    const written = cluster.caches[0]!.write("k", valueOf("new"), { ttlMs: 10_000 });
+    cluster.pass(150);
+    slow.resume();
+    await cluster.answer(written);
     cluster.pass(POLL_MS);
     const { monotonicMs, wallMs } = client.now;
     const restMs = leftMs(client.copies.find("k", monotonicMs, wallMs)!, monotonicMs, wallMs);
@@ -379,6 +415,7 @@ describe("the new value of a recalled copy", () => {
   test.each([
     ["is large", valueOf("1".repeat(limits.maxRefreshBytes + 1)), undefined],
     ["is not JSON", { ...valueOf("new"), contentType: "text/plain" }, undefined],
+    ["may be served stale", { ...valueOf("new"), contentType: "application/json; mufakat-stale-ms=9000" }, 10_000],
     ["is about to expire", valueOf("new"), 1_000],
   ])("is not sent if it %s", async (_, value, ttlMs) => {
     const { cluster, client, loans } = await lent();

@@ -16,6 +16,7 @@ const MAX_UNIT_BYTES = 3;
 /** A larger buffer is released after the frame that needed it. */
 const KEPT_SCRATCH_BYTES = 4 * 1024 * 1024;
 
+const NONE: readonly never[] = [];
 const encoder = new TextEncoder();
 /** All frames are written here. A new buffer of this size would cost a page fault for every 4 KiB. */
 let scratch = new Uint8Array(0);
@@ -35,10 +36,15 @@ export class FrameBuilder {
   /** The JSON after the last body. */
   text = "";
   /** The JSON up to the last body: text and bodies in turn. */
-  readonly parts: (string | Uint8Array)[] = [];
-  private readonly attachments: Uint8Array[] = [];
-  /** The characters and bytes of `parts` and `attachments`. */
+  private bodyParts: (string | Uint8Array)[] | undefined;
+  /** Both lists are made on first use, because most frames are small and need neither. */
+  private attachments: Uint8Array[] | undefined;
+  /** The characters and bytes of both lists. */
   private heldLength = 0;
+
+  get parts(): readonly (string | Uint8Array)[] {
+    return this.bodyParts ?? NONE;
+  }
 
   /** Counts text in characters, and the rest in bytes. */
   get length(): number {
@@ -47,18 +53,18 @@ export class FrameBuilder {
 
   /** Whether {@link text} is all that it has. */
   get isText(): boolean {
-    return this.parts.length === 0 && this.attachments.length === 0;
+    return this.bodyParts === undefined && this.attachments === undefined;
   }
 
   /** @param json is one JSON value */
   addBody(json: Uint8Array): void {
-    this.parts.push(this.text, json);
+    (this.bodyParts ??= []).push(this.text, json);
     this.heldLength += this.text.length + json.length;
     this.text = "";
   }
 
   attach(bytes: Uint8Array): void {
-    this.attachments.push(bytes);
+    (this.attachments ??= []).push(bytes);
     this.heldLength += bytes.length;
   }
 
@@ -70,13 +76,13 @@ export class FrameBuilder {
         else this.addBody(part);
       }
       this.text += other.text;
-      for (const bytes of other.attachments) this.attach(bytes);
+      for (const bytes of other.attachments ?? NONE) this.attach(bytes);
     }
   }
 
   /** @returns a view that is valid until the next call on any builder, so send or copy it at once */
   encode(): Uint8Array {
-    const { parts, attachments, text } = this;
+    const { parts, attachments = NONE, text } = this;
     let maxBytes = MAX_UNIT_BYTES * text.length + FOOTER_BYTES;
     for (const part of parts) maxBytes += WORD_BYTES + (typeof part === "string" ? MAX_UNIT_BYTES : 1) * part.length;
     for (const bytes of attachments) maxBytes += bytes.length;

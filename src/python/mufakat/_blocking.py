@@ -417,7 +417,11 @@ class RateLimit(_Facade[aio.RateLimit]):
 class Ledger(_Facade[aio.Ledger]):
     @overload
     def submit(
-        self, operation: Mapping[str, Any], *, identity: tuple[str, int] | None = None, certificate: Literal[True] = True
+        self,
+        operation: Mapping[str, Any],
+        *,
+        identity: tuple[str, int] | None = None,
+        certificate: Literal[True] = True,
     ) -> Receipt: ...
 
     @overload

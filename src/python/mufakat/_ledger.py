@@ -53,7 +53,11 @@ class Ledger:
 
     @overload
     async def submit(
-        self, operation: Mapping[str, Any], *, identity: tuple[str, int] | None = None, certificate: Literal[True] = True
+        self,
+        operation: Mapping[str, Any],
+        *,
+        identity: tuple[str, int] | None = None,
+        certificate: Literal[True] = True,
     ) -> Receipt: ...
 
     @overload

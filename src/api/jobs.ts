@@ -30,7 +30,12 @@ const Base64 = z
       typeof value === "string"
         ? value.length <= MAX_BASE64_LENGTH
         : value instanceof Uint8Array && value.length <= limits.maxJobRequestBytes,
-    { error: `must be at most ${limits.maxJobRequestBytes} bytes, as base64 or as an attachment` },
+    {
+      error: ({ input }) =>
+        typeof input === "string" || input instanceof Uint8Array
+          ? `must be at most ${limits.maxJobRequestBytes} bytes, as base64 or as an attachment`
+          : "must be base64",
+    },
   )
   .meta({ type: "string", maxLength: MAX_BASE64_LENGTH });
 const Results = z

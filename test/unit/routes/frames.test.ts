@@ -50,6 +50,15 @@ test("each request gets its own attachment, in the order of the requests", () =>
   expect(frame.input(2, undefined, [])).toEqual({ commands: Uint8Array.of(9) });
 });
 
+test.each([
+  [undefined, "must be base64"],
+  [7, "must be base64"],
+  [new Uint8Array(limits.maxJobRequestBytes + 1), `must be at most ${limits.maxJobRequestBytes} bytes`],
+])("unusable job commands are refused with their cause (%#)", (commands, message) => {
+  const { error } = offered.get("jobs.execute")!.operation.input.safeParse({ key_prefix: "bull", commands });
+  expect(error?.issues[0]).toMatchObject({ path: ["commands"], message: expect.stringContaining(message) });
+});
+
 test("a field cannot be both an attachment and base64", () => {
   const frame = new RequestFrame(binaryFrame('[[1,"jobs.execute",{"commands":""},null,1]]', [7]), offered);
   expect(() => frame.input(0, undefined, [])).toThrow("commands: is given more than once");

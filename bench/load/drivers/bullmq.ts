@@ -6,14 +6,15 @@ import { Credits } from "../clients/credits.ts";
 import { HOST } from "../servers/loopback.ts";
 import { type MessageSetup, openClients, type Run } from "./setups.ts";
 
-/** For batches, one worker with this concurrency was the fastest of 32…256 with 1…16 workers, with and without `enableAutoPipelining`. */
-const MAX_CONCURRENCY = 128;
+/** For batches, four workers with 64 slots were the fastest of 64…800 slots in 1…8 workers. `enableAutoPipelining` did not help. */
+const MAX_CONCURRENCY = 256;
+const WORKER_SLOTS = 64;
 
 /** Removes finished jobs, which would otherwise accumulate and distort the measurement. */
 export const JOB_OPTIONS = { removeOnComplete: true, removeOnFail: true } as const;
 
 /**
- * Opens a queue that never runs empty, with a worker that finishes one job for each that is added.
+ * Opens a queue that never runs empty, with workers that finish one job for each that is added.
  *
  * The queue is prefilled with a spare job for each active one. Otherwise BullMQ would look ten times slower than under
  * steady load: after its queue was empty, a worker fetches jobs one at a time, and each fetch costs a sync.
@@ -29,10 +30,13 @@ export async function workedQueue(
   const queueOf = await openClients(clients, () => new Queue(queue, { connection, defaultJobOptions: JOB_OPTIONS }));
   await queueOf(0).addBulk(jobs(2 * concurrency));
   const [active, allowed, completed] = [new Credits(), new Credits(), new Credits()];
-  const worker = new Worker(queue, (job) => allowed.take(1).then(() => handle(job)), { connection, concurrency });
-  worker.on("active", () => active.give());
-  // Fires after Redis has confirmed the completion.
-  worker.on("completed", () => completed.give());
+  for (let left = concurrency; left > 0; left -= WORKER_SLOTS) {
+    const options = { connection, concurrency: Math.min(left, WORKER_SLOTS) };
+    const worker = new Worker(queue, (job) => allowed.take(1).then(() => handle(job)), options);
+    worker.on("active", () => active.give());
+    // Fires after Redis has confirmed the completion.
+    worker.on("completed", () => completed.give());
+  }
   await active.take(concurrency);
   const add = async (caller: number): Promise<void> => {
     await (batch === 1 ? queueOf(caller).add("message", data) : queueOf(caller).addBulk(jobs(batch)));

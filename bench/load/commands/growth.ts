@@ -6,6 +6,7 @@ import { writeJson, writeMeasured } from "../report/files.ts";
 import { type Growth, type GrowthRow, growthText } from "../report/growth.ts";
 import type { Effort } from "../rounds/rounds.ts";
 import { Stage } from "../rounds/stage.ts";
+import { isSteady } from "../rounds/steady.ts";
 import { median, summarize } from "../rounds/summary.ts";
 import { loopbackUrl } from "../servers/loopback.ts";
 import { CpuCaps } from "../servers/cpu-caps.ts";
@@ -33,7 +34,7 @@ interface Costs {
  */
 export async function growth(flags: readonly string[]): Promise<void> {
   const known = growthLoads.map(({ name }) => name);
-  const effort = { warmSeconds: 10, rounds: 5, seconds: 3 };
+  const effort = { warmSeconds: 120, rounds: 5, seconds: 3 };
   const options = readOptions(flags, { known, only: known, flags: ["rounds", "write"], ...effort });
   const program = defaultProgram();
   const circumstances = recordCircumstances({ mufakat: versionOfBuild(program), bun: Bun.version }, options);
@@ -70,7 +71,14 @@ async function measure(
   caps: CpuCaps | undefined,
   { warmSeconds, rounds, seconds }: Effort,
 ): Promise<Omit<GrowthRow, "workload" | "nodes">> {
-  if (warmSeconds > 0) await run(warmSeconds);
+  const warmCosts: number[] = [];
+  while (warmSeconds > 0 && !isSteady(warmCosts)) {
+    if (warmCosts.length * seconds >= warmSeconds) {
+      console.log("  It is not steady at the end of its warm-up. --warm allows more time.");
+      break;
+    }
+    warmCosts.push(Math.max(...(await takeTurn(run, pids, seconds)).loops));
+  }
   const free: Costs[] = [];
   const shares: number[] = [];
   const ratios: number[] = [];

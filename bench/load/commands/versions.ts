@@ -12,7 +12,7 @@ export async function versions(flags: readonly string[]): Promise<void> {
     known: WORKLOAD_NAMES,
     only: ["locks", "messages-1k", "cache-20", "cache-get"],
     flags: ["rounds", "before"],
-    warmSeconds: 60,
+    warmSeconds: 120,
     coldRounds: 3,
     rounds: 5,
     seconds: 2,

@@ -20,6 +20,8 @@ export interface Row {
   readonly details?: Partial<Record<Detail, number>> | undefined;
   /** How many times as fast mufakat is. A row of mufakat has this only if its contender sets `against`. */
   readonly lead?: number | undefined;
+  /** Its warm-up reached the time limit first. */
+  readonly isUnwarmed?: boolean | undefined;
 }
 
 /** A peer that has no figures in a workload, because it failed. */
@@ -65,6 +67,11 @@ function coldText({ workload, after, warmAfter, ratio }: ColdCost): string {
   );
 }
 
+function unwarmedText(rows: readonly Row[]): string[] {
+  const names = rows.filter(({ isUnwarmed }) => isUnwarmed).map(({ workload, system }) => `${system} in "${workload}"`);
+  return names.length === 0 ? [] : [`These warm-ups ended at their time limit: ${names.join("; ")}.`];
+}
+
 export function failuresIn({ title }: Workload, results: readonly Result[]): Failure[] {
   return results.flatMap(({ contender, failure }) =>
     failure === undefined ? [] : { workload: title, system: contender.name, reason: failure },
@@ -93,6 +100,7 @@ export function comparisonRows({ title, unit, details }: Workload, results: read
         staleReads: combine(turns, "staleReads", sum),
         details: details && mediansOf(details, turns),
         lead: hasLead ? lead.median : undefined,
+        isUnwarmed: result.isUnwarmed,
       };
     });
 }
@@ -166,6 +174,7 @@ function report(comparison: Comparison, columns: readonly Column[]): string {
     circumstancesText(comparison),
     table(head, lines),
     ...(cold ? [coldText(cold)] : []),
+    ...unwarmedText(rows),
     ...notMeasured(skipped),
   ].join("\n\n");
 }

@@ -4,7 +4,7 @@ import { isSteady } from "./steady.ts";
 import type { Contender, Sample, Workload } from "./workload.ts";
 
 export interface Effort {
-  /** The time limit of a warm-up. For `sizing` and `growth`, it is its length. */
+  /** The time limit of a warm-up. For `sizing`, it is its length. */
   readonly warmSeconds: number;
   readonly rounds: number;
   /** The rounds of a workload that starts cold, whose turns are long. The default is `rounds`. */
@@ -35,6 +35,8 @@ export interface Result {
   /** Why a peer has failed. It took no further turns. */
   readonly failure?: string;
   readonly warmUp?: readonly WarmTurn[];
+  /** Its warm-up reached the time limit first. */
+  readonly isUnwarmed?: boolean;
 }
 
 /** A turn of a warm-up. */
@@ -49,6 +51,7 @@ interface Progress extends Entry {
   readonly turns: Turn[];
   failure?: string;
   warmUp?: readonly WarmTurn[];
+  isUnwarmed?: boolean;
 }
 
 /** A turn that overruns by this much has lost a message or a reply. */
@@ -149,6 +152,7 @@ async function warmUp(workload: Workload, progress: Progress, effort: Effort): P
       progress.warmUp = [...(progress.warmUp ?? []), { operations, cost: costs.at(-1) ?? 0 }];
     }
     if (isWarm()) return;
+    progress.isUnwarmed = true;
     const state =
       operations < warmOperations
         ? `has done only ${operations} of ${warmOperations} operations`

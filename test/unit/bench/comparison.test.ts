@@ -80,6 +80,20 @@ test("contenders warm up to a count or a time limit, once for each stage, then t
   expect(first?.turns.map(({ value }) => value)).toEqual([12, 17]);
 });
 
+test("the published table names a warm-up that has reached its time limit", async () => {
+  await using stage = new Stage([], [], true);
+  const entries = Object.entries({ quick: 100, slow: 1 }).map(([name, operations]) => {
+    return { contender: peer(name, async () => ({ value: 1, operations }), { needs: [] }), stage };
+  });
+  const results = await takeTurns({ ...pairs, warmOperations: 100 }, entries, {
+    warmSeconds: 4,
+    rounds: 1,
+    seconds: 1,
+  });
+  const text = publishedText({ ...circumstances, rows: comparisonRows(pairs, results), skipped: [] });
+  expect(text).toEndWith(`These warm-ups ended at their time limit: slow in "${pairs.title}".`);
+});
+
 test.each([
   ["too few turns", [5, 5, 5, 5, 5], false],
   ["a falling cost", [9, 8, 7, 6, 5, 4], false],

@@ -3,7 +3,6 @@ import { findPeers } from "../peers/installed.ts";
 import { drawBars } from "../report/charts.ts";
 import { nodeVersion, recordCircumstances, versionOfBuild } from "../report/circumstances.ts";
 import {
-  coldCost,
   type Comparison,
   comparisonText,
   type Failure,
@@ -27,9 +26,6 @@ import { readOptions, UsageError } from "./options.ts";
 
 /** Published figures need the Node that a new application would use. */
 const CURRENT_NODE = 24;
-
-/** The workload that also states what a cold node costs. It is the first on its servers. */
-const COLD_WORKLOAD = "locks";
 
 /** The workloads of the published table. */
 const PUBLISHED = [
@@ -137,7 +133,7 @@ async function measure(flags: readonly string[], only: readonly string[]): Promi
   });
   const rows: Row[] = [];
   const failures: Failure[] = [];
-  let comparison: Comparison = { ...circumstances, rows, failures, skipped };
+  const comparison: Comparison = { ...circumstances, rows, failures, skipped };
   for (const group of groups) {
     await using stage = new Stage(program, disk, options.isQuick);
     for (const workload of group) {
@@ -146,8 +142,6 @@ async function measure(flags: readonly string[], only: readonly string[]): Promi
       const results = await takeTurns(workload, entries, options);
       rows.push(...comparisonRows(workload, results));
       failures.push(...failuresIn(workload, results));
-      if (workload.name === COLD_WORKLOAD && results[0])
-        comparison = { ...comparison, cold: coldCost(workload, results[0]) };
       // A failure late in the run must not lose the rows before it.
       if (options.json !== undefined) writeJson(options.json, comparison);
     }

@@ -17,7 +17,7 @@ export const USAGE = `npm run bench:load -- COMMAND [FLAGS]
   --only A,B    the workloads to run, or "all"
   --rounds N    turns of each contender (not for sizing)
   --seconds S   length of a turn
-  --warm S      time limit of a contender's warm-up (for sizing and growth, its length)
+  --warm S      time limit of a contender's warm-up (for sizing, its length)
   --disk-ms MS  delay added to every server's syncs, like a cloud volume
   --mb MB       the size of the backlogs of 10 kB messages (only for sizing; default 5000)
   --quick       a smoke test, whose figures mean nothing

@@ -35,36 +35,6 @@ export interface Comparison extends Circumstances {
   readonly rows: readonly Row[];
   readonly failures?: readonly Failure[];
   readonly skipped: readonly string[];
-  readonly cold?: ColdCost | undefined;
-}
-
-/** What mufakat's first operations have cost, after its first turn, in which the nodes also start. */
-export interface ColdCost {
-  readonly workload: string;
-  /** The operations before that second turn, and those of the whole warm-up. */
-  readonly after: number;
-  readonly warmAfter: number;
-  /** The CPU time per operation in the second turn, against that at the end of the warm-up. */
-  readonly ratio: number;
-}
-
-export function coldCost({ title }: Workload, { warmUp = [] }: Result): ColdCost | undefined {
-  const [first, second] = warmUp;
-  const warm = median(warmUp.slice(-3).map(({ cost }) => cost));
-  if (first === undefined || second === undefined || !(warm > 0)) return undefined;
-  return {
-    workload: title,
-    after: first.operations,
-    warmAfter: warmUp.at(-1)?.operations ?? 0,
-    ratio: second.cost / warm,
-  };
-}
-
-function coldText({ workload, after, warmAfter, ratio }: ColdCost): string {
-  return (
-    `**A cold node is slower**, because the runtime still compiles. In "${workload}", an operation took ${figure(ratio, 1)} times ` +
-    `as much CPU time after the first ${figure(after)} as after ${figure(warmAfter)}.`
-  );
 }
 
 function unwarmedText(rows: readonly Row[]): string[] {
@@ -161,7 +131,7 @@ export function pageOf(command: string): string {
 
 /** A peer that failed has its reason in the first of the `columns`. */
 function report(comparison: Comparison, columns: readonly Column[]): string {
-  const { rows, failures = [], skipped, cold } = comparison;
+  const { rows, failures = [], skipped } = comparison;
   const head = ["workload", "system", ...columns.map((column) => column.head)];
   const measured = rows.map((row) => [row.workload, row.system, ...columns.map(({ cell }) => cell(row))]);
   const failed = failures.map(({ workload, system, reason }) => {
@@ -170,13 +140,9 @@ function report(comparison: Comparison, columns: readonly Column[]): string {
   const lines = [...Map.groupBy([...measured, ...failed], ([workload]) => workload).values()].flatMap((group) =>
     group.map((cells, at) => (at === 0 ? cells : cells.with(0, ""))),
   );
-  return [
-    circumstancesText(comparison),
-    table(head, lines),
-    ...(cold ? [coldText(cold)] : []),
-    ...unwarmedText(rows),
-    ...notMeasured(skipped),
-  ].join("\n\n");
+  return [circumstancesText(comparison), table(head, lines), ...unwarmedText(rows), ...notMeasured(skipped)].join(
+    "\n\n",
+  );
 }
 
 function detailsText(row: Row): string {

@@ -34,23 +34,13 @@ export interface Result {
   readonly turns: readonly Turn[];
   /** Why a peer has failed. It took no further turns. */
   readonly failure?: string;
-  readonly warmUp?: readonly WarmTurn[];
   /** Its warm-up reached the time limit first. */
   readonly isUnwarmed?: boolean;
-}
-
-/** A turn of a warm-up. */
-export interface WarmTurn {
-  /** All operations until the end of this turn. */
-  readonly operations: number;
-  /** The CPU seconds of servers and clients for each operation of this turn. The first includes the servers' start. */
-  readonly cost: number;
 }
 
 interface Progress extends Entry {
   readonly turns: Turn[];
   failure?: string;
-  warmUp?: readonly WarmTurn[];
   isUnwarmed?: boolean;
 }
 
@@ -149,7 +139,6 @@ async function warmUp(workload: Workload, progress: Progress, effort: Effort): P
       const cpuSeconds = cpuSecondsOf(stage.serverPids) - cpuBefore + (sample.clientCpuSeconds ?? 0);
       operations += sample.operations ?? 0;
       costs.push(cpuSeconds / Math.max(1, sample.operations ?? 0));
-      progress.warmUp = [...(progress.warmUp ?? []), { operations, cost: costs.at(-1) ?? 0 }];
     }
     if (isWarm()) return;
     progress.isUnwarmed = true;

@@ -17,6 +17,7 @@ import {
   type Workload,
 } from "../rounds/workload.ts";
 import { LIBRARY_SINCE, ourPorts } from "../servers/mufakat.ts";
+import { cpuSecondsOf } from "../servers/usage.ts";
 
 type Shape = Callers & Pick<LockSetup, "holdMs"> & { readonly processes: number };
 type LockServers = (stage: Stage) => Promise<Omit<LockSetup, keyof Callers>>;
@@ -87,6 +88,19 @@ function contended(shape: Shape): Contender[] {
   ];
 }
 
+/** Each turn of the second contender has new nodes and a new client. Their start does not count. */
+function warmAndCold(): Contender[] {
+  const load = pairs("mufakat.locks", onMufakat, ONE_CLIENT);
+  const onNewNodes: Load = async (stage, seconds) => {
+    await using fresh = stage.fresh();
+    await ourPorts(fresh);
+    const cpuBefore = cpuSecondsOf(fresh.nodePids);
+    return { ...(await load(fresh, seconds)), ...fresh.nodeUsage(cpuBefore) };
+  };
+  const warm = ours("warm", load, { since: LIBRARY_SINCE });
+  return [warm, ours("just started", onNewNodes, { since: LIBRARY_SINCE, against: warm.name, warmLoad: load })];
+}
+
 const pipelined = uncontended(ONE_CLIENT);
 const common = { unit: "/s", warmOperations: WARM_PAIRS } as const;
 
@@ -98,6 +112,15 @@ export const lockGroups: readonly (readonly Workload[])[] = [
       name: "one-lock",
       title: "lock + unlock, 1 outstanding",
       contenders: warmedBy(pipelined, uncontended(ONE_CALLER)),
+    },
+  ],
+  [
+    {
+      ...common,
+      name: "cold-locks",
+      title: "lock + unlock on warm and on new nodes",
+      details: ["nodesMicros"],
+      contenders: warmAndCold().map(lengthened),
     },
   ],
   [{ ...common, name: "lock-clients", title: "lock + unlock, 64 clients", contenders: uncontended(SEPARATE_CLIENTS) }],

@@ -8,7 +8,6 @@ import { drawBars } from "../../../bench/load/report/charts.ts";
 import {
   type Comparison,
   comparisonText,
-  coldCost,
   comparisonRows,
   failuresIn,
   pageOf,
@@ -102,12 +101,6 @@ test.each([
   ["no readable CPU time", [0], true],
 ])("a warm-up with %s is judged by its last turns", (_, costs, expected) => {
   expect(isSteady(costs)).toBe(expected);
-});
-
-test("the cost of a cold node leaves out the turn in which the nodes start", () => {
-  const warmUp = [50, 12, 8, 4, 4, 4].map((cost, turn) => ({ operations: 1_000 * (turn + 1), cost }));
-  const cold = coldCost(pairs, { contender: ours("", load), turns: [], warmUp });
-  expect(cold).toEqual({ workload: pairs.title, after: 1_000, warmAfter: 6_000, ratio: 3 });
 });
 
 test("a process that gets a contended lock only after the turn has no share, and does not lower the rate", () => {

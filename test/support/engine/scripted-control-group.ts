@@ -16,7 +16,7 @@ import {
   type SubmitOptions,
 } from "../../../src/node/server/cluster/control-group.ts";
 
-const wish: ShardTarget = {
+const target: ShardTarget = {
   leader: "node3",
   order: ["node2", "node3", "node1"],
   offers: [
@@ -53,7 +53,7 @@ export function groupStatus(group: number): GroupStatus {
     inSync: ["node1", "node2", "node3"],
     remnants: undefined,
     generation: 0,
-    wish: group === 0 ? undefined : wish,
+    target: group === 0 ? undefined : target,
   };
 }
 
@@ -217,7 +217,7 @@ function granted(command: ControlCommand): ControlResult {
     case "acquireAll": {
       const { locks, principal, ttlMs: expiresInMs } = command;
       const grant = { type: "granted" as const, ...shownAs(principal), expiresInMs };
-      return { type: "grantedAll", grants: locks.map((wish, i) => ({ ...grant, ...wish, fencingToken: 7 + i })) };
+      return { type: "grantedAll", grants: locks.map((lock, i) => ({ ...grant, ...lock, fencingToken: 7 + i })) };
     }
     case "acquirePermits": {
       const { semaphore, permits, limit, principal, ttlMs: expiresInMs } = command;

@@ -159,8 +159,8 @@ describe("a removal that has to wait", () => {
   });
 
   test("names the node that is down, if a shard is moving to it", async () => {
-    const wish = { order: ["node1", "node3"], leader: "node1", offers: [] };
-    const moving = { ...groupStatus(2), voters: ["node1", "node2"], wish };
+    const target = { order: ["node1", "node3"], leader: "node1", offers: [] };
+    const moving = { ...groupStatus(2), voters: ["node1", "node2"], target };
     const message = await waiting((group) => {
       const members = group.nodeStatus.members.map((member) => ({ ...member, connected: member.nodeId !== "node3" }));
       group.nodeStatus = { ...group.nodeStatus, members };

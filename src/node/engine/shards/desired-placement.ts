@@ -36,8 +36,8 @@ export class DesiredPlacement {
 
   /** Returns undefined if the group is not a shard, or no voters of the cluster are known yet. */
   of(group: GroupId): ShardTarget | undefined {
-    const wish = this.placement?.shards[group - 1];
-    return wish && { leader: wish.leader, order: wish.replicas, offers: wish.offers };
+    const target = this.placement?.shards[group - 1];
+    return target && { leader: target.leader, order: target.replicas, offers: target.offers };
   }
 
   /** Empty while the placement is unknown. */

@@ -100,7 +100,7 @@ export class Shards implements ShardPolicy {
   }
 
   /** The shard's ring placement. Undefined if the group is not a shard or the placement is not known yet. */
-  wishFor(group: GroupId): ShardTarget | undefined {
+  targetOf(group: GroupId): ShardTarget | undefined {
     return this.placement.of(group);
   }
 

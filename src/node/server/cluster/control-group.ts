@@ -167,7 +167,7 @@ export interface GroupStatus extends Leadership {
   /** How often the shard has been recovered from such a loss, according to the control group. */
   readonly generation: number;
   /** The placement that the ring assigns to a shard. */
-  readonly wish: ShardTarget | undefined;
+  readonly target: ShardTarget | undefined;
 }
 
 export interface Unfitness {

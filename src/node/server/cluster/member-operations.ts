@@ -179,7 +179,7 @@ function removalBlocker(replica: number, group: ControlGroup): ApiError | undefi
   }
   for (const { nodeId } of members.filter(({ connected }) => !connected)) {
     const awaited = held.filter(
-      ({ wish, voters }) => wish?.order.includes(nodeId) === true && !voters.includes(nodeId),
+      ({ target, voters }) => target?.order.includes(nodeId) === true && !voters.includes(nodeId),
     );
     if (awaited.length === 0) continue;
     return reason(`queue shard ${numbers(awaited)} must move to ${nodeId}, which is down`, START_OR_REMOVE);

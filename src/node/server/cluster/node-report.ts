@@ -66,7 +66,7 @@ export interface ReportSources {
   /** The peer's queue store, or undefined until it reports one. */
   queueStoreOf(replica: ReplicaId): string | undefined;
   readonly queueStore: string;
-  readonly shards: Pick<Shards, "wishFor" | "seenFromOutside" | "replicationOf" | "remnantsOf" | "replicaCount">;
+  readonly shards: Pick<Shards, "targetOf" | "seenFromOutside" | "replicationOf" | "remnantsOf" | "replicaCount">;
 }
 
 export function nodeStatus(sources: ReportSources): NodeStatus {
@@ -169,7 +169,7 @@ function groupStatus(
     inSync: inSync && namesOf(inSync),
     remnants: remnants && [...remnants].map(([replica, remnant]) => remnantStatus(nameOf(replica), remnant)),
     generation: revivalOf(control.configuration, host.group)?.generation ?? 0,
-    wish: sources.shards.wishFor(host.group),
+    target: sources.shards.targetOf(host.group),
   };
 }
 

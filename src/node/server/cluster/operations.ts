@@ -233,10 +233,10 @@ function groupView(status: GroupStatus) {
     replicas_wanted: status.replicasWanted,
     ...(status.inSync !== undefined && { in_sync: status.inSync }),
     ...(status.remnants !== undefined && { lost: status.remnants.map(remnantView) }),
-    ...(status.wish !== undefined && {
-      preferred_leader: status.wish.leader,
-      ring_order: status.wish.order,
-      ring_offers: status.wish.offers,
+    ...(status.target !== undefined && {
+      preferred_leader: status.target.leader,
+      ring_order: status.target.order,
+      ring_offers: status.target.offers,
     }),
     ...(status.damagedSnapshots > 0 && { damaged_snapshots: status.damagedSnapshots }),
     ...(status.repair !== undefined && {

@@ -169,7 +169,7 @@ describe("restoring a backup", () => {
     [5, undefined, 5],
     [4, 5, 5],
     [5, 3, 3],
-  ])("with %d voters in a shard and %p as the wish keeps %d replicas", async (count, queueReplicas, kept) => {
+  ])("with %d voters in a shard and %p as the target keeps %d replicas", async (count, queueReplicas, kept) => {
     const shard = Buffer.concat([...snapshotBytes(new Harness().machine.snapshot())]);
     const configuration = { voters: Array.from({ length: count }, (_, at) => at + 1), learners: [] };
     const file = fileOf(backupFile([contentOf(machineWithLocks()), shard], { ...place, configuration }));
@@ -184,16 +184,19 @@ describe("restoring a backup", () => {
     ["all", { queueReplicas: 3 }, 3],
     // The state is below feature level 16.
     [undefined, { queueReplicas: "all" }, 5],
-  ] as const)("with the recorded count %p and the wish %j keeps %p replicas", async (replicaCount, wish, kept) => {
-    const facts = { ...threeNodes.facts!, ...(replicaCount && { replicaCount }) };
-    const file = fileOf(
-      backupFile([contentOf(machineWithLocks())], { ...place, configuration: { ...threeNodes, facts } }),
-    );
-    const options = { file, dataDirectory: join(folder, "data"), nodeId: "node1", clusterName: undefined };
-    const { path, queueReplicas, warnings } = await restoreBackup({ ...options, ...wish }, () => {});
-    expect([queueReplicas, readMembership(path)?.facts?.replicaCount ?? 5]).toEqual([kept, kept]);
-    expect(warnings.join().includes("cluster replicas all")).toBe(kept === 5);
-  });
+  ] as const)(
+    "with the recorded count %p and the target %j keeps %p replicas",
+    async (replicaCount, requested, kept) => {
+      const facts = { ...threeNodes.facts!, ...(replicaCount && { replicaCount }) };
+      const file = fileOf(
+        backupFile([contentOf(machineWithLocks())], { ...place, configuration: { ...threeNodes, facts } }),
+      );
+      const options = { file, dataDirectory: join(folder, "data"), nodeId: "node1", clusterName: undefined };
+      const { path, queueReplicas, warnings } = await restoreBackup({ ...options, ...requested }, () => {});
+      expect([queueReplicas, readMembership(path)?.facts?.replicaCount ?? 5]).toEqual([kept, kept]);
+      expect(warnings.join().includes("cluster replicas all")).toBe(kept === 5);
+    },
+  );
 
   test("starts message numbers above the backup's and those of an earlier restore, even if the clock is set back", async () => {
     const takenAtMs = Date.UTC(2027, 5, 1);

@@ -14,7 +14,7 @@ interface Running {
 }
 
 /** The real time for which an advancing clock waits for a handler, which may be writing to a database. */
-const PATIENCE_MS = 250;
+const MAX_WAIT_MS = 250;
 
 /** The handlers that are running in the workers and listeners of an in-memory cluster. */
 export class RunningHandlers {
@@ -81,7 +81,7 @@ export class RunningHandlers {
   async waitBriefly(): Promise<boolean> {
     const fresh = [...this.all].filter(({ isSlow }) => !isSlow);
     if (fresh.length === 0) return false;
-    await Promise.race([Promise.all(fresh.map(({ ended }) => ended)), realDelay(PATIENCE_MS)]);
+    await Promise.race([Promise.all(fresh.map(({ ended }) => ended)), realDelay(MAX_WAIT_MS)]);
     for (const running of fresh) running.isSlow = true;
     return true;
   }

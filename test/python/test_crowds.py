@@ -318,7 +318,7 @@ def cache_waits(monkeypatch):
 
 
 def test_followers_in_an_outage_share_the_next_load(run, name, monkeypatch):
-    monkeypatch.setattr("mufakat._flights.PATIENCE", DEADLINE)
+    monkeypatch.setattr("mufakat._flights.LOAD_GRACE", DEADLINE)
 
     async def main(cluster):
         for cache in (cluster.cache(fail_open=True), cluster.cache_namespace(name, fail_open=True)):

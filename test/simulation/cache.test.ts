@@ -1,9 +1,9 @@
 import { afterAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { Totals } from "../../src/sim/report/totals.ts";
 import { fixedAndVariedSeeds } from "../support/seed.ts";
-import { PATIENCE_MS, run, seeds } from "./runs.ts";
+import { TIMEOUT_MS, run, seeds } from "./runs.ts";
 
-setDefaultTimeout(PATIENCE_MS);
+setDefaultTimeout(TIMEOUT_MS);
 
 const totals = new Totals();
 afterAll(() => console.log(totals.text()));

@@ -2,9 +2,9 @@ import { afterAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import type { SimResult } from "../../src/sim/run-seed.ts";
 import { Totals } from "../../src/sim/report/totals.ts";
 import { fixedSeeds, variedSeeds } from "../support/seed.ts";
-import { batches, PATIENCE_MS, run, seeds } from "./runs.ts";
+import { batches, TIMEOUT_MS, run, seeds } from "./runs.ts";
 
-setDefaultTimeout(PATIENCE_MS);
+setDefaultTimeout(TIMEOUT_MS);
 
 const totals = new Totals();
 afterAll(() => console.log(totals.text()));

@@ -2,9 +2,9 @@ import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import { adversaryNames } from "../../src/sim/ledger/adversary/library.ts";
 import { LedgerSimulation } from "../../src/sim/ledger/ledger-simulation.ts";
 import { fixedAndVariedSeeds, fixedSeeds, variedSeed, variedSeeds } from "../support/seed.ts";
-import { PATIENCE_MS, runLedger, seeds as clusterSeeds } from "./runs.ts";
+import { TIMEOUT_MS, runLedger, seeds as clusterSeeds } from "./runs.ts";
 
-setDefaultTimeout(PATIENCE_MS);
+setDefaultTimeout(TIMEOUT_MS);
 
 const seeds = Math.ceil(clusterSeeds / 4);
 const BATCH = 25;

@@ -5,12 +5,12 @@ import { runPlanted } from "../planted/plant.ts";
 import { plants } from "../planted/plants.ts";
 import { readTable, TABLE_PAGE } from "../planted/table.ts";
 import { variedSeeds } from "../support/seed.ts";
-import { passed, PATIENCE_MS, seeds } from "./runs.ts";
+import { passed, TIMEOUT_MS, seeds } from "./runs.ts";
 
 /** A harmless planted fault must pass this many seeds. */
 const HARMLESS_SEEDS = Math.ceil(seeds / 10);
 
-setDefaultTimeout(PATIENCE_MS);
+setDefaultTimeout(TIMEOUT_MS);
 
 describe("the simulator's checks", () => {
   const table = readTable(readFileSync(TABLE_PAGE, "utf8"));

@@ -2,9 +2,9 @@ import { afterAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { Simulation } from "../../src/sim/simulation.ts";
 import { Totals } from "../../src/sim/report/totals.ts";
 import { fixedAndVariedSeeds, variedSeeds } from "../support/seed.ts";
-import { PATIENCE_MS, run, seeds, seedsUntil } from "./runs.ts";
+import { TIMEOUT_MS, run, seeds, seedsUntil } from "./runs.ts";
 
-setDefaultTimeout(PATIENCE_MS);
+setDefaultTimeout(TIMEOUT_MS);
 
 const QUEUE_SEEDS = 30;
 const WORKER_SEEDS = 10;

@@ -4,7 +4,7 @@ import { variedSeed, variedSeeds } from "../support/seed.ts";
 
 export const seeds = Number(process.env["MUFAKAT_SIM_SEEDS"] ?? 200);
 /** The timeout allows for a busy machine. Each run has its own bounds on events and virtual time. */
-export const PATIENCE_MS = 1_800_000;
+export const TIMEOUT_MS = 1_800_000;
 
 /** Each test runs this many seeds, so the name of a failing test narrows down the seed. */
 const BATCH = 100;

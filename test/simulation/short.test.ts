@@ -1,9 +1,9 @@
 /** A few runs of each simulation, for `npm test`. The other files here run many, and start at seed 1. */
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import { fixedAndVariedSeeds, variedSeed } from "../support/seed.ts";
-import { PATIENCE_MS, run, runLedger } from "./runs.ts";
+import { TIMEOUT_MS, run, runLedger } from "./runs.ts";
 
-setDefaultTimeout(PATIENCE_MS);
+setDefaultTimeout(TIMEOUT_MS);
 
 describe("a simulated cluster", () => {
   test("repeats a run for the same seed and varies it for another", () => {

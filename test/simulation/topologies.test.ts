@@ -15,7 +15,7 @@ import {
   SHARDS,
   Topology,
 } from "../support/simulated/topology.ts";
-import { PATIENCE_MS, seeds } from "./runs.ts";
+import { TIMEOUT_MS, seeds } from "./runs.ts";
 
 const STOP_WAIT = ["--stop-wait", "600"];
 const LAPSE_MEMORY_MS = 60_000;
@@ -81,7 +81,7 @@ describe("three nodes", () => {
           // The patterns include every permutation of the nodes, so this covers each node's position.
           else await expectSafeStop(topology, "node3");
         }),
-      PATIENCE_MS,
+      TIMEOUT_MS,
     );
   }
 
@@ -117,7 +117,7 @@ describe("five nodes", () => {
           if (random.chance(0.5)) await expectTrueSpares(topology, cuts, random);
           else await expectSafeStop(topology, `node${1 + random.int(5)}`);
         }),
-      PATIENCE_MS,
+      TIMEOUT_MS,
     );
   }
 
@@ -161,7 +161,7 @@ describe.each([3, 5])("%d nodes with flapping links", (size) => {
           await Bun.sleep(5_000);
           for (const node of await topology.probe()) expect(node).toMatchObject({ isReady: true, served: SERVICES });
         }),
-      PATIENCE_MS,
+      TIMEOUT_MS,
     );
   }
 });

@@ -11,9 +11,9 @@ import { releaseLevels } from "../../src/sim/release-levels.ts";
 import { defaultEvents } from "../../src/sim/run-seed.ts";
 import { Simulation } from "../../src/sim/simulation.ts";
 import { releases } from "../support/releases/releases.ts";
-import { PATIENCE_MS, seeds, seedsUntil } from "./runs.ts";
+import { TIMEOUT_MS, seeds, seedsUntil } from "./runs.ts";
 
-setDefaultTimeout(PATIENCE_MS);
+setDefaultTimeout(TIMEOUT_MS);
 
 /** The test adds runs, up to this many, until it has seen every kind of work on both sides of the upgrade. */
 const MAX_SEEDS = 50;

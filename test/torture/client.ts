@@ -65,7 +65,7 @@ const routes: Readonly<Record<NativeOperationName, readonly [method: string, pat
 };
 
 /** Added to the requested wait. Shorter than the node's own timeout, so that clients sometimes disconnect. */
-const PATIENCE_MS = 6_500;
+const TIMEOUT_MS = 6_500;
 const SETTLE_MS = 60_000;
 const BACK_OFF_MS = 20;
 const RETRY_MS = 100;
@@ -110,7 +110,7 @@ export class TortureClient {
     const node = options.node ?? nodes.pick(this.prng);
     const asked = { type: "operation" as const, client: this.name, node: node.id, operation, input };
     const headers: Record<string, string> = key === undefined ? {} : { "Idempotency-Key": key };
-    const timeoutMs = options.abortAfterMs ?? PATIENCE_MS + Number(input["timeout"] ?? input["wait"] ?? 0) * 1_000;
+    const timeoutMs = options.abortAfterMs ?? TIMEOUT_MS + Number(input["timeout"] ?? input["wait"] ?? 0) * 1_000;
     const from_us = history.nowUs();
     const known = { ...asked, ...(key === undefined ? {} : { key }), from_us };
     try {
@@ -138,7 +138,7 @@ export class TortureClient {
     const node = nodes.pick(this.prng);
     const from_us = history.nowUs();
     const asked = { type: "operation" as const, client: this.name, node: node.id, operation, input, from_us };
-    const reply = await request(node.url, AbortSignal.timeout(PATIENCE_MS)).catch((error: unknown) =>
+    const reply = await request(node.url, AbortSignal.timeout(TIMEOUT_MS)).catch((error: unknown) =>
       this.unanswered(node, error),
     );
     return history.add<OperationRecord>({ ...asked, to_us: history.nowUs(), ...reply });

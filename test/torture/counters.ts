@@ -3,7 +3,7 @@ import { call } from "../support/cluster/node-client.ts";
 import type { CountersRecord, History } from "./history.ts";
 
 const INTERVAL_MS = 700;
-const PATIENCE_MS = 1_000;
+const TIMEOUT_MS = 1_000;
 /** The metrics that show what a run exercised. */
 const told = /^(configuration|repairs?|snapshots)_.*total$/;
 /** Distinguishes a node's processes. */
@@ -34,7 +34,7 @@ export class Counters {
     for (;;) {
       const isLast = this.stopping;
       const url = `${this.cluster.url(id)}/metrics?format=json`;
-      const reply = await call<Record<string, unknown>>("GET", url, { timeoutMs: PATIENCE_MS }).catch(() => undefined);
+      const reply = await call<Record<string, unknown>>("GET", url, { timeoutMs: TIMEOUT_MS }).catch(() => undefined);
       if (reply?.status === 200) this.take(id, reply.body);
       if (isLast) return;
       await Bun.sleep(INTERVAL_MS);

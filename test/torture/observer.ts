@@ -2,7 +2,7 @@ import type { ProcessCluster } from "../support/cluster/process-cluster.ts";
 import type { History, ViewRecord } from "./history.ts";
 
 const INTERVAL_MS = 150;
-const PATIENCE_MS = 800;
+const TIMEOUT_MS = 800;
 
 /** Polls every node for its role, term and leader, and records the changes. */
 export class Observer {
@@ -31,7 +31,7 @@ export class Observer {
   private async watch(id: string): Promise<void> {
     while (!this.stopping) {
       const from_us = this.history.nowUs();
-      const root = await this.cluster.root(id, PATIENCE_MS);
+      const root = await this.cluster.root(id, TIMEOUT_MS);
       if (root !== undefined) this.saw(id, root, from_us);
       await Bun.sleep(INTERVAL_MS);
     }

@@ -13,7 +13,7 @@ const BATCH = 50;
 const CLIENTS = 4;
 const PATH = `/queue/${QUEUE}`;
 /** On a busy machine, a node can take minutes to work off gigabytes. */
-const PATIENCE_MS = 900_000;
+const TIMEOUT_MS = 900_000;
 
 /** The options of each kind of message. A delayed one waits a second for each 100 MB. */
 const KINDS: Readonly<Record<string, (number: number, megabytes: number) => object>> = {
@@ -45,7 +45,7 @@ function sizerOf(kind: string, optionsOf: (typeof KINDS)[string]): Sizer {
     const fillMiB = peakMiBOf(node.pids);
     console.log(`${kind}: peak ${figure(fillMiB)} MiB while filling`);
 
-    const restartSeconds = await restartAll(node, (port) => fetch(`${loopbackUrl(port)}${PATH}/stats`), PATIENCE_MS);
+    const restartSeconds = await restartAll(node, (port) => fetch(`${loopbackUrl(port)}${PATH}/stats`), TIMEOUT_MS);
     if (kind === "dead") await redrive(node.ports, batches * BATCH);
     // The node would close connections that were idle during a long redrive.
     using consumers = await HttpClients.open(node.ports, CLIENTS);
@@ -58,7 +58,7 @@ function sizerOf(kind: string, optionsOf: (typeof KINDS)[string]): Sizer {
 /** Repeats a request while the node is too busy to answer it. */
 async function post(connection: HttpConnection, path: string, fields: object): Promise<string> {
   const text = JSON.stringify(fields);
-  for (const endMs = performance.now() + PATIENCE_MS; ; await Bun.sleep(100)) {
+  for (const endMs = performance.now() + TIMEOUT_MS; ; await Bun.sleep(100)) {
     const { status, body } = await connection.request("POST", path, text);
     if (status === 200) return body;
     if (status < 503 || performance.now() > endMs) throw new Error(`${path}: ${status} ${body.slice(0, 300)}`);
@@ -74,7 +74,7 @@ async function redrive(ports: readonly number[], count: number): Promise<void> {
   const connection = operator.at(0);
   const dead = async (): Promise<number> =>
     (JSON.parse(await connection.call("GET", `${PATH}/stats`)) as { dead: number }).dead;
-  await eventually(async () => (await dead()) === count, { deadlineMs: PATIENCE_MS, what: "every message to expire" });
+  await eventually(async () => (await dead()) === count, { deadlineMs: TIMEOUT_MS, what: "every message to expire" });
   for (let redriven = 1; redriven > 0;) {
     ({ redriven } = JSON.parse(await post(connection, `${PATH}/redrive`, { max: 1_000 })) as { redriven: number });
   }

@@ -128,7 +128,7 @@ async function announceWhenReady(
 ): Promise<void> {
   const ports = plan.nodes.map((node) => node.port);
   const startedMs = performance.now();
-  let patient = true;
+  let hasWarned = false;
   while (!ended.aborted) {
     const leader = await findLeader(ports);
     if (ended.aborted) return;
@@ -143,8 +143,8 @@ async function announceWhenReady(
       output.ready(ready);
       return;
     }
-    if (leader === undefined && patient && waitedMs > NO_LEADER_WARNING_MS) {
-      patient = false;
+    if (leader === undefined && !hasWarned && waitedMs > NO_LEADER_WARNING_MS) {
+      hasWarned = true;
       output.own("no leader yet; see the log above");
     }
     await Bun.sleep(LEADER_POLL_MS);

@@ -377,8 +377,8 @@ export class Loans {
     const barredMs = this.barredMs(borrower);
     const mayGrant = barredMs === 0 && recalled.length === recalls.length && this.context.isServing;
     // A recall waits for one lease at most, even for a client that polls without acknowledging.
-    const patienceMs = this.waitsSinceMs(borrower) + this.leaseMs - polledAtMs;
-    const grantedMs = mayGrant ? Math.min(ownLeaseMs, patienceMs) : 0;
+    const remainingGraceMs = this.waitsSinceMs(borrower) + this.leaseMs - polledAtMs;
+    const grantedMs = mayGrant ? Math.min(ownLeaseMs, remainingGraceMs) : 0;
     const leaseMs = Math.max(0, Math.floor(grantedMs - DRIFT * this.leaseMs));
     if (leaseMs > 0) borrower.leaseEndMs = Math.max(borrower.leaseEndMs, polledAtMs + grantedMs);
     // Without a lease to grant, a client that has none would otherwise poll in a tight loop.

@@ -25,7 +25,7 @@ export class ViewChanger {
     this.watch = new PrimaryWatch(core.options.timing);
   }
 
-  get patienceMs(): number {
+  get timeoutMs(): number {
     return this.core.options.timing.requestTimeoutMs * 2 ** Math.min(this.attempts, MAX_DOUBLINGS);
   }
 
@@ -85,7 +85,7 @@ export class ViewChanger {
       return;
     }
     if (window.isBehind) return;
-    const isLate = pool.waitedMs(clock.monotonicMs) >= this.patienceMs;
+    const isLate = pool.waitedMs(clock.monotonicMs) >= this.timeoutMs;
     if (!isLate && !this.watch.isTooSlow) return;
     suspicions.add(primary, "slowPrimary");
     this.leaveFor(views.view + 1);
@@ -100,7 +100,7 @@ export class ViewChanger {
     const wanting = [...this.asked.values()].filter(({ view }) => view >= views.view);
     if (wanting.length < validators.quorum) return;
     this.awaitedSinceMs ??= clock.monotonicMs;
-    if (clock.monotonicMs - this.awaitedSinceMs >= this.patienceMs) this.leaveFor(views.view + 1);
+    if (clock.monotonicMs - this.awaitedSinceMs >= this.timeoutMs) this.leaveFor(views.view + 1);
   }
 
   receive(viewChange: ViewChange): void {

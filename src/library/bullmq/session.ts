@@ -54,12 +54,12 @@ export class Session {
   private releaseClient: (() => void) | undefined;
 
   /**
-   * @param isPatient makes calls outlast an outage, as a Worker's must. A producer's fail after the client's timeout.
+   * @param outlastsOutages makes calls outlast an outage, as a Worker's must. A producer's fail after the client's timeout.
    * @param onOutage gets the failures that the application should hear of, although the calls go on
    */
   constructor(
     private readonly cluster: Cluster,
-    private readonly isPatient: boolean,
+    private readonly outlastsOutages: boolean,
     private readonly onOutage: (error: Error) => void = () => {},
   ) {
     this.outageReports = new OutageReports(cluster);
@@ -104,7 +104,7 @@ export class Session {
   }
 
   /**
-   * Asks the first question. A patient link would also repeat it while the cluster is below the level of jobs, and the
+   * Asks the first question. A link that outlasts outages would also repeat it while the cluster is below the level of jobs, and the
    * application would never learn why nothing happens.
    */
   async greet<Question extends JobQuestion>(prefix: string, question: Question): Promise<AnswerOf<Question["type"]>> {
@@ -112,7 +112,7 @@ export class Session {
       try {
         return await this.run(prefix, () => new JobLink(this.cluster, prefix).wait(question, 0, signal));
       } catch (error) {
-        if (!this.isPatient || signal.aborted || !(error instanceof bullmq.ConnectionClosedError)) throw error;
+        if (!this.outlastsOutages || signal.aborted || !(error instanceof bullmq.ConnectionClosedError)) throw error;
       }
     }
   }
@@ -140,7 +140,7 @@ export class Session {
       if (prefix !== undefined) this.outageReports.answered();
       return reply;
     } catch (error) {
-      throw forBullmq(error, this.isPatient);
+      throw forBullmq(error, this.outlastsOutages);
     } finally {
       if (--this.pending === 0 && this.signal.aborted) this.end();
     }
@@ -165,8 +165,8 @@ export class Session {
   };
 
   private linkTo(prefix: string): JobLink {
-    const { links, cluster, isPatient, ender } = this;
-    const link = links.get(prefix) ?? new JobLink(cluster, prefix, isPatient ? ender.signal : undefined);
+    const { links, cluster, outlastsOutages, ender } = this;
+    const link = links.get(prefix) ?? new JobLink(cluster, prefix, outlastsOutages ? ender.signal : undefined);
     links.set(prefix, link);
     return link;
   }

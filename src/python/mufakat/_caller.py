@@ -35,7 +35,7 @@ SILENT_TICKS = 8
 UNSAFE_SILENT_TICKS = 20
 """A request that cannot be repeated waits longer for a silent node, because giving up fails its call."""
 OPEN_TIMEOUT = 1.0
-MAX_PATIENCE = 4
+MAX_TIMEOUT_FACTOR = 4
 BALANCED_ATTEMPT = 6.0
 """Behind a load balancer, a probe may reach another node than the request. This outlasts a node's wait for a leader."""
 MAX_WAIT = limits.MAX_WAIT_MS / 1000
@@ -166,15 +166,15 @@ class Caller:
                 if await lines.enter(waiter, lane, budget.waits, place, call.socket_wait or 0):
                     call.wait = max(0.001, call.wait - (monotonic() - asked))
                     return await self._send(waiter, call)
-                lane, place, patience = "turns", Signal(), 0.0
+                lane, place, poll_interval = "turns", Signal(), 0.0
                 if call.socket_wait is None:
-                    patience = max(MIN_POLL, lines.count_waiting(lane) / POLLS_PER_SECOND)
+                    poll_interval = max(MIN_POLL, lines.count_waiting(lane) / POLLS_PER_SECOND)
                 if call.socket_wait != 0:
                     warn_once(
                         f"All {budget.waits} sockets for waits are in use. Further calls take turns, and other "
                         "processes can overtake them. An eighth of `ulimit -n` may wait, up to 4,096."
                     )
-                if await lines.enter(waiter, lane, budget.turns, place, min(call.wait, patience)):
+                if await lines.enter(waiter, lane, budget.turns, place, min(call.wait, poll_interval)):
                     call.wait = min(max(0.001, call.wait - (monotonic() - asked)), TURN)
                     return await self._send(waiter, call)
                 call.wait = call.fields[call.route.wait] = 0
@@ -226,8 +226,8 @@ class Caller:
                 call.fields["request_id"] = self._ids.format(sequence)
             try:
                 # A slow or distant cluster gets more time in each round.
-                patience = min(1 + retries.count // len(self.nodes.all), MAX_PATIENCE)
-                return await self._attempt(waiter, call, node, start + call.wait, start + budget, patience)
+                timeout_factor = min(1 + retries.count // len(self.nodes.all), MAX_TIMEOUT_FACTOR)
+                return await self._attempt(waiter, call, node, start + call.wait, start + budget, timeout_factor)
             except MufakatError as failure:
                 error = explain_old_node(call.route, failure)
                 lacks_socket = is_shortage(error.__cause__)
@@ -246,14 +246,14 @@ class Caller:
                 raise retries.failure()
 
     async def _attempt(
-        self, waiter: Waiter, call: Call, node: Node, wait_end: float, end: float, patience: int
+        self, waiter: Waiter, call: Call, node: Node, wait_end: float, end: float, timeout_factor: int
     ) -> Fields:
         """Waits for longer than one request can, if need be.
 
         The requests of one owner share a place in the queue, so each next one joins before the previous one has ended.
         """
         route, nodes = call.route, self.nodes
-        end = min(end, max(wait_end, monotonic()) + call.attempt_timeout * patience)
+        end = min(end, max(wait_end, monotonic()) + call.attempt_timeout * timeout_factor)
         sent: list[Connection] = []
         has_handed_over = False
         try:
@@ -264,13 +264,13 @@ class Caller:
                 if call.wait > 0:
                     call.fields[route.wait] = math.ceil(min(rest, MAX_WAIT) * 1000) / 1000
                 request = format_request(route, call.fields, call.serializer)
-                open_timeout = max(0.001, min(OPEN_TIMEOUT * patience, end - monotonic()))
+                open_timeout = max(0.001, min(OPEN_TIMEOUT * timeout_factor, end - monotonic()))
                 sent.append(connection := await nodes.take(waiter, node, open_timeout, will_wait=rest > 0))
                 if call.on_send is not None:
                     call.on_send()
                 connection.begin(*request)
                 until = monotonic() + HAND_OVER if rest > MAX_WAIT else end
-                reply = await self._receive(waiter, call, node, connection, until, patience)
+                reply = await self._receive(waiter, call, node, connection, until, timeout_factor)
                 if reply is not None:
                     nodes.give_back(node, sent.pop())
                     return read_reply(node.url, reply, call.serializer)
@@ -304,9 +304,9 @@ class Caller:
             await undo(read_reply(node.url, reply), waiter)
 
     async def _receive(
-        self, waiter: Waiter, call: Call, node: Node, connection: Connection, until: float, patience: int
+        self, waiter: Waiter, call: Call, node: Node, connection: Connection, until: float, timeout_factor: int
     ) -> Reply | None:
-        most = UNSAFE_SILENT_TICKS if call.route.repetition == "unsafe" else SILENT_TICKS * patience
+        most = UNSAFE_SILENT_TICKS if call.route.repetition == "unsafe" else SILENT_TICKS * timeout_factor
         silent, replies = 0, node.replies
         try:
             while (reply := await connection.advance(waiter, min(until, monotonic() + TICK))) is None:

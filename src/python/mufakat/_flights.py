@@ -20,10 +20,10 @@ from ._lines import RECHECK
 from ._serializer import Serializer
 from ._waiting import Signal, Waiter
 
-PATIENCE = 1.0
+LOAD_GRACE = 1.0
 """The seconds for which a loader delays the next flight. Only the cluster knows whether a slow load still counts."""
 MAX_DOUBLINGS = 5
-"""Each loader that is still running doubles the patience, because further loads would slow its database down."""
+"""Each loader that is still running doubles the grace period, because further loads would slow its database down."""
 
 _moments = itertools.count()
 
@@ -70,7 +70,7 @@ class Flight:
     def begin_loading(self) -> None:
         """The load is new enough for all callers so far."""
         self.began = next(_moments)
-        self.overdue_at = monotonic() + PATIENCE * 2 ** min(len(self._crowd.loading), MAX_DOUBLINGS)
+        self.overdue_at = monotonic() + LOAD_GRACE * 2 ** min(len(self._crowd.loading), MAX_DOUBLINGS)
         self._crowd.loading.add(self)
         self._crowd.changed.set()
 

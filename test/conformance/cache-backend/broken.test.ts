@@ -89,12 +89,12 @@ const broken: readonly {
 ];
 
 /** Short, because these waits are expected to time out. */
-const SHORT_PATIENCE_MS = 1_500;
+const SHORT_TIMEOUT_MS = 1_500;
 
 async function brokenPromises(topic: Topic, nodes: readonly TestedCache[]): Promise<string[]> {
   const proofs = Object.entries(topic.promises).map(async ([promise, prove]) => {
     try {
-      await prove(new TestKey(nodes, `${topic.name} ${promise}`, SHORT_PATIENCE_MS));
+      await prove(new TestKey(nodes, `${topic.name} ${promise}`, SHORT_TIMEOUT_MS));
       return [];
     } catch {
       return [promise];

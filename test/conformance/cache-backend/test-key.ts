@@ -11,14 +11,14 @@ import { eventually } from "../../support/eventually.ts";
 import type { TestedCache } from "./subject.ts";
 
 /** Generous, so that a busy machine does not fail a test. */
-export const PATIENCE_MS = 20_000;
+export const TIMEOUT_MS = 20_000;
 
 /** One test's private key on all nodes. Retries on `unreachable`, which the contract allows at any time. */
 export class TestKey {
   constructor(
     readonly nodes: readonly TestedCache[],
     readonly name: string,
-    readonly patienceMs = PATIENCE_MS,
+    readonly deadlineMs = TIMEOUT_MS,
   ) {}
 
   node(index: number): TestedCache {
@@ -26,7 +26,7 @@ export class TestKey {
   }
 
   another(suffix: string): TestKey {
-    return new TestKey(this.nodes, `${this.name}/${suffix}`, this.patienceMs);
+    return new TestKey(this.nodes, `${this.name}/${suffix}`, this.deadlineMs);
   }
 
   write(node: number, text: string, options?: WriteOptions): Promise<Written> {
@@ -48,7 +48,7 @@ export class TestKey {
         const found = await this.node(node).read(this.name);
         return found !== "unreachable" && found;
       },
-      { deadlineMs: this.patienceMs, what: `${this.name} is reachable` },
+      { deadlineMs: this.deadlineMs, what: `${this.name} is reachable` },
     );
   }
 
@@ -84,7 +84,7 @@ export class TestKey {
         throw new Refused(error);
       }
     };
-    const deadlineMs = performance.now() + this.patienceMs;
+    const deadlineMs = performance.now() + this.deadlineMs;
     const untilReached = async (): Promise<Result> => {
       for (;;) {
         const reached = await attempt();

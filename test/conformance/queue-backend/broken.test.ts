@@ -5,20 +5,20 @@ import { alteredBackend } from "./altered-backend.ts";
 import { brokenControlling } from "./broken/controlling.ts";
 import { brokenDelivering } from "./broken/delivering.ts";
 import { brokenPublishing } from "./broken/publishing.ts";
-import { PATIENCE_MS, TestQueue } from "./test-queue.ts";
+import { TIMEOUT_MS, TestQueue } from "./test-queue.ts";
 import type { Topic } from "./topic.ts";
 import { topics } from "./topics.ts";
 
 const brokenBackends = [...brokenPublishing, ...brokenDelivering, ...brokenControlling];
 /** Short, because these waits are expected to time out. */
-const SHORT_PATIENCE_MS = 2_000;
+const SHORT_TIMEOUT_MS = 2_000;
 const TEST_TIMEOUT_MS = 60_000;
 
 /** @returns the name of the topic's first test to fail, if any */
-function firstBroken(topic: Topic, backend: QueueBackend, patienceMs: number): Promise<string | undefined> {
+function firstBroken(topic: Topic, backend: QueueBackend, deadlineMs: number): Promise<string | undefined> {
   const { promise: found, resolve } = Promise.withResolvers<string | undefined>();
   const proofs = Object.entries(topic.promises).map(([promise, prove], i) =>
-    prove(new TestQueue(backend, `${topic.name} ${i + 1}`, patienceMs)).catch(() => resolve(promise)),
+    prove(new TestQueue(backend, `${topic.name} ${i + 1}`, deadlineMs)).catch(() => resolve(promise)),
   );
   void Promise.all(proofs).then(() => resolve(undefined));
   return found;
@@ -29,7 +29,7 @@ test.concurrent(
   async () => {
     const right = localQueues();
     const backend = alteredBackend(right, {});
-    const found = await Promise.all(topics.map((topic) => firstBroken(topic, backend, PATIENCE_MS)));
+    const found = await Promise.all(topics.map((topic) => firstBroken(topic, backend, TIMEOUT_MS)));
     expect(found.filter((promise) => promise !== undefined)).toEqual([]);
     await right.close();
   },
@@ -43,7 +43,7 @@ describe("the suite catches a backend that", () => {
       async () => {
         const right = localQueues();
         const backend = alteredBackend(right, changes(right));
-        const found = await Promise.all(caughtBy.map((topic) => firstBroken(topic, backend, SHORT_PATIENCE_MS)));
+        const found = await Promise.all(caughtBy.map((topic) => firstBroken(topic, backend, SHORT_TIMEOUT_MS)));
         expect(caughtBy.filter((_, i) => found[i] === undefined).map((topic) => topic.name)).toEqual([]);
         await right.close();
       },

@@ -24,7 +24,7 @@ import { eventually } from "../../support/eventually.ts";
 import { HOUR_MS, message, SOON_MS, textsOf } from "./messages.ts";
 
 /** Generous, so that a busy machine does not fail a test. */
-export const PATIENCE_MS = 20_000;
+export const TIMEOUT_MS = 20_000;
 
 /** One test's private queue. The visibility timeout defaults to an hour. */
 export class TestQueue {
@@ -33,12 +33,12 @@ export class TestQueue {
   constructor(
     readonly backend: QueueBackend,
     readonly name: string,
-    readonly patienceMs = PATIENCE_MS,
+    readonly deadlineMs = TIMEOUT_MS,
   ) {}
 
   another(): TestQueue {
     this.others += 1;
-    return new TestQueue(this.backend, `${this.name}/${this.others}`, this.patienceMs);
+    return new TestQueue(this.backend, `${this.name}/${this.others}`, this.deadlineMs);
   }
 
   publish(...messages: readonly (string | NewMessage)[]): Promise<readonly Published[]> {
@@ -63,8 +63,8 @@ export class TestQueue {
 
   /** Waits for one message, and throws if none arrives. */
   async take(request: Partial<ReceiveRequest> = {}): Promise<Delivery> {
-    const [delivery] = await this.receive({ max: 1, waitMs: this.patienceMs, ...request });
-    if (delivery === undefined) throw new Error(`no message came within ${this.patienceMs} ms`);
+    const [delivery] = await this.receive({ max: 1, waitMs: this.deadlineMs, ...request });
+    if (delivery === undefined) throw new Error(`no message came within ${this.deadlineMs} ms`);
     return delivery;
   }
 
@@ -113,7 +113,7 @@ export class TestQueue {
         last = await this.statistics();
         return Bun.deepMatch(figures, last);
       },
-      { deadlineMs: this.patienceMs, what: () => `${JSON.stringify(figures)} in ${JSON.stringify(last)}` },
+      { deadlineMs: this.deadlineMs, what: () => `${JSON.stringify(figures)} in ${JSON.stringify(last)}` },
     );
   }
 
@@ -124,7 +124,7 @@ export class TestQueue {
     const waiting = inBackground(this.take({ waitMs: limits.maxWaitMs }).finally(() => (isAnswered = true)));
     await this.shows({ receivers: 1 });
     await bring();
-    await eventually(() => isAnswered, { deadlineMs: this.patienceMs, what: "the receiver wakes" });
+    await eventually(() => isAnswered, { deadlineMs: this.deadlineMs, what: "the receiver wakes" });
     const delivery = await waiting;
     expect(textsOf([delivery])).toEqual([text]);
     return delivery;

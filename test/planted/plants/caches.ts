@@ -66,7 +66,7 @@ export const cachePlants: Plants = {
     patches: [
       patch(RosterKeeper.prototype, RosterKeeper.prototype.tick, (original) => {
         return function tick(nowMs) {
-          this["patienceMs"] += 15;
+          this["runningMs"] += 15;
           original.call(this, nowMs);
         };
       }),

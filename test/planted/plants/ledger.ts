@@ -142,8 +142,8 @@ export const ledgerPlants: Plants = {
     classic: "view timeout never doubled",
     ledger: {},
     patches: [
-      patchGetter(ViewChanger.prototype, "patienceMs", () => {
-        return function patienceMs() {
+      patchGetter(ViewChanger.prototype, "timeoutMs", () => {
+        return function timeoutMs() {
           return this["core"].options.timing.requestTimeoutMs / 100;
         };
       }),

@@ -11,7 +11,7 @@ export interface LoadOptions {
   readonly locks: readonly string[];
   readonly seed: number;
   /** How long a client waits before it tries another node. Defaults to 20 s. */
-  readonly patienceMs?: number;
+  readonly timeoutMs?: number;
   /** How long an acquire waits for the lock. Defaults to 2 s. */
   readonly waitSeconds?: number;
   /** A client's pause after each cycle. Defaults to none. */
@@ -116,7 +116,7 @@ export class LockLoad {
       const node = this.nodes.pick(prng);
       const askedAtMs = performance.now();
       try {
-        reply = await ask(node, { headers, timeoutMs: this.options.patienceMs ?? CALL_TIMEOUT_MS }, key);
+        reply = await ask(node, { headers, timeoutMs: this.options.timeoutMs ?? CALL_TIMEOUT_MS }, key);
       } catch (error) {
         // The node is down, or died during the request. In the second case the outcome is unknown.
         why = error instanceof Error && "code" in error ? String(error.code) : String(error);

@@ -116,13 +116,13 @@ async function serveCached(cluster: Cluster, options: CachedOptions, c: Context,
   // Only the outermost `cached()` of a key uses it. Another would wait for that one's fill, or store what it must not.
   if (place === undefined || outer.includes(id)) return next();
   const entry = openEntry(cluster, place);
-  const patience = new AbortController();
-  const stopTimer = systemClock.after(waitMs, () => patience.abort(new Error(`No response within ${waitMs} ms.`)));
+  const timeout = new AbortController();
+  const stopTimer = systemClock.after(waitMs, () => timeout.abort(new Error(`No response within ${waitMs} ms.`)));
   let outage: MufakatError | undefined;
   const onFailOpen = (error: MufakatError): void => void (outage = error);
   let running: Promise<StoredResponse | undefined> | undefined;
   const load: TaggedLoader<Stored> = async (_signal, addTags) => {
-    patience.signal.throwIfAborted();
+    timeout.signal.throwIfAborted();
     stopTimer();
     if (outage !== undefined) throw outage;
     const stored = await (running ??= runRoute(c, next, vary));
@@ -132,7 +132,7 @@ async function serveCached(cluster: Cluster, options: CachedOptions, c: Context,
   };
   try {
     const stored = await entry
-      .getOrLoad(load, { ttlMs, timeoutMs, failOpen, onFailOpen, signal: patience.signal })
+      .getOrLoad(load, { ttlMs, timeoutMs, failOpen, onFailOpen, signal: timeout.signal })
       .finally(stopTimer);
     if (stored && running === undefined) return replay(c, stored);
   } catch (error) {

@@ -1,7 +1,7 @@
 import { settles, systemClock } from "../clock.ts";
 
 /** How long a change may hold up a read. After that the cache is probably down, and the read must not wait for it. */
-const PATIENCE_MS = 1_000;
+const MAX_WAIT_MS = 1_000;
 
 type Change = () => Promise<boolean>;
 
@@ -49,7 +49,7 @@ export class PendingChanges {
   async settled(key: string): Promise<boolean> {
     const lane = this.lanes.get(key);
     if (lane?.last === undefined) return true;
-    const leftMs = lane.begunAtMs + PATIENCE_MS - systemClock.monotonicMs();
+    const leftMs = lane.begunAtMs + MAX_WAIT_MS - systemClock.monotonicMs();
     return leftMs > 0 && settles(systemClock, lane.last, leftMs);
   }
 

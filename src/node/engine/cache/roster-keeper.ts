@@ -23,7 +23,7 @@ interface Report {
   readonly atMs: number;
 }
 
-/** State for one term as control leader. Times are on the `patienceMs` clock, which skips pauses. */
+/** State for one term as control leader. Times are on the `runningMs` clock, which skips pauses. */
 interface LeaderState {
   readonly term: number;
   /** When each member was last granted a lease. */
@@ -57,7 +57,7 @@ const BEHIND = 3;
  */
 export class RosterKeeper {
   private state: LeaderState | undefined;
-  private patienceMs = 0;
+  private runningMs = 0;
   private checkAtMs = 0;
   private tickedAtMs: number | undefined;
 
@@ -73,9 +73,9 @@ export class RosterKeeper {
   tick(nowMs: number): void {
     const sinceMs = nowMs - (this.tickedAtMs ?? nowMs);
     this.tickedAtMs = nowMs;
-    this.patienceMs += Math.min(Math.max(0, sinceMs), MAX_TICK_MS);
-    if (this.patienceMs < this.checkAtMs) return;
-    this.checkAtMs = this.patienceMs + CHECK_EVERY * this.leaseMs;
+    this.runningMs += Math.min(Math.max(0, sinceMs), MAX_TICK_MS);
+    if (this.runningMs < this.checkAtMs) return;
+    this.checkAtMs = this.runningMs + CHECK_EVERY * this.leaseMs;
     const { raft, machine } = this.group;
     const state = this.leaderState();
     if (state === undefined || !raft.established || machine.featureLevel < CACHE_LEVEL) return;
@@ -96,7 +96,7 @@ export class RosterKeeper {
     const before = state.reports.get(from)?.request;
     // Ignore duplicates and reordered requests.
     if (before?.identity === request.identity && before.id >= request.id) return;
-    state.reports.set(from, { request, atMs: this.patienceMs });
+    state.reports.set(from, { request, atMs: this.runningMs });
     // Handle joins and departures at the next tick.
     if (before?.identity !== request.identity || before.intent !== request.intent) this.checkAtMs = 0;
     if (!this.mayGrant(state, from, request)) return;
@@ -105,7 +105,7 @@ export class RosterKeeper {
       const isStillLeader = index !== undefined && this.leaderState() === state;
       if (!isStillLeader || !this.mayGrant(state, from, request)) return;
       // The next tick will count some time that passed before this grant.
-      state.grantedMs.set(request.member, this.patienceMs + MAX_TICK_MS);
+      state.grantedMs.set(request.member, this.runningMs + MAX_TICK_MS);
       this.answer(from, { id: request.id, member: request.member });
     });
   }
@@ -131,10 +131,10 @@ export class RosterKeeper {
       const request = state.reports.get(node)?.request;
       const intent = request?.identity === identity ? request.intent : "staying";
       // If this leader has granted the member nothing yet, assume that an earlier leader did just now.
-      const grantedMs = state.grantedMs.get(id) ?? this.patienceMs;
+      const grantedMs = state.grantedMs.get(id) ?? this.runningMs;
       state.grantedMs.set(id, grantedMs);
       this.checkAtMs = Math.min(this.checkAtMs, grantedMs + overAfterMs(this.leaseMs));
-      if (intent === "gone" || this.patienceMs - grantedMs >= overAfterMs(this.leaseMs)) {
+      if (intent === "gone" || this.runningMs - grantedMs >= overAfterMs(this.leaseMs)) {
         state.excluded.add(id);
         yield { type: "leave", node, identity };
       } else if (intent === "leaving" && !isLeaving) yield { type: "retire", node, identity };
@@ -183,9 +183,9 @@ export class RosterKeeper {
       brokenSinceMs.delete(what);
       return false;
     }
-    const sinceMs = brokenSinceMs.get(what) ?? this.patienceMs;
+    const sinceMs = brokenSinceMs.get(what) ?? this.runningMs;
     brokenSinceMs.set(what, sinceMs);
-    return this.patienceMs - sinceMs >= forMs;
+    return this.runningMs - sinceMs >= forMs;
   }
 
   /** Picks the member cut off from more peers or, on a tie, the one that joined later. */
@@ -210,6 +210,6 @@ export class RosterKeeper {
   }
 
   private isFresh(report: Report | undefined): boolean {
-    return report !== undefined && this.patienceMs - report.atMs <= REPORT * this.leaseMs;
+    return report !== undefined && this.runningMs - report.atMs <= REPORT * this.leaseMs;
   }
 }

@@ -31,7 +31,7 @@ export interface RedisTimings {
   /** How long startup waits for Redis before continuing without it. */
   readonly startMs: number;
   /** Requests wait during this first part of an outage, in case Redis is only restarting. */
-  readonly patienceMs: number;
+  readonly outageGraceMs: number;
   /** Heartbeat interval. `examineMs` is the interval between configuration checks. */
   readonly beatMs: number;
   readonly examineMs: number;
@@ -51,7 +51,7 @@ export interface RedisTimings {
 
 export const TIMINGS: RedisTimings = {
   startMs: 2_000,
-  patienceMs: 5_000,
+  outageGraceMs: 5_000,
   beatMs: 1_000,
   examineMs: 5_000,
   silenceMs: 5_000,

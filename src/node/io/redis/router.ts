@@ -32,7 +32,7 @@ const LATE = "The change waited too long for Redis, and could have undone a late
 
 /**
  * Sends each command to the primary of its key: the one server, the primary that the sentinels name, or the owner of
- * the slot in a Cluster. A request waits up to `patienceMs` into an outage, and then goes to the primary of that time.
+ * the slot in a Cluster. A request waits up to `outageGraceMs` into an outage, and then goes to the primary of that time.
  *
  * A command is sent again only if Redis has said that it did not run (rule Q2). That rules out the modes of ioredis 6.
  * Its Cluster resends a command whose reply was lost, and with pipelining it does not follow a moved slot. Its Sentinel
@@ -182,7 +182,7 @@ export class RedisRouter {
   }
 
   private async route<T>(key: string, effect: Effect, send: Send<T>): Promise<T> {
-    const { patienceMs } = this.timings;
+    const { outageGraceMs } = this.timings;
     const startedAtMs = performance.now();
     /** The server that is importing the key's slot. */
     let importer: HostPort | undefined;
@@ -190,7 +190,7 @@ export class RedisRouter {
       const connection = importer === undefined ? this.ownerOf(key) : this.redirectedTo(importer);
       if (connection?.isUsable !== true) {
         const sinceMs = Math.min(startedAtMs, connection === undefined ? this.createdAtMs : connection.awaySinceMs);
-        const isOver = performance.now() - sinceMs >= patienceMs || connection?.isRefused === true || this.isClosed;
+        const isOver = performance.now() - sinceMs >= outageGraceMs || connection?.isRefused === true || this.isClosed;
         if (isOver) throw this.reported(connection?.outage() ?? this.unowned(key));
         // After a redirection to a foreign server, only a new layout leads back.
         if (connection?.fitness?.isForeign === true) this.locateAtMs = 0;
@@ -202,7 +202,7 @@ export class RedisRouter {
       } catch (error) {
         const failure = connection.explained(error, effect);
         const detour = this.locator && !this.isClosed ? detourOf(error, connection.server) : undefined;
-        if (detour === undefined || performance.now() - startedAtMs >= patienceMs) throw this.reported(failure);
+        if (detour === undefined || performance.now() - startedAtMs >= outageGraceMs) throw this.reported(failure);
         importer = detour.type === "ask" ? detour.to : undefined;
         if (detour.type === "moved") this.owners[slotOf(key)] = this.redirectedTo(detour.to);
         if (detour.type !== "ask") this.locateAtMs = 0;

@@ -84,7 +84,7 @@ const STOP_GRACE_MS = 2_000;
 /** After this much of that time, it cancels the requests that still wait. The rest is for their replies. */
 const WAIT_MS = 1_500;
 /** A restarted node waits this many election timeouts for a shard's leader before it is ready without that shard. */
-const ELECTIONS_OF_PATIENCE = 4;
+const CATCH_UP_ELECTION_TIMEOUTS = 4;
 
 /**
  * Runs an assembled node on the event loop, behind its HTTP application, until it stops gracefully. It opens no file and
@@ -266,7 +266,7 @@ export class ServingNode {
   private finishLoading({ engine, groups }: NodeCore): CatchUp {
     const { configuration, progress, onClose } = this.ports;
     const isUp = (replica: ReplicaId): boolean => replica === groups.control.raft.self || engine.isConnected(replica);
-    const catchUp = new CatchUp(() => groups.all, isUp, ELECTIONS_OF_PATIENCE * configuration.electionTimeoutMs);
+    const catchUp = new CatchUp(() => groups.all, isUp, CATCH_UP_ELECTION_TIMEOUTS * configuration.electionTimeoutMs);
     engine.fitness.isReady = () => isReady(groups.control, catchUp.behind(systemClock.monotonicMs()));
     engine.fitness.lapses.silentMs = Math.max(SILENT_PEER_MS, configuration.electionTimeoutMs);
     progress.begin(() => {

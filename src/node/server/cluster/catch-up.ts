@@ -10,8 +10,8 @@ export interface ShardBehind {
   readonly isElecting: boolean;
 }
 
-/** A shard whose majority is up gets this many times the patience, because elections are slow on a busy machine. */
-const MAJORITY_PATIENCE = 8;
+/** A shard whose majority is up gets this many times the timeout, because elections are slow on a busy machine. */
+const MAJORITY_TIMEOUT_FACTOR = 8;
 
 interface Watched {
   /** The end of its log at the start, lowered if a leader cuts the log. */
@@ -35,12 +35,12 @@ export class CatchUp {
   /**
    * @param hosts the control group and then the shards, all loaded
    * @param isUp whether a replica is this one, or connected
-   * @param patienceMs how long a shard may take to elect a leader or to show progress
+   * @param timeoutMs how long a shard may take to elect a leader or to show progress
    */
   constructor(
     private readonly hosts: () => readonly AnyGroup[],
     private readonly isUp: (replica: ReplicaId) => boolean,
-    private readonly patienceMs: number,
+    private readonly timeoutMs: number,
   ) {
     for (const { group, raft } of hosts().slice(1)) {
       const startIndex = raft.log.lastIndex;
@@ -53,7 +53,7 @@ export class CatchUp {
     return this.watched.size === 0;
   }
 
-  /** Call it several times within the patience, because it notices the progress. */
+  /** Call it several times within the timeout, because it notices the progress. */
   behind(nowMs: number): ShardBehind[] {
     if (this.isDone) return [];
     const [control, ...shards] = this.hosts();
@@ -76,7 +76,7 @@ export class CatchUp {
         Object.assign(seen, { appliedIndex, leader, changedAtMs: nowMs });
       }
       const hasMajority = 2 * configuration.voters.filter(this.isUp).length > configuration.voters.length;
-      seen.isGivenUp = nowMs - seen.changedAtMs >= this.patienceMs * (hasMajority ? MAJORITY_PATIENCE : 1);
+      seen.isGivenUp = nowMs - seen.changedAtMs >= this.timeoutMs * (hasMajority ? MAJORITY_TIMEOUT_FACTOR : 1);
       if (!seen.isGivenUp)
         found.push({ shard: host.group, appliedIndex, lastIndex, isElecting: leader === 0 && !isWorking });
     }

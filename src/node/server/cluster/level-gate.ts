@@ -12,7 +12,7 @@ export interface LevelSource {
   isBlocked(): boolean;
 }
 
-const PATIENCE_MS = 3_000;
+const TIMEOUT_MS = 3_000;
 const POLL_MS = 25;
 
 /**
@@ -24,7 +24,7 @@ export class LevelGate {
 
   constructor(
     private readonly source: LevelSource,
-    private readonly patienceMs: number = PATIENCE_MS,
+    private readonly timeoutMs: number = TIMEOUT_MS,
   ) {}
 
   /** @returns undefined if the request may proceed at once. The promise rejects with `feature_level` or a read error */
@@ -37,11 +37,11 @@ export class LevelGate {
   }
 
   private async poll(): Promise<void> {
-    // The first read may wait for an election, which must not use up the patience.
+    // The first read may wait for an election, which must not use up the timeout.
     let untilMs: number | undefined;
     while (!(await this.source.confirm())) {
       if (this.source.isBlocked()) throw new ApiError("feature_level");
-      untilMs ??= performance.now() + this.patienceMs;
+      untilMs ??= performance.now() + this.timeoutMs;
       if (performance.now() >= untilMs) {
         const message =
           "This feature needs every node to report its version once: start or remove the missing nodes, and remove any --hold-level.";

@@ -13,7 +13,7 @@ export const lives: Topic = {
       const texts = async (): Promise<string[]> => (await Promise.all(keys.map((one) => one.texts()))).flat();
       await texts();
       await eventually(async () => (await texts()).every((text) => text === "(absent)"), {
-        deadlineMs: key.patienceMs,
+        deadlineMs: key.deadlineMs,
         what: "the values have expired",
       });
     },
@@ -35,7 +35,7 @@ export const lives: Topic = {
       const other = key.another("other");
       await other.write(0, "a", { ttlMs: SHORT_MS });
       await eventually(async () => (await other.text(1)) === "(absent)", {
-        deadlineMs: key.patienceMs,
+        deadlineMs: key.deadlineMs,
         what: "the first TTL has passed",
       });
       await key.isEverywhere("b");

@@ -14,7 +14,7 @@ async function consume(
   visibilityMs: number,
   work: (delivery: Delivery) => Promise<boolean>,
 ): Promise<void> {
-  const deadlineMs = performance.now() + 2 * queue.patienceMs;
+  const deadlineMs = performance.now() + 2 * queue.deadlineMs;
   let done = 0;
   let failed = false;
   const consumer = async (_: unknown, index: number) => {

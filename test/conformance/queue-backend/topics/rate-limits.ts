@@ -13,7 +13,7 @@ export const rateLimits: Topic = {
       const taken: { readonly fromMs: number; readonly toMs: number }[] = [];
       while (taken.length < 4 * limit) {
         const fromMs = performance.now();
-        const { length } = await queue.receive({ max: 2, waitMs: queue.patienceMs });
+        const { length } = await queue.receive({ max: 2, waitMs: queue.deadlineMs });
         const toMs = performance.now();
         for (let i = 0; i < length; i++) taken.push({ fromMs, toMs });
       }

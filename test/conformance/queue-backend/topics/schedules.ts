@@ -29,10 +29,10 @@ async function withSchedule(queue: TestQueue, set: Schedule, test: () => Promise
 }
 
 /** Waits until the queue's schedule has skipped another instant. */
-async function skipsAnother({ backend, name, patienceMs }: TestQueue): Promise<void> {
+async function skipsAnother({ backend, name, deadlineMs }: TestQueue): Promise<void> {
   const count = async (): Promise<number> => (await backend.schedules(name))[0]?.skipped ?? 0;
   const before = await count();
-  await eventually(async () => (await count()) > before, { deadlineMs: patienceMs, what: "an instant is skipped" });
+  await eventually(async () => (await count()) > before, { deadlineMs, what: "an instant is skipped" });
 }
 
 export const schedules: Topic = {
@@ -147,7 +147,7 @@ export const overlaps: Topic = {
             if (firedAtMs !== undefined && skipped === 0) instants.add(firedAtMs);
             return instants.size > 1;
           };
-          await eventually(hasPublishedTwice, { deadlineMs: queue.patienceMs, what: "a second message" });
+          await eventually(hasPublishedTwice, { deadlineMs: queue.deadlineMs, what: "a second message" });
         },
       ),
 

@@ -35,7 +35,7 @@ export const subscribes: Topic = {
     "stops waiting when its client disconnects": async (queue) => {
       const gone = new AbortController();
       const waiting = queue
-        .subscribe({ waitMs: 2 * queue.patienceMs }, { signal: gone.signal })
+        .subscribe({ waitMs: 2 * queue.deadlineMs }, { signal: gone.signal })
         .catch((error: unknown) => error);
       await queue.shows({ receivers: 1 });
       gone.abort();
@@ -55,8 +55,8 @@ export const waitingAcks: Topic = {
       await queue.publish("a");
       const acks = receiptsOf(await queue.subscribe());
       let notices = 0;
-      const waiting = inBackground(queue.subscribe({ acks, waitMs: queue.patienceMs }, { onWaiting: () => notices++ }));
-      await eventually(() => notices > 0, { deadlineMs: queue.patienceMs, what: "the request waits" });
+      const waiting = inBackground(queue.subscribe({ acks, waitMs: queue.deadlineMs }, { onWaiting: () => notices++ }));
+      await eventually(() => notices > 0, { deadlineMs: queue.deadlineMs, what: "the request waits" });
       expect(await queue.statistics()).toMatchObject({ acked: 1, receivers: 1 });
       await queue.publish("b");
       const { ends, deliveries } = await waiting;
@@ -67,7 +67,7 @@ export const waitingAcks: Topic = {
       const { receipt } = await queue.take();
       let notices = 0;
       const ask = (...acks: (typeof receipt)[]) =>
-        queue.subscribe({ acks, waitMs: queue.patienceMs }, { onWaiting: () => notices++ });
+        queue.subscribe({ acks, waitMs: queue.deadlineMs }, { onWaiting: () => notices++ });
       expect((await ask(receipt, receipt)).ends).toEqual(["done", "stale_attempt"]);
       expect((await ask({ ...receipt, queue: "other" })).ends).toEqual(["unknown_receipt"]);
       expect([notices, (await queue.statistics()).receivers]).toEqual([0, 0]);
@@ -107,7 +107,7 @@ export const resumes: Topic = {
     },
     "covers the deliveries to requests that waited": async (queue) => {
       const waits = [1, 1, 2].map((subscription) =>
-        inBackground(queue.subscribe({ subscription, max: 1, waitMs: queue.patienceMs })),
+        inBackground(queue.subscribe({ subscription, max: 1, waitMs: queue.deadlineMs })),
       );
       await queue.shows({ receivers: 3 });
       await queue.publish("a", "b", "c");
@@ -118,7 +118,7 @@ export const resumes: Topic = {
     },
     "ends only the waits of lower epochs": async (queue) => {
       const [old, current] = [1, 2].map((epoch) =>
-        inBackground(queue.subscribe({ epoch, waitMs: 2 * queue.patienceMs })),
+        inBackground(queue.subscribe({ epoch, waitMs: 2 * queue.deadlineMs })),
       );
       await queue.shows({ receivers: 2 });
       await queue.subscribe({ epoch: 2, held: [], max: 0 });

@@ -26,7 +26,7 @@ const ROUNDS = 20;
 async function comeAndGo(queue: TestQueue, visibilityMs: number): Promise<void> {
   for (let round = 0; round < ROUNDS; round++) {
     const gone = new AbortController();
-    const request = queue.receive({ waitMs: queue.patienceMs, visibilityMs }, { signal: gone.signal }).catch(() => []);
+    const request = queue.receive({ waitMs: queue.deadlineMs, visibilityMs }, { signal: gone.signal }).catch(() => []);
     if (round % 3 === 0) gone.abort();
     const publishing = inBackground(queue.publish(`${round}`));
     await Bun.sleep(round % 5);
@@ -107,7 +107,7 @@ export const waiting: Topic = {
 
     "that aborts is unregistered, and the next one gets the message": async (queue) => {
       const gone = new AbortController();
-      const request = inBackground(queue.receive({ waitMs: queue.patienceMs }, { signal: gone.signal }));
+      const request = inBackground(queue.receive({ waitMs: queue.deadlineMs }, { signal: gone.signal }));
       await queue.shows({ receivers: 1 });
       gone.abort();
       await aborted(request);

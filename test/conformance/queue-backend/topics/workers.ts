@@ -182,7 +182,7 @@ export const workers: Topic = {
       await ask(queue, 1);
       await ask(queue, 2);
       await eventually(async () => (await listed(queue)).every(({ lastSeenMs }) => lastSeenMs > 50), {
-        deadlineMs: queue.patienceMs,
+        deadlineMs: queue.deadlineMs,
         what: "both reports have aged",
       });
       await ask(queue, 2);

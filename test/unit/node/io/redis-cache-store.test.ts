@@ -142,7 +142,7 @@ if (has("redis-server")) {
   });
 
   describe("while Redis", () => {
-    const quick = { patienceMs: 200, maxBackOffMs: 50 };
+    const quick = { outageGraceMs: 200, maxBackOffMs: 50 };
 
     test("is down, loads and saves fail until it is back", async () => {
       await using server = await RedisServer.start("--appendonly", "yes", "--appendfsync", "always");

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { CatchUp, describeBehind } from "../../../../src/node/server/cluster/catch-up.ts";
 
-const PATIENCE_MS = 4_000;
+const TIMEOUT_MS = 4_000;
 const HOUR_MS = 3_600_000;
 
 function restarted(reached: readonly number[]) {
@@ -16,7 +16,7 @@ function restarted(reached: readonly number[]) {
   const catchUp = new CatchUp(
     () => hosts as never,
     (replica) => reached.includes(replica),
-    PATIENCE_MS,
+    TIMEOUT_MS,
   );
   expect(catchUp.behind(1)).toEqual([{ shard: 1, appliedIndex: 0, lastIndex: 9, isElecting: true }]);
   return { shard, catchUp, isReady: (nowMs: number) => catchUp.behind(nowMs).length === 0 };
@@ -36,7 +36,7 @@ test("a node that has stopped waiting for a shard becomes unready for its replay
 
 test("a slow election is waited for longer while a majority of the shard is up, but not without end", () => {
   const { isReady } = restarted([1, 3]);
-  expect([isReady(2 * PATIENCE_MS), isReady(10 * PATIENCE_MS)]).toEqual([false, true]);
+  expect([isReady(2 * TIMEOUT_MS), isReady(10 * TIMEOUT_MS)]).toEqual([false, true]);
 });
 
 test("the reason tells an election from a replay", () => {

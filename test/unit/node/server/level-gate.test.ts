@@ -18,11 +18,11 @@ test("requests wait in order for a level that is about to rise, and later ones d
 test.each([
   ["an older node", true, Infinity, "upgrade them"],
   ["a missing node", false, 0, "missing nodes"],
-])("%s causes a refusal, which is not remembered", async (_, isBlocked, patienceMs, remedy) => {
+])("%s causes a refusal, which is not remembered", async (_, isBlocked, timeoutMs, remedy) => {
   let hasRisen = false;
   const gate = new LevelGate(
     { isKnown: () => false, confirm: async () => hasRisen, isBlocked: () => isBlocked },
-    patienceMs,
+    timeoutMs,
   );
   await expect(gate.pass()).rejects.toMatchObject({ code: "feature_level", message: expect.stringContaining(remedy) });
   hasRisen = true;

@@ -52,7 +52,7 @@ describe.if(has("redis-server"))("a Redis Cluster", () => {
   });
 
   test("refuses a queue definitely while its migration stalls, and then serves it and its receiver", async () => {
-    await using node = await openRedisQueues(cluster.url, { clusterName: "stall", timings: { patienceMs: 500 } });
+    await using node = await openRedisQueues(cluster.url, { clusterName: "stall", timings: { outageGraceMs: 500 } });
     const { queues } = node;
     await queues.publish("stuck", [message("later", { delayMs: 600_000 })]);
     await queues.publish("free", [message("a")]);
@@ -98,7 +98,7 @@ describe.if(has("redis-server"))("a Redis Cluster", () => {
   }, 60_000);
 
   test("gets back the entries that its indexes have lost", async () => {
-    const timings = { patienceMs: 30_000 };
+    const timings = { outageGraceMs: 30_000 };
     await using before = await openRedisQueues(cluster.url, { clusterName: "index", timings });
     await before.queues.setSchedule("yearly", { ...TICK, cron: "0 0 1 1 *" });
     await before.queues.publish("yearly", [message("a")]);
@@ -132,7 +132,7 @@ describe.if(has("redis-server"))("a Redis Cluster", () => {
     const { state, detail, found } = await check(partialUrl);
     expect([state, detail]).toEqual(["unfit", expect.stringContaining("16383 slots without a primary")]);
     expect(found?.warnings.join()).toContain("cluster-require-full-coverage no");
-    await using node = await openRedisQueues(partialUrl, { timings: { patienceMs: 50 } });
+    await using node = await openRedisQueues(partialUrl, { timings: { outageGraceMs: 50 } });
     await expect(node.queues.publish("q", [message("a")])).rejects.toMatchObject(refusal("no primary for slot"));
   }, 60_000);
 
@@ -160,7 +160,7 @@ describe.if(has("redis-server"))("a Redis Cluster", () => {
       const places = await Promise.all(["queues", "scheduled"].map((key) => cluster.placeOf(`both${n}:${key}`)));
       if (places.every(({ primary }) => primary === victim)) clusterName = `both${n}`;
     }
-    await using node = await openRedisQueues(cluster.url, { clusterName, timings: { patienceMs: 500 } });
+    await using node = await openRedisQueues(cluster.url, { clusterName, timings: { outageGraceMs: 500 } });
     const { queues, parts } = node;
     const known = await nameOn(cluster, victim, "known", false);
     const fresh = await nameOn(cluster, victim, "new", false);
@@ -184,7 +184,7 @@ describe.if(has("redis-server"))("a Redis Cluster", () => {
   }, 60_000);
 
   test("with one dead shard fails only the queues of that shard", async () => {
-    await using node = await openRedisQueues(cluster.url, { clusterName: "dead", timings: { patienceMs: 500 } });
+    await using node = await openRedisQueues(cluster.url, { clusterName: "dead", timings: { outageGraceMs: 500 } });
     const { queues, parts } = node;
     const needed = await Promise.all(["dead:queues", "dead:scheduled"].map((key) => cluster.placeOf(key)));
     const victim = cluster.servers.find((server) => needed.every(({ primary }) => primary !== server))!;

@@ -38,9 +38,9 @@ describe.if(has("redis-server"))("queues in Redis", () => {
   }
 
   /** A node that connects through a proxy that can withhold replies. It sends no background commands. */
-  async function farNode(patienceMs = 5_000) {
+  async function farNode(outageGraceMs = 5_000) {
     const proxy = new TcpProxy("127.0.0.1", server.port);
-    const timings = { patienceMs, beatMs: 60_000, examineMs: 60_000 };
+    const timings = { outageGraceMs, beatMs: 60_000, examineMs: 60_000 };
     const { parts, queues } = await node({ timings }, `redis://127.0.0.1:${proxy.port}`);
     await eventually(() => parts.isHearing, { what: "it is subscribed" });
     await parts.schedules.load();
@@ -403,7 +403,7 @@ describe.if(has("redis-server"))("a dedicated Redis", () => {
   test("gets no change whose sender has become late while the change waited for the connection", async () => {
     await using server = await RedisServer.start();
     await server.kill();
-    const { queues } = await openRedisQueues(server.url, { timings: { startMs: 0, patienceMs: 60_000 } });
+    const { queues } = await openRedisQueues(server.url, { timings: { startMs: 0, outageGraceMs: 60_000 } });
     const sender = { isLate: false };
     const pausing = queues.pause("a", true, { sender }).catch((error: unknown) => error);
     sender.isLate = true;
@@ -415,7 +415,7 @@ describe.if(has("redis-server"))("a dedicated Redis", () => {
 
   test("that hangs times out requests, and is used again when it recovers", async () => {
     await using server = await RedisServer.start();
-    const timings = { beatMs: 20, silenceMs: 200, patienceMs: 100 };
+    const timings = { beatMs: 20, silenceMs: 200, outageGraceMs: 100 };
     const { queues } = await openRedisQueues(server.url, { timings });
     await queues.publish("a", [message("x")]);
     await server.signal("SIGSTOP");

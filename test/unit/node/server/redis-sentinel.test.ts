@@ -301,7 +301,7 @@ describe.if(has("redis-server"))("Redis under Sentinel", () => {
       [urlOf({ port: dead }), new RegExp(`the sentinel 127.0.0.1:${dead} is unreachable: .*ECONNREFUSED`)],
     ] as const) {
       expect(await check(given)).toMatchObject({ state: "away", detail: expect.stringMatching(cause) });
-      await using node = await openRedisQueues(given, { timings: { patienceMs: 50 } });
+      await using node = await openRedisQueues(given, { timings: { outageGraceMs: 50 } });
       const refusal = { code: "store_unavailable", message: expect.stringMatching(cause) };
       await expect(node.queues.publish("q", [message("a")])).rejects.toMatchObject(refusal);
     }

@@ -13,7 +13,7 @@ export interface Answer {
 type Ask = (name: "advance" | "arrange", queue: string, inputs: readonly RedisArgument[]) => Promise<Answer>;
 
 /** How long a request waits for leftover work, which then continues in the background. */
-const PATIENCE_MS = 2_000;
+const MAX_WAIT_MS = 2_000;
 /** Rate-limits rebuilds, because nodes of an earlier release keep creating gaps in `places`. */
 const BETWEEN_ARRANGEMENTS_MS = 10_000;
 const MAX_KNOWN = 10_000;
@@ -35,14 +35,14 @@ export class Upkeep {
   ) {}
 
   /**
-   * Runs leftover work and waits up to `PATIENCE_MS` for it. Never rejects: the next call reports failed work again.
+   * Runs leftover work and waits up to `MAX_WAIT_MS` for it. Never rejects: the next call reports failed work again.
    */
   async finish(queue: string, work: number): Promise<void> {
     const parts: Promise<void>[] = [];
     if ((work & left.due) !== 0) parts.push(shared(this.advancing, queue, () => this.advance(queue)));
     if ((work & left.places) !== 0 && this.mayArrange(queue)) parts.push(this.arrange(queue));
     if (parts.length === 0) return;
-    await within(PATIENCE_MS, Promise.all(parts));
+    await within(MAX_WAIT_MS, Promise.all(parts));
   }
 
   /** Rebuilds `places`. Never rejects. */

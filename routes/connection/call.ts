@@ -4,7 +4,7 @@ import { type ApiError, badField, errorCodes, suggestsRetry } from "../../src/ap
 import { printJsonParts, printJsonText } from "../../src/api/json-text.ts";
 import { isObject } from "../../src/api/text/json.ts";
 import { type CancelSignal, Interrupt, type Sender } from "../../src/core/kernel/interrupt.ts";
-import type { Absences } from "../../src/node/server/dispatch/absences.ts";
+import type { Stalls } from "../../src/node/server/dispatch/stalls.ts";
 import type { Requester, Run } from "../../src/node/server/dispatch/handler.ts";
 import type { Dispatcher } from "../../src/node/server/dispatch/dispatcher.ts";
 import type { Endpoint, Exchange } from "../../src/node/server/dispatch/exchange.ts";
@@ -140,7 +140,7 @@ export class Call implements Exchange<Call> {
     return this.frame?.input(this.at, operation.payload, segments, takesKeyAlone) ?? {};
   }
 
-  hold(_: Absences, overwrites: boolean): Promise<void> | undefined {
+  hold(_: Stalls, overwrites: boolean): Promise<void> | undefined {
     // The dispatcher drops a held write that has been cancelled.
     if (overwrites && this.isAbandoned) return Promise.resolve();
     return this.host.doubt?.hold(overwrites, this);

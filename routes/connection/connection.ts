@@ -78,8 +78,8 @@ export class Connection implements SocketHandler, CallHost, FrameTarget {
     readonly hasTls: boolean,
   ) {
     this.dispatcher = host.dispatcher;
-    const { absences } = this.dispatcher;
-    this.doubt = absences && new OldFrameDetector(absences, socket, (isProbing) => this.throttle?.readAhead(isProbing));
+    const { stalls } = this.dispatcher;
+    this.doubt = stalls && new OldFrameDetector(stalls, socket, (isProbing) => this.throttle?.readAhead(isProbing));
     this.throttle = this.dispatcher.intake && new Throttle(this.dispatcher.intake, socket, this);
     const slowReader = (): void => this.reject(closeCodes.limit, "the client does not read its replies", "maxStallMs");
     this.outbox = new Outbox(

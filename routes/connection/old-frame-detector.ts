@@ -1,5 +1,5 @@
 import { nodeLimits } from "../../src/node/limits.ts";
-import { type Absences, WAITED_MS } from "../../src/node/server/dispatch/absences.ts";
+import { type Stalls, WAITED_MS } from "../../src/node/server/dispatch/stalls.ts";
 import { type Resolvers, withResolvers } from "../../src/node/server/promises.ts";
 import type { ClientSocket } from "../../src/node/server/request-controls.ts";
 
@@ -20,7 +20,7 @@ interface Probe extends Resolvers<void> {
 }
 
 /**
- * Finds the frames that a client may have sent while the node was paused or cut off (rule Q5). After such an absence,
+ * Finds the frames that a client may have sent while the node was paused or cut off (rule Q5). After such a stall,
  * the node sends a ping. The pong arrives after everything that the client sent earlier, even through a proxy, so the
  * frames before the pong count as old.
  *
@@ -46,11 +46,11 @@ export class OldFrameDetector {
 
   /** @param onProbe is told when a probe begins and ends. The socket must be read in between. */
   constructor(
-    private readonly absences: Absences,
+    private readonly stalls: Stalls,
     private readonly socket: ClientSocket,
     private readonly onProbe: (isUnderWay: boolean) => void = () => {},
   ) {
-    absences.listeners.add(this.markFramesOld);
+    stalls.listeners.add(this.markFramesOld);
   }
 
   /** Whether some frames have arrived whose requests have not started yet. */
@@ -83,11 +83,11 @@ export class OldFrameDetector {
     if (this.unreadMs >= WAITED_MS && this.probe === undefined) this.beginProbe();
     if (call !== undefined) this.probe?.calls.push(call);
     void this.addWait(this.probe?.promise);
-    return this.addWait(this.absences.settling);
+    return this.addWait(this.stalls.settling);
   }
 
   close(): void {
-    this.absences.listeners.delete(this.markFramesOld);
+    this.stalls.listeners.delete(this.markFramesOld);
     this.endProbe();
   }
 
@@ -117,7 +117,7 @@ export class OldFrameDetector {
   }
 
   private pingFor({ pingedAtMs }: Probe): void {
-    pingedAtMs.push(this.absences.look());
+    pingedAtMs.push(this.stalls.look());
     this.socket.ping?.(`probe ${++this.probes}`);
   }
 
@@ -126,7 +126,7 @@ export class OldFrameDetector {
    * then, so the node pings again.
    */
   private onProbePong(probe: Probe): void {
-    const nowMs = this.absences.look();
+    const nowMs = this.stalls.look();
     const agesMs = probe.pingedAtMs.map((atMs) => nowMs - atMs);
     const hasTime = agesMs.length < MAX_PROBE_PINGS && Math.max(...agesMs) < nodeLimits.maxPauseMs / 2;
     if (hasTime && Math.min(...agesMs) >= WAITED_MS) this.pingFor(probe);

@@ -8,7 +8,7 @@ import { type CancelSignal, Interrupt, type Sender } from "../../src/core/kernel
 import { limits } from "../../src/core/kernel/limits.ts";
 import { utf8Length } from "../../src/core/kernel/utf8.ts";
 import { nodeLimits } from "../../src/node/limits.ts";
-import type { Absences } from "../../src/node/server/dispatch/absences.ts";
+import type { Stalls } from "../../src/node/server/dispatch/stalls.ts";
 import type { Requester, Run } from "../../src/node/server/dispatch/handler.ts";
 import type { Dispatcher } from "../../src/node/server/dispatch/dispatcher.ts";
 import type { Endpoint, Exchange } from "../../src/node/server/dispatch/exchange.ts";
@@ -218,13 +218,11 @@ export class HttpExchange implements Exchange<Response> {
     return this.upload.read(request, maxBytes);
   }
 
-  hold(absences: Absences, overwrites: boolean): Promise<void> | undefined {
+  hold(stalls: Stalls, overwrites: boolean): Promise<void> | undefined {
     if (!overwrites) return undefined;
-    if (absences.settling !== undefined || !absences.doubtsSocketsAt(this.startMs)) return absences.settling;
+    if (stalls.settling !== undefined || !stalls.doubtsSocketsAt(this.startMs)) return stalls.settling;
     const socket = this.controls?.socketOf?.(this.request);
-    return socket === undefined || absences.isFirstOn(`${socket.address} ${socket.port}`)
-      ? absences.grace()
-      : undefined;
+    return socket === undefined || stalls.isFirstOn(`${socket.address} ${socket.port}`) ? stalls.grace() : undefined;
   }
 
   execute(input: unknown, run: Run): unknown {

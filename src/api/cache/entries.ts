@@ -3,7 +3,7 @@ import { Switch } from "../names.ts";
 import { operation } from "../operation.ts";
 import { Content } from "./content.ts";
 import {
-  absences,
+  missReasons,
   CacheData,
   CacheKey,
   CacheTtl,
@@ -19,7 +19,7 @@ export const readEntry = operation({
   summary: "Read a value. It is never older than the last completed write.",
   input: z.strictObject({ key: CacheKey }),
   output: z.strictObject(entryFields),
-  errors: [...absences, "store_unavailable"],
+  errors: [...missReasons, "store_unavailable"],
   access: { role: "reader", scope: "cache", names: ({ key }) => [key] },
   retry: "read",
   audit: false,

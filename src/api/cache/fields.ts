@@ -42,7 +42,7 @@ export const confirmedFields = { durability: Durability.optional(), ...replicate
 export const writtenFields = { key: z.string(), cache_state: CacheState, version: z.string(), ...confirmedFields };
 
 /** The reasons why a read finds no value. */
-export const absences = ["absent", "lost", "unreachable"] as const;
+export const missReasons = ["absent", "lost", "unreachable"] as const;
 /** The errors of a write or delete. */
 export const changeErrors = [
   "version_mismatch",

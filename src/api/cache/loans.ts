@@ -3,7 +3,7 @@ import { limits } from "../../core/kernel/limits.ts";
 import { AnyJson } from "../json-text.ts";
 import { integer, text } from "../names.ts";
 import { operation } from "../operation.ts";
-import { absences, CacheKey, entryFields } from "./fields.ts";
+import { missReasons, CacheKey, entryFields } from "./fields.ts";
 
 /** A reader's token needs this grant for a near cache, because a client with copies can delay writes. */
 export const NEAR_CACHE_GRANT = "near-cache:*";
@@ -16,7 +16,7 @@ export const borrowEntry = operation({
   summary: "Read a value for a near cache. If it is `lent`, the client may keep it until a poll recalls it.",
   input: z.strictObject({ key: CacheKey, borrower: Count }),
   output: z.strictObject({ data, content, version, expires_in_ms, lent: z.boolean() }),
-  errors: [...absences, "store_unavailable"],
+  errors: [...missReasons, "store_unavailable"],
   access: { role: "reader", scope: "cache", names: ({ key }) => [key] },
   retry: "read",
   audit: false,

@@ -78,8 +78,8 @@ export class Live {
         cluster.members.some((each) => each.node_id === id && each.connected),
       );
       const isTrying = address !== undefined && this.feeds.get(this.urlOf(address))?.error === undefined;
-      const absence = isTrying && this.ticks < 3 ? "connecting" : "unseen";
-      return { id, facts, address, feed, state: feed !== undefined ? "up" : isConnected ? absence : "gone" };
+      const placeholder = isTrying && this.ticks < 3 ? "connecting" : "unseen";
+      return { id, facts, address, feed, state: feed !== undefined ? "up" : isConnected ? placeholder : "gone" };
     });
     const groups = figures.cluster.groups.map((own, at) => {
       const group = clusters.flatMap((cluster) => cluster.groups[at] ?? []).reduce(betterInformed, own);

@@ -55,14 +55,14 @@ export function Flow({ current }: { current: JobKey }): VNode | null {
 function FlowJob({ node: { queue, id, job }, isCurrent }: { node: FlowNode; isCurrent: boolean }): VNode {
   const isKnown = typeof job !== "string";
   const title = <Name text={`${isKnown ? job.name : ""} #${id}`.trim()} />;
-  const absence = job === "gone" ? "Removed" : "Not granted";
+  const placeholder = job === "gone" ? "Removed" : "Not granted";
   return (
     <div class="row">
       {isKnown && !isCurrent ? <a href={linkTo({ page: "jobs", name: queue, id })}>{title}</a> : <b>{title}</b>}
       {isKnown ? (
         <Badge tone={JOB_STATES[job.state].tone}>{JOB_STATES[job.state].label}</Badge>
       ) : (
-        <Badge>{absence}</Badge>
+        <Badge>{placeholder}</Badge>
       )}
       <span class="muted">
         <Name text={queue} />

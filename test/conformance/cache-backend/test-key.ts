@@ -1,6 +1,6 @@
 import { expect } from "bun:test";
 import {
-  type Absence,
+  type CacheMiss,
   CacheError,
   type CacheHit,
   type Precondition,
@@ -42,7 +42,7 @@ export class TestKey {
     return this.reached(() => this.node(node).invalidate(this.name));
   }
 
-  async find(node: number): Promise<CacheHit | Exclude<Absence, "unreachable">> {
+  async find(node: number): Promise<CacheHit | Exclude<CacheMiss, "unreachable">> {
     return eventually(
       async () => {
         const found = await this.node(node).read(this.name);

@@ -1,6 +1,6 @@
 import type { ErrorBody } from "../../../src/api/errors.ts";
 import {
-  type Absence,
+  type CacheMiss,
   type CachedValue,
   CacheError,
   type CacheFailure,
@@ -19,7 +19,7 @@ export type SendRequest = (path: string, init: RequestInit) => Promise<Response>
 export class HttpCache {
   constructor(private readonly send: SendRequest) {}
 
-  async read(key: string): Promise<CacheHit | Absence> {
+  async read(key: string): Promise<CacheHit | CacheMiss> {
     const response = await this.send(`${pathOf(key)}?raw=1`, { method: "GET" });
     if (response.status !== 200) return absence(await failure(response));
     const { headers } = response;
@@ -78,7 +78,7 @@ async function failure(response: Response): Promise<ErrorBody["error"]> {
   return ((await response.json()) as ErrorBody).error;
 }
 
-function absence({ code, message }: ErrorBody["error"]): Absence {
+function absence({ code, message }: ErrorBody["error"]): CacheMiss {
   if (code === "absent" || code === "lost" || code === "unreachable") return code;
   throw new CacheError(code as CacheFailure, undefined, message);
 }

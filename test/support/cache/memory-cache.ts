@@ -1,5 +1,5 @@
 import {
-  type Absence,
+  type CacheMiss,
   type CacheBackend,
   type CachedValue,
   CacheError,
@@ -67,7 +67,7 @@ export class MemoryCache implements CacheBackend {
     if (line?.untilMs === Number.POSITIVE_INFINITY) line.made = made;
   }
 
-  async read(key: string): Promise<CacheHit | Absence> {
+  async read(key: string): Promise<CacheHit | CacheMiss> {
     const hit = this.peek(key);
     if (hit !== undefined) return hit;
     this.counts.misses++;

@@ -32,7 +32,7 @@ export interface CacheHit {
  * Why a read found no value (rule C6). `absent`: never written, deleted or expired. `lost`: its owner crashed with the
  * only copy. `unreachable`: a value may exist, but the nodes that know cannot be reached.
  */
-export type Absence = "absent" | "lost" | "unreachable";
+export type CacheMiss = "absent" | "lost" | "unreachable";
 
 /** The condition for a change: an exact version, `none` (absent or lost, never unreachable), or no condition. */
 export type Precondition = { readonly version: string } | "none" | undefined;
@@ -131,7 +131,7 @@ export interface CacheBackend {
    */
   remember(key: string, made: object, bytes: number): void;
 
-  read(key: string, options?: { readonly signal?: CancelSignal | undefined }): Promise<CacheHit | Absence>;
+  read(key: string, options?: { readonly signal?: CancelSignal | undefined }): Promise<CacheHit | CacheMiss>;
 
   /** Completes once no node serves an older value. Synchronous if this node already owns the line exclusively. */
   write(key: string, value: CachedValue, options?: WriteOptions): Written | Promise<Written>;

@@ -188,7 +188,7 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
   departures = 0;
 
   /** Called when this node learns that it was excluded, and again when it is back. */
-  onAbsence: ((event: "excluded" | "readmitted") => void) | undefined;
+  onMembershipChange: ((event: "excluded" | "readmitted") => void) | undefined;
 
   /** Whether lines may be served locally. */
   get hasLease(): boolean {
@@ -556,7 +556,7 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
     if (!isMember && (this.self ?? self) !== undefined) {
       if (this.intent === "staying" && this.self !== undefined) this.options.onExcluded?.(this.node.lines.entries);
       this.wasExcluded = true;
-      this.onAbsence?.("excluded");
+      this.onMembershipChange?.("excluded");
       this.node.leave();
       this.pastHomes.leave();
       this.lease.end();
@@ -617,7 +617,7 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
     const asked = this.asked.get(id);
     if (asked === undefined || member !== this.self?.id) return;
     this.asked.delete(id);
-    if (this.wasExcluded) this.onAbsence?.("readmitted");
+    if (this.wasExcluded) this.onMembershipChange?.("readmitted");
     this.wasExcluded = false;
     this.lease.renewed(...asked);
     this.begin();

@@ -3,7 +3,7 @@ import type { LineState as InnerState } from "../../../core/cache/line-table.ts"
 import type { Copy, SeenLine } from "../../../core/cache/line.ts";
 import { sizeOf } from "../../../core/cache/lines.ts";
 import {
-  type Absence,
+  type CacheMiss,
   type CacheBackend,
   type CachedValue,
   CacheError,
@@ -97,7 +97,7 @@ export class EngineCache implements CacheBackend {
   async read(
     key: string,
     { signal }: { readonly signal?: CancelSignal | undefined } = {},
-  ): Promise<CacheHit | Absence> {
+  ): Promise<CacheHit | CacheMiss> {
     const end = await this.request((done) => this.host.read(key, done), signal);
     if (end?.type === "hit") {
       if (end.by === "local") this.hits++;

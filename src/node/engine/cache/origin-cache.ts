@@ -2,7 +2,7 @@ import type { SeenLine } from "../../../core/cache/line.ts";
 import type { CancelSignal } from "../../../core/kernel/interrupt.ts";
 import { nodeLimits } from "../../limits.ts";
 import {
-  type Absence,
+  type CacheMiss,
   type CacheBackend,
   type CachedValue,
   CacheError,
@@ -31,7 +31,7 @@ const RETRY_MS = 1_000;
  */
 export class OriginCache implements CacheBackend {
   private readonly inner: EngineCache;
-  private readonly renewals = new Map<string, Promise<CacheHit | Absence>>();
+  private readonly renewals = new Map<string, Promise<CacheHit | CacheMiss>>();
   /** When each failing key may be retried, oldest failure first. */
   private readonly failed = new Map<string, number>();
 
@@ -55,7 +55,7 @@ export class OriginCache implements CacheBackend {
     this.inner.remember(key, made, bytes);
   }
 
-  async read(key: string, options?: { readonly signal?: CancelSignal | undefined }): Promise<CacheHit | Absence> {
+  async read(key: string, options?: { readonly signal?: CancelSignal | undefined }): Promise<CacheHit | CacheMiss> {
     const found = await this.inner.read(key, options);
     if (typeof found === "string") return found;
     const hit = shown(found);
@@ -98,7 +98,7 @@ export class OriginCache implements CacheBackend {
   }
 
   /** Returns the origin's current value, or the stale one while the origin fails. */
-  private async renewed(key: string, stale: CacheHit): Promise<CacheHit | Absence> {
+  private async renewed(key: string, stale: CacheHit): Promise<CacheHit | CacheMiss> {
     const isFailing = this.failed.has(key);
     if (isFailing && this.options.nowMs() < (this.failed.get(key) ?? 0)) return stale;
     let renewal = this.renewals.get(key);
@@ -112,7 +112,7 @@ export class OriginCache implements CacheBackend {
     return stale;
   }
 
-  private async renew(key: string, stale: CacheHit): Promise<CacheHit | Absence> {
+  private async renew(key: string, stale: CacheHit): Promise<CacheHit | CacheMiss> {
     const condition = { version: stale.version };
     let found: StoredValue | NoValue | undefined;
     try {
@@ -135,7 +135,7 @@ export class OriginCache implements CacheBackend {
     key: string,
     found: StoredValue | NoValue | undefined,
     condition: Precondition,
-  ): Promise<CacheHit | Absence | undefined> {
+  ): Promise<CacheHit | CacheMiss | undefined> {
     const kept = found && keptReply(found);
     try {
       if (kept === undefined || kept.expiresInMs === 0) {
@@ -151,7 +151,7 @@ export class OriginCache implements CacheBackend {
     }
   }
 
-  private settled(found: CacheHit | Absence): CacheHit | Absence {
+  private settled(found: CacheHit | CacheMiss): CacheHit | CacheMiss {
     return typeof found === "string" ? found : (shown(found) ?? "absent");
   }
 

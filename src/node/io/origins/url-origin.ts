@@ -64,7 +64,7 @@ export class UrlOrigin implements CacheStore {
     const reply = await this.get(url);
     const freshness = freshnessOf(reply.headers, Date.now(), performance.now() - startMs);
     const { status } = reply;
-    if (status === 404 || status === 410) return this.absence(freshness);
+    if (status === 404 || status === 410) return this.cachedMiss(freshness);
     // 203 is a 200 that a proxy has transformed.
     if (status !== 200 && status !== 203) throw failure(status);
     const value = await valueOf(reply);
@@ -76,7 +76,7 @@ export class UrlOrigin implements CacheStore {
     this.agent.destroy();
   }
 
-  private absence({ lifeMs = this.options.absentMs ?? 0 }: Freshness): NoValue | undefined {
+  private cachedMiss({ lifeMs = this.options.absentMs ?? 0 }: Freshness): NoValue | undefined {
     return lifeMs === 0 ? undefined : { absentMs: Math.min(lifeMs, nodeLimits.maxAbsentTtlMs) };
   }
 

@@ -22,7 +22,7 @@ import { Readiness, SILENT_PEER_MS } from "../cluster/readiness.ts";
 import { StopWait } from "../cluster/stop-wait.ts";
 import { unfitnessOf } from "../cluster/unfitness.ts";
 import type { NodeConfiguration } from "../configuration.ts";
-import { Absences, TICK_MS } from "../dispatch/absences.ts";
+import { Stalls, TICK_MS } from "../dispatch/stalls.ts";
 import type { Run } from "../dispatch/handler.ts";
 import { createRun } from "../dispatch/run.ts";
 import { endWaits } from "../dispatch/waits.ts";
@@ -249,7 +249,7 @@ export class ServingNode {
         subsystems.all.flatMap(({ metrics }) => metrics ?? []),
       ),
       statistics: this.counters.http,
-      absences: watchAbsences(node, log),
+      stalls: watchStalls(node, log),
       waits: this.waits,
       stopCause: () => this.stopCause,
       cache: opened.cache.api,
@@ -298,11 +298,11 @@ export class ServingNode {
   }
 }
 
-function watchAbsences({ context, subsystems, opened }: AssembledNode, log: Logger): Absences {
-  const absences = new Absences(systemClock, (pausedMs) =>
+function watchStalls({ context, subsystems, opened }: AssembledNode, log: Logger): Stalls {
+  const stalls = new Stalls(systemClock, (pausedMs) =>
     log.info({ paused_ms: pausedMs }, "this node did not run for a while, so it refuses the writes that waited"),
   );
-  subsystems.add({ tick: () => absences.tick(context.groups.control.raft.leader !== 0), tickMs: TICK_MS });
-  opened.cache.host.onAbsence = (event) => absences.missed(event);
-  return absences;
+  subsystems.add({ tick: () => stalls.tick(context.groups.control.raft.leader !== 0), tickMs: TICK_MS });
+  opened.cache.host.onMembershipChange = (event) => stalls.missed(event);
+  return stalls;
 }

@@ -1,5 +1,5 @@
 import {
-  type Absence,
+  type CacheMiss,
   type CacheBackend,
   type CachedValue,
   CacheError,
@@ -31,7 +31,7 @@ export function isPlaceholder(value: CachedValue | undefined): boolean {
 }
 
 /** @returns the fill token if a read found a placeholder */
-export function tokenIn(found: CacheHit | Absence | undefined): string | undefined {
+export function tokenIn(found: CacheHit | CacheMiss | undefined): string | undefined {
   // Check the TTL first, because `value` may have to be unpacked.
   if (typeof found !== "object" || found.expiresInMs === undefined || !isPlaceholder(found.value)) return undefined;
   return new TextDecoder().decode(found.value.body);
@@ -83,13 +83,13 @@ export class PlaceholderFilter implements CacheBackend {
     this.inner.remember(key, made, bytes);
   }
 
-  async read(key: string, options?: ReadOptions): Promise<CacheHit | Absence> {
+  async read(key: string, options?: ReadOptions): Promise<CacheHit | CacheMiss> {
     const found = await this.readUnfiltered(key, options);
     return tokenIn(found) === undefined ? found : "absent";
   }
 
   /** A client's read that may return a placeholder. */
-  async readUnfiltered(key: string, options?: ReadOptions): Promise<CacheHit | Absence> {
+  async readUnfiltered(key: string, options?: ReadOptions): Promise<CacheHit | CacheMiss> {
     const found = await this.inner.read(key, options);
     const isHit = isLocal(found) && tokenIn(found) === undefined;
     if (isLocal(found) && !isHit) this.counts.hitWasMiss();
@@ -98,8 +98,8 @@ export class PlaceholderFilter implements CacheBackend {
   }
 
   /** An internal read that may return a placeholder. It counts as neither a hit nor a miss. */
-  async inspect(key: string, options?: ReadOptions): Promise<CacheHit | Absence> {
-    let found: CacheHit | Absence = "unreachable";
+  async inspect(key: string, options?: ReadOptions): Promise<CacheHit | CacheMiss> {
+    let found: CacheHit | CacheMiss = "unreachable";
     try {
       found = await this.inner.read(key, options);
       return found;
@@ -171,6 +171,6 @@ export class PlaceholderFilter implements CacheBackend {
   }
 }
 
-function isLocal(found: CacheHit | Absence): boolean {
+function isLocal(found: CacheHit | CacheMiss): boolean {
   return typeof found === "object" && found.servedBy === "local";
 }

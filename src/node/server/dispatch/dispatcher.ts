@@ -10,7 +10,7 @@ import type { TokenShare } from "../access/token-share.ts";
 import type { Intake } from "../memory/intake.ts";
 import { HttpStatistics } from "../telemetry/http-statistics.ts";
 import { hasSpans, parseTraceparent, type RequestTrace, type Tracer } from "../telemetry/tracing/trace.ts";
-import { type Absences, lateError } from "./absences.ts";
+import { type Stalls, lateError } from "./stalls.ts";
 import type { Requester, Run } from "./handler.ts";
 import type { Endpoint, Exchange } from "./exchange.ts";
 import type { SocketBudget } from "./socket-budget.ts";
@@ -27,7 +27,7 @@ export interface DispatcherOptions {
   /** Bounds the sockets that clients hold. The transports consult it too. */
   readonly sockets?: SocketBudget | undefined;
   /** Enables the refusal of late writes. */
-  readonly absences?: Absences | undefined;
+  readonly stalls?: Stalls | undefined;
   /** Is kept equal to the HTTP requests that may wait. A connection ends its own requests when the node stops. */
   readonly waits?: ChurnSet<Interrupt>;
   /** Why the node turns requests away, if it does: it was told to stop, or it had a fatal error, such as its removal. */
@@ -57,13 +57,13 @@ export class Dispatcher {
   readonly statistics: HttpStatistics;
   readonly intake: Intake | undefined;
   readonly sockets: SocketBudget | undefined;
-  readonly absences: Absences | undefined;
+  readonly stalls: Stalls | undefined;
   readonly waits: ChurnSet<Interrupt> | undefined;
   private readonly run: Run;
 
   constructor(private readonly options: DispatcherOptions) {
     this.access = options.access;
-    this.absences = options.absences;
+    this.stalls = options.stalls;
     this.waits = options.waits;
     this.intake = options.intake;
     this.sockets = options.sockets;
@@ -165,16 +165,16 @@ export class Dispatcher {
 
   /** Gives a write that could undo a later one its `sender` (rule Q5). @throws {ApiError} if it is late already */
   private hold(exchange: AnyExchange, input: unknown): Promise<void> | undefined {
-    const { absences } = this;
-    if (absences === undefined) return undefined;
+    const { stalls } = this;
+    if (stalls === undefined) return undefined;
     const { overwrites: declared } = exchange.endpoint.operation;
     // The cast is safe: the input has passed the operation's schema.
     const overwrites = declared === true || declared?.(input as never) === true;
     if (overwrites) {
-      exchange.sender = absences.senderOf(exchange);
+      exchange.sender = stalls.senderOf(exchange);
       if (exchange.sender.isLate) throw lateError();
     }
-    return exchange.hold?.(absences, overwrites);
+    return exchange.hold?.(stalls, overwrites);
   }
 
   private guard(run: Run): Run {

@@ -3,7 +3,7 @@ import type { Operation } from "../../../api/operation.ts";
 import type { Sender } from "../../../core/kernel/interrupt.ts";
 import type { RouteStatistics } from "../telemetry/http-statistics.ts";
 import type { Attributes } from "../telemetry/tracing/trace.ts";
-import type { Absences } from "./absences.ts";
+import type { Stalls } from "./stalls.ts";
 import type { Requester, Run, RunContext, TokenProof } from "./handler.ts";
 import type { RawInput } from "./validate.ts";
 
@@ -39,7 +39,7 @@ export interface Exchange<Reply extends { readonly status: number }> extends Run
   readonly isAbandoned: boolean;
   /** The duration is not latency. The dispatcher sets this for a long poll, and `onWaiting` for a request that queues. */
   isWaiting: boolean;
-  /** The transport knows that the request may have been sent before the node's last absence ended. */
+  /** The transport knows that the request may have been sent before the node's last stall ended. */
   readonly isOld?: boolean;
   /** The dispatcher sets it. */
   sender?: Sender | undefined;
@@ -57,7 +57,7 @@ export interface Exchange<Reply extends { readonly status: number }> extends Run
   /** Collects the fields of the input. */
   read(): RawInput | Promise<RawInput>;
   /** What the request must wait for, so that the node learns whether its client has given up (rule Q5). */
-  hold?(absences: Absences, overwrites: boolean): Promise<void> | undefined;
+  hold?(stalls: Stalls, overwrites: boolean): Promise<void> | undefined;
   /** Passes the valid input to `run`, which authorizes and executes it. @returns the output, or a promise of it */
   execute(input: unknown, run: Run): unknown;
   succeed(output: unknown): Reply;

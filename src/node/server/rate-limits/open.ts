@@ -7,7 +7,7 @@ import type { RateRequest } from "../../engine/cache/rate-messages.ts";
 import { systemRandom } from "../../io/crypto/random.ts";
 import { LEVEL_0_4 } from "../../../core/kernel/feature-level.ts";
 import { clusterLevel } from "../cluster/level-gate.ts";
-import { lateError } from "../dispatch/absences.ts";
+import { lateError } from "../dispatch/stalls.ts";
 import type { RunContext } from "../dispatch/handler.ts";
 import type { NodeContext, Subsystem } from "../subsystem.ts";
 import { seriesBy } from "../telemetry/exposition.ts";

@@ -155,7 +155,7 @@ describe("changes that wait on a node that is cut off", () => {
   ])("are refused if their senders are late when the node %s", async (_, cutMs) => {
     const hosts = await shared();
     const events: string[] = [];
-    hosts.hosts[1]!.onAbsence = (event) => void events.push(event);
+    hosts.hosts[1]!.onMembershipChange = (event) => void events.push(event);
     hosts.silent.add(2);
     hosts.pass(cutMs);
     // A step of the wall clock ends the lease without an exclusion.

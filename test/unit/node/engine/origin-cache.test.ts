@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { type Absence, CacheError, type CacheHit } from "../../../../src/node/engine/cache/cache-backend.ts";
+import { type CacheMiss, CacheError, type CacheHit } from "../../../../src/node/engine/cache/cache-backend.ts";
 import {
   type CacheStore,
   type NoValue,
@@ -55,7 +55,7 @@ class Nodes {
   }
 }
 
-function textOf(found: CacheHit | Absence): string {
+function textOf(found: CacheHit | CacheMiss): string {
   if (typeof found === "string") return found;
   const { contentType, body } = found.value;
   expect(contentType).toBe("application/json");

@@ -13,7 +13,7 @@ import { encodeAckToken } from "../../../../src/api/ack-token.ts";
 import { JobShards } from "../../../../src/node/server/jobs/job-shards.ts";
 import { settleActions } from "../../../../src/node/server/sqs/settle.ts";
 import { systemClock } from "../../../../src/node/io/clocks.ts";
-import { Absences } from "../../../../src/node/server/dispatch/absences.ts";
+import { Stalls } from "../../../../src/node/server/dispatch/stalls.ts";
 import { Dispatcher } from "../../../../src/node/server/dispatch/dispatcher.ts";
 import { Intake } from "../../../../src/node/server/memory/intake.ts";
 import { eventually } from "../../../support/eventually.ts";
@@ -34,7 +34,7 @@ function throttled() {
   const applied: unknown[] = [];
   const statuses = new Map<number, number>();
   const dispatcher = new Dispatcher({
-    absences: new Absences(systemClock),
+    stalls: new Stalls(systemClock),
     intake,
     run: ((_: unknown, input: { key?: string }) => (applied.push(input.key), {})) as never,
   });

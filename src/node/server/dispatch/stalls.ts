@@ -3,7 +3,7 @@ import type { NodeClock } from "../../io/clocks.ts";
 import type { Sender } from "../../../core/kernel/interrupt.ts";
 import { nodeLimits } from "../../limits.ts";
 
-/** How often a node that runs must call {@link Absences.tick}. */
+/** How often a node that runs must call {@link Stalls.tick}. */
 export const TICK_MS = 50;
 /** After a longer gap between ticks, a client may have given up on a request that is still unread. */
 const SHORT_PAUSE_MS = 2 * TICK_MS;
@@ -20,7 +20,7 @@ const CATCH_UP = { ms: 100, polls: 8 };
 export const WAITED_MS = 50;
 /**
  * A node without a leader for this long counts as cut off, and treats its sockets as possibly holding old requests. It
- * repeats that at this interval, and adds this margin to the length of each absence.
+ * repeats that at this interval, and adds this margin to the length of each stall.
  */
 const CUT_OFF_MS = 1_000;
 /** Linux's longest timeout before it sends a segment again (`TCP_RTO_MAX`). */
@@ -32,7 +32,7 @@ export interface Arrival {
   readonly startMs: number;
   /** Whether the client has stopped waiting for the reply. */
   readonly isAbandoned: boolean;
-  /** The transport knows that the request may have been sent before the node's last absence ended. */
+  /** The transport knows that the request may have been sent before the node's last stall ended. */
   readonly isOld?: boolean;
 }
 
@@ -44,7 +44,7 @@ export interface Arrival {
  * - After a long pause or an exclusion from the cache, every write that waited is refused.
  * - After a long pause or a time without a leader, TCP may still deliver old requests. Each socket is then doubted.
  */
-export class Absences {
+export class Stalls {
   /** Called after a long pause or a time without a leader, when any socket may still deliver old requests. */
   readonly listeners = new Set<() => void>();
   /** Defined just after a pause. Resolves when the withdrawals that waited in the sockets have been read. */
@@ -58,7 +58,7 @@ export class Absences {
   private doubtedAtMs = Number.NEGATIVE_INFINITY;
   private doubtsUntilMs = Number.NEGATIVE_INFINITY;
   /**
-   * The HTTP sockets that have had a write since the last absence. If the set is full, every write on another socket is
+   * The HTTP sockets that have had a write since the last stall. If the set is full, every write on another socket is
    * held.
    */
   private readonly checked = new Set<string>();
@@ -142,15 +142,15 @@ export class Absences {
     });
     this.catchingUp = catchingUp;
     this.doubt(nowMs, gapMs);
-    // The pause must not also count as time without a leader, or `tick` would report the same absence again.
+    // The pause must not also count as time without a leader, or `tick` would report the same stall again.
     if (this.ledAtMs !== undefined) this.ledAtMs = Math.min(nowMs, this.ledAtMs + gapMs);
     this.onPause(Math.round(gapMs));
   }
 
-  /** TCP doubles its timeout, so it sends a lost request again within about the length of the absence. */
-  private doubt(nowMs: number, absentMs: number): void {
+  /** TCP doubles its timeout, so it sends a lost request again within about the length of the stall. */
+  private doubt(nowMs: number, stalledMs: number): void {
     this.doubtedAtMs = nowMs;
-    this.doubtsUntilMs = Math.max(this.doubtsUntilMs, nowMs + Math.min(absentMs + CUT_OFF_MS, MAX_RETRANSMIT_MS));
+    this.doubtsUntilMs = Math.max(this.doubtsUntilMs, nowMs + Math.min(stalledMs + CUT_OFF_MS, MAX_RETRANSMIT_MS));
     this.checked.clear();
     for (const listener of this.listeners) listener();
   }
@@ -164,12 +164,12 @@ export class Absences {
 
 class RequestSender implements Sender {
   constructor(
-    private readonly absences: Absences,
+    private readonly stalls: Stalls,
     private readonly request: Arrival,
   ) {}
 
   get isLate(): boolean {
-    return this.absences.isLate(this.request);
+    return this.stalls.isLate(this.request);
   }
 }
 

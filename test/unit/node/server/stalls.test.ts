@@ -2,7 +2,7 @@
 import { describe, expect, test } from "bun:test";
 import { OldFrameDetector } from "../../../../routes/connection/old-frame-detector.ts";
 import { nodeLimits } from "../../../../src/node/limits.ts";
-import { Absences, TICK_MS } from "../../../../src/node/server/dispatch/absences.ts";
+import { Stalls, TICK_MS } from "../../../../src/node/server/dispatch/stalls.ts";
 
 function node() {
   const time = { nowMs: 0, sleptMs: 0, hasLeader: true };
@@ -11,17 +11,17 @@ function node() {
     timers.push({ atMs: time.nowMs + delayMs, run });
     return () => {};
   };
-  const absences = new Absences({
+  const stalls = new Stalls({
     monotonicMs: () => time.nowMs,
     wallMs: () => time.nowMs + time.sleptMs,
     after,
     defer: (run) => void after(0, run),
   });
-  absences.tick(true);
+  stalls.tick(true);
   /** Lets the node run, with one poll for I/O in each millisecond. */
   const run = async (ms: number): Promise<void> => {
     for (let left = ms; left > 0; left--) {
-      if (++time.nowMs % TICK_MS === 0) absences.tick(time.hasLeader);
+      if (++time.nowMs % TICK_MS === 0) stalls.tick(time.hasLeader);
       const due = timers.filter(({ atMs }) => atMs <= time.nowMs);
       timers = timers.filter((timer) => !due.includes(timer));
       for (const timer of due) timer.run();
@@ -30,10 +30,10 @@ function node() {
   };
   const arrive = () => {
     const request = { startMs: time.nowMs, isAbandoned: false };
-    return { request, sender: absences.senderOf(request) };
+    return { request, sender: stalls.senderOf(request) };
   };
   const pings: string[] = [];
-  const doubt = new OldFrameDetector(absences, {
+  const doubt = new OldFrameDetector(stalls, {
     send: () => 1,
     close() {},
     ping: (payload) => void pings.push(payload),
@@ -43,15 +43,15 @@ function node() {
     doubt.frameStarted();
     return doubt.isOld;
   };
-  return { absences, time, run, arrive, doubt, pings, isFrameOld };
+  return { stalls, time, run, arrive, doubt, pings, isFrameOld };
 }
 
 describe("a node that runs", () => {
   test("holds nothing, and refuses no write whose client waits", async () => {
-    const { absences, run, arrive, doubt, pings } = node();
+    const { stalls, run, arrive, doubt, pings } = node();
     const { sender } = arrive();
     await run(2_000);
-    expect([sender.isLate, absences.settling, doubt.hold(true), pings]).toEqual([false, undefined, undefined, []]);
+    expect([sender.isLate, stalls.settling, doubt.hold(true), pings]).toEqual([false, undefined, undefined, []]);
   });
 
   test("runs the write of a client that leaves at once, unless it has to wait", async () => {
@@ -99,10 +99,10 @@ describe("after a long pause", () => {
   });
 
   test("a connection's frames are old until the pong for the last ping, also if they start after it", async () => {
-    const { absences, time, run, doubt, pings, isFrameOld } = node();
+    const { stalls, time, run, doubt, pings, isFrameOld } = node();
     for (const _ of [1, 2]) {
       time.nowMs += 800;
-      absences.look();
+      stalls.look();
     }
     await run(500);
     for (const payload of ["", pings[0]!]) doubt.pong(payload);
@@ -148,7 +148,7 @@ describe("a write that has waited for memory", () => {
 });
 
 test("an election raises no doubt, but a node that was cut off doubts each socket once, for as long again", async () => {
-  const { absences, time, run, pings } = node();
+  const { stalls, time, run, pings } = node();
   const cutOff = async (ms: number): Promise<void> => {
     time.hasLeader = false;
     await run(ms);
@@ -156,25 +156,25 @@ test("an election raises no doubt, but a node that was cut off doubts each socke
     await run(TICK_MS);
   };
   await cutOff(600);
-  expect([pings.length, absences.doubtsSocketsAt(time.nowMs)]).toEqual([0, false]);
+  expect([pings.length, stalls.doubtsSocketsAt(time.nowMs)]).toEqual([0, false]);
   await cutOff(3_500);
   expect(pings.length).toBe(4);
-  expect([3_500, 5_000].map((ms) => absences.doubtsSocketsAt(time.nowMs + ms))).toEqual([true, false]);
-  expect(["a", "a", "b"].map((socket) => absences.isFirstOn(socket))).toEqual([true, false, true]);
-  for (let n = 0; n < nodeLimits.maxConnections; n++) absences.isFirstOn(String(n));
-  expect(["c", "c"].map((socket) => absences.isFirstOn(socket))).toEqual([true, true]);
+  expect([3_500, 5_000].map((ms) => stalls.doubtsSocketsAt(time.nowMs + ms))).toEqual([true, false]);
+  expect(["a", "a", "b"].map((socket) => stalls.isFirstOn(socket))).toEqual([true, false, true]);
+  for (let n = 0; n < nodeLimits.maxConnections; n++) stalls.isFirstOn(String(n));
+  expect(["c", "c"].map((socket) => stalls.isFirstOn(socket))).toEqual([true, true]);
 });
 
 test("an exclusion makes all waiting writes late, and the readmission those that waited long for it", async () => {
-  const { absences, run, arrive } = node();
+  const { stalls, run, arrive } = node();
   const before = arrive();
   await run(1);
-  absences.missed("excluded");
+  stalls.missed("excluded");
   const long = arrive();
   expect([before.sender.isLate, long.sender.isLate]).toEqual([true, false]);
   await run(700);
   const brief = arrive();
   await run(300);
-  absences.missed("readmitted");
+  stalls.missed("readmitted");
   expect([long.sender.isLate, brief.sender.isLate]).toEqual([true, false]);
 });

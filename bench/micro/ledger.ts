@@ -55,7 +55,7 @@ for (const count of [1, 64]) {
     bench("list the required signatures", () => required.of(message));
     const ledger = new Ledger({
       sha256,
-      founders: { nodes: ["a", "b", "c", "d"], keys: [] },
+      initialValidators: { nodes: ["a", "b", "c", "d"], keys: [] },
       program: { apply: () => statement },
       onExecuted: () => {},
     });

@@ -33,13 +33,13 @@ const CACHE_LEASE_MS = 100 * 365 * 86_400_000;
 const NEAR_MS = 200;
 const MAX_BOOT_TURNS = 100;
 
-const founders = firstConfiguration(new Map([[NODE.nodeId, ADDRESS]]));
+const initialMembers = firstConfiguration(new Map([[NODE.nodeId, ADDRESS]]));
 const identity = {
   ...NODE,
   replica: REPLICA,
   clusterName: CLUSTER,
-  clusterId: clusterId(CLUSTER, founders, SHARDS),
-  membership: founders,
+  clusterId: clusterId(CLUSTER, initialMembers, SHARDS),
+  membership: initialMembers,
   shards: SHARDS,
   shardReplicas: 1,
 };
@@ -173,7 +173,7 @@ function basePorts(clock: MemoryClock): Omit<NodePorts<undefined>, "services"> {
     configuration: { ...TIMING, nodeId: NODE.nodeId, insecure: true },
     identity,
     self: REPLICA,
-    founders,
+    initialMembers,
     clock,
     log: { debug: ignore, info: ignore, warn: ignore, error: ignore },
     engine: { ...storage, network, scheduler, node: () => NODE },

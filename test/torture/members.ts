@@ -48,13 +48,13 @@ export class Members {
   /** @param log receives the reply to each membership request */
   constructor(
     private readonly cluster: ProcessCluster,
-    founders: readonly string[],
+    initialMembers: readonly string[],
     private readonly log: (line: string) => void,
     /** Aborts all waits when the run is over. */
     private readonly signal?: AbortSignal,
   ) {
-    this.current = founders;
-    for (const id of founders) this.known.push(this.target(id));
+    this.current = initialMembers;
+    for (const id of initialMembers) this.known.push(this.target(id));
   }
 
   get ids(): readonly string[] {

@@ -186,7 +186,7 @@ class Run {
     return ProcessCluster.start({
       ...(this.fillsDisks && { startOnly: [] }),
       size,
-      founders: options.nodes,
+      initialMembers: options.nodes,
       program,
       launcher: options.simulation?.launcher,
       directory,
@@ -241,10 +241,10 @@ class Run {
   private async exercise(cluster: ProcessCluster, supervisor: Supervisor): Promise<number> {
     const { history, options, hosts } = this;
     supervisor.begin("the set-up", STEP_MS);
-    const founders = cluster.ids.slice(0, options.nodes);
+    const initialMembers = cluster.ids.slice(0, options.nodes);
     // The checks expect the current behaviour.
     await cluster.featureLevelRaised();
-    const members = new Members(cluster, founders, (line) => this.log(line), this.overtime.signal);
+    const members = new Members(cluster, initialMembers, (line) => this.log(line), this.overtime.signal);
     const context: ClientContext = { history, nodes: new NodeChoice(members.known), stopping: false };
     const client = (name: string) => new TortureClient(name, new Prng(this.prng.uint32()), context);
     const observer = new Observer(cluster, history);

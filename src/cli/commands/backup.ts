@@ -5,7 +5,7 @@ import { BackupError, EncryptedBackupError } from "../../core/wal/backup-error.t
 import { CONTINUITY_LEVEL } from "../../core/kernel/feature-level.ts";
 import type { NodeTarget } from "../../node/server/outgoing/node-client.ts";
 import { clearBackupWarnings } from "../../node/server/backup/describe-backup.ts";
-import type { Progress } from "../../node/server/backup/found-cluster.ts";
+import type { Progress } from "../../node/server/backup/bootstrap-cluster.ts";
 import { deleteOlderBackups, nameBackup, takeFromOutbox } from "../../node/server/backup/retention.ts";
 import {
   type Encoder,

@@ -73,7 +73,7 @@ export const initCommand = command({
   async run(context, directory) {
     const { nodes, replicas, cluster: name = DEFAULT_CLUSTER_NAME, names = "", days, ifMissing } = context.flags;
     const set = chosenStatefulSet(context.flags);
-    const members = chooseFounders(nodes, set, replicas);
+    const members = chooseInitialMembers(nodes, set, replicas);
     checkWorkingDirectory(directory);
     const isThere = ifMissing && hasGenesis(directory);
     const genesis = isThere ? readOwnGenesis(directory, [...members.keys()]) : writeGenesis(directory, name, members);
@@ -99,7 +99,7 @@ export const initCommand = command({
   },
 });
 
-function chooseFounders(
+function chooseInitialMembers(
   nodes: ReadonlyMap<string, HostPort> | undefined,
   set: StatefulSet | undefined,
   replicas: number | undefined,
@@ -172,7 +172,7 @@ function formatKubernetesSteps(
   const lines = [
     "Give the pods their keys:",
     `  ${silent} certs secret ${name} --dir ${shellWord(directory)} | kubectl create -n ${namespace} -f -`,
-    `Then install the chart as ${name} in that namespace, with ${replicas} founding ${replicas === 1 ? "pod" : "pods"}.`,
+    `Then install the chart as ${name} in that namespace, with ${replicas} initial ${replicas === 1 ? "pod" : "pods"}.`,
     `Clients use https://${name}.${namespace}:8001 with ${join(directory, CA_FILE)} and a token.`,
     `Keep ${directory} safe: ${CA_KEY_FILE}, ${TOKEN_FILE} and ${secretsFile("operator")} are not in the Secret.`,
   ];

@@ -3,7 +3,7 @@ import { resolve } from "node:path";
 import { formatHostPort, type HostPort, isWildcard } from "../../api/text/addresses.ts";
 import { BackupError, EncryptedBackupError } from "../../core/wal/backup-error.ts";
 import { StartError } from "../../core/kernel/start-error.ts";
-import { type Founded, MAX_EARLIER_TOKEN } from "../../node/server/backup/found-cluster.ts";
+import { type Bootstrapped, MAX_EARLIER_TOKEN } from "../../node/server/backup/bootstrap-cluster.ts";
 import type { LedgerExtent } from "../../node/server/backup/kept-ledger.ts";
 import { recoverSurvivor, type Survey, surveySurvivor } from "../../node/server/backup/recover-survivor.ts";
 import {
@@ -77,9 +77,9 @@ function chosenReplicas(queueReplicas: string | undefined, environment: Environm
 }
 
 /** Describes a new cluster and the commands that start its nodes. @param program see {@link programName} */
-function foundedText(founded: Founded, listen: HostPort, program: string): string {
-  const { path, identity, generation, tokenFloor, unnoted, adminToken, queueReplicas } = founded;
-  const ledger = ledgerLines(founded);
+function bootstrappedText(bootstrapped: Bootstrapped, listen: HostPort, program: string): string {
+  const { path, identity, generation, tokenFloor, unnoted, adminToken, queueReplicas } = bootstrapped;
+  const ledger = ledgerLines(bootstrapped);
   const { clusterName, clusterId, nodeId } = identity;
   const command = (id: string, data: string, ...more: string[]): string =>
     `  ${program} serve ${["--id", id, "--cluster", clusterName, "--data", data, "--listen", ...more].map(shellWord).join(" ")}`;
@@ -110,7 +110,7 @@ function foundedText(founded: Founded, listen: HostPort, program: string): strin
 }
 
 /** What a restore or recovery does to the ledger. */
-function ledgerLines({ ledger, mayHaveHadLedger }: Founded | Survey): string[] {
+function ledgerLines({ ledger, mayHaveHadLedger }: Bootstrapped | Survey): string[] {
   const effect = "the old keys sign nothing more, and earlier receipts stay valid";
   const next = '          once the nodes run, "mufakat ledger continue" writes the keys with which it goes on';
   if (ledger === undefined) {
@@ -141,7 +141,7 @@ function unsavedFloorWarning(code: string): string {
   );
 }
 
-function countsText({ locks, semaphores, sessions, fences, holds }: Founded["counts"]): string {
+function countsText({ locks, semaphores, sessions, fences, holds }: Bootstrapped["counts"]): string {
   return listCounts({ lock: locks, semaphore: semaphores, hold: holds, session: sessions, fence: fences });
 }
 
@@ -155,7 +155,16 @@ function listCounts(counts: Readonly<Record<string, number>>): string {
     .join(", ");
 }
 
-function foundedJson({ path, identity, generation, tokenFloor, point, counts, adminToken, ledger }: Founded): object {
+function bootstrappedJson({
+  path,
+  identity,
+  generation,
+  tokenFloor,
+  point,
+  counts,
+  adminToken,
+  ledger,
+}: Bootstrapped): object {
   return {
     cluster: identity.clusterName,
     cluster_id: identity.clusterId,
@@ -257,7 +266,7 @@ export const restoreCommand = command({
         audited.length === 0 ? "" : plain`audit     the logs of ${audited.join(", ")} are in ${auditPath}\n`;
       context.print(
         {
-          ...foundedJson(restored),
+          ...bootstrappedJson(restored),
           ...restored.backlog,
           taken_at: takenAt,
           version: backup.version,
@@ -268,7 +277,7 @@ export const restoreCommand = command({
           `${backlogLine(restored.backlog)}\n` +
           audit +
           warningsText(restored.warnings) +
-          foundedText(restored, listen, programName(context)),
+          bootstrappedText(restored, listen, programName(context)),
       );
     } catch (error) {
       bar.end();
@@ -398,8 +407,8 @@ export const recoverCommand = command({
         shards.filter(mayBeOutdated).map(shardText).join("") +
         warningsText(warnings) +
         plain`old data  ${keptAt}\n`;
-      const asJson = { recovered: true, ...foundedJson(recovered), old_data: keptAt, warnings };
-      context.print(asJson, text + foundedText(recovered, listen, programName(context)) + LOSS);
+      const asJson = { recovered: true, ...bootstrappedJson(recovered), old_data: keptAt, warnings };
+      context.print(asJson, text + bootstrappedText(recovered, listen, programName(context)) + LOSS);
     } finally {
       bar.end();
     }

@@ -17,7 +17,7 @@ import {
   type ChangeRefusal,
   changeResult,
   firstSet,
-  type Founders,
+  type InitialValidators,
   readChange,
   refusalOfChange,
   type ValidatorSet,
@@ -72,7 +72,7 @@ export interface BatchExecution extends BatchSummary {
 
 export interface LedgerOptions {
   readonly sha256: Sha256;
-  readonly founders: Founders;
+  readonly initialValidators: InitialValidators;
   readonly program: LedgerProgram;
   /** Called for each batch, in order. */
   readonly onExecuted: (execution: BatchExecution) => void;
@@ -106,8 +106,8 @@ export class Ledger implements Application {
   constructor(private readonly options: LedgerOptions) {
     this.clients = new Clients(0, options.bounds);
     this.history = new HistoryTree(options.sha256);
-    this.lastSequence = options.founders.sequenceBefore ?? 0;
-    this.enter(firstSet(options.founders));
+    this.lastSequence = options.initialValidators.sequenceBefore ?? 0;
+    this.enter(firstSet(options.initialValidators));
   }
 
   private enter(set: ValidatorSet): void {
@@ -250,11 +250,11 @@ export class Ledger implements Application {
     results: LedgerEntry[],
     leaves: Uint8Array[],
   ): RequestResult {
-    const { sha256, program, founders } = this.options;
+    const { sha256, program, initialValidators } = this.options;
     const { client, timestamp, operation } = request;
     const { replica: node, leaves: requests } = bundles[bundle] as Bundle;
     const leaf = requests[place] as Uint8Array;
-    const change = changeIn(request, founders.operatorKey);
+    const change = changeIn(request, initialValidators.operatorKey);
     const sequence = this.lastSequence + 1;
     let result: Uint8Array;
     if (change === undefined) {

@@ -13,13 +13,13 @@ import { EndedSets, type SettledHistory } from "./ended-sets.ts";
 import { type BatchExecution, Ledger, type LedgerProgram } from "./ledger.ts";
 import { PendingRequests } from "./pending-requests.ts";
 import { Term } from "./term.ts";
-import { type Founders, keepsKey, keyOf, type ValidatorSet } from "./validator-sets.ts";
+import { type InitialValidators, keepsKey, keyOf, type ValidatorSet } from "./validator-sets.ts";
 
 /** An early frame counts as at least this many bytes, so that the limit on bytes also bounds the number of frames. */
 const MIN_FRAME_BYTES = 256;
 
 export interface SuccessionSettings {
-  readonly genesis: Founders & { readonly clusterId: Digest };
+  readonly genesis: InitialValidators & { readonly clusterId: Digest };
   /** This node's name. */
   readonly node: string;
   /** Returns undefined while this node lacks the secret of the public key. */
@@ -76,12 +76,12 @@ export class Succession<Ticket> {
     logged: readonly LedgerRecord[],
     lostIn?: ValidatorSet,
   ) {
-    const { genesis: founders, sha256, program, bounds, clientBounds = limits } = settings;
+    const { genesis: initialValidators, sha256, program, bounds, clientBounds = limits } = settings;
     const onExecuted = (execution: BatchExecution): void => {
       ports.onExecuted(execution);
       this.pending.execute(execution);
     };
-    this.ledger = new Ledger({ sha256, founders, program, bounds: clientBounds, onExecuted });
+    this.ledger = new Ledger({ sha256, initialValidators, program, bounds: clientBounds, onExecuted });
     this.ended = new EndedSets(ports.history, bounds);
     const { number, start, records } = lostIn === undefined ? newestSet(logged) : { ...lostIn, records: [] };
     ports.replay(this.ledger, Math.max(start, settledBefore(records)));

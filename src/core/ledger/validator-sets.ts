@@ -11,7 +11,7 @@ export interface Members {
 }
 
 /** What the genesis file says about the start of the ledger. */
-export interface Founders extends Members {
+export interface InitialValidators extends Members {
   /** The public key that must sign each change of validators. Without it, the validators never change. */
   readonly operatorKey?: Uint8Array | undefined;
   /** The last entry under the previous genesis, if there is one. */

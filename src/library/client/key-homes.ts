@@ -59,7 +59,7 @@ export class KeyHomes {
     if (cluster !== this.cluster || cache === undefined) this.announced = undefined;
     this.cluster = cluster;
     if (cache?.homes.length && cache.epoch > (this.announced?.epoch ?? 0)) this.announced = cache;
-    // Release 0.2.0 sends no replica ids over the connection. Use the position, because founding members are numbered
+    // Release 0.2.0 sends no replica ids over the connection. Use the position, because initial members are numbered
     // in order.
     const ids = new Map(members.map(({ node_id, replica }, at) => [String(replica ?? at + 1), node_id]));
     const homes = this.announced?.homes.map(String) ?? [...ids.keys()];

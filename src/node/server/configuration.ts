@@ -98,7 +98,7 @@ export interface NodeConfiguration {
   /** The client URLs of nodes of the cluster to join, separated by commas. They have one scheme. */
   readonly join?: string | undefined;
   /** A new cluster needs all of `members`, and not only a majority. */
-  readonly awaitsFounders?: boolean;
+  readonly awaitsInitialMembers?: boolean;
   readonly dataDirectory: string;
   /** The Redis that stores queues. By default they are stored in the cluster's log. */
   readonly redis?: RedisAddress | undefined;
@@ -130,6 +130,6 @@ export interface NodeConfiguration {
 }
 
 /** The count that a new cluster's id contains. `all` is set through the log instead. Undefined means the default. */
-export function foundingCount({ queueReplicas }: Pick<NodeConfiguration, "queueReplicas">): number | undefined {
+export function initialReplicaCount({ queueReplicas }: Pick<NodeConfiguration, "queueReplicas">): number | undefined {
   return queueReplicas === "all" ? undefined : queueReplicas;
 }

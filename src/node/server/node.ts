@@ -125,11 +125,11 @@ class Node implements RunningNode {
     const self = await bootstrap.settle(directory, peers.facts());
     const stores = await openStores(configuration, directory.identity.clusterName, log, onClose);
 
-    // The founders stand in until the log or a snapshot provides a membership.
-    const founders = directory.identity.membership ?? bootstrap.first;
+    // The initial members stand in until the log or a snapshot provides a membership.
+    const initialMembers = directory.identity.membership ?? bootstrap.first;
     const progress = new StartProgress(log);
     onClose(() => progress.stop());
-    const opening = { configuration, directory, founders, log, signal, onClose, progress };
+    const opening = { configuration, directory, initialMembers, log, signal, onClose, progress };
     const storage = await explaining(directory, () => openStorage(opening));
     const chaos = configuration.ledger && (await configuration.chaos?.());
     const opened = { ...opening, tracer, http, peers, storage, stores, chaos };
@@ -150,7 +150,7 @@ class Node implements RunningNode {
       fail: (error, source) => {
         if (error instanceof RevertedError) this.fail(peers.leaveAsReverted(error));
         else if (source === "disk") this.fail(explainFailure(directory.path, error));
-        else this.fail(source === "turn" ? explainDamage(error, canRepair(directory, founders)) : error);
+        else this.fail(source === "turn" ? explainDamage(error, canRepair(directory, initialMembers)) : error);
       },
     });
     this.serving = serving;

@@ -51,7 +51,7 @@ export interface NodeContext {
   >;
   readonly identity: DirectoryIdentity;
   /** The members that the cluster was created with. */
-  readonly founders: Configuration;
+  readonly initialMembers: Configuration;
   readonly clock: NodeClock;
   readonly engine: Engine;
   readonly validators: AnnouncedValidators;

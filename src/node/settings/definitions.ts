@@ -90,7 +90,7 @@ export const nodeSettings = {
   },
   awaitFounders: {
     type: "switch",
-    field: "awaitsFounders",
+    field: "awaitsInitialMembers",
     brief: "Wait for all initial members, not just a majority, before creating a cluster",
     note: "Nodes that lost their disks then cannot create a second cluster while the others are down. A node with data ignores it.",
   },

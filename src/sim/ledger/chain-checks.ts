@@ -45,10 +45,13 @@ const FOLLOWS = "P6 a verifier follows every change";
 /** Builds a proof that all validators of the first set sign, even if the operator did not request the change. */
 function proveByCollusion({ genesis, keys }: LedgerWorld, request: PbftRequest): EntryProof {
   const executions: BatchExecution[] = [];
-  const founders = { ...genesis, operatorKey: request.client.type === "signed" ? request.client.publicKey : undefined };
+  const initialValidators = {
+    ...genesis,
+    operatorKey: request.client.type === "signed" ? request.client.publicKey : undefined,
+  };
   const ledger = new Ledger({
     sha256,
-    founders,
+    initialValidators,
     program: simProgram(),
     onExecuted: (each) => void executions.push(each),
   });

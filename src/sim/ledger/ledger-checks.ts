@@ -1,7 +1,7 @@
 import type { Digest } from "../../core/kernel/digest.ts";
 import type { BatchExecution } from "../../core/ledger/ledger.ts";
 import type { Term } from "../../core/ledger/term.ts";
-import { changeIn, changeResult, type Founders, type Members } from "../../core/ledger/validator-sets.ts";
+import { changeIn, changeResult, type InitialValidators, type Members } from "../../core/ledger/validator-sets.ts";
 import type { Effects } from "../../core/pbft/outbox.ts";
 import type { LedgerRecord } from "../../core/pbft/records.ts";
 import type { Message, PreparedCertificate, ReplicaId, PbftRequest, Signature } from "../../core/pbft/types.ts";
@@ -33,11 +33,11 @@ export class LedgerChecks {
 
   constructor(
     private readonly profile: LedgerProfile,
-    private readonly founders: Founders,
+    private readonly initialValidators: InitialValidators,
     private readonly digestOf: (operation: Uint8Array) => Digest,
   ) {
     this.statements = Array.from({ length: profile.machines }, () => ({ sent: new Map(), written: new Set() }));
-    this.sets = [{ ...founders, start: 0 }];
+    this.sets = [{ ...initialValidators, start: 0 }];
   }
 
   private isHonest({ nodes }: Members, replica: ReplicaId): boolean {
@@ -45,7 +45,7 @@ export class LedgerChecks {
   }
 
   private setOf(batch: number): Members {
-    return this.sets.findLast(({ start }) => start < batch) ?? this.founders;
+    return this.sets.findLast(({ start }) => start < batch) ?? this.initialValidators;
   }
 
   /** Records a client's request. */
@@ -87,7 +87,7 @@ export class LedgerChecks {
       if (bundle === undefined || request === undefined) continue;
       const { client, timestamp, operation } = request;
       if (result.toHex() === changeResult(this.sets.length + 1).toHex()) {
-        const change = changeIn(request, this.founders.operatorKey);
+        const change = changeIn(request, this.initialValidators.operatorKey);
         const isValid = change?.replaces === this.sets.length && set === this.sets.at(-1);
         check(isValid, "P6 only the operator changes the validators, once for each set", () => `entry ${sequence}`);
         if (change !== undefined) this.sets.push({ ...change, start: batch });

@@ -1,5 +1,5 @@
 import type { Prng } from "../../core/kernel/prng.ts";
-import type { Founders } from "../../core/ledger/validator-sets.ts";
+import type { InitialValidators } from "../../core/ledger/validator-sets.ts";
 import type { Genesis } from "../../core/ledger/verify.ts";
 import type { Message, ReplicaId } from "../../core/pbft/types.ts";
 import type { SimNetwork } from "../fakes/network.ts";
@@ -32,7 +32,7 @@ export interface LedgerWorld {
   readonly scheduler: Scheduler;
   readonly network: SimNetwork;
   readonly keys: SimKeys;
-  readonly genesis: Genesis & Founders & { readonly operatorKey: Uint8Array };
+  readonly genesis: Genesis & InitialValidators & { readonly operatorKey: Uint8Array };
   readonly checks: LedgerChecks;
   readonly trace: Trace;
   readonly hooks: LedgerHooks;

@@ -13,7 +13,7 @@ export function factsOf(nodeId: string, incarnation: number): NodeFacts {
   return { nodeId, incarnation, peerAddress: { host: nodeId, port: 1 }, clientAddress: undefined };
 }
 
-/** The founding members as an operator lists them. Their incarnations are not known yet. */
+/** The initial members as an operator lists them. Their incarnations are not known yet. */
 export function firstConfiguration(nodes: number): Configuration {
   const voters = Array.from({ length: nodes }, (_, i) => i + 1);
   const known = new Map<ReplicaId, NodeFacts>(voters.map((replica) => [replica, factsOf(`node${replica}`, 0)]));

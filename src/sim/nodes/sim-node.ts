@@ -41,7 +41,7 @@ import type { World } from "../world.ts";
 /** Entries between two state hash comparisons by the nodes. */
 const STATE_HASH_EVERY = 4;
 /** A new cluster's fencing tokens and message numbers start from this time, so they are as large as real ones. */
-const FOUNDED_AT_MS = 1_800_000_000_000;
+const CREATED_AT_MS = 1_800_000_000_000;
 /** Short, so that nodes drop and regain shards within a run. */
 const FORGET_AFTER_MS = 200;
 /** A timer fires up to this late. */
@@ -396,7 +396,7 @@ export class SimNode {
         isFirstLevelDue: () =>
           locks.featureLevel === FIRST_FEATURE_LEVEL &&
           engine.features.lagging(host.raft.configuration, id, FIRST_FEATURE_LEVEL + 1) === 0,
-        wallMs: () => FOUNDED_AT_MS + Math.floor(world.scheduler.nowMs),
+        wallMs: () => CREATED_AT_MS + Math.floor(world.scheduler.nowMs),
       };
     }
     const groups: SimGroup[] = [{ host, machine: locks, checks }];

@@ -16,7 +16,7 @@ import { NotProvenError } from "../../../src/node/server/ledger/verify-text.ts";
 import { simSha256 } from "../../../src/sim/ledger/sim-keys.ts";
 import { jsonOf, streamOf, bytesOf, stored, textOf } from "../inputs.ts";
 import { assertSame, roundTrip, type Subject, type Target } from "../target.ts";
-import { founders } from "../../support/ledger/founders.ts";
+import { initialValidators } from "../../support/ledger/initial-validators.ts";
 
 const seed = new Uint8Array(32);
 const publicKey = publicKeyOf(seed);
@@ -100,7 +100,7 @@ function exported(anchor: object): Uint8Array {
   const executions: BatchExecution[] = [];
   const ledger = new Ledger({
     sha256: simSha256,
-    founders: founders(1),
+    initialValidators: initialValidators(1),
     program: appendProgram,
     onExecuted: (each) => executions.push(each),
   });

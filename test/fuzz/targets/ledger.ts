@@ -26,7 +26,7 @@ import { PbftCluster, testRealm } from "../../support/ledger/pbft-cluster.ts";
 import { anyLedgerRecord, anyMessage } from "../../support/ledger/pbft-messages.ts";
 import { bytesOf, drawn, jsonOf, stored, streamOf, textOf } from "../inputs.ts";
 import { assertSame, encoderOf, roundTrip, type Subject, type Target, unlessRefused } from "../target.ts";
-import { founders } from "../../support/ledger/founders.ts";
+import { initialValidators } from "../../support/ledger/initial-validators.ts";
 
 const NODES = ["node1", "node2", "node3", "node4"];
 const validators = new Validators(NODES.length);
@@ -75,7 +75,7 @@ function records(): Subject {
 
 function savedStates(): Subject {
   const create = () =>
-    new Ledger({ sha256, founders: founders(NODES.length), program: appendProgram, onExecuted() {} });
+    new Ledger({ sha256, initialValidators: initialValidators(NODES.length), program: appendProgram, onExecuted() {} });
   const resaved = (input: Uint8Array): Uint8Array => {
     const ledger = create();
     ledger.restore(input);

@@ -176,7 +176,7 @@ test.each([
     await using old = await ProcessCluster.start({ size: 3, ledger: true });
     await old.featureLevelRaised();
     if (entries > 0) await submit(old, "node1");
-    await using cluster = await ProcessCluster.start({ size: 3, founders: 1, startOnly: [] });
+    await using cluster = await ProcessCluster.start({ size: 3, initialMembers: 1, startOnly: [] });
     const file = join(cluster.directory, "backup");
     expect((await cli(["backup", file, "--url", old.url("node1")])).code).toBe(0);
     for (const id of old.ids) await old.kill(id);

@@ -9,7 +9,7 @@ import { ProcessCluster, SLOW_HEARTBEATS } from "../../support/cluster/process-c
 import { eventually } from "../../support/eventually.ts";
 
 test("status tells the truth, and waits out a join, a replacement and a removal", async () => {
-  await using nodes = await ProcessCluster.start({ size: 4, founders: 3, startOnly: [], flags: SLOW_HEARTBEATS });
+  await using nodes = await ProcessCluster.start({ size: 4, initialMembers: 3, startOnly: [], flags: SLOW_HEARTBEATS });
   // Only this name works for the commands, while the nodes advertise 127.0.0.1 and relay to it.
   const forward = (id: string): string => nodes.url(id).replace("127.0.0.1", "localhost");
   const { directFetch } = outgoing;
@@ -77,7 +77,7 @@ test("a removal names the dead node that its shards must move to, and ends once 
 test("a node without the ledger relays to the members that a command cannot reach", async () => {
   await using nodes = await ProcessCluster.start({
     size: 2,
-    founders: 1,
+    initialMembers: 1,
     startOnly: [],
     tokens: "require",
     flags: SLOW_HEARTBEATS,

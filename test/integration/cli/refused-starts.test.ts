@@ -85,7 +85,7 @@ describe("a node refuses to start", () => {
     await runOnce(own);
   });
 
-  test("when it founded its own cluster, and --peers or --join names another one", async () => {
+  test("when it created its own cluster, and --peers or --join names another one", async () => {
     const own = { ...ALONE, "--data": fresh() };
     await runOnce(own);
     const { "--peers": peers, ...unnamed } = own;

@@ -24,7 +24,7 @@ describe("with TLS and tokens required", () => {
   const file = (name: string) => join(nodes.directory, name);
   const target = () => ["--url", nodes.url("node1"), "--ca", nodes.caFile, "--token-file", file("admin.token")];
   beforeAll(async () => {
-    nodes = await ProcessCluster.start({ size: 4, founders: 3, secure: true });
+    nodes = await ProcessCluster.start({ size: 4, initialMembers: 3, secure: true });
     await nodes.featureLevelRaised();
   });
   afterAll(() => nodes[Symbol.asyncDispose]());

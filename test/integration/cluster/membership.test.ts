@@ -47,7 +47,7 @@ async function ended(cluster: ProcessCluster, id: string): Promise<number | null
 
 // Rule R6.
 test("growing from three nodes to five and removing two leaders under load fails no request and loses no message", async () => {
-  await using cluster = await ProcessCluster.start({ size: 5, founders: 3 });
+  await using cluster = await ProcessCluster.start({ size: 5, initialMembers: 3 });
   const sentinel = success(await cluster.client("node1").acquire("sentinel", { owner: "sentinel", ttl: 3_600 }));
   const running = new LockLoad({
     urls: cluster.ids.map((id) => cluster.url(id)),
@@ -108,7 +108,7 @@ test("growing from three nodes to five and removing two leaders under load fails
 }, 180_000);
 
 test("a cluster that has grown restarts all nodes at once without --peers or --join", async () => {
-  await using cluster = await ProcessCluster.start({ size: 4, founders: 3 });
+  await using cluster = await ProcessCluster.start({ size: 4, initialMembers: 3 });
   success(await cluster.client("node1").acquire("kept", { owner: "a", ttl: 3_600 }));
   cluster.startNode("node4");
   await votes(cluster, "node1", "node4");
@@ -131,7 +131,7 @@ test("a cluster that has grown restarts all nodes at once without --peers or --j
 
 // Rule M1.
 test("a node whose data is wiped waits until it is replaced, joins as another replica, and serves again", async () => {
-  await using cluster = await ProcessCluster.start({ size: 3, founders: 3 });
+  await using cluster = await ProcessCluster.start({ size: 3, initialMembers: 3 });
   success(await cluster.client("node1").acquire("kept", { owner: "a", ttl: 3_600 }));
   await eventually(async () => (await members(cluster, "node1")).every(({ address }) => address !== null), {
     what: () => `the log contains every member's address\n${cluster.outputs()}`,
@@ -163,7 +163,7 @@ test("a node whose data is wiped waits until it is replaced, joins as another re
 
 describe("a membership change", () => {
   test("is refused for an existing member, an unknown node, the last voter, an invalid address or another cluster", async () => {
-    await using cluster = await ProcessCluster.start({ size: 2, founders: 1 });
+    await using cluster = await ProcessCluster.start({ size: 2, initialMembers: 1 });
     const peer_address = "127.0.0.1:1";
     const refusals: [Promise<{ status: number; body: { error: { code: string } } }>, number, string][] = [
       [add(cluster, "node1", { node_id: "node1", peer_address }), 409, "node_exists"],
@@ -184,7 +184,7 @@ describe("a membership change", () => {
   }, 120_000);
 
   test("can add and remove a node that is not running yet, and the node joins when it starts", async () => {
-    await using cluster = await ProcessCluster.start({ size: 2, founders: 1 });
+    await using cluster = await ProcessCluster.start({ size: 2, initialMembers: 1 });
     const { peerPort } = cluster.node("node2");
     const wanted = { node_id: "node2", peer_address: `127.0.0.1:${peerPort}` };
     expect(success(await add(cluster, "node1", wanted))).toMatchObject({ status: "added", replica: 2 });

@@ -20,7 +20,7 @@ const commandsOf = (cluster: ProcessCluster) => (line: string) =>
   cli([...line.split(" "), "--url", cluster.url("node1")]);
 
 test("three nodes grow to five under load, and every queue survives the loss of two", async () => {
-  await using cluster = await ProcessCluster.start({ size: 5, founders: 3, flags: SLOW_HEARTBEATS });
+  await using cluster = await ProcessCluster.start({ size: 5, initialMembers: 3, flags: SLOW_HEARTBEATS });
   await cluster.featureLevelRaised();
   const run = commandsOf(cluster);
   await using client = connect(cluster.url("node1"), { discover: false });
@@ -58,7 +58,7 @@ test("three nodes grow to five under load, and every queue survives the loss of 
 }, 300_000);
 
 test("a node joins with a template that names another count, but only once the count has been set", async () => {
-  await using cluster = await ProcessCluster.start({ size: 2, founders: 1 });
+  await using cluster = await ProcessCluster.start({ size: 2, initialMembers: 1 });
   const start = () => cluster.startNode("node2", { "--join": cluster.url("node1"), "--queue-replicas": "5" });
   start();
   expect(await cluster.node("node2").process?.exited).toBe(78);

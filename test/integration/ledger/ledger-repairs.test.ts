@@ -166,7 +166,7 @@ test("after a restore the old keys sign nothing, new keys start a new ledger, an
 }, 240_000);
 
 test.if(has("history"))("a restored cluster admits no node of a release that would sign", async () => {
-  await using cluster = await ProcessCluster.start({ size: 2, founders: 1, ledger: true });
+  await using cluster = await ProcessCluster.start({ size: 2, initialMembers: 1, ledger: true });
   await cluster.ready("node1");
   const backup = join(cluster.directory, "backup");
   await run(cluster, "backup", backup, "--url", cluster.url("node1"));

@@ -6,7 +6,7 @@ import { eventually } from "../../support/eventually.ts";
 const tokenOf = async (cluster: ProcessCluster, id: string, lock: string): Promise<number> =>
   success(await cluster.client(id).acquire(lock, { owner: "a" })).fencing_token;
 
-test("founders with --numbers-from 1 count from 1, and the cluster goes on so without the setting", async () => {
+test("initial members with --numbers-from 1 count from 1, and the cluster goes on so without the setting", async () => {
   await using cluster = await ProcessCluster.start({ size: 3, startOnly: [] });
   for (const id of cluster.ids) cluster.startNode(id, { "--numbers-from": "1" });
   await cluster.featureLevelRaised();

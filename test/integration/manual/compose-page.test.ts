@@ -13,7 +13,7 @@ const available = has("docker", "compose");
 
 const FIRST = `mufakat-test/first:${process.pid}`;
 const UPGRADED = `mufakat-test/upgraded:${process.pid}`;
-const FOUNDERS = ["node1", "node2", "node3"];
+const INITIAL_MEMBERS = ["node1", "node2", "node3"];
 
 /** `status --wait-for` needs seconds without an election, which a busy machine allows only with these settings. */
 const ON_A_BUSY_MACHINE = String.raw`sed -i 's/^    environment:/    healthcheck: { disable: true }\n&\
@@ -73,13 +73,13 @@ describe.skipIf(!available)("the page on containers", () => {
     // Editors often save the last line without a line feed.
     await shell("printf '# a note' >> deploy/.env");
     await follow("Upgrade");
-    await expectUpChangesNothing(FOUNDERS);
+    await expectUpChangesNothing(INITIAL_MEMBERS);
   });
 
-  test("grows on the running image, even if no file names it, and restarts no founder", async () => {
+  test("grows on the running image, even if no file names it, and restarts no initial member", async () => {
     await shell("rm deploy/.env");
-    await expectNoRestart(FOUNDERS, () => follow("Grow to five nodes"));
-    await expectUpChangesNothing([...FOUNDERS, "node4", "node5"]);
+    await expectNoRestart(INITIAL_MEMBERS, () => follow("Grow to five nodes"));
+    await expectUpChangesNothing([...INITIAL_MEMBERS, "node4", "node5"]);
     expect(await owners(5, "kept")).toEqual(["a"]);
   });
 
@@ -89,15 +89,15 @@ describe.skipIf(!available)("the page on containers", () => {
     await shell("compose up -d && mufakat status --wait-for 5");
   });
 
-  test("shrinks, and restarts no founder", async () => {
-    await expectNoRestart(FOUNDERS, () => follow("Shrink to three nodes"));
-    await expectUpChangesNothing(FOUNDERS);
+  test("shrinks, and restarts no initial member", async () => {
+    await expectNoRestart(INITIAL_MEMBERS, () => follow("Shrink to three nodes"));
+    await expectUpChangesNothing(INITIAL_MEMBERS);
   });
 
   test("replaces the volume of a node that came back empty, and restarts no other", async () => {
     await shell('compose rm --stop --force node3 && docker volume rm "$PROJECT"_node3 && compose up -d');
     await expectNoRestart(["node1", "node2"], () => follow("Replace a lost volume"));
-    await expectUpChangesNothing(FOUNDERS);
+    await expectUpChangesNothing(INITIAL_MEMBERS);
     expect(await owners(3, "kept")).toEqual(["a"]);
   });
 
@@ -107,7 +107,7 @@ describe.skipIf(!available)("the page on containers", () => {
       return success(reply).tls.expires_at_ms;
     };
     const latestMs = Math.max(...(await Promise.all([1, 2, 3].map(expiry))));
-    await expectNoRestart(FOUNDERS, async () => {
+    await expectNoRestart(INITIAL_MEMBERS, async () => {
       await follow("Renew certificates");
       const isRenewed = async () => Math.min(...(await Promise.all([1, 2, 3].map(expiry)))) > latestMs;
       await eventually(isRenewed, { deadlineMs: 60_000, what: "new certificates on all nodes" });
@@ -116,7 +116,7 @@ describe.skipIf(!available)("the page on containers", () => {
 
   test("leaves the cluster alone if the backup is damaged", async () => {
     await shell("mufakat backup cluster.backup && truncate --size=-1 cluster.backup");
-    await expectNoRestart(FOUNDERS, async () => {
+    await expectNoRestart(INITIAL_MEMBERS, async () => {
       expect(await follow("Restore a backup").catch(String)).toContain("nothing was changed");
     });
   });
@@ -125,7 +125,7 @@ describe.skipIf(!available)("the page on containers", () => {
     await shell("mufakat backup cluster.backup --force");
     success(await project.client(1).acquire("later", { owner: "a", ttl: 3_600 }));
     await follow("Restore a backup");
-    await expectUpChangesNothing(FOUNDERS);
+    await expectUpChangesNothing(INITIAL_MEMBERS);
     expect(Object.keys(success(await project.client(2).locks()).locks)).toEqual(["kept"]);
     const received = await answered(() => project.client(3).call("GET", "/queue/orders?wait=10"));
     expect(success(received)).toMatchObject({ message: { order_id: 1 } });

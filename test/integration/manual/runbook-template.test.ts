@@ -16,7 +16,7 @@ async function expectRefusal(set: StatefulSet, pod: number, cause: RegExp): Prom
   expect(set.files(pod)).toEqual(["lost+found"]);
 }
 
-/** The pod keeps only its incarnation, which another founder may have recorded. */
+/** The pod keeps only its incarnation, which another initial member may have recorded. */
 async function expectRefusalByRestored(set: StatefulSet, pod: number): Promise<void> {
   expect(await set.exit(pod)).toBe(78);
   expect(set.log(pod)).toContain("If pod-0 was restored");
@@ -115,7 +115,7 @@ test("a validator loses its volume, and the cluster grows by a validator and by 
 });
 
 // Rule M1.
-test("empty founders create no second cluster beside a restored node, whose ledger goes on", async () => {
+test("empty initial members create no second cluster beside a restored node, whose ledger goes on", async () => {
   await using set = await StatefulSet.install(3, true);
   set.variables = { MUFAKAT_AWAIT_FOUNDERS: "true" };
   await set.ready(0, 1, 2);
@@ -139,7 +139,7 @@ test("empty founders create no second cluster beside a restored node, whose ledg
   expect(await append(set, 2)).toBeGreaterThan(kept);
 });
 
-test("two founders that lose their volumes at once are both refused", async () => {
+test("two initial members that lose their volumes at once are both refused", async () => {
   await using set = await StatefulSet.install(3, false);
   await set.ready(0, 1, 2);
   await settled(set, 3);
@@ -147,7 +147,7 @@ test("two founders that lose their volumes at once are both refused", async () =
   await Promise.all([1, 2].map((pod) => expectRefusal(set, pod, /was wiped/)));
 });
 
-test("five founders shrink to three, restart, grow again, replace a node and are restored", async () => {
+test("five initial members shrink to three, restart, grow again, replace a node and are restored", async () => {
   await using set = await StatefulSet.install(5, false);
   await set.ready(0, 1, 2, 3, 4);
   await settled(set, 5);
@@ -168,7 +168,7 @@ test("five founders shrink to three, restart, grow again, replace a node and are
   await restart(set, 0, 1, 2);
 });
 
-test("one founder grows, shrinks and grows again, and members restart with a void token or without --join", async () => {
+test("one initial member grows, shrinks and grows again, and members restart with a void token or without --join", async () => {
   await using set = await StatefulSet.install(1, false);
   await set.ready(0);
   await expectRefusal(set, 1, /does not list this node pod-1/);

@@ -53,7 +53,7 @@ describe.if(has("redis-server"))("a node", () => {
     await using redis = await RedisCluster.start(CALM);
     const [heir, , reused] = redis.servers as [RedisServer, RedisServer, RedisServer];
     const flags = inRedis(`redis+cluster://127.0.0.1:${reused.port}`);
-    await using cluster = await ProcessCluster.start({ size: 2, founders: 1, flags });
+    await using cluster = await ProcessCluster.start({ size: 2, initialMembers: 1, flags });
     await write(cluster, "node1");
     await cluster.stop("node1");
     await redis.remove(reused, heir);

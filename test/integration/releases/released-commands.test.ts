@@ -25,7 +25,7 @@ describe.if(has("history")).each(releases)("release $version", (release) => {
   test("joins a cluster of this version that holds its level", async () => {
     const environment = (id: string) => (id === "node1" ? { MUFAKAT_HOLD_LEVEL: String(release.level) } : {});
     const secure = isAtLeast(release, "0.2.0");
-    await using cluster = await ProcessCluster.start({ size: 2, founders: 1, secure, environment });
+    await using cluster = await ProcessCluster.start({ size: 2, initialMembers: 1, secure, environment });
     await cluster.ready("node1");
     const { fencing_token } = success(await cluster.client("node1").acquire("held", { owner: "a", ttl: 600 }));
     cluster.program = [executableOf(release)];

@@ -8,10 +8,10 @@ import { ScriptedPeer } from "../../support/peers/peer-nodes.ts";
 import { ProcessCluster } from "../../support/cluster/process-cluster.ts";
 import { QueueLoad } from "../../support/queues/queue-load.ts";
 
-const FOUNDERS = ["node1", "node2", "node3"];
+const INITIAL_MEMBERS = ["node1", "node2", "node3"];
 
 test("a cluster moves to TLS under load, then renews its certificates, grows and refuses a plain peer", async () => {
-  await using cluster = await ProcessCluster.start({ size: 4, founders: 3, peerTls: "off" });
+  await using cluster = await ProcessCluster.start({ size: 4, initialMembers: 3, peerTls: "off" });
   await moveUnderLoad(cluster);
   const url = cluster.url("node1");
   const statusShows = (pattern: RegExp, times: number) =>
@@ -45,12 +45,12 @@ test("a cluster moves to TLS under load, then renews its certificates, grows and
 }, 300_000);
 
 async function moveUnderLoad(cluster: ProcessCluster): Promise<void> {
-  const urls = FOUNDERS.map((id) => cluster.url(id));
+  const urls = INITIAL_MEMBERS.map((id) => cluster.url(id));
   const locks = new LockLoad({ urls, clients: 2, locks: ["x"], seed: 1, pauseMs: 100 });
   const queue = new QueueLoad({ urls, queue: "orders", producers: 1, consumers: 2, pauseMs: 100 });
   try {
     for (const step of ["accept", "dial", "require"]) {
-      for (const id of FOUNDERS) {
+      for (const id of INITIAL_MEMBERS) {
         expect(await cluster.stop(id)).toBe(0);
         cluster.startNode(id, { "--peer-tls": step });
         await cluster.ready(id);

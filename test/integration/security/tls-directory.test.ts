@@ -78,7 +78,7 @@ describe.if(has("openssl", "linux"))("--tls with a directory", () => {
     async (issuer) => {
       await using nodes = await ProcessCluster.start({
         size: 3,
-        founders: 2,
+        initialMembers: 2,
         secure: true,
         startOnly: [],
         flags: SLOW_HEARTBEATS,

@@ -86,9 +86,9 @@ function damageNewest(cluster: ProcessCluster, id: string, count: number): void 
 describe("snapshots of a cluster under load", () => {
   // Rule D8.
   test("keep the log short, bring lagging and new nodes up to date, and preserve locks after kill -9 and bit flips", async () => {
-    await using cluster = await ProcessCluster.start({ size: 4, founders: 3 });
+    await using cluster = await ProcessCluster.start({ size: 4, initialMembers: 3 });
     const leader = await cluster.leader();
-    const [late = "", other = ""] = cluster.others(leader).filter((id) => cluster.isFounder(id));
+    const [late = "", other = ""] = cluster.others(leader).filter((id) => cluster.isInitialMember(id));
     const held = success(await cluster.client(leader).acquire("held", { owner: "keeper", ttl: 3_600 }));
     await cluster.kill(late);
     const running = [leader, other];

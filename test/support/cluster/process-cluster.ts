@@ -56,10 +56,10 @@ export interface ClusterOptions {
   readonly tokens?: "accept" | "require";
   /** Gives every node a certificate in {@link ProcessCluster.keys}, and this value of `--peer-tls`. */
   readonly peerTls?: SecurityConfiguration["peerTls"];
-  /** The nodes to start, by default all founders. `start` waits for a leader only if they are a majority. */
+  /** The nodes to start, by default all initial members. `start` waits for a leader only if they are a majority. */
   readonly startOnly?: readonly string[];
-  /** The first `founders` nodes create the cluster, and the others join when started. Defaults to all. */
-  readonly founders?: number;
+  /** The first `initialMembers` nodes create the cluster, and the others join when started. Defaults to all. */
+  readonly initialMembers?: number;
 }
 
 /** A stall causes no election in a patient run. These are variables, so that a test's own flags override them. */
@@ -127,9 +127,10 @@ export class ProcessCluster implements AsyncDisposable {
       cluster.allocate();
       if (options.peerTls !== undefined) await cluster.certify();
       if (options.secure === true) cluster.ca = readFileSync(cluster.caFile, "utf8");
-      const first = options.startOnly ?? cluster.ids.slice(0, options.founders);
+      const first = options.startOnly ?? cluster.ids.slice(0, options.initialMembers);
       for (const id of first) cluster.startNode(id);
-      if (first.length > (options.founders ?? options.size) / 2) await cluster.leader(cluster.runningIds, START_MS);
+      if (first.length > (options.initialMembers ?? options.size) / 2)
+        await cluster.leader(cluster.runningIds, START_MS);
       return cluster;
     } catch (error) {
       await cluster[Symbol.asyncDispose]();
@@ -179,8 +180,8 @@ export class ProcessCluster implements AsyncDisposable {
   }
 
   /** Whether the node is in the initial configuration. */
-  isFounder(id: string): boolean {
-    return this.ids.slice(0, this.options.founders).includes(id);
+  isInitialMember(id: string): boolean {
+    return this.ids.slice(0, this.options.initialMembers).includes(id);
   }
 
   /** Returns a node's command line, for tests that start it themselves. `changed` overrides flag values. */
@@ -191,10 +192,10 @@ export class ProcessCluster implements AsyncDisposable {
   private inputs(id: string, changed: Readonly<Record<string, string>>): string[] {
     const node = this.node(id);
     const host = this.network.host(id);
-    const isFounder = this.isFounder(id);
-    const founders = this.nodes.slice(0, this.options.founders);
+    const isInitialMember = this.isInitialMember(id);
+    const initialMembers = this.nodes.slice(0, this.options.initialMembers);
     // A joining node lists only its own address.
-    const peers = (isFounder ? founders : [node]).map(
+    const peers = (isInitialMember ? initialMembers : [node]).map(
       (peer) => `${peer.id}=${this.network.peerAddress(peer.id, peer.peerPort)}`,
     );
     const flags = {
@@ -204,7 +205,7 @@ export class ProcessCluster implements AsyncDisposable {
       "--listen": `${host}:${node.clientPort}`,
       "--peer-listen": `${host}:${node.peerPort}`,
       "--peers": peers.join(","),
-      ...(isFounder ? {} : { "--join": this.url("node1") }),
+      ...(isInitialMember ? {} : { "--join": this.url("node1") }),
       ...(this.options.tokens && { "--tokens": this.options.tokens, "--access": join(this.directory, "access.json") }),
       ...(this.options.secure === true && {
         "--client-tls": "require",

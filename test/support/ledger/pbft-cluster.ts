@@ -13,7 +13,7 @@ import { Validators } from "../../../src/core/pbft/validators.ts";
 import { ByteWriter } from "../../../src/core/kernel/bytes.ts";
 import { SimKeys, simSha256 } from "../../../src/sim/ledger/sim-keys.ts";
 import { simProgram } from "../../../src/sim/ledger/sim-program.ts";
-import { founders } from "./founders.ts";
+import { initialValidators } from "./initial-validators.ts";
 
 export const testRealm = { clusterId: simSha256(new Uint8Array(1)).toHex(), validatorSet: 1 };
 const TICK_MS = 10;
@@ -85,7 +85,7 @@ export class PbftCluster {
     const onExecuted = (execution: BatchExecution): void => void (executions[execution.batch - 1] = execution);
     const application = new Ledger({
       sha256: simSha256,
-      founders: founders(this.count),
+      initialValidators: initialValidators(this.count),
       program: simProgram(),
       onExecuted,
     });

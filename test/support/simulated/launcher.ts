@@ -49,7 +49,7 @@ export class SimulatedLauncher implements Launcher {
   }
 
   network(nodes: readonly { readonly id: string }[]): ClusterNetwork {
-    // Founders get their replica ids in the order of their names.
+    // Initial members get their replica ids in the order of their names.
     for (const [at, id] of nodes
       .map((node) => node.id)
       .toSorted()

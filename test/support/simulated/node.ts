@@ -39,7 +39,7 @@ import { SnapshotStore } from "../../../src/core/wal/snapshot-store.ts";
 import type { Volume } from "../../../src/core/wal/volume.ts";
 import { simulatedEndpoints } from "./endpoints.ts";
 import type { SimProcess } from "./world.ts";
-import { foundingCount } from "../../../src/node/server/configuration.ts";
+import { initialReplicaCount } from "../../../src/node/server/configuration.ts";
 
 /** The time that a write or a sync takes. */
 const DISK_MS = { min: 0.5, max: 4 };
@@ -91,15 +91,15 @@ export async function startSimulatedNode(
   const progress = new StartProgress(log);
   onClose(() => progress.stop());
 
-  const founders = firstConfiguration(configuration.members ?? new Map([[nodeId, peerAddress]]));
-  const self = replicaOf(founders, nodeId);
+  const initialMembers = firstConfiguration(configuration.members ?? new Map([[nodeId, peerAddress]]));
+  const self = replicaOf(initialMembers, nodeId);
   assert(self !== undefined, "a simulated node is a founder");
   const { incarnation } = directory;
-  const shape = { shards: NEW_CLUSTER_SHARDS, shardReplicas: foundingCount(configuration) };
+  const shape = { shards: NEW_CLUSTER_SHARDS, shardReplicas: initialReplicaCount(configuration) };
   const cluster = {
     ...shape,
     clusterName,
-    clusterId: clusterId(clusterName, founders, shape.shards, shape.shardReplicas),
+    clusterId: clusterId(clusterName, initialMembers, shape.shards, shape.shardReplicas),
   };
   const facts: NodeFacts = { nodeId, incarnation, peerAddress, clientAddress: advertise };
   const network = { ...peers.port(self), reset: (peer: ReplicaId) => peers.disconnect(self, peer) };
@@ -108,9 +108,9 @@ export async function startSimulatedNode(
   let isBroken = false;
   const serving = new ServingNode({
     configuration,
-    identity: { ...cluster, nodeId, incarnation, replica: self, membership: founders },
+    identity: { ...cluster, nodeId, incarnation, replica: self, membership: initialMembers },
     self,
-    founders,
+    initialMembers,
     path: configuration.dataDirectory,
     engine: { ...(await openStorage(machine)), network, node: () => facts },
     peerStatistics: newPeerStatistics(),

@@ -93,11 +93,11 @@ export async function replaced(striker: Striker, prng: Prng, id: string): Promis
   await demand(striker, `${id} catches up after its replacement`, () => members.whole(id));
 }
 
-/** A wiped founder tries to create the cluster again, and its peers must refuse it. Other nodes keep asking to join. */
+/** A wiped initial member tries to create the cluster again, and its peers must refuse it. Other nodes keep asking to join. */
 async function refusedAsBefore(striker: Striker, id: string): Promise<void> {
   const { cluster, members } = striker.tools;
   cluster.startNode(id);
-  if (cluster.isFounder(id))
+  if (cluster.isInitialMember(id))
     await demand(striker, `${id} is refused after the wipe and exits`, () => ended(striker, id));
   await cluster.kill(id);
   await members.wipe(id);

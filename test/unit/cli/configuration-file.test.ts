@@ -70,7 +70,7 @@ describe("a configuration file", () => {
       ]),
       dataDirectory: "elsewhere",
       security: { peerTls: "off", clientTls: "off", tokens: "off" },
-      awaitsFounders: false,
+      awaitsInitialMembers: false,
       idleSeconds: 240,
       memoryMib: 0,
       metricsQueues: 100,

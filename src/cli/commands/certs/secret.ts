@@ -52,8 +52,8 @@ function tlsFiles(directory: string, name: string): string[] {
   const { certificates: authorities, keys } = readPemFile(caPath, remedy);
   if (keys.length > 0) throw new StartError(`The file ${caPath} has a private key, which no node may get: remove it.`);
   const certified = certifiedNodes(directory);
-  const founders = hasGenesis(directory) ? readGenesis(join(directory, GENESIS_FILE)).nodes : [];
-  const nodes = [...certified, ...founders, ...podsWithLedgerKey(directory, name)];
+  const initialMembers = hasGenesis(directory) ? readGenesis(join(directory, GENESIS_FILE)).nodes : [];
+  const nodes = [...certified, ...initialMembers, ...podsWithLedgerKey(directory, name)];
   const possible = podNames(name);
   const foreign = nodes.find((node) => !possible.includes(node));
   if (foreign !== undefined) {
@@ -87,7 +87,7 @@ function accessFiles(directory: string): string[] {
 
 /**
  * Leaves out `genesis.json.created`. A pod cannot mark its read-only key as used, so with that file a wrong clock alone
- * would let old keys sign after a restore. A founder may lack a key, because `ledger remove` retires it.
+ * would let old keys sign after a restore. An initial member may lack a key, because `ledger remove` retires it.
  */
 function ledgerFiles(directory: string, name: string): string[] {
   const pods = podsWithLedgerKey(directory, name);

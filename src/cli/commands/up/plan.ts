@@ -73,21 +73,21 @@ export function planCluster(
 
 function placeInputs(start: NodeStart, portOf: (id: string) => number): string[] {
   if (start.type === "join") return ["--join", `http://127.0.0.1:${portOf(start.through)}`];
-  const named = start.type === "found" ? start.founders : start.nodes;
+  const named = start.type === "initial" ? start.initialMembers : start.nodes;
   return ["--peers", named.map((id) => `${id}=127.0.0.1:${portOf(id) + PEER_PORT_OFFSET}`).join(",")];
 }
 
 /** How a node of `up` starts. */
 type NodeStart =
-  /** The node is one of the cluster's founders. */
-  | { readonly type: "found"; readonly founders: readonly string[] }
+  /** The node is one of the cluster's initial members. */
+  | { readonly type: "initial"; readonly initialMembers: readonly string[] }
   /** The node has data. `nodes` lists all nodes with data, whose ports may have changed. */
   | { readonly type: "resume"; readonly nodes: readonly string[] }
   /** The node joins through a node that has data. */
   | { readonly type: "join"; readonly through: string };
 
 /**
- * Decides how each node starts. A node without data is a founder only if no node has data, or if the cluster's first
+ * Decides how each node starts. A node without data is an initial member only if no node has data, or if the cluster's first
  * start was interrupted before any peer met it, so it cannot have promised anything. Otherwise it joins. A wiped node
  * also joins, and must wait for `cluster replace`.
  *
@@ -97,14 +97,15 @@ export function nodeStarts(data: ReadonlyMap<string, SurveyedData | undefined>):
   const ids = [...data.keys()];
   const through = ids.find((id) => data.get(id) !== undefined);
   const surveyed = [...data.values()].filter((each) => each !== undefined);
-  const founders = surveyed.find((each) => each.founders !== undefined)?.founders;
+  const initialMembers = surveyed.find((each) => each.initialMembers !== undefined)?.initialMembers;
   const met = new Set(surveyed.flatMap((each) => each.met));
   return (id) => {
     const own = data.get(id);
-    if (through === undefined || own?.isOld === true) return { type: "found", founders: ids };
+    if (through === undefined || own?.isOld === true) return { type: "initial", initialMembers: ids };
     if (own !== undefined) return { type: "resume", nodes: ids.filter((other) => data.get(other) !== undefined) };
-    const isAwaited = founders?.includes(id) === true && founders.every((other) => ids.includes(other)) && !met.has(id);
-    return isAwaited ? { type: "found", founders } : { type: "join", through };
+    const isAwaited =
+      initialMembers?.includes(id) === true && initialMembers.every((other) => ids.includes(other)) && !met.has(id);
+    return isAwaited ? { type: "initial", initialMembers } : { type: "join", through };
   };
 }
 
@@ -120,7 +121,7 @@ export function withLedger(plan: ClusterPlan, cluster: string): ClusterPlan {
   const addresses = nodes.map(({ id, peerPort }) => [id, { host: "127.0.0.1", port: peerPort }] as const);
   const genesis = existsSync(path) ? readGenesis(path) : writeGenesis(dataDirectory, cluster, new Map(addresses));
   const withKeys = nodes.map(({ id }) => id).filter((id) => existsSync(join(dataDirectory, secretsFile(id))));
-  // Without any key, the founders report their missing files.
+  // Without any key, the initial members report their missing files.
   const validators = withKeys.length > 0 ? withKeys : genesis.nodes;
   return {
     ...plan,

@@ -47,7 +47,7 @@ export class MembersInForce {
   private onlyVoter(): ReplicaId | undefined {
     const { log, repairing } = this.replica;
     const { index, configuration } = log.configurations.current;
-    // A founder that lost its log sees only its initial configuration until it is repaired, although others have
+    // An initial member that lost its log sees only its initial configuration until it is repaired, although others have
     // joined.
     if (repairing) return undefined;
     if (configuration.voters.length === 1) return configuration.voters[0];

@@ -28,7 +28,7 @@ export function setsIn(
   { genesis, sha256, program }: Pick<LedgerSettings, "genesis" | "sha256" | "program">,
   store: LedgerStore,
 ): readonly ValidatorSet[] {
-  const ledger = new Ledger({ sha256, founders: genesis, program, onExecuted: () => {} });
+  const ledger = new Ledger({ sha256, initialValidators: genesis, program, onExecuted: () => {} });
   replayStored(ledger, store, store.batches);
   if (ledger.isEnded) ledger.handOver();
   return ledger.sets;

@@ -99,7 +99,7 @@ export class ValidatorPeers {
     const { validators, nodes } = this.ports;
     return this.others.filter((validator) => {
       const peer = this.peerOf(this.nameOf(validator)) ?? 0;
-      // The founders have the first replica ids, and also begin without an incarnation.
+      // The initial members have the first replica ids, and also begin without an incarnation.
       const isAwaited = peer > this.host.settings.genesis.nodes.length && nodes().get(peer)?.incarnation === 0;
       return !(validators.get(peer) ?? !isAwaited);
     });

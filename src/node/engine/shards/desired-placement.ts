@@ -20,8 +20,8 @@ export class DesiredPlacement {
   private placement: Placement | undefined;
   private replicas = new Map<string, ReplicaId>();
 
-  /** @param foundingCount replicas per shard, unless the configuration has another count */
-  constructor(private readonly foundingCount: number) {}
+  /** @param initialReplicaCount replicas per shard, unless the configuration has another count */
+  constructor(private readonly initialReplicaCount: number) {}
 
   /** Recomputes the placement if the control group's configuration or the number of shards has changed. */
   update(control: Configuration, shards: number): void {
@@ -30,7 +30,7 @@ export class DesiredPlacement {
     const staying = control.voters.filter((replica) => control.facts?.leaving?.includes(replica) !== true);
     this.replicas = new Map(staying.map((replica) => [nameOf(control, replica), replica]));
     const nodes = [...this.replicas.keys()];
-    const replicas = replicasAmong(nodes.length, control.facts?.replicaCount ?? this.foundingCount);
+    const replicas = replicasAmong(nodes.length, control.facts?.replicaCount ?? this.initialReplicaCount);
     this.placement = nodes.length === 0 ? undefined : placeShards({ nodes, shards, replicas });
   }
 
@@ -60,7 +60,7 @@ function nameOf({ facts }: Configuration, replica: ReplicaId): string {
 const SHARD_REPLICAS = 3;
 
 /**
- * The initial configuration of every shard, derived from the cluster's initial one so that all founders agree. The
+ * The initial configuration of every shard, derived from the cluster's initial one so that all initial members agree. The
  * shards move to their ring placement later. A node that joins later passes no voters, and learns the configuration
  * from the shard's log.
  */

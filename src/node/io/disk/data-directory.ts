@@ -31,7 +31,7 @@ export interface DataDirectoryOptions extends WantedIdentity {
 }
 
 export interface Abandonment {
-  /** Leaves the file `unused`, from which the next start as a founder takes its incarnation. */
+  /** Leaves the file `unused`, from which the next start as an initial member takes its incarnation. */
   readonly keepsIncarnation: boolean;
 }
 
@@ -212,7 +212,7 @@ function openIdentity(path: string, options: DataDirectoryOptions): DirectoryIde
 }
 
 /**
- * Whether one of several founders created the directory, and has not exchanged a frame with any peer. Such a directory
+ * Whether one of several initial members created the directory, and has not exchanged a frame with any peer. Such a directory
  * holds no vote and no entry (rule M1). A missing `peers.json` alone would not prove that, because it can get lost.
  */
 export function isUnused(path: string): boolean {

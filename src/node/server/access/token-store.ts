@@ -117,7 +117,7 @@ export class TokenStore {
 
   /**
    * The cluster has never had a token, so the access file's cannot have been revoked, and may read the status.
-   * Otherwise the operator could not see which missing founder keeps the feature level too low for tokens.
+   * Otherwise the operator could not see which missing initial member keeps the feature level too low for tokens.
    */
   get isProvisional(): boolean {
     return this.revision === 0;

@@ -15,7 +15,7 @@ import { type OpenSubsystems, Subsystems } from "../subsystems.ts";
 /** The part of a node that exists before its subsystems. */
 export type NodeCore = Pick<NodeContext, "engine" | "groups" | "group">;
 
-type Basics = Pick<NodeContext, "identity" | "founders" | "clock" | "log">;
+type Basics = Pick<NodeContext, "identity" | "initialMembers" | "clock" | "log">;
 
 /** What the subsystems get in addition to the core. */
 export type NodeServices = Omit<NodeContext, keyof NodeCore | keyof Basics | "configuration">;
@@ -53,14 +53,14 @@ export interface AssembledNode {
  * @throws {SnapshotFormatError} or a system error, if the stored data cannot be loaded
  */
 export function* assembleNode<Pause>(ports: NodePorts<Pause>): Steps<AssembledNode, Pause | undefined> {
-  const { configuration, identity, founders, clock, log, onClose } = ports;
+  const { configuration, identity, initialMembers, clock, log, onClose } = ports;
   const { nodeId, heartbeatIntervalMs, electionTimeoutMs } = configuration;
   const shards = { replicas: identity.shardReplicas ?? SHARD_REPLICAS };
   const engine = new Engine(ports.self, { ...ports.engine, clock, heartbeatIntervalMs, shards }, ports.events);
   onClose(() => engine.stop());
 
   const hosting = { engine, random: systemRandom, heartbeatIntervalMs, electionTimeoutMs };
-  const control = controlDefinition(nodeId, founders);
+  const control = controlDefinition(nodeId, initialMembers);
   const groups = new HostedGroups(control, { ...hosting, ...(yield* ports.hosting(engine)) });
   const status: EngineControlGroup["status"] = () =>
     nodeStatus({
@@ -75,7 +75,7 @@ export function* assembleNode<Pause>(ports: NodePorts<Pause>): Steps<AssembledNo
   const group = new EngineControlGroup(nodeId, engine, groups.control, control.machine, status, clock);
   const core: NodeCore = { engine, groups, group };
 
-  const context = { ...(yield* ports.services(core)), ...core, configuration, identity, founders, clock, log };
+  const context = { ...(yield* ports.services(core)), ...core, configuration, identity, initialMembers, clock, log };
   const subsystems = new Subsystems();
   try {
     return { context, subsystems, opened: yield* subsystems.open(context) };

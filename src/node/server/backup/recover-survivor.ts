@@ -19,8 +19,8 @@ import { nodeLimits } from "../../limits.ts";
 import { type MachineFor } from "../cluster/group-kinds.ts";
 import { databaseFiles } from "../ledger/ledger-files.ts";
 import {
-  foundCluster,
-  type Founded,
+  bootstrapCluster,
+  type Bootstrapped,
   type InheritedState,
   notedToken,
   noteToken,
@@ -29,7 +29,7 @@ import {
   type Progress,
   raiseTokens,
   voidAccessTokens,
-} from "./found-cluster.ts";
+} from "./bootstrap-cluster.ts";
 import { copyLedgerFiles, type LedgerExtent, mayHaveHadLedger } from "./kept-ledger.ts";
 import { readSurvivor, type SurvivingGroup, type Survivor } from "./survivor.ts";
 
@@ -78,7 +78,7 @@ export interface RecoverOptions {
   readonly machineFor?: MachineFor | undefined;
 }
 
-export interface Recovered extends Founded, Pick<Survey, "warnings"> {
+export interface Recovered extends Bootstrapped, Pick<Survey, "warnings"> {
   /** The folder with the survivor's original files. */
   readonly keptAt: string;
   /** What the survivor had. */
@@ -164,23 +164,23 @@ async function recoverLocked(
       takenAtMs: survivor.ledger?.changedAtMs,
     });
     const adminToken = keepAccessTokens ? undefined : voidAccessTokens(survivor.machine, wallMs);
-    const founded = await stage(path, survivor, progress);
-    const unnoted = noteToken(note, founded.tokenFloor);
+    const bootstrapped = await stage(path, survivor, progress);
+    const unnoted = noteToken(note, bootstrapped.tokenFloor);
     const keptAt = runAtOnce(swapIn(path));
     const warnings = messageIdWarnings(survivor);
-    return { ...founded, unnoted, adminToken, path, keptAt, shards: shardSurveys(survivor), warnings };
+    return { ...bootstrapped, unnoted, adminToken, path, keptAt, shards: shardSurveys(survivor), warnings };
   } finally {
     lock.release();
   }
 }
 
 /** Builds the new files beside the survivor's. A failure, such as a full disk, removes them again. */
-async function stage(path: string, survivor: Survivor, progress: Progress): Promise<Founded> {
+async function stage(path: string, survivor: Survivor, progress: Progress): Promise<Bootstrapped> {
   let directory: NewDataDirectory | undefined;
   try {
     directory = new NewDataDirectory(stagingOf(path));
     if (survivor.ledger !== undefined) copyLedgerFiles(survivor.ledger, directory.path);
-    return await foundCluster(directory, inheritedFrom(survivor), progress);
+    return await bootstrapCluster(directory, inheritedFrom(survivor), progress);
   } catch (error) {
     // Windows cannot delete the lock file while it is held.
     directory?.close();

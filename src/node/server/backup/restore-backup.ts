@@ -20,8 +20,8 @@ import type { LedgerGenesis } from "../ledger/genesis.ts";
 import { NO_MOMENT, requireWhole, whyPartial } from "./backup-caveats.ts";
 import { forEachPiece } from "./file-pieces.ts";
 import {
-  foundCluster,
-  type Founded,
+  bootstrapCluster,
+  type Bootstrapped,
   type InheritedGroup,
   type InheritedState,
   notedToken,
@@ -32,7 +32,7 @@ import {
   raiseTokens,
   requireKnownLevels,
   voidAccessTokens,
-} from "./found-cluster.ts";
+} from "./bootstrap-cluster.ts";
 import { whyLedgerHasGaps } from "./ledger-gaps.ts";
 import { type RestoredLedger, RestoredParts } from "./restored-parts.ts";
 import { LEVEL_0_6 } from "../../../core/kernel/feature-level.ts";
@@ -68,7 +68,7 @@ export interface RestoreOptions extends BackupInput {
   readonly wallMs?: number;
 }
 
-export interface Restored extends Founded, Pick<ReadBackup, "backlog" | "audited" | "warnings"> {
+export interface Restored extends Bootstrapped, Pick<ReadBackup, "backlog" | "audited" | "warnings"> {
   readonly backup: BackupHead;
   /** The folder with the audit logs. */
   readonly auditPath: string;
@@ -141,19 +141,19 @@ export async function restoreBackup(options: RestoreOptions, progress: Progress)
       ...replicas,
       ledger,
     };
-    const founded = await foundCluster(opened(), inherited, progress);
+    const bootstrapped = await bootstrapCluster(opened(), inherited, progress);
     // Record the floor before a node can start and issue tokens.
-    const unnoted = note === undefined ? "it came through a pipe" : noteToken(note, founded.tokenFloor);
+    const unnoted = note === undefined ? "it came through a pipe" : noteToken(note, bootstrapped.tokenFloor);
     opened().finish();
     return {
-      ...founded,
+      ...bootstrapped,
       unnoted,
       adminToken,
       backup: head,
       backlog,
       audited,
       warnings: [...warnings, ...caveats, ...unservedWarnings(ledger, nodeId)],
-      auditPath: join(founded.path, RESTORED_AUDIT),
+      auditPath: join(bootstrapped.path, RESTORED_AUDIT),
     };
   } finally {
     directory?.close();

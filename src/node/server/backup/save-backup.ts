@@ -16,7 +16,7 @@ import { type HttpAnswer, httpDownload, RefusedDownload, tlsFault } from "../out
 import type { NodeTarget } from "../outgoing/node-client.ts";
 import { MOMENT_HEADER, NO_MOMENT, requireWhole, UNAUDITED_HEADER } from "./backup-caveats.ts";
 import { forEachPiece } from "./file-pieces.ts";
-import type { Progress } from "./found-cluster.ts";
+import type { Progress } from "./bootstrap-cluster.ts";
 import { whyLedgerHasGaps } from "./ledger-gaps.ts";
 import { PartialFile } from "./partial-file.ts";
 import { readEmbeddedGenesis } from "./restored-parts.ts";

@@ -32,7 +32,7 @@ import { readKept } from "../../../core/wal/snapshot-content.ts";
 import { scanSnapshots } from "../../../core/wal/snapshot-scan.ts";
 import { type FoundStore, scanStore } from "../../../core/wal/snapshot-store.ts";
 import { groupsOf, kindOf, type MachineFor, machineOf, openCheckpoints } from "../cluster/group-kinds.ts";
-import type { Progress } from "./found-cluster.ts";
+import type { Progress } from "./bootstrap-cluster.ts";
 import { type SurvivingLedger, readKeptLedger } from "./kept-ledger.ts";
 
 const READ_BYTES = 256 * 1024;

@@ -14,7 +14,7 @@ export function warnOfLargeNumbers(control: { readonly generation: number }, log
     clearInterval(timer);
     log.warn(
       {},
-      "--numbers-from 1 has no effect, and fencing tokens need 64 bits: this cluster was restored, or a founder lacked the setting",
+      "--numbers-from 1 has no effect, and fencing tokens need 64 bits: this cluster was restored, or an initial member lacked the setting",
     );
   }, CHECK_MS);
   return () => clearInterval(timer);

@@ -39,16 +39,16 @@ type AnyDefinition = GroupDefinition<any, any>;
 // oxlint-disable-next-line typescript/no-explicit-any -- the same
 type AnyHost = GroupHost<any, any>;
 
-/** @param founders the members that the cluster was created with */
+/** @param initialMembers the members that the cluster was created with */
 export function controlDefinition(
   nodeId: string,
-  founders: Configuration,
+  initialMembers: Configuration,
 ): GroupDefinition<ControlCommand, ControlResult> & { readonly machine: ControlMachine } {
   return {
     group: CONTROL_GROUP,
     machine: new ControlMachine(),
     protocol: controlProtocol(nodeId),
-    configuration: founders,
+    configuration: initialMembers,
   };
 }
 

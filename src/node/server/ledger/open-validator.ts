@@ -53,7 +53,7 @@ export function openValidator(
   };
   // The directory of a node that joined lists no voters, and its log is empty until the node has run.
   const hasJoined = owner.membership?.voters.length === 0;
-  const isReplacement = hasJoined && !engine.log.recovered.has(CONTROL_GROUP) && isFoundedBy(genesis.nodes, owner);
+  const isReplacement = hasJoined && !engine.log.recovered.has(CONTROL_GROUP) && wasCreatedBy(genesis.nodes, owner);
   const own = { key: identity.keys.publicKey.toHex(), incarnation: owner.incarnation };
   const isGenesisKey = genesis.keys.some((key) => key.toHex() === own.key);
   const mayFollowOthers = hasJoined || genesis.predecessor !== undefined;
@@ -97,13 +97,13 @@ export function openValidator(
   return new LedgerService(host, checks, chaos, silence, ownKeys, claim);
 }
 
-/** A cluster's id is a hash of its founders' names. */
-function isFoundedBy(
+/** A cluster's id is a hash of its initial members' names. */
+function wasCreatedBy(
   nodes: readonly string[],
   { clusterId, clusterName, shards, shardReplicas }: DirectoryIdentity,
 ): boolean {
-  const founders = firstConfiguration(new Map(nodes.map((node) => [node, { host: "", port: 0 }])));
-  return idOfCluster(clusterName, founders, shards, shardReplicas) === clusterId;
+  const initialMembers = firstConfiguration(new Map(nodes.map((node) => [node, { host: "", port: 0 }])));
+  return idOfCluster(clusterName, initialMembers, shards, shardReplicas) === clusterId;
 }
 
 /** Returns a function that marks a key as used. It is cheap to repeat for the same key. */

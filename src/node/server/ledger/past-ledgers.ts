@@ -254,7 +254,7 @@ export class PastLedgers {
 }
 
 function emptyState({ genesis }: PastLedger): Ledger {
-  return new Ledger({ sha256, founders: genesis, program: appendProgram, onExecuted: () => {} });
+  return new Ledger({ sha256, initialValidators: genesis, program: appendProgram, onExecuted: () => {} });
 }
 
 /** @param state the state at the cut. It is saved, so that a later start need not execute the ledger again */

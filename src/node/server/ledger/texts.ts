@@ -31,11 +31,11 @@ export type NamedSet = Pick<ValidatorSet, "nodes" | "start">;
 /** Converts certificates to and from their JSON form, which has node names for replica ids and strings for bytes. */
 export class LedgerTexts {
   /**
-   * @param founders the names in the genesis file
+   * @param initialValidators the names in the genesis file
    * @param earlier finds the texts of the earlier ledger that has an entry, because its validators may be other nodes
    */
   constructor(
-    private readonly founders: readonly string[],
+    private readonly initialValidators: readonly string[],
     private readonly sets: readonly NamedSet[] = [],
     private readonly earlier?: (sequence: number) => LedgerTexts | undefined,
   ) {}
@@ -46,20 +46,20 @@ export class LedgerTexts {
     const { changes = [] } = proof;
     if (changes.length === 0) return this.entry(proof);
     const sets = changes.map(setAfter);
-    const texts = new LedgerTexts(this.founders, sets);
+    const texts = new LedgerTexts(this.initialValidators, sets);
     return { ...texts.entry(proof), changes: changes.map((change) => texts.entry(change)) };
   }
 
   readCertificate(text: z.output<typeof Certificate>): EntryProof {
     if (text.changes === undefined) return this.readEntry(text);
     const changes = this.readChanges(text.changes);
-    return { ...new LedgerTexts(this.founders, changes.map(setAfter)).readEntry(text), changes };
+    return { ...new LedgerTexts(this.initialValidators, changes.map(setAfter)).readEntry(text), changes };
   }
 
   /** Each change names the signers of the next. */
   readChanges(changes: readonly z.output<typeof EntryText>[]): EntryProof[] {
     const sets: NamedSet[] = [];
-    const texts = new LedgerTexts(this.founders, sets);
+    const texts = new LedgerTexts(this.initialValidators, sets);
     return changes.map((text) => {
       const change = texts.readEntry(text);
       sets.push(setAfter(change));
@@ -157,7 +157,7 @@ export class LedgerTexts {
   }
 
   private nodesOf(batch = Infinity): readonly string[] {
-    return this.sets.findLast(({ start }) => start < batch)?.nodes ?? this.founders;
+    return this.sets.findLast(({ start }) => start < batch)?.nodes ?? this.initialValidators;
   }
 
   private commit({ view, batch, digest, commits }: CommitCertificate): z.input<typeof CommitText> {

@@ -97,11 +97,11 @@ export function queueOperations(register: Register, store: QueueStore): void {
 }
 
 /** Loads one shard's newest state per step. */
-function* loadShards({ configuration, directory, identity, founders, groups }: NodeContext): Steps<QueueShards> {
+function* loadShards({ configuration, directory, identity, initialMembers, groups }: NodeContext): Steps<QueueShards> {
   const shards = new QueueShards(configuration.nodeId, directory);
   let isLoaded = false;
   try {
-    for (const shard of shardDefinitions(identity.shards, founders, shards.define)) {
+    for (const shard of shardDefinitions(identity.shards, initialMembers, shards.define)) {
       yield;
       groups.add(shard);
     }

@@ -26,7 +26,7 @@ export async function checkStart(configuration: NodeConfiguration): Promise<Star
   const log: Logger = { debug() {}, info() {}, warn: (_fields, message) => warn(message), error() {} };
   const { firstToken } = new NodeFiles(configuration, log);
   const plan = await planStart(configuration, warn);
-  // Only a warning, because one founder with the file is enough.
+  // Only a warning, because one initial member with the file is enough.
   if (plan.state === "new" && security?.tokens === "require" && firstToken === undefined) {
     const place = security.accessFile === undefined ? "" : ` at ${security.accessFile}`;
     warn(

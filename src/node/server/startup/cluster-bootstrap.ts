@@ -20,7 +20,7 @@ import { type HostPort, isLoopback, readHostPort } from "../../../api/text/addre
 import { assert } from "../../../core/kernel/assert.ts";
 import { StartError } from "../../../core/kernel/start-error.ts";
 import type { Configuration, NodeFacts, ReplicaId } from "../../../core/raft/types.ts";
-import { foundingCount, DEFAULT_CLUSTER_NAME, type NodeConfiguration } from "../configuration.ts";
+import { initialReplicaCount, DEFAULT_CLUSTER_NAME, type NodeConfiguration } from "../configuration.ts";
 import { joinCredentials } from "../outgoing/credentials.ts";
 import { type ClusterStatus, ExistingCluster } from "../cluster/join-cluster.ts";
 import { missingKeys } from "../ledger/open-validator.ts";
@@ -98,7 +98,9 @@ export class ClusterBootstrap {
   async openDirectory(): Promise<DataDirectory> {
     const { dataDirectory, join: url } = this.configuration;
     const fresh =
-      url !== undefined && this.waitsForCluster ? await this.joiner(await this.existing(url).status()) : this.founder();
+      url !== undefined && this.waitsForCluster
+        ? await this.joiner(await this.existing(url).status())
+        : this.initialMember();
     return openDataDirectory(dataDirectory, {
       ...this.wanted(),
       fresh: () => fresh,
@@ -188,9 +190,9 @@ export class ClusterBootstrap {
   }
 
   /** This node's identity in a new cluster. */
-  private founder(): FreshIdentity {
+  private initialMember(): FreshIdentity {
     const { nodeId, clusterName = DEFAULT_CLUSTER_NAME } = this.configuration;
-    const shardReplicas = foundingCount(this.configuration);
+    const shardReplicas = initialReplicaCount(this.configuration);
     const shards = NEW_CLUSTER_SHARDS;
     const id = clusterId(clusterName, this.first, shards, shardReplicas);
     const replica = replicaOf(this.first, nodeId);
@@ -206,7 +208,7 @@ export class ClusterBootstrap {
         `The node at ${url} belongs to cluster "${foundName}", not to "${clusterName}": check --join and --cluster.`,
       );
     }
-    const wanted = foundingCount(this.configuration);
+    const wanted = initialReplicaCount(this.configuration);
     const isOther = wanted !== undefined && wanted !== replicas;
     if (isOther && (await this.existing(url).detailsIfReachable())?.queue_replicas_set !== true) {
       throw new StartError(
@@ -223,7 +225,7 @@ export class ClusterBootstrap {
   /** Once the count has been changed, the flag only causes a warning. A node that still joins may not know of a change. */
   private checkReplicas({ path, identity }: InspectedDirectory, { voters, facts }: Configuration): void {
     const { replica = 0, shardReplicas = SHARD_REPLICAS } = identity;
-    const wanted = foundingCount(this.configuration) ?? shardReplicas;
+    const wanted = initialReplicaCount(this.configuration) ?? shardReplicas;
     if (wanted === shardReplicas || facts?.replicaCount !== undefined || !voters.includes(replica)) return;
     throw new StartError(
       `The cluster in ${path} was created with ${shardReplicas} replicas per queue, not ${wanted}: ${OTHER_COUNT}`,
@@ -330,7 +332,7 @@ class KnownNodes {
   }
 }
 
-/** A restore or recovery founds a cluster with one voter, whose replica id follows those of the old cluster. */
+/** A restore or recovery creates a cluster with one voter, whose replica id follows those of the old cluster. */
 function isRestored({ membership }: DirectoryIdentity): boolean {
   return membership?.voters.length === 1 && membership.voters[0] !== 1;
 }

@@ -8,7 +8,7 @@ import { PEERS_FILE, PeerIncarnations } from "../../io/disk/peer-incarnations.ts
 /** The cluster that a data directory belongs to, read without starting its node. */
 export interface SurveyedData {
   /** Node ids of the initial members, or undefined if this node joined later. */
-  readonly founders: readonly string[] | undefined;
+  readonly initialMembers: readonly string[] | undefined;
   /** The directory has an earlier format without the membership, so the settings must supply it. */
   readonly isOld: boolean;
   /** The initial members that this node has met. It rejects them if their data has since been wiped (rule M1). */
@@ -29,11 +29,11 @@ export function surveyData(dataDirectory: string): SurveyedData | undefined {
   // The node was stopped before it was admitted to the cluster, and will ask again.
   if (membership !== undefined && replica === undefined) return undefined;
   // This also covers a damaged identity file, which the node itself reports in detail.
-  if (membership === undefined) return { founders: undefined, isOld: true, met: [] };
+  if (membership === undefined) return { initialMembers: undefined, isOld: true, met: [] };
   const nodes = membership.facts?.nodes ?? new Map();
   const known = new PeerIncarnations(join(dataDirectory, PEERS_FILE), nodes);
   const nodeIds = (replicas: readonly number[]): string[] => replicas.flatMap((each) => nodes.get(each)?.nodeId ?? []);
   const met = membership.voters.filter((replica) => known.known(replica) !== undefined);
-  const founders = membership.voters.length === 0 ? undefined : nodeIds(membership.voters);
-  return { founders, isOld: false, met: nodeIds(met) };
+  const initialMembers = membership.voters.length === 0 ? undefined : nodeIds(membership.voters);
+  return { initialMembers, isOld: false, met: nodeIds(met) };
 }

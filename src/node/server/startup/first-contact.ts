@@ -3,9 +3,9 @@ import { limits } from "../../../core/kernel/limits.ts";
 import type { NodeFacts, ReplicaId } from "../../../core/raft/types.ts";
 
 export interface FirstContactOptions {
-  /** The other founders. */
-  readonly founders: readonly ReplicaId[];
-  /** Whether an unreachable founder prevents the start. */
+  /** The other initial members. */
+  readonly initialMembers: readonly ReplicaId[];
+  /** Whether an unreachable initial member prevents the start. */
   readonly awaitsAll: boolean;
   readonly engine: PeerEvents;
   /** Makes the incarnations durable. @returns false if that failed */
@@ -13,8 +13,8 @@ export interface FirstContactOptions {
 }
 
 /**
- * Keeps a founder with an unused data directory out of all groups until every other founder has accepted it or is
- * unreachable (rule M1). Such a founder cannot tell a new cluster from a lost disk. Two of them would otherwise elect a
+ * Keeps an initial member with an unused data directory out of all groups until every other initial member has accepted it or is
+ * unreachable (rule M1). Such an initial member cannot tell a new cluster from a lost disk. Two of them would otherwise elect a
  * leader before the third refuses them, and their directories would then hold votes.
  */
 export class FirstContact implements PeerEvents {
@@ -83,7 +83,7 @@ export class FirstContact implements PeerEvents {
   private decide(): void {
     const { connected, held, unreachable, options } = this;
     if (this.state !== "waiting" || connected.size + held.size === 0) return;
-    if (!options.founders.every((peer) => connected.has(peer) || held.has(peer) || unreachable.has(peer))) return;
+    if (!options.initialMembers.every((peer) => connected.has(peer) || held.has(peer) || unreachable.has(peer))) return;
     if (!options.persist(this.incarnations)) return;
     this.state = "accepted";
     for (const [peer, node] of connected) options.engine.onConnected(peer, node);

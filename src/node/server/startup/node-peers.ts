@@ -100,16 +100,16 @@ export class NodePeers {
   start(engine: PeerEvents): void {
     if (this.directory.isUnused) {
       const { membership, replica } = this.directory.identity;
-      const founders = membership?.voters.filter((voter) => voter !== replica) ?? [];
-      const awaitsAll = this.configuration.awaitsFounders === true;
+      const initialMembers = membership?.voters.filter((voter) => voter !== replica) ?? [];
+      const awaitsAll = this.configuration.awaitsInitialMembers === true;
       if (awaitsAll) {
         this.owner.log.info(
           {},
-          `the data directory is new: waiting until all ${founders.length + 1} founders run. ` +
+          `the data directory is new: waiting until all ${initialMembers.length + 1} initial members run. ` +
             "If the cluster has never started and should have fewer, begin again with empty data directories",
         );
       }
-      this.firstContact = new FirstContact({ founders, awaitsAll, engine, persist: (met) => this.persist(met) });
+      this.firstContact = new FirstContact({ initialMembers, awaitsAll, engine, persist: (met) => this.persist(met) });
     }
     this.network.start(this.firstContact ?? engine);
   }
@@ -185,7 +185,7 @@ export class NodePeers {
     if (STOPPING.has(code) || (code === "wrong_cluster" && !this.hasJoined())) {
       const remedy = code === "wrong_cluster" ? ` If ${peer} was restored, start with an empty --data and --join.` : "";
       this.firstContact?.onRefused();
-      // If only this peer's address is wrong, the other founders may have recorded the incarnation and will expect it.
+      // If only this peer's address is wrong, the other initial members may have recorded the incarnation and will expect it.
       this.directory.abandon({ keepsIncarnation: code === "wrong_cluster" });
       this.owner.fail(new StartError(`${peer} refused this node: ${sentence}.${remedy}`));
     }

@@ -27,7 +27,7 @@ export interface Opening {
   readonly configuration: NodeConfiguration;
   readonly directory: DataDirectory;
   /** The members that the cluster was created with. */
-  readonly founders: Configuration;
+  readonly initialMembers: Configuration;
   readonly log: Logger;
   /** Aborts loading. */
   readonly signal: AbortSignal | undefined;
@@ -56,7 +56,7 @@ export function canRepair(directory: DataDirectory, { voters }: Configuration): 
 }
 
 export async function openStorage(opening: Opening): Promise<Storage> {
-  const { configuration, directory, founders, signal, onClose, progress } = opening;
+  const { configuration, directory, initialMembers, signal, onClose, progress } = opening;
   const syncTimes = new SyncTimes();
   progress.begin(() => "verifying the snapshots");
   const snapshots = await openSnapshots(directory, onClose, opening.log, signal, budgetBytesOf(configuration));
@@ -65,7 +65,7 @@ export async function openStorage(opening: Opening): Promise<Storage> {
     nodeId: configuration.nodeId,
     groups: groupsOf(directory.identity.shards),
     snapshots: snapshots.store,
-    canRepair: canRepair(directory, founders),
+    canRepair: canRepair(directory, initialMembers),
     log: opening.log,
     opened: onClose,
     onSynced: (durationMs) => syncTimes.observe(durationMs),

@@ -7,7 +7,7 @@ import type { Client, PbftRequest } from "../../../../src/core/pbft/types.ts";
 import { simSha256 as sha256 } from "../../../../src/sim/ledger/sim-keys.ts";
 import { simProgram } from "../../../../src/sim/ledger/sim-program.ts";
 import { requestOf } from "../../../support/ledger/pbft-cluster.ts";
-import { founders } from "../../../support/ledger/founders.ts";
+import { initialValidators } from "../../../support/ledger/initial-validators.ts";
 
 const signature = new Uint8Array(64);
 
@@ -18,7 +18,13 @@ class Harness {
 
   constructor(bounds = { maxClientTimestamps: 4, maxNodeTimestamps: 10, maxNodeClients: 3 }) {
     const onExecuted = (execution: BatchExecution): void => void this.executions.push(execution);
-    this.ledger = new Ledger({ sha256, founders: founders(4), program: simProgram(), onExecuted, bounds });
+    this.ledger = new Ledger({
+      sha256,
+      initialValidators: initialValidators(4),
+      program: simProgram(),
+      onExecuted,
+      bounds,
+    });
   }
 
   /** @param number defaults to the node's next bundle number */
@@ -144,7 +150,7 @@ describe("a saved state", () => {
   const ledgerOf = (executions: BatchExecution[]): Ledger => {
     return new Ledger({
       sha256,
-      founders: founders(4),
+      initialValidators: initialValidators(4),
       program,
       onExecuted: (each) => void executions.push(each),
       bounds,
@@ -184,7 +190,13 @@ describe("a saved state", () => {
     for (const batch of batches) ledger.execute(batch);
     const state = ledger.save().slice();
     expect(() => ledgerOf([]).restore(state.subarray(0, -1))).toThrow(DecodeError);
-    const others = new Ledger({ sha256, founders: founders(5), program, onExecuted: () => {}, bounds });
+    const others = new Ledger({
+      sha256,
+      initialValidators: initialValidators(5),
+      program,
+      onExecuted: () => {},
+      bounds,
+    });
     expect(() => others.restore(state)).toThrow(DecodeError);
   });
 

@@ -23,7 +23,7 @@ test("the leader of a new group raises the level and logs the time", () => {
   expect(leaderAt(9).kinds).toEqual(["feature", "time"]);
 });
 
-// A second time entry would change the fencing tokens of a cluster that was founded with `--numbers-from 1`.
+// A second time entry would change the fencing tokens of a cluster that was created with `--numbers-from 1`.
 test("a restarted leader that still replays its log does not take its group for a new one", () => {
   expect(leaderAt(0).kinds).toEqual([]);
 });
@@ -52,7 +52,7 @@ test("a new group holds its commands while slow disks delay the commit of its le
   expect([kinds, entries.awaitsFirstLevel()]).toEqual([["feature", "time"], false]);
 });
 
-test("a new shard holds its commands for the control group's first level, but not for a founder that is down", () => {
+test("a new shard holds its commands for the control group's first level, but not for an initial member that is down", () => {
   let nowMs = 0;
   const { entries, raft, features, kinds } = leaderAt(9, () => nowMs, false);
   nowMs = 10_000;

@@ -12,7 +12,7 @@ import { statusOf } from "../../../../src/node/server/ledger/status.ts";
 import { NO_ROOM } from "../../../../src/sim/fakes/memory-volume.ts";
 import { LedgerHosts } from "../../../support/ledger/ledger-hosts.ts";
 import { requestOf } from "../../../support/ledger/pbft-cluster.ts";
-import { founders } from "../../../support/ledger/founders.ts";
+import { initialValidators } from "../../../support/ledger/initial-validators.ts";
 
 const verification = { sha256, isSigned: new Ed25519Checker().isSigned };
 /** Frequent checkpoints, so that the log is compacted and batches settle. */
@@ -205,7 +205,12 @@ describe("a saved state", () => {
 });
 
 function stateAfter(cluster: LedgerHosts, batches: number): Uint8Array {
-  const ledger = new Ledger({ sha256, founders: founders(1), program: appendProgram, onExecuted: () => {} });
+  const ledger = new Ledger({
+    sha256,
+    initialValidators: initialValidators(1),
+    program: appendProgram,
+    onExecuted: () => {},
+  });
   for (let batch = 1; batch <= batches; batch++) ledger.execute(cluster.node(0).host.archive.find(batch)!.body);
   return ledger.save();
 }

@@ -28,7 +28,7 @@ describe("a sole voter", () => {
   });
 
   // Rule D7.
-  test("is not reported again at each restart of a node that founded the cluster alone", () => {
+  test("is not reported again at each restart of a node that created the cluster alone", () => {
     expect(onlyVoter([[1], [1, 2], [1, 2, 3]], 0)).toBe(undefined);
     expect(onlyVoter([[1], [1, 2], [1, 2, 3]], 20)).toBe(0);
   });

@@ -141,7 +141,7 @@ describe("a change of validators", () => {
     const cluster = new Cluster(4);
     cluster.order([0, cluster.change({ node4: undefined })]);
     const [ledger, ended, begun] = [1, 2, 3].map(() => {
-      return new Ledger({ sha256, founders: cluster.genesis, program: appendProgram, onExecuted: () => {} });
+      return new Ledger({ sha256, initialValidators: cluster.genesis, program: appendProgram, onExecuted: () => {} });
     }) as [Ledger, Ledger, Ledger];
     ledger.execute(cluster.node(0).store.read(1)!.body);
     ended.restore(ledger.save());

@@ -3,7 +3,7 @@ import { afterAll, describe, expect, test } from "bun:test";
 import { join } from "node:path";
 import { ControlMachine } from "../../../../src/core/control/control-machine.ts";
 import { NewDataDirectory } from "../../../../src/node/io/disk/new-data-directory.ts";
-import { foundCluster } from "../../../../src/node/server/backup/found-cluster.ts";
+import { bootstrapCluster } from "../../../../src/node/server/backup/bootstrap-cluster.ts";
 import { nodeConfiguration, type NodeFlags } from "../../../../src/node/settings/node-configuration.ts";
 import { StartError } from "../../../../src/core/kernel/start-error.ts";
 import type { Configuration } from "../../../../src/core/raft/types.ts";
@@ -103,7 +103,7 @@ describe("the data directory of a single-node cluster", () => {
     const directory = new NewDataDirectory(join(temporary.path, "restored"));
     const state = { machine: new ControlMachine(), point: { index: 1, term: 1, leaseTimeMs: 0 }, stateBytes: 0 };
     const old = { configuration: grown("node1"), clusterName: "mufakat", nodeId: "node1", shards: [] };
-    const { path } = await foundCluster(directory, { ...state, ...old }, () => {});
+    const { path } = await bootstrapCluster(directory, { ...state, ...old }, () => {});
     directory.finish();
     directory.close();
     const five = { peers: peers("node1", "node2", "node3", "node4", "node5") };

@@ -1,15 +1,15 @@
-/** Tests rule M1 for a founder with a new data directory. */
+/** Tests rule M1 for an initial member with a new data directory. */
 import { expect, test } from "bun:test";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import { FirstContact } from "../../../../src/node/server/startup/first-contact.ts";
 
 const NODE = { nodeId: "peer", incarnation: 7, peerAddress: { host: "h", port: 1 }, clientAddress: undefined };
 
-/** A founder that peer 2 has accepted, and that has not heard from peer 3. */
+/** An initial member that peer 2 has accepted, and that has not heard from peer 3. */
 function begun(awaitsAll: boolean): { contact: FirstContact; events: string[] } {
   const events: string[] = [];
   const contact = new FirstContact({
-    founders: [2, 3],
+    initialMembers: [2, 3],
     awaitsAll,
     persist: () => events.push("persisted") > 0,
     engine: {
@@ -25,7 +25,7 @@ function begun(awaitsAll: boolean): { contact: FirstContact; events: string[] } 
   return { contact, events };
 }
 
-test("frames wait until the last founder is unreachable and the incarnations are durable", () => {
+test("frames wait until the last initial member is unreachable and the incarnations are durable", () => {
   const { contact, events } = begun(false);
   expect(events).toEqual([]);
   contact.onUnreachable(3);
@@ -39,7 +39,7 @@ test("no frame passes after a refusal", () => {
   expect(events).toEqual([]);
 });
 
-test("--await-founders waits for an unreachable founder, and bounds the frames that it holds", () => {
+test("--await-founders waits for an unreachable initial member, and bounds the frames that it holds", () => {
   const { contact, events } = begun(true);
   contact.onUnreachable(3);
   expect(contact.onFrame(2, new Uint8Array(limits.maxFrameBytes))).toBe(false);

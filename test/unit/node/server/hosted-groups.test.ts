@@ -78,7 +78,7 @@ describe("the shards of a cluster", () => {
     [1, [1]],
     [2, [1, 2]],
     [5, [1, 2, 3]],
-  ])("with %i founders start on the replicas %p", (count, voters) => {
+  ])("with %i initial members start on the replicas %p", (count, voters) => {
     const define = (group: number, configuration: Configuration) => ({ ...DEFINITION, group, configuration });
     const shards = shardDefinitions(2, members(count), define);
     expect(shards.map(({ group, configuration }) => [group, configuration])).toEqual([

@@ -29,13 +29,13 @@ async function replacementsOver(...lists: readonly (readonly Member[])[]): Promi
   return replacements;
 }
 
-const founder: Member = { replica: 1, incarnation: "first", role: "voter" };
+const initialMember: Member = { replica: 1, incarnation: "first", role: "voter" };
 
-test("a client takes a founder's new incarnation for a recreated cluster", async () => {
-  expect(await replacementsOver([founder], [{ ...founder, incarnation: "second" }])).toBe(1);
+test("a client takes an initial member's new incarnation for a recreated cluster", async () => {
+  expect(await replacementsOver([initialMember], [{ ...initialMember, incarnation: "second" }])).toBe(1);
 });
 
 test("a client keeps its locks when a join is rolled back and another node gets the same replica id", async () => {
-  const joining = (incarnation: string): Member[] => [founder, { replica: 2, incarnation, role: "learner" }];
+  const joining = (incarnation: string): Member[] => [initialMember, { replica: 2, incarnation, role: "learner" }];
   expect(await replacementsOver(joining("rolled back"), joining("next"))).toBe(0);
 });

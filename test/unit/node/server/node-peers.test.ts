@@ -17,8 +17,8 @@ import { CLUSTER_ID, eventually, nodesOfThisFile, ScriptedPeer, TestNode } from 
 const { stops, stopLater } = nodesOfThisFile();
 const ignore = (): void => {};
 
-/** Starts node1 with --await-founders. The other two founders listen, but accept nothing until they are started. */
-function founding(featureLevel = 0) {
+/** Starts node1 with --await-founders. The other two initial members listen, but accept nothing until they are started. */
+function newCluster(featureLevel = 0) {
   const warnings: string[] = [];
   const incarnations = new Map<number, number>();
   const addresses = new Map<number, HostPort | undefined>();
@@ -41,7 +41,11 @@ function founding(featureLevel = 0) {
     advertised: () => own,
     isStopping: () => false,
   } as unknown as PeerOwner;
-  const configuration = { peerListen: own, peerAddress: own, awaitsFounders: true } as unknown as NodeConfiguration;
+  const configuration = {
+    peerListen: own,
+    peerAddress: own,
+    awaitsInitialMembers: true,
+  } as unknown as NodeConfiguration;
   const peers = new NodePeers(configuration, directory, owner);
   const { network } = peers;
   const timer = spyOn(globalThis, "setInterval");
@@ -60,34 +64,37 @@ function founding(featureLevel = 0) {
   return { network, port: peers.address.port, others, incarnations, addresses, tick, warnings };
 }
 
-test.each([false, true])("a founder's earlier directory counts only if it sent a frame: %p", async (sendsFrame) => {
-  const { network, port, others, incarnations, tick } = founding();
-  const old = await ScriptedPeer.dial(port);
-  old.hello({ incarnation: "99", peerAddress: others[0]!.identity.peerAddress });
-  if (sendsFrame) old.send(frameTypes.payload, Uint8Array.of(1));
-  await eventually("it is admitted", () => old.received.length > 0);
-  await eventually("its frames arrive", () => network.statistics.framesReceived === Number(sendsFrame));
-  // Its connection goes silent but stays open.
-  for (let count = 0; count < 3; count++) tick();
-  for (const node of others) node.start();
-  await eventually("node1 takes part", () => incarnations.size === 2);
-  expect(incarnations.get(2)).toBe(sendsFrame ? 99 : 2);
-  if (sendsFrame) await eventually("it is refused", () => others[0]!.refusals[0]?.code === "wiped_node");
-});
+test.each([false, true])(
+  "an initial member's earlier directory counts only if it sent a frame: %p",
+  async (sendsFrame) => {
+    const { network, port, others, incarnations, tick } = newCluster();
+    const old = await ScriptedPeer.dial(port);
+    old.hello({ incarnation: "99", peerAddress: others[0]!.identity.peerAddress });
+    if (sendsFrame) old.send(frameTypes.payload, Uint8Array.of(1));
+    await eventually("it is admitted", () => old.received.length > 0);
+    await eventually("its frames arrive", () => network.statistics.framesReceived === Number(sendsFrame));
+    // Its connection goes silent but stays open.
+    for (let count = 0; count < 3; count++) tick();
+    for (const node of others) node.start();
+    await eventually("node1 takes part", () => incarnations.size === 2);
+    expect(incarnations.get(2)).toBe(sendsFrame ? 99 : 2);
+    if (sendsFrame) await eventually("it is refused", () => others[0]!.refusals[0]?.code === "wiped_node");
+  },
+);
 
 test.each([
   [13, undefined],
   [14, "127.0.0.1"],
 ])("at feature level %d, the IP address stored for a name is %p", async (level, host) => {
-  const { network, others, addresses, tick } = founding(level);
+  const { network, others, addresses, tick } = newCluster(level);
   for (const node of others) node.start();
   await eventually("node2 is connected", () => network.isConnected(2));
   tick();
   expect<string | undefined>(addresses.get(2)?.host).toBe(host);
 });
 
-test("a link to a founder's earlier directory ends when the new one is admitted", async () => {
-  const { network, port, others } = founding();
+test("a link to an initial member's earlier directory ends when the new one is admitted", async () => {
+  const { network, port, others } = newCluster();
   others[0]!.start();
   await eventually("node2 is connected", () => network.isConnected(2));
   const lost: number[] = [];
@@ -118,7 +125,7 @@ test.each([
   ["the same settings and an unknown one", `${digestsOf(undefined)}&later=1`, []],
   ["an earlier release", undefined, []],
 ])("a peer with %s is admitted, and each difference is logged once", async (_, settingDigests, flags) => {
-  const { port, others, warnings } = founding();
+  const { port, others, warnings } = newCluster();
   for (let contact = 0; contact < 2; contact++) {
     const peer = await ScriptedPeer.dial(port);
     peer.hello({ settingDigests, peerAddress: others[0]!.identity.peerAddress });

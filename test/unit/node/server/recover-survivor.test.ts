@@ -6,7 +6,7 @@ import { lockDirectory } from "../../../../src/node/io/disk/directory-lock.ts";
 import { inspectDataDirectory } from "../../../../src/node/io/disk/data-directory.ts";
 import { stagingOf, swapIn } from "../../../../src/node/io/disk/directory-swap.ts";
 import { requireFree } from "../../../../src/node/io/disk/new-data-directory.ts";
-import type { Progress } from "../../../../src/node/server/backup/found-cluster.ts";
+import type { Progress } from "../../../../src/node/server/backup/bootstrap-cluster.ts";
 import { SqliteCheckpoints } from "../../../../src/node/io/sqlite/checkpoints.ts";
 import { ControlMachine } from "../../../../src/core/control/control-machine.ts";
 import { recoverSurvivor, surveySurvivor } from "../../../../src/node/server/backup/recover-survivor.ts";

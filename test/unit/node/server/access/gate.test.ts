@@ -218,7 +218,7 @@ test("a restored node ignores an older access file, says so once, and is ready",
   expect(warnings).toEqual([expect.stringContaining("token bootstrap")]);
 });
 
-test("while a founder is missing, the first token shows the status and nothing else", async () => {
+test("while an initial member is missing, the first token shows the status and nothing else", async () => {
   await using fresh = new GuardedApp();
   Object.defineProperty(fresh.options.machine, "featureLevel", { value: 1 });
   expect(await fresh.status(fresh.first.text, "GET /")).toBe(503);

@@ -71,7 +71,7 @@ export interface InheritedState extends InheritedGroup {
 }
 
 /** A single-node cluster that is ready to start. */
-export interface Founded {
+export interface Bootstrapped {
   readonly path: string;
   readonly identity: DirectoryIdentity;
   readonly point: LogPoint;
@@ -167,11 +167,11 @@ export function voidAccessTokens(machine: ControlMachine, wallMs: number): strin
  *
  * @throws {StartError} if a write fails
  */
-export async function foundCluster(
+export async function bootstrapCluster(
   directory: NewDataDirectory,
   inherited: InheritedState,
   progress: Progress,
-): Promise<Founded> {
+): Promise<Bootstrapped> {
   const { machine, point, nodeId, clusterName, shards, ledger } = inherited;
   const incarnation = systemRandom.identity();
   const { replica, configuration } = alone(inherited, incarnation);
@@ -192,14 +192,19 @@ export async function foundCluster(
       shardReplicas: inherited.shardReplicas,
     };
     directory.seal(identity);
-    return { ...foundedOf(directory.path, identity, point, machine), ledger };
+    return { ...bootstrappedOf(directory.path, identity, point, machine), ledger };
   } catch (error) {
     throw refuseDirectory(directory.path, error);
   }
 }
 
 /** @param machine the state at `point` */
-function foundedOf(path: string, identity: DirectoryIdentity, point: LogPoint, machine: ControlMachine): Founded {
+function bootstrappedOf(
+  path: string,
+  identity: DirectoryIdentity,
+  point: LogPoint,
+  machine: ControlMachine,
+): Bootstrapped {
   const { generation, lastToken: tokenFloor } = machine;
   const { counts } = machine.locks;
   return {

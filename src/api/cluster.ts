@@ -41,7 +41,7 @@ export const RedisIdentity = z.strictObject({
   shards: z.array(z.array(z.strictObject({ host: z.string(), port: z.int(), node_id: z.string().optional() }))),
 });
 
-/** Why a node hands its leadership to fitter nodes. */
+/** Why a node hands its leadership to healthier nodes. */
 export const UnfitToLead = z.strictObject({
   /** `slow_disk`, `cut_link`, `flapping`, `not_ready` or `full_disk`. Later releases may add others. */
   reason: z.string(),
@@ -96,7 +96,7 @@ export const clusterStatus = operation({
     disk_missing_bytes: z.int().optional(),
     /** Present while this node refuses new waits to save file descriptors. Only with `detail=all`. */
     descriptors_short: z.strictObject({ limit: z.int() }).optional(),
-    /** Present while this node is unfit to lead. Only with `detail=all`. */
+    /** Present while this node is unhealthy. Only with `detail=all`. */
     unfit_to_lead: UnfitToLead.optional(),
     /** Present while `GET /readyz` fails, with its reasons, unless the node has stopped. Only with `detail=all`. */
     not_ready: z.array(z.string()).readonly().optional(),
@@ -242,7 +242,7 @@ export const clusterStatus = operation({
             )
             .readonly()
             .optional(),
-          /** The node that should lead this shard. It takes over after it has been fit to lead for 5 s. */
+          /** The node that should lead this shard. It takes over after it has been healthy for 5 s. */
           preferred_leader: z.string().optional(),
           /**
            * The desired replicas in ring order. Nodes before the preferred leader already lead their share of shards.

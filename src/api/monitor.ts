@@ -27,7 +27,7 @@ export const nodeFigures = operation({
     /** The id of the timeline's newest event. */
     last_event: z.int(),
     cluster: clusterStatus.output,
-    /** Present while this node is unfit to lead. */
+    /** Present while this node is unhealthy. */
     unfit_to_lead: UnfitToLead.optional(),
     /** The members' client addresses as a browser reaches them. */
     published: z.record(z.string(), z.string()),

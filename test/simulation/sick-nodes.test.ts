@@ -104,7 +104,7 @@ test.each(["a leader's link", "the link between two followers", "one direction o
     }),
 );
 
-const blamedIn = (status: string) => status.match(/^\S+(?= is unfit to lead)/gm) ?? [];
+const blamedIn = (status: string) => status.match(/^\S+(?= is unhealthy and avoids leading)/gm) ?? [];
 
 // Rule R10.
 test.each([
@@ -205,7 +205,7 @@ test.each([
         await Bun.sleep(8_000);
         if (leaders.has(id)) expect((await statusOf(cluster, id)).leaders).toContain(id);
       }
-      expect(cluster.nodes.map(({ output }) => output).join()).not.toMatch(/is not ready|unfit to lead/);
+      expect(cluster.nodes.map(({ output }) => output).join()).not.toMatch(/is not ready|avoids leading/);
     }),
 );
 

@@ -59,8 +59,8 @@ export const serveCommand = command({
       context.print(checkJson(report), checkText(report));
       if (!context.json)
         context.process.stderr.write(report.notices.map((notice) => plain`mufakat: ${notice}\n`).join(""));
-      const unfit = [probes.queues, probes.cache].find((probe) => probe?.state === "unfit");
-      if (unfit !== undefined) throw new StartError(unfit.detail);
+      const unhealthy = [probes.queues, probes.cache].find((probe) => probe?.state === "unhealthy");
+      if (unhealthy !== undefined) throw new StartError(unhealthy.detail);
       return;
     }
     await supervised(() => serve(context, checked));
@@ -209,11 +209,11 @@ function probed(shown: string, probe: RedisProbe | undefined): string {
   switch (probe?.state) {
     case undefined:
       return shown;
-    case "fit":
+    case "healthy":
       return `${shown}: ${probe.detail}${probe.found === undefined ? "" : `; ${primariesText(probe.found)}`}`;
     case "away":
       return `${shown}, which is unreachable: ${probe.detail}`;
-    case "unfit":
+    case "unhealthy":
       return `${shown}, which is unsuitable`;
   }
 }

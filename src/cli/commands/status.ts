@@ -289,10 +289,10 @@ function statusText(asked: ClusterStatus, leader: string | null, nodes: readonly
 }
 
 /** The field `disk` tells only whether the log can be written. */
-function diskText({ disk, disk_missing_bytes: missingBytes, unfit_to_lead: unfit }: NodeRow): string | null {
+function diskText({ disk, disk_missing_bytes: missingBytes, unfit_to_lead: unhealthy }: NodeRow): string | null {
   if (disk !== "ok") return disk;
   if (missingBytes !== undefined) return "full";
-  return unfit?.reason === "slow_disk" ? "slow" : disk;
+  return unhealthy?.reason === "slow_disk" ? "slow" : disk;
 }
 
 function descriptorsText({ node_id: id, descriptors_short: short }: NodeRow): string {
@@ -301,11 +301,11 @@ function descriptorsText({ node_id: id, descriptors_short: short }: NodeRow): st
 }
 
 function healthText(node: NodeRow): string {
-  const { node_id: id, not_ready: reasons, unfit_to_lead: unfit, clock_skew_ms: skewMs, notices = [] } = node;
+  const { node_id: id, not_ready: reasons, unfit_to_lead: unhealthy, clock_skew_ms: skewMs, notices = [] } = node;
   const lines = notices.map(({ message }) => message);
   if (reasons !== undefined) lines.push(`${id} is not ready: ${reasons.join("; ")}`);
-  const isTold = unfit?.reason === "not_ready" && reasons !== undefined;
-  if (unfit !== undefined && !isTold) lines.push(`${id} is unfit to lead: ${unfit.message}`);
+  const isTold = unhealthy?.reason === "not_ready" && reasons !== undefined;
+  if (unhealthy !== undefined && !isTold) lines.push(`${id} is unhealthy and avoids leading: ${unhealthy.message}`);
   if (skewMs !== undefined) lines.push(`${id}'s ${describeSkew(skewMs)}`);
   return lines.map((line) => plain`${line}\n`).join("");
 }

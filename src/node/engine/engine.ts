@@ -14,7 +14,7 @@ import type { Members } from "./consensus/members.ts";
 import { Cuts } from "./cuts/cuts.ts";
 import { DiskWatch } from "./disk-watch.ts";
 import type { EngineEvents, EnginePorts } from "./engine-host.ts";
-import { FitnessWatch } from "./fitness/fitness-watch.ts";
+import { HealthWatch } from "./health/health-watch.ts";
 import { Flushes } from "./flushes.ts";
 import type { LoopComponent } from "./loop-component.ts";
 import { MemoryReports } from "./memory-reports.ts";
@@ -51,7 +51,7 @@ const isWaiting = (group: AnyGroup): boolean => group.isWaiting;
 export class Engine implements PeerEvents, GroupServices {
   readonly statistics = new EngineStatistics();
   readonly disk: DiskWatch;
-  readonly fitness: FitnessWatch;
+  readonly health: HealthWatch;
   readonly progress: AppliedPositions;
   readonly memory: MemoryReports;
   readonly features: FeatureLevels;
@@ -90,7 +90,7 @@ export class Engine implements PeerEvents, GroupServices {
     private readonly events: EngineEvents,
   ) {
     this.disk = new DiskWatch(self, ports.log.room, ports.syncTimes);
-    this.fitness = new FitnessWatch(this, Math.max(0, Math.floor(ports.clock.wallMs())));
+    this.health = new HealthWatch(this, Math.max(0, Math.floor(ports.clock.wallMs())));
     this.progress = new AppliedPositions(this.groups);
     this.memory = new MemoryReports(self);
     this.features = new FeatureLevels(ports.featureLevel ?? FEATURE_LEVEL);
@@ -194,7 +194,7 @@ export class Engine implements PeerEvents, GroupServices {
 
   private deliver(peer: ReplicaId, message: PeerMessage, nowMs: number): void {
     if (message.type === "disk") this.reports.heardDisk(peer, message, nowMs);
-    else if (message.type === "fitness") this.fitness.heard(peer, message);
+    else if (message.type === "health") this.health.heard(peer, message);
     else if (message.type === "progress") this.progress.heard(peer, message.positions);
     else if (message.type === "features") this.heardLevel(peer, message.level);
     else if (message.type === "memoryShort") this.memory.heard(peer, nowMs, message.holders);
@@ -209,7 +209,7 @@ export class Engine implements PeerEvents, GroupServices {
 
   private heardLevel(peer: ReplicaId, level: number): void {
     this.features.heard(peer, level);
-    this.fitness.greeted(peer);
+    this.health.greeted(peer);
   }
 
   private heardShard(peer: ReplicaId, report: ShardReport, nowMs: number): void {
@@ -245,11 +245,11 @@ export class Engine implements PeerEvents, GroupServices {
       this.cuts.turn(nowMs);
       const hasDiskChange = this.reports.takeDiskChange();
       if (kind === turnKinds.tidyTick) this.tidy(nowMs);
-      else if (hasDiskChange || this.fitness.hasNewLink) {
-        this.fitness.update(nowMs);
-        for (const group of this.hosts) group.checkFitness(nowMs);
+      else if (hasDiskChange || this.health.hasNewLink) {
+        this.health.update(nowMs);
+        for (const group of this.hosts) group.checkHealth(nowMs);
       }
-    } else if (this.fitness.hasNewLink) this.wake();
+    } else if (this.health.hasNewLink) this.wake();
     if (kind.isTick) this.components.tick();
   }
 
@@ -267,7 +267,7 @@ export class Engine implements PeerEvents, GroupServices {
   /** Housekeeping that is not latency-sensitive. */
   private tidy(nowMs: number): void {
     this.reports.tick(nowMs);
-    this.fitness.update(nowMs);
+    this.health.update(nowMs);
     for (const group of this.hosts) group.tidy(nowMs);
     keepReplayBudget(
       this.hosts.map(({ snapshots }) => snapshots),
@@ -503,7 +503,7 @@ export class Engine implements PeerEvents, GroupServices {
     this.announcements.delete(peer);
     this.chunks.forget(peer);
     this.disk.forget(peer);
-    this.fitness.forget(peer);
+    this.health.forget(peer);
     this.features.forget(peer);
     this.components.disconnected(peer);
     if (this.members?.replicas.has(peer) === false) this.frames.close(peer);

@@ -2,23 +2,23 @@ import { CONTINUITY_LEVEL, LEVEL_0_4, LEVEL_0_6, LEVEL_0_7 } from "../../core/ke
 import type { ReplicaId } from "../../core/raft/types.ts";
 import type { GroupServices } from "./consensus/group-services.ts";
 import type { DiskReport, DiskState } from "./disk-report.ts";
-import type { FitnessReport } from "./fitness/fitness-report.ts";
+import type { HealthReport } from "./health/health-report.ts";
 import type { MemoryReports } from "./memory-reports.ts";
 import type { AppliedPositions } from "./applied-positions.ts";
 import type { EngineEvents } from "./engine-host.ts";
 
-interface ReportServices extends Pick<GroupServices, "disk" | "fitness" | "features" | "send" | "wake"> {
+interface ReportServices extends Pick<GroupServices, "disk" | "health" | "features" | "send" | "wake"> {
   readonly memory: MemoryReports;
   readonly progress: AppliedPositions;
   peers(): Iterable<ReplicaId>;
 }
 
-/** Tells the peers about this node's disk, fitness, progress, memory and feature level, and notices when any node's disk changes state. */
+/** Tells the peers about this node's disk, health, progress, memory and feature level, and notices when any node's disk changes state. */
 export class NodeReports {
   /** Newly connected peers that still need this node's disk report and feature level. */
   private readonly newPeers = new Set<ReplicaId>();
   private diskState: DiskState = "ok";
-  private sentFitness: FitnessReport | undefined;
+  private sentHealth: HealthReport | undefined;
   private hasDiskChange = false;
 
   constructor(
@@ -70,7 +70,7 @@ export class NodeReports {
       this.events.diskChanged(disk.state, disk.refusal);
     }
     const due = disk.due(nowMs);
-    if (due !== undefined || services.fitness.report !== this.sentFitness) this.sendFitness();
+    if (due !== undefined || services.health.report !== this.sentHealth) this.sendHealth();
     if (due !== undefined) this.sendProgress();
     if (due === undefined && this.newPeers.size === 0) return;
     for (const peer of due === undefined ? this.newPeers : services.peers()) {
@@ -80,10 +80,10 @@ export class NodeReports {
     this.newPeers.clear();
   }
 
-  private sendFitness(): void {
+  private sendHealth(): void {
     const { services } = this;
-    const { report } = services.fitness;
-    this.sentFitness = report;
+    const { report } = services.health;
+    this.sentHealth = report;
     for (const peer of services.peers()) {
       if (services.features.knows(peer, LEVEL_0_7)) services.send(peer, report);
       else if (services.features.knows(peer, LEVEL_0_6)) services.send(peer, { ...report, details: undefined });

@@ -26,12 +26,12 @@ import { type TransferRefusal, transferRefusals } from "./consensus/transfers.ts
 import { type CutMessage, readCutMessage, writeCutMessage } from "./cuts/cut-messages.ts";
 import { type DiskReport, diskStates, reserveStates } from "./disk-report.ts";
 import {
-  FITNESS,
-  FITNESS_WITH_DETAILS,
-  type FitnessReport,
-  readFitnessReport,
-  writeFitnessReport,
-} from "./fitness/fitness-report.ts";
+  HEALTH,
+  HEALTH_WITH_DETAILS,
+  type HealthReport,
+  readHealthReport,
+  writeHealthReport,
+} from "./health/health-report.ts";
 import { type LogPosition, readPositions, writePositions } from "./applied-positions.ts";
 import { readShardMessage, type ShardMessage, writeShardMessage } from "./shards/shard-messages.ts";
 import { readStopMessage, type StopMessage, writeStopMessage } from "./stopping/stop-messages.ts";
@@ -93,7 +93,7 @@ export type PeerMessage =
   | { readonly type: "validator"; readonly signs: boolean }
   /** The state of the sender's disk, which all its groups share. */
   | ({ readonly type: "disk" } & DiskReport)
-  | FitnessReport
+  | HealthReport
   /** The last entry that the sender has applied in each group (rule M5). The receiver must support `LEVEL_0_7`. */
   | { readonly type: "progress"; readonly positions: readonly LogPosition[] }
   /** Asks for the receiver's wall time, or answers with it. The receiver must support `LEVEL_0_7`. */
@@ -128,7 +128,7 @@ type ReplayMessage =
 
 export type CacheHostMessage = Extract<PeerMessage, { type: "cache" | "leaseRequest" | "leaseGrant" }>;
 type LedgerMessage = Extract<PeerMessage, { type: "ledger" | "pastLedger" | "validator" }>;
-type HealthMessage = Extract<PeerMessage, { type: "disk" | "fitness" | "memoryShort" | "progress" | "clock" }>;
+type HealthMessage = Extract<PeerMessage, { type: "disk" | "health" | "memoryShort" | "progress" | "clock" }>;
 type BackupMessage = Extract<PeerMessage, { type: "cut" | "holdings" }>;
 
 const componentTypes = [
@@ -153,7 +153,7 @@ export type ComponentMessage = Extract<PeerMessage, { type: (typeof componentTyp
 export type GroupMessage = Exclude<
   PeerMessage,
   | ComponentMessage
-  | { type: "disk" | "fitness" | "progress" | "memoryShort" | "features" | "places" }
+  | { type: "disk" | "health" | "progress" | "memoryShort" | "features" | "places" }
   | { type: "shardReport" | "inSync" | "remnant" | "cut" }
 >;
 
@@ -176,7 +176,7 @@ const routineTypes: ReadonlySet<PeerMessage["type"]> = new Set([
   "ledger",
   "validator",
   "disk",
-  "fitness",
+  "health",
   "progress",
   "clock",
   "features",
@@ -279,7 +279,7 @@ export function writePeerMessage(writer: ByteWriter, message: PeerMessage): void
     case "rateReply":
       return writeCacheMessage(writer, message);
     case "disk":
-    case "fitness":
+    case "health":
     case "memoryShort":
     case "progress":
     case "clock":
@@ -312,8 +312,8 @@ function writeHealthMessage(writer: ByteWriter, message: HealthMessage): void {
   switch (message.type) {
     case "disk":
       return writeDiskReport(writer, message);
-    case "fitness":
-      return writeFitnessReport(writer, message);
+    case "health":
+      return writeHealthReport(writer, message);
     case "memoryShort":
       return writeMemoryShort(writer, message.holders);
     case "progress":
@@ -525,9 +525,9 @@ function readHealthMessage(type: number, reader: ByteReader): PeerMessage | unde
     case DISK:
     case DISK_WITH_RESERVE:
       return readDiskReport(reader, type === DISK_WITH_RESERVE);
-    case FITNESS:
-    case FITNESS_WITH_DETAILS:
-      return readFitnessReport(reader, type === FITNESS_WITH_DETAILS);
+    case HEALTH:
+    case HEALTH_WITH_DETAILS:
+      return readHealthReport(reader, type === HEALTH_WITH_DETAILS);
     case MEMORY_SHORT:
       return { type: "memoryShort" };
     case MEMORY_HOLDERS:

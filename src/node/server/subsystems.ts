@@ -4,7 +4,7 @@ import { openLastBackup } from "./backup/last-backup.ts";
 import { type CacheSubsystem, openCache } from "./cache/open.ts";
 import { openCluster } from "./cluster/open.ts";
 import { openReplicaCount } from "./cluster/replica-count.ts";
-import { openUnfitness } from "./cluster/unfitness.ts";
+import { openNodeHealth } from "./cluster/node-health.ts";
 import { openJobs } from "./jobs/open.ts";
 import { type LedgerSubsystem, openLedger } from "./ledger/open.ts";
 import { openLocks } from "./locks/open.ts";
@@ -35,7 +35,7 @@ export class Subsystems {
   *open(context: NodeContext): Steps<OpenSubsystems> {
     this.add(openCluster(context, (nodeId) => this.beforeRemoval(nodeId)));
     this.add(openReplicaCount(context));
-    this.add(openUnfitness(context));
+    this.add(openNodeHealth(context));
     this.add(openLocks(context));
     const queues = this.add(yield* openQueues(context));
     this.add(openJobs(context, queues));

@@ -41,11 +41,12 @@ function* memberFaults({ id, state, facts, feed }: Member, all: readonly Member[
   yield* ownFaults(id, feed.figures);
 }
 
-function* ownFaults(id: string, { cluster, unfit_to_lead: unfit }: Figures): Iterable<string> {
+function* ownFaults(id: string, { cluster, unfit_to_lead: unhealthy }: Figures): Iterable<string> {
   const { groups, not_ready: reasons, clock_skew_ms: skewMs, descriptors_short: descriptors } = cluster;
   if (groups.some(({ repair }) => repair)) yield `${id} is repairing its log`;
   if (reasons) yield `${id} is not ready: ${reasons.join("; ")}`;
-  if (unfit && !(reasons && unfit.reason === "not_ready")) yield `${id} is unfit to lead: ${unfit.message}`;
+  if (unhealthy && !(reasons && unhealthy.reason === "not_ready"))
+    yield `${id} is unhealthy and avoids leading: ${unhealthy.message}`;
   if (cluster.memory_short) yield `${id} is short of memory, so publishes and new jobs are refused`;
   if (descriptors) yield `${id} is short of file descriptors, and refuses new waits: raise its ulimit -n`;
   if (skewMs !== undefined)

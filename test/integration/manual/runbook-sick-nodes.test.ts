@@ -69,10 +69,10 @@ test("status names both ends of a cut link, and an operator's transfer to one of
   const isLedByThird = async () => (await cluster.root("node3"))?.role === "leader";
   cluster.blockOneWay("node1", "node2");
   cluster.blockOneWay("node2", "node1");
-  await follow("A node is unfit to lead", async (section) => {
+  await follow("A node is unhealthy and avoids leading", async (section) => {
     await until("both verdicts", async () => {
       const status = await run(section.command("mufakat status"), url);
-      return ["node1", "node2"].every((id) => status.includes(`${id} is unfit to lead: its link to`));
+      return ["node1", "node2"].every((id) => status.includes(`${id} is unhealthy and avoids leading: its link to`));
     });
     await until("the third node leads", isLedByThird);
     const term = (await cluster.root("node3"))!.term;

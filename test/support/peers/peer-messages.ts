@@ -1,7 +1,7 @@
 /* A generator for the messages that engines exchange. */
 import fc from "fast-check";
 import { type PeerMessage } from "../../../src/node/engine/peer-messages.ts";
-import { standings } from "../../../src/node/engine/fitness/fitness-rule.ts";
+import { standings } from "../../../src/node/engine/health/health-rule.ts";
 import { diskStates, reserveStates } from "../../../src/node/engine/disk-report.ts";
 import { membershipEnds } from "../../../src/node/engine/consensus/membership-change.ts";
 import { transferRefusals } from "../../../src/node/engine/consensus/transfers.ts";
@@ -111,12 +111,12 @@ export const peerMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
     reserve: fc.constantFrom(...reserveStates),
   }),
   fc.record({
-    type: fc.constant("fitness" as const),
+    type: fc.constant("health" as const),
     standing: fc.constantFrom(...standings.filter((standing) => standing !== "flapping")),
     hears: fc.array(whole, { maxLength: 9 }),
   }),
   fc.record({
-    type: fc.constant("fitness" as const),
+    type: fc.constant("health" as const),
     standing: fc.constantFrom(...standings),
     hears: fc.array(whole, { maxLength: 9 }),
     details: fc.record({ startedAtMs: whole, lapses: fc.array(whole), unserved: fc.array(fc.string()) }),

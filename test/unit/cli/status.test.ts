@@ -209,15 +209,17 @@ describe("status", () => {
     expect(stdout).toContain(`free 1 MiB there, ${remedy}\n`);
   });
 
-  test("names a node that is unfit to lead, and keeps the field disk as it was", async () => {
+  test("names a node that is unhealthy, and keeps the field disk as it was", async () => {
     const ports = { node1: freePort() };
-    const unfit = { reason: "slow_disk", message: "its disk takes 40 ms to sync" };
-    const url = serve(ports.node1, () => Response.json({ ...cluster("node1", "node1", ports), unfit_to_lead: unfit }));
+    const unhealthy = { reason: "slow_disk", message: "its disk takes 40 ms to sync" };
+    const url = serve(ports.node1, () =>
+      Response.json({ ...cluster("node1", "node1", ports), unfit_to_lead: unhealthy }),
+    );
     const { stdout } = await cli(["status", "--url", url]);
     expect(stdout).toMatch(/node1 .* leader .* slow /);
-    expect(stdout).toContain("node1 is unfit to lead: its disk takes 40 ms to sync\n");
+    expect(stdout).toContain("node1 is unhealthy and avoids leading: its disk takes 40 ms to sync\n");
     const { nodes } = JSON.parse((await cli(["status", "--json", "--url", url])).stdout);
-    expect(nodes).toMatchObject([{ disk: "ok", unfit_to_lead: unfit }]);
+    expect(nodes).toMatchObject([{ disk: "ok", unfit_to_lead: unhealthy }]);
   });
 
   test.each([

@@ -82,7 +82,7 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} is unfit to lead: {{ $labels.reason }}."
+          summary: "{{ $labels.instance }} is unhealthy and avoids leading: {{ $labels.reason }}."
       - alert: MufakatClockSkew
         expr: abs(mufakat_clock_skew_seconds) >= 1
         for: 5m

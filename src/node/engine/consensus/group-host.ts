@@ -2,7 +2,7 @@ import { generationOf } from "../../../core/raft/group-generation.ts";
 import type { ChunkOrder, Effects } from "../../../core/raft/outbox.ts";
 import type { FlushMark, Raft } from "../../../core/raft/raft.ts";
 import type { GroupId, ReplicaId, Snapshot, SnapshotChunk } from "../../../core/raft/types.ts";
-import { Successors } from "../fitness/successors.ts";
+import { Successors } from "../health/successors.ts";
 import type { GroupMessage } from "../peer-messages.ts";
 import { GroupSnapshots } from "../snapshots/group-snapshots.ts";
 import { LaggingReplicas } from "../snapshots/lagging-replicas.ts";
@@ -258,7 +258,7 @@ export class GroupHost<Command, Result> {
   /** Housekeeping that is not latency-sensitive. Runs less often than {@link tick}. */
   tidy(nowMs: number): void {
     this.lagging.tick(nowMs);
-    this.checkFitness(nowMs);
+    this.checkHealth(nowMs);
     this.router.sweep(nowMs);
     this.transfers.sweep(nowMs);
     this.membership.tick(nowMs);
@@ -267,11 +267,11 @@ export class GroupHost<Command, Result> {
     else this.entries.raiseFeatureLevel(this.group);
   }
 
-  /** Makes a leader react to full disks, its own or its peers' (rule D9), and hand over if it is unfit (rule R10). */
-  checkFitness(nowMs: number): void {
+  /** Makes a leader react to full disks, its own or its peers' (rule D9), and hand over if it is unhealthy (rule R10). */
+  checkHealth(nowMs: number): void {
     if (this.raft.role !== "leader") return;
     this.disks.check(this.raft, this.lagging.isSuspended);
-    const to = this.successors.fitter(nowMs);
+    const to = this.successors.healthier(nowMs);
     if (to !== 0) this.handOver(to, nowMs, () => {});
   }
 

@@ -2,7 +2,7 @@ import type { Raft } from "../../../core/raft/raft.ts";
 import type { GroupId, NodeFacts, ReplicaId } from "../../../core/raft/types.ts";
 import type { WriteAheadLog } from "../../../core/wal/records.ts";
 import type { DiskWatch } from "../disk-watch.ts";
-import type { FitnessWatch } from "../fitness/fitness-watch.ts";
+import type { HealthWatch } from "../health/health-watch.ts";
 import type { PeerMessage } from "../peer-messages.ts";
 import type { ShardLeader } from "../shards/shard-reports.ts";
 import type { SnapshotEvent, SnapshotPorts } from "../snapshots/group-snapshots.ts";
@@ -25,7 +25,7 @@ export interface GroupServices {
   readonly self: ReplicaId;
   readonly statistics: EngineStatistics;
   readonly disk: DiskWatch;
-  readonly fitness: FitnessWatch;
+  readonly health: HealthWatch;
   readonly features: FeatureLevels;
   readonly log: WriteAheadLog;
   readonly snapshots: SnapshotPorts;

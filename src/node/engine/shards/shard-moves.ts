@@ -4,7 +4,7 @@ import type { Configuration, GroupId, ReplicaId } from "../../../core/raft/types
 import type { FeatureLevels } from "../consensus/feature-levels.ts";
 import type { AnyGroup } from "../consensus/group-host.ts";
 import { nextStep, promoted } from "../consensus/membership-change.ts";
-import type { FitnessWatch } from "../fitness/fitness-watch.ts";
+import type { HealthWatch } from "../health/health-watch.ts";
 import type { DesiredPlacement } from "./desired-placement.ts";
 
 /** The cluster as one node knows it. Views are ordered by `index`, even across nodes. */
@@ -25,13 +25,13 @@ export function viewFrom({ raft: { log }, machine }: AnyGroup): ClusterView {
 export interface ShardMoveServices {
   readonly self: ReplicaId;
   readonly features: FeatureLevels;
-  readonly fitness: Pick<FitnessWatch, "standingOf">;
+  readonly health: Pick<HealthWatch, "standingOf">;
   isConnected(peer: ReplicaId): boolean;
 }
 
 /** The delay before a missing replica is added, so that a change that is quickly undone moves no data. */
 const ADD_AFTER_MS = 1_000;
-/** The preferred leader must be fit and caught up for this long before leadership moves to it. */
+/** The preferred leader must be healthy and caught up for this long before leadership moves to it. */
 const LEAD_AFTER_MS = 5_000;
 
 /** A leaving voter counts as gone after it has been unreachable for this long. */
@@ -224,7 +224,7 @@ export class ShardMoves {
   private mayLead(raft: Raft, replica: ReplicaId): boolean {
     const { services } = this;
     if (roleIn(raft.configuration, replica) !== "voter" || !services.isConnected(replica)) return false;
-    return raft.isCaughtUp(replica) && services.fitness.standingOf(replica) === "fit";
+    return raft.isCaughtUp(replica) && services.health.standingOf(replica) === "healthy";
   }
 }
 

@@ -120,7 +120,7 @@ export class GroupSnapshots implements BudgetedGroup {
   /** The segments that the group held at its last point. */
   private pointedSegments = 0;
   /** {@link buildBytes} when the last build found no room, until its point is replaced or built. */
-  private unfitBytes: number | undefined;
+  private oversizedBytes: number | undefined;
   /** The bytes applied when the disk last had no limit on the log. */
   private unlimitedBytes = 0;
 
@@ -163,7 +163,7 @@ export class GroupSnapshots implements BudgetedGroup {
     if (this.reclaiming.maxLogBytes === Infinity) this.unlimitedBytes = this.options.appliedBytes();
     // Work that was done without a budget must not count, or a rise of the feature level would stop the writers.
     this.live.count(this.appliedSoFar.work, nowMs, appliedIndex > this.startIndex && this.isBudgeted);
-    if (this.unfitBytes !== undefined) this.replaceUnfitPoint(this.unfitBytes, nowMs);
+    if (this.oversizedBytes !== undefined) this.replaceOversizedPoint(this.oversizedBytes, nowMs);
     if (serves) this.scheduler.tick(nowMs);
     else this.scheduler.stop();
     this.installer.tidy();
@@ -351,12 +351,12 @@ export class GroupSnapshots implements BudgetedGroup {
    * A retry of the same point would never see the drain or the purge that makes the state fit (rule D12). Only a much
    * smaller state ends the backoff, because each build that fails takes the disk's last bytes for a moment.
    */
-  private replaceUnfitPoint(unfitBytes: number, nowMs: number): void {
+  private replaceOversizedPoint(oversizedBytes: number, nowMs: number): void {
     const { scheduler } = this;
     if (this.reclaiming.wantedBytes === 0 || scheduler.making || !this.canGetPoint) return;
-    if (this.buildBytes < unfitBytes / 2) scheduler.endBackoff();
+    if (this.buildBytes < oversizedBytes / 2) scheduler.endBackoff();
     if (!scheduler.isRested(nowMs)) return;
-    this.unfitBytes = undefined;
+    this.oversizedBytes = undefined;
     scheduler.forget();
     this.askForPoint();
   }
@@ -425,7 +425,7 @@ export class GroupSnapshots implements BudgetedGroup {
     statistics.snapshotsTaken++;
     this.growth.count(this.options.machine.backlog, this.options.nowMs());
     this.growth.forgetPeak(this.options.machine.backlog);
-    this.unfitBytes = undefined;
+    this.oversizedBytes = undefined;
     this.reclaiming.taken(snapshot.totalBytes, this.options.nowMs());
     this.prune();
     news({ type: "taken", snapshot, durationMs, isCaptured });
@@ -436,7 +436,7 @@ export class GroupSnapshots implements BudgetedGroup {
     const { statistics, news, failed, group, raft } = this.options;
     statistics.snapshotsFailed++;
     news({ type: "failed", index, failure });
-    this.unfitBytes = failure.reason === "noRoom" ? this.buildBytes : undefined;
+    this.oversizedBytes = failure.reason === "noRoom" ? this.buildBytes : undefined;
     if (failure.reason === "disk") failed(new Error(failure.message));
     // Checkpoints share pages, so one bad page can damage both. Stop for a repair then: no further snapshot can be
     // built, and the log would grow until the disk is full.

@@ -90,7 +90,7 @@ export class StopWatch implements LoopComponent<"stop" | "knowsStop"> {
       self: engine.self,
       peers: new Map(members.filter((peer) => peer !== engine.self).map((peer) => [peer, this.observe(peer)])),
       quorums: [...engine.allGroups().flatMap((group) => this.groupQuorums(group)), ...this.ledgerQuorums()],
-      connectivity: engine.fitness.connectivity,
+      connectivity: engine.health.connectivity,
     };
   }
 

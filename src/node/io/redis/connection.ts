@@ -6,7 +6,7 @@ import { nodeLimits } from "../../limits.ts";
 import { optionsFor, type RedisAddress } from "./address.ts";
 import type { DeploymentMemory } from "./deployment.ts";
 import { isForbidden, RedisError, type RedisFailure, toRedisError, unreachable, withRemedy } from "./failures.ts";
-import { barredBy, certificateRefusal, examine, type Fitness, type RedisDurability } from "./server-checks.ts";
+import { barredBy, certificateRefusal, examine, type ServerHealth, type RedisDurability } from "./server-checks.ts";
 import { Heartbeat } from "./heartbeat.ts";
 import { permitted, type RedisUse } from "./permissions.ts";
 import { answerHasSubscribers } from "./quiet-tracing.ts";
@@ -76,7 +76,7 @@ export type Send<T> = (next: () => Redis) => Promise<T>;
 /**
  * The connection to one primary.
  *
- * It is in one of three states. Away: Redis does not answer. Unfit: Redis is reachable, but its settings or permissions
+ * It is in one of three states. Away: Redis does not answer. Unhealthy: Redis is reachable, but its settings or permissions
  * are unsuitable, or it belongs to another deployment. Usable: requests are sent, and the checks are repeated periodically.
  * A missed heartbeat closes the connection and fails all calls in flight. Commands are never resent.
  */
@@ -84,7 +84,7 @@ export class RedisConnection {
   readonly redis: Redis;
   readonly shown: string;
   /** Undefined while Redis is away. */
-  fitness: Fitness | undefined;
+  health: ServerHealth | undefined;
   /** The first attempt to connect has ended. */
   isTried = false;
   /** Start of the current outage; infinite while Redis is usable. */
@@ -140,7 +140,7 @@ export class RedisConnection {
 
   /** The durability of Redis's current settings, or the weakest level while they are unknown. */
   get durability(): RedisDurability {
-    return this.fitness?.durability ?? "redis_memory";
+    return this.health?.durability ?? "redis_memory";
   }
 
   /** Options for opening a connection to the same instance. */
@@ -178,20 +178,20 @@ export class RedisConnection {
 
   /** Why Redis stays unusable until its settings or the node's change, with the remedy. */
   get misconfiguration(): string | undefined {
-    if (this.fitness?.refusal !== undefined && !this.fitness.isTransient) return this.fitness.refusal;
+    if (this.health?.refusal !== undefined && !this.health.isTransient) return this.health.refusal;
     return barredBy(this.why, this.shown);
   }
 
   /** Whether requests fail at once. A replica or a foreign server that is named as a primary is about to be promoted or replaced. */
   get isRefused(): boolean {
-    const { fitness } = this;
-    return fitness?.refusal !== undefined && !(fitness.isTransient && this.options.address.topology !== undefined);
+    const { health } = this;
+    return health?.refusal !== undefined && !(health.isTransient && this.options.address.topology !== undefined);
   }
 
   /** Why `kept` commands are refused. Their WAITs would time out, and hold up receives and acks. */
   get shortage(): string | undefined {
     const { wait = 0 } = this.options.address;
-    const replicas = this.fitness?.replicas ?? wait;
+    const replicas = this.health?.replicas ?? wait;
     if (replicas >= wait) return undefined;
     return `${this.shown} has ${replicas} of the ${wait} replicas that --redis-wait demands: bring them back, or lower it.`;
   }
@@ -203,7 +203,7 @@ export class RedisConnection {
 
   /** The error for a request that cannot be sent. */
   outage(): RedisError {
-    const refusal = this.fitness?.refusal;
+    const refusal = this.health?.refusal;
     return refusal === undefined ? unreachable(this.shown, this.reason) : new RedisError("store_unavailable", refusal);
   }
 
@@ -280,20 +280,20 @@ export class RedisConnection {
     const { redis, shown, options, socket } = this;
     let isAgain = true;
     try {
-      const before = this.fitness;
+      const before = this.health;
       const found = await examine(redis, shown, options.address.topology?.type);
       const allowed = this.isAllowed ? found : await permitted(redis, found, shown, options);
-      const fitness = await this.admitted(allowed);
+      const health = await this.admitted(allowed);
       // The cast undoes type narrowing: the connection may have been closed during the await.
       if (this.isClosed as boolean) return;
       if (socket !== this.socket) return;
       this.isAllowed ||= allowed === found && found.refusal === undefined;
-      this.isAdmitted = fitness.refusal === undefined;
-      this.fitness = fitness;
+      this.isAdmitted = health.refusal === undefined;
+      this.health = health;
       this.isTried = this.hasAnswered = true;
-      if (fitness.refusal !== undefined) this.unfit(fitness.refusal, before?.refusal);
-      else this.back(before);
-      isAgain = this.shortage !== undefined || (fitness.isTransient && !this.isRefused);
+      if (health.refusal !== undefined) this.onUnhealthy(health.refusal, before?.refusal);
+      else this.onRecovered(before);
+      isAgain = this.shortage !== undefined || (health.isTransient && !this.isRefused);
     } catch (error) {
       this.failed(asError(error));
     } finally {
@@ -303,14 +303,14 @@ export class RedisConnection {
     }
   }
 
-  private async admitted(fitness: Fitness): Promise<Fitness> {
-    if (fitness.refusal !== undefined) return fitness;
+  private async admitted(health: ServerHealth): Promise<ServerHealth> {
+    if (health.refusal !== undefined) return health;
     const refusal = await this.recognizer.admit(this.redis, this.server, this.shown, this.isAdmitted);
     // The node starts all the same, because the right server may come back, and locks do not need it.
-    return refusal === undefined ? fitness : { ...fitness, refusal, isTransient: true, isForeign: true };
+    return refusal === undefined ? health : { ...health, refusal, isTransient: true, isForeign: true };
   }
 
-  private back(before: Fitness | undefined): void {
+  private onRecovered(before: ServerHealth | undefined): void {
     const { log } = this.options;
     const { durability } = this;
     if (before?.durability !== durability && durability === "redis_memory") {
@@ -319,9 +319,9 @@ export class RedisConnection {
         "this Redis may lose acknowledged writes when it stops: set appendonly yes, appendfsync always or everysec, and no-appendfsync-on-rewrite no",
       );
     }
-    for (const notice of this.fitness?.notices ?? [])
+    for (const notice of this.health?.notices ?? [])
       if (before?.notices.includes(notice) !== true) log.warn({ redis: this.shown }, notice);
-    if (this.shortage !== undefined && before?.replicas !== this.fitness?.replicas)
+    if (this.shortage !== undefined && before?.replicas !== this.health?.replicas)
       log.warn({ redis: this.shown }, this.shortage);
     if (this.awaySinceMs === Number.POSITIVE_INFINITY) return;
     this.awaySinceMs = Number.POSITIVE_INFINITY;
@@ -329,7 +329,7 @@ export class RedisConnection {
     this.onChange(true);
   }
 
-  private unfit(refusal: string, before: string | undefined): void {
+  private onUnhealthy(refusal: string, before: string | undefined): void {
     this.awaySinceMs = Math.min(this.awaySinceMs, performance.now());
     this.why = refusal;
     if (refusal !== before)
@@ -345,7 +345,7 @@ export class RedisConnection {
   }
 
   private lost(reason: string): void {
-    this.fitness = undefined;
+    this.health = undefined;
     this.isAllowed = false;
     this.isAdmitted = false;
     this.isOnWrongDatabase = false;

@@ -7,7 +7,7 @@ import type { KnownDeployment } from "./deployment.ts";
 import type { ServerProblem } from "./probe-connections.ts";
 import { permitted, type RedisUse } from "./permissions.ts";
 import type { RedisRouter } from "./router.ts";
-import { barredBy, examine, type Fitness, type RedisDurability, weakest } from "./server-checks.ts";
+import { barredBy, examine, type ServerHealth, type RedisDurability, weakest } from "./server-checks.ts";
 
 /** The state of one store's Redis, for `serve --check`, `status` and the metrics. */
 export interface RedisReport {
@@ -41,7 +41,7 @@ const MAX_SKEW_MS = 200;
 /** Examines the replicas, because any of them may be promoted, and reports on the whole of a store's Redis. */
 export class RedisHealth {
   /** For each replica, the result of its examination or why there is none. */
-  private replicas: readonly (readonly [shown: string, found: Fitness | string])[] = [];
+  private replicas: readonly (readonly [shown: string, found: ServerHealth | string])[] = [];
   private logged: readonly string[] = [];
   private timer: ReturnType<typeof setInterval> | undefined;
 
@@ -83,8 +83,8 @@ export class RedisHealth {
     const { options, primaries, durability, replaced, reason, serverProblems } = this.router;
     const { shown, topology, wait = 0 } = options.address;
     const { problems, warnings } = this.findings();
-    const own = primaries.flatMap(({ fitness, shortage }) => [...(fitness?.notices ?? []), fitness?.refusal, shortage]);
-    const away = primaries.filter(({ isUsable, fitness }) => !isUsable && fitness?.refusal === undefined);
+    const own = primaries.flatMap(({ health, shortage }) => [...(health?.notices ?? []), health?.refusal, shortage]);
+    const away = primaries.filter(({ isUsable, health }) => !isUsable && health?.refusal === undefined);
     const conflicts = serverProblems.filter(({ kind }) => kind === "conflict").length;
     const outageOf = (each: RedisConnection): string =>
       topology === undefined
@@ -96,16 +96,16 @@ export class RedisHealth {
       topology: topology?.type ?? "server",
       wait,
       durability,
-      primaries: primaries.map(({ server, isUsable, fitness }) => ({
+      primaries: primaries.map(({ server, isUsable, health }) => ({
         address: formatHostPort(server),
         isUsable,
-        replicas: fitness?.replicas,
+        replicas: health?.replicas,
       })),
       isUp: primaries.length > 0 && primaries.every(({ isUsable }) => isUsable) && this.uncovered() === 0,
       replaced,
       outages: primaries.length === 0 && conflicts === 0 ? [reason] : away.map(outageOf),
       problems: [...own.filter((text) => text !== undefined), ...problems],
-      conflicts: conflicts + primaries.filter(({ fitness }) => fitness?.isForeign === true).length,
+      conflicts: conflicts + primaries.filter(({ health }) => health?.isForeign === true).length,
       warnings,
     };
   }
@@ -122,7 +122,7 @@ export class RedisHealth {
     if (uncovered > 0) problems.push(`${shown} has ${uncovered} slots without a primary: run redis-cli --cluster fix.`);
     warnings.push(...serverProblems.filter(({ kind }) => kind !== "conflict").map(sentenceOf));
     if (recognizer.warning !== undefined) warnings.push(recognizer.warning);
-    warnings.push(...primaries.flatMap(({ fitness }) => fitness?.warnings ?? []));
+    warnings.push(...primaries.flatMap(({ health }) => health?.warnings ?? []));
     for (const [replica, found] of this.replicas) {
       if (typeof found === "string") warnings.push(`${replica} is unreachable: ${found}.`);
       else if (found.refusal !== undefined) problems.push(found.refusal);
@@ -130,7 +130,7 @@ export class RedisHealth {
         warnings.push(`${replica} would offer only ${found.durability}: give it the settings of its primary.`);
       }
     }
-    const clocks = primaries.flatMap(({ fitness }) => fitness?.aheadMs ?? []);
+    const clocks = primaries.flatMap(({ health }) => health?.aheadMs ?? []);
     clocks.push(...this.replicas.flatMap(([, found]) => (typeof found === "string" ? [] : (found.aheadMs ?? []))));
     if (Math.max(...clocks.map(({ least }) => least)) - Math.min(...clocks.map(({ most }) => most)) > MAX_SKEW_MS) {
       warnings.push(`The clocks of ${shown} differ by over ${MAX_SKEW_MS} ms, which shifts timeouts and schedules.`);
@@ -144,12 +144,12 @@ export class RedisHealth {
     return isCluster ? ranges.reduce((left, [first, last]) => left - (last - first + 1), SLOTS) : 0;
   }
 
-  private async examineReplica(replica: HostPort): Promise<readonly [string, Fitness | string]> {
+  private async examineReplica(replica: HostPort): Promise<readonly [string, ServerHealth | string]> {
     const { probes, options } = this.router;
     const { address } = options;
     const shown = `The Redis replica at ${formatHostPort(replica)}`;
     try {
-      const fitness = await probes.ask(optionsFor(address, replica), async (redis) => {
+      const health = await probes.ask(optionsFor(address, replica), async (redis) => {
         const found = await examine(redis, shown, address.topology?.type);
         // The temporary refusal only says that it is a replica.
         return permitted(
@@ -159,7 +159,7 @@ export class RedisHealth {
           options,
         );
       });
-      return [shown, fitness];
+      return [shown, health];
     } catch (error) {
       const refusal = barredBy(messageOf(error), shown);
       if (refusal === undefined) return [shown, messageOf(error)];

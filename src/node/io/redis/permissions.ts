@@ -1,7 +1,7 @@
 import type { Redis } from "ioredis";
 import type { RedisAddress } from "./address.ts";
 import permissions from "./permissions.lua" with { type: "text" };
-import type { Fitness } from "./server-checks.ts";
+import type { ServerHealth } from "./server-checks.ts";
 
 /** What a connection is for. */
 export type RedisUse = "queues" | "cached values";
@@ -68,20 +68,25 @@ interface RedisUser {
 }
 
 /**
- * Adds the user's missing permissions to `fitness`, or returns the same object.
+ * Adds the user's missing permissions to `health`, or returns the same object.
  *
  * @throws if Redis is temporarily unable to answer
  */
-export async function permitted(redis: Redis, fitness: Fitness, shown: string, user: RedisUser): Promise<Fitness> {
-  if (fitness.refusal !== undefined) return fitness;
+export async function permitted(
+  redis: Redis,
+  health: ServerHealth,
+  shown: string,
+  user: RedisUser,
+): Promise<ServerHealth> {
+  if (health.refusal !== undefined) return health;
   const { needed, news } = await missingRules(redis, user);
   const name = user.address.options.username ?? "default";
   const remedy = `To allow it: ACL SETUSER ${name} ${[...needed, ...news].join(" ")}`;
   if (needed.length > 0)
-    return { ...fitness, refusal: `${shown} denies permissions that ${user.keeps} need. ${remedy}` };
-  if (news.length === 0) return fitness;
+    return { ...health, refusal: `${shown} denies permissions that ${user.keeps} need. ${remedy}` };
+  if (news.length === 0) return health;
   const notice = `${shown} denies pub/sub, so nodes poll for messages once a second. ${remedy}`;
-  return { ...fitness, notices: [...fitness.notices, notice] };
+  return { ...health, notices: [...health.notices, notice] };
 }
 
 async function missingRules(redis: Redis, { address, keeps, clusterName }: RedisUser): Promise<MissingRules> {

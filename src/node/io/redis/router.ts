@@ -114,7 +114,7 @@ export class RedisRouter {
       this.primaries.length === 0 ? this.serverProblems.find(({ kind }) => kind === "refusal") : undefined;
     if (refused !== undefined) throw new StartError(`${address.shown} is unusable, because ${refused.text}.`);
     for (const { misconfiguration } of this.primaries) if (misconfiguration) throw new StartError(misconfiguration);
-    const away = this.primaries.filter(({ isUsable, fitness }) => !isUsable && fitness?.isForeign !== true);
+    const away = this.primaries.filter(({ isUsable, health }) => !isUsable && health?.isForeign !== true);
     for (const { shown, reason } of this.primaries.length === 0 ? [{ ...address, reason: this.reason }] : away) {
       log.warn(
         { redis: shown, reason },
@@ -193,7 +193,7 @@ export class RedisRouter {
         const isOver = performance.now() - sinceMs >= outageGraceMs || connection?.isRefused === true || this.isClosed;
         if (isOver) throw this.reported(connection?.outage() ?? this.unowned(key));
         // After a redirection to a foreign server, only a new layout leads back.
-        if (connection?.fitness?.isForeign === true) this.locateAtMs = 0;
+        if (connection?.health?.isForeign === true) this.locateAtMs = 0;
         await this.changed();
         continue;
       }

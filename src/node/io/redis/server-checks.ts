@@ -12,7 +12,7 @@ export function weakest(one: RedisDurability, other: RedisDurability = one): Red
 }
 
 /** The result of checking a Redis instance's configuration. */
-export interface Fitness {
+export interface ServerHealth {
   readonly durability: RedisDurability;
   /** Why the instance must not be used, with the remedy. Undefined if it is usable. */
   readonly refusal: string | undefined;
@@ -54,7 +54,7 @@ const REPLY_BYTES = 4 * limits.maxReceiveBytes;
  *
  * @throws if Redis is temporarily unable to answer
  */
-export async function examine(redis: Redis, shown: string, topology: Topology): Promise<Fitness> {
+export async function examine(redis: Redis, shown: string, topology: Topology): Promise<ServerHealth> {
   const askedAtMs = Date.now();
   const [greeting, info, ...settings] = await Promise.all([
     ifAllowed(redis.call("HELLO") as Promise<readonly unknown[]>),
@@ -66,10 +66,10 @@ export async function examine(redis: Redis, shown: string, topology: Topology): 
   if (facts["loading"] === "1") throw new Error("it is still loading its data");
   const clockMs = Number(facts["server_time_usec"]) / 1_000;
   const aheadMs = Number.isNaN(clockMs) ? undefined : { least: clockMs - Date.now(), most: clockMs - askedAtMs };
-  return { ...fitnessOf(facts, shown, topology), aheadMs };
+  return { ...healthOf(facts, shown, topology), aheadMs };
 }
 
-export function fitnessOf(facts: RedisFacts, shown: string, topology?: Topology): Fitness {
+export function healthOf(facts: RedisFacts, shown: string, topology?: Topology): ServerHealth {
   const refusal = refusalOf(facts, shown, topology);
   const durability = durabilityOf(facts);
   if (refusal === undefined && (facts["role"] === "slave" || facts["role"] === "replica")) {

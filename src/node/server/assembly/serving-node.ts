@@ -20,7 +20,7 @@ import { logLevelHold } from "../cluster/level-log.ts";
 import { isReady, nodeStatistics } from "../cluster/node-report.ts";
 import { Readiness, SILENT_PEER_MS } from "../cluster/readiness.ts";
 import { StopWait } from "../cluster/stop-wait.ts";
-import { unfitnessOf } from "../cluster/unfitness.ts";
+import { healthProblemOf } from "../cluster/node-health.ts";
 import type { NodeConfiguration } from "../configuration.ts";
 import { Stalls, TICK_MS } from "../dispatch/stalls.ts";
 import type { Run } from "../dispatch/handler.ts";
@@ -127,12 +127,12 @@ export class ServingNode {
         ...ports.report(core),
         levels: core.engine.features,
         isShortOfMemory: core.engine.memory.isShort,
-        unfitness: unfitnessOf(core.engine.fitness, (replica) => core.group.nodeIdOf(replica)),
+        healthProblem: healthProblemOf(core.engine.health, (replica) => core.group.nodeIdOf(replica)),
         missingDiskBytes: core.engine.disk.reserve.missingBytes,
         isWaitingToStop: this.running?.stopWait.isWaiting === true,
         shortfall: this.running?.readiness.shortfall,
         clockSkewMs: this.running?.clockSkew.largeSkewMs,
-        connectivity: core.engine.fitness.connectivity,
+        connectivity: core.engine.health.connectivity,
         behind: this.running?.catchUp.behind(systemClock.monotonicMs()),
       }),
     });
@@ -267,8 +267,8 @@ export class ServingNode {
     const { configuration, progress, onClose } = this.ports;
     const isUp = (replica: ReplicaId): boolean => replica === groups.control.raft.self || engine.isConnected(replica);
     const catchUp = new CatchUp(() => groups.all, isUp, CATCH_UP_ELECTION_TIMEOUTS * configuration.electionTimeoutMs);
-    engine.fitness.isReady = () => isReady(groups.control, catchUp.behind(systemClock.monotonicMs()));
-    engine.fitness.lapses.silentMs = Math.max(SILENT_PEER_MS, configuration.electionTimeoutMs);
+    engine.health.isReady = () => isReady(groups.control, catchUp.behind(systemClock.monotonicMs()));
+    engine.health.lapses.silentMs = Math.max(SILENT_PEER_MS, configuration.electionTimeoutMs);
     progress.begin(() => {
       const behind = catchUp.behind(systemClock.monotonicMs());
       const { control } = groups;

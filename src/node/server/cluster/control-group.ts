@@ -1,7 +1,7 @@
 import type { CancelSignal, Sender } from "../../../core/kernel/interrupt.ts";
 import { ApiError } from "../../../api/errors.ts";
 import type { MembershipChange, MembershipResult } from "../../engine/consensus/membership-change.ts";
-import type { Problem } from "../../engine/fitness/fitness-rule.ts";
+import type { Problem } from "../../engine/health/health-rule.ts";
 import type { TransferResult } from "../../engine/consensus/transfers.ts";
 import type { DiskReport, DiskState } from "../../engine/disk-report.ts";
 import type { ShardTarget } from "../../engine/shards/desired-placement.ts";
@@ -170,7 +170,7 @@ export interface GroupStatus extends Leadership {
   readonly target: ShardTarget | undefined;
 }
 
-export interface Unfitness {
+export interface HealthProblem {
   readonly reason: Problem;
   readonly message: string;
 }
@@ -188,7 +188,7 @@ export interface NodeStatus extends GroupStatus {
   readonly isShortOfMemory?: boolean | undefined;
   /** The limit on file descriptors, while it makes the node refuse waits. */
   readonly shortDescriptors?: number | undefined;
-  readonly unfitness?: Unfitness | undefined;
+  readonly healthProblem?: HealthProblem | undefined;
   readonly missingDiskBytes?: number | undefined;
   /** The node was told to stop, and keeps serving because a majority needs it. */
   readonly isWaitingToStop?: boolean | undefined;

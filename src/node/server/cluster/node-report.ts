@@ -54,7 +54,7 @@ export interface ReportSources {
   readonly disk: Pick<DiskWatch, "report" | "peerReport">;
   readonly isShortOfMemory?: boolean;
   readonly shortDescriptors?: number | undefined;
-  readonly unfitness?: NodeStatus["unfitness"];
+  readonly healthProblem?: NodeStatus["healthProblem"];
   readonly missingDiskBytes?: number;
   readonly isWaitingToStop?: boolean;
   readonly behind?: readonly ShardBehind[] | undefined;
@@ -108,7 +108,7 @@ export function nodeStatus(sources: ReportSources): NodeStatus {
     supportedLevel: sources.levels?.own,
     isShortOfMemory: sources.isShortOfMemory,
     shortDescriptors: sources.shortDescriptors,
-    unfitness: sources.unfitness,
+    healthProblem: sources.healthProblem,
     missingDiskBytes: sources.missingDiskBytes,
     isWaitingToStop: sources.isWaitingToStop,
     holdLevel: sources.levels?.policy?.hold,

@@ -175,7 +175,7 @@ function allView(status: NodeStatus, lastBackupAtMs: number) {
     ...(status.isShortOfMemory === true && { memory_short: true }),
     ...(Boolean(status.missingDiskBytes) && { disk_missing_bytes: status.missingDiskBytes }),
     ...(status.shortDescriptors !== undefined && { descriptors_short: { limit: status.shortDescriptors } }),
-    ...(status.unfitness && { unfit_to_lead: status.unfitness }),
+    ...(status.healthProblem && { unfit_to_lead: status.healthProblem }),
     ...healthView(status),
     ...(status.isWaitingToStop === true && { waiting_to_stop: true }),
     feature_level: { current: featureLevel, supported: supportedLevel, hold: holdLevel },

@@ -26,7 +26,7 @@ export class Readiness implements Subsystem {
     const { engine, log } = this.context;
     const nowMs = engine.nowMs();
     const unserved = this.unserved(nowMs);
-    engine.fitness.unserved = unserved;
+    engine.health.unserved = unserved;
     const shortfall = unserved.length === 0 || unserved[0] === EVERYTHING ? undefined : this.compare(unserved, nowMs);
     this.shortSinceMs = shortfall === undefined ? undefined : (this.shortSinceMs ?? nowMs);
     const before = this.shortfall;
@@ -38,7 +38,7 @@ export class Readiness implements Subsystem {
 
   private unserved(nowMs: number): string[] {
     const { engine, groups, redisHealth = [] } = this.context;
-    if (!engine.fitness.isReady()) return [EVERYTHING];
+    if (!engine.health.isReady()) return [EVERYTHING];
     const unserved = groups.all
       .filter((host) => !this.serves(host, nowMs))
       .map(({ group }) => (group === CONTROL_GROUP ? LOCKS : `shard ${group}`));
@@ -50,11 +50,11 @@ export class Readiness implements Subsystem {
   }
 
   private serves(host: AnyGroup, nowMs: number): boolean {
-    const { self, shards, fitness } = this.context.engine;
+    const { self, shards, health } = this.context.engine;
     const { group, raft } = host;
     if (host.stopped !== undefined || host.disks.isStalled) return false;
     if (shards.health.isLeaderless(group, nowMs, LEADERLESS_MS)) return false;
-    if (!fitness.connectivity.areLinked(self, shards.leaderOutside(host)?.leader ?? raft.leader)) return false;
+    if (!health.connectivity.areLinked(self, shards.leaderOutside(host)?.leader ?? raft.leader)) return false;
     // A voter learns each result by applying the entry itself, so its requests wait while it catches up.
     if (host.isRelayed || !raft.configuration.voters.includes(self)) return true;
     return shards.health.inSyncOf(group, nowMs)?.includes(self) ?? true;
@@ -62,14 +62,14 @@ export class Readiness implements Subsystem {
 
   private compare(unserved: readonly string[], nowMs: number): string | undefined {
     const { engine, group } = this.context;
-    const { fitness } = engine;
+    const { health } = engine;
     const nameOf = (replica: ReplicaId): string => group.nodeIdOf(replica) ?? `replica ${replica}`;
-    for (const peer of fitness.report.hears) {
-      const unservedThere = fitness.reportOf(peer)?.details?.unserved;
+    for (const peer of health.report.hears) {
+      const unservedThere = health.reportOf(peer)?.details?.unserved;
       if (unservedThere === undefined || nowMs - engine.heardAtMs(peer) >= SILENT_PEER_MS) continue;
       if (!servesMore(unservedThere, unserved)) continue;
       const services = unserved.filter((service) => !unservedThere.includes(service));
-      const cutOff = fitness.connectivity.cutOffFrom(engine.self).map(nameOf);
+      const cutOff = health.connectivity.cutOffFrom(engine.self).map(nameOf);
       const cause = cutOff.length === 0 ? "" : `, because its link to ${cutOff.join(", ")} is cut`;
       return `it cannot serve ${services.join(", ")} as ${nameOf(peer)} does${cause}`;
     }

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { problemsOf, typicalSyncUs } from "../../../../src/node/engine/fitness/fitness-rule.ts";
+import { problemsOf, typicalSyncUs } from "../../../../src/node/engine/health/health-rule.ts";
 import { SyncTimes, lowerMedian } from "../../../../src/node/engine/sync-times.ts";
 
 // Rule R10.

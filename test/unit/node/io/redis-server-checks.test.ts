@@ -2,7 +2,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, test } from "bun:test";
 import { toRedisError, withRemedy } from "../../../../src/node/io/redis/failures.ts";
-import { barredBy, durabilityOf, fitnessOf, refusalOf } from "../../../../src/node/io/redis/server-checks.ts";
+import { barredBy, durabilityOf, healthOf, refusalOf } from "../../../../src/node/io/redis/server-checks.ts";
 import { queueCommands } from "../../../../src/node/io/redis/permissions.ts";
 import { projectRoot } from "../../../support/source-files.ts";
 
@@ -38,7 +38,7 @@ describe("a Redis", () => {
   });
 
   test("that hides its configuration is accepted", () => {
-    expect(fitnessOf({}, HERE)).toEqual({
+    expect(healthOf({}, HERE)).toEqual({
       durability: "redis_memory",
       refusal: undefined,
       isTransient: false,
@@ -47,7 +47,7 @@ describe("a Redis", () => {
   });
 
   test.each(["slave", "replica"])("that is a %s is refused only temporarily", (role) => {
-    expect(fitnessOf({ role }, HERE)).toMatchObject({ isTransient: true, refusal: expect.stringContaining("replica") });
+    expect(healthOf({ role }, HERE)).toMatchObject({ isTransient: true, refusal: expect.stringContaining("replica") });
   });
 
   test("that denies access yields a remedy, and an unreachable one does not", () => {
@@ -79,7 +79,7 @@ describe("a Redis", () => {
 
   test("with a small output buffer limit yields a notice", () => {
     const limited = (normal: string) =>
-      fitnessOf({ "client-output-buffer-limit": `normal ${normal} slave 1 1 1` }, HERE);
+      healthOf({ "client-output-buffer-limit": `normal ${normal} slave 1 1 1` }, HERE);
     expect(limited("1048576 0 0").notices).toEqual([expect.stringContaining("client-output-buffer-limit")]);
     expect(limited("0 0 0").notices).toEqual([]);
     expect(limited("67108864 0 0").notices).toEqual([]);

@@ -120,7 +120,7 @@ describe.if(has("redis-server"))("a Redis Cluster", () => {
     await everywhere("ACL", "SETUSER", "u", "+cluster|slots");
     await expect(openRedisQueues(url)).rejects.toThrow(/ACL SETUSER u .*\+asking '~test:\*'/);
     await everywhere("ACL", "SETUSER", "u", "+asking", "~test:*");
-    expect(await check(url)).toMatchObject({ state: "fit", detail: "redis_everysec", found: { warnings: [] } });
+    expect(await check(url)).toMatchObject({ state: "healthy", detail: "redis_everysec", found: { warnings: [] } });
     await expect(openRedisQueues(url.replace(":p@", ":x@"))).rejects.toThrow("rejects the user name or password");
 
     await using alone = await RedisServer.start();
@@ -130,7 +130,7 @@ describe.if(has("redis-server"))("a Redis Cluster", () => {
     expect((await check(partialUrl)).detail).toContain("knows no slots");
     await partial.ask("CLUSTER", "ADDSLOTS", 0);
     const { state, detail, found } = await check(partialUrl);
-    expect([state, detail]).toEqual(["unfit", expect.stringContaining("16383 slots without a primary")]);
+    expect([state, detail]).toEqual(["unhealthy", expect.stringContaining("16383 slots without a primary")]);
     expect(found?.warnings.join()).toContain("cluster-require-full-coverage no");
     await using node = await openRedisQueues(partialUrl, { timings: { outageGraceMs: 50 } });
     await expect(node.queues.publish("q", [message("a")])).rejects.toMatchObject(refusal("no primary for slot"));

@@ -231,7 +231,7 @@ describe.if(has("redis-server"))("a node with a Redis Cluster", () => {
     await using one = await RedisCluster.start({ ...CALM, primaries: 1 });
     await using other = await RedisCluster.start({ ...CALM, primaries: 1 });
     const url = `redis+cluster://${hostsOf(...one.servers, ...other.servers)}`;
-    expect(await check(url)).toMatchObject({ state: "unfit", detail: expect.stringContaining("cannot tell") });
+    expect(await check(url)).toMatchObject({ state: "unhealthy", detail: expect.stringContaining("cannot tell") });
     await using node = await openRedisQueues(url, QUICK);
     await expect(publish(node)).rejects.toThrow("cannot tell");
   }, 60_000);
@@ -269,7 +269,7 @@ describe.if(has("redis-server"))("a node with a Redis Cluster", () => {
     async (type, warnings) => {
       const settings = ["--cluster-preferred-endpoint-type", type, "--appendonly", "yes"];
       await using cluster = await RedisCluster.start({ ...CALM, primaries: 2, settings });
-      expect(await check(cluster.url)).toMatchObject({ state: "fit", found: { warnings } });
+      expect(await check(cluster.url)).toMatchObject({ state: "healthy", found: { warnings } });
       await using node = await openRedisQueues(cluster.url, { timings: { examineMs: 600_000 } });
       await publish(node);
       const { slot, primary } = await cluster.placeOf("q");
@@ -332,7 +332,7 @@ describe.if(has("redis-server"))("a node with sentinels", () => {
     await set.sentinels[0]!.startFresh(monitoring(first));
 
     for (const node of [early, late]) await reports(node, "the sentinels disagree");
-    expect(await check(set.url)).toMatchObject({ state: "unfit", detail: expect.stringContaining("disagree") });
+    expect(await check(set.url)).toMatchObject({ state: "unhealthy", detail: expect.stringContaining("disagree") });
     for (const node of [early, late]) await publishes(node);
     expect(await early.queues.statistics("q")).toMatchObject({ ready: 2 });
   }, 60_000);

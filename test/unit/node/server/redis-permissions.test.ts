@@ -45,10 +45,10 @@ describe.if(has("redis-server"))("a Redis with access control lists", () => {
     expect(await queues.statistics("news")).toMatchObject({ published: 1 });
 
     const { state, detail } = await check(url);
-    expect(state).toBe("unfit");
+    expect(state).toBe("unhealthy");
     expect(detail).toEndWith(`ACL SETUSER ${user} '&test:news'`);
     await allow(user, "&test:news");
-    expect(await check(url)).toEqual({ state: "fit", detail: "redis_memory" });
+    expect(await check(url)).toEqual({ state: "healthy", detail: "redis_memory" });
     await queues.close();
   });
 
@@ -58,7 +58,7 @@ describe.if(has("redis-server"))("a Redis with access control lists", () => {
     await allow("mufakat", ...rules);
     const address = parseRedisUrl(`redis://mufakat:PASSWORD@127.0.0.1:${server.port}/2`)!;
     for (const keeps of ["queues", "cached values"] as const) {
-      expect(await probeRedis(address, "mufakat", keeps)).toEqual({ state: "fit", detail: "redis_memory" });
+      expect(await probeRedis(address, "mufakat", keeps)).toEqual({ state: "healthy", detail: "redis_memory" });
     }
   });
 
@@ -70,7 +70,7 @@ describe.if(has("redis-server"))("a Redis with access control lists", () => {
     expect(rules[1]).toBe(user);
     expect(rules[2]).toContain("+zrange ");
     await allow(user, ...(rules[2] ?? "").replaceAll("'", "").split(" "));
-    expect(await check(url)).toMatchObject({ state: "fit" });
+    expect(await check(url)).toMatchObject({ state: "healthy" });
 
     const { queues } = await openRedisQueues(url, { timings: { examineMs: 100 } });
     await queues.publish("own", [message("a", { groupKey: "g" }), message("b", { groupKey: "g", dedupeId: "b" })]);
@@ -91,7 +91,7 @@ describe.if(has("redis-server"))("a Redis with access control lists", () => {
       await allow(user, `-${command}`);
       const error: unknown = await queues.publish(queue, [message("c")]).catch((thrown: unknown) => thrown);
       expect(error).toMatchObject({ name: "QueueError", code: "store_unavailable" });
-      expect(await check(url)).toMatchObject({ state: "unfit", detail: expect.stringContaining(`+${command}`) });
+      expect(await check(url)).toMatchObject({ state: "unhealthy", detail: expect.stringContaining(`+${command}`) });
       await allow(user, `+${command}`);
       await eventually(
         () =>

@@ -266,7 +266,7 @@ describe.if(has("redis-server"))("Redis under Sentinel", () => {
     await primary.ask("CONFIG", "SET", "appendonly", "yes");
     const [dead = 0] = freePorts(1);
     expect(await check(urlOf(set.sentinels[0]!, { port: dead }))).toMatchObject({
-      state: "fit",
+      state: "healthy",
       found: {
         primaries: [{ address: `127.0.0.1:${primary.port}`, usable: true }],
         warnings: [
@@ -275,17 +275,17 @@ describe.if(has("redis-server"))("Redis under Sentinel", () => {
         ],
       },
     });
-    const unfit = (text: string) => ({ state: "unfit", detail: expect.stringContaining(text) });
-    expect(await check(set.url, { wait: 2 })).toMatchObject(unfit("of the 2 replicas"));
+    const unhealthy = (text: string) => ({ state: "unhealthy", detail: expect.stringContaining(text) });
+    expect(await check(set.url, { wait: 2 })).toMatchObject(unhealthy("of the 2 replicas"));
 
     const url = set.url.replace("//", "//u:p@");
     await primary.ask("ACL", "SETUSER", "u", "on", ">p", "~*", "&*", "+@all", "-wait");
-    expect(await check(url)).toMatchObject(unfit(`replica at 127.0.0.1:${replica.port} rejects the user`));
+    expect(await check(url)).toMatchObject(unhealthy(`replica at 127.0.0.1:${replica.port} rejects the user`));
     await replica.ask("ACL", "SETUSER", "u", "on", ">p", "~*", "&*", "+@all", "-zadd");
-    expect(await check(url)).toMatchObject(unfit("ACL SETUSER u +zadd"));
-    expect(await check(url, { wait: 1 })).toMatchObject(unfit("ACL SETUSER u +wait"));
+    expect(await check(url)).toMatchObject(unhealthy("ACL SETUSER u +zadd"));
+    expect(await check(url, { wait: 1 })).toMatchObject(unhealthy("ACL SETUSER u +wait"));
     await replica.ask("CONFIG", "SET", "maxmemory-policy", "allkeys-lru");
-    expect(await check(set.url)).toMatchObject(unfit("would evict"));
+    expect(await check(set.url)).toMatchObject(unhealthy("would evict"));
   }, 60_000);
 
   test("names the cause if no primary is found", async () => {

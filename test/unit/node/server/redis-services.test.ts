@@ -26,7 +26,7 @@ describe.if(has("redis-server"))("a Redis", () => {
     ["INFO and CONFIG but no fsync during rewrites", ["--no-appendfsync-on-rewrite", "yes"], "redis_memory"],
   ])("that has %s serves queues and reports only verifiable durability", async (_, settings, durability) => {
     await using server = await RedisServer.start(...ALWAYS, ...settings);
-    expect(await check(server.url)).toEqual({ state: "fit", detail: durability });
+    expect(await check(server.url)).toEqual({ state: "healthy", detail: durability });
     const { queues } = await openRedisQueues(server.url);
     await queues.publish("q", [message("a")]);
     expect((await queues.receive("q", NOW)).map(bodyOf)).toEqual(["a"]);
@@ -37,14 +37,14 @@ describe.if(has("redis-server"))("a Redis", () => {
   test.each([[[]], [[...NO_INFO, ...NO_CONFIG]]])("that is a cluster is refused by name, with %j", async (settings) => {
     await using server = await RedisServer.start("--cluster-enabled", "yes", ...settings);
     for (const url of [server.url, `${server.url}/3`]) {
-      expect(await check(url)).toEqual({ state: "unfit", detail: expect.stringContaining("Cluster") });
+      expect(await check(url)).toEqual({ state: "unhealthy", detail: expect.stringContaining("Cluster") });
       await expect(openRedisQueues(url)).rejects.toThrow("Cluster");
     }
   });
 
   test("works with only a password, and uses the URL's database", async () => {
     await using server = await RedisServer.start("--requirepass", "50%off/&%41");
-    expect(await check(server.url)).toMatchObject({ state: "unfit", detail: expect.stringContaining("password") });
+    expect(await check(server.url)).toMatchObject({ state: "unhealthy", detail: expect.stringContaining("password") });
     const url = `redis://:50%off%2F&%2541@127.0.0.1:${server.port}/3`;
     const { queues, parts } = await openRedisQueues(url);
     await queues.publish("q", [message("a")]);
@@ -57,15 +57,15 @@ describe.if(has("redis-server"))("a Redis", () => {
     await using server = await RedisServer.start();
     await server.ask("ACL", "SETUSER", "u", "on", ">p", "~*", "&*", "+@all", "-select");
     const url = `redis://u:p@127.0.0.1:${server.port}`;
-    expect(await check(`${url}/3`)).toMatchObject({ state: "unfit", detail: expect.stringContaining("+select") });
-    expect(await check(url)).toMatchObject({ state: "fit" });
+    expect(await check(`${url}/3`)).toMatchObject({ state: "unhealthy", detail: expect.stringContaining("+select") });
+    expect(await check(url)).toMatchObject({ state: "healthy" });
     expect(await server.ask("DBSIZE")).toBe(0);
   });
 
   test("that is a replica does not pass the check, and is used once it is a primary", async () => {
     await using server = await RedisServer.start();
     await server.ask("REPLICAOF", "127.0.0.1", "1");
-    expect(await check(server.url)).toEqual({ state: "unfit", detail: expect.stringContaining("replica") });
+    expect(await check(server.url)).toEqual({ state: "unhealthy", detail: expect.stringContaining("replica") });
     const { queues } = await openRedisQueues(server.url, { timings: { examineMs: 50 } });
     await expect(queues.publish("q", [message("a")])).rejects.toMatchObject({ code: "store_unavailable" });
     await server.ask("REPLICAOF", "NO", "ONE");
@@ -99,7 +99,7 @@ describe.if(has("redis-server"))("a Redis", () => {
       const address = parseRedisUrl(`rediss://${host}:${port}`)!;
       // Trust the test's own certificate.
       const options = { ...address.options, tls: { ...address.options.tls, ca: certificate } };
-      expect(await probeRedis({ ...address, options }, "test", "queues")).toMatchObject({ state: "fit" });
+      expect(await probeRedis({ ...address, options }, "test", "queues")).toMatchObject({ state: "healthy" });
       expect(await probeRedis(address, "test", "queues")).toMatchObject({ state: "away" });
     }
   });

@@ -13,8 +13,8 @@ const silent: Logger = { debug() {}, info() {}, warn() {}, error() {} };
 
 /** Whether a Redis instance is usable now. */
 export interface RedisProbe {
-  readonly state: "fit" | "away" | "unfit";
-  /** The durability level if it is fit; otherwise the problem. */
+  readonly state: "healthy" | "away" | "unhealthy";
+  /** The durability level if it is healthy; otherwise the problem. */
   readonly detail: string;
   /** Only for a Sentinel set or a Cluster. */
   readonly found?: ReturnType<typeof redisView>;
@@ -59,11 +59,11 @@ export async function probeRedis(
     const { problems, outages, durability } = report;
     const found = address.topology && { found: redisView(report) };
     // A node would run despite some of the problems, but a preflight check should report them.
-    if (problems.length > 0) return { state: "unfit", detail: problems.join(" "), ...found };
+    if (problems.length > 0) return { state: "unhealthy", detail: problems.join(" "), ...found };
     if (outages.length > 0) return { state: "away", detail: outages.join("; "), ...found };
-    return { state: "fit", detail: durability, ...found };
+    return { state: "healthy", detail: durability, ...found };
   } catch (error) {
-    if (error instanceof StartError) return { state: "unfit", detail: error.message };
+    if (error instanceof StartError) return { state: "unhealthy", detail: error.message };
     throw error;
   } finally {
     await router.close();

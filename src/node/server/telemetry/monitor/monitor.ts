@@ -89,10 +89,10 @@ export class Monitor {
 
   figures(): Omit<Figures, "cluster" | "cache"> {
     const { http, cache, ledger } = this.sources;
-    const { unfitness } = this.sources.status();
+    const { healthProblem } = this.sources.status();
     return {
       ...this.processCounters(),
-      ...(unfitness && { unfit_to_lead: unfitness }),
+      ...(healthProblem && { unfit_to_lead: healthProblem }),
       connections: http.connections,
       last_event: this.timeline.lastId,
       published: this.addresses(),

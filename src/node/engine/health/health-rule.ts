@@ -1,8 +1,8 @@
 /**
- * Whether a node is fit to lead (rule R10). One verdict, the node's *standing*, holds for all its groups.
+ * Whether a node is healthy (rule R10). One verdict, the node's *standing*, holds for all its groups.
  *
  * A node judges itself by its disk, its links and its readiness. Its standing is its worst *problem* at this moment, and
- * it tells its peers. Once a problem has lasted, the node is *unfit*, and hands each group that it leads to a replica with
+ * it tells its peers. Once a problem has lasted, the node is *unhealthy*, and hands each group that it leads to a replica with
  * a better standing. Afterwards it is `recovering` for a while, and the ring gives a shard back only to a node that is
  * `fit`. Elections and an operator's transfers ignore all of this.
  */
@@ -10,11 +10,19 @@ import type { DiskReport } from "../disk-report.ts";
 import type { LinkFaults } from "./link-faults.ts";
 
 /** From the best to the worst. The positions are also the codes on the wire, from `LEVEL_0_7` on. */
-export const standings = ["fit", "recovering", "slow_disk", "cut_link", "flapping", "not_ready", "full_disk"] as const;
+export const standings = [
+  "healthy",
+  "recovering",
+  "slow_disk",
+  "cut_link",
+  "flapping",
+  "not_ready",
+  "full_disk",
+] as const;
 export type Standing = (typeof standings)[number];
-export type Problem = Exclude<Standing, "fit" | "recovering">;
+export type Problem = Exclude<Standing, "healthy" | "recovering">;
 
-/** How long a problem must last before the node is unfit. A full disk counts at once, because its leader accepts no write. */
+/** How long a problem must last before the node is unhealthy. A full disk counts at once, because its leader accepts no write. */
 export const COUNTS_AFTER_MS: Readonly<Record<Problem, number>> = {
   full_disk: 0,
   not_ready: 3_000,
@@ -24,7 +32,7 @@ export const COUNTS_AFTER_MS: Readonly<Record<Problem, number>> = {
   slow_disk: 3_000,
 };
 
-export interface FitnessFacts extends LinkFaults {
+export interface HealthFacts extends LinkFaults {
   readonly disk: DiskReport;
   /** See {@link typicalSyncUs}. */
   readonly othersSyncUs: number;
@@ -37,7 +45,7 @@ const SLOW_FACTOR = 5;
 const SLOW_LEAST_US = 5_000;
 
 /** The node's problems at this moment, the worst first. */
-export function problemsOf({ disk, othersSyncUs, cutOff, flapping, isReady }: FitnessFacts): Problem[] {
+export function problemsOf({ disk, othersSyncUs, cutOff, flapping, isReady }: HealthFacts): Problem[] {
   const problems: Problem[] = [];
   if (disk.state !== "ok") problems.push("full_disk");
   if (!isReady) problems.push("not_ready");
@@ -59,5 +67,5 @@ export function typicalSyncUs(others: readonly DiskReport[]): number {
 }
 
 export function isProblem(standing: Standing): standing is Problem {
-  return standing !== "fit" && standing !== "recovering";
+  return standing !== "healthy" && standing !== "recovering";
 }

@@ -1,11 +1,11 @@
 import { type ByteReader, type ByteWriter, DecodeError } from "../../../core/kernel/bytes.ts";
 import { readList } from "../../../core/pbft/batch-codec.ts";
 import type { ReplicaId } from "../../../core/raft/types.ts";
-import { type Standing, standings } from "./fitness-rule.ts";
+import { type Standing, standings } from "./health-rule.ts";
 
 /** A node's verdict on itself. The receiver must support `LEVEL_0_6`, and `LEVEL_0_7` for the details. */
-export interface FitnessReport {
-  readonly type: "fitness";
+export interface HealthReport {
+  readonly type: "health";
   readonly standing: Standing;
   /** The members that the sender hears. With it, a peer can tell a cut link from a node that is down. */
   readonly hears: readonly ReplicaId[];
@@ -21,14 +21,14 @@ interface HealthDetails {
   readonly unserved: readonly string[];
 }
 
-export const FITNESS = 45;
-export const FITNESS_WITH_DETAILS = 46;
+export const HEALTH = 45;
+export const HEALTH_WITH_DETAILS = 46;
 
 /** The codes of a report without details. */
 const STANDINGS_0_6: readonly Standing[] = standings.filter((standing) => standing !== "flapping");
 
-export function writeFitnessReport(writer: ByteWriter, { standing, hears, details }: FitnessReport): void {
-  writer.u8(details === undefined ? FITNESS : FITNESS_WITH_DETAILS);
+export function writeHealthReport(writer: ByteWriter, { standing, hears, details }: HealthReport): void {
+  writer.u8(details === undefined ? HEALTH : HEALTH_WITH_DETAILS);
   if (details === undefined) writer.u8(STANDINGS_0_6.indexOf(standing === "flapping" ? "cut_link" : standing));
   else writer.u8(standings.indexOf(standing));
   writeList(writer, hears, (replica) => writer.varint(replica));
@@ -39,15 +39,15 @@ export function writeFitnessReport(writer: ByteWriter, { standing, hears, detail
 }
 
 /** Reads what follows the code. @throws {DecodeError} */
-export function readFitnessReport(reader: ByteReader, hasDetails: boolean): FitnessReport {
+export function readHealthReport(reader: ByteReader, hasDetails: boolean): HealthReport {
   const standing = (hasDetails ? standings : STANDINGS_0_6)[reader.u8()];
   if (standing === undefined) throw new DecodeError("unknown standing");
   const hears = readList(reader, reader.remaining, () => reader.varint());
-  if (!hasDetails) return { type: "fitness", standing, hears };
+  if (!hasDetails) return { type: "health", standing, hears };
   const startedAtMs = reader.varint();
   const lapses = readList(reader, reader.remaining, () => reader.varint());
   const unserved = readList(reader, reader.remaining, () => reader.string());
-  return { type: "fitness", standing, hears, details: { startedAtMs, lapses, unserved } };
+  return { type: "health", standing, hears, details: { startedAtMs, lapses, unserved } };
 }
 
 function writeList<Item>(writer: ByteWriter, items: readonly Item[], write: (item: Item) => void): void {

@@ -1,15 +1,15 @@
-/** Tells the operator why this node is unfit to lead (rule R10): in its status, its log and its metrics. */
+/** Tells the operator why this node is unhealthy (rule R10): in its status, its log and its metrics. */
 import type { ReplicaId } from "../../../core/raft/types.ts";
-import { isProblem, type Problem, standings } from "../../engine/fitness/fitness-rule.ts";
-import type { FitnessWatch } from "../../engine/fitness/fitness-watch.ts";
+import { isProblem, type Problem, standings } from "../../engine/health/health-rule.ts";
+import type { HealthWatch } from "../../engine/health/health-watch.ts";
 import type { NodeContext, Subsystem } from "../subsystem.ts";
 import { seriesBy } from "../telemetry/exposition.ts";
-import type { Unfitness } from "./control-group.ts";
+import type { HealthProblem } from "./control-group.ts";
 
 type NameOf = (replica: ReplicaId) => string | undefined;
 
 /** Returns undefined unless the node has a lasting problem. */
-export function unfitnessOf({ problem: reason, facts }: FitnessWatch, nameOf: NameOf): Unfitness | undefined {
+export function healthProblemOf({ problem: reason, facts }: HealthWatch, nameOf: NameOf): HealthProblem | undefined {
   if (reason === undefined) return undefined;
   const inMs = (us: number): string => `${Number((us / 1000).toPrecision(2))} ms`;
   const names = (replicas: readonly ReplicaId[]): string =>
@@ -24,29 +24,29 @@ export function unfitnessOf({ problem: reason, facts }: FitnessWatch, nameOf: Na
   return { reason, message: messages[reason] };
 }
 
-export function openUnfitness({ engine: { fitness }, group, log }: NodeContext): Subsystem {
+export function openNodeHealth({ engine: { health }, group, log }: NodeContext): Subsystem {
   let logged: Problem | undefined;
   return {
     tick() {
-      const { problem, report } = fitness;
+      const { problem, report } = health;
       // A full disk and a lack of readiness have their own lines in the log.
       const hasOwnLine = problem === "full_disk" || problem === "not_ready";
       if (problem !== undefined && !hasOwnLine && problem !== logged) {
         logged = problem;
-        const why = unfitnessOf(fitness, (replica) => group.nodeIdOf(replica))?.message;
-        log.warn({ reason: problem }, `this node is unfit to lead: ${why}`);
-      } else if (report.standing === "fit" && logged !== undefined) {
+        const why = healthProblemOf(health, (replica) => group.nodeIdOf(replica))?.message;
+        log.warn({ reason: problem }, `this node is unhealthy and avoids leading: ${why}`);
+      } else if (report.standing === "healthy" && logged !== undefined) {
         logged = undefined;
-        log.info({}, "this node is fit to lead again");
+        log.info({}, "this node is healthy again");
       }
     },
     metrics: {
       text(page) {
-        const values = standings.filter(isProblem).map((each) => [each, Number(each === fitness.problem)] as const);
+        const values = standings.filter(isProblem).map((each) => [each, Number(each === health.problem)] as const);
         page.add(
           "mufakat_unfit_to_lead",
           "gauge",
-          "1 for the reason why this node hands its leadership to fitter nodes, else 0.",
+          "1 for the reason why this node hands its leadership to healthier nodes, else 0.",
           seriesBy("reason", values),
         );
       },

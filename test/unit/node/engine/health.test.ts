@@ -22,7 +22,7 @@ function cutLink(nodes: FakeNodes, one: number, other: number): void {
 }
 
 const leader = (nodes: FakeNodes) => nodes.nodes.findLast((node) => node.host.raft.role === "leader")?.self;
-const standings = (nodes: FakeNodes) => nodes.nodes.map((node) => node.engine.fitness.report.standing);
+const standings = (nodes: FakeNodes) => nodes.nodes.map((node) => node.engine.health.report.standing);
 const transfers = (nodes: FakeNodes) => nodes.nodes.flatMap((node) => node.handedTo);
 
 // Rule R10.
@@ -35,7 +35,7 @@ describe.each([LEVEL_0_5, LEVEL_0_6])("with peers at level %d", (level) => {
     expect(transfers(nodes)).toEqual([]);
     nodes.pass(60_000);
     expect(transfers(nodes)).toEqual([3]);
-    expect(standings(nodes)).toEqual(["slow_disk", "slow_disk", "fit"]);
+    expect(standings(nodes)).toEqual(["slow_disk", "slow_disk", "healthy"]);
   });
 
   test("nothing moves if a disk recovers in time, all are as slow, or the fast one is full", () => {
@@ -54,7 +54,7 @@ describe.each([LEVEL_0_5, LEVEL_0_6])("with peers at level %d", (level) => {
 
   test("an unready leader stays if the others are unready too", () => {
     const nodes = cluster([LEVEL_0_6, level, level]);
-    for (const node of nodes.nodes) node.engine.fitness.isReady = () => false;
+    for (const node of nodes.nodes) node.engine.health.isReady = () => false;
     nodes.pass(30_000);
     expect(transfers(nodes)).toEqual([]);
   });
@@ -63,17 +63,17 @@ describe.each([LEVEL_0_5, LEVEL_0_6])("with peers at level %d", (level) => {
 test("an unready leader hands over to a ready node, even to one with a slow disk", () => {
   const nodes = cluster();
   syncs(nodes.node(3), 40);
-  for (const id of [1, 2]) nodes.node(id).engine.fitness.isReady = () => false;
+  for (const id of [1, 2]) nodes.node(id).engine.health.isReady = () => false;
   nodes.pass(30_000);
   expect(transfers(nodes)).toEqual([3]);
 });
 
-test("both ends of a cut link are unfit, and the node that all can reach takes over", () => {
+test("both ends of a cut link are unhealthy, and the node that all can reach takes over", () => {
   const nodes = cluster();
   cutLink(nodes, 1, 2);
   nodes.pass(30_000);
-  expect(standings(nodes)).toEqual(["cut_link", "cut_link", "fit"]);
-  expect(nodes.node(1).engine.fitness.facts.cutOff).toEqual([2]);
+  expect(standings(nodes)).toEqual(["cut_link", "cut_link", "healthy"]);
+  expect(nodes.node(1).engine.health.facts.cutOff).toEqual([2]);
   expect(transfers(nodes)).toEqual([3]);
 });
 
@@ -84,42 +84,42 @@ test("a cut link moves nothing while a node below level 16 could give the leader
   expect(transfers(nodes)).toEqual([]);
 });
 
-test("a node that is down makes no other unfit", () => {
+test("a node that is down makes no other unhealthy", () => {
   const nodes = cluster();
   nodes.isolate(3);
   nodes.pass(30_000);
-  expect(standings(nodes).slice(0, 2)).toEqual(["fit", "fit"]);
+  expect(standings(nodes).slice(0, 2)).toEqual(["healthy", "healthy"]);
   expect(transfers(nodes)).toEqual([]);
 });
 
-test("a node is fit again only ten seconds after its problem has ended", () => {
+test("a node is healthy again only ten seconds after its problem has ended", () => {
   const nodes = cluster();
   syncs(nodes.node(2), 40);
   nodes.pass(5_000);
   syncs(nodes.node(2), 1);
   nodes.pass(9_000);
-  expect(nodes.node(1).engine.fitness.standingOf(2)).toBe("recovering");
+  expect(nodes.node(1).engine.health.standingOf(2)).toBe("recovering");
   nodes.pass(2_000);
-  expect(nodes.node(1).engine.fitness.standingOf(2)).toBe("fit");
+  expect(nodes.node(1).engine.health.standingOf(2)).toBe("healthy");
 });
 
 test("the few slow syncs of a start are no verdict", () => {
   const nodes = new FakeNodes(3, [LEVEL_0_6, LEVEL_0_6, LEVEL_0_6]);
   for (const node of nodes.nodes) for (let i = 0; i < 30; i++) node.syncTimes.observe(node.self === 2 ? 12 : 1);
   nodes.pass(10_000);
-  expect(standings(nodes)).toEqual(["fit", "fit", "fit"]);
+  expect(standings(nodes)).toEqual(["healthy", "healthy", "healthy"]);
 });
 
-test("a node that starts slowly is fit as soon as it is ready", () => {
+test("a node that starts slowly is healthy as soon as it is ready", () => {
   const nodes = new FakeNodes(3, [LEVEL_0_6, LEVEL_0_6, LEVEL_0_6]);
-  nodes.node(2).engine.fitness.isReady = () => false;
+  nodes.node(2).engine.health.isReady = () => false;
   nodes.pass(8_000);
-  nodes.node(2).engine.fitness.isReady = () => true;
+  nodes.node(2).engine.health.isReady = () => true;
   nodes.pass(1_000);
-  expect(nodes.node(1).engine.fitness.standingOf(2)).toBe("fit");
+  expect(nodes.node(1).engine.health.standingOf(2)).toBe("healthy");
 });
 
-test("an operator's transfer to an unfit node succeeds", () => {
+test("an operator's transfer to an unhealthy node succeeds", () => {
   const nodes = cluster();
   syncs(nodes.node(2), 40);
   nodes.pass(5_000);
@@ -128,7 +128,7 @@ test("an operator's transfer to an unfit node succeeds", () => {
   expect(ends).toEqual(["transferred"]);
 });
 
-test("a leader that must go chooses a fit node", () => {
+test("a leader that must go chooses a healthy node", () => {
   const nodes = cluster();
   syncs(nodes.node(2), 40);
   nodes.pass(5_000);
@@ -137,7 +137,7 @@ test("a leader that must go chooses a fit node", () => {
   expect(transfers(nodes)).toEqual([3]);
 });
 
-test("an unfit node wins an election, and leads while no fitter one is in sync", () => {
+test("an unhealthy node wins an election, and leads while no healthier one is in sync", () => {
   const nodes = cluster();
   syncs(nodes.node(2), 40);
   nodes.node(3).log.room.refusal = new Error("ENOSPC");

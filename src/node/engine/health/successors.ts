@@ -1,14 +1,14 @@
 import type { Raft } from "../../../core/raft/raft.ts";
 import type { ReplicaId } from "../../../core/raft/types.ts";
-import { type Standing, standings } from "./fitness-rule.ts";
-import type { FitnessWatch } from "./fitness-watch.ts";
+import { type Standing, standings } from "./health-rule.ts";
+import type { HealthWatch } from "./health-watch.ts";
 
 /** A failed transfer holds writes back for an election timeout, so only a leader that takes none anyway retries soon. */
 const FULL_RETRY_MS = 1_000;
 const RETRY_MS = 10_000;
 
 export interface SuccessorServices {
-  readonly fitness: FitnessWatch;
+  readonly health: HealthWatch;
   isConnected(peer: ReplicaId): boolean;
 }
 
@@ -21,28 +21,28 @@ export class Successors {
     private readonly services: SuccessorServices,
   ) {}
 
-  /** For a leader that must go: the fittest voter that is in sync, or else any connected one. 0 if there is none. */
+  /** For a leader that must go: the healthiest voter that is in sync, or else any connected one. 0 if there is none. */
   best(): ReplicaId {
-    return this.fittest(standings) || this.raft.successor((replica) => this.services.isConnected(replica));
+    return this.healthiest(standings) || this.raft.successor((replica) => this.services.isConnected(replica));
   }
 
-  /** The voter that should take over now because this node is unfit, or 0. */
-  fitter(nowMs: number): ReplicaId {
-    const { problem } = this.services.fitness;
+  /** The voter that should take over now because this node is unhealthy, or 0. */
+  healthier(nowMs: number): ReplicaId {
+    const { problem } = this.services.health;
     if (problem === undefined || this.raft.transferee !== 0) return 0;
     if (nowMs - this.triedAtMs < (problem === "full_disk" ? FULL_RETRY_MS : RETRY_MS)) return 0;
-    const to = this.fittest(standings.slice(0, standings.indexOf(problem)));
+    const to = this.healthiest(standings.slice(0, standings.indexOf(problem)));
     if (to !== 0) this.triedAtMs = nowMs;
     return to;
   }
 
-  private fittest(acceptable: readonly Standing[]): ReplicaId {
+  private healthiest(acceptable: readonly Standing[]): ReplicaId {
     const { raft, services } = this;
     const isInSync = (replica: ReplicaId): boolean =>
       services.isConnected(replica) &&
       (raft.isCaughtUp(replica) || (raft.follower(replica)?.matchIndex ?? 0) >= raft.log.commitIndex);
     for (const standing of acceptable) {
-      const to = raft.successor((replica) => services.fitness.standingOf(replica) === standing && isInSync(replica));
+      const to = raft.successor((replica) => services.health.standingOf(replica) === standing && isInSync(replica));
       if (to !== 0) return to;
     }
     return 0;

@@ -3,24 +3,24 @@ import { LEVEL_0_6, LEVEL_0_7 } from "../../../core/kernel/feature-level.ts";
 import type { ReplicaId } from "../../../core/raft/types.ts";
 import type { FeatureLevels } from "../consensus/feature-levels.ts";
 import type { DiskWatch } from "../disk-watch.ts";
-import type { FitnessReport } from "./fitness-report.ts";
+import type { HealthReport } from "./health-report.ts";
 import {
   COUNTS_AFTER_MS,
-  type FitnessFacts,
+  type HealthFacts,
   type Problem,
   problemsOf,
   type Standing,
   typicalSyncUs,
-} from "./fitness-rule.ts";
+} from "./health-rule.ts";
 import { Lapses } from "./lapses.ts";
 import { type LinkFaults, linkFaultsOf, NO_LINK_FAULTS } from "./link-faults.ts";
 
 /** Every node reports its disk once a second. TCP would take three times as long to reveal a link that drops packets. */
 const SILENT_MS = 2_000;
-/** A node is `recovering` for this long after it was unfit. */
+/** A node is `recovering` for this long after it was unhealthy. */
 const PROBATION_MS = 10_000;
 
-export interface FitnessServices {
+export interface HealthWatchServices {
   readonly self: ReplicaId;
   readonly disk: DiskWatch;
   readonly features: FeatureLevels;
@@ -29,27 +29,27 @@ export interface FitnessServices {
 }
 
 /** Gathers the facts for {@link problemsOf}, follows this node's standing over time, and keeps its peers'. */
-export class FitnessWatch {
+export class HealthWatch {
   /** The host sets this, because readiness also depends on the replay after a restart. */
   isReady: () => boolean = () => true;
   /** The services that this node cannot serve now. The host sets this, and the peers compare it with their own. */
   unserved: readonly string[] = [];
-  report: FitnessReport = { type: "fitness", standing: "not_ready", hears: [] };
+  report: HealthReport = { type: "health", standing: "not_ready", hears: [] };
   /** This node's report, and those of the peers that it hears. */
   connectivity = new Connectivity<ReplicaId>(new Map());
   readonly lapses = new Lapses(SILENT_MS);
-  /** The worst problem that has lasted. Undefined unless this node is unfit. */
+  /** The worst problem that has lasted. Undefined unless this node is unhealthy. */
   problem: Problem | undefined;
-  facts: FitnessFacts;
-  private readonly peers = new Map<ReplicaId, FitnessReport>();
+  facts: HealthFacts;
+  private readonly peers = new Map<ReplicaId, HealthReport>();
   private sinceMs = new Map<Problem, number>();
   private probationEndMs = Number.NEGATIVE_INFINITY;
   /** A start is no relapse, so no probation follows the problems before the node was first fit. */
-  private hasBeenFit = false;
+  private hasBeenHealthy = false;
 
   /** @param startedAtMs the wall time of this process's start */
   constructor(
-    private readonly services: FitnessServices,
+    private readonly services: HealthWatchServices,
     private readonly startedAtMs: number,
   ) {
     this.facts = { disk: services.disk.report, othersSyncUs: 0, ...NO_LINK_FAULTS, isReady: false };
@@ -65,14 +65,15 @@ export class FitnessWatch {
       !report.hears.includes(peer) && services.isConnected(peer) && services.disk.peerIds.includes(peer);
   }
 
-  heard(peer: ReplicaId, report: FitnessReport): void {
+  heard(peer: ReplicaId, report: HealthReport): void {
     this.hasNewLink ||= report.hears.length > (this.peers.get(peer)?.hears.length ?? 0);
     this.peers.set(peer, report);
-    if (report.details !== undefined) this.lapses.heard(peer, report.details.startedAtMs, report.standing === "fit");
+    if (report.details !== undefined)
+      this.lapses.heard(peer, report.details.startedAtMs, report.standing === "healthy");
   }
 
   /** The last report of a connected peer. */
-  reportOf(peer: ReplicaId): FitnessReport | undefined {
+  reportOf(peer: ReplicaId): HealthReport | undefined {
     return this.peers.get(peer);
   }
 
@@ -93,7 +94,7 @@ export class FitnessWatch {
       return heardThere === undefined ? [] : [[peer, heardThere] as const];
     });
     this.connectivity = new Connectivity(new Map([[self, hears], ...reports]));
-    if (this.hasBeenFit) this.lapses.update(disk.peerIds, (peer) => nowMs - services.heardAtMs(peer), nowMs);
+    if (this.hasBeenHealthy) this.lapses.update(disk.peerIds, (peer) => nowMs - services.heardAtMs(peer), nowMs);
     // A node below that level gets no report, so it would give back what this node hands over for these reasons.
     const judgesOnlyDisks = services.features.hasNodeBelow(LEVEL_0_6);
     this.facts = {
@@ -104,7 +105,7 @@ export class FitnessWatch {
     };
     const standing = this.judge(problemsOf(this.facts), nowMs);
     const details = { startedAtMs: this.startedAtMs, lapses: this.lapses.recent, unserved: this.unserved };
-    const report: FitnessReport = { type: "fitness", standing, hears, details };
+    const report: HealthReport = { type: "health", standing, hears, details };
     if (JSON.stringify(report) !== JSON.stringify(this.report)) this.report = report;
   }
 
@@ -121,7 +122,7 @@ export class FitnessWatch {
     if (ownDisk === undefined) return undefined;
     const others = disk.peerIds.flatMap((other) => (other === peer ? disk.report : (disk.peerReport(other) ?? [])));
     const facts = { disk: ownDisk, othersSyncUs: typicalSyncUs(others), ...NO_LINK_FAULTS, isReady: true };
-    return problemsOf(facts)[0] ?? "fit";
+    return problemsOf(facts)[0] ?? "healthy";
   }
 
   private linkFaults(): LinkFaults {
@@ -137,10 +138,10 @@ export class FitnessWatch {
   private judge(problems: readonly Problem[], nowMs: number): Standing {
     this.sinceMs = new Map(problems.map((problem) => [problem, this.sinceMs.get(problem) ?? nowMs]));
     this.problem = problems.find((problem) => nowMs - (this.sinceMs.get(problem) ?? nowMs) >= COUNTS_AFTER_MS[problem]);
-    if (this.problem !== undefined && this.hasBeenFit) this.probationEndMs = nowMs + PROBATION_MS;
+    if (this.problem !== undefined && this.hasBeenHealthy) this.probationEndMs = nowMs + PROBATION_MS;
     if (problems[0] !== undefined) return problems[0];
     if (nowMs < this.probationEndMs || this.facts.isSuspect) return "recovering";
-    this.hasBeenFit = true;
-    return "fit";
+    this.hasBeenHealthy = true;
+    return "healthy";
   }
 }

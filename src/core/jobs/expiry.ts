@@ -4,7 +4,7 @@
  */
 import type { CommandOf } from "./commands.ts";
 import { type Queue, Queues } from "./queue.ts";
-import type { ChoreOf } from "./records.ts";
+import type { TaskOf } from "./records.ts";
 import { retain } from "./remove.ts";
 import type { JobTable } from "./table.ts";
 
@@ -18,11 +18,11 @@ export function planExpiry(
   if (oldestMs === undefined) return;
   const clock = { wallMs, atMs: table.host.nowMs };
   const expiry = { type: "expiry", prefix: siblings.prefix, queue: name, scope, state, keepMs, ...clock } as const;
-  table.putChore(`expiry:${scope}:${state}`, expiry, Math.max(1, oldestMs + keepMs - wallMs));
+  table.scheduleTask(`expiry:${scope}:${state}`, expiry, Math.max(1, oldestMs + keepMs - wallMs));
 }
 
-export function expire(table: JobTable, id: string, expiry: ChoreOf<"expiry">): void {
-  table.tables.chores.delete(0, id);
+export function expire(table: JobTable, id: string, expiry: TaskOf<"expiry">): void {
+  table.tables.tasks.delete(0, id);
   const { nowMs } = table.host;
   const queues = new Queues(table, expiry.prefix, nowMs);
   const queue = queues.open(expiry.queue);

@@ -8,22 +8,22 @@ import { type JobKey, type NewJob, newJob } from "./fields.ts";
 import { isReleasable, keyOfLink, linkId, locate, release } from "./flows.ts";
 import { beginGrace, scheduleGraceEnd } from "./lock-grace.ts";
 import { type Queue, Queues } from "./queue.ts";
-import type { ChoreOf } from "./records.ts";
+import type { TaskOf } from "./records.ts";
 import { beyond, BOUND_LIMIT, counted, type JobResult, jobResult, refuse } from "./results.ts";
 import type { JobTable } from "./table.ts";
 
 // A flow that exceeds one command (rule J9). Its parts are stored apart from the jobs, and the last one commits it. The shard
 // then adds one part in each entry, and other job commands wait until it is done. So no command meets half a flow.
 
-type Flow = ChoreOf<"flow">;
+type Flow = TaskOf<"flow">;
 
 const partBody = list(newJob);
 
 export function stage(queue: Queue, command: CommandOf<"stage">): JobResult {
   const { table, tables } = queue;
   const { index, jobs, isLast } = command;
-  const id = flowChoreId(queue, command.flow);
-  const before = table.chore("flow", id) ?? (index === 0 ? newFlow(queue, command.wallMs) : undefined);
+  const id = flowTaskId(queue, command.flow);
+  const before = table.task("flow", id) ?? (index === 0 ? newFlow(queue, command.wallMs) : undefined);
   if (before?.parts !== index || before.isCommitted) return refuse("missingPart");
   const flow: Flow = {
     ...before,
@@ -42,15 +42,15 @@ export function stage(queue: Queue, command: CommandOf<"stage">): JobResult {
   }
   tables.flowParts.put({ scope: flow.scope, id: String(index), list: "jobs", head: {}, body });
   if (isLast) {
-    assert(tables.chores.count({ scope: 0, list: "urgent" }) === 0, "the shard must add one flow at a time");
-    tables.chores.put({ scope: 0, id, list: "urgent", head: flow });
+    assert(tables.tasks.count({ scope: 0, list: "urgent" }) === 0, "the shard must add one flow at a time");
+    tables.tasks.put({ scope: 0, id, list: "urgent", head: flow });
     beginGrace(table);
   } else awaitSender(table, id, flow);
   return counted(0);
 }
 
 /** The id contains the queue, so that only a sender with a grant for that queue reaches the flow. */
-function flowChoreId({ key }: Queue, flow: string): string {
+function flowTaskId({ key }: Queue, flow: string): string {
   return `flow:${key.length}:${key}:${flow}`;
 }
 
@@ -60,7 +60,7 @@ function newFlow({ table, siblings: { prefix } }: Queue, wallMs: number): Flow {
 }
 
 function awaitSender(table: JobTable, id: string, flow: Flow): void {
-  table.putChore(id, flow, table.host.limits.maxJobStepGapMs);
+  table.scheduleTask(id, flow, table.host.limits.maxJobStepGapMs);
 }
 
 /** @param bytes the size of the new part. The store's size already includes the earlier parts. */
@@ -98,8 +98,8 @@ function noteQueuesAndParents(queue: Queue, { scope }: Flow, jobs: readonly NewJ
 
 /** Does one entry's work on the committed flow. @returns false if there is none */
 export function addFlowStep(table: JobTable): boolean {
-  const { chores, flowParts, flowNotes } = table.tables;
-  const row = chores.size === 0 ? undefined : chores.first({ scope: 0, list: "urgent" });
+  const { tasks, flowParts, flowNotes } = table.tables;
+  const row = tasks.size === 0 ? undefined : tasks.first({ scope: 0, list: "urgent" });
   if (row === undefined) return false;
   const flow = row.head;
   assert(flow.type === "flow" && flow.isCommitted, "only a committed flow is urgent");
@@ -140,8 +140,8 @@ function releaseParents(queues: Queues, { scope, wallMs }: Flow): boolean {
 
 export function collect(queue: Queue, command: CommandOf<"collect">): JobResult {
   const { table, tables } = queue;
-  const id = flowChoreId(queue, command.flow);
-  const flow = table.chore("flow", id);
+  const id = flowTaskId(queue, command.flow);
+  const flow = table.task("flow", id);
   if (flow === undefined) return refuse("missingPart");
   const part = flow.isCommitted ? tables.flowParts.get(flow.scope, String(command.index)) : undefined;
   assert(part?.list !== "jobs", "a committed flow must be whole before any command runs");
@@ -153,6 +153,6 @@ export function collect(queue: Queue, command: CommandOf<"collect">): JobResult 
 
 /** Forgets the parts of a flow that was never committed, or the results of one that was added. */
 export function dropFlow(table: JobTable, id: string, { scope }: Flow): void {
-  table.tables.chores.delete(0, id);
+  table.tables.tasks.delete(0, id);
   table.clearLater(scope);
 }

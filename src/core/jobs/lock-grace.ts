@@ -8,26 +8,26 @@ const GRACE_ID = "grace";
 /** Runs when a flow is committed. If the grace of an earlier flow still lasts, it goes on. */
 export function beginGrace(table: JobTable): void {
   const { nowMs } = table.host;
-  const sinceMs = table.chore("grace", GRACE_ID)?.sinceMs ?? nowMs;
-  table.putChore(GRACE_ID, { type: "grace", sinceMs, committedMs: nowMs }, remainingMs(table));
+  const sinceMs = table.task("grace", GRACE_ID)?.sinceMs ?? nowMs;
+  table.scheduleTask(GRACE_ID, { type: "grace", sinceMs, committedMs: nowMs }, remainingMs(table));
 }
 
 /** Runs when the flow is whole. */
 export function scheduleGraceEnd(table: JobTable): void {
   const { nowMs, limits } = table.host;
-  const grace = table.chore("grace", GRACE_ID);
+  const grace = table.task("grace", GRACE_ID);
   // No entry deletes the grace early, but restoring a snapshot checks each row only by itself.
   if (grace === undefined) return;
   const tookMs = Math.min(nowMs - grace.committedMs, limits.maxJobStepGapMs);
-  table.putChore(GRACE_ID, grace, Math.max(tookMs, remainingMs(table)));
+  table.scheduleTask(GRACE_ID, grace, Math.max(tookMs, remainingMs(table)));
 }
 
 function remainingMs({ tables, host }: JobTable): number {
-  return Math.max(0, (tables.chores.get(0, GRACE_ID)?.score ?? 0) - host.nowMs);
+  return Math.max(0, (tables.tasks.get(0, GRACE_ID)?.score ?? 0) - host.nowMs);
 }
 
 /** The lease time up to which locks have ended. It lags by at most `maxJobStepGapMs`, however many flows follow. */
 export function lockTimeMs(table: JobTable, nowMs: number): number {
-  const grace = table.chore("grace", GRACE_ID);
+  const grace = table.task("grace", GRACE_ID);
   return grace === undefined ? nowMs : Math.max(grace.sinceMs, nowMs - table.host.limits.maxJobStepGapMs);
 }

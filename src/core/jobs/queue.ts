@@ -93,10 +93,10 @@ export class Queue {
 
   /** The scope of the listed workers and listeners, which outlive their queue. */
   get clientScope(): number {
-    return this.scope || (this.table.chore("litter", this.clientsChoreId)?.scope ?? 0);
+    return this.scope || (this.table.task("litter", this.clientsTaskId)?.scope ?? 0);
   }
 
-  private get clientsChoreId(): string {
+  private get clientsTaskId(): string {
     return `clients:${this.key}`;
   }
 
@@ -118,7 +118,7 @@ export class Queue {
   create(): void {
     if (this.exists) return;
     this.change({ serial: this.clientScope || this.table.store.nextSerial() });
-    this.tables.chores.delete(0, this.clientsChoreId);
+    this.tables.tasks.delete(0, this.clientsTaskId);
   }
 
   /** Deletes an emptied queue. Its clients stay listed, and a new queue of this name takes over their scope. */
@@ -126,7 +126,7 @@ export class Queue {
     const { scope, nowMs } = this;
     assert(this.tables.jobs.count({ scope }) === 0, "a queue must outlast its jobs");
     const endsMs = this.tables.clients.lastScore({ scope });
-    if (endsMs !== undefined) this.table.putChore(this.clientsChoreId, { type: "litter", scope }, endsMs - nowMs);
+    if (endsMs !== undefined) this.table.scheduleTask(this.clientsTaskId, { type: "litter", scope }, endsMs - nowMs);
     this.head = MISSING;
   }
 

@@ -95,7 +95,7 @@ export const schedulerHead = struct({
 export const metricsHead = struct({ count: varint, previousMs: varint, previousCount: varint });
 
 /** Work that outlasts the command that began it. */
-export const chore = union([
+export const maintenanceTask = union([
   // Rows whose job, queue or flow is gone.
   variant({ type: "litter", code: 0, fields: { scope: varint } }),
   // A flow that is sent in parts. `scope` has its parts and notes, and the last four fields count what has arrived.
@@ -144,5 +144,5 @@ export const chore = union([
     },
   }),
 ]);
-export type Chore = ValueOf<typeof chore>;
-export type ChoreOf<Type extends Chore["type"]> = Extract<Chore, { type: Type }>;
+export type MaintenanceTask = ValueOf<typeof maintenanceTask>;
+export type TaskOf<Type extends MaintenanceTask["type"]> = Extract<MaintenanceTask, { type: Type }>;

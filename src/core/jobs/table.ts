@@ -5,9 +5,9 @@ import { string, struct, varint } from "../machine/fields.ts";
 import { jobEvent } from "./events.ts";
 import { CHILD_KINDS, JOB_STATES, newJob } from "./fields.ts";
 import {
-  type Chore,
-  chore,
-  type ChoreOf,
+  type MaintenanceTask,
+  maintenanceTask,
+  type TaskOf,
   groupHead,
   jobHead,
   metricsHead,
@@ -68,8 +68,8 @@ function declareTables(store: JobStore) {
     /** The head is the client's name, and the score is when it leaves the list. */
     clients: store.table(string, ["all"]),
     events: store.events(jobEvent),
-    /** In scope 0. An urgent chore comes before every command. The score is the lease time at which it is due. */
-    chores: store.table(chore, ["urgent", "timed"], LEVEL_0_4),
+    /** In scope 0. An urgent maintenance task comes before every command. The score is the lease time at which it is due. */
+    tasks: store.table(maintenanceTask, ["urgent", "timed"], LEVEL_0_4),
     /** In the scope of a flow, by index. The body has the part's jobs, and then the result of adding them. */
     flowParts: store.table(noHead, ["jobs", "result"], LEVEL_0_4),
     /** In the scope of a flow: the queues that it creates, and by `QUEUE:ID` how many children it gives a parent. */
@@ -106,26 +106,26 @@ export class JobTable {
     return this.host.featureLevel >= LEVEL_0_5;
   }
 
-  /** The lease time at which `doChores` has work. */
-  get nextChoreMs(): number | undefined {
-    const { chores } = this.tables;
-    return chores.size === 0 ? undefined : chores.firstScore({ scope: 0 });
+  /** The lease time at which `runMaintenance` has work. */
+  get nextTaskMs(): number | undefined {
+    const { tasks } = this.tables;
+    return tasks.size === 0 ? undefined : tasks.firstScore({ scope: 0 });
   }
 
-  chore<Type extends Chore["type"]>(type: Type, id: string): ChoreOf<Type> | undefined {
-    const head = this.tables.chores.get(0, id)?.head;
-    return head?.type === type ? (head as ChoreOf<Type>) : undefined;
+  task<Type extends MaintenanceTask["type"]>(type: Type, id: string): TaskOf<Type> | undefined {
+    const head = this.tables.tasks.get(0, id)?.head;
+    return head?.type === type ? (head as TaskOf<Type>) : undefined;
   }
 
-  putChore(id: string, head: Chore, afterMs: number): void {
-    assert(this.hasLevelOf04, "a snapshot of this level has no chores");
-    this.tables.chores.put({ scope: 0, id, list: "timed", score: this.host.nowMs + afterMs, head });
+  scheduleTask(id: string, head: MaintenanceTask, afterMs: number): void {
+    assert(this.hasLevelOf04, "a snapshot of this level has no maintenance tasks");
+    this.tables.tasks.put({ scope: 0, id, list: "timed", score: this.host.nowMs + afterMs, head });
   }
 
   /** Lets later entries delete the rows of a scope that nothing refers to any more. */
   clearLater(scope: number): void {
     assert(scope !== 0, "scope 0 belongs to no job or flow");
-    this.putChore(`litter:${scope}`, { type: "litter", scope }, 0);
+    this.scheduleTask(`litter:${scope}`, { type: "litter", scope }, 0);
   }
 
   /** The largest share that the shard uses of its limits on jobs, records and bytes, or a job queue of its bound. */

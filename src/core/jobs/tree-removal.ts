@@ -4,7 +4,7 @@ import type { JobKey } from "./fields.ts";
 import { isSame, keyOfLink, linkId, locate, type Located, unlink } from "./flows.ts";
 import { isLocked } from "./moves.ts";
 import { type Queue, Queues } from "./queue.ts";
-import type { ChoreOf } from "./records.ts";
+import type { TaskOf } from "./records.ts";
 import { type Link, releaseOrphaned, remove, removalFault, removeOne } from "./remove.ts";
 import { type JobResult, refuse } from "./results.ts";
 import type { JobTable } from "./table.ts";
@@ -12,7 +12,7 @@ import type { JobTable } from "./table.ts";
 // Removes a job's descendants, each before its parent (rule J5). A step visits a bounded number of jobs, and leaves a
 // bookmark at the job where it stopped. The next step needs no more than that, because each job names its parent.
 
-type Bookmark = ChoreOf<"removal">;
+type Bookmark = TaskOf<"removal">;
 
 /** A job whose children the walk is reading. */
 interface Visit {
@@ -38,7 +38,7 @@ export function resumeRemoval(table: JobTable, id: string, bookmark: Bookmark): 
   const root = locate(queue, bookmark.root);
   if (root !== undefined && bookmarkId(root, bookmark.isWhole) === id) step(root, bookmark.isWhole, 0);
   else {
-    table.tables.chores.delete(0, id);
+    table.tables.tasks.delete(0, id);
     releaseOrphaned(findBookmarked(queue, bookmark));
   }
   queues.save();
@@ -48,8 +48,8 @@ export function resumeRemoval(table: JobTable, id: string, bookmark: Bookmark): 
 function step(root: Located, isWhole: boolean, waitMs: number): JobResult {
   const { queue, job } = root;
   const id = bookmarkId(root, isWhole);
-  const bookmark = queue.table.chore("removal", id);
-  if (bookmark !== undefined) queue.tables.chores.delete(0, id);
+  const bookmark = queue.table.task("removal", id);
+  if (bookmark !== undefined) queue.tables.tasks.delete(0, id);
   const walk = new Walk(root, isWhole);
   const stop = (isWhole ? removalFault(queue, job) : undefined) ?? walk.run(bookmark);
   if (typeof stop === "string") {
@@ -67,7 +67,7 @@ function step(root: Located, isWhole: boolean, waitMs: number): JobResult {
   if (stop !== undefined) {
     const { at, depth, minSequence } = stop;
     const place = { at: toKey(at), serial: at.job.head.serial, depth, minSequence };
-    queue.table.putChore(
+    queue.table.scheduleTask(
       id,
       { type: "removal", prefix: queue.siblings.prefix, root: toKey(root), isWhole, ...place },
       waitMs,

@@ -1,5 +1,5 @@
 import { answer as answerJobs } from "../jobs/answer.ts";
-import { doChores } from "../jobs/chores.ts";
+import { runMaintenance } from "../jobs/maintenance.ts";
 import type { AnswerOf, JobQuestion } from "../jobs/questions.ts";
 import type { BlockRestoration } from "../kernel/block-restoration.ts";
 import { crc32c } from "../kernel/crc32c.ts";
@@ -86,7 +86,7 @@ const rules: MachineRules<QueueTypes, QueueState> = {
   retire,
   expire,
   afterExpiry(state) {
-    doChores(state.jobs);
+    runMaintenance(state.jobs);
     expireTopics(state.topics);
   },
   afterUpgrade(state, previousLevel) {
@@ -144,7 +144,7 @@ export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
 
   override nextDeadlineMs(): number | undefined {
     const { jobs, topics } = this.state;
-    return earlierOf(earlierOf(super.nextDeadlineMs(), jobs.nextChoreMs), topics.nextDueMs);
+    return earlierOf(earlierOf(super.nextDeadlineMs(), jobs.nextTaskMs), topics.nextDueMs);
   }
 
   /** For reading only. A restore replaces it. */

@@ -1,5 +1,5 @@
 import { answer } from "../../../src/core/jobs/answer.ts";
-import { doChores } from "../../../src/core/jobs/chores.ts";
+import { runMaintenance } from "../../../src/core/jobs/maintenance.ts";
 import { type CommandOf, type JobCommand, jobCommand } from "../../../src/core/jobs/commands.ts";
 import { execute } from "../../../src/core/jobs/execute.ts";
 import type { Claim, JobState, JobView, NewJob, ParentLink } from "../../../src/core/jobs/fields.ts";
@@ -126,10 +126,10 @@ export class TestTable {
     return this.attempt(command) ?? this.run(command);
   }
 
-  /** Runs the chores that are due, as a time entry of the log does. @returns false if none is due */
+  /** Runs the maintenance tasks that are due, as a time entry of the log does. @returns false if none is due */
   tick(): boolean {
-    if ((this.table.nextChoreMs ?? Infinity) > this.host.nowMs) return false;
-    doChores(this.table);
+    if ((this.table.nextTaskMs ?? Infinity) > this.host.nowMs) return false;
+    runMaintenance(this.table);
     return true;
   }
 

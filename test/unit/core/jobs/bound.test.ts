@@ -93,7 +93,7 @@ test("a queue that is full of finished jobs gets room when they expire", () => {
   while (jobs.tick());
   expect(jobs.ids("completed")).toEqual([]);
   expect(jobs.add(newJob("late")).type).toBe("added");
-  expect(jobs.table.nextChoreMs).toBeUndefined();
+  expect(jobs.table.nextTaskMs).toBeUndefined();
 });
 
 test("a full queue answers a duplicate as usual", () => {

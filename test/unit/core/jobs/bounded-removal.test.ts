@@ -67,7 +67,7 @@ test("a long log is cut in steps, and gets its new row once", () => {
 test("a deep tree is read in steps, and none of its parents can start between them", () => {
   const jobs = withChain();
   repeat(jobs, REMOVE_TREE, () => expect(jobs.ids("waiting").filter((id) => id !== `j${MANY - 1}`)).toEqual([]));
-  expect(jobs.table.tables.jobs.size + jobs.table.tables.chores.size).toBe(0);
+  expect(jobs.table.tables.jobs.size + jobs.table.tables.tasks.size).toBe(0);
 });
 
 test("the shard ends a removal whose sender has died", () => {
@@ -75,7 +75,7 @@ test("the shard ends a removal whose sender has died", () => {
   while (jobs.table.tables.jobs.size > MANY) jobs.run(REMOVE_TREE);
   jobs.host.nowMs += limits.maxJobStepGapMs;
   rest(jobs);
-  expect(jobs.table.tables.jobs.size + jobs.table.tables.chores.size).toBe(0);
+  expect(jobs.table.tables.jobs.size + jobs.table.tables.tasks.size).toBe(0);
 });
 
 test("a removal that meets a locked job leaves no parent waiting for nothing", () => {

@@ -157,7 +157,7 @@ test("a quick flow does not shorten the time that workers have after a slow one"
 test("a flow is added whole from a snapshot that lacks its grace", () => {
   const writer = new TestTable();
   send(writer, partsOf(FAMILY));
-  expect(writer.table.tables.chores.delete(0, "grace")).toBe(true);
+  expect(writer.table.tables.tasks.delete(0, "grace")).toBe(true);
   const jobs = writer.restored();
   while (jobs.tick());
   expect(jobs.claim(9)).toHaveLength(7);

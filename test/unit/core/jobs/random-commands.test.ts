@@ -45,8 +45,8 @@ function drawBounds(prng: Prng): Partial<JobHost["limits"]> {
 function findFaults({ table: { tables, store } }: TestTable, moved: ReadonlySet<number>): string[] {
   const faults: string[] = [];
   const check = (holds: boolean, fault: string): unknown => holds || faults.push(fault);
-  let reached = tables.chores.size;
-  for (const { head } of tables.chores.range({ scope: 0 }, ALL)) {
+  let reached = tables.tasks.size;
+  for (const { head } of tables.tasks.range({ scope: 0 }, ALL)) {
     const { logs, children, clients, flowParts, flowNotes } = tables;
     if ("scope" in head)
       for (const rows of [logs, children, clients, flowParts, flowNotes]) reached += rows.count(head);

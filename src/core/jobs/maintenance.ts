@@ -5,18 +5,18 @@ import { resumeRemoval } from "./tree-removal.ts";
 
 // The work that the shard does without a client, in time entries. `records.ts` lists its kinds.
 
-/** Does one entry's share of the chores that are due (rule J5). */
-export function doChores(table: JobTable): void {
-  const { chores } = table.tables;
-  if (chores.size === 0 || addFlowStep(table)) return;
+/** Runs due maintenance tasks, up to one log entry's work budget (rule J5). */
+export function runMaintenance(table: JobTable): void {
+  const { tasks } = table.tables;
+  if (tasks.size === 0 || addFlowStep(table)) return;
   for (const isSpent = table.budget(); !isSpent(); table.work++) {
-    const row = chores.first({ scope: 0, list: "timed", maxScore: table.host.nowMs });
+    const row = tasks.first({ scope: 0, list: "timed", maxScore: table.host.nowMs });
     if (row === undefined) return;
     const { id, head } = row;
     if (head.type === "flow") dropFlow(table, id, head);
     else if (head.type === "removal") resumeRemoval(table, id, head);
     else if (head.type === "expiry") expire(table, id, head);
-    else if (head.type === "grace" || clearScope(table, head.scope)) chores.delete(0, id);
+    else if (head.type === "grace" || clearScope(table, head.scope)) tasks.delete(0, id);
   }
 }
 

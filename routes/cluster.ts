@@ -52,7 +52,7 @@ function backupRoute({ dispatcher }: Front, backups: NonNullable<ApplicationOpti
     const { stream, isOneMoment, unaudited } = await backups.open({
       signal: request.signal,
       only: input.group ?? input.part,
-      cut: input.cut,
+      snapshotId: input.cut,
       token: requester?.token,
       needsFirstFormat: readsOnlyFirstBackups(request),
     });

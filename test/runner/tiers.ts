@@ -74,7 +74,7 @@ const GATE_FILES = [
   "test/unit/library/client/ledger-receipts.test.ts",
   "test/unit/library/client/namespace-random.test.ts",
   "test/unit/library/client/queues.test.ts",
-  "test/unit/node/engine/cuts.test.ts",
+  "test/unit/node/engine/consistent-snapshots.test.ts",
   "test/unit/node/engine/shard-losses.test.ts",
   "test/unit/node/engine/shard-moves.test.ts",
   "test/unit/node/engine/snapshots.test.ts",

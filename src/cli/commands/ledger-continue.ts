@@ -6,7 +6,7 @@ import { ACCESS_FILE, SQS_KEY_FILE, tlsFileName } from "../../node/server/config
 import { carryFiles } from "../../node/server/ledger/carry-files.ts";
 import { type EntryRange, rangesText } from "../../node/server/ledger/entry-range.ts";
 import {
-  type Cut,
+  type LedgerEnd,
   GENESIS_FILE,
   hasGenesis,
   keysAlready,
@@ -73,16 +73,16 @@ export const continueCommand = clientCommand({
     if (!nodes.has(source.status.node_id)) {
       throw new CliError("usage", `--nodes must include ${source.status.node_id}, which passes the entries on.`);
     }
-    const cut = await verifiedEnd(source, genesis);
+    const ledgerEnd = await verifiedEnd(source, genesis);
     const missing = missingEntries(await earlierEntries(genesis, answers), [...nodes.keys()]);
-    const continued = { genesis, cut, runsIn: cluster.cluster_id, operator };
+    const continued = { genesis, ledgerEnd, runsIn: cluster.cluster_id, operator };
     const successor = writeGenesis(directory, genesis.cluster, nodes, continued);
     const { copied, failed } = carryFiles(dir, directory);
     const written = {
       cluster_id: successor.clusterId,
       genesis: join(directory, GENESIS_FILE),
       predecessor: genesis.clusterId,
-      cut: { sequence: cut.sequence, batch: cut.batch, chain_hash: cut.chainHash },
+      cut: { sequence: ledgerEnd.sequence, batch: ledgerEnd.batch, chain_hash: ledgerEnd.chainHash },
       nodes: successor.nodes.map((node) => ({ node, secrets: join(directory, secretsFile(node)) })),
       absent,
       missing: missing.map(({ from, to }) => ({ from, to })),
@@ -92,12 +92,12 @@ export const continueCommand = clientCommand({
     const outside = absent.filter((node) => !cluster.members.some((member) => member.node_id === node));
     const warnings = [
       ...missing.map((each) => missingWarning(each, absent, successor.nodes)),
-      ...lossWarnings(cut, absent, answers, outside, missing),
+      ...lossWarnings(ledgerEnd, absent, answers, outside, missing),
       ...uncopied,
     ];
     context.process.stderr.write(warnings.map((warning) => `warning: ${printable(warning)}\n`).join(""));
     const lines = [
-      `The ledger goes on with entry ${cut.sequence + 1} once its validators restart with their new keys:`,
+      `The ledger goes on with entry ${ledgerEnd.sequence + 1} once its validators restart with their new keys:`,
       ...written.nodes.map(
         ({ node, secrets }) => `  ${node}: --genesis ${shellWord(written.genesis)} --secrets ${shellWord(secrets)}`,
       ),
@@ -113,12 +113,12 @@ export const continueCommand = clientCommand({
 });
 
 /**
- * Names every node that may have entries after the cut.
+ * Names every node that may have entries after the ledger's end.
  *
  * @param outside the absent nodes that were removed, or have not joined since a restore or recovery
  */
 export function lossWarnings(
-  cut: Cut,
+  ledgerEnd: LedgerEnd,
   absent: readonly string[],
   answers: readonly Validator[],
   outside: readonly string[] = [],
@@ -126,10 +126,10 @@ export function lossWarnings(
 ): string[] {
   const kept =
     missing.length > 0
-      ? `The new ledger goes on after entry ${cut.sequence}, without ${rangesText(missing)}.`
-      : `The new ledger keeps ${cut.sequence === 0 ? "no entries" : `the entries up to ${cut.sequence}`}.`;
+      ? `The new ledger goes on after entry ${ledgerEnd.sequence}, without ${rangesText(missing)}.`
+      : `The new ledger keeps ${ledgerEnd.sequence === 0 ? "no entries" : `the entries up to ${ledgerEnd.sequence}`}.`;
   const unproven = answers
-    .filter(({ status }) => status.sequence > cut.sequence)
+    .filter(({ status }) => status.sequence > ledgerEnd.sequence)
     .map(({ status }) => `${kept} ${status.node_id} lists entries up to ${status.sequence}, but has not proven them.`);
   const down = absent.filter((node) => !outside.includes(node));
   const startable =

@@ -123,7 +123,7 @@ function messagesAnswer(code: number, withReasons: boolean, withDeathTimes = fal
       /** The lease time to compare `dueAtMs` with. */
       nowMs: varint,
       /** Whether the answer was truncated at the size limit; the caller must query the rest. */
-      isCut: flag,
+      isTruncated: flag,
       messages: list(withDeathTimes ? viewWithDeathTime : messageView(withReasons)),
       withReasons: constant(withReasons),
     },
@@ -141,7 +141,7 @@ const answers = union([
     when: ({ queues }) => queues.every(isPlain),
   }),
   messagesAnswer(1, false),
-  variant({ type: "schedules", code: 2, fields: { isCut: flag, schedules: list(scheduleState) } }),
+  variant({ type: "schedules", code: 2, fields: { isTruncated: flag, schedules: list(scheduleState) } }),
   messagesAnswer(3, true),
   variant({ type: "level", code: 4, fields: { level: varint } }),
   variant({ type: "workers", code: 5, fields: { workers: list(workerView) } }),

@@ -127,19 +127,25 @@ export function answerTo(machine: ShardReader, question: QueueQuestion, nowMs: n
       const { queue, state, after, limit, withReasons } = question;
       const found = machine.messages(queue, state, after, limit);
       const messages = fitting(found, ({ body }) => body.length);
-      return { type: "messages", messages, nowMs: leaseTimeMs, isCut: messages.length < found.length, withReasons };
+      return {
+        type: "messages",
+        messages,
+        nowMs: leaseTimeMs,
+        isTruncated: messages.length < found.length,
+        withReasons,
+      };
     }
     case "message": {
       const found = machine.message(question.queue, question.message);
       const messages = found === undefined ? [] : [found];
-      return { type: "messages", messages, nowMs: leaseTimeMs, isCut: false, withReasons: true };
+      return { type: "messages", messages, nowMs: leaseTimeMs, isTruncated: false, withReasons: true };
     }
     case "search":
       return { type: "found", nowMs: leaseTimeMs, ...machine.search(question) };
     case "schedules": {
       const found = machine.schedules(question.queue).filter(({ schedule: { id } }) => id > question.after);
       const schedules = fitting(found, ({ schedule }) => schedule.message.body.length);
-      return { type: "schedules", schedules, isCut: schedules.length < found.length };
+      return { type: "schedules", schedules, isTruncated: schedules.length < found.length };
     }
     case "workers":
       return { type: "workers", workers: machine.workers(question.queue, leaseTimeMs) };

@@ -11,7 +11,7 @@ import type { AnyGroup } from "./consensus/group-host.ts";
 import type { GroupServices } from "./consensus/group-services.ts";
 import type { GroupStop } from "./consensus/group-stop.ts";
 import type { Members } from "./consensus/members.ts";
-import { Cuts } from "./cuts/cuts.ts";
+import { ConsistentSnapshots } from "./consistent-snapshots/consistent-snapshots.ts";
 import { DiskWatch } from "./disk-watch.ts";
 import type { EngineEvents, EnginePorts } from "./engine-host.ts";
 import { HealthWatch } from "./health/health-watch.ts";
@@ -58,7 +58,7 @@ export class Engine implements PeerEvents, GroupServices {
   readonly turns: TurnWatch;
   readonly ticks: TickSchedule;
   readonly shards: Shards;
-  readonly cuts: Cuts;
+  readonly consistentSnapshots: ConsistentSnapshots;
   private readonly groups = new Map<GroupId, AnyGroup>();
   /** The values of `groups`. */
   private hosts: readonly AnyGroup[] = [];
@@ -101,7 +101,7 @@ export class Engine implements PeerEvents, GroupServices {
     this.reports = new NodeReports(this, events);
     this.gossip = new AddressGossip(this.announcements, this, ports.network);
     this.shards = new Shards(this.groups, this, ports.shards);
-    this.cuts = new Cuts(this, ports.snapshots.store);
+    this.consistentSnapshots = new ConsistentSnapshots(this, ports.snapshots.store);
     ports.snapshots.store.stored = (group, error, snapshot, bytes) => {
       this.groups.get(group)?.snapshotStored(error, snapshot, bytes);
     };
@@ -176,7 +176,7 @@ export class Engine implements PeerEvents, GroupServices {
   /** Whether work waits for a tick. */
   private get isBusy(): boolean {
     if (this.flushes.isBusy || this.notices.isHolding || this.hasWaitingRequests) return true;
-    return this.components.isBusy || this.cuts.isBusy;
+    return this.components.isBusy || this.consistentSnapshots.isBusy;
   }
 
   /** Takes in what has happened since the last turn: flushes that became durable, and the peers' messages. */
@@ -202,7 +202,7 @@ export class Engine implements PeerEvents, GroupServices {
     else if (message.type === "shardReport") this.heardShard(peer, message, nowMs);
     else if (message.type === "inSync") this.shards.health.heard(message, nowMs);
     else if (message.type === "remnant") this.shards.health.heardRemnant(peer, message, nowMs);
-    else if (message.type === "cut") this.cuts.receive(peer, message, nowMs);
+    else if (message.type === "consistentSnapshot") this.consistentSnapshots.receive(peer, message, nowMs);
     else if (isForComponent(message)) this.stepComponent(peer, message, nowMs);
     else this.stepGroup(peer, message, nowMs);
   }
@@ -242,7 +242,7 @@ export class Engine implements PeerEvents, GroupServices {
   private stepTimers(kind: TurnKind, nowMs: number): void {
     if (kind.isTick) this.tickGroups(nowMs);
     if (kind.isFull) {
-      this.cuts.turn(nowMs);
+      this.consistentSnapshots.turn(nowMs);
       const hasDiskChange = this.reports.takeDiskChange();
       if (kind === turnKinds.tidyTick) this.tidy(nowMs);
       else if (hasDiskChange || this.health.hasNewLink) {

@@ -23,7 +23,11 @@ import {
   type MembershipQuestion,
 } from "./consensus/membership-change.ts";
 import { type TransferRefusal, transferRefusals } from "./consensus/transfers.ts";
-import { type CutMessage, readCutMessage, writeCutMessage } from "./cuts/cut-messages.ts";
+import {
+  type ConsistentSnapshotMessage,
+  readConsistentSnapshotMessage,
+  writeConsistentSnapshotMessage,
+} from "./consistent-snapshots/messages.ts";
 import { type DiskReport, diskStates, reserveStates } from "./disk-report.ts";
 import {
   HEALTH,
@@ -79,7 +83,7 @@ export type PeerMessage =
   | { readonly type: "leaseGrant"; readonly grant: LeaseGrant }
   | RateMessage
   | ShardMessage
-  | CutMessage
+  | ConsistentSnapshotMessage
   | StopMessage
   /** The sender can parse a `stop`, although it holds a lower level. Any release may receive this: see `KNOWS_STOP`. */
   | { readonly type: "knowsStop" }
@@ -129,7 +133,7 @@ type ReplayMessage =
 export type CacheHostMessage = Extract<PeerMessage, { type: "cache" | "leaseRequest" | "leaseGrant" }>;
 type LedgerMessage = Extract<PeerMessage, { type: "ledger" | "pastLedger" | "validator" }>;
 type HealthMessage = Extract<PeerMessage, { type: "disk" | "health" | "memoryShort" | "progress" | "clock" }>;
-type BackupMessage = Extract<PeerMessage, { type: "cut" | "holdings" }>;
+type BackupMessage = Extract<PeerMessage, { type: "consistentSnapshot" | "holdings" }>;
 
 const componentTypes = [
   "cache",
@@ -154,7 +158,7 @@ export type GroupMessage = Exclude<
   PeerMessage,
   | ComponentMessage
   | { type: "disk" | "health" | "progress" | "memoryShort" | "features" | "places" }
-  | { type: "shardReport" | "inSync" | "remnant" | "cut" }
+  | { type: "shardReport" | "inSync" | "remnant" | "consistentSnapshot" }
 >;
 
 export function isForComponent(message: PeerMessage): message is ComponentMessage {
@@ -212,7 +216,7 @@ const PLACES = 27;
 const MEMORY_SHORT = 28;
 const RATE_REQUEST = 29;
 const RATE_REPLY = 30;
-const CUT = 32;
+const CONSISTENT_SNAPSHOT = 32;
 const HOLDINGS = 33;
 const MEMORY_HOLDERS = 34;
 const STOP = 35;
@@ -288,7 +292,7 @@ export function writePeerMessage(writer: ByteWriter, message: PeerMessage): void
     case "pastLedger":
     case "validator":
       return writeLedgerMessage(writer, message);
-    case "cut":
+    case "consistentSnapshot":
     case "holdings":
       return writeBackupMessage(writer, message);
     case "stop":
@@ -380,8 +384,8 @@ function writeLedgerMessage(writer: ByteWriter, message: LedgerMessage): void {
 }
 
 function writeBackupMessage(writer: ByteWriter, message: BackupMessage): void {
-  writer.u8(message.type === "cut" ? CUT : HOLDINGS);
-  if (message.type === "cut") writeCutMessage(writer, message);
+  writer.u8(message.type === "consistentSnapshot" ? CONSISTENT_SNAPSHOT : HOLDINGS);
+  if (message.type === "consistentSnapshot") writeConsistentSnapshotMessage(writer, message);
   else writer.blob(message.payload);
 }
 
@@ -493,8 +497,8 @@ function readPeerMessage(reader: ByteReader): PeerMessage {
       return { type: "features", level: reader.varint() };
     case PLACES:
       return { type: "places", places: readPlaces(reader) };
-    case CUT:
-      return readCutMessage(reader);
+    case CONSISTENT_SNAPSHOT:
+      return readConsistentSnapshotMessage(reader);
     case HOLDINGS:
       return { type: "holdings", payload: reader.blob() };
     case CACHE:

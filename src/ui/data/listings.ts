@@ -14,7 +14,7 @@ export const MAX_LISTED = 10_000;
 export interface Listing<Row> {
   readonly rows: readonly Row[];
   /** There are more than {@link MAX_LISTED}. */
-  readonly isCut: boolean;
+  readonly isTruncated: boolean;
 }
 
 interface Page {
@@ -33,7 +33,7 @@ async function readAll<Row>(
     after = next;
     if (after === undefined) break;
   }
-  return { rows, isCut: after !== undefined };
+  return { rows, isTruncated: after !== undefined };
 }
 
 export function listJobQueues(caller: Caller): Promise<Listing<JobQueue>> {
@@ -68,5 +68,5 @@ export async function listClaims(caller: Caller): Promise<Listing<Claims>> {
     const reply = await caller.call("semaphores.list", page, HISTORY_READ);
     return [reply.semaphores.map((each) => ({ ...each, name: each.semaphore })), reply.next];
   });
-  return { rows: [...locks.rows, ...semaphores.rows], isCut: locks.isCut || semaphores.isCut };
+  return { rows: [...locks.rows, ...semaphores.rows], isTruncated: locks.isTruncated || semaphores.isTruncated };
 }

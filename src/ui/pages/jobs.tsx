@@ -63,7 +63,7 @@ function JobQueueList(): VNode {
       <Loaded from={listing}>
         {() => <Table rows={shown} columns={COLUMNS} keyOf={({ queue }) => queue} empty={empty} />}
       </Loaded>
-      {listing.value?.isCut && (
+      {listing.value?.isTruncated && (
         <Notice tone="warn">Only the first {count(MAX_LISTED)} job queues by name are listed and searched.</Notice>
       )}
       {buttons(rest.length > shown.length ? shown.at(-1)?.queue : undefined)}

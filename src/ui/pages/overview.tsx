@@ -31,7 +31,7 @@ import { HealthBadge } from "../parts/health.tsx";
 import { Card, Empty, Notice, Stats } from "../parts/layout.tsx";
 
 const POLL_MS = 2_000;
-const NOTHING = { rows: [], isCut: false } as const;
+const NOTHING = { rows: [], isTruncated: false } as const;
 
 export function OverviewPage(): VNode {
   const view = useView();
@@ -58,7 +58,7 @@ export function OverviewPage(): VNode {
     ...(topics.value?.rows ?? []).flatMap(topicConcerns),
     ...lockConcerns(claims.value?.rows ?? []),
   ];
-  const isComplete = listings.every(([, { value }]) => value?.isCut === false);
+  const isComplete = listings.every(([, { value }]) => value?.isTruncated === false);
   const total = <Row,>({ value }: Scan<Listing<Row>>, read: (row: Row) => number): number | undefined =>
     value && sum(value.rows, read);
   const within = ({ value }: Scan<Listing<unknown>>, noun: string): string =>
@@ -123,7 +123,7 @@ function Unchecked({
         The {what} could not be checked: {visible(error)}
       </Notice>
     );
-  return value?.isCut ? (
+  return value?.isTruncated ? (
     <Notice tone="warn">
       Only the first {count(MAX_LISTED)} {what} by name are checked.
     </Notice>

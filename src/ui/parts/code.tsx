@@ -8,12 +8,12 @@ const FIRST_CHARACTERS = 20_000;
 /** Text of several lines that a client chose, such as a stack trace. */
 export function Code({ text }: { text: string }): VNode {
   const [isWhole, setWhole] = useState(false);
-  const isCut = !isWhole && text.length > FIRST_CHARACTERS;
-  const shown = useMemo(() => visibleLines(isCut ? text.slice(0, FIRST_CHARACTERS) : text), [text, isCut]);
+  const isTruncated = !isWhole && text.length > FIRST_CHARACTERS;
+  const shown = useMemo(() => visibleLines(isTruncated ? text.slice(0, FIRST_CHARACTERS) : text), [text, isTruncated]);
   return (
     <>
       <pre tabIndex={0}>{shown}</pre>
-      {isCut && (
+      {isTruncated && (
         <div class="row pager">
           <button onClick={() => setWhole(true)}>Show all {count(text.length)} characters</button>
         </div>

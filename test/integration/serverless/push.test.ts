@@ -108,15 +108,15 @@ test.each([
 });
 
 test("a streamed 200 acks its message, and is cut", async () => {
-  let isCut = false;
+  let isTruncated = false;
   const stream = {
     start: (body: ReadableStreamDefaultController) => body.enqueue("working"),
-    cancel: () => void (isCut = true),
+    cancel: () => void (isTruncated = true),
   };
   await (
     await pushOne(`http://127.0.0.1:${serve(() => new Response(new ReadableStream(stream)), { idleTimeout: 0 })}/`)
   ).acked();
-  await eventually(() => isCut, { what: "the end of the connection" });
+  await eventually(() => isTruncated, { what: "the end of the connection" });
 });
 
 test("the cluster's own ports and other origins are refused, and so is a writer", async () => {

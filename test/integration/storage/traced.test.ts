@@ -41,13 +41,13 @@ test.if(has("strace"))(
     const messages = JSON.stringify({ messages: Array.from({ length: 900 }, () => ({ data: "x".repeat(1_000) })) });
     const enough = 220;
     let confirmed = 0;
-    const isCut = (): boolean => matching(readTrace(file), ["unlink", "unlinkat"], LOG).length > 0;
+    const isTruncated = (): boolean => matching(readTrace(file), ["unlink", "unlinkat"], LOG).length > 0;
     await eventually(
       async () => {
         do {
           expect((await connection.request("POST", "/queue/traced/batch", messages)).status).toBe(200);
         } while (++confirmed < enough);
-        return isCut();
+        return isTruncated();
       },
       { deadlineMs: 300_000, intervalMs: 300, what: () => `the log is compacted\n${cluster.outputs()}` },
     );

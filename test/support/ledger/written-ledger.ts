@@ -99,7 +99,7 @@ export class WrittenLedger {
   get end(): Continued {
     const batch = this.batches.length;
     const cut = { sequence: this.sequenceOf(batch), batch, chainHash: merkleRoot(sha256, this.leaves).toHex() };
-    return { genesis: this.genesis, cut, runsIn: "restored", operator: this.operator };
+    return { genesis: this.genesis, ledgerEnd: cut, runsIn: "restored", operator: this.operator };
   }
 
   signatures({ number, members }: SigningSet, statement: Statement) {

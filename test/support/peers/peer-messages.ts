@@ -16,7 +16,7 @@ const proposal = fc.record({
   reserved: fc.boolean(),
   payload: fc.uint8Array({ maxLength: 40 }),
 });
-const cut = { type: fc.constant("cut" as const), cut: whole, group: whole };
+const consistentSnapshot = { type: fc.constant("consistentSnapshot" as const), snapshotId: whole, group: whole };
 export const peerMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
   fc.record({
     type: fc.constant("raft" as const),
@@ -90,9 +90,12 @@ export const peerMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
     type: fc.constant("places" as const),
     places: fc.array(fc.constant({ replica: 3, address: { host: "node3.example", port: 9003 } }), { maxLength: 7 }),
   }),
-  fc.record({ ...cut, step: fc.constant("pause" as const), pauseMs: whole, keeps: fc.boolean() }),
-  fc.record({ ...cut, step: fc.constant("paused" as const), index: whole, term: whole }),
-  fc.record({ ...cut, step: fc.constantFrom(...(["resume", "confirmed", "refused", "keep", "drop"] as const)) }),
+  fc.record({ ...consistentSnapshot, step: fc.constant("pause" as const), pauseMs: whole, keeps: fc.boolean() }),
+  fc.record({ ...consistentSnapshot, step: fc.constant("paused" as const), index: whole, term: whole }),
+  fc.record({
+    ...consistentSnapshot,
+    step: fc.constantFrom(...(["resume", "confirmed", "refused", "keep", "drop"] as const)),
+  }),
   fc.record({ type: fc.constant("holdings" as const), payload: fc.uint8Array({ maxLength: 40 }) }),
   fc.record({
     type: fc.constant("stop" as const),

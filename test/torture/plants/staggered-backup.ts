@@ -2,4 +2,8 @@
 import { HeldGroups } from "../../../src/node/server/backup/held-groups.ts";
 import { patch } from "../../planted/patch.ts";
 
-patch(HeldGroups.prototype, HeldGroups.prototype["tryCut"], () => HeldGroups.prototype["places"]).apply();
+patch(
+  HeldGroups.prototype,
+  HeldGroups.prototype["tryConsistentSnapshot"],
+  () => HeldGroups.prototype["places"],
+).apply();

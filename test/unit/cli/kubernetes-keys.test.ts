@@ -104,8 +104,13 @@ describe("mufakat certs secret", () => {
     files("q-2").retire();
     await expectSecret(keys.path, ["q-0", "q-1", "q-3"]);
 
-    const cut = { sequence: 0, batch: 0, chainHash: "0".repeat(64) };
-    const continued = { genesis, cut, runsIn: "restored", operator: readSecrets(at("operator.secrets.json")).keys };
+    const ledgerEnd = { sequence: 0, batch: 0, chainHash: "0".repeat(64) };
+    const continued = {
+      genesis,
+      ledgerEnd,
+      runsIn: "restored",
+      operator: readSecrets(at("operator.secrets.json")).keys,
+    };
     writeGenesis(at("next"), "mufakat", new Map([["q-0", { host: "q-0.q-nodes", port: 9001 }]]), continued);
     carryFiles(keys.path, at("next"));
     await expectSecret(at("next"), ["q-0"]);

@@ -68,7 +68,7 @@ function withDisk(syncMs: number): Start {
 }
 
 /** The nodes talk through proxies, also those of the healthy cluster. The clients use all nodes. */
-function withLink(isCut: boolean): Start {
+function withLink(isTruncated: boolean): Start {
   return async (stage) => {
     let network: ProxyNetwork | undefined;
     stage.clients.defer(() => network?.close());
@@ -80,7 +80,7 @@ function withLink(isCut: boolean): Start {
     await serve(cluster.ports, stage.sized(SETTLE_SECONDS / 3));
     const leader = await cluster.leader();
     const other = cluster.members.find((member) => member !== leader) as Member;
-    if (isCut) {
+    if (isTruncated) {
       network?.block(leader.name, other.name);
       network?.block(other.name, leader.name);
     }

@@ -3,7 +3,7 @@ import { MufakatError } from "../../../library/client/errors.ts";
 import type { Output } from "../../../library/client/operations.ts";
 import { limits } from "../../../core/kernel/limits.ts";
 import { entriesOf, hasEntries } from "../../../node/server/ledger/entry-range.ts";
-import { type Cut, type LedgerGenesis, predecessorsOf } from "../../../node/server/ledger/genesis.ts";
+import { type LedgerEnd, type LedgerGenesis, predecessorsOf } from "../../../node/server/ledger/genesis.ts";
 import { LedgerCopy } from "../../../node/server/ledger/ledger-copy.ts";
 import { NotProvenError } from "../../../node/server/ledger/verify-text.ts";
 import { callNode, nodeCaller } from "../../../node/server/outgoing/node-client.ts";
@@ -59,7 +59,7 @@ async function hasLedger({ target }: Validator, ledger: string): Promise<boolean
 }
 
 /** Reads and verifies the whole ledger, as every new validator will. */
-export async function verifiedEnd({ target, status }: Validator, genesis: LedgerGenesis): Promise<Cut> {
+export async function verifiedEnd({ target, status }: Validator, genesis: LedgerGenesis): Promise<LedgerEnd> {
   const caller = nodeCaller(target);
   const copy = new LedgerCopy(genesis, undefined);
   try {

@@ -4,7 +4,7 @@
  * A node judges itself by its disk, its links and its readiness. Its standing is its worst *problem* at this moment, and
  * it tells its peers. Once a problem has lasted, the node is *unhealthy*, and hands each group that it leads to a replica with
  * a better standing. Afterwards it is `recovering` for a while, and the ring gives a shard back only to a node that is
- * `fit`. Elections and an operator's transfers ignore all of this.
+ * `healthy`. Elections and an operator's transfers ignore all of this.
  */
 import type { DiskReport } from "../disk-report.ts";
 import type { LinkFaults } from "./link-faults.ts";

@@ -54,7 +54,11 @@ export async function holdLedger(
   return (function* () {
     for (const earlier of past?.all ?? []) {
       if (earlier.archive !== undefined) yield* ledgerParts(earlier.genesis, earlier.archive, earlier.archive.newest);
-      else log.warn({}, `a backup lacks the entries up to ${earlier.cut.sequence}: no node has sent them to this one`);
+      else
+        log.warn(
+          {},
+          `a backup lacks the entries up to ${earlier.ledgerEnd.sequence}: no node has sent them to this one`,
+        );
     }
     yield* ledgerParts(genesis, archive, newest);
     if (checkpoint !== undefined) yield { kind: "checkpoint", bytes: encodeCertificate(checkpoint) };

@@ -37,8 +37,8 @@ export interface BackupRequest {
   readonly signal: AbortSignal;
   /** A single local group or part, for another node's backup. It is served while a whole backup is in progress. */
   readonly only?: GroupId | PartName | undefined;
-  /** The cut of that other node's backup. */
-  readonly cut?: number | undefined;
+  /** The consistent snapshot of that other node's backup. */
+  readonly snapshotId?: number | undefined;
   /** The client's token, with which the other nodes are asked. */
   readonly token?: string | undefined;
   /** Whether the client cannot read the format with parts. */
@@ -104,7 +104,7 @@ export class Backups {
   private async hold(request: BackupRequest, groups: HeldGroups, reach: Reach): Promise<Contents> {
     const { parts, group } = this.options;
     const { only } = request;
-    if (typeof only === "number") return { groups: [await groups.one(only, request.cut)], isPartial: true };
+    if (typeof only === "number") return { groups: [await groups.one(only, request.snapshotId)], isPartial: true };
     if (only === "audit") return { groups: [], parts: [parts?.audit?.() ?? []], isPartial: true };
     if (only === "ledger") {
       if (parts?.ledger !== undefined) return { groups: [], parts: [await parts.ledger()], isPartial: true };

@@ -1,7 +1,7 @@
 /** Finds the snapshots of a backup's groups, and keeps them until the backup ends. */
 import { ApiError } from "../../../api/errors.ts";
-import type { Cuts } from "../../engine/cuts/cuts.ts";
-import type { CutGroup } from "../../engine/cuts/cut.ts";
+import type { ConsistentSnapshots } from "../../engine/consistent-snapshots/consistent-snapshots.ts";
+import type { SnapshotGroup } from "../../engine/consistent-snapshots/consistent-snapshot.ts";
 import type { SnapshotFailure, SnapshotMade } from "../../engine/snapshots/snapshot-maker.ts";
 import { LEVEL_0_4 } from "../../../core/kernel/feature-level.ts";
 import type { GroupId, ReplicaId, Snapshot } from "../../../core/raft/types.ts";
@@ -34,26 +34,26 @@ export interface GroupPorts {
   /** All groups, by number. */
   readonly sources: readonly BackupSource[];
   readonly store: Pick<SnapshotStore, "pin" | "read">;
-  readonly cuts: Pick<Cuts, "start" | "snapshot">;
+  readonly consistentSnapshots: Pick<ConsistentSnapshots, "start" | "snapshot">;
   /** How long to try for a common moment. Defaults to `nodeLimits.maxBackupAttemptsMs`. */
   readonly attemptsMs?: number;
 }
 
 /** Where a group's snapshot will come from. `peer` is set unless the group is here. */
-interface Place extends CutGroup {
+interface Place extends SnapshotGroup {
   readonly peer: Peer | undefined;
 }
 
 /** The least time between two attempts, in which writes go on. */
 const RETRY_MS = 250;
-/** After this many failed cuts, the cluster counts as slow and gets the longest pause. */
+/** After this many failed consistent snapshots, the cluster counts as slow and gets the longest pause. */
 const SHORT_PAUSES = 4;
 
 /** The groups of one backup. Its `signal` must abort when the backup ends, which releases them. */
 export class HeldGroups {
-  /** The cut that has given all groups the same moment, if any. */
-  private cut: number | undefined;
-  private failedCuts = 0;
+  /** The consistent snapshot that has given all groups the same moment, if any. */
+  private snapshotId: number | undefined;
+  private failedAttempts = 0;
 
   constructor(
     private readonly ports: GroupPorts,
@@ -62,7 +62,7 @@ export class HeldGroups {
   ) {}
 
   get isOneMoment(): boolean {
-    return this.cut !== undefined;
+    return this.snapshotId !== undefined;
   }
 
   /**
@@ -78,17 +78,17 @@ export class HeldGroups {
     if (!hasMoments()) {
       const held = await this.snapshots(await this.withRetries(() => this.places()));
       // Readers infer from a backup's feature level that it shows one moment. If the level has risen meanwhile, the
-      // snapshots must be taken again with a cut.
+      // snapshots must be taken again with a consistent snapshot.
       if (!hasMoments()) return () => Promise.resolve(held);
     }
-    const places = await this.withRetries(() => this.tryCut());
+    const places = await this.withRetries(() => this.tryConsistentSnapshot());
     return () => this.snapshots(places);
   }
 
-  /** Holds one local group for another node's backup. @param cut that backup's cut, if it has one */
-  async one(group: GroupId, cut: number | undefined): Promise<HeldGroup> {
-    this.cut = cut;
-    if (cut !== undefined) return this.snapshot(group);
+  /** Holds one local group for another node's backup. @param snapshotId that backup's consistent snapshot, if it has one */
+  async one(group: GroupId, snapshotId: number | undefined): Promise<HeldGroup> {
+    this.snapshotId = snapshotId;
+    if (snapshotId !== undefined) return this.snapshot(group);
     const source = this.ports.sources[group];
     if (source === undefined || !(await isCurrentHere(source))) throw elsewhere(group);
     return this.snapshot(group);
@@ -102,12 +102,12 @@ export class HeldGroups {
       const result = await attempt();
       if (!(result instanceof ApiError)) return result;
       if (performance.now() >= untilMs) throw result;
-      // The delay is random, so that two nodes that take backups do not keep refusing each other's cuts.
+      // The delay is random, so that two nodes that take backups do not keep refusing each other's consistent snapshots.
       await Bun.sleep(RETRY_MS * (1 + Math.random()));
     }
   }
 
-  /** Finds a source for each group. Doing so before a cut avoids pausing all groups while one has no leader. */
+  /** Finds a source for each group. Doing so before a consistent snapshot avoids pausing all groups while one has no leader. */
   private async places(): Promise<Place[] | ApiError> {
     const found = await Promise.all(this.ports.sources.map((source) => this.placeOf(source)));
     const places = found.filter((place): place is Place => !(place instanceof ApiError));
@@ -129,21 +129,21 @@ export class HeldGroups {
     }
   }
 
-  private async tryCut(): Promise<Place[] | ApiError> {
+  private async tryConsistentSnapshot(): Promise<Place[] | ApiError> {
     const places = await this.places();
     if (places instanceof ApiError) return places;
     this.signal.throwIfAborted();
-    const pauseMs = this.failedCuts < SHORT_PAUSES ? nodeLimits.backupPauseMs : nodeLimits.maxBackupPauseMs;
+    const pauseMs = this.failedAttempts < SHORT_PAUSES ? nodeLimits.backupPauseMs : nodeLimits.maxBackupPauseMs;
     const failedGroup = await new Promise<GroupId | undefined>((resolve, reject) => {
-      const cut = this.ports.cuts.start(places, pauseMs, resolve);
-      this.cut = cut.id;
+      const attempt = this.ports.consistentSnapshots.start(places, pauseMs, resolve);
+      this.snapshotId = attempt.id;
       this.signal.addEventListener("abort", () => {
-        cut.end();
+        attempt.end();
         reject(this.signal.reason);
       });
     });
     if (failedGroup === undefined) return places;
-    this.failedCuts += 1;
+    this.failedAttempts += 1;
     const message = `The backup found no common moment of all groups, because the leader of group ${failedGroup} kept changing or answered too slowly: retry when "mufakat status" shows a healthy cluster.`;
     return new ApiError("backup_failed", { message, details: { reason: "moment", group: failedGroup } });
   }
@@ -151,15 +151,15 @@ export class HeldGroups {
   private async snapshots(places: readonly Place[]): Promise<HeldGroup[]> {
     const held: HeldGroup[] = [];
     for (const { group, peer } of places) {
-      const query = `group=${group}${this.cut === undefined ? "" : `&cut=${this.cut}`}`;
+      const query = `group=${group}${this.snapshotId === undefined ? "" : `&cut=${this.snapshotId}`}`;
       held.push(peer === undefined ? await this.snapshot(group) : { group, peer, query });
     }
     return held;
   }
 
   private snapshot(group: GroupId): Promise<HeldGroup> {
-    const { cut, signal } = this;
-    const { cuts, sources, store } = this.ports;
+    const { snapshotId, signal } = this;
+    const { consistentSnapshots, sources, store } = this.ports;
     return new Promise((resolve, reject) => {
       signal.throwIfAborted();
       const done: SnapshotMade = (failure, snapshot) => {
@@ -168,8 +168,8 @@ export class HeldGroups {
         signal.addEventListener("abort", store.pin(group, snapshot));
         return resolve({ group, snapshot });
       };
-      if (cut === undefined) sources[group]?.take(done);
-      else cuts.snapshot(cut, group, done);
+      if (snapshotId === undefined) sources[group]?.take(done);
+      else consistentSnapshots.snapshot(snapshotId, group, done);
     });
   }
 }

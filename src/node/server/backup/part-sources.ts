@@ -107,7 +107,7 @@ function heldLedger({ genesis, host, past }: LedgerSource, isClosed: boolean): H
   const missing = past?.all.filter(({ archive }) => archive === undefined) ?? [];
   return {
     chain: [...predecessorsOf(genesis).map((earlier) => earlier.genesis.clusterId), genesis.clusterId],
-    ends: [...predecessorsOf(genesis).map(({ cut }) => cut.sequence), host.sequence],
+    ends: [...predecessorsOf(genesis).map(({ ledgerEnd }) => ledgerEnd.sequence), host.sequence],
     missing: missing.map((each) => each.genesis.clusterId),
     lost: missing.filter(({ isLost }) => isLost).map((each) => each.genesis.clusterId),
     isClosed,

@@ -18,8 +18,8 @@ import type { ExecutedCertificate } from "../../../core/pbft/types.ts";
 import type { BackupPart } from "../../../core/wal/backup-format.ts";
 import { nodeLimits } from "../../limits.ts";
 import { AUDIT_FOLDER, fileName } from "../audit/files.ts";
-import { type Cut, genesisOf, type LedgerGenesis, predecessorsOf } from "../ledger/genesis.ts";
-import { decodeLoggedBatch, LedgerCopy, requireCut } from "../ledger/ledger-copy.ts";
+import { type LedgerEnd, genesisOf, type LedgerGenesis, predecessorsOf } from "../ledger/genesis.ts";
+import { decodeLoggedBatch, LedgerCopy, requireEnd } from "../ledger/ledger-copy.ts";
 import { ledgerPath } from "../ledger/ledger-files.ts";
 import { sha256 } from "../ledger/sha256.ts";
 import { NotProvenError, valuesOf } from "../ledger/verify-text.ts";
@@ -40,7 +40,7 @@ export class RestoredParts {
   /** The ledgers that have been read, oldest first. */
   readonly ledgers: LedgerGenesis[] = [];
   /** Where each earlier ledger ended, by its cluster id. */
-  private readonly ends = new Map<string, Cut>();
+  private readonly ends = new Map<string, LedgerEnd>();
   private copy: LedgerCopy | undefined;
   private store: SqliteLedger | undefined;
   /** The newest batches of the last ledger, as many as can follow a checkpoint. */
@@ -90,7 +90,7 @@ export class RestoredParts {
     for (const [clusterId, end] of ends) {
       const continued = predecessorsOf(genesis).find((earlier) => earlier.genesis.clusterId === clusterId);
       if (continued === undefined) throw new NotProvenError("its genesis files do not continue each other.");
-      requireCut(end, continued.cut);
+      requireEnd(end, continued.ledgerEnd);
     }
     this.close();
     const { clusterId } = genesis;

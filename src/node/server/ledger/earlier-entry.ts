@@ -54,7 +54,7 @@ async function awaitPastLedgers(past: PastLedgers): Promise<void> {
   for (let awaited = past.awaited; awaited !== undefined; awaited = past.awaited) {
     if (performance.now() >= untilMs) {
       const message =
-        `This node cannot recognize a retry before it has received the entries up to ${awaited.cut.sequence}: ` +
+        `This node cannot recognize a retry before it has received the entries up to ${awaited.ledgerEnd.sequence}: ` +
         "use another node, or start every validator with the new genesis file. If one is gone for good, remove it " +
         "from the cluster. The request had no effect.";
       throw new ApiError("not_ready", { message });

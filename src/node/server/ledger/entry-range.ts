@@ -6,8 +6,8 @@ export interface EntryRange {
   readonly to: number;
 }
 
-export function entriesOf({ genesis, cut }: Pick<Predecessor, "genesis" | "cut">): EntryRange {
-  return { from: (genesis.sequenceBefore ?? 0) + 1, to: cut.sequence };
+export function entriesOf({ genesis, ledgerEnd }: Pick<Predecessor, "genesis" | "ledgerEnd">): EntryRange {
+  return { from: (genesis.sequenceBefore ?? 0) + 1, to: ledgerEnd.sequence };
 }
 
 export function hasEntries({ from, to }: EntryRange): boolean {

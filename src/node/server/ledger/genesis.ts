@@ -69,7 +69,7 @@ export interface LedgerGenesis extends Genesis {
 }
 
 /** Where a ledger ends: its last entry, its last batch and the root of its history. */
-export interface Cut {
+export interface LedgerEnd {
   readonly sequence: number;
   readonly batch: number;
   readonly chainHash: string;
@@ -78,7 +78,7 @@ export interface Cut {
 /** The ledger that a genesis continues. */
 export interface Predecessor {
   readonly genesis: LedgerGenesis;
-  readonly cut: Cut;
+  readonly ledgerEnd: LedgerEnd;
   /** The id of the only cluster in which the successor's keys sign. Each restore or recovery makes a new id. */
   readonly runsIn: string;
 }
@@ -164,11 +164,11 @@ function firstFile(content: Content): z.output<typeof FirstFile> {
 
 function successorFile(
   content: Content,
-  { genesis, cut, runsIn, operator }: Continued,
+  { genesis, ledgerEnd, runsIn, operator }: Continued,
 ): z.output<typeof SuccessorFile> {
   const link = {
     runs_in: runsIn,
-    cut: { sequence: cut.sequence, batch: cut.batch, chain_hash: cut.chainHash },
+    cut: { sequence: ledgerEnd.sequence, batch: ledgerEnd.batch, chain_hash: ledgerEnd.chainHash },
     predecessor: { ...genesis.file, cluster_id: genesis.clusterId },
   };
   const clusterId = clusterIdOf(content, link);
@@ -260,7 +260,7 @@ function predecessorIn(file: z.output<typeof SuccessorFile>, path: string): Pred
     throw new StartError(`The genesis file ${path} is not signed by the operator of the ledger that it continues.`);
   }
   const { sequence, batch, chain_hash: chainHash } = file.cut;
-  return { genesis, cut: { sequence, batch, chainHash }, runsIn: file.runs_in };
+  return { genesis, ledgerEnd: { sequence, batch, chainHash }, runsIn: file.runs_in };
 }
 
 export interface Secrets {

@@ -17,7 +17,7 @@ import { HistoryTree } from "../../../core/ledger/history-tree.ts";
 import { type LoggedBatch, LogVerifier } from "../../../core/ledger/log-verifier.ts";
 import type { ValidatorSet } from "../../../core/ledger/validator-sets.ts";
 import { Verifier } from "../../../core/ledger/verify.ts";
-import type { Cut, LedgerGenesis } from "./genesis.ts";
+import type { LedgerEnd, LedgerGenesis } from "./genesis.ts";
 import { sha256 } from "./sha256.ts";
 import { LedgerTexts } from "./texts.ts";
 import { flawOfLog, NotProvenError } from "./verify-text.ts";
@@ -65,7 +65,7 @@ export class LedgerCopy {
   }
 
   /** Where the batches so far end. */
-  get end(): Cut {
+  get end(): LedgerEnd {
     return { sequence: this.sequence, batch: this.history.size, chainHash: this.history.root.toHex() };
   }
 
@@ -98,11 +98,11 @@ export class LedgerCopy {
     this.unstoredBytes += body.bundles.reduce((sum, { size }) => sum + size, CERTIFICATE_BYTES);
   }
 
-  /** @param cut where the ledger must end, if that is known @throws {NotProvenError} */
-  finish(cut?: Cut): void {
+  /** @param ledgerEnd where the ledger must end, if that is known @throws {NotProvenError} */
+  finish(ledgerEnd?: LedgerEnd): void {
     const flaw = this.verifier.finish();
     if (flaw !== undefined) throw new NotProvenError(`the log ${flawOfLog(flaw)}.`);
-    if (cut !== undefined) requireCut(this.end, cut);
+    if (ledgerEnd !== undefined) requireEnd(this.end, ledgerEnd);
     this.write();
   }
 
@@ -114,11 +114,11 @@ export class LedgerCopy {
 }
 
 /** @throws {NotProvenError} */
-export function requireCut(end: Cut, cut: Cut): void {
-  if (!Bun.deepEquals(end, cut)) throw new NotProvenError("the log does not end where its successor begins.");
+export function requireEnd(end: LedgerEnd, ledgerEnd: LedgerEnd): void {
+  if (!Bun.deepEquals(end, ledgerEnd)) throw new NotProvenError("the log does not end where its successor begins.");
 }
 
-/** Whether the store holds the whole ledger up to the cut, with the cut's certificate. */
-export function reachesCut(store: LedgerStore, { batch, chainHash }: Cut): boolean {
+/** Whether the store holds the whole ledger up to its recorded end, with its last certificate. */
+export function reachesEnd(store: LedgerStore, { batch, chainHash }: LedgerEnd): boolean {
   return batch === 0 || store.certificateFrom(batch)?.outcome.chainHash === chainHash;
 }

@@ -53,7 +53,7 @@ interface Readable {
   readonly archive: Archive;
   readonly texts: LedgerTexts;
   /** The certificate that proves every entry of a past ledger. */
-  readonly cut?: ExecutedCertificate | undefined;
+  readonly finalCertificate?: ExecutedCertificate | undefined;
 }
 
 export function ledgerOperations(register: Register, parts: LedgerParts): void {
@@ -82,7 +82,7 @@ export function ledgerOperations(register: Register, parts: LedgerParts): void {
   register(proveEntry, async ({ sequence }) => {
     const service = served();
     const source = readable(service, past?.of(sequence));
-    const checkpoint = source.cut ?? service.host.replica.checkpoint;
+    const checkpoint = source.finalCertificate ?? service.host.replica.checkpoint;
     const proof = prove(service, source, sequence, checkpoint);
     const isCovered = checkpoint !== undefined && proof.executed.batch === checkpoint.batch;
     const certificate = source.texts.certificate(proof);
@@ -218,7 +218,8 @@ function clientOf(
 
 function readable({ host, texts }: LedgerService, past: PastLedger | undefined): Readable {
   if (past === undefined) return { archive: host.archive, texts };
-  if (past.archive !== undefined) return { archive: past.archive, texts: past.texts, cut: past.archive.newest };
+  if (past.archive !== undefined)
+    return { archive: past.archive, texts: past.texts, finalCertificate: past.archive.newest };
   const range = entriesOf(past);
   if (past.isLost) {
     const message = `The ledger has lost ${rangesText([range])}: no validator has them. An earlier backup or export may.`;
@@ -247,8 +248,13 @@ function entryResult({ sequence, result, commit: { view, digest } }: EntryProof)
 }
 
 /** @param by the certificate to prove the entry with, if it covers the entry */
-function prove({ host }: LedgerService, { archive, cut }: Readable, sequence: number, by = cut): EntryProof {
-  const proof = archive.prove(sequence, by, cut !== undefined);
+function prove(
+  { host }: LedgerService,
+  { archive, finalCertificate }: Readable,
+  sequence: number,
+  by = finalCertificate,
+): EntryProof {
+  const proof = archive.prove(sequence, by, finalCertificate !== undefined);
   if (proof !== undefined) return proof;
   throw new ApiError("unknown_entry", { details: { last: host.sequence } });
 }

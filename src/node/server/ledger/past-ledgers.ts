@@ -16,8 +16,8 @@ import type { PastIdentities } from "../../../core/ledger/past-identities.ts";
 import type { ReplicaId } from "../../../core/raft/types.ts";
 import { isNoRoom } from "../../../core/wal/errors.ts";
 import { nodeLimits } from "../../limits.ts";
-import { type Cut, type LedgerGenesis, predecessorsOf } from "./genesis.ts";
-import { decodeLoggedBatch, encodeLoggedBatch, LedgerCopy, reachesCut } from "./ledger-copy.ts";
+import { type LedgerEnd, type LedgerGenesis, predecessorsOf } from "./genesis.ts";
+import { decodeLoggedBatch, encodeLoggedBatch, LedgerCopy, reachesEnd } from "./ledger-copy.ts";
 import { ledgerPath, removeDatabase } from "./ledger-files.ts";
 import { sha256 } from "./sha256.ts";
 import { LedgerTexts } from "./texts.ts";
@@ -29,7 +29,7 @@ const LACKING = 0;
 
 export interface PastLedger {
   readonly genesis: LedgerGenesis;
-  readonly cut: Cut;
+  readonly ledgerEnd: LedgerEnd;
   texts: LedgerTexts;
   /** Undefined until this node has the whole ledger. */
   archive: Archive | undefined;
@@ -61,7 +61,7 @@ interface PastLedgerPorts {
 
 /**
  * A message names a ledger and a batch. Without batches it asks for those from there on. Only a node with the whole
- * ledger sends batches, and any other says that it lacks them. The receiver trusts no peer: it checks every signature, and the end against the cut.
+ * ledger sends batches, and any other says that it lacks them. The receiver trusts no peer: it checks every signature, and the last entry against the end that the genesis records.
  */
 export class PastLedgers {
   /** Oldest first. */
@@ -82,10 +82,10 @@ export class PastLedgers {
     present: LedgerGenesis,
     private readonly ports: PastLedgerPorts,
   ) {
-    this.all = predecessorsOf(present).map(({ genesis, cut }) => {
+    this.all = predecessorsOf(present).map(({ genesis, ledgerEnd }) => {
       return {
         genesis,
-        cut,
+        ledgerEnd,
         texts: new LedgerTexts(genesis.nodes),
         archive: undefined,
         identities: undefined,
@@ -95,16 +95,16 @@ export class PastLedgers {
     for (const past of this.all) {
       const store = this.open(past);
       past.isLost = store.isLost;
-      if (!reachesCut(store, past.cut)) continue;
+      if (!reachesEnd(store, past.ledgerEnd)) continue;
       const state = emptyState(past);
-      replayStored(state, store, past.cut.batch);
+      replayStored(state, store, past.ledgerEnd.batch);
       serve(past, store, state);
     }
   }
 
   /** The past ledger that has the entry, if it is not one of the present ledger. */
   of(sequence: number): PastLedger | undefined {
-    return this.all.find(({ cut }) => sequence <= cut.sequence);
+    return this.all.find(({ ledgerEnd }) => sequence <= ledgerEnd.sequence);
   }
 
   /** Whether another node is sending a ledger. A fetch whose sender has fallen silent keeps its batches, but does not count. */
@@ -178,7 +178,7 @@ export class PastLedgers {
     if (past.isLost || otherValidators?.()?.every((peer) => lacking?.has(peer) === true) !== true) return;
     past.isLost = true;
     this.fetch = undefined;
-    const message = `no validator has the earlier ledger that ends with entry ${past.cut.sequence}: a retry of one of its entries is appended again`;
+    const message = `no validator has the earlier ledger that ends with entry ${past.ledgerEnd.sequence}: a retry of one of its entries is appended again`;
     log.warn({ ledger: past.genesis.clusterId }, message);
     unlessFull(() => this.open(past).markLost());
   }
@@ -195,7 +195,7 @@ export class PastLedgers {
     const message = messageAbout(past, from);
     const empty = message.length;
     for (let i = 0; i < limits.maxBatchesAhead && message.length < limits.maxBatchBytes; i++) {
-      const kept = from + i <= past.cut.batch ? past.archive.find(from + i) : undefined;
+      const kept = from + i <= past.ledgerEnd.batch ? past.archive.find(from + i) : undefined;
       if (kept === undefined) break;
       message.blob(encodeLoggedBatch(kept));
     }
@@ -203,23 +203,23 @@ export class PastLedgers {
   }
 
   private take(peer: ReplicaId, past: PastLedger, batches: ByteReader): void {
-    const { genesis, cut } = past;
+    const { genesis, ledgerEnd } = past;
     this.lacking.get(past)?.delete(peer);
     try {
       this.fetch ??= { past, copy: new LedgerCopy(genesis, this.emptied(past)), state: emptyState(past) };
       const { copy, state } = this.fetch;
-      while (batches.remaining > 0 && copy.end.batch < cut.batch) {
+      while (batches.remaining > 0 && copy.end.batch < ledgerEnd.batch) {
         const batch = decodeLoggedBatch(batches.blob());
         copy.add(batch);
         if (state.isEnded) state.handOver();
         state.execute(batch.body);
       }
       this.lastPieceAtMs = this.ports.monotonicMs();
-      if (copy.end.batch === cut.batch) {
-        copy.finish(cut);
+      if (copy.end.batch === ledgerEnd.batch) {
+        copy.finish(ledgerEnd);
         serve(past, this.open(past), state);
         this.fetch = undefined;
-        this.ports.log.info({ ledger: genesis.clusterId }, `this node now has the entries up to ${cut.sequence}`);
+        this.ports.log.info({ ledger: genesis.clusterId }, `this node now has the entries up to ${ledgerEnd.sequence}`);
       }
       this.ask(peer);
     } catch (error) {
@@ -257,9 +257,9 @@ function emptyState({ genesis }: PastLedger): Ledger {
   return new Ledger({ sha256, initialValidators: genesis, program: appendProgram, onExecuted: () => {} });
 }
 
-/** @param state the state at the cut. It is saved, so that a later start need not execute the ledger again */
+/** @param state the state at the ledger's end. It is saved, so that a later start need not execute the ledger again */
 function serve(past: PastLedger, store: SqliteLedger, state: Ledger): void {
-  const { batch } = past.cut;
+  const { batch } = past.ledgerEnd;
   if (store.stateUpTo(batch)?.batches !== batch) unlessFull(() => store.saveState(batch, state.save()));
   if (state.isEnded) state.handOver();
   const { sets } = state;

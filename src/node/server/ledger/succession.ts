@@ -9,7 +9,7 @@ import { StartError } from "../../../core/kernel/start-error.ts";
 import type { SegmentedLog } from "../../../core/wal/log.ts";
 import { type LedgerIdentity, type Predecessor, predecessorsOf } from "./genesis.ts";
 import { isCreatedAfter } from "./key-use.ts";
-import { reachesCut } from "./ledger-copy.ts";
+import { reachesEnd } from "./ledger-copy.ts";
 import { ledgerPath, notePresentLedger, presentLedger } from "./ledger-files.ts";
 import { readArchive } from "./open-validator.ts";
 import { sha256 } from "./sha256.ts";
@@ -64,29 +64,29 @@ export async function succeedLedger(
 }
 
 /** Moves the batches after the last checkpoint from the log to the database. A node that lacks some fetches them later. */
-function seal(directory: string, { genesis, cut }: Predecessor, engine: Engine): void {
+function seal(directory: string, { genesis, ledgerEnd }: Predecessor, engine: Engine): void {
   const store = new SqliteLedger(ledgerPath(directory, genesis.clusterId), genesis.clusterId, sha256);
   try {
     // The key never signs again, also if the records are gone and the node returns to the earlier genesis (rule P5).
     store.markSigned();
-    if (store.batches === cut.batch && reachesCut(store, cut)) return;
+    if (store.batches === ledgerEnd.batch && reachesEnd(store, ledgerEnd)) return;
     const archive = readArchive(genesis, store, engine);
     for (const record of new RecordLog(engine.log, LEDGER_GROUP).read(sha256)) {
       if (record.type === "decided") archive.decided(record.certificate);
     }
     const { newest, lastCertified } = archive;
-    if (lastCertified > cut.batch) {
+    if (lastCertified > ledgerEnd.batch) {
       throw new StartError(
-        `This node has ${lastCertified} batches of the earlier ledger, but the new genesis keeps only ${cut.batch}: start it with its earlier keys. ` +
+        `This node has ${lastCertified} batches of the earlier ledger, but the new genesis keeps only ${ledgerEnd.batch}: start it with its earlier keys. ` +
           'If no node has started with the new ones, run "mufakat ledger continue" again. Otherwise save its entries with ' +
           '"mufakat ledger export", and replace it.',
       );
     }
-    if (newest?.outcome.chainHash !== cut.chainHash) return;
-    const rest = Array.from({ length: cut.batch - store.batches }, (_, i) => archive.find(store.batches + 1 + i));
+    if (newest?.outcome.chainHash !== ledgerEnd.chainHash) return;
+    const rest = Array.from({ length: ledgerEnd.batch - store.batches }, (_, i) => archive.find(store.batches + 1 + i));
     store.append(
       rest.flatMap((kept) =>
-        kept?.batch === cut.batch ? { ...kept, executed: kept.executed ?? newest } : (kept ?? []),
+        kept?.batch === ledgerEnd.batch ? { ...kept, executed: kept.executed ?? newest } : (kept ?? []),
       ),
     );
   } finally {

@@ -14,7 +14,7 @@ import { isSameJson, parseExactly } from "../../../api/text/exact-json.ts";
 import { jsonDocuments } from "../../../api/text/json-stream.ts";
 import { readJson } from "../../../api/text/json.ts";
 import { nodeLimits } from "../../limits.ts";
-import { type Cut, type LedgerGenesis, predecessorsOf } from "./genesis.ts";
+import { type LedgerEnd, type LedgerGenesis, predecessorsOf } from "./genesis.ts";
 import { sha256 } from "./sha256.ts";
 import { LedgerTexts } from "./texts.ts";
 
@@ -36,10 +36,10 @@ export interface LogSource {
   readonly sets: readonly ValidatorSet[];
 }
 
-/** A genesis, and its cut if another one continues it. */
+/** A genesis, and where its ledger ends if another one continues it. */
 interface Ledger {
   readonly genesis: LedgerGenesis;
-  readonly cut?: Cut | undefined;
+  readonly ledgerEnd?: LedgerEnd | undefined;
 }
 
 interface Log extends Ledger {
@@ -115,11 +115,11 @@ export class TextVerifier {
 
   private openLog(first: z.output<typeof BatchText>): Log {
     const earlier = this.acceptsEarlierLogs ? predecessorsOf(this.genesis) : [];
-    const { genesis, cut }: Ledger = earlier.find((ledger) => {
+    const { genesis, ledgerEnd }: Ledger = earlier.find((ledger) => {
       const { commit } = new LedgerTexts(ledger.genesis.nodes).readBatch(first, sha256);
       return this.verifierOf(ledger.genesis).isCommitted(commit);
     }) ?? { genesis: this.genesis };
-    return { genesis, cut, verifier: new LogVerifier(this.verifierOf(genesis), this.verification), batches: 0 };
+    return { genesis, ledgerEnd, verifier: new LogVerifier(this.verifierOf(genesis), this.verification), batches: 0 };
   }
 
   private verifyDocument(value: unknown): Proven {
@@ -157,12 +157,12 @@ export class TextVerifier {
 
   private verifyEntry(certificate: z.output<typeof Certificate>): Proven {
     const { sequence, executed, changes } = certificate;
-    const earlier = predecessorsOf(this.genesis).find(({ cut }) => sequence <= cut.sequence);
+    const earlier = predecessorsOf(this.genesis).find(({ ledgerEnd }) => sequence <= ledgerEnd.sequence);
     if (earlier !== undefined) {
-      if (executed.chain_hash === earlier.cut.chainHash)
+      if (executed.chain_hash === earlier.ledgerEnd.chainHash)
         return new TextVerifier(earlier.genesis).verifyEntry(certificate);
       throw new NotProvenError(
-        `entry ${sequence} is older than this genesis file, and is not proven against its cut: use the genesis file under which the receipt was given, or fetch the entry again.`,
+        `entry ${sequence} is older than this genesis file, and is not proven against the end that it records: use the genesis file under which the receipt was given, or fetch the entry again.`,
       );
     }
     const texts = new LedgerTexts(this.genesis.nodes);
@@ -191,12 +191,12 @@ function addBatch(log: Log, text: z.output<typeof BatchText>): void {
   if (next !== undefined) checkChange(sets.slice(0, known), next);
 }
 
-function finishLog({ genesis, cut, verifier, batches, chainHash }: Log): Proven {
+function finishLog({ genesis, ledgerEnd, verifier, batches, chainHash }: Log): Proven {
   const flaw = verifier.finish();
   if (flaw !== undefined) throw new NotProvenError(`the log ${flawOfLog(flaw)}.`);
-  if (cut !== undefined && cut.chainHash !== chainHash) {
+  if (ledgerEnd !== undefined && ledgerEnd.chainHash !== chainHash) {
     throw new NotProvenError(
-      "the log is older than this genesis file, and does not end at its cut: use the genesis file under which it was exported.",
+      "the log is older than this genesis file, and does not end where that file says: use the genesis file under which it was exported.",
     );
   }
   return { type: "log", batches, entries: verifier.entries - (genesis.sequenceBefore ?? 0) };

@@ -21,7 +21,7 @@ export interface MessageSource {
 export interface Batch {
   readonly messages: readonly MessageView[];
   /** More messages may follow, although the batch is shorter than its limit. */
-  readonly isCut: boolean;
+  readonly isTruncated: boolean;
 }
 
 interface Anchor {
@@ -47,9 +47,9 @@ export function readPage(source: MessageSource, { state, after, limit }: BrowseR
 async function readLive(source: MessageSource, after: string | undefined, limit: number): Promise<MessageView[]> {
   const page: MessageView[] = [];
   while (page.length < limit) {
-    const { messages, isCut } = await source.read(page.at(-1)?.id ?? after, limit - page.length);
+    const { messages, isTruncated } = await source.read(page.at(-1)?.id ?? after, limit - page.length);
     page.push(...messages);
-    if (!isCut) break;
+    if (!isTruncated) break;
   }
   return page;
 }
@@ -65,11 +65,11 @@ async function readDeadLetters(
   const anchors: Anchor[] = last === undefined ? [] : [last];
   while (page.length < limit) {
     const anchor = anchors.at(-1);
-    const { messages, isCut } = await source.read(anchor?.id, limit - page.length);
+    const { messages, isTruncated } = await source.read(anchor?.id, limit - page.length);
     if (anchor === undefined || (await wasInPlace(source, anchor, messages))) {
       page.push(...messages);
       anchors.push(...messages);
-      if (!isCut) break;
+      if (!isTruncated) break;
       continue;
     }
     anchors.pop();

@@ -55,7 +55,7 @@ export function openApplication(
       group,
       sources: groups.backupSources(group),
       store: engine.snapshots.store,
-      cuts: engine.cuts,
+      consistentSnapshots: engine.consistentSnapshots,
       wallMs: () => systemClock.wallMs(),
       cluster: () => context.identity,
       dial,

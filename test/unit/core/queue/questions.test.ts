@@ -66,8 +66,8 @@ describe("a question about a shard", () => {
     );
     const ask = (after: number) =>
       answerTo(full, { type: "messages", queue: "q", state: "ready", after, limit: 9, withReasons: true }, 0);
-    expect(ask(0)).toMatchObject({ messages: [{ message: 1 }], isCut: true });
-    expect(ask(2)).toMatchObject({ messages: [{ message: 3 }], isCut: false });
+    expect(ask(0)).toMatchObject({ messages: [{ message: 1 }], isTruncated: true });
+    expect(ask(2)).toMatchObject({ messages: [{ message: 3 }], isTruncated: false });
   });
 
   test("is rejected if it is malformed, as is a truncated answer", () => {

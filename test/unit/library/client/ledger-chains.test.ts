@@ -187,7 +187,7 @@ describe("a successor genesis", () => {
       expect([await isValid(first, old), await isValid(second, old)]).toEqual([true, false]);
     }
     expect(await verify(third, logUpToCut)).toMatchObject({ entries: 3 });
-    await expect(verify(third, first.log)).rejects.toThrow("does not end at its cut");
+    await expect(verify(third, first.log)).rejects.toThrow("does not end where that file says");
   });
 
   test.each(['"sequence":3', '"runs_in":"restored"', first.operator.publicKey.toHex()])(

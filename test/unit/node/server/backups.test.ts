@@ -2,7 +2,10 @@ import { describe, expect, test } from "bun:test";
 import { ApiError } from "../../../../src/api/errors.ts";
 import type { SnapshotMade } from "../../../../src/node/engine/snapshots/snapshot-maker.ts";
 import type { Snapshot } from "../../../../src/core/raft/types.ts";
-import type { CutDone, CutGroup } from "../../../../src/node/engine/cuts/cut.ts";
+import type {
+  ConsistentSnapshotDone,
+  SnapshotGroup,
+} from "../../../../src/node/engine/consistent-snapshots/consistent-snapshot.ts";
 import { LEVEL_0_4 } from "../../../../src/core/kernel/feature-level.ts";
 import { nodeLimits } from "../../../../src/node/limits.ts";
 import { type BackupRequest, Backups, type OpenBackup } from "../../../../src/node/server/backup/backups.ts";
@@ -32,7 +35,7 @@ class Node {
   /** The URL of replica 2, which leads the other groups. */
   remoteUrl: string | undefined;
   /** The cuts so far, and the group that makes each of the next ones fail. */
-  readonly cuts: { groups: readonly CutGroup[]; pauseMs: number; isOpen: boolean }[] = [];
+  readonly cuts: { groups: readonly SnapshotGroup[]; pauseMs: number; isOpen: boolean }[] = [];
   readonly failures: number[] = [];
   readonly warnings: string[] = [];
   readonly backups: Backups;
@@ -45,13 +48,13 @@ class Node {
       ...status,
       members: status.members.map((member) => ({ ...member, address: addressOf(member.replica) })),
     });
-    const start = (parts: readonly CutGroup[], pauseMs: number, done: CutDone) => {
+    const start = (parts: readonly SnapshotGroup[], pauseMs: number, done: ConsistentSnapshotDone) => {
       const cut = { groups: parts, pauseMs, isOpen: true };
       queueMicrotask(() => done(this.failures.shift()));
       return { id: this.cuts.push(cut), end: () => void (cut.isOpen = false) };
     };
     this.backups = new Backups({
-      cuts: { start, snapshot: (_cut, _group, done) => void this.asked.push(done) },
+      consistentSnapshots: { start, snapshot: (_cut, _group, done) => void this.asked.push(done) },
       attemptsMs,
       group: this.group,
       log: { warn: (_fields, message) => void this.warnings.push(message) },
@@ -305,7 +308,10 @@ describe("a backup of a node", () => {
         if (url.endsWith("=local")) return new Response();
         const query = new URL(url).searchParams;
         expect(Number(query.get("cut"))).toBe(node.cuts.length);
-        const { stream } = await other.request({ only: Number(query.get("group")), cut: Number(query.get("cut")) });
+        const { stream } = await other.request({
+          only: Number(query.get("group")),
+          snapshotId: Number(query.get("cut")),
+        });
         const bytes = await new Response(stream).bytes();
         return new Response(cut ? bytes.slice(0, -30) : bytes);
       },

@@ -211,7 +211,7 @@ describe("a restored replica", () => {
 test("the receipt of an entry that a restore lost is not called a forgery under the successor", async () => {
   const [cut, successor] = [{ sequence: 1, batch: 1, chainHash: "0".repeat(64) }, newPath()];
   const nodes = new Map([["node1", { host: "127.0.0.1", port: 1 }]]);
-  writeGenesis(successor, "test", nodes, { genesis, cut, runsIn: "", operator: hosts.operator });
+  writeGenesis(successor, "test", nodes, { genesis, ledgerEnd: cut, runsIn: "", operator: hosts.operator });
   const receipt = new LedgerTexts(genesis.nodes, host.sets).certificate(host.archive.prove(LAST)!);
   const inputs = ["ledger", "verify", fileWith(JSON.stringify(receipt)), "--genesis", join(successor, "genesis.json")];
   expect(await cli(inputs)).toMatchObject({ code: 65, stderr: expect.stringContaining("from another ledger") });
@@ -220,7 +220,12 @@ test("the receipt of an entry that a restore lost is not called a forgery under 
 test("a node fetches an earlier ledger past a peer that lies, and proves its entries against the cut", async () => {
   const cut = { sequence: LAST, batch: LAST, chainHash: host.archive.newest!.outcome.chainHash };
   const nodes = new Map([["node1", { host: "127.0.0.1", port: 1 }]]);
-  const successor = writeGenesis(newPath(), "test", nodes, { genesis, cut, runsIn: "", operator: hosts.operator });
+  const successor = writeGenesis(newPath(), "test", nodes, {
+    genesis,
+    ledgerEnd: cut,
+    runsIn: "",
+    operator: hosts.operator,
+  });
   const sent: { readonly to: number; readonly payload: Uint8Array }[] = [];
   const warnings: string[] = [];
   let nowMs = 0;

@@ -28,7 +28,7 @@ function changingSource(changes: Change[][]): MessageSource {
       const start = letters.findIndex(({ id }) => id === after) + 1;
       const rest = after !== undefined && start === 0 ? [] : letters.slice(start);
       const messages = rest.slice(0, Math.min(BATCH, limit));
-      return { messages, isCut: messages.length < rest.length };
+      return { messages, isTruncated: messages.length < rest.length };
     },
     async find(id) {
       change();

@@ -27,7 +27,7 @@ const operatorIn = (name: string) => readSecrets(join(root, name, "operator.secr
 
 function successor(name: string, genesis: LedgerGenesis, sequence: number, operator = operatorIn("first")) {
   const cut = { sequence, batch: 3, chainHash: "ab".repeat(32) };
-  return writeGenesis(join(root, name), "test", nodes, { genesis, cut, runsIn: name, operator });
+  return writeGenesis(join(root, name), "test", nodes, { genesis, ledgerEnd: cut, runsIn: name, operator });
 }
 
 const first = writeGenesis(join(root, "first"), "test", nodes);
@@ -37,8 +37,8 @@ test("a successor has new keys, and embeds every earlier genesis with its cut", 
   const third = successor("third", second, 9, operatorIn("second"));
   expect(third.sequenceBefore).toBe(9);
   expect(predecessorsOf(third)).toMatchObject([
-    { genesis: first, cut: { sequence: 7 }, runsIn: "second" },
-    { genesis: second, cut: { sequence: 9 }, runsIn: "third" },
+    { genesis: first, ledgerEnd: { sequence: 7 }, runsIn: "second" },
+    { genesis: second, ledgerEnd: { sequence: 9 }, runsIn: "third" },
   ]);
   const keys = [first, second, third].flatMap((genesis) => [...genesis.keys, genesis.operatorKey]);
   expect(new Set(keys.map((key) => key.toHex())).size).toBe(9);

@@ -215,8 +215,8 @@ export class EmbeddedQueues implements QueueBackend {
     const read = async (id: string | undefined, limit: number): Promise<Batch> => {
       const after = numberOf(shard, id ?? "") ?? 0;
       const question = { type: "messages", queue, state: request.state, after, limit, withReasons: true } as const;
-      const { messages, nowMs, isCut } = await query(shard, question, "messages");
-      return { messages: messages.map((stored) => viewOf(shard, stored, nowMs)), isCut };
+      const { messages, nowMs, isTruncated } = await query(shard, question, "messages");
+      return { messages: messages.map((stored) => viewOf(shard, stored, nowMs)), isTruncated };
     };
     return readPage({ read, find: (id) => this.message(queue, id) }, request);
   }
@@ -315,11 +315,11 @@ export class EmbeddedQueues implements QueueBackend {
   async schedules(queue: string): Promise<readonly ScheduleView[]> {
     const shard = this.shard(queue);
     const found: ScheduleView[] = [];
-    for (let isCut = true; isCut;) {
+    for (let isTruncated = true; isTruncated;) {
       const question = { type: "schedules", queue, after: found.at(-1)?.id ?? "" } as const;
       const answer = await query(shard, question, "schedules");
       found.push(...answer.schedules.map(viewSchedule));
-      isCut = answer.isCut;
+      isTruncated = answer.isTruncated;
     }
     return found;
   }

@@ -35,7 +35,7 @@ export async function readBatch(
   const inputs = [STATES.indexOf(state), after, Math.min(PAGE, limit), isBackwards ? 1 : 0];
   const options = { isRead: true, needs: left.due | left.places };
   const [more, ...views] = (await calls.call("browse", queue, inputs, options)) as [number, ...ViewField[]];
-  return { messages: viewsOf(queue, views), isCut: more === 1 };
+  return { messages: viewsOf(queue, views), isTruncated: more === 1 };
 }
 
 /** Reads the messages with these numbers, a few in each call, as they are needed. It omits those in another state. */

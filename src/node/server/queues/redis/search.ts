@@ -96,11 +96,11 @@ async function* entriesOf(
     return;
   }
   for (let position = after, hasMore = true; hasMore;) {
-    const { messages, isCut } = await readBatch(calls, queue, state, position, { isBackwards });
+    const { messages, isTruncated } = await readBatch(calls, queue, state, position, { isBackwards });
     const entries = messages.map(entryOf);
     yield* entries;
     position = entries.at(-1)?.[0] ?? position;
-    hasMore = isCut;
+    hasMore = isTruncated;
   }
 }
 

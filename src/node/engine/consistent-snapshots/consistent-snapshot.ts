@@ -1,47 +1,47 @@
 import type { GroupId, ReplicaId } from "../../../core/raft/types.ts";
 import { nodeLimits } from "../../limits.ts";
 import type { SnapshotMark } from "../snapshots/snapshot-marks.ts";
-import type { CutMessage, CutStep } from "./cut-messages.ts";
-import type { CutPorts } from "./cut-ports.ts";
+import type { ConsistentSnapshotMessage, ConsistentSnapshotStep } from "./messages.ts";
+import type { ConsistentSnapshotPorts } from "./dependencies.ts";
 import type { KeptSnapshots } from "./kept-snapshots.ts";
 
-/** One group's part in a cut. */
-export interface CutGroup {
+/** One group's part in a consistent snapshot. */
+export interface SnapshotGroup {
   readonly group: GroupId;
   readonly leader: ReplicaId;
   /** Whether this node's replica provides the snapshot. Otherwise the leader's does. */
   readonly isHere: boolean;
 }
 
-/** Called once. @param failedGroup a group that prevented the cut, or undefined if it has succeeded */
-export type CutDone = (failedGroup: GroupId | undefined) => void;
+/** Called once. @param failedGroup a group that prevented the consistent snapshot, or undefined if it has succeeded */
+export type ConsistentSnapshotDone = (failedGroup: GroupId | undefined) => void;
 
-interface Part extends CutGroup {
+interface Part extends SnapshotGroup {
   answer: "none" | "paused" | "confirmed" | "refused";
   /** Set once the group is paused, if this node provides its snapshot. */
   mark: SnapshotMark | undefined;
 }
 
-/** How often a cut reminds the other nodes to keep its snapshots. */
+/** How often a consistent snapshot reminds the other nodes to keep its snapshots. */
 const KEEP_EVERY_MS = nodeLimits.backupKeepMs / 10;
 
 /**
  * One attempt to find a common moment of all groups (rule M3). The moment is when the last leader's `paused` arrives.
  * Every entry up to a group's pause was appended before it, and every later entry commits after it.
  */
-export class Cut {
+export class ConsistentSnapshot {
   private phase: "new" | "pausing" | "confirming" | "made" | "ended" = "new";
   private readonly parts: Part[];
-  /** When the phase times out, or when a cut that is made sends its next reminder. */
+  /** When the phase times out, or when a consistent snapshot that is made sends its next reminder. */
   private dueMs = 0;
 
   constructor(
     readonly id: number,
-    groups: readonly CutGroup[],
+    groups: readonly SnapshotGroup[],
     private readonly pauseMs: number,
-    private readonly ports: CutPorts,
+    private readonly ports: ConsistentSnapshotPorts,
     private readonly kept: KeptSnapshots,
-    private readonly done: CutDone,
+    private readonly done: ConsistentSnapshotDone,
   ) {
     this.parts = groups.map((group) => ({ ...group, answer: "none", mark: undefined }));
   }
@@ -50,17 +50,17 @@ export class Cut {
     return this.phase !== "made" && this.phase !== "ended";
   }
 
-  heard(peer: ReplicaId, message: CutMessage, nowMs: number): void {
-    const { cut, group } = message;
+  heard(peer: ReplicaId, message: ConsistentSnapshotMessage, nowMs: number): void {
+    const { snapshotId, group } = message;
     const part = this.parts.find((each) => each.group === group && each.leader === peer);
-    if (cut !== this.id || part === undefined || part.answer === "refused") return;
+    if (snapshotId !== this.id || part === undefined || part.answer === "refused") return;
     if (message.step === "confirmed" || message.step === "refused") part.answer = message.step;
     if (message.step !== "paused" || part.answer !== "none") return;
     part.answer = "paused";
     if (!part.isHere) return;
     // This replica cannot have applied a later entry, because the leader is still paused.
     part.mark = this.ports.group(group)?.markSnapshot(message.index, message.term);
-    if (part.mark !== undefined) this.kept.add(this.ports.self, cut, group, part.mark, nowMs);
+    if (part.mark !== undefined) this.kept.add(this.ports.self, snapshotId, group, part.mark, nowMs);
   }
 
   turn(nowMs: number): void {
@@ -118,7 +118,7 @@ export class Cut {
     this.done(group);
   }
 
-  private tellLeaders(stepFor: (part: Part) => CutStep): void {
+  private tellLeaders(stepFor: (part: Part) => ConsistentSnapshotStep): void {
     for (const part of this.parts) this.ports.send(part.leader, this.id, part.group, stepFor(part));
   }
 }

@@ -7,7 +7,7 @@ import { OVERTAKEN, type SnapshotMark } from "../snapshots/snapshot-marks.ts";
 interface Kept {
   /** The node that takes the backup. */
   readonly owner: ReplicaId;
-  readonly cut: number;
+  readonly snapshotId: number;
   readonly group: GroupId;
   readonly mark: SnapshotMark;
   heardAtMs: number;
@@ -18,7 +18,7 @@ interface Kept {
 }
 
 /**
- * The snapshots that this node provides for cuts, its own or a peer's. It keeps one for each owner and group, until the
+ * The snapshots that this node provides for consistent snapshots, its own or a peer's. It keeps one for each owner and group, until the
  * owner drops it or falls silent.
  */
 export class KeptSnapshots {
@@ -26,22 +26,31 @@ export class KeptSnapshots {
 
   constructor(private readonly store: Pick<SnapshotStore, "pin">) {}
 
-  add(owner: ReplicaId, cut: number, group: GroupId, mark: SnapshotMark, nowMs: number): void {
+  add(owner: ReplicaId, snapshotId: number, group: GroupId, mark: SnapshotMark, nowMs: number): void {
     for (const kept of this.all) if (kept.owner === owner && kept.group === group) this.remove(kept);
-    this.all.add({ owner, cut, group, mark, heardAtMs: nowMs, result: undefined, waiting: [], unpin: undefined });
+    this.all.add({
+      owner,
+      snapshotId,
+      group,
+      mark,
+      heardAtMs: nowMs,
+      result: undefined,
+      waiting: [],
+      unpin: undefined,
+    });
   }
 
   /** Starts the build, unless it has begun, and keeps the snapshot for longer. */
-  keep(cut: number, group: GroupId, nowMs: number): void {
-    const kept = this.find(cut, group);
+  keep(snapshotId: number, group: GroupId, nowMs: number): void {
+    const kept = this.find(snapshotId, group);
     if (kept === undefined) return;
     kept.heardAtMs = nowMs;
     this.build(kept);
   }
 
   /** Calls `done` once. The snapshot is pinned during the call. */
-  snapshot(cut: number, group: GroupId, done: SnapshotMade): void {
-    const kept = this.find(cut, group);
+  snapshot(snapshotId: number, group: GroupId, done: SnapshotMade): void {
+    const kept = this.find(snapshotId, group);
     if (kept === undefined) done(OVERTAKEN, undefined);
     else if (kept.result !== undefined) done(...kept.result);
     else {
@@ -50,8 +59,8 @@ export class KeptSnapshots {
     }
   }
 
-  drop(cut: number, group: GroupId): void {
-    const kept = this.find(cut, group);
+  drop(snapshotId: number, group: GroupId): void {
+    const kept = this.find(snapshotId, group);
     if (kept !== undefined) this.remove(kept);
   }
 
@@ -59,8 +68,8 @@ export class KeptSnapshots {
     for (const kept of this.all) if (nowMs - kept.heardAtMs > nodeLimits.backupKeepMs) this.remove(kept);
   }
 
-  private find(cut: number, group: GroupId): Kept | undefined {
-    return [...this.all].find((kept) => kept.cut === cut && kept.group === group);
+  private find(snapshotId: number, group: GroupId): Kept | undefined {
+    return [...this.all].find((kept) => kept.snapshotId === snapshotId && kept.group === group);
   }
 
   private build(kept: Kept): void {

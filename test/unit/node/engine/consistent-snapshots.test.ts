@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import type { GroupHost } from "../../../../src/node/engine/consensus/group-host.ts";
-import type { OpenCut } from "../../../../src/node/engine/cuts/cuts.ts";
+import type { OpenConsistentSnapshot } from "../../../../src/node/engine/consistent-snapshots/consistent-snapshots.ts";
 import { LEVEL_0_4 } from "../../../../src/core/kernel/feature-level.ts";
 import { Prng } from "../../../../src/core/kernel/prng.ts";
 import { nodeLimits } from "../../../../src/node/limits.ts";
@@ -9,7 +9,7 @@ import { fixedAndVariedSeeds } from "../../../support/seed.ts";
 
 const GROUPS = [0, 1, 2];
 
-interface Attempt extends OpenCut {
+interface Attempt extends OpenConsistentSnapshot {
   /** The node that keeps each group's snapshot. */
   readonly keepers: FakeNode[];
   readonly ends: (number | "made")[];
@@ -19,7 +19,7 @@ interface Attempt extends OpenCut {
 class Cluster extends FakeNodes {
   constructor() {
     super(4, Array(4).fill(LEVEL_0_4));
-    // The ids of cuts count from the identities, which are far apart in real nodes.
+    // The ids of consistent snapshots count from the identities, which are far apart in real nodes.
     for (const { host, self } of this.nodes) Object.assign(host.ingress, { identity: self * 1_000_000 });
     this.addGroup(1, [1, 2, 3]);
     this.addGroup(2, [2, 3, 4]);
@@ -54,11 +54,13 @@ class Cluster extends FakeNodes {
     const ends: Attempt["ends"] = [];
     const isHere = (group: number) => this.host(node, group).raft.configuration.voters.includes(node.self);
     const groups = GROUPS.map((group) => ({ group, leader: leaders[group]!.self, isHere: isHere(group) }));
-    const cut = node.engine.cuts.start(groups, nodeLimits.backupPauseMs, (failed) => ends.push(failed ?? "made"));
+    const cut = node.engine.consistentSnapshots.start(groups, nodeLimits.backupPauseMs, (failed) =>
+      ends.push(failed ?? "made"),
+    );
     return { ...cut, ends, keepers: GROUPS.map((group) => (isHere(group) ? node : leaders[group]!)) };
   }
 
-  /** Delivers only the `pause` messages of a new cut, and lets the leaders take them. */
+  /** Delivers only the `pause` messages of a new consistent snapshot, and lets the leaders take them. */
   pauseOnly(node: FakeNode): Attempt {
     const attempt = this.begin(node);
     node.turn();
@@ -88,7 +90,7 @@ class Cluster extends FakeNodes {
   contents({ id, keepers }: Attempt): (string[] | undefined)[] {
     const found: (string[] | undefined)[] = [];
     for (const [group, { engine, store }] of keepers.entries()) {
-      engine.cuts.snapshot(id, group, (_failure, snapshot) => {
+      engine.consistentSnapshots.snapshot(id, group, (_failure, snapshot) => {
         const bytes = snapshot && store.read(group, snapshot, 0, snapshot.totalBytes);
         found[group] = bytes && JSON.parse(new TextDecoder().decode(bytes)).applied;
       });
@@ -102,7 +104,7 @@ class Cluster extends FakeNodes {
 }
 
 // Rule M3.
-describe("a cut", () => {
+describe("a consistent snapshot", () => {
   test("gives snapshots of its moment, also of a group that its node lacks, although later entries are applied", () => {
     const cluster = new Cluster();
     for (const group of GROUPS) cluster.submit(cluster.node(2), group, "before");
@@ -175,7 +177,7 @@ describe("a cut", () => {
     expect(attempt.ends).toEqual([1]);
   });
 
-  test("is refused while another node's cut pauses a group", () => {
+  test("is refused while another node's consistent snapshot pauses a group", () => {
     const cluster = new Cluster();
     const attempts = [cluster.begin(cluster.node(2)), cluster.begin(cluster.node(3))];
     cluster.pass(50);
@@ -261,7 +263,7 @@ function contentsUnderFaults(seed: number): { made: number; failed: number } {
 }
 
 // Rule M3.
-test("a cut that contains a write contains every write that had returned before it, in any group", () => {
+test("a consistent snapshot that contains a write contains every write that had returned before it, in any group", () => {
   const count = Math.ceil(Number(process.env["MUFAKAT_SIM_SEEDS"] ?? 200) / 34);
   const runs = fixedAndVariedSeeds(0, count).map(contentsUnderFaults);
   expect(runs.reduce((sum, { made }) => sum + made, 0)).toBeGreaterThan(50);

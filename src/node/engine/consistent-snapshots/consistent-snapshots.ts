@@ -4,35 +4,36 @@ import type { GroupId, ReplicaId } from "../../../core/raft/types.ts";
 import type { SnapshotStore } from "../../../core/wal/snapshot-store.ts";
 import type { GroupServices } from "../consensus/group-services.ts";
 import type { SnapshotMade } from "../snapshots/snapshot-maker.ts";
-import type { CutMessage } from "./cut-messages.ts";
-import type { CutPorts } from "./cut-ports.ts";
-import { Cut, type CutDone, type CutGroup } from "./cut.ts";
+import type { ConsistentSnapshotMessage } from "./messages.ts";
+import type { ConsistentSnapshotPorts } from "./dependencies.ts";
+import { ConsistentSnapshot, type ConsistentSnapshotDone, type SnapshotGroup } from "./consistent-snapshot.ts";
 import { GroupPauses } from "./group-pauses.ts";
 import { KeptSnapshots } from "./kept-snapshots.ts";
 
-type CutServices = Pick<GroupServices, "self" | "features" | "isConnected" | "send" | "wake"> & Pick<CutPorts, "group">;
+type ConsistentSnapshotsServices = Pick<GroupServices, "self" | "features" | "isConnected" | "send" | "wake"> &
+  Pick<ConsistentSnapshotPorts, "group">;
 
-/** A cut, as the backup that has started it sees it. */
-export interface OpenCut {
+/** A consistent snapshot, as the backup that has started it sees it. */
+export interface OpenConsistentSnapshot {
   readonly id: number;
-  /** Releases the cut's pauses and snapshots on all nodes. */
+  /** Releases the consistent snapshot's pauses and snapshots on all nodes. */
   end(): void;
 }
 
 /**
- * A node's part in *cuts*, which give a backup one snapshot of each group, all of the same moment (rule M3). The node
- * may lead one {@link Cut} of its own, pause the groups that it leads, and keep snapshots.
+ * A node's part in *consistent snapshots*, which give a backup one snapshot of each group, all of the same moment (rule M3). The node
+ * may lead one {@link ConsistentSnapshot} of its own, pause the groups that it leads, and keep snapshots.
  */
-export class Cuts {
-  private readonly ports: CutPorts;
+export class ConsistentSnapshots {
+  private readonly ports: ConsistentSnapshotPorts;
   private readonly kept: KeptSnapshots;
   private readonly pauses: GroupPauses;
-  private own: Cut | undefined;
+  private own: ConsistentSnapshot | undefined;
   /** The messages that this node has sent to itself. */
-  private readonly looped: CutMessage[] = [];
+  private readonly looped: ConsistentSnapshotMessage[] = [];
 
   constructor(
-    private readonly services: CutServices,
+    private readonly services: ConsistentSnapshotsServices,
     store: Pick<SnapshotStore, "pin">,
   ) {
     const { self } = services;
@@ -42,8 +43,8 @@ export class Cuts {
       self,
       group: (group) => services.group(group),
       reaches,
-      send: (to, cut, group, step) => {
-        const message: CutMessage = { type: "cut", cut, group, ...step };
+      send: (to, snapshotId, group, step) => {
+        const message: ConsistentSnapshotMessage = { type: "consistentSnapshot", snapshotId, group, ...step };
         if (to === self) this.looped.push(message);
         else if (reaches(to)) services.send(to, message);
       },
@@ -57,40 +58,40 @@ export class Cuts {
     return this.pauses.isBusy || this.own?.isBusy === true;
   }
 
-  /** Starts a cut, and ends this node's previous one. Calls `done` in a later turn, unless the cut is ended first. */
-  start(groups: readonly CutGroup[], pauseMs: number, done: CutDone): OpenCut {
+  /** Starts a consistent snapshot, and ends this node's previous one. Calls `done` in a later turn, unless the consistent snapshot is ended first. */
+  start(groups: readonly SnapshotGroup[], pauseMs: number, done: ConsistentSnapshotDone): OpenConsistentSnapshot {
     const control = this.services.group(0);
     assert(control !== undefined, "a node hosts the control group");
     this.own?.end();
-    // The identity is unique to this process, so no message of another node's cut or of an earlier process matches.
+    // The identity is unique to this process, so no message of another node's consistent snapshot or of an earlier process matches.
     const id = (this.own?.id ?? Math.floor(control.ingress.identity / 2)) + 1;
-    const cut = new Cut(id, groups, pauseMs, this.ports, this.kept, done);
-    this.own = cut;
+    const attempt = new ConsistentSnapshot(id, groups, pauseMs, this.ports, this.kept, done);
+    this.own = attempt;
     this.services.wake();
     const end = (): void => {
-      cut.end();
+      attempt.end();
       this.services.wake();
     };
     return { id, end };
   }
 
-  /** Provides the snapshot that this node keeps for a cut. Calls `done` once; the snapshot is pinned during the call. */
-  snapshot(cut: number, group: GroupId, done: SnapshotMade): void {
-    this.kept.snapshot(cut, group, done);
+  /** Provides the snapshot that this node keeps for a consistent snapshot. Calls `done` once; the snapshot is pinned during the call. */
+  snapshot(snapshotId: number, group: GroupId, done: SnapshotMade): void {
+    this.kept.snapshot(snapshotId, group, done);
     this.services.wake();
   }
 
-  receive(peer: ReplicaId, message: CutMessage, nowMs: number): void {
+  receive(peer: ReplicaId, message: ConsistentSnapshotMessage, nowMs: number): void {
     switch (message.step) {
       case "pause":
         return this.pauses.pause(peer, message, nowMs);
       case "resume":
         return this.pauses.resume(message, nowMs);
       case "keep":
-        return this.kept.keep(message.cut, message.group, nowMs);
+        return this.kept.keep(message.snapshotId, message.group, nowMs);
       case "drop":
         this.pauses.drop(message);
-        return this.kept.drop(message.cut, message.group);
+        return this.kept.drop(message.snapshotId, message.group);
       case "paused":
       case "confirmed":
       case "refused":

@@ -2,14 +2,14 @@ import type { ReplicaId } from "../../../core/raft/types.ts";
 import { nodeLimits } from "../../limits.ts";
 import type { AnyGroup } from "../consensus/group-host.ts";
 import type { SnapshotMark } from "../snapshots/snapshot-marks.ts";
-import type { CutMessage } from "./cut-messages.ts";
-import type { CutPorts } from "./cut-ports.ts";
+import type { ConsistentSnapshotMessage } from "./messages.ts";
+import type { ConsistentSnapshotPorts } from "./dependencies.ts";
 import type { KeptSnapshots } from "./kept-snapshots.ts";
 
 interface Pause {
   /** The node that takes the backup. */
   readonly owner: ReplicaId;
-  readonly cut: number;
+  readonly snapshotId: number;
   readonly host: AnyGroup;
   /** The last entry of the log, whose term is this leader's. */
   readonly index: number;
@@ -21,12 +21,12 @@ interface Pause {
   untilMs: number;
 }
 
-/** A leader's side of cuts (rule M3): it pauses its group, and then confirms that the pause was unbroken. */
+/** A leader's side of consistent snapshots (rule M3): it pauses its group, and then confirms that the pause was unbroken. */
 export class GroupPauses {
   private readonly all = new Set<Pause>();
 
   constructor(
-    private readonly ports: CutPorts,
+    private readonly ports: ConsistentSnapshotPorts,
     private readonly kept: KeptSnapshots,
   ) {}
 
@@ -34,21 +34,25 @@ export class GroupPauses {
     return this.all.size > 0;
   }
 
-  pause(owner: ReplicaId, { cut, group, pauseMs, keeps }: CutMessage & { step: "pause" }, nowMs: number): void {
+  pause(
+    owner: ReplicaId,
+    { snapshotId, group, pauseMs, keeps }: ConsistentSnapshotMessage & { step: "pause" },
+    nowMs: number,
+  ): void {
     const host = this.ports.group(group);
     if (host?.pauseWrites() !== true) {
-      this.ports.send(owner, cut, group, { step: "refused" });
+      this.ports.send(owner, snapshotId, group, { step: "refused" });
       return;
     }
     const { lastIndex: index, lastTerm: term } = host.raft.log;
     const mark = keeps ? host.markSnapshot(index, term) : undefined;
-    if (mark !== undefined) this.kept.add(owner, cut, group, mark, nowMs);
+    if (mark !== undefined) this.kept.add(owner, snapshotId, group, mark, nowMs);
     const untilMs = nowMs + Math.min(pauseMs, nodeLimits.maxBackupPauseMs);
-    this.all.add({ owner, cut, host, index, term, mark, phase: "paused", untilMs });
-    this.ports.send(owner, cut, group, { step: "paused", index, term });
+    this.all.add({ owner, snapshotId, host, index, term, mark, phase: "paused", untilMs });
+    this.ports.send(owner, snapshotId, group, { step: "paused", index, term });
   }
 
-  resume(message: CutMessage, nowMs: number): void {
+  resume(message: ConsistentSnapshotMessage, nowMs: number): void {
     const pause = this.find(message);
     if (pause?.phase !== "paused") return;
     const { host } = pause;
@@ -63,33 +67,33 @@ export class GroupPauses {
     });
   }
 
-  drop(message: CutMessage): void {
+  drop(message: ConsistentSnapshotMessage): void {
     const pause = this.find(message);
     if (pause !== undefined) this.end(pause);
   }
 
   turn(nowMs: number): void {
     for (const pause of this.all) {
-      const { owner, cut, host, mark } = pause;
+      const { owner, snapshotId, host, mark } = pause;
       // Another leader can also answer a read barrier, but only in a later term.
       const leads = host.raft.role === "leader" && host.raft.term === pause.term;
       const isAwaited = nowMs < pause.untilMs && this.ports.reaches(owner);
       if (!leads || !isAwaited || mark?.failure !== undefined) this.refuse(pause);
       else if (pause.phase === "led" && (mark === undefined || mark.position !== undefined)) {
         this.end(pause);
-        this.ports.send(owner, cut, host.group, { step: "confirmed" });
+        this.ports.send(owner, snapshotId, host.group, { step: "confirmed" });
       }
     }
   }
 
-  private find({ cut, group }: CutMessage): Pause | undefined {
-    return [...this.all].find((pause) => pause.cut === cut && pause.host.group === group);
+  private find({ snapshotId, group }: ConsistentSnapshotMessage): Pause | undefined {
+    return [...this.all].find((pause) => pause.snapshotId === snapshotId && pause.host.group === group);
   }
 
   private refuse(pause: Pause): void {
     this.end(pause);
-    this.kept.drop(pause.cut, pause.host.group);
-    this.ports.send(pause.owner, pause.cut, pause.host.group, { step: "refused" });
+    this.kept.drop(pause.snapshotId, pause.host.group);
+    this.ports.send(pause.owner, pause.snapshotId, pause.host.group, { step: "refused" });
   }
 
   private end(pause: Pause): void {

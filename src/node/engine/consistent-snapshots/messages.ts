@@ -2,12 +2,16 @@ import { type ByteReader, type ByteWriter, DecodeError, readFlag } from "../../.
 import type { GroupId } from "../../../core/raft/types.ts";
 
 /**
- * The steps of a cut, between the node that takes a backup and the leader of one group (rule M3). The receiver must
+ * The steps of a consistent snapshot, between the node that takes a backup and the leader of one group (rule M3). The receiver must
  * support `LEVEL_0_4`.
  */
-export type CutMessage = { readonly type: "cut"; readonly cut: number; readonly group: GroupId } & CutStep;
+export type ConsistentSnapshotMessage = {
+  readonly type: "consistentSnapshot";
+  readonly snapshotId: number;
+  readonly group: GroupId;
+} & ConsistentSnapshotStep;
 
-export type CutStep =
+export type ConsistentSnapshotStep =
   /** Append nothing for at most `pauseMs`. `keeps`: the sender has no replica, so the leader provides the snapshot. */
   | { readonly step: "pause"; readonly pauseMs: number; readonly keeps: boolean }
   /** The leader's log ends with this entry. */
@@ -15,17 +19,17 @@ export type CutStep =
   /**
    * - `resume`: all groups are paused, so writes may go on.
    * - `confirmed`: the pause lasted until `resume`, and the sender still led the group after that.
-   * - `refused`: the sender does not lead, is paused for another cut, or cannot confirm.
+   * - `refused`: the sender does not lead, is paused for another consistent snapshot, or cannot confirm.
    * - `keep`: build the snapshot, and keep it. It is repeated for as long as the backup lasts.
-   * - `drop`: the cut has failed, or its backup has ended.
+   * - `drop`: the consistent snapshot has failed, or its backup has ended.
    */
   | { readonly step: "resume" | "confirmed" | "refused" | "keep" | "drop" };
 
 /** Codes on the wire: append only, never renumber. */
 const steps = ["pause", "paused", "resume", "confirmed", "refused", "keep", "drop"] as const;
 
-export function writeCutMessage(writer: ByteWriter, message: CutMessage): void {
-  writer.varint(message.cut);
+export function writeConsistentSnapshotMessage(writer: ByteWriter, message: ConsistentSnapshotMessage): void {
+  writer.varint(message.snapshotId);
   writer.varint(message.group);
   writer.u8(steps.indexOf(message.step));
   if (message.step === "pause") {
@@ -38,10 +42,10 @@ export function writeCutMessage(writer: ByteWriter, message: CutMessage): void {
 }
 
 /** @throws {DecodeError} */
-export function readCutMessage(reader: ByteReader): CutMessage {
-  const head = { type: "cut", cut: reader.varint(), group: reader.varint() } as const;
+export function readConsistentSnapshotMessage(reader: ByteReader): ConsistentSnapshotMessage {
+  const head = { type: "consistentSnapshot", snapshotId: reader.varint(), group: reader.varint() } as const;
   const step = steps[reader.u8()];
-  if (step === undefined) throw new DecodeError("unknown step of a cut");
+  if (step === undefined) throw new DecodeError("unknown step of a consistent snapshot");
   if (step === "paused") return { ...head, step, index: reader.varint(), term: reader.varint() };
   if (step !== "pause") return { ...head, step };
   const pauseMs = reader.varint();

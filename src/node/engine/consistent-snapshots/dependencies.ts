@@ -1,0 +1,13 @@
+import type { GroupId, ReplicaId } from "../../../core/raft/types.ts";
+import type { AnyGroup } from "../consensus/group-host.ts";
+import type { ConsistentSnapshotStep } from "./messages.ts";
+
+/** What both sides of a consistent snapshot need from their node. */
+export interface ConsistentSnapshotPorts {
+  readonly self: ReplicaId;
+  group(group: GroupId): AnyGroup | undefined;
+  /** Whether the node is this one, or is connected and knows the messages of a consistent snapshot. */
+  reaches(node: ReplicaId): boolean;
+  /** `to` may be this node. */
+  send(to: ReplicaId, snapshotId: number, group: GroupId, step: ConsistentSnapshotStep): void;
+}

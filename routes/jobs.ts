@@ -23,7 +23,14 @@ import {
 } from "../src/api/job-queue/search.ts";
 import { jobQueueStatistics } from "../src/api/job-queue/stats.ts";
 import { claimJobs, completeJob, extendJob, failJob, releaseJob } from "../src/api/job-queue/work.ts";
-import { askJobs, changeJobBound, executeJobs, listJobFailures, listJobQueues, readJobBound } from "../src/api/jobs.ts";
+import {
+  queryJobs,
+  changeJobBound,
+  executeJobs,
+  listJobFailures,
+  listJobQueues,
+  readJobBound,
+} from "../src/api/jobs.ts";
 import { jobTimeSeries } from "../src/api/time-series.ts";
 import type { Front } from "./http/exchange.ts";
 import { type Route, route } from "./http/route.ts";
@@ -36,7 +43,7 @@ export const jobRoutes: readonly Route[] = [
   route("GET", "/job-bound", readJobBound),
   route("PUT", "/job-bound", changeJobBound),
   route("POST", "/jobs/execute", executeJobs),
-  route("POST", "/jobs/ask", askJobs),
+  route("POST", "/jobs/ask", queryJobs),
 
   // Jobs as JSON. Below `/jobs/:queue`, they would clash with the two routes above.
   route("POST", "/job-queue/:queue/jobs", addJob, ["queue"]),

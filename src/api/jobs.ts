@@ -2,7 +2,7 @@ import { z } from "zod";
 import { jobCommands } from "../core/jobs/batch.ts";
 import { mayOverwrite, OPERATOR_COMMANDS, queuesOf } from "../core/jobs/commands.ts";
 import { splitQueueKey } from "../core/jobs/fields.ts";
-import { jobQuestion } from "../core/jobs/questions.ts";
+import { jobQuery } from "../core/jobs/queries.ts";
 import { DecodeError } from "../core/kernel/bytes.ts";
 import { JOBS_LEVEL, LEVEL_0_6 } from "../core/kernel/feature-level.ts";
 import { limits } from "../core/kernel/limits.ts";
@@ -14,7 +14,7 @@ import { EVERY_NAME, operation } from "./operation.ts";
 import { numbered, numberedErrors, readErrors } from "./queues/fields.ts";
 import { Base64Bytes, bytesOfField } from "./text/base64.ts";
 
-// `mufakat/bullmq` sends commands and questions in the formats of src/core/jobs, as base64, so
+// `mufakat/bullmq` sends commands and queries in the formats of src/core/jobs, as base64, so
 // the log's declarations serve the API too.
 
 const DEFAULT_PAGE = 100;
@@ -96,14 +96,14 @@ function commandName(act: { readonly type: string; readonly paused?: boolean }):
   return act.paused === false ? "resume" : act.type;
 }
 
-export const askJobs = operation({
+export const queryJobs = operation({
   name: "jobs.ask",
-  summary: "Answer a question of `mufakat/bullmq`. With `wait`, wait until there is work, an event or a cancellation.",
+  summary: "Answer a query of `mufakat/bullmq`. With `wait`, wait until there is work, an event or a cancellation.",
   input: z.strictObject({
     key_prefix: KeyPrefix,
-    // No grant can be checked for a question that names no queue. It is allowed only with a limit of 0, which reveals
+    // No grant can be checked for a query that names no queue. It is allowed only with a limit of 0, which reveals
     // no more than that the shard serves jobs.
-    question: base64Encoded(jobQuestion).refine((question) => "queue" in question || question.limit === 0, {
+    question: base64Encoded(jobQuery).refine((query) => "queue" in query || query.limit === 0, {
       error: "must name a queue: use jobs.list",
     }),
     wait: duration(0, limits.maxWaitMs).default(0),
@@ -113,7 +113,7 @@ export const askJobs = operation({
   access: {
     role: "reader",
     scope: "jobs",
-    names: ({ key_prefix, question }) => ("queue" in question ? [`${key_prefix}:${question.queue}`] : []),
+    names: ({ key_prefix, question: query }) => ("queue" in query ? [`${key_prefix}:${query.queue}`] : []),
   },
   retry: "read",
   audit: false,

@@ -154,8 +154,8 @@ export const modelPlants: Readonly<Record<string, ModelPlant>> = {
     breaks: "holders invalidate without checking the write's condition",
     promise: "C6 a version is replaced once",
     patches: [
-      patch(Directory.prototype, Directory.prototype["askOthers"], (original) => {
-        return function askOthers(entry) {
+      patch(Directory.prototype, Directory.prototype["invalidateOthers"], (original) => {
+        return function invalidateOthers(entry) {
           const { transaction } = entry;
           if (transaction?.message.type === "own") {
             const message = { ...transaction.message, condition: undefined };

@@ -125,12 +125,15 @@ interface StopRequests {
 function stopAsked(context: CliContext, supervised: boolean, reload: () => void): StopRequests {
   const first = Promise.withResolvers<string>();
   const urgent = Promise.withResolvers<string>();
-  const ask = (reason: string): void => {
+  const requestStop = (reason: string): void => {
     first.resolve(reason);
     if (reason !== "SIGTERM") urgent.resolve(reason);
   };
-  const ends = [context.signals.subscribe(ask), context.signals.onHangup(reload, () => ask("the terminal was closed"))];
-  if (supervised) void context.endOfInput().then(() => ask("its supervisor exited"));
+  const ends = [
+    context.signals.subscribe(requestStop),
+    context.signals.onHangup(reload, () => requestStop("the terminal was closed")),
+  ];
+  if (supervised) void context.endOfInput().then(() => requestStop("its supervisor exited"));
   return { reason: first.promise, urgentReason: urgent.promise, end: () => ends.forEach((end) => end()) };
 }
 

@@ -20,7 +20,7 @@ export interface Transaction extends Waiting {
   refusedWith: string | undefined;
   readonly wasOwned: boolean;
   /** When the invalidation round started. */
-  askedAtMs: number;
+  requestedAtMs: number;
   /** Id of the backend load, or 0 if there is none. */
   load: number;
 }

@@ -43,9 +43,9 @@ export const directoryEvents = {
 export type DirectoryEvent = keyof typeof directoryEvents;
 
 export const directoryActions = {
-  askHolder: "asks a holder for the value",
-  askOthers: "invalidates all other holders",
-  askBackend: "loads the key from the backend",
+  fetchFromHolder: "asks a holder for the value",
+  invalidateOthers: "invalidates all other holders",
+  loadFromBackend: "loads the key from the backend",
   fill: "sends the value to all waiting readers",
   fillAlone: "sends the value to the reader, with ownership",
   grant: "grants ownership under a new grant number",
@@ -83,9 +83,9 @@ const fromBackend: Transitions = {
 export const directoryTable: { readonly [State in DirectoryState]: Transitions } = {
   None: {
     read: to("None", "sayAbsent"),
-    readBacked: to("Loading", "askBackend"),
+    readBacked: to("Loading", "loadFromBackend"),
     changeAlone: to("Owned", "grant"),
-    changeBacked: to("Loading", "askBackend"),
+    changeBacked: to("Loading", "loadFromBackend"),
     changeWrong: to("None", "sayMismatch"),
     offerLate: to("None", "sayKept"),
     drop: to("None"),
@@ -93,8 +93,8 @@ export const directoryTable: { readonly [State in DirectoryState]: Transitions }
     own: to("Owned", "add"),
   },
   Shared: {
-    read: to("Fetching", "askHolder"),
-    change: to("Clearing", "askOthers"),
+    read: to("Fetching", "fetchFromHolder"),
+    change: to("Clearing", "invalidateOthers"),
     changeAlone: to("Owned", "grant"),
     offer: to("Shared", "keep", "sayKept"),
     offerLate: to("Shared", "sayKept"),
@@ -103,8 +103,8 @@ export const directoryTable: { readonly [State in DirectoryState]: Transitions }
     share: to("Shared", "add"),
   },
   Owned: {
-    read: to("Fetching", "askHolder"),
-    change: to("Clearing", "askOthers"),
+    read: to("Fetching", "fetchFromHolder"),
+    change: to("Clearing", "invalidateOthers"),
     offer: to("Shared", "keep", "sayKept"),
     offerLate: to("Owned", "sayKept"),
     drop: to("Owned"),
@@ -112,14 +112,14 @@ export const directoryTable: { readonly [State in DirectoryState]: Transitions }
   },
   Fetching: {
     copy: to("Shared", "keep", "fill"),
-    gone: to("Fetching", "askHolder"),
+    gone: to("Fetching", "fetchFromHolder"),
     goneLast: to("None", "sayAbsent"),
-    goneBacked: to("Loading", "askBackend"),
+    goneBacked: to("Loading", "loadFromBackend"),
   },
   Clearing: {
     answer: to("Clearing"),
     cleared: to("Owned", "grant"),
-    clearedBacked: to("Loading", "askBackend"),
+    clearedBacked: to("Loading", "loadFromBackend"),
     clearedWrong: to("None", "sayMismatch"),
     refused: to("Shared", "sayMismatch"),
     refusedByOwner: to("Owned", "sayMismatch"),

@@ -244,7 +244,7 @@ export class Directory {
   private concludeClearing(entry: DirectoryEntry, from: Member): void {
     const transaction = entry.transaction as Transaction;
     const { nowMs, effects } = this.context;
-    if (transaction.awaited === 0) effects.push({ type: "round", tookMs: nowMs - transaction.askedAtMs });
+    if (transaction.awaited === 0) effects.push({ type: "round", tookMs: nowMs - transaction.requestedAtMs });
     const event = transaction.awaited !== 0 ? "answer" : clearedEvent(entry, transaction, this.context.isStored);
     this.step(entry, event, { from });
   }
@@ -265,7 +265,7 @@ export class Directory {
           existed,
           refusedWith: undefined,
           wasOwned,
-          askedAtMs: 0,
+          requestedAtMs: 0,
           load: 0,
         };
         this.busy.add(entry);
@@ -338,13 +338,13 @@ export class Directory {
   private act(action: DirectoryAction, entry: DirectoryEntry, { from, copy, by = "owner" }: EventContext): void {
     const { key, transaction } = entry;
     switch (action) {
-      case "askHolder":
-        this.askHolder(entry);
+      case "fetchFromHolder":
+        this.fetchFromHolder(entry);
         return;
-      case "askOthers":
-        this.askOthers(entry);
+      case "invalidateOthers":
+        this.invalidateOthers(entry);
         return;
-      case "askBackend":
+      case "loadFromBackend":
         (transaction as Transaction).load = ++this.lastLoad;
         this.loads.set(this.lastLoad, entry);
         this.context.effects.push({ type: "load", id: this.lastLoad, key, fence: versionOf(this.nextGrant(), 0) });
@@ -392,7 +392,7 @@ export class Directory {
   }
 
   /** Prefers the home's own copy, which saves a round trip. */
-  private askHolder(entry: DirectoryEntry): void {
+  private fetchFromHolder(entry: DirectoryEntry): void {
     const { self } = this.context;
     const holders = this.context.members.filter((member) => (entry.holders & bitOf(member)) !== 0);
     const asked = holders.find(({ node }) => node === self) ?? holders[0];
@@ -402,11 +402,11 @@ export class Directory {
   }
 
   /** Invalidates in parallel, so a write takes one round trip regardless of the number of holders. */
-  private askOthers(entry: DirectoryEntry): void {
+  private invalidateOthers(entry: DirectoryEntry): void {
     const transaction = entry.transaction as Transaction;
     const condition = transaction.message.type === "own" ? transaction.message.condition : undefined;
     transaction.awaited = entry.holders & ~bitOf(transaction.from);
-    transaction.askedAtMs = this.context.nowMs;
+    transaction.requestedAtMs = this.context.nowMs;
     for (const member of this.context.members) {
       if ((transaction.awaited & bitOf(member)) !== 0)
         this.tell(member, { type: "release", key: entry.key, condition });

@@ -412,11 +412,11 @@ export class LineController {
     const { key } = line;
     const { context } = this;
     switch (action) {
-      case "askForValue":
+      case "requestValue":
         line.asked = line.readers.at(-1) ?? 0;
         context.tellHome({ type: "read", key });
         return;
-      case "askForOwnership":
+      case "requestOwnership":
         line.asked = line.changes[0]?.id ?? 0;
         context.tellHome({ type: "own", key, condition: conditionOf(line.changes[0]) });
         return;

@@ -48,8 +48,8 @@ export const messageEvents = {
 export type LineEvent = keyof typeof localEvents | keyof typeof messageEvents;
 
 export const lineActions = {
-  askForValue: "asks the home for the value",
-  askForOwnership: "asks the home for ownership",
+  requestValue: "asks the home for the value",
+  requestOwnership: "asks the home for ownership",
   takeValue: "installs the value",
   takeGrant: "takes ownership",
   forget: "drops the copy",
@@ -118,8 +118,8 @@ function alone(state: "E" | "M"): Transitions {
  */
 export const lineTable: { readonly [State in LineState]: Transitions } = {
   I: {
-    read: to("IS", "askForValue"),
-    change: to("IM", "askForOwnership"),
+    read: to("IS", "requestValue"),
+    change: to("IM", "requestOwnership"),
     keep: to("S", "takeValue"),
     ...nothingHere("I"),
   },
@@ -128,18 +128,18 @@ export const lineTable: { readonly [State in LineState]: Transitions } = {
     fillAlone: to("E", "takeValue", "takeGrant"),
     absent: to("I", "tellAbsent"),
     unavailable: to("I", "tellUnavailable"),
-    move: race("the key moves before the home replies", "IS", "askForValue"),
+    move: race("the key moves before the home replies", "IS", "requestValue"),
     ...nothingHere("IS"),
   },
   IM: {
     grant: to("E", "takeGrant"),
     mismatch: to("I", "tellMismatch"),
     unavailable: to("I", "tellUnavailable"),
-    move: race("the key moves during invalidation", "IM", "askForOwnership"),
+    move: race("the key moves during invalidation", "IM", "requestOwnership"),
     ...nothingHere("IM"),
   },
   S: {
-    change: to("SM", "askForOwnership"),
+    change: to("SM", "requestOwnership"),
     evict: to("SI", "offer"),
     discard: to("I", "forget", "sayGone"),
     share: to("S", "giveValue"),
@@ -156,7 +156,7 @@ export const lineTable: { readonly [State in LineState]: Transitions } = {
     release: race("a concurrent writer wins", "IM", "letGo", "forget"),
     refuse: to("SM", "refuse"),
     kept: race(KEPT_LATE, "SM"),
-    move: race("the key moves during invalidation", "SM", "register", "askForOwnership"),
+    move: race("the key moves during invalidation", "SM", "register", "requestOwnership"),
   },
   E: alone("E"),
   M: alone("M"),
@@ -171,7 +171,7 @@ export const lineTable: { readonly [State in LineState]: Transitions } = {
     move: to("EM", "registerAsOwner"),
   },
   SI: {
-    change: to("SM", "askForOwnership"),
+    change: to("SM", "requestOwnership"),
     kept: to("I", "forget", "sayGone"),
     discard: to("I", "forget", "sayGone"),
     share: to("SI", "giveValue"),

@@ -84,7 +84,7 @@ export class Link {
   }
 
   /** Requests retransmission of the packets that arrived too early. */
-  askAgain(nowMs: number): void {
+  requestResend(nowMs: number): void {
     if (!this.isEarly) return;
     this.isEarly = false;
     this.isMissing = true;

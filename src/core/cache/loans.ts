@@ -49,7 +49,7 @@ interface Borrower {
   /** The recalled keys whose new values go into a later reply. */
   readonly refreshes: Set<string>;
   /** When it last asked for a refresh. */
-  refreshAskedAtMs: number;
+  refreshRequestedAtMs: number;
 }
 
 /** The longest wait of a poll. This and the next five constants are fractions of a lease. */
@@ -287,8 +287,8 @@ export class Loans {
     const { refreshes } = borrower;
     const wanted = new Set(keys);
     for (const { key } of acked) if (wanted.has(key) && refreshes.size < limits.maxRecalls) refreshes.add(key);
-    if (this.nowMs - borrower.refreshAskedAtMs >= FREQUENT_REFRESH * this.leaseMs) this.refreshing.add(borrower);
-    borrower.refreshAskedAtMs = this.nowMs;
+    if (this.nowMs - borrower.refreshRequestedAtMs >= FREQUENT_REFRESH * this.leaseMs) this.refreshing.add(borrower);
+    borrower.refreshRequestedAtMs = this.nowMs;
   }
 
   /** Whether the line's value is worth a copy that the client may never read. */
@@ -355,7 +355,7 @@ export class Loans {
   }
 
   private admit(id: number): Borrower {
-    const times = { polledAtMs: 0, leaseEndMs: 0, barredUntilMs: 0, refreshAskedAtMs: Number.NEGATIVE_INFINITY };
+    const times = { polledAtMs: 0, leaseEndMs: 0, barredUntilMs: 0, refreshRequestedAtMs: Number.NEGATIVE_INFINITY };
     const borrower = {
       id,
       client: undefined,

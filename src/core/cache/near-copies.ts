@@ -51,7 +51,7 @@ export interface NearCopy extends Linked<NearCopy> {
   shared: SharedValue | undefined;
   readonly lender: Lender;
   /** When the loan was asked for. The TTL counts from here. */
-  readonly askedAt: Moment;
+  readonly requestedAt: Moment;
   bytes: number;
   /** The copy has had a hit. */
   hasServed: boolean;
@@ -69,7 +69,7 @@ export interface NearCopy extends Linked<NearCopy> {
 interface Borrowing {
   readonly lender: Lender;
   readonly borrower: number;
-  readonly askedAt: Moment;
+  readonly requestedAt: Moment;
   /** A recall of the key has arrived meanwhile. It may have overtaken the reply, so the value must not be kept. */
   isRecalled: boolean;
 }
@@ -117,15 +117,15 @@ export class NearCopies {
   }
 
   /** Begins a request for a loan after a miss. @returns false if an ordinary read must do */
-  borrow(key: string, lender: Lender, askedAt: Moment): boolean {
+  borrow(key: string, lender: Lender, requestedAt: Moment): boolean {
     const { borrower } = lender;
-    if (borrower === 0 || askedAt.monotonicMs < lender.barredUntilMs || this.borrowings.has(key)) return false;
+    if (borrower === 0 || requestedAt.monotonicMs < lender.barredUntilMs || this.borrowings.has(key)) return false;
     const known = this.byKey.get(key);
     if (known !== undefined && known.skips > 0) {
       known.skips--;
       return false;
     }
-    this.borrowings.set(key, { lender, borrower, askedAt, isRecalled: false });
+    this.borrowings.set(key, { lender, borrower, requestedAt, isRecalled: false });
     return true;
   }
 
@@ -133,13 +133,13 @@ export class NearCopies {
   borrowed(key: string, value: LentValue | undefined): void {
     const borrowing = this.borrowings.get(key);
     assert(borrowing !== undefined, "a request for a loan must end exactly once");
-    const { lender, borrower, askedAt, isRecalled } = borrowing;
+    const { lender, borrower, requestedAt, isRecalled } = borrowing;
     this.borrowings.delete(key);
     if (value !== undefined && !isRecalled && borrower === lender.borrower)
-      this.keep(key, value, lender, askedAt, false);
+      this.keep(key, value, lender, requestedAt, false);
   }
 
-  private keep(key: string, value: LentValue, lender: Lender, askedAt: Moment, isRefreshed: boolean): void {
+  private keep(key: string, value: LentValue, lender: Lender, requestedAt: Moment, isRefreshed: boolean): void {
     const bytes = COPY_BYTES + 2 * (key.length + value.text.length + value.version.length);
     const known = this.byKey.get(key);
     if (bytes > this.maxBytes) return known && this.remove(known);
@@ -151,7 +151,7 @@ export class NearCopies {
       value,
       shared: undefined,
       lender,
-      askedAt,
+      requestedAt,
       bytes,
       hasServed: false,
       isRefreshed,
@@ -274,7 +274,7 @@ export class NearCopies {
 }
 
 /** What is left of a copy's TTL by the clock that has advanced further. Infinity if it has none. */
-export function leftMs({ value, askedAt }: NearCopy, monotonicMs: number, wallMs: number): number {
-  const ageMs = Math.max(monotonicMs - askedAt.monotonicMs, wallMs - askedAt.wallMs);
+export function leftMs({ value, requestedAt }: NearCopy, monotonicMs: number, wallMs: number): number {
+  const ageMs = Math.max(monotonicMs - requestedAt.monotonicMs, wallMs - requestedAt.wallMs);
   return (value?.expiresInMs ?? Number.POSITIVE_INFINITY) - ageMs;
 }

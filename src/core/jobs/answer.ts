@@ -9,7 +9,7 @@ import { readList } from "./listing.ts";
 import { lockTimeMs } from "./lock-grace.ts";
 import { readMetrics } from "./metrics.ts";
 import { GROUPED } from "./moves.ts";
-import type { AnswerOf, JobAnswer, JobQuestion, QuestionOf } from "./questions.ts";
+import type { AnswerOf, JobAnswer, JobQuery, QueryOf } from "./queries.ts";
 import { noteBytes, type Queue, Queues } from "./queue.ts";
 import { search } from "./search.ts";
 import { countWaiting } from "./share.ts";
@@ -24,23 +24,23 @@ import { limitedMs } from "./windows.ts";
 const NO_TTL = -2;
 
 /** Reads the table and changes nothing. @param nowMs lease time */
-export function answer(table: JobTable, prefix: string, question: JobQuestion, nowMs: number): JobAnswer {
-  if (question.type === "queues") {
-    const queues = listQueues(table, question, nowMs).map((queue) => summarizeQueue(queue, question.wallMs));
+export function answer(table: JobTable, prefix: string, query: JobQuery, nowMs: number): JobAnswer {
+  if (query.type === "queues") {
+    const queues = listQueues(table, query, nowMs).map((queue) => summarizeQueue(queue, query.wallMs));
     return { type: "queues", queues };
   }
-  if (question.type === "overview") {
-    const queues = listQueues(table, question, nowMs).map((queue) => overviewOf(queue, question.wallMs));
+  if (query.type === "overview") {
+    const queues = listQueues(table, query, nowMs).map((queue) => overviewOf(queue, query.wallMs));
     return { type: "overview", queues };
   }
-  const read = readers[question.type] as (queue: Queue, question: JobQuestion) => JobAnswer;
-  return read(new Queues(table, prefix, nowMs).open(question.queue), question);
+  const read = readers[query.type] as (queue: Queue, query: JobQuery) => JobAnswer;
+  return read(new Queues(table, prefix, nowMs).open(query.queue), query);
 }
 
 const readers: {
-  readonly [Type in Exclude<JobQuestion["type"], "queues" | "overview">]: (
+  readonly [Type in Exclude<JobQuery["type"], "queues" | "overview">]: (
     queue: Queue,
-    asked: QuestionOf<Type>,
+    asked: QueryOf<Type>,
   ) => AnswerOf<Type>;
 } = {
   failures(queue, { type, limit }) {
@@ -128,29 +128,29 @@ const readers: {
     return { type, stallsInMs: stallsInMs && Math.ceil(stallsInMs), listedMs: Math.floor(listedMs) };
   },
 
-  range(queue, question) {
-    const range = { scope: queue.scope, list: question.state };
-    const { items, total, next } = page(queue, queue.tables.jobs, range, question, (job) => [
+  range(queue, query) {
+    const range = { scope: queue.scope, list: query.state };
+    const { items, total, next } = page(queue, queue.tables.jobs, range, query, (job) => [
       job.id,
       3 * job.id.length + noteBytes(job.head) / 16,
     ]);
     return { type: "range", ids: items, total, next };
   },
 
-  logs(queue, question) {
+  logs(queue, query) {
     const { logs } = queue.tables;
-    const { items, total, next } = page(queue, logs, { scope: scopeOfJob(queue, question.id) }, question, (row) => {
+    const { items, total, next } = page(queue, logs, { scope: scopeOfJob(queue, query.id) }, query, (row) => {
       const body = logs.body(row);
       return [body, body.length];
     });
     return { type: "logs", rows: items, total, next };
   },
 
-  children(queue, question) {
+  children(queue, query) {
     const { children } = queue.tables;
-    const { id, kind } = question;
+    const { id, kind } = query;
     const range = { scope: scopeOfJob(queue, id), list: kind };
-    const { items, total, next } = page(queue, children, range, question, (row) => {
+    const { items, total, next } = page(queue, children, range, query, (row) => {
       const value = kind === "processed" || kind === "ignored" ? children.body(row) : undefined;
       return [{ key: keyOfLink(row.id), value }, 3 * row.id.length + (value?.length ?? 0)];
     });
@@ -159,7 +159,7 @@ const readers: {
 
   deduplication: (queue, { type, id }) => ({ type, jobId: findDeduplication(queue, id)?.jobId }),
 
-  schedulers(queue, question) {
+  schedulers(queue, query) {
     const { scope, tables } = queue;
     type Scheduler = AnswerOf<"schedulers">["schedulers"][number];
     const show = (row: NonNullable<ReturnType<typeof tables.schedulers.get>>): Sized<Scheduler> => {
@@ -167,11 +167,11 @@ const readers: {
       const data = tables.schedulers.body(row);
       return [{ ...head, id, nextMs, data }, 3 * (id.length + head.name.length) + head.details.length + data.length];
     };
-    if (question.id === undefined) {
-      const { items, total, next } = page(queue, tables.schedulers, { scope }, question, show);
+    if (query.id === undefined) {
+      const { items, total, next } = page(queue, tables.schedulers, { scope }, query, show);
       return { type: "schedulers", schedulers: items, total, next };
     }
-    const row = tables.schedulers.get(scope, question.id);
+    const row = tables.schedulers.get(scope, query.id);
     const schedulers = row === undefined ? [] : [show(row)[0]];
     return { type: "schedulers", schedulers, total: schedulers.length, next: undefined };
   },

@@ -39,14 +39,14 @@ import { isDrop, relatedQueues, transferStep } from "./transfer-fields.ts";
 // What a client can do to the job queues of one prefix, which travels beside the command. `wallMs` is the sender's
 // time of day. Each comment names the command's result; any command may return `refused` or `limit` instead.
 
-/** The feature level that the commands and questions need from a code on, the latest first. */
+/** The feature level that the commands and queries need from a code on, the latest first. */
 const LEVELS = [
   { firstCode: 96, level: LEVEL_0_7 },
   { firstCode: 64, level: LEVEL_0_5 },
   { firstCode: 32, level: LEVEL_0_4 },
 ];
 
-/** A command or a question that concerns one queue. */
+/** A command or a query that concerns one queue. */
 export function onQueue<const Type extends string, Named extends Fields>(
   code: number,
   type: Type,
@@ -158,7 +158,7 @@ export const jobCommand = union([
   onQueue(15, "log", { id, row: optional(blob), keep: optional(varint) }),
   // → `count` 0. The finished job waits again.
   onQueue(16, "retry", { id, state: finishedState, lifo: flag, resetsMade: flag, resetsStarted: flag }),
-  // → `count` 1 if the job is active and now marked for its holder (see the question `cancellations`), or 0.
+  // → `count` 1 if the job is active and now marked for its holder (see the query `cancellations`), or 0.
   onQueue(17, "cancel", { id, reason: text(0, limits.maxReasonBytes) }),
   // → `ids`, always empty, with `more` for a large tree. Refused as `locked` if it would remove a locked job.
   onQueue(18, "remove", { id, what: oneOf(["job", "tree", "unprocessedChildren"]) }),
@@ -192,7 +192,7 @@ export const jobCommand = union([
   onQueue(26, "publishEvent", { fields: list(string, 0, 2 * MAX), keep: varint }),
   // → `count` of the events that were removed. The sender repeats it until that is 0.
   onQueue(27, "trimEvents", { keep: varint }),
-  // → `count` 0. The question `clients` lists `name` for the next `forMs`; 0 ends that. `id` is the client's own.
+  // → `count` 0. The query `clients` lists `name` for the next `forMs`; 0 ends that. `id` is the client's own.
   onQueue(28, "announce", { id, name: id, forMs: ms }),
 
   // → `scheduled`. Creates or replaces a scheduler and its next job.

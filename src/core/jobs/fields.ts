@@ -19,7 +19,7 @@ import {
   varint,
 } from "../machine/fields.ts";
 
-// The parts that job commands, questions and answers share. A `blob` is UTF-8 that the table never reads.
+// The parts that job commands, queries and answers share. A `blob` is UTF-8 that the table never reads.
 
 /** Some 35,000 years. Sums of a few times and durations therefore stay exact. */
 export const MAX_MS = 2 ** 50;

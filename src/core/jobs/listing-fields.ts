@@ -2,7 +2,7 @@ import { blob, list, optional, string, struct, type ValueOf, varint } from "../m
 import { union, variant } from "../machine/variants.ts";
 import { CHILD_KINDS, childKind, id, JOB_STATES, jobState, ms, signed } from "./fields.ts";
 
-/** The lists that the question `list` reads together. */
+/** The lists that the query `list` reads together. */
 export const listSubject = union([
   variant({ type: "jobs", code: 0, fields: { states: list(jobState, 0, JOB_STATES.length) } }),
   variant({ type: "logs", code: 1, fields: { id } }),

@@ -1,6 +1,6 @@
 import { NO_VALUE } from "./flows.ts";
 import type { ListCursor, ListItem, ListSubject, Span } from "./listing-fields.ts";
-import type { AnswerOf, QuestionOf } from "./questions.ts";
+import type { AnswerOf, QueryOf } from "./queries.ts";
 import { noteBytes, type Queue } from "./queue.ts";
 import type { JobHead } from "./records.ts";
 import type { Range, Row, Rows } from "./store/rows.ts";
@@ -17,17 +17,17 @@ interface Source {
   readonly ranges: readonly Range[];
 }
 
-export function readList(queue: Queue, question: QuestionOf<"list">): AnswerOf<"list"> {
-  const source = findSource(queue, question.of);
+export function readList(queue: Queue, query: QueryOf<"list">): AnswerOf<"list"> {
+  const source = findSource(queue, query.of);
   const { rows, ranges } = source;
-  const from = question.cursor ?? {
-    spans: ranges.map((range) => findSpan(rows, range, question)),
+  const from = query.cursor ?? {
+    spans: ranges.map((range) => findSpan(rows, range, query)),
     list: 0,
     next: undefined,
     arrival: rows.sequence,
     serial: queue.table.store.lastSerial,
   };
-  const page = new ListingPage(queue, question, source, from);
+  const page = new ListingPage(queue, query, source, from);
   const cursor = from.list < ranges.length ? page.readSettled() : page.catchUp();
   return { type: "list", items: page.items, totals: ranges.map((range) => rows.count(range)), cursor };
 }
@@ -50,7 +50,7 @@ function findSource(queue: Queue, subject: ListSubject): Source {
   }
 }
 
-function findSpan(rows: Source["rows"], range: Range, { start, end, ascending }: QuestionOf<"list">): Span | undefined {
+function findSpan(rows: Source["rows"], range: Range, { start, end, ascending }: QueryOf<"list">): Span | undefined {
   const total = rows.count(range);
   const first = start < 0 ? Math.max(0, total + start) : start;
   const last = Math.min(end < 0 ? total + end : end, total - 1);
@@ -67,25 +67,25 @@ class ListingPage {
 
   constructor(
     private readonly queue: Queue,
-    private readonly question: QuestionOf<"list">,
+    private readonly query: QueryOf<"list">,
     private readonly source: Source,
     private readonly from: ListCursor,
   ) {}
 
   readSettled(): ListCursor | undefined {
-    const { from, question } = this;
+    const { from, query } = this;
     const { rows, ranges } = this.source;
     const { maxJobsPerStep, maxAnswerBytes } = this.queue.limits;
     for (let list = from.list; list < ranges.length; list++) {
       const range = this.wantedRange(list, list === from.list ? from.next : undefined);
       if (range === undefined) continue;
-      for (const row of rows.arrivedBy(range, from.arrival, maxJobsPerStep + 1, !question.ascending)) {
+      for (const row of rows.arrivedBy(range, from.arrival, maxJobsPerStep + 1, !query.ascending)) {
         if (this.items.length >= maxJobsPerStep || this.bytes >= maxAnswerBytes) return { ...from, list, next: row };
         this.take(row);
       }
     }
     // Log rows never move.
-    const mayHaveMoved = rows.sequence > from.arrival && question.of.type !== "logs";
+    const mayHaveMoved = rows.sequence > from.arrival && query.of.type !== "logs";
     return mayHaveMoved ? { ...from, list: ranges.length, next: undefined } : undefined;
   }
 
@@ -105,13 +105,13 @@ class ListingPage {
     const span = this.from.spans[list];
     if (range === undefined || span === undefined) return undefined;
     const ends = [next ?? span.first, span.last];
-    const [low, high] = this.question.ascending ? ends : ends.toReversed();
+    const [low, high] = this.query.ascending ? ends : ends.toReversed();
     const minSequence = low?.sequence ?? range.minSequence;
     return { ...range, minScore: low?.score, minSequence, maxScore: high?.score, maxSequence: high?.sequence };
   }
 
   private take(row: Row<unknown>): void {
-    const { type } = this.question.of;
+    const { type } = this.query.of;
     const { rows, ranges } = this.source;
     if (type === "jobs") {
       const head = row.head as JobHead;

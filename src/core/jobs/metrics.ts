@@ -3,7 +3,7 @@ import { list, varint } from "../machine/fields.ts";
 import { decode, encode } from "../machine/variants.ts";
 import type { CommandOf } from "./commands.ts";
 import type { FinishedState } from "./fields.ts";
-import type { AnswerOf } from "./questions.ts";
+import type { AnswerOf } from "./queries.ts";
 import type { Queue } from "./queue.ts";
 
 const MINUTE_MS = 60_000;

@@ -32,7 +32,7 @@ const MISSING: QueueHead = {
   retried: 0,
 };
 
-/** The queues of one prefix, as one command or question sees them. It reads each queue's row once. */
+/** The queues of one prefix, as one command or query sees them. It reads each queue's row once. */
 export class Queues {
   /** The log rows and links that this command has deleted with their jobs. */
   erasedRows = 0;

@@ -15,7 +15,7 @@ import { decode } from "../machine/variants.ts";
 import { errorGroupOf } from "../search/error-groups.ts";
 import { Matcher, textOf } from "../search/matcher.ts";
 import type { JobState } from "./fields.ts";
-import type { AnswerOf, QuestionOf } from "./questions.ts";
+import type { AnswerOf, QueryOf } from "./queries.ts";
 import type { Queue } from "./queue.ts";
 import { type Job, jobBody } from "./records.ts";
 import { removalFault } from "./remove.ts";
@@ -24,8 +24,8 @@ import { toJobView, viewBytes } from "./views.ts";
 
 type PositionOf<Type extends SearchPosition["type"]> = Extract<SearchPosition, { type: Type }>;
 
-export function search(queue: Queue, question: QuestionOf<"search">): AnswerOf<"search"> {
-  return queue.table.host.withOwnPageCache((loadedBytes) => new SearchStep(queue, question, loadedBytes).run());
+export function search(queue: Queue, query: QueryOf<"search">): AnswerOf<"search"> {
+  return queue.table.host.withOwnPageCache((loadedBytes) => new SearchStep(queue, query, loadedBytes).run());
 }
 
 class SearchStep {
@@ -44,10 +44,10 @@ class SearchStep {
 
   constructor(
     private readonly queue: Queue,
-    private readonly question: QuestionOf<"search">,
+    private readonly query: QueryOf<"search">,
     private readonly loadedBytes: () => number,
   ) {
-    const { filter, cursor, wanted } = question;
+    const { filter, cursor, wanted } = query;
     this.matcher = new Matcher(filter.content);
     this.readsBody = this.matcher.readsData || filter.name !== undefined || filter.content.anywhere !== undefined;
     this.arrival = cursor?.arrival ?? queue.tables.jobs.sequence;
@@ -63,7 +63,7 @@ class SearchStep {
 
   /** @returns where the next step begins, or undefined at the end of the search */
   private read(): SearchPosition | undefined {
-    const { filter, cursor } = this.question;
+    const { filter, cursor } = this.query;
     if (filter.id !== undefined) {
       const job = this.queue.job(filter.id);
       if (job !== undefined && filter.states.includes(job.list)) this.examine(job);
@@ -75,9 +75,9 @@ class SearchStep {
   }
 
   private start(): PositionOf<"list" | "page" | "pageBack"> {
-    this.takeJobWithId(this.question.filter.content.anywhere);
+    this.takeJobWithId(this.query.filter.content.anywhere);
     if (!this.readsBody) return { type: "list", index: 0, next: undefined };
-    if (!this.question.isNewestFirst) return { type: "page", after: 0, partial: 0, serial: 0 };
+    if (!this.query.isNewestFirst) return { type: "page", after: 0, partial: 0, serial: 0 };
     const ids = this.queue.tables.jobs.bodyPageIds;
     return {
       type: "pageBack",
@@ -93,12 +93,12 @@ class SearchStep {
   /** The job whose id is the condition `anywhere` comes first. The scan leaves it out. */
   private takeJobWithId(id: string | undefined): void {
     const job = id === undefined ? undefined : this.queue.job(id);
-    if (job !== undefined && this.question.filter.states.includes(job.list) && this.matches(job)) this.take(job);
+    if (job !== undefined && this.query.filter.states.includes(job.list) && this.matches(job)) this.take(job);
   }
 
   private readLists(from: PositionOf<"list">): SearchPosition | undefined {
     const { scope, tables } = this.queue;
-    for (const [index, list] of this.question.filter.states.entries()) {
+    for (const [index, list] of this.query.filter.states.entries()) {
       if (index < from.index) continue;
       const { score, sequence } = (index === from.index ? from.next : undefined) ?? {};
       const isLatestFirst = list === "completed" || list === "failed";
@@ -168,14 +168,14 @@ class SearchStep {
 
   private *matchesByPage(pageIds: readonly number[]): Generator<{ id: number; rows: Job[]; count: number }> {
     const { scope, tables } = this.queue;
-    const { states, content } = this.question.filter;
+    const { states, content } = this.query.filter;
     for (const page of tables.jobs.byBodyPage(scope, states, pageIds, this.matchesBody)) {
       yield { ...page, rows: page.rows.filter((job) => job.id !== content.anywhere && this.matchesHead(job)) };
     }
   }
 
   private get isFull(): boolean {
-    return this.taken >= this.question.limit || this.answerBytes >= limits.maxAnswerBytes;
+    return this.taken >= this.query.limit || this.answerBytes >= limits.maxAnswerBytes;
   }
 
   private get isSpent(): boolean {
@@ -190,7 +190,7 @@ class SearchStep {
   private matches(job: Job): boolean {
     if (!this.matchesHead(job)) return false;
     if (!this.readsBody) return true;
-    const isNamed = job.id === this.question.filter.content.anywhere;
+    const isNamed = job.id === this.query.filter.content.anywhere;
     return this.matchesBody(this.queue.tables.jobs.body(job), job.list, () => job, isNamed);
   }
 
@@ -204,7 +204,7 @@ class SearchStep {
   private readonly matchesBody = (body: Uint8Array, state: JobState, job: () => Job, isNamed = false): boolean => {
     const { matcher } = this;
     const { name, data } = decode(jobBody, body);
-    if (name !== (this.question.filter.name ?? name) || !matcher.matchesData(data)) return false;
+    if (name !== (this.query.filter.name ?? name) || !matcher.matchesData(data)) return false;
     if (isNamed || matcher.occursInData(data) || matcher.occursInName(name)) return true;
     // A completed job has overcome its error.
     const reason = state === "completed" ? undefined : job().head.failedReason;
@@ -214,11 +214,11 @@ class SearchStep {
   private take(job: Job): void {
     const { id, sequence, score, head } = job;
     this.taken++;
-    if (this.question.wanted === "jobs") {
+    if (this.query.wanted === "jobs") {
       const view = toJobView(this.queue, job);
       this.jobs.push({ view, score });
       this.answerBytes += viewBytes(view);
-    } else if (this.question.wanted === "places") {
+    } else if (this.query.wanted === "places") {
       if (removalFault(this.queue, job) !== undefined) this.spared++;
       this.places.push({ id, sequence });
       this.answerBytes += 3 * id.length;

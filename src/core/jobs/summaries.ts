@@ -2,23 +2,23 @@
 import { limits } from "../kernel/limits.ts";
 import { JOB_STATES, type JobState, splitQueueKey } from "./fields.ts";
 import { GROUPED } from "./moves.ts";
-import type { AnswerOf, JobQueueOverview, JobQueueSummary, QuestionOf } from "./questions.ts";
+import type { AnswerOf, JobQueueOverview, JobQueueSummary, QueryOf } from "./queries.ts";
 import { type Queue, Queues } from "./queue.ts";
 import { isWorkerName } from "./share.ts";
 import type { JobTable } from "./table.ts";
 import { limitedMs } from "./windows.ts";
 
-type Listing = QuestionOf<"queues" | "overview">;
+type Listing = QueryOf<"queues" | "overview">;
 
-export function listQueues(table: JobTable, question: Listing, nowMs: number): Queue[] {
-  return queueNames(table, question).map((name) => {
+export function listQueues(table: JobTable, query: Listing, nowMs: number): Queue[] {
+  return queueNames(table, query).map((name) => {
     const { prefix, queue } = splitQueueKey(name);
     return new Queues(table, prefix, nowMs).open(queue);
   });
 }
 
 function queueNames({ tables: { queues } }: JobTable, { startsWith, after, limit }: Listing): string[] {
-  // Two frequent questions avoid reading all queues: a FlowProducer asks for none, and the metrics ask for one by name.
+  // Two frequent queries avoid reading all queues: a FlowProducer asks for none, and the metrics ask for one by name.
   if (limit === 0) return [];
   if (limit === 1 && startsWith > after && queues.get(0, startsWith) !== undefined) return [startsWith];
   const all = queues.range({ scope: 0 }, { limit: Infinity }).map(({ id }) => id);
@@ -52,7 +52,7 @@ export function overviewOf(queue: Queue, wallMs: number): JobQueueOverview {
   return { summary, added, retried, isFull: queue.isFull, workers: liveWorkers(queue).length };
 }
 
-export function readStats(queue: Queue, { type, wallMs }: QuestionOf<"stats">): AnswerOf<"stats"> {
+export function readStats(queue: Queue, { type, wallMs }: QueryOf<"stats">): AnswerOf<"stats"> {
   const { concurrency, rateMax, rateMs, window } = queue.head;
   return {
     type,

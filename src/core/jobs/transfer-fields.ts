@@ -3,7 +3,7 @@ import { blob, checked, flag, name, optional, struct, upTo, type ValueOf, varint
 import { union, variant } from "../machine/variants.ts";
 import { childKind, id, jobGroup, jobKey, jobView, MAX_MS, ms, newJob, schedulerFields } from "./fields.ts";
 
-// The parts of the command `transfer` and the question `export`, with which `moveJobs` copies jobs between stores.
+// The parts of the command `transfer` and the query `export`, with which `moveJobs` copies jobs between stores.
 
 /** A view has no bounds of its own, because the table otherwise only writes views. */
 const arrivingJob = checked(

@@ -47,16 +47,16 @@ export class ViewChanger {
     views.leaveFor(view);
     this.attempts++;
     this.awaitedSinceMs = undefined;
-    this.ask(view);
+    this.requestView(view);
   }
 
   /** Signs the request for a view that this replica began to wait for without its key. */
   signAgain(): void {
     const { views } = this.core;
-    if (views.isChanging && this.own?.view !== views.view) this.ask(views.view);
+    if (views.isChanging && this.own?.view !== views.view) this.requestView(views.view);
   }
 
-  private ask(view: number): void {
+  private requestView(view: number): void {
     const { window, signer } = this.core;
     const stable = window.checkpoint;
     const prepared = window

@@ -26,7 +26,7 @@ import { deadRange } from "./search/fields.ts";
 import { allSettings } from "./settings.ts";
 import type { WorkerView } from "./types.ts";
 import type { QueueView, ScheduleState, StoredMessageView } from "./views.ts";
-import { jobAnswer } from "../jobs/questions.ts";
+import { jobAnswer } from "../jobs/queries.ts";
 
 // The answers to read queries, and their wire format.
 

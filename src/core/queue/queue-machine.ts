@@ -1,6 +1,6 @@
 import { answer as answerJobs } from "../jobs/answer.ts";
 import { runMaintenance } from "../jobs/maintenance.ts";
-import type { AnswerOf, JobQuestion } from "../jobs/questions.ts";
+import type { AnswerOf, JobQuery } from "../jobs/queries.ts";
 import type { BlockRestoration } from "../kernel/block-restoration.ts";
 import { crc32c } from "../kernel/crc32c.ts";
 import { CORRECTIONS_LEVEL, LEVEL_0_4 } from "../kernel/feature-level.ts";
@@ -23,7 +23,7 @@ import type { MoveTask, OpenMove } from "./move-fields.ts";
 import { MemoryPages, PagesOverSnapshot, type PageStore } from "./pages.ts";
 import type { PushHealth } from "./push-fields.ts";
 import { hasUntried, type PushView, pushViewOf } from "./push.ts";
-import { answerTo, decodeQuestion } from "./questions.ts";
+import { answerTo, decodeQuery } from "./queries.ts";
 import type { SearchRequest } from "./search/fields.ts";
 import { type SearchStep, searchStep } from "./search/step.ts";
 import { NumberWindows } from "./search/windows.ts";
@@ -402,12 +402,12 @@ export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
   }
 
   /** @param nowMs lease time. A node must pass the present one, because the last entry's may be old. */
-  askJobs<Asked extends JobQuestion>(
+  queryJobs<Query extends JobQuery>(
     prefix: string,
-    question: Asked,
+    query: Query,
     nowMs: number = this.leaseTimeMs,
-  ): AnswerOf<Asked["type"]> {
-    return answerJobs(this.state.jobs, prefix, question, nowMs) as AnswerOf<Asked["type"]>;
+  ): AnswerOf<Query["type"]> {
+    return answerJobs(this.state.jobs, prefix, query, nowMs) as AnswerOf<Query["type"]>;
   }
 
   /** The used share of the limit on jobs that is nearest. */
@@ -416,13 +416,13 @@ export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
   }
 
   /**
-   * Answers an encoded `QueueQuestion`.
+   * Answers an encoded `QueueQuery`.
    *
    * @param nowMs lease time
    * @throws {DecodeError}
    */
-  answer(question: Uint8Array, nowMs: number): Uint8Array {
-    return encodeAnswer(answerTo(this, decodeQuestion(question), nowMs));
+  answer(query: Uint8Array, nowMs: number): Uint8Array {
+    return encodeAnswer(answerTo(this, decodeQuery(query), nowMs));
   }
 
   get counts(): { queues: number; messages: number; bytes: number; inFlight: number; receivers: number } {

@@ -135,7 +135,7 @@ export class Progress {
       this.state = "probe";
       this.nextIndex = this.matchIndex + 1;
     }
-    this.sender?.askAgain();
+    this.sender?.resend();
     this.reset();
   }
 

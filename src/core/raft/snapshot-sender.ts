@@ -73,13 +73,13 @@ export class SnapshotSender {
     this.lastReplyMs = nowMs;
     // Refusals of several chunks in flight count as one.
     if (nowMs < this.notBeforeMs) return;
-    this.askAgain();
+    this.resend();
     this.notBeforeMs = nowMs + 2 ** Math.min(this.refusals, MAX_BACK_OFF) * this.electionTimeoutMs;
     this.refusals++;
   }
 
   /** Returns to probing, because chunks in flight may be lost. */
-  askAgain(): void {
+  resend(): void {
     this.phase = "asking";
     this.asked = false;
     this.sentBytes = this.heldBytes;

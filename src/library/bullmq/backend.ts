@@ -18,7 +18,7 @@ import type {
 import { brand } from "../client/brand.ts";
 import { isOn } from "../client/values.ts";
 import type { FinishedState, JobState } from "../../core/jobs/fields.ts";
-import type { AnswerOf } from "../../core/jobs/questions.ts";
+import type { AnswerOf } from "../../core/jobs/queries.ts";
 import type { JobResult } from "../../core/jobs/results.ts";
 import type { TransferStep } from "../../core/jobs/transfer-fields.ts";
 import { limits } from "../../core/kernel/limits.ts";
@@ -174,7 +174,7 @@ export class JobBackend extends EventEmitter implements IQueueBackend {
 
   /** Reads for `moveJobs`. */
   export(ids: readonly string[], scheduler = ""): Promise<AnswerOf<"export">> {
-    return this.queue.ask({ type: "export", queue: this.queue.name, ids, scheduler });
+    return this.queue.query({ type: "export", queue: this.queue.name, ids, scheduler });
   }
 
   /** Aborts when the backend closes. */

@@ -2,7 +2,7 @@
 import { randomUUID } from "node:crypto";
 import { processName } from "../client/process-name.ts";
 import { isUnsupported } from "./errors.ts";
-import type { Ask } from "./listing.ts";
+import type { RunQuery } from "./listing.ts";
 import { pause, type Session } from "./session.ts";
 
 /** A worker stays listed this long after its process has died. A live one renews its entry twice as often. */
@@ -63,10 +63,12 @@ export class ClientEntry {
 }
 
 /** @returns the text of Redis's `CLIENT LIST`, with the fields that BullMQ and bull-board read */
-export async function readClientList(ask: Ask, queue: string): Promise<string> {
-  const { clients } = await ask({ type: "clientEntries", queue, id: undefined }).catch(async (error: unknown) => {
+export async function readClientList(runQuery: RunQuery, queue: string): Promise<string> {
+  const { clients } = await runQuery({ type: "clientEntries", queue, id: undefined }).catch(async (error: unknown) => {
     if (!isUnsupported(error)) throw error;
-    return { clients: (await ask({ type: "clients", queue })).names.map((name, at) => ({ id: `${at + 1}`, name })) };
+    return {
+      clients: (await runQuery({ type: "clients", queue })).names.map((name, at) => ({ id: `${at + 1}`, name })),
+    };
   });
   const lines = clients.map((client) => {
     const [id, address = "unknown", startedMs] = client.id.split(/\s/);

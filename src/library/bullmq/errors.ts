@@ -98,7 +98,7 @@ export function acrossPrefixes(prefix: string, other: string): MufakatError {
   return new MufakatError("bad_request", `A flow cannot span the prefixes ${names}. Give its queues one prefix.`);
 }
 
-/** Whether the cluster has refused a command or a question because it is of a later release. */
+/** Whether the cluster has refused a command or a query because it is of a later release. */
 export function isUnsupported(error: unknown): boolean {
   if (!(error instanceof MufakatError) || error.code !== "bad_request") return false;
   const { fields = [] } = (error.details ?? {}) as { readonly fields?: readonly { readonly field: string }[] };

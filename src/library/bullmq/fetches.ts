@@ -1,6 +1,6 @@
 import type { IQueueBackend } from "bullmq";
 import { onAbort } from "../client/abort.ts";
-import type { AnswerOf } from "../../core/jobs/questions.ts";
+import type { AnswerOf } from "../../core/jobs/queries.ts";
 import { limits } from "../../core/kernel/limits.ts";
 import { type NextJob, NO_JOB, toNextJob } from "./convert.ts";
 import { closed } from "./errors.ts";

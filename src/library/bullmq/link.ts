@@ -2,7 +2,7 @@ import { backendAccessOf, deferFor } from "../client/backend-access.ts";
 import type { Cluster } from "../client/cluster.ts";
 import { MufakatError } from "../client/errors.ts";
 import { type JobCommand, jobCommand, OPERATOR_COMMANDS } from "../../core/jobs/commands.ts";
-import { type AnswerOf, jobAnswer, type JobQuestion, jobQuestion } from "../../core/jobs/questions.ts";
+import { type AnswerOf, jobAnswer, type JobQuery, jobQuery } from "../../core/jobs/queries.ts";
 import { type JobResult, jobResult } from "../../core/jobs/results.ts";
 import { ByteReader, ByteWriter } from "../../core/kernel/bytes.ts";
 import { limits } from "../../core/kernel/limits.ts";
@@ -70,9 +70,9 @@ export class JobLink {
   }
 
   /** The answer covers this link's earlier commands, and everything that was confirmed before the call (rule R4). */
-  async ask<Asked extends JobQuestion>(question: Asked): Promise<AnswerOf<Asked["type"]>> {
+  async query<Query extends JobQuery>(query: Query): Promise<AnswerOf<Query["type"]>> {
     if (this.pending.length + this.underWay.size > 0) await this.whenAnswered();
-    return await this.wait(question, 0);
+    return await this.wait(query, 0);
   }
 
   /** Resolves when the commands so far have their results or errors. */
@@ -81,15 +81,15 @@ export class JobLink {
   }
 
   /** Returns as soon as the answer is not empty, or with the empty answer after `timeoutMs`. */
-  async wait<Asked extends JobQuestion>(
-    question: Asked,
+  async wait<Query extends JobQuery>(
+    query: Query,
     timeoutMs: number,
     signal: AbortSignal | undefined = this.options.signal,
-  ): Promise<AnswerOf<Asked["type"]>> {
+  ): Promise<AnswerOf<Query["type"]>> {
     const wait = Math.ceil(Math.min(Math.max(timeoutMs, 0), limits.maxWaitMs)) / 1000;
-    const input = { key_prefix: this.prefix, question: base64Of(encode(jobQuestion, question)), wait };
+    const input = { key_prefix: this.prefix, question: base64Of(encode(jobQuery, query)), wait };
     const { answer } = await this.cluster.call("jobs.ask", input, { timeoutMs: this.options.timeoutMs, signal });
-    return decode(jobAnswer, Buffer.from(answer, "base64")) as AnswerOf<Asked["type"]>;
+    return decode(jobAnswer, Buffer.from(answer, "base64")) as AnswerOf<Query["type"]>;
   }
 
   /**

@@ -2,13 +2,13 @@
 import { warnOnce } from "../client/warnings.ts";
 import { JOB_STATES, type JobState, MAX_MS } from "../../core/jobs/fields.ts";
 import type { ListCursor, ListItem, ListSubject } from "../../core/jobs/listing-fields.ts";
-import type { AnswerOf, JobQuestion, QuestionOf } from "../../core/jobs/questions.ts";
+import type { AnswerOf, JobQuery, QueryOf } from "../../core/jobs/queries.ts";
 import { libraryLimits } from "../limits.ts";
 import { isUnsupported, overLimit } from "./errors.ts";
 
-export type Ask = <Question extends JobQuestion>(question: Question) => Promise<AnswerOf<Question["type"]>>;
-export type Ranks = Pick<QuestionOf<"list">, "start" | "end" | "ascending">;
-type RankQuestion = QuestionOf<"range" | "logs" | "children" | "schedulers">;
+export type RunQuery = <Query extends JobQuery>(query: Query) => Promise<AnswerOf<Query["type"]>>;
+export type Ranks = Pick<QueryOf<"list">, "start" | "end" | "ascending">;
+type RankQuery = QueryOf<"range" | "logs" | "children" | "schedulers">;
 
 export interface Listed {
   readonly items: readonly Omit<ListItem, "list">[];
@@ -17,23 +17,23 @@ export interface Listed {
 }
 
 /** @returns one result for each of the subject's lists */
-export async function readLists(ask: Ask, queue: string, of: ListSubject, ranks: Ranks): Promise<Listed[]> {
+export async function readLists(runQuery: RunQuery, queue: string, of: ListSubject, ranks: Ranks): Promise<Listed[]> {
   try {
-    return await readByPlace(ask, queue, of, ranks);
+    return await readByPlace(runQuery, queue, of, ranks);
   } catch (error) {
     if (!isUnsupported(error)) throw error;
     const skipped = of.type === "children" ? of.after : 0;
-    return await Promise.all(toRankQuestions(queue, of, ranks).map((question) => readByRank(ask, question, skipped)));
+    return await Promise.all(toRankQueries(queue, of, ranks).map((query) => readByRank(runQuery, query, skipped)));
   }
 }
 
-async function readByPlace(ask: Ask, queue: string, of: ListSubject, ranks: Ranks): Promise<Listed[]> {
+async function readByPlace(runQuery: RunQuery, queue: string, of: ListSubject, ranks: Ranks): Promise<Listed[]> {
   const latest = new Map<string, ListItem>();
   let totals: readonly number[] | undefined;
   let cursor: ListCursor | undefined;
   let catchUps = 0;
   do {
-    const page = await ask({ type: "list", queue, of, ...ranks, cursor });
+    const page = await runQuery({ type: "list", queue, of, ...ranks, cursor });
     for (const item of page.items) {
       latest.delete(item.id);
       latest.set(item.id, item);
@@ -54,7 +54,7 @@ async function readByPlace(ask: Ask, queue: string, of: ListSubject, ranks: Rank
   });
 }
 
-function toRankQuestions(queue: string, of: ListSubject, ranks: Ranks): RankQuestion[] {
+function toRankQueries(queue: string, of: ListSubject, ranks: Ranks): RankQuery[] {
   switch (of.type) {
     case "jobs":
       return of.states.map((state) => ({ type: "range", queue, state, ...ranks }));
@@ -68,12 +68,12 @@ function toRankQuestions(queue: string, of: ListSubject, ranks: Ranks): RankQues
 }
 
 /** For a cluster below feature level 14. Ranks shift between two answers, so this may omit or repeat items. */
-async function readByRank(ask: Ask, question: RankQuestion, skipped: number): Promise<Listed> {
+async function readByRank(runQuery: RunQuery, query: RankQuery, skipped: number): Promise<Listed> {
   const items: Listed["items"][number][] = [];
   let total: number | undefined;
-  let start: number | undefined = question.start + skipped;
+  let start: number | undefined = query.start + skipped;
   do {
-    const page: AnswerOf<RankQuestion["type"]> = await ask({ ...question, start, end: question.end + skipped });
+    const page: AnswerOf<RankQuery["type"]> = await runQuery({ ...query, start, end: query.end + skipped });
     for (const { id = "", score = 0, value = new Uint8Array() } of toItems(page)) {
       items.push({ id, score, sequence: skipped + items.length + 1, value });
     }
@@ -83,9 +83,7 @@ async function readByRank(ask: Ask, question: RankQuestion, skipped: number): Pr
   return { items, total };
 }
 
-function toItems(
-  page: AnswerOf<RankQuestion["type"]>,
-): { id?: string; score?: number; value?: Uint8Array | undefined }[] {
+function toItems(page: AnswerOf<RankQuery["type"]>): { id?: string; score?: number; value?: Uint8Array | undefined }[] {
   switch (page.type) {
     case "range":
       return page.ids.map((id) => ({ id }));

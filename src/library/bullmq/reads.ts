@@ -4,7 +4,7 @@ import { toIntegerIfSet, toLimit, toNonNegativeInteger } from "../../api/job-opt
 import { toPriority } from "../../api/job-options/stored.ts";
 import { type ChildKind, CHILD_KINDS, JOB_STATES, type JobState, MAX_MS } from "../../core/jobs/fields.ts";
 import type { ListSubject } from "../../core/jobs/listing-fields.ts";
-import type { AnswerOf } from "../../core/jobs/questions.ts";
+import type { AnswerOf } from "../../core/jobs/queries.ts";
 import { limits } from "../../core/kernel/limits.ts";
 import { messageOf } from "../../core/kernel/thrown.ts";
 import { readClientList } from "./client-list.ts";
@@ -36,7 +36,7 @@ export class Reads {
     private readonly backend: Pick<IQueueBackend, "forQueue" | "getJobSchedulersCount">,
   ) {}
 
-  /** `getJobs` asks for each job of a list at once, so such calls share a question. */
+  /** `getJobs` asks for each job of a list at once, so such calls share a query. */
   async getJobData(jobId: string): Promise<JobJson | undefined> {
     const id = String(jobId);
     if (Buffer.byteLength(id) > limits.maxJobIdBytes) return undefined;
@@ -49,7 +49,7 @@ export class Reads {
   }
 
   async getState(jobId: string): Promise<JobState | "unknown"> {
-    return (await this.queue.ask({ type: "state", queue: this.queue.name, id: String(jobId) })).state ?? "unknown";
+    return (await this.queue.query({ type: "state", queue: this.queue.name, id: String(jobId) })).state ?? "unknown";
   }
 
   async isJobInState(state: string, jobId: string): Promise<boolean> {
@@ -69,7 +69,7 @@ export class Reads {
   }
 
   private async readOutcome(jobId: string): Promise<[status: number, value: string]> {
-    const { state, value } = await this.queue.ask({ type: "state", queue: this.queue.name, id: String(jobId) });
+    const { state, value } = await this.queue.query({ type: "state", queue: this.queue.name, id: String(jobId) });
     const status = state === undefined ? -1 : ["completed", "failed"].indexOf(state) + 1;
     return [
       status,
@@ -88,12 +88,12 @@ export class Reads {
   }
 
   async getDeduplicationJobId(id: string): Promise<string | null> {
-    return (await this.queue.ask({ type: "deduplication", queue: this.queue.name, id: String(id) })).jobId ?? null;
+    return (await this.queue.query({ type: "deduplication", queue: this.queue.name, id: String(id) })).jobId ?? null;
   }
 
   async getCounts(types: JobType[], delayedTimestamp?: number): Promise<number[]> {
     const dueBeforeMs = toIntegerIfSet(delayedTimestamp);
-    const { counts } = await this.queue.ask({ type: "counts", queue: this.queue.name, dueBeforeMs, priorities: [] });
+    const { counts } = await this.queue.query({ type: "counts", queue: this.queue.name, dueBeforeMs, priorities: [] });
     const schedulers = types.includes("repeat") ? await this.backend.getJobSchedulersCount() : 0;
     return types.map((type) => {
       const state = toJobState(type);
@@ -103,7 +103,12 @@ export class Reads {
 
   async getCountsPerPriority(wanted: number[]): Promise<number[]> {
     const priorities = wanted.map(toPriority);
-    const answer = await this.queue.ask({ type: "counts", queue: this.queue.name, dueBeforeMs: undefined, priorities });
+    const answer = await this.queue.query({
+      type: "counts",
+      queue: this.queue.name,
+      dueBeforeMs: undefined,
+      priorities,
+    });
     // No job has a negative or fractional priority.
     return answer.priorities.map((count, at) => (priorities[at] === Number(wanted[at] || 0) ? count : 0));
   }
@@ -124,7 +129,7 @@ export class Reads {
   }
 
   async getMetrics(state: "completed" | "failed", start = 0, end = -1): Promise<[string[], string[], number]> {
-    const { count, previousMs, previousCount, points } = await this.queue.ask({
+    const { count, previousMs, previousCount, points } = await this.queue.query({
       type: "metrics",
       queue: this.queue.name,
       state,
@@ -136,7 +141,7 @@ export class Reads {
 
   /** BullMQ parses the text of Redis's `CLIENT LIST`. */
   async getClientList(): Promise<string[]> {
-    return [await readClientList((question) => this.queue.ask(question), this.queue.name)];
+    return [await readClientList((query) => this.queue.query(query), this.queue.name)];
   }
 
   async isMaxed(): Promise<boolean> {
@@ -219,7 +224,7 @@ export class Reads {
   }
 
   private settings(max?: number): Promise<AnswerOf<"settings">> {
-    return this.queue.ask({ type: "settings", queue: this.queue.name, max });
+    return this.queue.query({ type: "settings", queue: this.queue.name, max });
   }
 
   private toChildren(items: Listed["items"] = []): Child[] {
@@ -240,7 +245,7 @@ export class Reads {
     const jobs: (JobJson | undefined)[] = [];
     while (jobs.length < wanted.length) {
       const ids = wanted.slice(jobs.length, jobs.length + limits.maxJobsPerStep);
-      const answer = await this.queue.ask({ type: "jobs", queue: this.queue.name, ids });
+      const answer = await this.queue.query({ type: "jobs", queue: this.queue.name, ids });
       jobs.push(...answer.jobs.map((view) => view && toJobJson(this.queue.prefix, view)));
     }
     return jobs;

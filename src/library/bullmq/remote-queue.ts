@@ -4,14 +4,14 @@ import { MufakatError } from "../client/errors.ts";
 import { warn } from "../client/warnings.ts";
 import type { CommandOf, JobCommand } from "../../core/jobs/commands.ts";
 import type { ListSubject } from "../../core/jobs/listing-fields.ts";
-import type { AnswerOf, JobQuestion } from "../../core/jobs/questions.ts";
+import type { AnswerOf, JobQuery } from "../../core/jobs/queries.ts";
 import type { JobResult, ResultOf } from "../../core/jobs/results.ts";
 import { assert } from "../../core/kernel/assert.ts";
 import { type Attempt, isOutage, overLimit, refusal } from "./errors.ts";
 import { type Listed, type Ranks, readLists } from "./listing.ts";
 import type { Session } from "./session.ts";
 
-/** One job queue in the cluster. The parts of a backend send their commands and questions through it. */
+/** One job queue in the cluster. The parts of a backend send their commands and queries through it. */
 export class RemoteQueue {
   readonly qualifiedName: string;
   private hasReportedClose = false;
@@ -75,13 +75,13 @@ export class RemoteQueue {
     );
   }
 
-  ask<Question extends JobQuestion>(question: Question): Promise<AnswerOf<Question["type"]>> {
-    return this.session.ask(this.prefix, question);
+  query<Query extends JobQuery>(query: Query): Promise<AnswerOf<Query["type"]>> {
+    return this.session.query(this.prefix, query);
   }
 
   /** Closing waits for all answers of a listing. */
   lists(subject: ListSubject, ranks: Ranks): Promise<Listed[]> {
-    return this.session.keepOpen(() => readLists((question) => this.ask(question), this.name, subject, ranks));
+    return this.session.keepOpen(() => readLists((query) => this.query(query), this.name, subject, ranks));
   }
 
   async list(subject: ListSubject, ranks: Ranks): Promise<Listed> {

@@ -3,7 +3,7 @@ import { toIntegerIfSet, toNonNegativeInteger } from "../../api/job-options/numb
 import { toJobGroup, toPriority } from "../../api/job-options/stored.ts";
 import { isOn } from "../client/values.ts";
 import type { CommandOf } from "../../core/jobs/commands.ts";
-import type { AnswerOf } from "../../core/jobs/questions.ts";
+import type { AnswerOf } from "../../core/jobs/queries.ts";
 import { limits } from "../../core/kernel/limits.ts";
 import { encodeText, encodeJson, decodeText } from "./convert.ts";
 import { overLimit } from "./errors.ts";
@@ -86,13 +86,13 @@ export class Schedulers {
   }
 
   async getJobSchedulersCount(): Promise<number> {
-    return (await this.queue.ask({ type: "schedulers", queue: this.queue.name, id: undefined, ...toRanks(1, 0) }))
+    return (await this.queue.query({ type: "schedulers", queue: this.queue.name, id: undefined, ...toRanks(1, 0) }))
       .total;
   }
 
   /** The list has the scheduler with this id, or is empty. */
   private async find(id: string): Promise<AnswerOf<"schedulers">["schedulers"]> {
-    return (await this.queue.ask({ type: "schedulers", queue: this.queue.name, id, ...toRanks() })).schedulers;
+    return (await this.queue.query({ type: "schedulers", queue: this.queue.name, id, ...toRanks() })).schedulers;
   }
 
   private toIteration(id: string, nextMillis: number, opts: JobsOptions): Iteration {

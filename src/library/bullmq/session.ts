@@ -4,7 +4,7 @@ import type { Cluster } from "../client/cluster.ts";
 import { deferCallback } from "../client/context.ts";
 import type { MufakatError } from "../client/errors.ts";
 import type { JobCommand } from "../../core/jobs/commands.ts";
-import type { AnswerOf, JobQuestion } from "../../core/jobs/questions.ts";
+import type { AnswerOf, JobQuery } from "../../core/jobs/queries.ts";
 import type { JobResult } from "../../core/jobs/results.ts";
 import { closed, forBullmq } from "./errors.ts";
 import { JobLink } from "./link.ts";
@@ -89,28 +89,28 @@ export class Session {
     this.links.get(prefix)?.sendNow();
   }
 
-  ask<Question extends JobQuestion>(prefix: string, question: Question): Promise<AnswerOf<Question["type"]>> {
-    return this.run(prefix, () => this.linkTo(prefix).ask(question));
+  query<Query extends JobQuery>(prefix: string, query: Query): Promise<AnswerOf<Query["type"]>> {
+    return this.run(prefix, () => this.linkTo(prefix).query(query));
   }
 
   /** @param signal must abort when the session closes */
-  wait<Question extends JobQuestion>(
+  wait<Query extends JobQuery>(
     prefix: string,
-    question: Question,
+    query: Query,
     timeoutMs: number,
     signal: AbortSignal,
-  ): Promise<AnswerOf<Question["type"]>> {
-    return this.run(prefix, () => this.linkTo(prefix).wait(question, timeoutMs, signal));
+  ): Promise<AnswerOf<Query["type"]>> {
+    return this.run(prefix, () => this.linkTo(prefix).wait(query, timeoutMs, signal));
   }
 
   /**
-   * Asks the first question. A link that outlasts outages would also repeat it while the cluster is below the level of jobs, and the
+   * Asks the first query. A link that outlasts outages would also repeat it while the cluster is below the level of jobs, and the
    * application would never learn why nothing happens.
    */
-  async greet<Question extends JobQuestion>(prefix: string, question: Question): Promise<AnswerOf<Question["type"]>> {
+  async greet<Query extends JobQuery>(prefix: string, query: Query): Promise<AnswerOf<Query["type"]>> {
     for (const { signal } = this; ; await pause(RETRY_MS, signal)) {
       try {
-        return await this.run(prefix, () => new JobLink(this.cluster, prefix).wait(question, 0, signal));
+        return await this.run(prefix, () => new JobLink(this.cluster, prefix).wait(query, 0, signal));
       } catch (error) {
         if (!this.outlastsOutages || signal.aborted || !(error instanceof bullmq.ConnectionClosedError)) throw error;
       }

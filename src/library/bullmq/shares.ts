@@ -8,7 +8,7 @@ import { after } from "./session.ts";
 import type { LoopToken, Slots } from "./slots.ts";
 
 /** A cluster that knows no shares is asked again after this time, because it may have been upgraded. */
-const ASK_AGAIN_MS = 60_000;
+const RETRY_MS = 60_000;
 /** The longest that a Worker leaves the rest of a burst to other workers, which may be busy or dead. */
 const MAX_YIELD_MS = 100;
 /** A processor that blocks the event loop delays the fetches. No lock is renewed meanwhile, so the jobs go back. */
@@ -31,7 +31,7 @@ export class Shares {
   isSupported = false;
   /** How many jobs were waiting when the Worker was last woken, or 0 if it has claimed since. */
   seen = 0;
-  private askAgainMs = -Infinity;
+  private retryAtMs = -Infinity;
   /** Pending from a claim until its jobs are handed over or on their way back. */
   private current: Promise<void> | undefined;
   private handover: Handover | undefined;
@@ -49,9 +49,9 @@ export class Shares {
     return this.current !== undefined;
   }
 
-  /** Asks a question, because a refused command would also fail the others in its request. */
+  /** Asks a query, because a refused command would also fail the others in its request. */
   async checkSupport(signal: AbortSignal): Promise<void> {
-    if (this.isSupported || performance.now() < this.askAgainMs) return;
+    if (this.isSupported || performance.now() < this.retryAtMs) return;
     const { session, prefix, name: queue } = this.queue;
     try {
       this.seen = (await session.wait(prefix, { type: "backlog", queue, wallMs: Date.now() }, 0, signal)).jobs;
@@ -65,7 +65,7 @@ export class Shares {
   noteRefusal(error: unknown): boolean {
     if (!isUnsupported(error)) return false;
     this.isSupported = false;
-    this.askAgainMs = performance.now() + ASK_AGAIN_MS;
+    this.retryAtMs = performance.now() + RETRY_MS;
     warnOnce("Workers claim one job at a time, which is slower, until all nodes run 0.5.0 without --hold-level.");
     return true;
   }

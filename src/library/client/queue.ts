@@ -308,7 +308,7 @@ function queueOf<Data>(
   givenName: string,
 ): Queue<Data> {
   const queue = readForHandle(readText, givenName, "The queue's name");
-  const ask = async <Name extends WholeQueueOperation>(name: Name, method: string, options?: RequestOptions) =>
+  const callQueue = async <Name extends WholeQueueOperation>(name: Name, method: string, options?: RequestOptions) =>
     caller.call(name, { queue: queue() } as Input<Name>, checked(method, options));
   return {
     name: nameOrGiven(queue, givenName),
@@ -323,10 +323,10 @@ function queueOf<Data>(
     workBatch: (handler, options) => workBatch(caller, queue(), handler, options),
     drain: async (handler, options) => drain(caller, queue(), handler, options),
     async workers(options) {
-      const call = ask("queues.workers", "workers", options);
+      const call = callQueue("queues.workers", "workers", options);
       return (await call.catch(adviseUpgrade("not_found", "workers()"))).workers.map(fieldsOf);
     },
-    stats: async (options) => fieldsOf(await ask("queues.stats", "stats", options)),
+    stats: async (options) => fieldsOf(await callQueue("queues.stats", "stats", options)),
     async configure(settings, options) {
       const fields = settingsInput(settings);
       let call = caller.call("queues.configure", { ...fields, queue: queue() }, checked("configure", options));
@@ -335,8 +335,8 @@ function queueOf<Data>(
       }
       return fieldsOf(await call);
     },
-    pause: async (options) => void (await ask("queues.pause", "pause", options)),
-    resume: async (options) => void (await ask("queues.resume", "resume", options)),
+    pause: async (options) => void (await callQueue("queues.pause", "pause", options)),
+    resume: async (options) => void (await callQueue("queues.resume", "resume", options)),
     async purge(given) {
       // A warning would come too late for the live messages.
       if (misspellsDeadPart(given)) throw wrongValue("The options of queue.purge", '{ part: "dead" }', given);

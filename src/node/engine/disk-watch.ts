@@ -131,7 +131,7 @@ export class DiskWatch implements EntryRoom {
 
   tick(nowMs: number): void {
     for (const [peer, { heardAtMs }] of this.peers) if (nowMs - heardAtMs >= STALE_MS) this.forget(peer);
-    this.askForRoom(nowMs);
+    this.requestRoom(nowMs);
   }
 
   /** The report to send now, if any. Reports go out periodically, and at once when the state changes. */
@@ -159,7 +159,7 @@ export class DiskWatch implements EntryRoom {
     }
   }
 
-  private askForRoom(nowMs: number): void {
+  private requestRoom(nowMs: number): void {
     if (this.room.refusal === undefined) {
       this.retryMs = FIRST_RETRY_MS;
       this.retryAtMs = nowMs + FIRST_RETRY_MS;

@@ -20,7 +20,7 @@ import {
   type MembershipChange,
   type MembershipResult,
   membershipEnds,
-  type MembershipQuestion,
+  type MembershipQuery,
 } from "./consensus/membership-change.ts";
 import { type TransferRefusal, transferRefusals } from "./consensus/transfers.ts";
 import {
@@ -70,7 +70,7 @@ export type PeerMessage =
       readonly reason: TransferRefusal;
     }
   /** Asks the leader for a membership change. The receiver must support `MEMBERSHIP_LEVEL`. */
-  | ({ readonly type: "membershipRequest"; readonly group: GroupId } & MembershipQuestion)
+  | ({ readonly type: "membershipRequest"; readonly group: GroupId } & MembershipQuery)
   | ({ readonly type: "membershipReply"; readonly group: GroupId } & MembershipAnswer)
   /** The highest feature level that the sender supports (rule R7). */
   | { readonly type: "features"; readonly level: number }

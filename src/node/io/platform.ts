@@ -72,7 +72,7 @@ export function permissionsOf(path: string): number {
 }
 
 /** Starts the graceful shutdown of a child that runs with `--supervised`, and so also stops at the end of its input. */
-export function askToStop(child: { readonly stdin: { end(): unknown }; kill(signal: "SIGTERM"): void }): void {
+export function requestStop(child: { readonly stdin: { end(): unknown }; kill(signal: "SIGTERM"): void }): void {
   if (isWindows) child.stdin.end();
   else child.kill("SIGTERM");
 }

@@ -17,7 +17,7 @@ interface Told {
 const NOTHING: Told = { exclusive: 0, exclusiveHolder: "", any: 0, fence: 0 };
 
 /** What clients had seen when a request was sent. The answer must not contradict it. */
-export interface Question {
+export interface Invocation {
   /** By lock, slot of a semaphore, or resource. */
   readonly told: ReadonlyMap<string, Told>;
   readonly acknowledgedIndex: number;
@@ -46,32 +46,32 @@ export class ClientChecks {
   constructor(private readonly applied: Pick<AppliedLog<ControlResult, never>, "result" | "mustNotHappen">) {}
 
   /** Call when a request is first sent. Retries reuse the returned value. */
-  invoke(command?: ControlCommand): Question {
+  invoke(command?: ControlCommand): Invocation {
     const told = new Map<string, Told>();
     for (const name of command === undefined ? [] : namesOf(command)) told.set(name, this.told.get(name) ?? NOTHING);
     return { told, acknowledgedIndex: this.acknowledgedIndex };
   }
 
   /** Checks a result that a client received. */
-  answered(operation: number, command: ControlCommand, result: ControlResult, question: Question): void {
+  answered(operation: number, command: ControlCommand, result: ControlResult, invocation: Invocation): void {
     this.acknowledged++;
     const first = this.applied.result(operation);
     check(first?.hash === this.hash.reset().value(result).finish(), "answers match the log", () => {
       return `${JSON.stringify(command)} returns ${JSON.stringify(result)}`;
     });
     this.acknowledgedIndex = Math.max(this.acknowledgedIndex, first?.index ?? 0);
-    for (const grant of grantsOf(result)) this.granted(grant, question.told.get(grant.name) ?? NOTHING);
+    for (const grant of grantsOf(result)) this.granted(grant, invocation.told.get(grant.name) ?? NOTHING);
     if (command.type === "fence") {
-      this.fenced(command.resource, command.token, result, question.told.get(command.resource) ?? NOTHING);
+      this.fenced(command.resource, command.token, result, invocation.told.get(command.resource) ?? NOTHING);
     }
   }
 
   /** Checks a read that passed its read barrier. */
-  read(index: number, appliedIndex: number, question: Question): void {
+  read(index: number, appliedIndex: number, invocation: Invocation): void {
     this.reads++;
-    const fresh = index >= question.acknowledgedIndex && appliedIndex >= question.acknowledgedIndex;
+    const fresh = index >= invocation.acknowledgedIndex && appliedIndex >= invocation.acknowledgedIndex;
     check(fresh, "R4 a read sees all acknowledged writes", () => {
-      return `a read at index ${Math.min(index, appliedIndex)} began after ${question.acknowledgedIndex} was acknowledged`;
+      return `a read at index ${Math.min(index, appliedIndex)} began after ${invocation.acknowledgedIndex} was acknowledged`;
     });
   }
 

@@ -135,8 +135,8 @@ export class ObservedMachine<
     return this.machine.featureLevel;
   }
 
-  answer(question: Uint8Array, nowMs: number): Uint8Array {
-    const answer = this.machine.answer?.(question, nowMs);
+  answer(query: Uint8Array, nowMs: number): Uint8Array {
+    const answer = this.machine.answer?.(query, nowMs);
     assert(answer !== undefined, "the machine supports queries");
     return answer;
   }

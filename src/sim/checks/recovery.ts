@@ -1,6 +1,6 @@
 import type { ControlResult } from "../../core/control/types.ts";
 import { decodeAnswer, type QueueAnswer } from "../../core/queue/answers.ts";
-import { encodeQuestion } from "../../core/queue/questions.ts";
+import { encodeQuery } from "../../core/queue/queries.ts";
 import { FEATURE_LEVEL } from "../../core/kernel/feature-level.ts";
 import { roleIn } from "../../core/raft/configuration.ts";
 import type { GroupId, ReplicaId } from "../../core/raft/types.ts";
@@ -192,7 +192,7 @@ export class Recovery {
     const shard = process?.shard;
     if (process === undefined || shard === undefined || !shard.host.isOutside) return;
     let answer: Uint8Array | undefined;
-    shard.host.query(encodeQuestion({ type: "queue", queue }), process.engine.nowMs(), (found) => {
+    shard.host.query(encodeQuery({ type: "queue", queue }), process.engine.nowMs(), (found) => {
       check(found !== undefined, "liveness", () => `${node.name} cannot read a queue`);
       answer = found;
     });

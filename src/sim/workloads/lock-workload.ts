@@ -5,7 +5,7 @@ import type { ControlMachine } from "../../core/control/control-machine.ts";
 import type { ControlCommand, ControlResult } from "../../core/control/types.ts";
 import type { LockView, SemaphoreView } from "../../core/locks/types.ts";
 import { operationKey } from "../checks/map-keys.ts";
-import type { Question } from "../checks/client-checks.ts";
+import type { Invocation } from "../checks/client-checks.ts";
 import { Client, isAcquire, semaphores } from "./lock-client.ts";
 import { type Asked, ClientHistory } from "./client-history.ts";
 import type { AttemptResult, AttemptRecord, ClientRecord } from "./client-records.ts";
@@ -19,7 +19,7 @@ interface Attempt {
   readonly client: Client;
   readonly command: ControlCommand;
   readonly idempotencyKey: string | undefined;
-  readonly question: Question;
+  readonly invocation: Invocation;
   readonly asked: Asked;
   readonly askedMs: number;
   readonly node: SimNode;
@@ -124,11 +124,11 @@ export class Workload {
     node: SimNode,
     asked: Asked,
     idempotencyKey: string | undefined,
-    question: Question,
+    invocation: Invocation,
   ): void {
     const { command } = asked;
     const askedMs = this.world.scheduler.nowMs;
-    const known = { client, command, idempotencyKey, question, asked, askedMs, node };
+    const known = { client, command, idempotencyKey, invocation, asked, askedMs, node };
     const attempt: Attempt = { ...known, process: undefined, sequence: 0 };
     if (node.process === undefined) {
       this.count("connection refused");
@@ -170,7 +170,7 @@ export class Workload {
   }
 
   private answered(attempt: Attempt, result: ControlResult): void {
-    const { client, command, process, node, question } = attempt;
+    const { client, command, process, node, invocation } = attempt;
     if (process === undefined) return;
     if (isAcquire(command) && result.type !== "error" && this.random.chance(LOST_ANSWERS)) {
       process.host.ingress.undelivered(attempt.sequence, process.engine.nowMs());
@@ -184,7 +184,7 @@ export class Workload {
       operationKey(process.host.ingress.identity, attempt.sequence),
       command,
       result,
-      question,
+      invocation,
     );
     client.learn(command, result, node.name);
     this.world.trace.add(node.id, `client ${client.id} receives`, result);
@@ -218,11 +218,11 @@ export class Workload {
     this.attempts.delete(attempt);
     this.records.push(this.recordOf(attempt, end));
     this.count(how);
-    const { client, asked, idempotencyKey, question } = attempt;
+    const { client, asked, idempotencyKey, invocation } = attempt;
     if (!this.stopped && retry && idempotencyKey !== undefined && this.random.chance(RETRIES)) {
       const node = this.random.pick(this.nodes);
       this.world.scheduler.after(this.random.next() * 50, 0, () => {
-        if (!this.stopped) this.attempt(client, node, asked, idempotencyKey, question);
+        if (!this.stopped) this.attempt(client, node, asked, idempotencyKey, invocation);
       });
     } else this.think(client);
   }
@@ -237,7 +237,7 @@ export class Workload {
 
   private read(client: Client, node: SimNode): void {
     const { checks } = this.world;
-    const question = checks.clients.invoke();
+    const invocation = checks.clients.invoke();
     const { nowMs: askedMs } = this.world.scheduler;
     // Round-robin, so the choice of object consumes no random number.
     const number = this.asksToRead++ % (this.world.profile.locks + semaphores.length);
@@ -260,7 +260,7 @@ export class Workload {
     node.later(0, () => {
       this.query(process, name, (index, view) => {
         if (open && index !== undefined) {
-          checks.clients.read(index, process.locks.appliedIndex, question);
+          checks.clients.read(index, process.locks.appliedIndex, invocation);
           const { nowMs: toMs } = this.world.scheduler;
           this.history.read(view, askedMs, toMs);
           const { appliedIndex, leaseTimeMs } = process.locks;

@@ -120,7 +120,7 @@ export class NearClient {
       if (intent !== "reading" || lender.borrower === 0) return;
       this.poll(source, reply.barredMs === 0 && this.state === "reading" ? "reading" : "resting");
     };
-    this.ask<PollReply>(node, (cache, reply) => cache.poll(poll, reply), onReply);
+    this.request<PollReply>(node, (cache, reply) => cache.poll(poll, reply), onReply);
   }
 
   private borrow(key: string, { node, lender: { borrower } }: Source): void {
@@ -136,14 +136,14 @@ export class NearClient {
       if (copy !== undefined) return lend(copy);
       cache.read(key, (end) => (end.type === "hit" ? node.later(0, () => lend(end.copy)) : reply(undefined)));
     };
-    this.ask(node, serve, (value) => {
+    this.request(node, serve, (value) => {
       this.note(node, `has a reply to its request for ${key}`, value);
       this.copies.borrowed(key, value);
     });
   }
 
   /** Calls `onReply` once, with undefined after a timeout. The request can still reach the node after that. */
-  private ask<Reply>(
+  private request<Reply>(
     node: SimNode,
     serve: (cache: CacheHost, reply: (reply: Reply) => void) => void,
     onReply: (reply: Reply | undefined) => void,

@@ -1,4 +1,4 @@
-/* The commands, results, questions and snapshots of the lock and queue machines. */
+/* The commands, results, queries and snapshots of the lock and queue machines. */
 import { ByteReader, DecodeError } from "../../../src/core/kernel/bytes.ts";
 import { FEATURE_LEVEL } from "../../../src/core/kernel/feature-level.ts";
 import { BLOCK_LENGTH_BYTES, BlockReader, BlockWriter } from "../../../src/core/kernel/snapshot-blocks.ts";
@@ -11,7 +11,7 @@ import type { MachineEntry } from "../../../src/core/machine/types.ts";
 import * as queueCodec from "../../../src/core/queue/commands.ts";
 import { decodePage, encodePage, type PagedMessage } from "../../../src/core/queue/pages.ts";
 import { decodeAnswer, encodeAnswer } from "../../../src/core/queue/answers.ts";
-import { answerTo, decodeQuestion, encodeQuestion, type QueueQuestion } from "../../../src/core/queue/questions.ts";
+import { answerTo, decodeQuery, encodeQuery, type QueueQuery } from "../../../src/core/queue/queries.ts";
 import { QueueMachine } from "../../../src/core/queue/queue-machine.ts";
 import { decodeResult, encodeResult } from "../../../src/core/queue/results.ts";
 import { joined } from "../../support/cluster/backup-file.ts";
@@ -166,7 +166,7 @@ function queueResults(): Subject {
   return roundTrip({ values, encode: encodeResult, decode: decodeResult });
 }
 
-const QUESTIONS: readonly QueueQuestion[] = [
+const QUERIES: readonly QueueQuery[] = [
   { type: "queue", queue: "a" },
   { type: "workers", queue: "a" },
   { type: "queues", prefix: "", after: "a", limit: 5 },
@@ -195,16 +195,15 @@ const QUESTIONS: readonly QueueQuestion[] = [
   { type: "topics", prefix: "", after: "", limit: 5, isSubscribed: true, isBySize: true },
 ];
 
-function questions(): Subject {
+function queries(): Subject {
   const machines = [queueRuns().at(-1)!.machine, topicRuns().at(-1)!.machine];
-  const use = (question: QueueQuestion) =>
-    machines.map((machine) => decodeAnswer(machine.answer(encodeQuestion(question), 0)));
-  return roundTrip({ values: QUESTIONS, encode: encodeQuestion, decode: decodeQuestion, use });
+  const use = (query: QueueQuery) => machines.map((machine) => decodeAnswer(machine.answer(encodeQuery(query), 0)));
+  return roundTrip({ values: QUERIES, encode: encodeQuery, decode: decodeQuery, use });
 }
 
 function answers(): Subject {
   const values = [...queueRuns(), ...topicRuns()].flatMap(({ machine }) =>
-    QUESTIONS.map((question) => answerTo(machine, question, 0)),
+    QUERIES.map((query) => answerTo(machine, query, 0)),
   );
   return roundTrip({ values, encode: encodeAnswer, decode: decodeAnswer });
 }
@@ -233,7 +232,7 @@ export const machineTargets: readonly Target[] = [
   { name: "lock-snapshots", weight: 6, open: () => states(newLocks, lockLogs()) },
   { name: "queue-commands", weight: 100, open: queueCommands },
   { name: "queue-results", weight: 50, open: queueResults },
-  { name: "queue-questions", weight: 50, open: questions },
+  { name: "queue-questions", weight: 50, open: queries },
   { name: "queue-answers", weight: 50, open: answers },
   { name: "queue-pages", weight: 30, open: pages },
   { name: "queue-machine", weight: 4, open: () => logs(newQueues, queueLogs()) },

@@ -55,7 +55,7 @@ const shardMessages: readonly PeerMessage[] = [
     ingress: 7,
     outcomes: [payload, undefined].map((result, sequence) => ({ sequence, result })),
   },
-  { type: "question", group: 1, id: 2, question: payload },
+  { type: "query", group: 1, id: 2, query: payload },
   ...[payload, undefined].map((answer) => ({ type: "answer" as const, group: 1, id: 2, answer })),
 ];
 const cacheMessages: readonly PeerMessage[] = [

@@ -120,10 +120,10 @@ describe("a grant", () => {
   });
 
   test("passes to the waiter only when the holder's lease expires", async () => {
-    const askedAtMs = performance.now();
+    const requestedAtMs = performance.now();
     success(await one.acquire("leased", { owner: "a", ttl: 1 }));
     success(await two.acquire("leased", { owner: "b", timeout: 30 }));
-    expect(performance.now() - askedAtMs).toBeGreaterThanOrEqual(1_000);
+    expect(performance.now() - requestedAtMs).toBeGreaterThanOrEqual(1_000);
     expect((await three.release("leased", { owner: "a" })).status).toBe(403);
   });
 

@@ -177,11 +177,11 @@ describe("up", () => {
     cluster.signal("SIGINT");
     await cluster.prints("repeat to kill them");
     // `up` treats a signal right after the first as a duplicate, so keep signalling.
-    const askAgain = () => {
+    const resend = () => {
       cluster.signal("SIGINT");
       return cluster.output.includes("killing all nodes");
     };
-    await eventually(askAgain, { what: "a second signal" });
+    await eventually(resend, { what: "a second signal" });
     expect(await cluster.ended()).toBe(0);
     expect(isAlive(stuck)).toBe(false);
   });

@@ -99,11 +99,11 @@ describe("a whole cluster that is killed with -9 and started again", () => {
 
   test("lets an active lease run for its full ttl and then expires it", async () => {
     await using cluster = await ProcessCluster.start({ size: 3 });
-    const askedAtMs = performance.now();
+    const requestedAtMs = performance.now();
     const a = success(await cluster.client("node1").acquire("short", { owner: "a", ttl: 3 }));
     await restart(cluster);
     const b = success(await cluster.client("node2").acquire("short", { owner: "b", timeout: 30 }));
-    expect(performance.now() - askedAtMs).toBeGreaterThanOrEqual(3_000);
+    expect(performance.now() - requestedAtMs).toBeGreaterThanOrEqual(3_000);
     expect(b.fencing_token).toBeGreaterThan(a.fencing_token);
   }, 120_000);
 

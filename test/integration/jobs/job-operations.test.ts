@@ -42,8 +42,8 @@ describe("four nodes with tokens", () => {
     const work = { type: "work", queue: "wanted", wallMs: Date.now(), knownDueMs: 0 } as const;
     const links = clients.map((client) => new JobLink(client, "bull"));
     const waits = links.map((link) => link.wait(work, 60_000));
-    // A connection keeps its requests in order, so each wait has begun once this later question is answered.
-    for (const link of links) expect(await link.ask(work)).toMatchObject({ isReady: false });
+    // A connection keeps its requests in order, so each wait has begun once this later query is answered.
+    for (const link of links) expect(await link.query(work)).toMatchObject({ isReady: false });
     await links[0]!.execute(add("wanted"));
     expect(await Promise.all(waits)).toMatchObject(nodes.ids.map(() => ({ isReady: true })));
     await Promise.all(clients.map((client) => client.close()));
@@ -67,7 +67,7 @@ describe("four nodes with tokens", () => {
       await expect(link.execute(command)).rejects.toThrow('grant for "jobs:bull:secret"');
     }
     await expect(new JobLink(writer, "other").execute(add("mail"))).rejects.toThrow('"jobs:other:mail"');
-    await expect(link.ask({ type: "state", queue: "secret", id: "1" })).rejects.toThrow("grant");
+    await expect(link.query({ type: "state", queue: "secret", id: "1" })).rejects.toThrow("grant");
     await expect(writer.call("jobs.failures", { queue: "bull:secret" })).rejects.toThrow("grant");
     await expect(link.execute({ type: "obliterate", queue: "mail", force: true })).rejects.toThrow("role operator");
     expect((await writer.call("jobs.list", {})).queues).toMatchObject([{ queue: "bull:mail", waiting: 1, failed: 1 }]);

@@ -53,7 +53,7 @@ test("a flow of 10,000 children is added whole across a killed leader, and liste
   expect(await job.getDependenciesCount()).toMatchObject({ unprocessed: CHILDREN });
 
   const worker = producer.worker(null);
-  other.beforeAsking = (question) => question.type === "list" && question.cursor && worker.getNextJob("t");
+  other.beforeQuery = (query) => query.type === "list" && query.cursor && worker.getNextJob("t");
   expect((await queue.getWaiting()).map(({ data }) => data as number)).toEqual([...Array(CHILDREN).keys()]);
   await job.removeUnprocessedChildren();
   expect([await queue.count(), await job.getState()]).toEqual([0, "waiting-children"]);
@@ -64,7 +64,7 @@ test("120 results of 400 kB all reach a listener that was busy", async () => {
   await using app = appOn(nodes);
   const queue = app.queue();
   const busy = Promise.withResolvers<void>();
-  app.beforeAsking = (question) => question.type === "events" && question.after !== undefined && busy.promise;
+  app.beforeQuery = (query) => query.type === "events" && query.after !== undefined && busy.promise;
   const heard: string[] = [];
   await app
     .events()

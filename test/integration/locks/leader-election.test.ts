@@ -96,9 +96,9 @@ describe("an observer", () => {
   });
 
   test("gets the current state after its full wait if nothing changes", async () => {
-    const askedAtMs = performance.now();
+    const requestedAtMs = performance.now();
     const reply = success(await one.observe("quiet", { wait: 0.3, after: 0 }));
-    expect(performance.now() - askedAtMs).toBeGreaterThanOrEqual(299);
+    expect(performance.now() - requestedAtMs).toBeGreaterThanOrEqual(299);
     expect(reply).toMatchObject({ status: "available", revision: 0 });
   });
 

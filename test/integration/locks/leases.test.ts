@@ -12,12 +12,12 @@ test("a lease does not end early because its leader dies", async () => {
     const [survivor = "", other = ""] = cluster.others(leader);
     const lock = `leased-${round}`;
     // The lease starts when the grant is applied, which is after this time.
-    const askedAtMs = performance.now();
+    const requestedAtMs = performance.now();
     const a = success(await cluster.client(survivor).acquire(lock, { owner: "a", ttl: 2 }));
     const waiting = cluster.client(other).acquire(lock, { owner: "b", ttl: 2, timeout: 30 });
     await cluster.kill(leader);
     const b = success(await waiting);
-    expect(performance.now() - askedAtMs).toBeGreaterThanOrEqual(2_000);
+    expect(performance.now() - requestedAtMs).toBeGreaterThanOrEqual(2_000);
     expect(b.fencing_token).toBeGreaterThan(a.fencing_token);
     cluster.startNode(leader);
     await cluster.ready(leader);
@@ -29,10 +29,10 @@ test("a lease of any length lasts at least its ttl", async () => {
   const [first = "", second = ""] = cluster.others(await cluster.leader());
   // Leases start at many points within a heartbeat round. None may be timed from the previous round.
   for (const [i, ttl] of Array.from({ length: 20 }, (_, n) => [n, 0.1 + (n % 5) / 50] as const)) {
-    const askedAtMs = performance.now();
+    const requestedAtMs = performance.now();
     success(await cluster.client(first).acquire(`short-${i}`, { owner: "a", ttl }));
     success(await cluster.client(second).acquire(`short-${i}`, { owner: "b", timeout: 30 }));
-    expect(performance.now() - askedAtMs).toBeGreaterThanOrEqual(ttl * 1_000);
+    expect(performance.now() - requestedAtMs).toBeGreaterThanOrEqual(ttl * 1_000);
   }
 }, 120_000);
 

@@ -222,7 +222,7 @@ export class EchoMachine implements StateMachine<string> {
     this.featureLevel = 1;
   }
 
-  /** Answers every question with the applied commands. */
+  /** Answers every query with the applied commands. */
   answer(): Uint8Array {
     return new TextEncoder().encode(this.digest());
   }

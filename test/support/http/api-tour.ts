@@ -1,6 +1,6 @@
 import { bearerHeaders } from "../../../src/node/server/access/secret.ts";
 import { eventually } from "../eventually.ts";
-import { failingJob, question } from "../jobs/sample-jobs.ts";
+import { failingJob, queryInput } from "../jobs/sample-jobs.ts";
 
 /** The parts of an OpenAPI operation that a client needs. */
 interface Described {
@@ -122,7 +122,7 @@ const stops: readonly (readonly [string, (earlier: Outputs) => Example["input"]]
   ["topics.list", () => ({})],
   ["topics.unsubscribe", () => ({ topic: "orders", queue: "billing" })],
   ["jobs.execute", () => failingJob("mail", "welcome", "no such address")],
-  ["jobs.ask", () => question({ type: "state", queue: "mail", id: "1" })],
+  ["jobs.ask", () => queryInput({ type: "state", queue: "mail", id: "1" })],
   ["jobs.list", () => ({})],
   ["jobs.setBound", () => ({ max_bytes: 1_000_000_000 })],
   ["jobs.bound", () => ({})],

@@ -13,7 +13,7 @@ import type { Cluster } from "../../../src/library/client/cluster.ts";
 import type { MufakatError } from "../../../src/library/client/errors.ts";
 import { jobCommands } from "../../../src/core/jobs/batch.ts";
 import type { CommandOf, JobCommand } from "../../../src/core/jobs/commands.ts";
-import { type JobQuestion, jobQuestion } from "../../../src/core/jobs/questions.ts";
+import { type JobQuery, jobQuery } from "../../../src/core/jobs/queries.ts";
 import type { Attachment } from "../../../src/api/binary-frame.ts";
 import { decode } from "../../../src/core/machine/variants.ts";
 
@@ -23,8 +23,8 @@ export class BullmqApp implements AsyncDisposable {
   readonly errors: Error[] = [];
   /** Runs before each request with commands is sent. */
   beforeSending: (commands: readonly JobCommand[]) => unknown = () => {};
-  /** Runs before each question is sent. */
-  beforeAsking: (question: JobQuestion) => unknown = () => {};
+  /** Runs before each query is sent. */
+  beforeQuery: (query: JobQuery) => unknown = () => {};
   private readonly commands: JobCommand[] = [];
   private readonly opened: { close(force: boolean): Promise<void> }[] = [];
   private readonly classes;
@@ -37,7 +37,7 @@ export class BullmqApp implements AsyncDisposable {
         await this.beforeSending(commands);
       }
       if (name === "jobs.ask") {
-        await this.beforeAsking(decode(jobQuestion, Buffer.from((input as { question: string }).question, "base64")));
+        await this.beforeQuery(decode(jobQuery, Buffer.from((input as { question: string }).question, "base64")));
       }
       return cluster.call(name, input, options);
     };

@@ -9,7 +9,7 @@ import {
   type NewJob,
 } from "../../../src/core/jobs/fields.ts";
 import type { ListSubject } from "../../../src/core/jobs/listing-fields.ts";
-import type { JobQuestion, QuestionOf } from "../../../src/core/jobs/questions.ts";
+import type { JobQuery, QueryOf } from "../../../src/core/jobs/queries.ts";
 import type { TransferStep } from "../../../src/core/jobs/transfer-fields.ts";
 import { DecodeError } from "../../../src/core/kernel/bytes.ts";
 import type { JobPlace, SearchPosition } from "../../../src/core/jobs/search-fields.ts";
@@ -22,7 +22,7 @@ const HUGE = Number.MAX_SAFE_INTEGER;
 /** Texts that a decoder might change, or that resemble the table's own keys. */
 const ODD_TEXTS = ["\uFEFF", "\uFEFF\uFEFFa", "\0", "\uD800", "日本", "__proto__", "grace", "1"];
 
-/** Well-formed commands and questions that no BullMQ would send: cycles of parents, reused ids and extreme numbers. */
+/** Well-formed commands and queries that no BullMQ would send: cycles of parents, reused ids and extreme numbers. */
 export class RandomJobs {
   constructor(
     private readonly prng: Prng,
@@ -74,7 +74,7 @@ export class RandomJobs {
     return roll < 84 ? this.ofJob(queue, wallMs) : this.ofQueue(queue, wallMs);
   }
 
-  question(): JobQuestion {
+  query(): JobQuery {
     const { prng } = this;
     const queue = this.queue();
     const id = this.id();
@@ -96,7 +96,7 @@ export class RandomJobs {
       arrival: this.count(),
       serial: this.count(),
     });
-    return prng.pick<JobQuestion>([
+    return prng.pick<JobQuery>([
       { type: "list", queue, of, ...ranks, cursor },
       this.search(queue),
       { type: "job", queue, id },
@@ -204,7 +204,7 @@ export class RandomJobs {
     ]);
   }
 
-  private search(queue: string): QuestionOf<"search"> {
+  private search(queue: string): QueryOf<"search"> {
     const { prng } = this;
     const content = {
       ...NO_CONDITIONS,

@@ -3,7 +3,7 @@ import type { Cluster } from "../../../src/library/client/cluster.ts";
 import { jobCommands } from "../../../src/core/jobs/batch.ts";
 import type { JobCommand } from "../../../src/core/jobs/commands.ts";
 import type { NewJob } from "../../../src/core/jobs/fields.ts";
-import { type JobQuestion, jobQuestion } from "../../../src/core/jobs/questions.ts";
+import { type JobQuery, jobQuery } from "../../../src/core/jobs/queries.ts";
 import { encode } from "../../../src/core/machine/variants.ts";
 import { base64Of } from "../../../src/api/text/base64.ts";
 
@@ -38,8 +38,8 @@ export function commands(...all: JobCommand[]): { key_prefix: string; commands: 
 }
 
 /** The input of `jobs.ask`. */
-export function question(asked: JobQuestion): { key_prefix: string; question: string } {
-  return { key_prefix: "bull", question: base64Of(encode(jobQuestion, asked)) };
+export function queryInput(asked: JobQuery): { key_prefix: string; question: string } {
+  return { key_prefix: "bull", question: base64Of(encode(jobQuery, asked)) };
 }
 
 /** Adds the first job of a queue, and fails it. */

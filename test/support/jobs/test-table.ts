@@ -3,7 +3,7 @@ import { runMaintenance } from "../../../src/core/jobs/maintenance.ts";
 import { type CommandOf, type JobCommand, jobCommand } from "../../../src/core/jobs/commands.ts";
 import { execute } from "../../../src/core/jobs/execute.ts";
 import type { Claim, JobState, JobView, NewJob, ParentLink } from "../../../src/core/jobs/fields.ts";
-import { type AnswerOf, jobAnswer, type JobQuestion, jobQuestion } from "../../../src/core/jobs/questions.ts";
+import { type AnswerOf, jobAnswer, type JobQuery, jobQuery } from "../../../src/core/jobs/queries.ts";
 import { type JobResult, jobResult, type ResultOf } from "../../../src/core/jobs/results.ts";
 import { memoryHost } from "./memory-host.ts";
 import { type JobHost, JobTable } from "../../../src/core/jobs/table.ts";
@@ -133,9 +133,9 @@ export class TestTable {
     return true;
   }
 
-  ask<Question extends JobQuestion>(question: Question): AnswerOf<Question["type"]> {
-    const given = answer(this.table, "bull", encodeAndDecode<JobQuestion>(jobQuestion, question), this.host.nowMs);
-    return encodeAndDecode(jobAnswer, given) as AnswerOf<Question["type"]>;
+  ask<Query extends JobQuery>(query: Query): AnswerOf<Query["type"]> {
+    const given = answer(this.table, "bull", encodeAndDecode<JobQuery>(jobQuery, query), this.host.nowMs);
+    return encodeAndDecode(jobAnswer, given) as AnswerOf<Query["type"]>;
   }
 
   add(...jobs: NewJob[]): JobResult {

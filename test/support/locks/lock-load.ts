@@ -114,7 +114,7 @@ export class LockLoad {
       let reply: Reply<Body> | undefined;
       let why = "504";
       const node = this.nodes.pick(prng);
-      const askedAtMs = performance.now();
+      const requestedAtMs = performance.now();
       try {
         reply = await ask(node, { headers, timeoutMs: this.options.timeoutMs ?? CALL_TIMEOUT_MS }, key);
       } catch (error) {
@@ -124,7 +124,7 @@ export class LockLoad {
       if (reply === undefined || reply.status === 504) {
         if (why === "ECONNREFUSED") this.turnAway(node);
         else this.unknown.push(`${what}: ${why}`);
-        if (why === "ECONNRESET") this.resetsAfterMs.push(performance.now() - askedAtMs);
+        if (why === "ECONNRESET") this.resetsAfterMs.push(performance.now() - requestedAtMs);
         // A dead node's port refuses at once, so sleep to avoid spinning.
         await Bun.sleep(5);
       } else if (reply.status === 503) {

@@ -2,7 +2,7 @@ import { encodeFeatureLevel, FEATURE_LEVEL } from "../../../src/core/kernel/feat
 import { encodeCommand, type QueueCommand } from "../../../src/core/queue/commands.ts";
 import type { QueueResult } from "../../../src/core/queue/results.ts";
 import type { QueueAnswer } from "../../../src/core/queue/answers.ts";
-import { answerTo, type QueueQuestion } from "../../../src/core/queue/questions.ts";
+import { answerTo, type QueueQuery } from "../../../src/core/queue/queries.ts";
 import { QueueMachine } from "../../../src/core/queue/queue-machine.ts";
 import { GroupError, type SubmitOptions } from "../../../src/node/server/cluster/control-group.ts";
 import type { QueueShard } from "../../../src/node/server/queues/embedded/shard-client.ts";
@@ -57,8 +57,8 @@ export class LocalShard implements QueueShard {
     void this.submit({ type: "registerIngress", node: "node1" });
   }
 
-  async read(question: QueueQuestion): Promise<QueueAnswer> {
-    return answerTo(this.machine, question, this.leaseTimeMs());
+  async read(query: QueueQuery): Promise<QueueAnswer> {
+    return answerTo(this.machine, query, this.leaseTimeMs());
   }
 
   async hasLevel(level: number): Promise<boolean> {

@@ -53,9 +53,9 @@ export class ScriptedQueues extends EmbeddedQueues {
         },
         close: () => client.close(),
       },
-      read: async (question) => {
+      read: async (query) => {
         this.fail();
-        return shard.read(question);
+        return shard.read(query);
       },
       hasLevel: (level) => shard.hasLevel(level),
     };

@@ -4,7 +4,7 @@ import { patch } from "../../planted/patch.ts";
 
 patch(
   RateHost.prototype,
-  RateHost.prototype.ask,
+  RateHost.prototype.request,
   () =>
     function (request) {
       return this["decide"](request) ?? "unreachable";

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { jobQuestion } from "../../../src/core/jobs/questions.ts";
+import { jobQuery } from "../../../src/core/jobs/queries.ts";
 import { encode } from "../../../src/core/machine/variants.ts";
 import { JsonJobs } from "../../support/jobs/json-jobs.ts";
 
@@ -36,9 +36,9 @@ test("a listing marks a queue that has reached its bound", async () => {
   expect(queues.map(({ full }) => full)).toEqual([true, undefined]);
 });
 
-test("a client cannot list all queues with a raw question, which no grant would limit", async () => {
+test("a client cannot list all queues with a raw query, which no grant would limit", async () => {
   await using jobs = new JsonJobs();
-  const bytes = encode(jobQuestion, { type: "overview", startsWith: "", after: "", limit: 10, wallMs: 0 });
+  const bytes = encode(jobQuery, { type: "overview", startsWith: "", after: "", limit: 10, wallMs: 0 });
   const asked = jobs.cluster.call("jobs.ask", { key_prefix: "bull", question: Buffer.from(bytes).toString("base64") });
   await expect(asked).rejects.toThrow("must name a queue");
 });

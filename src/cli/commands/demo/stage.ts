@@ -2,7 +2,7 @@ import { join } from "node:path";
 import { type HttpAnswer, httpRequest } from "../../../node/server/outgoing/http-request.ts";
 import type { CliContext } from "../../context.ts";
 import { pause } from "../../support/pause.ts";
-import { askToStop, signalGroup } from "../../../node/io/platform.ts";
+import { requestStop, signalGroup } from "../../../node/io/platform.ts";
 
 /** A guarantee that the demo checked, and what it observed. */
 interface Claim {
@@ -156,7 +156,7 @@ export class DemoCluster {
   }
 
   interrupt(): void {
-    if (this.child !== undefined) askToStop(this.child);
+    if (this.child !== undefined) requestStop(this.child);
   }
 
   async stop(): Promise<void> {

@@ -3,7 +3,7 @@ import { messageOf } from "../../../core/kernel/thrown.ts";
 import { exitCode } from "../../support/exit-code.ts";
 import type { UpConsole } from "./console.ts";
 import type { ClusterPlan, NodePlan } from "./plan.ts";
-import { askToStop } from "../../../node/io/platform.ts";
+import { requestStop } from "../../../node/io/platform.ts";
 
 /** A node is killed if it takes longer than this to stop. Exceeds the node's own shutdown deadline. */
 const STOP_DEADLINE_MS = 12_000;
@@ -146,7 +146,7 @@ class SupervisedNode {
   stop(): void {
     this.stopping = true;
     clearTimeout(this.restart);
-    if (this.child !== undefined) askToStop(this.child);
+    if (this.child !== undefined) requestStop(this.child);
   }
 
   reload(): void {

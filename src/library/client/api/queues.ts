@@ -851,7 +851,7 @@ export interface QueueOperations {
     input: { key_prefix: string; commands: string; request_id?: string | undefined };
     output: { results: string };
   };
-  /** Answer a question of `mufakat/bullmq`. With `wait`, wait until there is work, an event or a cancellation. */
+  /** Answer a query of `mufakat/bullmq`. With `wait`, wait until there is work, an event or a cancellation. */
   "jobs.ask": {
     input: {
       key_prefix: string;

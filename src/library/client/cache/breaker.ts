@@ -24,7 +24,7 @@ export class CacheBreaker {
   private outage: MufakatError | undefined;
   private readonly slow = new Map<string, MufakatError>();
   private isProbing = false;
-  private isAskingCluster = false;
+  private isQueryingCluster = false;
   /** When the cache last answered for any key, and when the cluster last showed that it has a leader. */
   private answeredAtMs = Number.NEGATIVE_INFINITY;
   private aliveAtMs = Number.NEGATIVE_INFINITY;
@@ -71,7 +71,7 @@ export class CacheBreaker {
    * @returns a function that cancels the timer
    */
   watch(delayMs: number): () => void {
-    return this.caller.clock.after(delayMs, () => void this.askCluster());
+    return this.caller.clock.after(delayMs, () => void this.queryCluster());
   }
 
   /** @param sinceMs when the call began to wait */
@@ -90,15 +90,15 @@ export class CacheBreaker {
     }
   }
 
-  private async askCluster(): Promise<void> {
-    if (this.isAskingCluster) return;
+  private async queryCluster(): Promise<void> {
+    if (this.isQueryingCluster) return;
     const { caller } = this;
-    this.isAskingCluster = true;
+    this.isQueryingCluster = true;
     await caller.call("cluster.status", {}, { timeoutMs: FAIL_OPEN_MS, retryMs: 0 }).then(
       () => (this.aliveAtMs = caller.clock.monotonicMs()),
       () => {},
     );
-    this.isAskingCluster = false;
+    this.isQueryingCluster = false;
   }
 
   private async probe(keys: Keys): Promise<void> {

@@ -133,7 +133,7 @@ export class Loads {
       const dueMs = call.stepEndMs + timeoutMs;
       const lane = `${!failOpen} ${fillId} ${call.key}`;
       const joined = this.rounds.get(lane);
-      const round = joined ?? this.ask(lane, call);
+      const round = joined ?? this.send(lane, call);
       const follow = (work: Promise<unknown>, endMs: number): Promise<boolean> =>
         settles(clock, work, endMs - clock.monotonicMs(), signal);
       const isAnswered = !joined || (await follow(round.reply, isWaiting ? untilMs : dueMs));
@@ -174,7 +174,7 @@ export class Loads {
     }
   }
 
-  private ask(lane: string, { key, leaseMs, timeoutMs, signal, options, stepEndMs, fillId }: Call): Round {
+  private send(lane: string, { key, leaseMs, timeoutMs, signal, options, stepEndMs, fillId }: Call): Round {
     const waitMs = stepEndMs - this.caller.clock.monotonicMs();
     const input = { key, lease: leaseMs / 1000, wait: Math.max(0, waitMs) / 1000, fill_id: fillId || undefined };
     const stopWatching = options.failOpen ? this.breaker.watch(Math.max(0, waitMs + timeoutMs / 2)) : undefined;

@@ -87,10 +87,10 @@ export class Delivery {
   abort(loss: MufakatError): void {
     this.loss ??= loss;
     this.controller?.abort(loss);
-    this.askToStop(loss);
+    this.requestStop(loss);
   }
 
-  askToStop(reason: MufakatError): void {
+  requestStop(reason: MufakatError): void {
     this.stopReason ??= reason;
     this.stopController?.abort(reason);
   }

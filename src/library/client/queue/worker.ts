@@ -157,7 +157,7 @@ export class QueueWorker<Data> implements Worker {
     }
     this.finishRunning();
     const reason = new MufakatError("aborted", `The worker of queue ${this.queue} is stopping.`);
-    for (const delivery of this.held.all) if (delivery.state === "running") delivery.askToStop(reason);
+    for (const delivery of this.held.all) if (delivery.state === "running") delivery.requestStop(reason);
     await this.done.catch(() => {});
   }
 

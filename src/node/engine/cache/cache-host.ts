@@ -148,7 +148,7 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
   limitBytes: number;
   /** The wall time at which both clocks were last read. */
   private checkedAtWallMs = 0;
-  private askAtMs = 0;
+  private sendAtMs = 0;
   private intent: LeaseRequest["intent"] = "staying";
   private askSendersAtMs = 0;
   /** Whether the last look at the clocks found the lease alive. */
@@ -198,7 +198,7 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
 
   /** Whether something waits for a timer. The engine then ticks every 16 ms, and otherwise with its heartbeats. */
   get isBusy(): boolean {
-    return this.requests.size > 0 || this.askAtMs === 0 || this.links.isBusy;
+    return this.requests.size > 0 || this.sendAtMs === 0 || this.links.isBusy;
   }
 
   get ring(): CacheRing {
@@ -324,7 +324,7 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
   /** Starts to hand off all lines and leave the roster. {@link hasLeft} reports completion. */
   leave(): void {
     if (this.intent === "staying") this.intent = this.self === undefined ? "gone" : "leaving";
-    this.askAtMs = 0;
+    this.sendAtMs = 0;
     this.services.wakeComponents();
   }
 
@@ -365,7 +365,7 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
     this.keeper.tick(nowMs);
     this.sweep(nowMs);
     this.node.tick();
-    if (nowMs >= this.askAtMs) this.renew(nowMs);
+    if (nowMs >= this.sendAtMs) this.renew(nowMs);
   }
 
   /** Any tick may leave messages in the links, which {@link turn} sends. */
@@ -561,7 +561,7 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
       this.pastHomes.leave();
       this.lease.end();
       this.identity = this.options.random.identity();
-      this.askAtMs = 0;
+      this.sendAtMs = 0;
     }
     this.self = isMember ? self : undefined;
     if (isMember) {
@@ -573,7 +573,7 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
     // Rate limits wait for this greeting, so it goes before the lines that move.
     this.greet();
     // A new member asks for its first lease at once, and a node that has lost its predecessor asks to join.
-    if (!isMember || self.since === roster.epoch) this.askAtMs = 0;
+    if (!isMember || self.since === roster.epoch) this.sendAtMs = 0;
   }
 
   private greet(): void {
@@ -583,7 +583,7 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
 
   private renew(nowMs: number): void {
     const { services, options, links } = this;
-    this.askAtMs = nowMs + RENEW * this.leaseMs;
+    this.sendAtMs = nowMs + RENEW * this.leaseMs;
     this.greet();
     const { leader } = options.group.raft;
     if (leader === 0 || (this.intent === "gone" && this.self === undefined)) return;

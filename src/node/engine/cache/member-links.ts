@@ -30,7 +30,7 @@ export class MemberLinks {
     for (const { node, id } of self === undefined ? [] : roster.members) {
       if (node !== self?.node && !this.links.has(node)) this.links.set(node, new Link(self?.id ?? 0, id));
     }
-    for (const link of this.links.values()) link.askAgain(nowMs);
+    for (const link of this.links.values()) link.requestResend(nowMs);
   }
 
   get isBusy(): boolean {

@@ -40,7 +40,7 @@ export class RateHost implements LoopComponent<RateMessage["type"]> {
   }
 
   /** Answers at once if this node is the home. */
-  ask(request: RateRequest): RateResult | Promise<RateResult> {
+  request(request: RateRequest): RateResult | Promise<RateResult> {
     const { services } = this;
     const home = this.cache.homeOf(request.key);
     if (home === services.self) return this.decide(request) ?? "unreachable";

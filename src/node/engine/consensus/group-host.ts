@@ -20,7 +20,7 @@ import { LeaderEntries } from "./leader-entries.ts";
 import { type Members, MembersInForce } from "./members.ts";
 import type { MembershipChange } from "./membership-change.ts";
 import { Membership, type MembershipDone, type MembershipServices } from "./membership.ts";
-import type { Answered } from "./questions.ts";
+import type { Answered } from "./queries.ts";
 import type { BarrierDone, ReadBarriers } from "./read-barriers.ts";
 import { GroupReplica } from "./replica.ts";
 import { Router } from "./router.ts";
@@ -75,7 +75,7 @@ export class GroupHost<Command, Result> {
   private readonly inForce: MembersInForce;
   private members: Members;
   /** The position in `voters` of the last transfer target of a stopped leader. */
-  private askedAt = 0;
+  private requestedAt = 0;
 
   constructor(
     readonly group: GroupId,
@@ -140,7 +140,7 @@ export class GroupHost<Command, Result> {
       wake: () => services.wake(),
       isOutside: () => this.isOutside,
       news: (news) => services.snapshotEvent(group, news),
-      askForPoint: (after) => this.askForPoint(after),
+      requestPoint: (after) => this.requestPoint(after),
       lagging: this.lagging,
       jumped: () => this.jumped(),
       failed: (error) => services.fail(error),
@@ -214,7 +214,7 @@ export class GroupHost<Command, Result> {
       case "outcomes":
       case "readRequest":
       case "readReply":
-      case "question":
+      case "query":
       case "answer":
         this.router.receive(peer, message);
         return;
@@ -304,8 +304,8 @@ export class GroupHost<Command, Result> {
   }
 
   /** Queries the state on the leader; see {@link StateMachine.answer}. */
-  query(question: Uint8Array, nowMs: number, done: Answered): void {
-    this.router.query(question, nowMs, done);
+  query(query: Uint8Array, nowMs: number, done: Answered): void {
+    this.router.query(query, nowMs, done);
   }
 
   /** Whether this node is outside the group and has a log that can be discarded now. */
@@ -314,7 +314,7 @@ export class GroupHost<Command, Result> {
     return this.isOutside && log.lastIndex > 0 && snapshots.receiving === undefined && this.canReset;
   }
 
-  /** Whether the state can be reset: no snapshot work or question is in progress. */
+  /** Whether the state can be reset: no snapshot work or query is in progress. */
   private get canReset(): boolean {
     const isBusy = this.snapshots.isBusy || this.snapshots.hasMarks || this.raft.snapshots.isInstalling;
     return !isBusy && !this.router.isAsking && this.machine.reset !== undefined;
@@ -482,7 +482,7 @@ export class GroupHost<Command, Result> {
     };
   }
 
-  private askForPoint(after: number): void {
+  private requestPoint(after: number): void {
     const { raft, services, group } = this;
     if (raft.leader === services.self) this.proposePoint(after);
     else services.send(raft.leader, { type: "pointRequest", group, after });
@@ -510,8 +510,8 @@ export class GroupHost<Command, Result> {
     const { voters } = raft.configuration;
     if (raft.role !== "leader" || raft.transferee !== 0) return;
     // Try the voters in rotation, because one that has also stopped will not take over.
-    this.askedAt = (this.askedAt + 1) % voters.length;
-    const target = voters[this.askedAt] ?? 0;
+    this.requestedAt = (this.requestedAt + 1) % voters.length;
+    const target = voters[this.requestedAt] ?? 0;
     if (target !== services.self && services.isConnected(target)) raft.transferTo(target);
   }
 

@@ -276,7 +276,7 @@ export class Ingress<Command, Result> {
   }
 
   /** Proposes overdue waiters again. A relayed outcome is sent only once, so it may have been lost. */
-  askOverdue(nowMs: number): void {
+  resendOverdue(nowMs: number): void {
     if (this.queued.size === 0 || nowMs - this.lastSweepMs < SWEEP_MS) return;
     const overdue = [...this.queued.values()].filter(({ createdAtMs, sinceMs, waitMs }) => {
       return nowMs - createdAtMs >= waitMs + REPROPOSE_MS && nowMs - sinceMs >= REPROPOSE_MS;

@@ -47,7 +47,7 @@ export interface MembershipResult {
 }
 
 /** A change as it is sent to the leader. */
-export interface MembershipQuestion {
+export interface MembershipQuery {
   readonly id: number;
   /** The leader's term. The request is valid only in that term, and is sent again in a later one. */
   readonly term: number;

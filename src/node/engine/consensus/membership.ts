@@ -9,7 +9,7 @@ import {
   type MembershipAnswer,
   type MembershipChange,
   type MembershipResult,
-  type MembershipQuestion,
+  type MembershipQuery,
   nextReplica,
   nextStep,
   promoted,
@@ -51,15 +51,15 @@ interface PendingChange {
   askedTerm: number;
   /** The next replica id in the committed configuration when the change was requested. */
   readonly nextReplica: ReplicaId;
-  /** See {@link MembershipQuestion.triedFrom}. */
+  /** See {@link MembershipQuery.triedFrom}. */
   triedFrom: ReplicaId;
-  askAtMs: number;
+  sendAtMs: number;
 }
 
 /** A change that this leader is carrying out, for itself or for a peer. */
 interface Work {
   readonly peer: ReplicaId;
-  readonly question: MembershipQuestion;
+  readonly query: MembershipQuery;
   readonly createdAtMs: number;
   /** The change removes this leader, which has already tried to transfer leadership. */
   gaveWay: boolean;
@@ -72,9 +72,9 @@ export const MEMBERSHIP_WAIT_MS = 8_000;
 /** The leader gives up earlier, so that the requester learns the reason. */
 const WORK_MS = 6_000;
 /** The resend interval, in case the request or its reply was lost. */
-const ASK_AGAIN_MS = 500;
+const RETRY_MS = 500;
 /** How long the requester of a removal may still retry with a new leader. */
-const ABANDONED_MS = MEMBERSHIP_WAIT_MS + 2 * ASK_AGAIN_MS;
+const ABANDONED_MS = MEMBERSHIP_WAIT_MS + 2 * RETRY_MS;
 /** Ample time between the two requests of a replacement: the removal of a lost node, and its addition. */
 const REPLACEMENT_GAP_MS = 2_000;
 /** The fewest voters that tolerate the loss of one. */
@@ -119,25 +119,25 @@ export class Membership {
     const { configurations, commitIndex } = this.raft.log;
     const from = { nextReplica: nextReplica(configurations.at(commitIndex)), triedFrom: 0 };
     const request = { id: this.nextId++, change, done, createdAtMs: nowMs };
-    this.requests.push({ ...request, ...from, askedTerm: 0, askAtMs: nowMs });
+    this.requests.push({ ...request, ...from, askedTerm: 0, sendAtMs: nowMs });
     this.sendRequest(nowMs);
   }
 
   /** Handles a request addressed to this replica as the leader. */
-  asked(peer: ReplicaId, question: MembershipQuestion, nowMs: number): void {
+  asked(peer: ReplicaId, query: MembershipQuery, nowMs: number): void {
     const { raft } = this;
-    if (this.work.some((work) => work.peer === peer && work.question.id === question.id)) return;
+    if (this.work.some((work) => work.peer === peer && work.query.id === query.id)) return;
     // Refuse a request of another term. Otherwise a delayed request could add a node that was since added and removed.
-    if (raft.role !== "leader" || question.term !== raft.term) {
-      this.answer(peer, question, { type: "notLeader", replica: 0 }, nowMs);
+    if (raft.role !== "leader" || query.term !== raft.term) {
+      this.answer(peer, query, { type: "notLeader", replica: 0 }, nowMs);
       return;
     }
-    const before = this.endOf(peer, question);
-    if (before !== undefined) this.answer(peer, question, before, nowMs);
+    const before = this.endOf(peer, query);
+    if (before !== undefined) this.answer(peer, query, before, nowMs);
     // If there is no room, stay silent and let the peer retry. If the request got a definite refusal, its duplicate
     // could still find room and be carried out.
     else if (this.work.length < MAX_REQUESTS) {
-      this.work.push({ peer, question, createdAtMs: nowMs, gaveWay: false, proposed: false });
+      this.work.push({ peer, query, createdAtMs: nowMs, gaveWay: false, proposed: false });
       this.carryOut(nowMs);
     }
   }
@@ -148,7 +148,7 @@ export class Membership {
     // Ignore a deposed leader's refusal, because its successor may be carrying out the change.
     if (term !== request.askedTerm && end.type !== "done") return;
     if (end.type === "notLeader") {
-      request.askAtMs = nowMs + ASK_AGAIN_MS / 5;
+      request.sendAtMs = nowMs + RETRY_MS / 5;
       return;
     }
     this.finish(request, end);
@@ -161,7 +161,7 @@ export class Membership {
 
   /** Resends all pending requests to the current leader. */
   leaderChanged(nowMs: number): void {
-    for (const request of this.requests) request.askAtMs = nowMs;
+    for (const request of this.requests) request.sendAtMs = nowMs;
     this.sendRequest(nowMs);
   }
 
@@ -175,16 +175,16 @@ export class Membership {
   private sendRequest(nowMs: number): void {
     const { raft, services } = this;
     const { leader, term } = raft;
-    for (const request of this.requests.filter(({ askAtMs }) => askAtMs <= nowMs)) {
-      request.askAtMs = nowMs + ASK_AGAIN_MS;
+    for (const request of this.requests.filter(({ sendAtMs }) => sendAtMs <= nowMs)) {
+      request.sendAtMs = nowMs + RETRY_MS;
       if (leader === 0 || !this.understands(leader, levelOf(request.change))) continue;
       if (request.askedTerm !== 0 && request.askedTerm !== term) request.triedFrom = request.nextReplica;
       request.askedTerm = term;
       const { id, triedFrom } = request;
       const change = this.understands(leader, CORRECTIONS_LEVEL) ? request.change : withoutLostFlag(request.change);
-      const question = { id, term, triedFrom, change };
-      if (leader === services.self) this.asked(leader, question, nowMs);
-      else services.send(leader, { type: "membershipRequest", group: services.group, ...question });
+      const query = { id, term, triedFrom, change };
+      if (leader === services.self) this.asked(leader, query, nowMs);
+      else services.send(leader, { type: "membershipRequest", group: services.group, ...query });
     }
   }
 
@@ -214,7 +214,7 @@ export class Membership {
       if (end === undefined) continue;
       this.work = this.work.filter((each) => each !== work);
       this.remember(work, end);
-      this.answer(work.peer, work.question, end, nowMs);
+      this.answer(work.peer, work.query, end, nowMs);
     }
   }
 
@@ -226,13 +226,13 @@ export class Membership {
   private step(work: Work, nowMs: number): MembershipResult | undefined {
     const { raft, services } = this;
     const { self } = services;
-    const { change, term } = work.question;
+    const { change, term } = work.query;
     if (raft.role !== "leader" || raft.term !== term) return { type: "notLeader", replica: 0 };
     const isLost = change.type === "remove" && change.isLost === true;
     if (isLost) this.replacingUntilMs = nowMs + REPLACEMENT_GAP_MS;
     const isLate = nowMs - work.createdAtMs >= WORK_MS;
     // The pending entry may be this change's own and still commit, so a definite refusal would be wrong (rule Q2).
-    if (!this.isIdle) return isLate ? unfinished(work.question, work.proposed) : undefined;
+    if (!this.isIdle) return isLate ? unfinished(work.query, work.proposed) : undefined;
     if (services.featureLevel() < MEMBERSHIP_LEVEL) {
       if (nowMs - work.createdAtMs < WORK_MS / 2) return undefined;
       return { type: "outdated", replica: services.features.lagging(raft.configuration, self, MEMBERSHIP_LEVEL) };
@@ -245,10 +245,10 @@ export class Membership {
       replica === self || (services.isConnected(replica) && raft.follower(replica)?.repairing !== true);
     const next = nextStep(change, raft.configuration, isSound);
     if (next.type === "end" && next.end.type === "done") return next.end;
-    if (isInDoubt(work.question, raft.configuration)) return { type: "timedOut", replica: 0 };
+    if (isInDoubt(work.query, raft.configuration)) return { type: "timedOut", replica: 0 };
     if (next.type === "end") return next.end;
     // Give up on a late request. Otherwise a removal that the operator abandoned could take effect much later.
-    if (isLate) return unfinished(work.question, work.proposed);
+    if (isLate) return unfinished(work.query, work.proposed);
     // A voter that has just reconnected has not said yet whether it is under repair.
     const isInSync = (replica: ReplicaId): boolean => replica === self || (isSound(replica) && raft.isInSync(replica));
     if (nextStep(change, raft.configuration, isInSync).type === "end") return undefined;
@@ -300,7 +300,7 @@ export class Membership {
     const before = facts?.replicaCount;
     // An idle leader's proposal has committed. Proposing it again could undo the change of a concurrent request.
     if (work.proposed || before === count || (isDefault && before !== undefined)) return { type: "done", replica: 0 };
-    if (isLate) return unfinished(work.question, false);
+    if (isLate) return unfinished(work.query, false);
     if (facts === undefined || services.featureLevel() < LEVEL_0_6) {
       return { type: "outdated", replica: services.features.lagging(configuration, services.self, LEVEL_0_6) };
     }
@@ -319,7 +319,7 @@ export class Membership {
     const { configuration } = raft;
     const before = revivalOf(configuration, group);
     if (before !== undefined && before.generation >= generation) return { type: "done", replica: before.replica };
-    if (isLate && work.proposed) return unfinished(work.question, true);
+    if (isLate && work.proposed) return unfinished(work.query, true);
     if (services.featureLevel() < CORRECTIONS_LEVEL) {
       return { type: "outdated", replica: services.features.lagging(configuration, services.self, CORRECTIONS_LEVEL) };
     }
@@ -328,7 +328,7 @@ export class Membership {
     // Wait: each node reports its copy once it notices that the shard has no leader.
     if (acceptance.type === "unreached" && !isLate) return undefined;
     if (acceptance.type !== "revival") return { replica: 0, ...acceptance };
-    if (isLate) return unfinished(work.question, work.proposed);
+    if (isLate) return unfinished(work.query, work.proposed);
     const facts = withRevival(configuration.facts, acceptance.revival);
     if (raft.proposeConfiguration({ ...configuration, facts }) === "accepted") work.proposed = true;
     return undefined;
@@ -367,7 +367,7 @@ export class Membership {
   }
 
   private isAskedToLeave(replica: ReplicaId): boolean {
-    return this.work.some(({ question: { change } }) => change.type === "remove" && change.replica === replica);
+    return this.work.some(({ query: { change } }) => change.type === "remove" && change.replica === replica);
   }
 
   /** Makes the changes that need no request: records announced facts and promotes learners that have caught up. */
@@ -398,7 +398,7 @@ export class Membership {
     return raft.established && raft.transferee === 0 && configurations.current.index <= commitIndex;
   }
 
-  private answer(peer: ReplicaId, { id, term }: MembershipQuestion, end: MembershipResult, nowMs: number): void {
+  private answer(peer: ReplicaId, { id, term }: MembershipQuery, end: MembershipResult, nowMs: number): void {
     const { self, group } = this.services;
     if (peer === self) this.answered({ id, term, end }, nowMs);
     else this.services.send(peer, { type: "membershipReply", group, id, term, end });
@@ -408,15 +408,15 @@ export class Membership {
    * The recorded result for a duplicate request. Otherwise a late copy could be carried out after the request got a
    * definite refusal.
    */
-  private endOf(peer: ReplicaId, { id }: MembershipQuestion): MembershipResult | undefined {
+  private endOf(peer: ReplicaId, { id }: MembershipQuery): MembershipResult | undefined {
     if (this.endedTerm !== this.raft.term) this.ended.clear();
     this.endedTerm = this.raft.term;
     return this.ended.get(`${peer} ${id}`);
   }
 
-  private remember({ peer, question }: Work, end: MembershipResult): void {
-    if (this.endedTerm !== question.term) return;
-    this.ended.set(`${peer} ${question.id}`, end);
+  private remember({ peer, query }: Work, end: MembershipResult): void {
+    if (this.endedTerm !== query.term) return;
+    this.ended.set(`${peer} ${query.id}`, end);
     const [oldest] = this.ended.keys();
     if (this.ended.size > MAX_ENDED && oldest !== undefined) this.ended.delete(oldest);
   }
@@ -427,7 +427,7 @@ export class Membership {
  * leader's entry may still commit (rule Q2). Refusals made while idle are definite regardless: an entry of this term
  * has committed by then, and no entry of an earlier term can follow it.
  */
-function unfinished({ triedFrom }: MembershipQuestion, proposed: boolean): MembershipResult {
+function unfinished({ triedFrom }: MembershipQuery, proposed: boolean): MembershipResult {
   return { type: proposed || triedFrom !== 0 ? "timedOut" : "busy", replica: 0 };
 }
 
@@ -449,6 +449,6 @@ function withoutLostFlag(change: MembershipChange): MembershipChange {
  * (rule Q2). A removal is never in doubt: replica ids are not reused, so a replica that is still a member was not
  * removed.
  */
-function isInDoubt({ change, triedFrom }: MembershipQuestion, configuration: Configuration): boolean {
+function isInDoubt({ change, triedFrom }: MembershipQuery, configuration: Configuration): boolean {
   return change.type === "add" && triedFrom !== 0 && nextReplica(configuration) > triedFrom;
 }

@@ -16,7 +16,7 @@ const FOLLOW_MS = 10_000;
 export class OutcomeRelay<Result> {
   /** The peer of each subscribed ingress. Only a peer's latest ingress is kept. */
   private readonly followers = new Map<number, ReplicaId>();
-  private readonly askedAtMs = new Map<ReplicaId, number>();
+  private readonly requestedAtMs = new Map<ReplicaId, number>();
   private readonly waiting = new Map<number, RelayedOutcome[]>();
 
   constructor(
@@ -28,16 +28,16 @@ export class OutcomeRelay<Result> {
   follow(peer: ReplicaId, ingress: number, nowMs: number): void {
     if (this.followers.get(ingress) !== peer) this.forget(peer);
     this.followers.set(ingress, peer);
-    this.askedAtMs.set(peer, nowMs);
+    this.requestedAtMs.set(peer, nowMs);
   }
 
   /** Ends the relay for a peer that learns its outcomes from its own replica again. */
   proposed(peer: ReplicaId, nowMs: number): void {
-    if (nowMs - (this.askedAtMs.get(peer) ?? nowMs) > FOLLOW_MS) this.forget(peer);
+    if (nowMs - (this.requestedAtMs.get(peer) ?? nowMs) > FOLLOW_MS) this.forget(peer);
   }
 
   forget(peer: ReplicaId): void {
-    this.askedAtMs.delete(peer);
+    this.requestedAtMs.delete(peer);
     for (const [ingress, follower] of this.followers) if (follower === peer) this.followers.delete(ingress);
   }
 

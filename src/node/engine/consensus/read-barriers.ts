@@ -40,16 +40,16 @@ export class ReadBarriers {
     this.fresh.push({ done, createdAtMs: nowMs });
   }
 
-  /** @param ask sends one request to the leader, or returns false if it cannot */
-  pump(nowMs: number, ask: (id: number) => boolean): void {
+  /** @param send sends one request to the leader, or returns false if it cannot */
+  pump(nowMs: number, send: (id: number) => boolean): void {
     if (this.fresh.length === 0 || nowMs < this.pausedUntilMs) return;
     const id = this.nextId++;
     this.asked.set(id, { barriers: this.fresh, sentAtMs: nowMs });
     this.fresh = [];
-    if (!ask(id)) this.askAgain(id);
+    if (!send(id)) this.resend(id);
   }
 
-  get hasUnasked(): boolean {
+  get hasUnsent(): boolean {
     return this.fresh.length > 0;
   }
 
@@ -68,13 +68,13 @@ export class ReadBarriers {
   /** Handles a reply from a node that is not the leader. */
   refused(id: number, nowMs: number): void {
     if (!this.asked.has(id)) return;
-    this.askAgain(id);
+    this.resend(id);
     this.pausedUntilMs = nowMs + REFUSED_PAUSE_MS;
   }
 
   leaderChanged(): void {
     this.pausedUntilMs = 0;
-    for (const id of [...this.asked.keys()]) this.askAgain(id);
+    for (const id of [...this.asked.keys()]) this.resend(id);
   }
 
   applied(appliedIndex: number): void {
@@ -88,7 +88,7 @@ export class ReadBarriers {
   }
 
   sweep(nowMs: number): void {
-    for (const [id, request] of this.asked) if (nowMs - request.sentAtMs >= RETRY_MS) this.askAgain(id);
+    for (const [id, request] of this.asked) if (nowMs - request.sentAtMs >= RETRY_MS) this.resend(id);
     this.fresh = unexpired(this.fresh, nowMs);
     this.reached = this.reached.map((entry) => ({ ...entry, barriers: unexpired(entry.barriers, nowMs) }));
   }
@@ -102,7 +102,7 @@ export class ReadBarriers {
     for (const barrier of waiting) barrier.done(undefined);
   }
 
-  private askAgain(id: number): void {
+  private resend(id: number): void {
     const request = this.asked.get(id);
     if (request === undefined) return;
     this.asked.delete(id);

@@ -60,7 +60,7 @@ export class GroupReplica {
   }
 
   /** Answers from the local state as it is now. @throws {DecodeError} */
-  answer(question: Uint8Array): Uint8Array | undefined {
-    return this.machine.answer?.(question, this.raft.leaseTime.nowMs);
+  answer(query: Uint8Array): Uint8Array | undefined {
+    return this.machine.answer?.(query, this.raft.leaseTime.nowMs);
   }
 }

@@ -9,14 +9,14 @@ import type { ShardLeader } from "../shards/shard-reports.ts";
 import type { GroupServices } from "./group-services.ts";
 import type { AttemptResult, Ingress, Proposal, ProposalRefusal, RefusedAttempt } from "./ingress.ts";
 import { OutcomeRelay } from "./outcome-relay.ts";
-import { type Answered, Questions } from "./questions.ts";
+import { type Answered, Queries } from "./queries.ts";
 import type { BarrierDone, ReadBarriers } from "./read-barriers.ts";
 import { Recalls } from "./recalls.ts";
 import type { GroupReplica } from "./replica.ts";
 
 type RouterMessage = Extract<
   PeerMessage,
-  { type: "proposals" | "refused" | "follow" | "outcomes" | "readRequest" | "readReply" | "question" | "answer" }
+  { type: "proposals" | "refused" | "follow" | "outcomes" | "readRequest" | "readReply" | "query" | "answer" }
 >;
 
 /** A message of forwarded proposals is sent once its payloads reach this size. */
@@ -32,12 +32,12 @@ const BETWEEN_PAUSES_MS = 50;
  * - **To the leader.** This node follows. It forwards proposals to the leader's router, which hands them to the replica
  *   there. It learns the outcomes by applying the entries itself.
  * - **Relayed.** This node is not a voter of the shard, and learns the leader from shard reports. Or its replica is
- *   suspended (rule D11). It forwards in the same way, but the leader relays the outcomes and answers questions.
+ *   suspended (rule D11). It forwards in the same way, but the leader relays the outcomes and answers queries.
  *
  * While no leader is reachable, proposals stay in the ingress, which owns their retries and timeouts.
  */
 export class Router<Command, Result> {
-  private readonly questions: Questions;
+  private readonly queries: Queries;
   private readonly recalls: Recalls;
   private readonly relay: OutcomeRelay<Result>;
   /** Each peer's ingress and its latest attempt, so that an attempt is proposed or refused only once. */
@@ -59,7 +59,7 @@ export class Router<Command, Result> {
     private readonly replica: GroupReplica,
     private readonly services: GroupServices,
   ) {
-    this.questions = new Questions(ingress.identity);
+    this.queries = new Queries(ingress.identity);
     this.recalls = new Recalls(services, (sequence) => ingress.isOutstanding(sequence));
     this.relay = new OutcomeRelay(replica.group, ingress.protocol.encodeResult, (peer, message) => {
       services.send(peer, message);
@@ -70,13 +70,13 @@ export class Router<Command, Result> {
     return this.relayer !== undefined;
   }
 
-  /** Whether a caller of {@link ask} is still waiting. */
+  /** Whether a caller of {@link query} is still waiting. */
   get isAsking(): boolean {
-    return this.questions.isAsking;
+    return this.queries.isAsking;
   }
 
   get isWaiting(): boolean {
-    return this.ingress.isWaiting || this.barriers.hasUnasked || this.questions.isAsking;
+    return this.ingress.isWaiting || this.barriers.hasUnsent || this.queries.isAsking;
   }
 
   get isReading(): boolean {
@@ -87,8 +87,8 @@ export class Router<Command, Result> {
     this.barriers.add(nowMs, done);
   }
 
-  query(question: Uint8Array, nowMs: number, done: Answered): void {
-    this.questions.query(question, nowMs, done);
+  query(query: Uint8Array, nowMs: number, done: Answered): void {
+    this.queries.query(query, nowMs, done);
   }
 
   // Requests of this node, on their way to the leader.
@@ -108,7 +108,7 @@ export class Router<Command, Result> {
   pump(nowMs: number): void {
     const { services, replica } = this;
     this.updateRoute(nowMs);
-    if (!this.ingress.hasUnsent && !this.barriers.hasUnasked && !this.questions.isAsking) return;
+    if (!this.ingress.hasUnsent && !this.barriers.hasUnsent && !this.queries.isAsking) return;
     const leader = this.relayer?.leader ?? replica.raft.leader;
     if (leader === services.self) this.pumpHere(nowMs);
     else if (leader !== 0 && services.isConnected(leader)) this.pumpTo(leader, nowMs);
@@ -117,8 +117,8 @@ export class Router<Command, Result> {
   private pumpHere(nowMs: number): void {
     if (!this.replica.raft.isPaused) this.ingress.pump(nowMs, this.proposeHere, nowMs < this.pausedUntilMs);
     this.barriers.pump(nowMs, this.readHere);
-    // Questions can be left over from when this node was outside.
-    this.questions.pump(nowMs, this.answerHere);
+    // Queries can be left over from when this node was outside.
+    this.queries.pump(nowMs, this.answerHere);
   }
 
   private readonly proposeHere = (proposal: Proposal): AttemptResult => {
@@ -129,8 +129,8 @@ export class Router<Command, Result> {
 
   private readonly readHere = (id: number): boolean => this.replica.startRead(this.services.self, id);
 
-  private readonly answerHere = (id: number, question: Uint8Array): void => {
-    this.answerFor(this.services.self, id, question);
+  private readonly answerHere = (id: number, query: Uint8Array): void => {
+    this.answerFor(this.services.self, id, query);
   };
 
   private pumpTo(leader: ReplicaId, nowMs: number): void {
@@ -156,7 +156,7 @@ export class Router<Command, Result> {
     };
     this.ingress.pump(nowMs, forward, nowMs < this.pausedUntilMs);
     flush();
-    this.questions.pump(nowMs, (id, question) => services.send(leader, { type: "question", group, id, question }));
+    this.queries.pump(nowMs, (id, query) => services.send(leader, { type: "query", group, id, query }));
     if (isRelayed) return;
     this.barriers.pump(nowMs, (id) => {
       services.send(leader, { type: "readRequest", group, id });
@@ -189,11 +189,11 @@ export class Router<Command, Result> {
       case "readReply":
         this.deliverReadIndex(services.self, message.id, message.index);
         return;
-      case "question":
-        this.answerFor(peer, message.id, message.question);
+      case "query":
+        this.answerFor(peer, message.id, message.query);
         return;
       case "answer":
-        this.questions.answered(message.id, message.answer, services.nowMs());
+        this.queries.answered(message.id, message.answer, services.nowMs());
         return;
       default:
         unreachable(message);
@@ -229,12 +229,12 @@ export class Router<Command, Result> {
   }
 
   /** Answers after a read barrier, so that the answer is linearizable. `peer` may be this node. */
-  private answerFor(peer: ReplicaId, id: number, question: Uint8Array): void {
+  private answerFor(peer: ReplicaId, id: number, query: Uint8Array): void {
     const { replica, services } = this;
     this.barriers.add(services.nowMs(), (index) => {
       const canAnswer = index !== undefined && !this.isRelayed;
-      const answer = canAnswer ? unlessMalformed(() => replica.answer(question)) : undefined;
-      if (peer === services.self) this.questions.answered(id, answer, services.nowMs());
+      const answer = canAnswer ? unlessMalformed(() => replica.answer(query)) : undefined;
+      if (peer === services.self) this.queries.answered(id, answer, services.nowMs());
       else services.send(peer, { type: "answer", group: replica.group, id, answer });
     });
   }
@@ -284,11 +284,11 @@ export class Router<Command, Result> {
   // Timeouts and changes of route.
 
   sweep(nowMs: number): void {
-    if (this.isRelayed) this.ingress.askOverdue(nowMs);
+    if (this.isRelayed) this.ingress.resendOverdue(nowMs);
     this.recalls.sweep(nowMs);
     this.ingress.sweep(nowMs);
     this.barriers.sweep(nowMs);
-    this.questions.sweep(nowMs);
+    this.queries.sweep(nowMs);
   }
 
   /** Messages sent over an earlier connection to the peer may have been lost. */
@@ -306,7 +306,7 @@ export class Router<Command, Result> {
   resend(nowMs: number): void {
     this.ingress.repropose();
     this.barriers.leaderChanged();
-    this.questions.askAgain(nowMs);
+    this.queries.resend(nowMs);
   }
 
   /** A snapshot replaced entries, so their outcomes will never be emitted here. */
@@ -340,11 +340,11 @@ export class Router<Command, Result> {
   /**
    * The previous leader may have applied an operation without relaying its outcome, so all are proposed again under
    * their ids, including those queued in the state machine. Read barriers need local state: they fail, and their
-   * callers fall back to {@link ask}.
+   * callers fall back to {@link query}.
    */
   private resendRelayed(nowMs: number): void {
     this.ingress.outcomesSkipped(nowMs);
-    this.questions.askAgain(nowMs);
+    this.queries.resend(nowMs);
     this.barriers.giveUp();
   }
 }

@@ -69,7 +69,7 @@ export interface StateMachine<Result> {
    * @param nowMs lease time
    * @throws {DecodeError}
    */
-  answer?(question: Uint8Array, nowMs: number): Uint8Array;
+  answer?(query: Uint8Array, nowMs: number): Uint8Array;
   /** Returns to the empty state. Needed only if a node can leave the group and stay in the cluster. */
   reset?(): void;
   /** Releases any resources other than memory. */

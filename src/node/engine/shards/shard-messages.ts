@@ -53,7 +53,7 @@ export type ShardMessage =
       readonly outcomes: readonly RelayedOutcome[];
     }
   /** A read-only query from a node outside the group. */
-  | { readonly type: "question"; readonly group: GroupId; readonly id: number; readonly question: Uint8Array }
+  | { readonly type: "query"; readonly group: GroupId; readonly id: number; readonly query: Uint8Array }
   /** `answer` is undefined if the replica cannot answer now. */
   | { readonly type: "answer"; readonly group: GroupId; readonly id: number; readonly answer: Uint8Array | undefined };
 
@@ -61,7 +61,7 @@ export type ShardMessage =
 const SHARD_REPORT = 13;
 const FOLLOW = 14;
 const OUTCOMES = 15;
-const QUESTION = 16;
+const QUERY = 16;
 const ANSWER = 17;
 const NO_ANSWER = 18;
 const IN_SYNC = 19;
@@ -107,11 +107,11 @@ export function writeShardMessage(writer: ByteWriter, message: ShardMessage): vo
         if (result !== undefined) writer.blob(result);
       }
       return;
-    case "question":
-      writer.u8(QUESTION);
+    case "query":
+      writer.u8(QUERY);
       writer.varint(message.group);
       writer.varint(message.id);
-      writer.blob(message.question);
+      writer.blob(message.query);
       return;
     case "answer":
       writer.u8(message.answer === undefined ? NO_ANSWER : ANSWER);
@@ -148,8 +148,8 @@ export function readShardMessage(type: number, reader: ByteReader): ShardMessage
       const to = { group: reader.varint(), ingress: reader.varint() };
       return { type: "outcomes", ...to, outcomes: readOutcomes(reader) };
     }
-    case QUESTION:
-      return { type: "question", group: reader.varint(), id: reader.varint(), question: reader.blob() };
+    case QUERY:
+      return { type: "query", group: reader.varint(), id: reader.varint(), query: reader.blob() };
     case ANSWER:
       return { type: "answer", group: reader.varint(), id: reader.varint(), answer: reader.blob() };
     case NO_ANSWER:

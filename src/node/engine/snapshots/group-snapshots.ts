@@ -79,7 +79,7 @@ export interface GroupSnapshotsOptions extends SnapshotPorts {
   readonly isOutside: () => boolean;
   readonly news: (news: SnapshotEvent) => void;
   /** Asks the leader for a point, unless it knows one after this index. */
-  readonly askForPoint: (after: number) => void;
+  readonly requestPoint: (after: number) => void;
   readonly lagging: Pick<LaggingReplicas, "report" | "demandPause">;
   /** Called when an installed snapshot has replaced the state. */
   readonly jumped: () => void;
@@ -171,7 +171,7 @@ export class GroupSnapshots implements BudgetedGroup {
     if (!this.scheduler.isFree(nowMs)) return;
     const hasEnoughBytes = this.points.hasEnoughBytes(this.options.appliedBytes()) && !this.postponesPoint;
     if (this.needsPointForSpace(nowMs) || this.outgrowsDisk || hasEnoughBytes || this.needsPointForLog())
-      this.askForPoint();
+      this.requestPoint();
   }
 
   get checkpointSize(): CheckpointSize {
@@ -237,8 +237,8 @@ export class GroupSnapshots implements BudgetedGroup {
     return work < WORK_PER_RECORD * this.records && this.growth.total - previous.growthWork > work / 2;
   }
 
-  askForPoint(): void {
-    if (this.canGetPoint) this.options.askForPoint(this.points.previousIndex);
+  requestPoint(): void {
+    if (this.canGetPoint) this.options.requestPoint(this.points.previousIndex);
   }
 
   boundLag(node: Lag, nowMs: number): void {
@@ -358,7 +358,7 @@ export class GroupSnapshots implements BudgetedGroup {
     if (!scheduler.isRested(nowMs)) return;
     this.oversizedBytes = undefined;
     scheduler.forget();
-    this.askForPoint();
+    this.requestPoint();
   }
 
   private countFromHere(): void {

@@ -23,7 +23,7 @@ export class LaggingReplicas {
   private readonly reports = new Map<ReplicaId, LagReport & { readonly atMs: number }>();
   /** The followers that are suspended, or have not caught up since. */
   private readonly behind = new Set<ReplicaId>();
-  private askedAtMs = Number.NEGATIVE_INFINITY;
+  private requestedAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(
     private readonly group: GroupId,
@@ -36,7 +36,7 @@ export class LaggingReplicas {
 
   report(report: LagReport): void {
     const { group, raft, services } = this;
-    if (report.pauseMs > 0) this.askedAtMs = services.nowMs();
+    if (report.pauseMs > 0) this.requestedAtMs = services.nowMs();
     if (raft.leader === services.self) this.heard(services.self, report);
     else if (raft.leader !== 0) {
       // The leader must relay outcomes well before a suspension, or those of waiting requests would be lost.
@@ -47,7 +47,7 @@ export class LaggingReplicas {
 
   /** Pauses the writers for this replica's sake, whatever the others can do. */
   demandPause(pauseMs: number): void {
-    this.askedAtMs = this.services.nowMs();
+    this.requestedAtMs = this.services.nowMs();
     this.pauseAll(pauseMs);
   }
 
@@ -55,7 +55,7 @@ export class LaggingReplicas {
   pause(pauseMs: number): boolean {
     const nowMs = this.services.nowMs();
     if (!this.router.pause(pauseMs, nowMs)) return false;
-    if (nowMs - this.askedAtMs < VALID_MS) this.services.statistics.writePauseMs += pauseMs;
+    if (nowMs - this.requestedAtMs < VALID_MS) this.services.statistics.writePauseMs += pauseMs;
     return true;
   }
 

@@ -10,7 +10,7 @@ export interface BudgetedGroup {
   readonly workToBuild: number;
   /** `maxReplayWork`. */
   readonly budget: number;
-  askForPoint(): void;
+  requestPoint(): void;
   boundLag(node: Lag, nowMs: number): void;
 }
 
@@ -44,7 +44,7 @@ export function keepReplayBudget(groups: readonly BudgetedGroup[], nowMs: number
     largest = group;
     largestWork = workSincePoint;
   }
-  if (sincePoints >= 1) largest?.askForPoint();
+  if (sincePoints >= 1) largest?.requestPoint();
   for (const group of groups) group.boundLag(lag, nowMs);
 }
 

@@ -40,18 +40,18 @@ export class ClusterLocator implements Locator {
     // The seeds keep their turns, because all other addresses may change at once.
     const servers = [...seeds, ...others];
     const due = servers[this.turn++ % servers.length];
-    const ask = async (server: HostPort): Promise<Answer> => {
-      const answer = await this.ask(server);
+    const queryServer = async (server: HostPort): Promise<Answer> => {
+      const answer = await this.queryServer(server);
       if (answer.layout?.recognition === "own" && (server === due || !this.hasLayout)) this.follow(answer.layout);
       return answer;
     };
     const isAskedFirst = (server: HostPort): boolean => !hasLayout || server === due || seeds.includes(server);
-    const answers = await Promise.all(servers.filter(isAskedFirst).map(ask));
+    const answers = await Promise.all(servers.filter(isAskedFirst).map(queryServer));
     const layoutsOf = (): Inspected[] => answers.flatMap(({ layout }) => layout ?? []);
     if (layoutsOf().length > 0 && !layoutsOf().some(({ recognition }) => recognition === "own")) {
       // No other Cluster is accepted while any known server still answers for this one.
       answers.push(
-        ...(await Promise.all(servers.filter((server) => !isAskedFirst(server)).map((each) => this.ask(each)))),
+        ...(await Promise.all(servers.filter((server) => !isAskedFirst(server)).map((each) => this.queryServer(each)))),
       );
     }
     const layouts = layoutsOf();
@@ -77,11 +77,11 @@ export class ClusterLocator implements Locator {
     this.onLayout(layout.shards);
   }
 
-  private async ask(server: HostPort): Promise<Answer> {
+  private async queryServer(server: HostPort): Promise<Answer> {
     const shown = formatHostPort(server);
     try {
       const options = optionsFor(this.address, server);
-      const { shards, lacksEndpoints } = await this.probes.ask(options, (redis) => readSlots(redis, server));
+      const { shards, lacksEndpoints } = await this.probes.query(options, (redis) => readSlots(redis, server));
       const serverProblem = lacksEndpoints ? NO_HOST_NAME : undefined;
       if (shards.length > 0) return { layout: await this.recognizer.inspect(server, shards), serverProblem };
       return {

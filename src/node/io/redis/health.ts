@@ -149,7 +149,7 @@ export class RedisHealth {
     const { address } = options;
     const shown = `The Redis replica at ${formatHostPort(replica)}`;
     try {
-      const health = await probes.ask(optionsFor(address, replica), async (redis) => {
+      const health = await probes.query(optionsFor(address, replica), async (redis) => {
         const found = await examine(redis, shown, address.topology?.type);
         // The temporary refusal only says that it is a replica.
         return permitted(

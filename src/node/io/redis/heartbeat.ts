@@ -6,13 +6,13 @@ import type { Redis } from "ioredis";
  */
 export class Heartbeat {
   private timer: ReturnType<typeof setInterval> | undefined;
-  private askedAtMs: number | undefined;
+  private requestedAtMs: number | undefined;
 
   constructor(
     private readonly redis: Redis,
     private readonly timings: { readonly beatMs: number; readonly silenceMs: number },
   ) {
-    redis.on("close", () => (this.askedAtMs = undefined));
+    redis.on("close", () => (this.requestedAtMs = undefined));
   }
 
   start(): void {
@@ -25,16 +25,16 @@ export class Heartbeat {
 
   private beat(): void {
     const nowMs = performance.now();
-    if (this.askedAtMs !== undefined) {
-      if (nowMs - this.askedAtMs <= this.timings.silenceMs) return;
+    if (this.requestedAtMs !== undefined) {
+      if (nowMs - this.requestedAtMs <= this.timings.silenceMs) return;
       // Restart the timeout, because closing takes a moment.
-      this.askedAtMs = nowMs;
+      this.requestedAtMs = nowMs;
       this.redis.disconnect(true);
       return;
     }
     if (this.redis.status !== "ready") return;
-    this.askedAtMs = nowMs;
-    const answered = (): void => void (this.askedAtMs = undefined);
+    this.requestedAtMs = nowMs;
+    const answered = (): void => void (this.requestedAtMs = undefined);
     this.redis.ping().then(answered, answered);
   }
 }

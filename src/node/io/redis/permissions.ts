@@ -118,9 +118,9 @@ async function missingRules(redis: Redis, { address, keeps, clusterName }: Redis
 }
 
 /** @returns the permissions that the check found missing, or the one that prevented the check */
-async function unlessForbidden(question: Promise<readonly string[]>): Promise<readonly string[]> {
+async function unlessForbidden(query: Promise<readonly string[]>): Promise<readonly string[]> {
   try {
-    return await question;
+    return await query;
   } catch (error) {
     const message = error instanceof Error ? error.message : "";
     // A Cluster checks the permissions before the slot.

@@ -40,7 +40,7 @@ interface ProbeConnection {
   readonly ready: Promise<unknown>;
 }
 
-/** Connections for questions about servers. Each opens on demand, and closes at its first failure. */
+/** Connections for queries about servers. Each opens on demand, and closes at its first failure. */
 export class ProbeConnections {
   private readonly open = new Map<string, ProbeConnection>();
   private isClosed = false;
@@ -52,9 +52,9 @@ export class ProbeConnections {
    * @param onOpen runs for a new connection
    * @throws if the server refuses, or does not answer in time
    */
-  async ask<T>(
+  async query<T>(
     options: ServerOptions,
-    question: (redis: Redis) => Promise<T>,
+    query: (redis: Redis) => Promise<T>,
     onOpen?: (redis: Redis) => void,
   ): Promise<T> {
     if (this.isClosed) throw new Error("this node is shutting down");
@@ -65,7 +65,7 @@ export class ProbeConnections {
     const silence = Promise.withResolvers<never>();
     const timer = setTimeout(() => silence.reject(new Error("it does not answer")), TIMEOUT_MS);
     try {
-      return await Promise.race([probe.ready.then(() => question(probe.redis)), silence.promise]);
+      return await Promise.race([probe.ready.then(() => query(probe.redis)), silence.promise]);
     } catch (error) {
       if (this.open.get(key) === probe) {
         this.open.delete(key);

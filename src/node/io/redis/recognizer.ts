@@ -53,7 +53,7 @@ export class Recognizer {
     try {
       const holder = this.holderOfMark(shards);
       if (holder === undefined) throw new Error(`the slot of ${this.key} has no primary`);
-      const [greeting = [], found] = await this.probes.ask(optionsFor(address, holder), (redis) =>
+      const [greeting = [], found] = await this.probes.query(optionsFor(address, holder), (redis) =>
         Promise.all([ifAllowed(redis.call("HELLO") as Promise<readonly unknown[]>), this.read(redis)]),
       );
       const isReplica = factsOfPairs(greeting)["role"] === "replica";

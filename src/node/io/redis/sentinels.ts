@@ -35,7 +35,7 @@ export class Sentinels implements Locator {
     const serverProblems: ServerProblem[] = [];
     const asked = this.topology.seeds.map(async (sentinel) => {
       try {
-        const answer = await this.ask(sentinel);
+        const answer = await this.query(sentinel);
         answers.push(answer);
         // A failover must not wait for a silent sentinel.
         if (isFailover(answer, this.followed, this.recognizer.known)) this.follow(answer);
@@ -128,15 +128,15 @@ export class Sentinels implements Locator {
     return [...new Set(texts)].map((text) => ({ text, kind: "conflict" }));
   }
 
-  private async ask(sentinel: HostPort): Promise<Answer> {
+  private async query(sentinel: HostPort): Promise<Answer> {
     const { masterName, credentials } = this.topology;
     const { username: _user, password: _password, ...options } = optionsFor(this.address, sentinel);
     // The epoch is read before the address, so that a new epoch is never paired with an old address. The address needs
     // its own command, because the one in MASTER lags during a failover.
-    const questions = ["MASTER", "GET-MASTER-ADDR-BY-NAME", "REPLICAS"];
-    const [master, [host, port], listed] = (await this.probes.ask(
+    const queries = ["MASTER", "GET-MASTER-ADDR-BY-NAME", "REPLICAS"];
+    const [master, [host, port], listed] = (await this.probes.query(
       { ...options, ...credentials, db: 0 },
-      (redis) => Promise.all(questions.map((question) => redis.call("SENTINEL", question, masterName))),
+      (redis) => Promise.all(queries.map((query) => redis.call("SENTINEL", query, masterName))),
       (redis) => this.listen(redis),
     )) as [string[], [string, string], string[][]];
     const replicas = listed
@@ -151,7 +151,7 @@ export class Sentinels implements Locator {
   /** The sentinel that leads a failover announces the switch only at its end, but the promotion at once. */
   private listen(redis: Redis): void {
     redis.on("message", () => void this.locate());
-    // Without the permission, the periodic question finds the new primary.
+    // Without the permission, the periodic query finds the new primary.
     redis.subscribe("+switch-master", "+promoted-slave").catch(() => {});
   }
 

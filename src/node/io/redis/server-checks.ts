@@ -55,7 +55,7 @@ const REPLY_BYTES = 4 * limits.maxReceiveBytes;
  * @throws if Redis is temporarily unable to answer
  */
 export async function examine(redis: Redis, shown: string, topology: Topology): Promise<ServerHealth> {
-  const askedAtMs = Date.now();
+  const requestedAtMs = Date.now();
   const [greeting, info, ...settings] = await Promise.all([
     ifAllowed(redis.call("HELLO") as Promise<readonly unknown[]>),
     ifAllowed(redis.info()),
@@ -65,7 +65,7 @@ export async function examine(redis: Redis, shown: string, topology: Topology): 
   const facts = { ...factsOfGreeting(greeting ?? []), ...factsOfInfo(info ?? ""), ...Object.fromEntries(set) };
   if (facts["loading"] === "1") throw new Error("it is still loading its data");
   const clockMs = Number(facts["server_time_usec"]) / 1_000;
-  const aheadMs = Number.isNaN(clockMs) ? undefined : { least: clockMs - Date.now(), most: clockMs - askedAtMs };
+  const aheadMs = Number.isNaN(clockMs) ? undefined : { least: clockMs - Date.now(), most: clockMs - requestedAtMs };
   return { ...healthOf(facts, shown, topology), aheadMs };
 }
 

@@ -26,7 +26,7 @@ export async function awaitHandOver(sources: PartSources, group: ControlGroup, l
   // The others need only reach the leaving node's first report. On a busy ledger they might never reach its latest.
   let held: HeldLedger | undefined;
   for (;;) {
-    const answers = await sources.ask(peers.map(({ replica }) => replica));
+    const answers = await sources.query(peers.map(({ replica }) => replica));
     const reports = [{ nodeId, ledger: sources.own().ledger }, ...reportsOf(sources, peers, answers)];
     const own = reports.find((report) => report.nodeId === leaving)?.ledger;
     if (typeof own !== "object") return;

@@ -30,12 +30,12 @@ const POLL_MS = 10;
 export async function holdParts(sources: PartSources, group: ControlGroup, reach: Reach): Promise<HeldParts> {
   const { members, nodeId } = group.status();
   const others = members.filter((member) => member.nodeId !== nodeId);
-  const ask = (): Promise<Answers> => sources.ask(others.map(({ replica }) => replica));
-  const answers = group.state.featureLevel >= LEVEL_0_4 ? await ask() : undefined;
+  const query = (): Promise<Answers> => sources.query(others.map(({ replica }) => replica));
+  const answers = group.state.featureLevel >= LEVEL_0_4 ? await query() : undefined;
   const from =
     answers === undefined
       ? announcedLedger(sources, others)
-      : await chooseLedger(sources, nodeId, others, answers, ask);
+      : await chooseLedger(sources, nodeId, others, answers, query);
   const parts: HeldPart[] = [];
   if (from === "here") parts.push((await sources.ledger?.()) ?? []);
   else if (from !== undefined) parts.push({ name: "ledger", peer: await reach(from.replica) });
@@ -61,7 +61,7 @@ async function chooseLedger(
   nodeId: string,
   others: readonly MemberStatus[],
   answers: Answers,
-  ask: () => Promise<Answers>,
+  query: () => Promise<Answers>,
 ): Promise<MemberStatus | "here" | undefined> {
   const reports = [{ nodeId, ledger: sources.own().ledger }, ...reportsOf(sources, others, answers)];
   const whole = wholeLedger(reports);
@@ -72,7 +72,7 @@ async function chooseLedger(
     if (!follows(ledger, whole) || performance.now() >= untilMs) break;
     await Bun.sleep(POLL_MS);
   }
-  for (let known = answers, isLast = false; ; known = await ask()) {
+  for (let known = answers, isLast = false; ; known = await query()) {
     const source = others.find(({ replica }) => isWhole(known.get(replica)?.ledger ?? "none", whole));
     if (source !== undefined) return source;
     if (isLast) throw withoutWholeLedger(reports, whole);

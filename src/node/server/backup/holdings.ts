@@ -31,7 +31,7 @@ const Holdings = z.object({
   /** The peers that may have ledger entries which the node lacks. */
   ledgerPeers: z.array(z.int()),
 });
-/** A message without holdings is a question. */
+/** A message without holdings is a query. */
 const Message = z.object({ id: z.string(), holdings: Holdings.optional() });
 
 export type HeldLedger = z.infer<typeof HeldLedger>;
@@ -44,7 +44,7 @@ type ExchangeEngine = Pick<Engine, "send" | "wake" | "isConnected"> & {
 const POLL_MS = 5;
 
 export class HoldingsExchange {
-  /** The answers to each open question. */
+  /** The answers to each open query. */
   private readonly surveys = new Map<string, Map<ReplicaId, Holdings>>();
 
   constructor(
@@ -53,7 +53,7 @@ export class HoldingsExchange {
   ) {}
 
   /** @returns the holdings of the peers that have answered in time */
-  async ask(peers: readonly ReplicaId[]): Promise<Map<ReplicaId, Holdings>> {
+  async query(peers: readonly ReplicaId[]): Promise<Map<ReplicaId, Holdings>> {
     const { engine } = this;
     const id = crypto.randomUUID();
     const answers = new Map<ReplicaId, Holdings>();

@@ -33,7 +33,7 @@ export interface PartSources {
   readonly audit: (() => Iterable<BackupPart>) | undefined;
   own(): Holdings;
   /** @returns the holdings of the peers that answer */
-  ask(peers: readonly ReplicaId[]): Promise<ReadonlyMap<ReplicaId, Holdings>>;
+  query(peers: readonly ReplicaId[]): Promise<ReadonlyMap<ReplicaId, Holdings>>;
   /** Whether each peer signs, if it has announced that it runs a ledger. */
   readonly validators: ReadonlyMap<ReplicaId, boolean>;
 }
@@ -51,8 +51,8 @@ export function openPartSources(context: NodeContext, { service, past }: LedgerS
     ledgerPeers: [...peers.all],
   });
   const exchange = new HoldingsExchange(engine, own);
-  const ask: PartSources["ask"] = async (asked) => {
-    const answers = await exchange.ask(asked);
+  const query: PartSources["query"] = async (asked) => {
+    const answers = await exchange.query(asked);
     for (const [peer, { ledger }] of answers) {
       if (mayExceed(ledger, own().ledger)) peers.all.add(peer);
       else peers.all.delete(peer);
@@ -69,14 +69,14 @@ export function openPartSources(context: NodeContext, { service, past }: LedgerS
     areKnown: () => group.state.featureLevel >= CONTINUITY_LEVEL,
     async exist() {
       // This node may not have received the ledger's entries yet.
-      const answers = await ask([...engine.peers()]);
+      const answers = await query([...engine.peers()]);
       if ([own(), ...answers.values()].some(hasParts)) return true;
       return source === undefined && [...peers.all].some((peer) => !answers.has(peer));
     },
     ledger: source && (() => holdLedger(source, log)),
     audit: auditFolder === undefined ? undefined : () => auditParts(configuration.nodeId, auditFolder),
     own,
-    ask,
+    query,
     validators,
     beforeRemoval: (nodeId) => awaitHandOver(sources, group, nodeId),
     tick() {
@@ -87,7 +87,7 @@ export function openPartSources(context: NodeContext, { service, past }: LedgerS
           if (engine.isConnected(peer) && validators.has(peer) && service?.isClosed !== true) peers.all.add(peer);
         } else if (nowMs >= (surveyAtMs.get(peer) ?? 0)) {
           surveyAtMs.set(peer, nowMs + SURVEY_EVERY_MS);
-          void ask([peer]);
+          void query([peer]);
         }
       }
       if (group.state.featureLevel >= LEVEL_0_4) peers.save();

@@ -1,7 +1,7 @@
 /** Fetches the groups and parts of a backup that only another node has. */
 import type { BackupWriter } from "../../../core/wal/backup-format.ts";
 import { BackupReader } from "../../../core/wal/backup-reader.ts";
-import { askMember, type Member, MemberError } from "../cluster/member-requests.ts";
+import { callMember, type Member, MemberError } from "../cluster/member-requests.ts";
 import type { Credentials } from "../outgoing/credentials.ts";
 import { type DialMember, httpDownload, httpRequest, RefusedDownload } from "../outgoing/http-request.ts";
 
@@ -23,7 +23,7 @@ const SILENCE_MS = 120_000;
  * @throws {MemberError}
  */
 export function probe(dial: DialMember, member: Member, token: string | undefined): Promise<Peer> {
-  return askMember(dial, member, async (url, ca) => {
+  return callMember(dial, member, async (url, ca) => {
     const answer = await httpRequest("GET", `${url}/cluster?consistency=local`, { timeoutMs: PROBE_MS, token, ca });
     if (answer.status !== 200) throw new RefusedDownload(answer);
     return { nodeId: member.nodeId, url, token, ca };

@@ -115,9 +115,9 @@ export class GroupClient<Command, Result> {
    *
    * @throws {GroupError} `no_leader`
    */
-  question(question: Uint8Array): Promise<Uint8Array> {
+  query(query: Uint8Array): Promise<Uint8Array> {
     const answered = this.request<Uint8Array>((resolve, reject) => {
-      this.host.query(question, this.engine.nowMs(), (answer) => {
+      this.host.query(query, this.engine.nowMs(), (answer) => {
         if (answer === undefined) reject(new GroupError("no_leader"));
         else resolve(answer);
       });

@@ -20,7 +20,7 @@ export class MemberError extends Error {
 }
 
 /** Runs a request through `dial`. @throws {MemberError} with the URL that was tried last */
-export async function askMember<Answer>(
+export async function callMember<Answer>(
   dial: DialMember,
   { nodeId, url: plainUrl }: Member,
   attempt: (url: string, ca: string | undefined) => Promise<Answer>,

@@ -11,7 +11,7 @@ import { nodeLimits } from "../../limits.ts";
 import type { Run } from "../dispatch/handler.ts";
 import { type DialMember, httpRequest, RELAY_HEADER } from "../outgoing/http-request.ts";
 import type { ControlGroup } from "./control-group.ts";
-import { askMember, type MemberError } from "./member-requests.ts";
+import { callMember, type MemberError } from "./member-requests.ts";
 
 /** The operations of the commands whose result depends on the node that is asked. */
 const RELAYED: ReadonlySet<string> = new Set([
@@ -58,7 +58,7 @@ export function withRelay(
       const timeoutMs = method === "GET" ? nodeLimits.maxRelayedReadMs : nodeLimits.maxRelayedChangeMs;
       const ip = linkedIp(readHostPort(address)?.host ?? "");
       const options = { timeoutMs, ip, token: context.requester?.token, body: content };
-      const { status, body, text } = await askMember(dial, { nodeId, url: `http://${address}` }, (url, ca) => {
+      const { status, body, text } = await callMember(dial, { nodeId, url: `http://${address}` }, (url, ca) => {
         const hasTls = url.startsWith("https:");
         // During a move to TLS, `dial` falls back to the plain port. The client did not agree to that for its token.
         if (!hasTls && request.url.startsWith("https:")) throw withoutTls(nodeId);

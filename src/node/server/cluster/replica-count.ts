@@ -82,7 +82,7 @@ class FlagFollower {
 
   constructor(
     private readonly context: NodeContext,
-    private readonly ask: (count: ReplicaCount) => Promise<unknown>,
+    private readonly request: (count: ReplicaCount) => Promise<unknown>,
   ) {
     this.warnFromMs = context.clock.monotonicMs() + WARN_AFTER_MS;
   }
@@ -97,7 +97,7 @@ class FlagFollower {
       return this.warn(`The cluster's count is ${count}, and \`mufakat cluster replicas\` changes it.`);
     }
     this.isAsking = true;
-    void this.ask(wanted)
+    void this.request(wanted)
       .catch((error: unknown) => this.warn(messageOf(error)))
       .finally(() => (this.isAsking = false));
   }

@@ -2,7 +2,7 @@
 import type { listJobQueues } from "../../../api/jobs.ts";
 import type { OperationOutput } from "../../../api/operation.ts";
 import { splitQueueKey } from "../../../core/jobs/fields.ts";
-import type { JobQueueOverview, JobQueueSummary, QuestionOf } from "../../../core/jobs/questions.ts";
+import type { JobQueueOverview, JobQueueSummary, QueryOf } from "../../../core/jobs/queries.ts";
 import { isWorkerName } from "../../../core/jobs/share.ts";
 import { LEVEL_0_7 } from "../../../core/kernel/feature-level.ts";
 import type { JobShards } from "./job-shards.ts";
@@ -14,15 +14,15 @@ const QUEUES_AT_ONCE = 50;
 
 export async function listFigures(
   shards: JobShards,
-  page: Omit<QuestionOf<"queues">, "type">,
+  page: Omit<QueryOf<"queues">, "type">,
 ): Promise<JobQueueFigures[]> {
   const firstOf = (queues: readonly JobQueueFigures[]): JobQueueFigures[] =>
     queues.toSorted((a, b) => (a.queue < b.queue ? -1 : 1)).slice(0, page.limit);
   if (await shards.allHaveLevel(LEVEL_0_7)) {
-    const answers = await shards.askAll({ type: "overview", ...page });
+    const answers = await shards.queryAll({ type: "overview", ...page });
     return firstOf(answers.flatMap(({ queues }) => queues.map(figuresOfOverview)));
   }
-  const answers = await shards.askAll({ type: "queues", ...page });
+  const answers = await shards.queryAll({ type: "queues", ...page });
   return flagMissingWorkers(shards, firstOf(answers.flatMap(({ queues }) => queues.map(figuresOf))));
 }
 
@@ -65,7 +65,7 @@ async function flagMissingWorkers(shards: JobShards, queues: readonly JobQueueFi
   const flag = async (listed: JobQueueFigures): Promise<JobQueueFigures> => {
     if (!needsWorker(listed)) return listed;
     const { prefix, queue } = splitQueueKey(listed.queue);
-    const { names } = await shards.ask(prefix, { type: "clients", queue });
+    const { names } = await shards.query(prefix, { type: "clients", queue });
     return hasWorker(prefix, names) ? listed : { ...listed, no_worker: true };
   };
   const flagged: JobQueueFigures[] = [];

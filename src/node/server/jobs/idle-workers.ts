@@ -1,6 +1,6 @@
 import type { NodeClock } from "../../io/clocks.ts";
 import { MAX_MS } from "../../../core/jobs/fields.ts";
-import type { AnswerOf } from "../../../core/jobs/questions.ts";
+import type { AnswerOf } from "../../../core/jobs/queries.ts";
 import { type CancelSignal, Interrupt } from "../../../core/kernel/interrupt.ts";
 import { nodeLimits } from "../../limits.ts";
 import { GroupError } from "../cluster/control-group.ts";

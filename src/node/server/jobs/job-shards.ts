@@ -1,6 +1,6 @@
 import { ApiError } from "../../../api/errors.ts";
 import type { NodeClock } from "../../io/clocks.ts";
-import { type AnswerOf, isEmpty, type JobQuestion } from "../../../core/jobs/questions.ts";
+import { type AnswerOf, isEmpty, type JobQuery } from "../../../core/jobs/queries.ts";
 import { JOBS_LEVEL, LEVEL_0_5 } from "../../../core/kernel/feature-level.ts";
 import type { CancelSignal } from "../../../core/kernel/interrupt.ts";
 import { decode } from "../../../core/machine/variants.ts";
@@ -8,7 +8,7 @@ import { type JobBatch, type JobReceipt, jobReceipt, runJobRequest, runJobs } fr
 import { shardOf } from "../../../core/ring/shard-of.ts";
 import { Observers } from "../cluster/observers.ts";
 import type { ChangeOptions } from "../queues/backend.ts";
-import { hasLevel, query, reachLevel, submit } from "../queues/embedded/shard-client.ts";
+import { hasLevel, queryShard, reachLevel, submit } from "../queues/embedded/shard-client.ts";
 import type { HostedShard } from "../queues/embedded/shard-machines.ts";
 import { IdleWorkers, type WorkSource } from "./idle-workers.ts";
 
@@ -80,44 +80,44 @@ export class JobShards {
     return !(await Promise.all(this.shards.map(check))).includes(false);
   }
 
-  /** Whether another node answers the questions about this prefix. */
+  /** Whether another node answers the queries about this prefix. */
   isElsewhere(prefix: string): boolean {
     return this.shard(prefix).isElsewhere();
   }
 
   /** @throws {QueueError} */
-  async ask<Asked extends JobQuestion>(
+  async query<Query extends JobQuery>(
     prefix: string,
-    question: Asked,
+    query: Query,
     shard: HostedShard = this.shard(prefix),
-  ): Promise<AnswerOf<Asked["type"]>> {
+  ): Promise<AnswerOf<Query["type"]>> {
     await reachLevel(shard, JOBS_LEVEL);
-    // A worker concludes from an answer to this question that it may claim shares.
-    if (question.type === "backlog" && !(await hasLevel(shard, LEVEL_0_5))) throw new ApiError("feature_level");
-    return (await query(shard, { type: "jobs", prefix, question }, "jobs")).answer as AnswerOf<Asked["type"]>;
+    // A worker concludes from an answer to this query that it may claim shares.
+    if (query.type === "backlog" && !(await hasLevel(shard, LEVEL_0_5))) throw new ApiError("feature_level");
+    return (await queryShard(shard, { type: "jobs", prefix, query }, "jobs")).answer as AnswerOf<Query["type"]>;
   }
 
-  /** Puts the question to every shard. */
-  askAll<Asked extends JobQuestion>(question: Asked): Promise<AnswerOf<Asked["type"]>[]> {
-    return Promise.all(this.shards.map((shard) => this.ask("", question, shard)));
+  /** Puts the query to every shard. */
+  queryAll<Query extends JobQuery>(query: Query): Promise<AnswerOf<Query["type"]>[]> {
+    return Promise.all(this.shards.map((shard) => this.query("", query, shard)));
   }
 
   /** Asks until the answer is not empty. After the first read barrier, the entries that this node applies wake it. */
   async wait(
     prefix: string,
-    question: JobQuestion & { readonly queue: string },
+    query: JobQuery & { readonly queue: string },
     waitMs: number,
     signal: CancelSignal | undefined,
-  ): Promise<AnswerOf<JobQuestion["type"]>> {
+  ): Promise<AnswerOf<JobQuery["type"]>> {
     const { clock } = this;
     const shard = this.shard(prefix);
-    const queue = `${prefix}:${question.queue}`;
+    const queue = `${prefix}:${query.queue}`;
     const untilMs = clock.monotonicMs() + waitMs;
-    let answer = await this.ask(prefix, question);
-    const isOfWorker = question.type === "work" || question.type === "backlog";
+    let answer = await this.query(prefix, query);
+    const isOfWorker = query.type === "work" || query.type === "backlog";
     if (isOfWorker && "isReady" in answer && !this.isClosed) {
-      const watched = this.workSource(prefix, question.queue);
-      const worker = { wallMs: question.wallMs, sinceMs: untilMs - waitMs, untilMs, signal };
+      const watched = this.workSource(prefix, query.queue);
+      const worker = { wallMs: query.wallMs, sinceMs: untilMs - waitMs, untilMs, signal };
       const jobs = await this.idle.wait(queue, watched, worker, answer);
       const woken = { isReady: jobs > 0, nextDueMs: 0 };
       return answer.type === "work" ? { type: "work", ...woken, isSooner: false } : { type: "backlog", ...woken, jobs };
@@ -126,7 +126,7 @@ export class JobShards {
       const restMs = Math.min(untilMs - clock.monotonicMs(), shard.isElsewhere() ? POLL_MS : RECHECK_MS);
       await this.observers.wait(queue, { after: this.revisionOf(queue), waitMs: Math.ceil(restMs), signal });
       if (this.isClosed) break;
-      answer = await this.askAgain(prefix, question);
+      answer = await this.queryLocally(prefix, query);
     }
     return answer;
   }
@@ -139,20 +139,20 @@ export class JobShards {
   }
 
   /** Reads the local replica without a barrier, if this node has one. */
-  async askAgain<Asked extends JobQuestion>(prefix: string, question: Asked): Promise<AnswerOf<Asked["type"]>> {
+  async queryLocally<Query extends JobQuery>(prefix: string, query: Query): Promise<AnswerOf<Query["type"]>> {
     const shard = this.shard(prefix);
     return shard.isElsewhere()
-      ? this.ask(prefix, question)
-      : shard.machine.askJobs(prefix, question, shard.leaseTimeMs());
+      ? this.query(prefix, query)
+      : shard.machine.queryJobs(prefix, query, shard.leaseTimeMs());
   }
 
   private workSource(prefix: string, queue: string): WorkSource {
     const shard = this.shard(prefix);
     const key = `${prefix}:${queue}`;
     return {
-      look: (wallMs) => this.askAgain(prefix, { type: "work", queue, wallMs, knownDueMs: 0 }),
+      look: (wallMs) => this.queryLocally(prefix, { type: "work", queue, wallMs, knownDueMs: 0 }),
       count: async (wallMs) => {
-        const { counts } = await this.askAgain(prefix, {
+        const { counts } = await this.queryLocally(prefix, {
           type: "counts",
           queue,
           dueBeforeMs: wallMs + 1,

@@ -81,7 +81,7 @@ function sourceOf(shards: readonly TimedShard[], wallMs: () => number): QueueSou
   const read = (shard: TimedShard, startsWith: string, after: string, limit: number): JobQueueFigures[] =>
     shard.leads()
       ? shard.machine
-          .askJobs("", { type: "queues", startsWith, after, limit, wallMs: wallMs() }, shard.leaseTimeMs())
+          .queryJobs("", { type: "queues", startsWith, after, limit, wallMs: wallMs() }, shard.leaseTimeMs())
           .queues.map(figuresOf)
       : [];
   return {
@@ -99,7 +99,7 @@ function sourceOf(shards: readonly TimedShard[], wallMs: () => number): QueueSou
       const shard = shards[shardOf(prefix, shards.length)];
       const found = shard && read(shard, queue, "", 1).find((each) => each.queue === queue);
       if (shard === undefined || found === undefined || !needsWorker(found)) return found;
-      const { names } = shard.machine.askJobs(prefix, { type: "clients", queue: name }, shard.leaseTimeMs());
+      const { names } = shard.machine.queryJobs(prefix, { type: "clients", queue: name }, shard.leaseTimeMs());
       return hasWorker(prefix, names) ? found : { ...found, no_worker: true };
     },
   };

@@ -1,7 +1,7 @@
 import { ApiError, badField } from "../../../api/errors.ts";
-import { askJobs, executeJobs, listJobFailures, listJobQueues } from "../../../api/jobs.ts";
+import { queryJobs, executeJobs, listJobFailures, listJobQueues } from "../../../api/jobs.ts";
 import { splitQueueKey } from "../../../core/jobs/fields.ts";
-import { jobAnswer, jobQuestion } from "../../../core/jobs/questions.ts";
+import { jobAnswer, jobQuery } from "../../../core/jobs/queries.ts";
 import { isDrop } from "../../../core/jobs/transfer-fields.ts";
 import { JOBS_LEVEL } from "../../../core/kernel/feature-level.ts";
 import { encode } from "../../../core/machine/variants.ts";
@@ -38,15 +38,15 @@ export function jobOperations(register: Register, { shards, admit, wallMs }: Job
     }
   });
 
-  register(askJobs, async ({ key_prefix: prefix, question, wait }, context) => {
+  register(queryJobs, async ({ key_prefix: prefix, question: query, wait }, context) => {
     try {
       const answer =
-        wait > 0 && "queue" in question
-          ? await shards().wait(prefix, question, wait, context.signal)
-          : await shards().ask(prefix, question);
+        wait > 0 && "queue" in query
+          ? await shards().wait(prefix, query, wait, context.signal)
+          : await shards().query(prefix, query);
       return { answer: base64Of(encode(jobAnswer, answer)) };
     } catch (error) {
-      throw toFinalRefusal(error, "question", jobQuestion.variantOf(question).since);
+      throw toFinalRefusal(error, "question", jobQuery.variantOf(query).since);
     }
   });
 
@@ -57,7 +57,7 @@ export function jobOperations(register: Register, { shards, admit, wallMs }: Job
 
   register(listJobFailures, async ({ queue, limit }) => {
     const { prefix, queue: name } = splitQueueKey(queue);
-    const answer = await shards().ask(prefix, { type: "failures", queue: name, limit });
+    const answer = await shards().query(prefix, { type: "failures", queue: name, limit });
     const failures = answer.failures.map(({ id, name, reason, attemptsMade, finishedOn }) => ({
       id,
       name,
@@ -70,7 +70,7 @@ export function jobOperations(register: Register, { shards, admit, wallMs }: Job
 }
 
 /**
- * Refuses a command or question of a later level as a node of 0.3.0 does. The client would repeat a `feature_level`
+ * Refuses a command or query of a later level as a node of 0.3.0 does. The client would repeat a `feature_level`
  * until its timeout, instead of falling back at once.
  */
 function toFinalRefusal(error: unknown, field: string, level: number): unknown {

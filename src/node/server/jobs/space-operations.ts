@@ -6,7 +6,7 @@ import { LEVEL_0_6 } from "../../../core/kernel/feature-level.ts";
 import { largestOf, setJobBound } from "../../../core/queue/space.ts";
 import type { Register } from "../dispatch/handler.ts";
 import { QueueError } from "../queues/backend.ts";
-import { hasLevel, query, type QueueShard, reachLevel, submit } from "../queues/embedded/shard-client.ts";
+import { hasLevel, queryShard, type QueueShard, reachLevel, submit } from "../queues/embedded/shard-client.ts";
 
 /**
  * The bound of job queues, of which every shard has a copy, and the largest queues of all shards.
@@ -29,7 +29,7 @@ export function spaceOperations(register: Register, shards: readonly QueueShard[
   register(largestQueues, async () => {
     const asked = shards.map(async (shard) => {
       if (!(await hasLevel(shard, LEVEL_0_6))) throw new ApiError("feature_level");
-      return (await query(shard, { type: "largest" }, "largest")).queues;
+      return (await queryShard(shard, { type: "largest" }, "largest")).queues;
     });
     const largest = largestOf((await Promise.all(asked)).flat());
     return { queues: largest.map(({ isFull, ...queue }) => ({ ...queue, ...(isFull && { full: true }) })) };
@@ -38,7 +38,7 @@ export function spaceOperations(register: Register, shards: readonly QueueShard[
 
 async function readBound(shards: readonly QueueShard[]): Promise<OperationOutput<typeof readJobBound>> {
   const asked = shards.map(async (shard) =>
-    (await hasLevel(shard, LEVEL_0_6)) ? (await query(shard, { type: "jobBound" }, "jobBound")).maxBytes : 0,
+    (await hasLevel(shard, LEVEL_0_6)) ? (await queryShard(shard, { type: "jobBound" }, "jobBound")).maxBytes : 0,
   );
   const [first = 0, ...others] = await Promise.all(asked);
   return { max_bytes: first, ...(others.some((other) => other !== first) && { partial: true }) };

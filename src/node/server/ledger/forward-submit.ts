@@ -12,7 +12,7 @@ import { errorCode } from "../../../core/kernel/thrown.ts";
 import { nodeLimits } from "../../limits.ts";
 import type { MemberStatus } from "../cluster/control-group.ts";
 import { type DialMember, type HttpAnswer, httpRequest } from "../outgoing/http-request.ts";
-import { askMember, type MemberError } from "../cluster/member-requests.ts";
+import { callMember, type MemberError } from "../cluster/member-requests.ts";
 
 type Submitted = z.input<typeof submitEntry.output>;
 
@@ -47,7 +47,7 @@ export class SubmitForwarder {
       });
     };
     this.pending++;
-    const answer = await askMember(this.dial, { nodeId, url: `http://${address}` }, post)
+    const answer = await callMember(this.dial, { nodeId, url: `http://${address}` }, post)
       .catch((error: MemberError) => Promise.reject(toForwardingError(error)))
       .finally(() => this.pending--);
     const reply = parseSubmitReply(nodeId, answer);

@@ -39,10 +39,10 @@ export class OwnKeyClaim {
     if (this.isAsking || this.first !== undefined) return;
     if (this.ports.control.featureLevel < LEVEL_0_4 && this.isFirst !== undefined) return;
     this.isAsking = true;
-    void this.ask().finally(() => (this.isAsking = false));
+    void this.request().finally(() => (this.isAsking = false));
   }
 
-  private async ask(): Promise<void> {
+  private async request(): Promise<void> {
     const { group, control, log } = this.ports;
     try {
       // A node that has just joined still applies old entries, and so sees a level that is too low.

@@ -26,7 +26,7 @@ import type { PastLedger, PastLedgers } from "./past-ledgers.ts";
 import { statusOf } from "./status.ts";
 import { clientText, type LedgerTexts } from "./texts.ts";
 import { changesText, type SubmitOrForward, validatorOperations } from "./validator-operations.ts";
-import { askMember } from "../cluster/member-requests.ts";
+import { callMember } from "../cluster/member-requests.ts";
 import type { Register } from "../dispatch/handler.ts";
 import { asStep } from "../telemetry/tracing/trace.ts";
 
@@ -188,9 +188,11 @@ async function forwardMisbehavior(
   const path = `/pbft/simulate-byzantine?behavior_type=${encodeURIComponent(behavior)}`;
   const post = (url: string, ca: string | undefined) =>
     httpRequest("POST", url + path, { timeoutMs: PASS_ON_MS, token, ca });
-  const { status, body } = await askMember(dial, { nodeId, url: `http://${address}` }, post).catch((error: unknown) => {
-    throw new ApiError("outcome_unknown", { message: messageOf(error) });
-  });
+  const { status, body } = await callMember(dial, { nodeId, url: `http://${address}` }, post).catch(
+    (error: unknown) => {
+      throw new ApiError("outcome_unknown", { message: messageOf(error) });
+    },
+  );
   if (status === 200) return body as Misbehaved;
   const { code, ...rest } = (body as ErrorBody).error;
   throw new ApiError(code, rest);

@@ -137,7 +137,7 @@ export class PastLedgers {
       .filter((peer) => engine.isConnected(peer) && engine.features.knows(peer, CONTINUITY_LEVEL))
       .toSorted((a, b) => a - b);
     const next = peers.find((peer) => peer > this.asked.peer) ?? peers[0];
-    if (next !== undefined) this.ask(next);
+    if (next !== undefined) this.request(next);
   }
 
   receive(peer: ReplicaId, bytes: Uint8Array): void {
@@ -183,7 +183,7 @@ export class PastLedgers {
     unlessFull(() => this.open(past).markLost());
   }
 
-  private ask(peer: ReplicaId): void {
+  private request(peer: ReplicaId): void {
     const { wanted } = this;
     if (wanted === undefined) return;
     this.asked = { peer, atMs: this.ports.monotonicMs() };
@@ -221,7 +221,7 @@ export class PastLedgers {
         this.fetch = undefined;
         this.ports.log.info({ ledger: genesis.clusterId }, `this node now has the entries up to ${ledgerEnd.sequence}`);
       }
-      this.ask(peer);
+      this.request(peer);
     } catch (error) {
       // A full disk or a lying peer must not stop the node. The next tick starts again with another peer.
       this.fetch = undefined;

@@ -6,7 +6,7 @@ import type { QueueBounds } from "../../../core/queue/bounds.ts";
 import type { Declared } from "../../../core/queue/command.ts";
 import type { BasicCommand } from "../../../core/queue/commands.ts";
 import type { MoveTask, MoveTerms } from "../../../core/queue/move-fields.ts";
-import type { QueueQuestion } from "../../../core/queue/questions.ts";
+import type { QueueQuery } from "../../../core/queue/queries.ts";
 import type { SearchRequest } from "../../../core/queue/search/fields.ts";
 import type { SearchCursor } from "../../../core/search/message-cursor.ts";
 import type {
@@ -198,7 +198,7 @@ export interface QueueRecords {
   ackLate(queue: string, receipts: readonly Receipt[]): Promise<readonly SettlementResult[]>;
 }
 
-/** Runs any declared command or question on the shard of its queue. The methods throw {@link QueueError}. */
+/** Runs any declared command or query on the shard of its queue. The methods throw {@link QueueError}. */
 export interface QueueCommands {
   /** Refuses with `feature_level` if the shard has not reached the command's level. */
   execute<Command extends BasicCommand, Result>(
@@ -207,7 +207,7 @@ export interface QueueCommands {
     options?: ChangeOptions,
   ): Promise<Result>;
   query<Type extends QueueAnswer["type"]>(
-    question: QueueQuestion & { readonly queue: string },
+    query: QueueQuery & { readonly queue: string },
     answer: Type,
   ): Promise<Extract<QueueAnswer, { type: Type }>>;
   /** The number by which commands address a message. Undefined if the id cannot belong to this queue. */

@@ -18,27 +18,27 @@ export function openRateLimits(context: NodeContext, cache: CacheHost): Subsyste
   const host = new RateHost(cache, engine, clock, systemRandom);
   const level = clusterLevel(context, LEVEL_0_4);
   const takes = { allowed: 0, refused: 0 };
-  const ask = async (request: RateRequest, { idempotencyKey, sender }: RunContext): Promise<RateDecision> => {
+  const decide = async (request: RateRequest, { idempotencyKey, sender }: RunContext): Promise<RateDecision> => {
     if (idempotencyKey !== undefined) throw badField("Idempotency-Key", "is not supported: every request counts");
     const waiting = level.pass();
     if (waiting !== undefined) {
       await waiting;
       if (sender?.isLate === true) throw lateError();
     }
-    const result = await host.ask(request);
+    const result = await host.request(request);
     if (typeof result !== "string") return result;
     throw new ApiError(result === "unknown" ? "outcome_unknown" : "home_unreachable");
   };
   return {
     handlers(register) {
       register(takeRate, async ({ name, key, limit, window: windowMs, cost }, run) => {
-        const { isAllowed, remaining, retryAfterMs, resetMs } = await ask({ name, key, limit, windowMs, cost }, run);
+        const { isAllowed, remaining, retryAfterMs, resetMs } = await decide({ name, key, limit, windowMs, cost }, run);
         if (isAllowed) takes.allowed++;
         else takes.refused++;
         return { allowed: isAllowed, remaining, retry_after_ms: retryAfterMs, reset_ms: resetMs };
       });
       register(resetRate, async ({ name, key, limit, window: windowMs }, run) => {
-        await ask({ name, key, limit, windowMs, cost: undefined }, run);
+        await decide({ name, key, limit, windowMs, cost: undefined }, run);
         return { status: "reset" as const };
       });
     },

@@ -39,7 +39,7 @@ export async function openRedisAccess(
   const files = given.certificateFiles;
   const address = files === undefined ? given : { ...given, certificate: followCertificate(files, log) };
   const path = join(dataDirectory, FILE);
-  const known = readKnown(path, address, log) ?? (await askCluster(configuration, log));
+  const known = readKnown(path, address, log) ?? (await queryCluster(configuration, log));
   return { address, memory: isReadOnly ? { known, isReadOnly } : new StoredMemory(path, address.shown, known, log) };
 }
 
@@ -86,7 +86,7 @@ function namesSameDeployment(former: RedisAddress, present: RedisAddress): boole
 }
 
 /** A node that joins takes over the deployment of the cluster, whatever its own URL leads to. */
-async function askCluster(configuration: NodeConfiguration, log: Logger): Promise<KnownDeployment> {
+async function queryCluster(configuration: NodeConfiguration, log: Logger): Promise<KnownDeployment> {
   if (configuration.join === undefined) return NO_DEPLOYMENT;
   const cluster = new ExistingCluster(configuration.join.split(","), log, undefined, () =>
     joinCredentials(configuration),

@@ -12,7 +12,7 @@ import {
   subscriptionsOf,
 } from "../../../core/topics/subscriptions.ts";
 import type { NodeClock } from "../../io/clocks.ts";
-import { query, submit } from "../queues/embedded/shard-client.ts";
+import { queryShard, submit } from "../queues/embedded/shard-client.ts";
 import type { TopicShard, TopicShards } from "./topic-shards.ts";
 
 /** The deliveries under way to one shard. Each shard has its own, so that one that is down holds up no other. */
@@ -182,7 +182,7 @@ export class Forwarder {
     if (state === "closed") await shards.removeClosed(feed, version);
     else if (state === "missing") {
       // The usual cause is that the subscription has just ended, which only a current read can rule out.
-      const { subscriptions } = await query(shards.of(topic), { type: "topic", topic }, "topic");
+      const { subscriptions } = await queryShard(shards.of(topic), { type: "topic", topic }, "topic");
       if (!subscriptions.some((each) => each.queue === queue)) return "again";
       log.warn({ topic, queue }, "the queue's shard has lost a subscription, which continues with the kept events");
       await shards.subscribe(feed, undefined);
@@ -196,7 +196,7 @@ export class Forwarder {
 
   /** How many of the events the queue takes now. Without room, a queue gets more only when it has run dry (rule D12). */
   private async roomFor(queue: string, events: readonly StoredEvent[]): Promise<number> {
-    const [view] = (await query(this.parts.shards.of(queue), { type: "queue", queue }, "queues")).queues;
+    const [view] = (await queryShard(this.parts.shards.of(queue), { type: "queue", queue }, "queues")).queues;
     if (view === undefined || (view.ready > 0 && !this.parts.hasRoom())) return 0;
     return countAdmitted(view.bounds, contentsOf(view), events);
   }

@@ -9,7 +9,7 @@ import type { RequestId } from "../../../core/queue/types.ts";
 import { ageMs } from "../../../core/queue/views.ts";
 import type { Backlog, TopicView } from "../../../core/topics/fields.ts";
 import type { Register, RunContext } from "../dispatch/handler.ts";
-import { query, reachLevel, submit } from "../queues/embedded/shard-client.ts";
+import { queryShard, reachLevel, submit } from "../queues/embedded/shard-client.ts";
 import { changeOptions } from "../queues/operations/store.ts";
 import type { TopicCounters } from "./metrics.ts";
 import type { TopicReader } from "./reader.ts";
@@ -92,7 +92,7 @@ export function topicOperations(register: Register, { shards, wallMs }: TopicPar
   const describe = async (topic: string) => {
     const shard = shards().of(topic);
     await reachLevel(shard, LEVEL_0_7);
-    return query(shard, { type: "topic", topic }, "topic");
+    return queryShard(shard, { type: "topic", topic }, "topic");
   };
 
   register(api.subscribeToTopic, async ({ topic, queue, keys, request_id }, context) => {

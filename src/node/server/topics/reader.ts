@@ -6,7 +6,7 @@ import type { EventPage } from "../../../core/topics/fields.ts";
 import { readEvents, type ReadRequest } from "../../../core/topics/read.ts";
 import type { NodeClock } from "../../io/clocks.ts";
 import { Observers } from "../cluster/observers.ts";
-import { query, reachLevel, submit } from "../queues/embedded/shard-client.ts";
+import { queryShard, reachLevel, submit } from "../queues/embedded/shard-client.ts";
 import type { TopicShard, TopicShards } from "./topic-shards.ts";
 
 /** A node without a replica applies no entry that could wake a read, so it asks the leader this often. */
@@ -83,7 +83,7 @@ export class TopicReader {
   private async readCurrent(shard: TopicShard, request: ReadRequest): Promise<EventPage> {
     await reachLevel(shard, LEVEL_0_7);
     for (;;) {
-      const { page } = await query(shard, { type: "events", ...request }, "events");
+      const { page } = await queryShard(shard, { type: "events", ...request }, "events");
       if (page !== undefined) return page;
       await submit(shard, setClock, { wallMs: this.clock.wallMs() }).catch(asReadError);
     }

@@ -7,7 +7,7 @@ import type { Inbox } from "../../../core/topics/inboxes.ts";
 import type { SubscriptionKey } from "../../../core/topics/subscriptions.ts";
 import { firstListed, type TopicListing } from "../../../core/topics/views.ts";
 import type { ChangeOptions } from "../queues/backend.ts";
-import { query, reachLevel, submit } from "../queues/embedded/shard-client.ts";
+import { queryShard, reachLevel, submit } from "../queues/embedded/shard-client.ts";
 import type { QueueSubsystem } from "../queues/open.ts";
 
 export type TopicShard = QueueSubsystem["shards"][number];
@@ -29,7 +29,7 @@ export class TopicShards {
   async list(listing: TopicListing): Promise<TopicView[]> {
     const answers = this.all.map(async (shard) => {
       await reachLevel(shard, LEVEL_0_7);
-      return (await query(shard, { type: "topics", ...listing }, "topics")).topics;
+      return (await queryShard(shard, { type: "topics", ...listing }, "topics")).topics;
     });
     return firstListed((await Promise.all(answers)).flat(), listing);
   }

@@ -79,7 +79,7 @@ describe("a link", () => {
     for (const epoch of [1, 2]) a.send(packetOf(epoch));
     const first = a.next(0)!;
     expect(b.receive(first, 0, ({ epoch }) => epoch < 2)).toHaveLength(1);
-    b.askAgain(1);
+    b.requestResend(1);
     a.receive(b.next(1)!, 1, () => true);
     expect(b.receive(a.next(1)!, 1, () => true).map(({ epoch }) => epoch)).toEqual([2]);
   });

@@ -78,7 +78,7 @@ test("only the home decides, under its lease, and a lost reply is not repeated",
       identity: () => 2,
     });
   });
-  const take = async (node: number) => hosts[node]!.ask({ ...rate("k", 5, 60_000), cost: 1 });
+  const take = async (node: number) => hosts[node]!.request({ ...rate("k", 5, 60_000), cost: 1 });
   expect([await take(0), await take(1)]).toMatchObject([{ remaining: 4 }, { remaining: 3 }]);
   world.hasLease = false;
   expect([await take(0), await take(1)]).toEqual(["unreachable", "unreachable"]);

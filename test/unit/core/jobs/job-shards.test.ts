@@ -9,7 +9,7 @@ test("a wait notices work that came without an entry, in a snapshot or after the
     const timer = setTimeout(() => ((nowMs += delayMs), run()), delayMs > 1_000 ? delayMs : 0);
     return () => clearTimeout(timer);
   };
-  const work = (_prefix?: string, _question?: object, atMs = 0) => ({
+  const work = (_prefix?: string, _query?: object, atMs = 0) => ({
     type: "work",
     isReady: atMs > 0,
     nextDueMs: 0,
@@ -18,7 +18,7 @@ test("a wait notices work that came without an entry, in a snapshot or after the
   });
   const read = async () => ({ type: "jobs", answer: work() });
   const shard = {
-    machine: { askJobs: work },
+    machine: { queryJobs: work },
     isElsewhere: () => false,
     leaseTimeMs: () => nowMs,
     read,

@@ -9,7 +9,7 @@ import { limits } from "../../../../src/core/kernel/limits.ts";
 import type { Attachment } from "../../../../src/api/binary-frame.ts";
 import { decode } from "../../../../src/core/machine/variants.ts";
 import { type MemoryCluster, memoryCluster } from "../../../../src/testing/index.ts";
-import { add, claim, commands, finish, question } from "../../../support/jobs/sample-jobs.ts";
+import { add, claim, commands, finish, queryInput } from "../../../support/jobs/sample-jobs.ts";
 
 let cluster: MemoryCluster;
 beforeEach(() => void (cluster = memoryCluster()));
@@ -36,9 +36,9 @@ function watchedLink(refuse: (sent: readonly JobCommand[]) => string | undefined
 }
 
 const countsOf = async (link: JobLink) =>
-  (await link.ask({ type: "counts", queue: "q", dueBeforeMs: undefined, priorities: [] })).counts;
+  (await link.query({ type: "counts", queue: "q", dueBeforeMs: undefined, priorities: [] })).counts;
 
-test("commands of one kind share a request, keep their order, and precede a later question", async () => {
+test("commands of one kind share a request, keep their order, and precede a later query", async () => {
   const { link, requests } = watchedLink();
   const pause = { type: "pause", queue: "q", paused: true } as const;
   for (const command of [add("q"), add("q"), claim("q"), finish("q", "1", "completed"), pause])
@@ -127,8 +127,8 @@ test("a wait ends with the entry that brings work to its own queue and prefix", 
   expect(await waiting).toMatchObject({ isReady: true });
 });
 
-test("a node refuses bytes that are no commands, and a question about all queues", async () => {
-  const all = question({ type: "queues", startsWith: "", after: "", limit: 1, wallMs: 0 });
+test("a node refuses bytes that are no commands, and a query about all queues", async () => {
+  const all = queryInput({ type: "queues", startsWith: "", after: "", limit: 1, wallMs: 0 });
   await expect(cluster.call("jobs.ask", all)).rejects.toThrow("use jobs.list");
   const cut = { key_prefix: "bull", commands: commands(add("q")).commands.slice(0, 8) };
   await expect(cluster.call("jobs.execute", cut)).rejects.toThrow("is not from mufakat/bullmq");

@@ -111,8 +111,8 @@ test.each(RUNS)(
         jobs.host.featureLevel = copy.host.featureLevel = lastLevel;
       }
       jobs.host.nowMs += prng.int(prng.chance(0.02) ? 500 : 10);
-      // `copy` gets no questions, so the two tables would diverge if a question changed the state.
-      jobs.ask(random.question());
+      // `copy` gets no queries, so the two tables would diverge if a query changed the state.
+      jobs.ask(random.query());
       const command = random.command();
       const isEarly = completesEarly(jobs, command);
       const serial = jobs.table.store.lastSerial + 1;

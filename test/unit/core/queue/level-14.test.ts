@@ -3,7 +3,7 @@ import { describe, expect, test } from "bun:test";
 import { crc32c } from "../../../../src/core/kernel/crc32c.ts";
 import { LEVEL_0_4, LEVEL_0_5, LEVEL_0_6 } from "../../../../src/core/kernel/feature-level.ts";
 import { decodeAnswer, encodeAnswer } from "../../../../src/core/queue/answers.ts";
-import { answerTo, levelOfQuestion, type QueueQuestion } from "../../../../src/core/queue/questions.ts";
+import { answerTo, levelOfQuery, type QueueQuery } from "../../../../src/core/queue/queries.ts";
 import { BOUNDS_COMMANDS, SET_JOB_BOUND } from "../../../support/queues/queue-commands.ts";
 import { bytesOf, Harness, message, small } from "./harness.ts";
 
@@ -22,13 +22,13 @@ function shardAt(level: number): Harness {
   return shard;
 }
 
-const QUESTIONS: readonly QueueQuestion[] = [
+const QUERIES: readonly QueueQuery[] = [
   { type: "queues", prefix: "", after: "", limit: 10 },
   { type: "record", queue: "sqs" },
 ];
 
 const answersOf = ({ machine }: Harness): Uint8Array[] =>
-  QUESTIONS.map((question) => encodeAnswer(answerTo(machine, question, 2_000)));
+  QUERIES.map((query) => encodeAnswer(answerTo(machine, query, 2_000)));
 const formatOf = ({ machine }: Harness): number => bytesOf(machine).readUInt32LE("MUFQUEUE".length);
 const summaryOf = (bytes: Uint8Array) => ({ length: bytes.length, crc: crc32c(bytes) });
 
@@ -58,7 +58,7 @@ describe("a shard at level 14", () => {
   });
 
   test("is not asked for its default bounds", () => {
-    expect(levelOfQuestion({ type: "defaultBounds" })).toBeGreaterThan(LEVEL_0_4);
+    expect(levelOfQuery({ type: "defaultBounds" })).toBeGreaterThan(LEVEL_0_4);
   });
 });
 

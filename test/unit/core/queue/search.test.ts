@@ -4,7 +4,7 @@ import { limits } from "../../../../src/core/kernel/limits.ts";
 import { Prng } from "../../../../src/core/kernel/prng.ts";
 import { decodeAnswer } from "../../../../src/core/queue/answers.ts";
 import { MemoryPages } from "../../../../src/core/queue/pages.ts";
-import { encodeQuestion } from "../../../../src/core/queue/questions.ts";
+import { encodeQuery } from "../../../../src/core/queue/queries.ts";
 import { QueueMachine } from "../../../../src/core/queue/queue-machine.ts";
 import type { SearchRequest } from "../../../../src/core/queue/search/fields.ts";
 import type { SearchCursor } from "../../../../src/core/search/message-cursor.ts";
@@ -31,8 +31,8 @@ function step(harness: Harness, cursor: SearchCursor | undefined, given: Partial
     limit: 1_000,
     withBodies: true,
   };
-  const question = encodeQuestion({ type: "search", ...request, ...given });
-  const answer = decodeAnswer(harness.machine.answer(question, harness.nowMs));
+  const query = encodeQuery({ type: "search", ...request, ...given });
+  const answer = decodeAnswer(harness.machine.answer(query, harness.nowMs));
   if (answer.type !== "found") throw new Error(answer.type);
   return answer;
 }

@@ -44,7 +44,7 @@ describe("SnapshotSender", () => {
     drain(sending);
     sending.received(10, 0);
     expect(drain(sending)).toEqual([]);
-    sending.askAgain();
+    sending.resend();
     expect(drain(sending)).toEqual([[40, 0]]);
     sending.received(10, 0);
     expect(drain(sending)).toEqual([
@@ -87,11 +87,11 @@ describe("SnapshotSender", () => {
           if (event === "deliver" && onItsWay[0] !== undefined) deliver(onItsWay.shift()!);
           if (event === "lose") onItsWay.shift();
           if (event === "late") sending.received(answers[number % answers.length] ?? 0, 0);
-          if (event === "ask") sending.askAgain();
+          if (event === "ask") sending.resend();
         }
         for (let i = 0; i < 30 && held < 100; i++) {
           onItsWay = drain(sending);
-          if (onItsWay.length === 0) sending.askAgain();
+          if (onItsWay.length === 0) sending.resend();
           for (const piece of onItsWay) deliver(piece);
         }
         expect(held).toBe(100);

@@ -70,9 +70,9 @@ describe("a follower that needs compacted entries", () => {
     // It rejects the probe, which is far ahead of its log.
     for (const message of cluster.take("append", 3)) cluster.deliver(message);
     for (const message of cluster.take("appendReply", 1)) cluster.deliver(message);
-    const [question] = cluster.take("snapshotChunk", 3);
-    expect(question).toMatchObject({ offset: 0, bytes: new Uint8Array(0), snapshot: { index: 21, term: 1 } });
-    cluster.deliver(question!);
+    const [query] = cluster.take("snapshotChunk", 3);
+    expect(query).toMatchObject({ offset: 0, bytes: new Uint8Array(0), snapshot: { index: 21, term: 1 } });
+    cluster.deliver(query!);
     for (const message of cluster.take("snapshotReply", 1)) cluster.deliver(message);
     const pieces = cluster.take("snapshotChunk", 3);
     expect(pieces.map(({ offset, bytes: piece }) => [offset, piece.length])).toEqual([
@@ -341,9 +341,9 @@ describe("a snapshot transfer", () => {
       if (tasks.length > 0 && snapshots.partial) raft.snapshots.notStored(snapshots.partial.snapshot, before);
       tasks.length = 0;
     }
-    const questions = cluster.sent.filter((m) => m.type === "snapshotChunk" && m.bytes.length === 0).length;
-    expect(questions).toBeGreaterThan(2);
-    expect(questions).toBeLessThan(10);
+    const queries = cluster.sent.filter((m) => m.type === "snapshotChunk" && m.bytes.length === 0).length;
+    expect(queries).toBeGreaterThan(2);
+    expect(queries).toBeLessThan(10);
     cluster.replica(3).slowSnapshots = false;
     cluster.sent.length = 0;
     cluster.pass(40 * ELECTION_MS);
@@ -372,8 +372,8 @@ describe("a snapshot transfer", () => {
     raft.step({ ...late, success: false, index: 20 });
     cluster.pass(HEARTBEAT_MS);
     expect(cluster.replica(3).applied).toEqual(COMMANDS);
-    const questions = cluster.sent.filter((message) => message.type === "snapshotChunk" && message.bytes.length === 0);
-    expect(questions).toEqual([]);
+    const queries = cluster.sent.filter((message) => message.type === "snapshotChunk" && message.bytes.length === 0);
+    expect(queries).toEqual([]);
   });
 
   test("ends when the follower reaches the compaction point by other means", () => {

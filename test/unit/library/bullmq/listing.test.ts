@@ -25,10 +25,10 @@ beforeEach(() => {
 });
 afterEach(() => stack.disposeAsync());
 
-/** Runs `change` before the reader's later questions about a list, at most `times` times. */
+/** Runs `change` before the reader's later queries about a list, at most `times` times. */
 function meanwhile(change: () => Promise<unknown>, times = 1): void {
   let left = times;
-  reader.beforeAsking = (question) => question.type === "list" && question.cursor && left-- > 0 && change();
+  reader.beforeQuery = (query) => query.type === "list" && query.cursor && left-- > 0 && change();
 }
 
 function idsOf(listed: readonly Job[]): string[] {
@@ -116,7 +116,7 @@ test("a listing that cannot catch up says so", async () => {
   expect((await failure(reader.queue().getWaiting())).message).toContain("smaller range");
 });
 
-test("a node that does not know the question is asked by rank", async () => {
+test("a node that does not know the query is asked by rank", async () => {
   const parent = await addFamily();
   await parent.log("row");
   await queue.upsertJobScheduler("s", { every: 1000, startDate: Date.now() + 60_000 });
@@ -132,7 +132,7 @@ test("a node that does not know the question is asked by rank", async () => {
     ];
   };
   const expected = await read();
-  reader.beforeAsking = ({ type }) => {
+  reader.beforeQuery = ({ type }) => {
     if (type === "list") throw new MufakatError("bad_request", "", { details: { fields: [{ field: "question" }] } });
   };
   expect(await read()).toEqual(expected);

@@ -189,7 +189,7 @@ test("a listener that is busy misses no result, however large they are together"
   await using app = new BullmqApp(memoryCluster());
   const queue = app.queue();
   const busy = Promise.withResolvers<void>();
-  app.beforeAsking = (question) => question.type === "events" && question.after !== undefined && busy.promise;
+  app.beforeQuery = (query) => query.type === "events" && query.after !== undefined && busy.promise;
   const events = app.events();
   const heard: string[] = [];
   events.on("completed", ({ jobId }) => heard.push(jobId));

@@ -190,7 +190,7 @@ test("on a cluster without shares, a Worker starts each job before it claims the
   const held = new HeldJobs();
   await app.queue().addBulk(jobs(6));
   let refusals = 0;
-  app.beforeAsking = ({ type }) => {
+  app.beforeQuery = ({ type }) => {
     if (type !== "backlog") return;
     refusals++;
     throw new MufakatError("bad_request", "", { details: { fields: [{ field: "question" }] } });

@@ -5,7 +5,7 @@ import { MufakatError } from "../../../../src/library/client/errors.ts";
 import { memoryCluster } from "../../../../src/testing/index.ts";
 import { BullmqApp, failure } from "../../../support/jobs/bullmq-app.ts";
 
-/** Waits for a completed job, while the first question about it fails. */
+/** Waits for a completed job, while the first query about it fails. */
 async function waitAfter(error: MufakatError): Promise<unknown> {
   const cluster = memoryCluster();
   let failing: MufakatError | undefined;

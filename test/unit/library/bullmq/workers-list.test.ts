@@ -20,7 +20,7 @@ test("a worker of an earlier release, or on a cluster of one, has an address too
   const entry = { type: "announce", queue: "mail", id: "old", name: "bull:bWFpbA==", forMs: 600_000 } as const;
   await new JobLink(app.cluster, "bull").execute(entry);
   expect(await app.queue().getWorkers()).toMatchObject([{ id: "old", addr: "unknown", age: "0" }]);
-  app.beforeAsking = ({ type }) => {
+  app.beforeQuery = ({ type }) => {
     if (type === "clientEntries")
       throw new MufakatError("bad_request", "", { details: { fields: [{ field: "question" }] } });
   };
@@ -46,7 +46,7 @@ test("a worker notices that its entry is missing, as after an outage or a restor
   await using app = new BullmqApp(memoryCluster());
   const queue = app.queue();
   let checks = 0;
-  app.beforeAsking = (question) => question.type === "clientEntries" && question.id !== undefined && checks++;
+  app.beforeQuery = (query) => query.type === "clientEntries" && query.id !== undefined && checks++;
   app.beforeSending = (commands) => {
     if (commands.some(({ type }) => type === "announce")) throw new MufakatError("no_leader", "No leader.");
   };

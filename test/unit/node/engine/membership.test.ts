@@ -289,13 +289,13 @@ describe("a membership request", () => {
     const asker = (leader % 3) + 1;
     const replies = intercept(nodes, asker, "membershipReply");
     nodes.join(2);
-    const question = asked(nodes, leader, 5, add(nodeFactsOf(4)));
-    nodes.node(leader).receive(asker, question);
+    const query = asked(nodes, leader, 5, add(nodeFactsOf(4)));
+    nodes.node(leader).receive(asker, query);
     nodes.pass(500);
     expect(nodes.node(leader).host.raft.configuration.voters).toContain(4);
     change(nodes, leader, remove(4));
     nodes.pass(500);
-    nodes.node(leader).receive(asker, question);
+    nodes.node(leader).receive(asker, query);
     nodes.pass(500);
     expect(nodes.node(leader).host.raft.configuration).toMatchObject({ voters: [1, 2, 3], learners: [] });
     const done = { id: 5, end: { type: "done", replica: 4 } };
@@ -307,12 +307,12 @@ describe("a membership request", () => {
     const nodes = greeted(3);
     const leader = leaderOf(nodes);
     const asker = nodes.node((leader % 3) + 1);
-    const questions = intercept(nodes, leader, "membershipRequest");
+    const queries = intercept(nodes, leader, "membershipRequest");
     const ends = change(nodes, asker.self, remove(leader));
     nodes.pass(50);
-    const [question] = questions;
-    if (question?.type !== "membershipRequest") throw new Error("no request was sent");
-    const { id, term } = question;
+    const [query] = queries;
+    if (query?.type !== "membershipRequest") throw new Error("no request was sent");
+    const { id, term } = query;
     const end = { type: "quorum", replica: 0 } as const;
     asker.receive(leader, { type: "membershipReply", group: 0, id, term: term - 1, end });
     nodes.pass(50);
@@ -330,9 +330,9 @@ describe("a membership request", () => {
     const replies = intercept(nodes, slow, "membershipReply");
     nodes.node(slow).log.slow = true;
     change(nodes, leader, remove(gone));
-    const question = asked(nodes, leader, 5, add(nodeFactsOf(9)));
-    nodes.node(leader).receive(slow, question);
-    nodes.node(leader).receive(slow, { ...question, id: 6, triedFrom: 4 } as PeerMessage);
+    const query = asked(nodes, leader, 5, add(nodeFactsOf(9)));
+    nodes.node(leader).receive(slow, query);
+    nodes.node(leader).receive(slow, { ...query, id: 6, triedFrom: 4 } as PeerMessage);
     nodes.pass(7_000);
     expect(replies).toMatchObject([
       { id: 5, end: { type: "busy" } },
@@ -375,14 +375,14 @@ describe("a membership request", () => {
     const nodes = greeted(3);
     const leader = leaderOf(nodes);
     const [asker, next] = [1, 2, 3].filter((id) => id !== leader) as [number, number];
-    const questions = [leader, next].map((id) => intercept(nodes, id, "membershipRequest"));
+    const queries = [leader, next].map((id) => intercept(nodes, id, "membershipRequest"));
     const ends = change(nodes, asker, add(nodeFactsOf(9)));
     nodes.pass(100);
     nodes.node(leader).transfer(next);
     nodes.node(leader).engine.wake();
     nodes.pass(100);
     expect([leaderOf(nodes), ends]).toEqual([next, []]);
-    expect(questions.map(([first]) => first)).toMatchObject([{ triedFrom: 0 }, { triedFrom: 4 }]);
+    expect(queries.map(([first]) => first)).toMatchObject([{ triedFrom: 0 }, { triedFrom: 4 }]);
   });
 
   // Rule Q2.

@@ -151,7 +151,7 @@ describe("a node without a replica of a shard", () => {
     expect([raft.role === "leader", cluster.hostOn(first).isOutside]).toEqual([false, false]);
   });
 
-  test("times out a question while the shard has no leader", () => {
+  test("times out a query while the shard has no leader", () => {
     const cluster = new Cluster();
     const { outsider } = cluster;
     cluster.nodes.isolate(outsider.self);

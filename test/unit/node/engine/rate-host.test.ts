@@ -19,15 +19,15 @@ function threeNodes(options: Partial<CacheHostOptions> = {}) {
     return new RateHost(cache, services, clock, { identity: () => 2 });
   });
   const homeOf = (key: string): number => cluster.hosts[0]!.homeOf(key)!;
-  const ask = (key: string, cost: number | undefined, node = homeOf(key)) =>
-    hosts[node - 1]!.ask({ name: "logins", key, limit: 1, windowMs: 86_400_000, cost }) as RateResult;
+  const request = (key: string, cost: number | undefined, node = homeOf(key)) =>
+    hosts[node - 1]!.request({ name: "logins", key, limit: 1, windowMs: 86_400_000, cost }) as RateResult;
   return {
     cluster,
     homeOf,
-    ask,
-    takeAll: () => KEYS.map((key) => ask(key, 1)),
-    resetAll: () => KEYS.map((key) => ask(key, undefined)),
-    refused: () => KEYS.filter((key) => (ask(key, 0) as { isAllowed?: boolean }).isAllowed !== true),
+    request,
+    takeAll: () => KEYS.map((key) => request(key, 1)),
+    resetAll: () => KEYS.map((key) => request(key, undefined)),
+    refused: () => KEYS.filter((key) => (request(key, 0) as { isAllowed?: boolean }).isAllowed !== true),
     pause: (node: number) => {
       cluster.paused.add(node);
       cluster.pass(CHANGE_MS);
@@ -105,7 +105,7 @@ test("a node reports its exclusion also without cached values, because it loses 
 });
 
 test("a new home confirms no reset while the old one can still refuse the key", () => {
-  const { cluster, homeOf, ask, takeAll, pause } = threeNodes();
+  const { cluster, homeOf, request, takeAll, pause } = threeNodes();
   const ofThird = KEYS.filter((key) => homeOf(key) === 3);
   pause(3);
   const key = ofThird.find((each) => homeOf(each) === 2)!;
@@ -118,10 +118,10 @@ test("a new home confirms no reset while the old one can still refuse the key", 
   cluster.paused.delete(3);
   cluster.pass(1_000);
   expect([homeOf(key), cluster.hosts[2]!.hasLease]).toEqual([3, true]);
-  expect([ask(key, undefined, 3), ask(key, 0, 2)]).toMatchObject(["unreachable", { isAllowed: false }]);
+  expect([request(key, undefined, 3), request(key, 0, 2)]).toMatchObject(["unreachable", { isAllowed: false }]);
   missed.forEach(follow);
   cluster.pass(100);
-  expect([ask(key, undefined, 3), ask(key, 0, 2)]).toMatchObject([{ isAllowed: true }, "unreachable"]);
+  expect([request(key, undefined, 3), request(key, 0, 2)]).toMatchObject([{ isAllowed: true }, "unreachable"]);
 });
 
 test("nodes that take long to move their lines stay members, and decide for the moved keys meanwhile", () => {

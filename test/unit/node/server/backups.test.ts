@@ -126,7 +126,7 @@ function partsOf(own: Holdings["ledger"], peers: Record<number, Holdings["ledger
     ledger: typeof own === "string" ? undefined : async () => [{ kind: "genesis" as const, bytes: Buffer.from("own") }],
     audit: undefined,
     own: () => holdings(own),
-    ask: async () => new Map(Object.entries(peers).map(([peer, held]) => [Number(peer), holdings(held)])),
+    query: async () => new Map(Object.entries(peers).map(([peer, held]) => [Number(peer), holdings(held)])),
     validators: new Map<number, boolean>(),
     ledgerPeers,
   } satisfies PartSources & Record<string, unknown>;

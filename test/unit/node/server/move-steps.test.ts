@@ -5,7 +5,7 @@ import { Prng } from "../../../../src/core/kernel/prng.ts";
 import { encodeCommand, type QueueCommand } from "../../../../src/core/queue/commands.ts";
 import { decodeAnswer } from "../../../../src/core/queue/answers.ts";
 import type { MoveTerms } from "../../../../src/core/queue/move-fields.ts";
-import { encodeQuestion } from "../../../../src/core/queue/questions.ts";
+import { encodeQuery } from "../../../../src/core/queue/queries.ts";
 import { QueueMachine } from "../../../../src/core/queue/queue-machine.ts";
 import type { NewMessage } from "../../../../src/core/queue/types.ts";
 import { nodeLimits } from "../../../../src/node/limits.ts";
@@ -105,9 +105,9 @@ class World {
       group,
       machine,
       client: { submit, close() {} },
-      read: async (question) => {
+      read: async (query) => {
         if (this.outages.has(harness)) await this.outages.get(harness);
-        return decodeAnswer(machine.answer(encodeQuestion(question), 0));
+        return decodeAnswer(machine.answer(encodeQuery(query), 0));
       },
       hasLevel: async (level) => machine.featureLevel >= level,
       leads: () => true,

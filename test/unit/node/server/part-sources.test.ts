@@ -48,7 +48,7 @@ test.each([
 
 test("the backup stays partial while the peer with the entries is down", async () => {
   const { peer, parts } = nodeBeside(ledgerWith(1));
-  await parts.ask([PEER]);
+  await parts.query([PEER]);
   peer.isConnected = false;
   expect(await parts.exist()).toBe(true);
 });

@@ -109,13 +109,13 @@ describe.if(has("redis-server"))("a node with one Redis server", () => {
     expect([await admitted, warnings]).toEqual([undefined, []]);
   });
 
-  test("closes a probe's connection once, however many questions fail on it", async () => {
+  test("closes a probe's connection once, however many queries fail on it", async () => {
     await using server = await RedisServer.start();
     const { options } = parseRedisUrl(server.url)!;
     const probes = new ProbeConnections("test");
     // Each call adds a listener to the socket, and the eleventh prints a warning into the JSON log.
-    const disconnect = await probes.ask(options, async (redis) => spyOn(redis, "disconnect"));
-    await Promise.allSettled(QUEUES.map(() => probes.ask(options, (redis) => redis.call("UNKNOWN"))));
+    const disconnect = await probes.query(options, async (redis) => spyOn(redis, "disconnect"));
+    await Promise.allSettled(QUEUES.map(() => probes.query(options, (redis) => redis.call("UNKNOWN"))));
     expect(disconnect).toHaveBeenCalledTimes(1);
   });
 

@@ -1,6 +1,6 @@
 import { afterEach, expect, jest, test } from "bun:test";
 import type { Delivery } from "../../../../src/core/queue/types.ts";
-import type { Asked, Taken } from "../../../../src/node/server/queues/redis/reception.ts";
+import type { ReceiveTerms, Taken } from "../../../../src/node/server/queues/redis/reception.ts";
 import { WaitingReceivers } from "../../../../src/node/server/queues/redis/waiting-receivers.ts";
 
 const NONE: Taken = { deliveries: [], nextInMs: undefined };
@@ -12,12 +12,12 @@ afterEach(() => jest.useRealTimers());
 
 /** A store whose replies the test controls. */
 function scripted() {
-  const asked: { what: Asked; answer: (taken: Taken) => void }[] = [];
+  const asked: { what: ReceiveTerms; answer: (taken: Taken) => void }[] = [];
   const returned: Delivery[] = [];
   const left: string[] = [];
   const store = {
     isUsable: () => true,
-    take(_queue: string, what: Asked) {
+    take(_queue: string, what: ReceiveTerms) {
       const { promise, resolve } = Promise.withResolvers<Taken>();
       asked.push({ what, answer: resolve });
       return promise;

@@ -36,7 +36,7 @@ export function changeOperations(register: Register, open: OpenJobQueue): void {
     const row = encodeText(input.row);
     checkSize("row", row.length, "maxJobNoteBytes");
     const queue = await open(input.queue);
-    const { job } = await queue.ask({ type: "job", id });
+    const { job } = await queue.query({ type: "job", id });
     const options: BullmqOptions = job === undefined ? {} : decodeObject(job.view.options);
     const keep = toCount(options.keepLogs) || undefined;
     const { result } = await queue.run({ type: "log", id, row, keep }, requestOf(appendJobLog, input, context));
@@ -93,7 +93,7 @@ function stateOperations(register: Register, open: OpenJobQueue): void {
 async function remove(queue: JobQueue, id: string, request: JobRequest): Promise<void> {
   const command = { type: "remove", id, what: "tree" } as const;
   // The command has the same result for a job that does not exist.
-  const { state } = await queue.ask({ type: "state", id });
+  const { state } = await queue.query({ type: "state", id });
   const receipt = await (state === undefined ? queue.replay(request) : queue.run(command, request));
   if (receipt === undefined) throw queue.notFound(id);
   let { result } = receipt;

@@ -121,7 +121,7 @@ class Poll {
       const nextUpkeepMs = await this.lookAfterQueue();
       const nowMs = clock.monotonicMs();
       const sliceMs = Math.max(0, Math.min(this.untilMs - nowMs, nextUpkeepMs));
-      // The question `work` ignores the rate limit.
+      // The query `work` ignores the rate limit.
       if (nowMs < freeAtMs) await pause(clock, Math.min(sliceMs, freeAtMs - nowMs), signal);
       else if ((await queue.wait({ type: "work", wallMs: clock.wallMs(), knownDueMs: 0 }, sliceMs, signal)).isReady) {
         return true;

@@ -4,7 +4,7 @@ import { shownName } from "../../../../api/names.ts";
 import type { Operation } from "../../../../api/operation.ts";
 import type { JobCommand } from "../../../../core/jobs/commands.ts";
 import { splitQueueKey } from "../../../../core/jobs/fields.ts";
-import type { AnswerOf, JobQuestion } from "../../../../core/jobs/questions.ts";
+import type { AnswerOf, JobQuery } from "../../../../core/jobs/queries.ts";
 import type { JobLimit, JobResult } from "../../../../core/jobs/results.ts";
 import { crc32c } from "../../../../core/kernel/crc32c.ts";
 import { Hash } from "../../../../core/kernel/hash.ts";
@@ -21,8 +21,8 @@ import { stateName } from "./views.ts";
 
 type WithoutQueue<Value> = Value extends { readonly queue: string } ? Omit<Value, "queue"> : Value;
 type Command = WithoutQueue<JobCommand>;
-type QueueQuestion = Extract<JobQuestion, { readonly queue: string }>;
-type Question = WithoutQueue<QueueQuestion>;
+type QueueQuery = Extract<JobQuery, { readonly queue: string }>;
+type QueueScopedQuery = WithoutQueue<QueueQuery>;
 
 /** What tells a client's retry from a new request (rule J12). */
 export interface JobRequest extends ChangeOptions {
@@ -78,21 +78,21 @@ export class JobQueue {
   }
 
   /** The answer covers everything that was acknowledged before. */
-  ask<Asked extends Question>(question: Asked): Promise<AnswerOf<Asked["type"]>> {
-    return this.shards.ask(this.prefix, this.named(question)) as Promise<AnswerOf<Asked["type"]>>;
+  query<Query extends QueueScopedQuery>(query: Query): Promise<AnswerOf<Query["type"]>> {
+    return this.shards.query(this.prefix, this.named(query)) as Promise<AnswerOf<Query["type"]>>;
   }
 
   /** The answer may be stale, but it covers this node's earlier requests. */
-  peek<Asked extends Question>(question: Asked): Promise<AnswerOf<Asked["type"]>> {
-    return this.shards.askAgain(this.prefix, this.named(question)) as Promise<AnswerOf<Asked["type"]>>;
+  peek<Query extends QueueScopedQuery>(query: Query): Promise<AnswerOf<Query["type"]>> {
+    return this.shards.queryLocally(this.prefix, this.named(query)) as Promise<AnswerOf<Query["type"]>>;
   }
 
-  wait<Asked extends Question>(
-    question: Asked,
+  wait<Query extends QueueScopedQuery>(
+    query: Query,
     waitMs: number,
     signal: CancelSignal | undefined,
-  ): Promise<AnswerOf<Asked["type"]>> {
-    return this.shards.wait(this.prefix, this.named(question), waitMs, signal) as Promise<AnswerOf<Asked["type"]>>;
+  ): Promise<AnswerOf<Query["type"]>> {
+    return this.shards.wait(this.prefix, this.named(query), waitMs, signal) as Promise<AnswerOf<Query["type"]>>;
   }
 
   /**
@@ -129,8 +129,8 @@ export class JobQueue {
     return new ApiError("wrong_job_state", { message: `The job's state is ${details.state}. ${rule}`, details });
   }
 
-  private named(question: Question): QueueQuestion {
-    return { ...question, queue: this.name } as QueueQuestion;
+  private named(query: QueueScopedQuery): QueueQuery {
+    return { ...query, queue: this.name } as QueueQuery;
   }
 }
 

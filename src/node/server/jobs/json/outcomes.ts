@@ -55,7 +55,7 @@ export class Outcomes {
     const listener = waitMs > 0 ? this.join(queue.key, id, waiter) : undefined;
     try {
       for (let cursor = after; ;) {
-        const { job, lastEvent } = await queue.ask({ type: "job", id });
+        const { job, lastEvent } = await queue.query({ type: "job", id });
         if (job === undefined) {
           const { latest } = waiter;
           if (cursor === undefined) return undefined;
@@ -122,7 +122,7 @@ async function listen(queue: JobQueue, listener: Listener, from: number): Promis
 /** Searches the events between two numbers. Each read waits for a barrier, which lets other work run. */
 async function findEnd(queue: JobQueue, id: string, from: number, to: number): Promise<EndEvent | undefined> {
   for (let after = from; after < to;) {
-    const { events, last } = await queue.ask({ type: "events", after });
+    const { events, last } = await queue.query({ type: "events", after });
     for (const { event } of events) if (isEnd(event) && event.jobId === id) return event;
     after = events.length === 0 ? to : last;
   }

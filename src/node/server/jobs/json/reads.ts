@@ -23,14 +23,14 @@ export function readOperations(register: Register, open: OpenJobQueue, outcomes:
 
   register(readJobLogs, async ({ queue: key, id, after, limit }) => {
     const queue = await open(key);
-    const { rows, total } = await queue.ask({ type: "logs", id, ...ranksOf(after, limit) });
+    const { rows, total } = await queue.query({ type: "logs", id, ...ranksOf(after, limit) });
     if (total === 0) await demandJob(queue, id);
     return { queue: key, id, rows: rows.map(decodeText), ...pageEnd(after, rows.length, total) };
   });
 
   register(listJobChildren, async ({ queue: key, id, kind, after, limit }) => {
     const queue = await open(key);
-    const answer = await queue.ask({ type: "children", id, kind, ...ranksOf(after, limit) });
+    const answer = await queue.query({ type: "children", id, kind, ...ranksOf(after, limit) });
     if (answer.total === 0) await demandJob(queue, id);
     const children = answer.children.map(({ key: child, value }) => ({
       queue: `${queue.prefix}:${child.queue}`,

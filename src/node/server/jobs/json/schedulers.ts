@@ -12,7 +12,7 @@ import { shownName } from "../../../../api/names.ts";
 import type { OperationInput, OperationOutput } from "../../../../api/operation.ts";
 import type { CommandOf } from "../../../../core/jobs/commands.ts";
 import type { JobView } from "../../../../core/jobs/fields.ts";
-import type { AnswerOf } from "../../../../core/jobs/questions.ts";
+import type { AnswerOf } from "../../../../core/jobs/queries.ts";
 import type { Register } from "../../dispatch/handler.ts";
 import { checkSize, type JobQueue, type OpenJobQueue, requestOf } from "./job-queue.ts";
 import { type BullmqOptions, decodeObject, encodeJson, type Repeat, toBullmqOptions } from "./options.ts";
@@ -48,7 +48,7 @@ export function schedulerOperations(register: Register, open: OpenJobQueue): voi
   register(listJobSchedulers, async ({ queue: key, after, limit }) => {
     const { schedulers, total } = await (
       await open(key)
-    ).ask({ type: "schedulers", id: undefined, ...ranksOf(after, limit) });
+    ).query({ type: "schedulers", id: undefined, ...ranksOf(after, limit) });
     return { queue: key, schedulers: schedulers.map(showScheduler), ...pageEnd(after, schedulers.length, total) };
   });
 }

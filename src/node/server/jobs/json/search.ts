@@ -12,7 +12,7 @@ import type { OperationOutput } from "../../../../api/operation.ts";
 import { ErrorGroupTotals, toContentFilter } from "../../../../api/search.ts";
 import { base64UrlOf } from "../../../../api/text/base64.ts";
 import type { CommandOf } from "../../../../core/jobs/commands.ts";
-import type { AnswerOf, QuestionOf } from "../../../../core/jobs/questions.ts";
+import type { AnswerOf, QueryOf } from "../../../../core/jobs/queries.ts";
 import { type JobPlace, type SearchCursor, searchCursor } from "../../../../core/jobs/search-fields.ts";
 import { viewBytes } from "../../../../core/jobs/views.ts";
 import { assert } from "../../../../core/kernel/assert.ts";
@@ -113,7 +113,7 @@ class Search {
 
   /** @param take gets each step's answer, and returns how many further matches it wants */
   private async scan(
-    wanted: QuestionOf<"search">["wanted"],
+    wanted: QueryOf<"search">["wanted"],
     firstLimit: number,
     take: (answer: AnswerOf<"search">) => number,
   ): Promise<Progress> {
@@ -124,7 +124,7 @@ class Search {
     let limit = firstLimit;
     let scanned = 0;
     // This read barrier covers all steps. Inside a step, it would hold up the other searches.
-    await queue.ask({ type: "state", id: "" });
+    await queue.query({ type: "state", id: "" });
     await this.pacer.run(async () => {
       const answer = await queue.peek({ type: "search", filter, wanted, isNewestFirst, limit, cursor });
       ({ cursor } = answer);

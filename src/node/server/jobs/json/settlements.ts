@@ -7,7 +7,7 @@ import { shownName } from "../../../../api/names.ts";
 import type { OperationInput, OperationOutput } from "../../../../api/operation.ts";
 import type { CommandOf } from "../../../../core/jobs/commands.ts";
 import type { FinishedState, JobView } from "../../../../core/jobs/fields.ts";
-import type { AnswerOf } from "../../../../core/jobs/questions.ts";
+import type { AnswerOf } from "../../../../core/jobs/queries.ts";
 import type { RefusalReason } from "../../../../core/jobs/results.ts";
 import { limits } from "../../../../core/kernel/limits.ts";
 import type { Register } from "../../dispatch/handler.ts";
@@ -102,9 +102,9 @@ async function settle(
  * needs no read barrier.
  */
 async function findAttempt(queue: JobQueue, { id, token }: Held): Promise<Attempt | undefined> {
-  const question = { type: "attempt", id, token } as const;
-  const local = await queue.peek(question);
-  const { job, ...rest } = local.job === undefined ? await queue.ask(question) : local;
+  const query = { type: "attempt", id, token } as const;
+  const local = await queue.peek(query);
+  const { job, ...rest } = local.job === undefined ? await queue.query(query) : local;
   return job && { ...rest, job };
 }
 

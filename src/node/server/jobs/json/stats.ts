@@ -6,7 +6,7 @@ import type { OpenJobQueue } from "./job-queue.ts";
 export function statsOperation(register: Register, open: OpenJobQueue): void {
   register(jobQueueStatistics, async ({ queue: key }) => {
     const queue = await open(key);
-    const stats = await queue.ask({ type: "stats", wallMs: queue.clock.wallMs() });
+    const stats = await queue.query({ type: "stats", wallMs: queue.clock.wallMs() });
     const { rateMax: max, rateMs } = stats;
     // A client's name is `PREFIX:BASE64:w:NAME`, and the second word of its id names its process.
     const workers = stats.workers.map(({ id, name }) => ({

@@ -1,5 +1,5 @@
 /** The commands that a BullMQ Worker sends on timers, and the node sends while a worker polls it (rule J13). */
-import type { AnswerOf } from "../../../../core/jobs/questions.ts";
+import type { AnswerOf } from "../../../../core/jobs/queries.ts";
 import { base64Of } from "../../../../api/text/base64.ts";
 import type { JobQueue } from "./job-queue.ts";
 import { encodeText } from "./options.ts";

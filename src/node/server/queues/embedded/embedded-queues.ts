@@ -53,7 +53,7 @@ import {
   hasLevel,
   idOf,
   numberOf,
-  query,
+  queryShard,
   type QueueShard,
   reachLevel,
   storesReasons,
@@ -91,7 +91,7 @@ export class EmbeddedQueues implements QueueBackend {
         requestId,
       );
     },
-    query: (question, answer) => query(this.shard(question.queue), question, answer),
+    query: (query, answer) => queryShard(this.shard(query.queue), query, answer),
     messageNumber: (queue, id) => numberOf(this.shard(queue), id),
   };
   private readonly records: QueueRecords = {
@@ -106,7 +106,7 @@ export class EmbeddedQueues implements QueueBackend {
     names: async ({ prefix, after, limit, deadLetterQueue }) => {
       const asked = this.options.shards.map(async (shard) => {
         await reachLevel(shard, SQS_LEVEL);
-        return (await query(shard, { type: "recorded", prefix, after, limit, deadLetterQueue }, "names")).names;
+        return (await queryShard(shard, { type: "recorded", prefix, after, limit, deadLetterQueue }, "names")).names;
       });
       return (await Promise.all(asked)).flat().sort().slice(0, limit);
     },
@@ -214,8 +214,8 @@ export class EmbeddedQueues implements QueueBackend {
     const shard = this.shard(queue);
     const read = async (id: string | undefined, limit: number): Promise<Batch> => {
       const after = numberOf(shard, id ?? "") ?? 0;
-      const question = { type: "messages", queue, state: request.state, after, limit, withReasons: true } as const;
-      const { messages, nowMs, isTruncated } = await query(shard, question, "messages");
+      const query = { type: "messages", queue, state: request.state, after, limit, withReasons: true } as const;
+      const { messages, nowMs, isTruncated } = await queryShard(shard, query, "messages");
       return { messages: messages.map((stored) => viewOf(shard, stored, nowMs)), isTruncated };
     };
     return readPage({ read, find: (id) => this.message(queue, id) }, request);
@@ -231,8 +231,8 @@ export class EmbeddedQueues implements QueueBackend {
   }
 
   async list(request: { prefix: string; after: string; limit: number }): Promise<QueueStatistics[]> {
-    const question = { type: "queues", ...request } as const;
-    const answers = await Promise.all(this.options.shards.map((shard) => query(shard, question, "queues")));
+    const query = { type: "queues", ...request } as const;
+    const answers = await Promise.all(this.options.shards.map((shard) => queryShard(shard, query, "queues")));
     const views = answers.flatMap(({ queues }) => queues);
     views.sort((a, b) => (a.queue < b.queue ? -1 : 1));
     return views.slice(0, request.limit).map((view) => this.statisticsOf(view));
@@ -249,7 +249,7 @@ export class EmbeddedQueues implements QueueBackend {
   defaultBounds(): Promise<readonly QueueBounds[]> {
     const asked = this.options.shards.map(async (shard) => {
       if (!(await hasLevel(shard, LEVEL_0_5))) return NO_BOUNDS;
-      return (await query(shard, { type: "defaultBounds" }, "defaultBounds")).bounds;
+      return (await queryShard(shard, { type: "defaultBounds" }, "defaultBounds")).bounds;
     });
     return Promise.all(asked);
   }
@@ -284,7 +284,7 @@ export class EmbeddedQueues implements QueueBackend {
     const shard = this.shard(queue);
     const message = numberOf(shard, id);
     if (message === undefined) return undefined;
-    const { messages, nowMs } = await query(shard, { type: "message", queue, message }, "messages");
+    const { messages, nowMs } = await queryShard(shard, { type: "message", queue, message }, "messages");
     return messages.map((stored) => viewOf(shard, stored, nowMs))[0];
   }
 
@@ -316,8 +316,8 @@ export class EmbeddedQueues implements QueueBackend {
     const shard = this.shard(queue);
     const found: ScheduleView[] = [];
     for (let isTruncated = true; isTruncated;) {
-      const question = { type: "schedules", queue, after: found.at(-1)?.id ?? "" } as const;
-      const answer = await query(shard, question, "schedules");
+      const query = { type: "schedules", queue, after: found.at(-1)?.id ?? "" } as const;
+      const answer = await queryShard(shard, query, "schedules");
       found.push(...answer.schedules.map(viewSchedule));
       isTruncated = answer.isTruncated;
     }

@@ -7,7 +7,7 @@ import type { Declared } from "../../../../core/queue/command.ts";
 import type { BasicCommand, QueueCommand } from "../../../../core/queue/commands.ts";
 import type { QueueRefusal, QueueResult } from "../../../../core/queue/results.ts";
 import type { QueueAnswer } from "../../../../core/queue/answers.ts";
-import type { QueueQuestion } from "../../../../core/queue/questions.ts";
+import type { QueueQuery } from "../../../../core/queue/queries.ts";
 import type { Subscribe } from "../../../../core/queue/subscribe.ts";
 import type { StoredMessageView } from "../../../../core/queue/views.ts";
 import type { MessageView, Receipt, RequestId, SettlementResult } from "../../../../core/queue/types.ts";
@@ -26,9 +26,9 @@ export interface QueueShard {
    * @throws {GroupError}
    * @throws {ApiError} `feature_level`
    */
-  read(question: QueueQuestion): Promise<QueueAnswer>;
+  read(query: QueueQuery): Promise<QueueAnswer>;
   /** Answers from this node's replica as it is, which may be stale. @returns undefined if the node has none in use */
-  readLocally?(question: QueueQuestion): QueueAnswer | undefined;
+  readLocally?(query: QueueQuery): QueueAnswer | undefined;
   /** Whether the shard has reached a feature level. @throws {GroupError} */
   hasLevel(level: number): Promise<boolean>;
   /**
@@ -76,12 +76,12 @@ function passLevel(shard: QueueShard, level: number): Promise<void> | undefined 
 }
 
 /** @throws {QueueError} */
-export async function query<T extends QueueAnswer["type"]>(
+export async function queryShard<T extends QueueAnswer["type"]>(
   shard: QueueShard,
-  question: QueueQuestion,
+  query: QueueQuery,
   type: T,
 ): Promise<Extract<QueueAnswer, { type: T }>> {
-  const answer = await shard.read(question).catch(rethrow);
+  const answer = await shard.read(query).catch(rethrow);
   assert(answer.type === type, `expected the answer ${type}, got ${answer.type}`);
   return answer as Extract<QueueAnswer, { type: T }>;
 }

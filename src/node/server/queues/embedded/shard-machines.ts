@@ -7,7 +7,7 @@ import { CORRECTIONS_LEVEL } from "../../../../core/kernel/feature-level.ts";
 import type { QueueCommand } from "../../../../core/queue/commands.ts";
 import type { QueueResult } from "../../../../core/queue/results.ts";
 import { decodeAnswer, type QueueAnswer } from "../../../../core/queue/answers.ts";
-import { answerTo, encodeQuestion, levelOfQuestion, type QueueQuestion } from "../../../../core/queue/questions.ts";
+import { answerTo, encodeQuery, levelOfQuery, type QueueQuery } from "../../../../core/queue/queries.ts";
 import { QueueMachine } from "../../../../core/queue/queue-machine.ts";
 import { CONTROL_GROUP, type Configuration, type GroupId } from "../../../../core/raft/types.ts";
 import { shardOf } from "../../../../core/ring/shard-of.ts";
@@ -139,9 +139,9 @@ function shardFrom(engine: Engine, groups: HostedGroups, group: GroupId, machine
     group,
     client,
     machine,
-    read: (question) => reader.read(question),
-    readLocally: (question) =>
-      client.host.isRelayed ? undefined : answerTo(machine, question, client.host.raft.leaseTime.nowMs),
+    read: (query) => reader.read(query),
+    readLocally: (query) =>
+      client.host.isRelayed ? undefined : answerTo(machine, query, client.host.raft.leaseTime.nowMs),
     hasLevel: (level) => reader.hasLevel(level),
     awaitLevel: (level) => (gates.get(level) ?? addGate(level)).pass(),
     isOutside: () => client.host.isOutside,
@@ -161,16 +161,16 @@ class ShardReader {
     private readonly control: GroupClient<never, unknown>,
   ) {}
 
-  async read(question: QueueQuestion): Promise<QueueAnswer> {
+  async read(query: QueueQuery): Promise<QueueAnswer> {
     const { client, machine } = this;
-    if (client.host.isRelayed) return this.query(question);
+    if (client.host.isRelayed) return this.query(query);
     try {
       await client.readBarrier();
-      return answerTo(machine, question, client.host.raft.leaseTime.nowMs);
+      return answerTo(machine, query, client.host.raft.leaseTime.nowMs);
     } catch (error) {
       // Read remotely if this node left the shard, or was suspended, during the barrier.
       if (!client.host.isRelayed) throw error;
-      return this.query(question);
+      return this.query(query);
     }
   }
 
@@ -200,16 +200,16 @@ class ShardReader {
     return control.host.machine.featureLevel >= level;
   }
 
-  /** Sends the question to the shard's leader, which may run an older release. */
-  private async query(question: QueueQuestion): Promise<QueueAnswer> {
-    const isKnown = await this.clusterHas(Math.max(CORRECTIONS_LEVEL, levelOfQuestion(question)));
-    return decodeAnswer(await this.client.question(encodeQuestion(isKnown ? question : downgradeQuestion(question))));
+  /** Sends the query to the shard's leader, which may run an older release. */
+  private async query(query: QueueQuery): Promise<QueueAnswer> {
+    const isKnown = await this.clusterHas(Math.max(CORRECTIONS_LEVEL, levelOfQuery(query)));
+    return decodeAnswer(await this.client.query(encodeQuery(isKnown ? query : downgradeQuery(query))));
   }
 }
 
-/** The question as every release knows it. @throws {ApiError} if it has no such form */
-function downgradeQuestion(question: QueueQuestion): QueueQuestion {
-  if (question.type === "messages") return { ...question, withReasons: false };
-  if (levelOfQuestion(question) > 0) throw new ApiError("feature_level");
-  return question;
+/** The query as every release knows it. @throws {ApiError} if it has no such form */
+function downgradeQuery(query: QueueQuery): QueueQuery {
+  if (query.type === "messages") return { ...query, withReasons: false };
+  if (levelOfQuery(query) > 0) throw new ApiError("feature_level");
+  return query;
 }

@@ -1,7 +1,7 @@
 import { LEVEL_0_7 } from "../../../../core/kernel/feature-level.ts";
 import { changeFound } from "../../../../core/queue/search/change-found.ts";
 import type { FoundMessages, QueueSearch } from "../backend.ts";
-import { numberOf, query, type QueueShard, reachLevel, submit, viewOf } from "./shard-client.ts";
+import { numberOf, queryShard, type QueueShard, reachLevel, submit, viewOf } from "./shard-client.ts";
 
 interface Dependencies {
   readonly nonce: () => number;
@@ -17,13 +17,13 @@ export async function searchShard(
   await reachLevel(shard, LEVEL_0_7);
   const isRemote = shard.readLocally?.({ type: "level" }) === undefined;
   // One read barrier serves all steps, so that no step holds up other searches while it waits for the leader.
-  if (!isRemote) await query(shard, { type: "level" }, "level");
+  if (!isRemote) await queryShard(shard, { type: "level" }, "level");
   const step: QueueSearch["step"] = async (request) => {
     const namedNumber = numberOf(shard, request.filter.anywhere ?? "") ?? 0;
-    const question = { type: "search", queue, searchId: nonce(), namedNumber, ...request } as const;
-    const local = isRemote ? undefined : shard.readLocally?.(question);
+    const query = { type: "search", queue, searchId: nonce(), namedNumber, ...request } as const;
+    const local = isRemote ? undefined : shard.readLocally?.(query);
     const { messages, nowMs, scanned, start, next, dead } =
-      local?.type === "found" ? local : await query(shard, question, "found");
+      local?.type === "found" ? local : await queryShard(shard, query, "found");
     const change: FoundMessages["change"] = async (action, options) => {
       // Dead letters are paged out whole, but a redriven message has a record in memory.
       if (action === "redrive") admit?.();

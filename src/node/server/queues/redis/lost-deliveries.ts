@@ -4,7 +4,7 @@ import type { Delivery, Receipt } from "../../../../core/queue/types.ts";
 export interface LostReply {
   readonly queue: string;
   readonly nonce: number;
-  readonly askedAtMs: number;
+  readonly requestedAtMs: number;
   readonly visibilityMs: number | undefined;
 }
 
@@ -72,13 +72,13 @@ export class LostDeliveries {
   }
 
   private async recover(store: RecoveryStore, recovery: PendingRecovery): Promise<void> {
-    const { askedAtMs, kept } = recovery;
+    const { requestedAtMs, kept } = recovery;
     try {
       const taken = await store.takenBefore(recovery);
       const receipts = taken.map(({ receipt }) => receipt).filter(({ message }) => !kept.has(message));
       if (receipts.length > 0) await store.giveBack(receipts);
     } catch {
-      if (performance.now() - askedAtMs > KEEP_MS) return;
+      if (performance.now() - requestedAtMs > KEEP_MS) return;
       this.pending.push({ ...recovery, lookAtMs: performance.now() + SETTLED_MS });
       this.start();
     }

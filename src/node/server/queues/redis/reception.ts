@@ -12,7 +12,7 @@ import { decodeEnds, receiptInputs } from "./receipts.ts";
 /** What a subscribe adds to a receive. */
 export type WorkerRequest = Pick<SubscribeRequest, "subscription" | "epoch" | "acks" | "held" | "report">;
 
-export interface Asked {
+export interface ReceiveTerms {
   readonly max: number;
   readonly visibilityMs: number | undefined;
   readonly receivers: Receivers;
@@ -63,9 +63,9 @@ export class Reception {
   ) {}
 
   /** @throws {QueueError} */
-  async take(queue: string, asked: Asked): Promise<Taken> {
+  async take(queue: string, asked: ReceiveTerms): Promise<Taken> {
     const nonce = markedNonce(this.nonce(), queue);
-    const lost = { queue, nonce, askedAtMs: performance.now(), visibilityMs: asked.visibilityMs };
+    const lost = { queue, nonce, requestedAtMs: performance.now(), visibilityMs: asked.visibilityMs };
     // A second attempt would report successful acks as stale. The worker resumes instead.
     const attempts = asked.worker !== undefined && endsDeliveries(asked.worker) ? 1 : MAX_ATTEMPTS;
     for (let attempt = 1; ; attempt++) {
@@ -86,8 +86,8 @@ export class Reception {
   }
 
   /** Finds the deliveries made under the nonce, without making new ones. */
-  async takenBefore({ queue, visibilityMs, nonce, askedAtMs }: LostReply): Promise<readonly Delivery[]> {
-    const sinceMs = Math.ceil(performance.now() - askedAtMs + SLACK_MS);
+  async takenBefore({ queue, visibilityMs, nonce, requestedAtMs }: LostReply): Promise<readonly Delivery[]> {
+    const sinceMs = Math.ceil(performance.now() - requestedAtMs + SLACK_MS);
     const deliveries: Delivery[] = [];
     let from = "";
     do {
@@ -101,7 +101,7 @@ export class Reception {
 
   private async takeOnce(
     queue: string,
-    { max, visibilityMs, receivers, worker }: Asked,
+    { max, visibilityMs, receivers, worker }: ReceiveTerms,
     nonce: number,
   ): Promise<Taken> {
     const inputs = [max, visibilityMs ?? "", nonce, ...receiverInputs(receivers)];

@@ -137,9 +137,9 @@ export class RedisSchedules implements FiredShard {
   private async readClock(): Promise<void> {
     const usable = this.calls.router.primaries.filter(({ isUsable }) => isUsable);
     const clocks = usable.map(async ({ redis }) => {
-      const askedAtMs = this.wallMs();
+      const requestedAtMs = this.wallMs();
       const [seconds, micros] = await redis.time();
-      return Number(seconds) * 1_000 + Number(micros) / 1_000 - (askedAtMs + this.wallMs()) / 2;
+      return Number(seconds) * 1_000 + Number(micros) / 1_000 - (requestedAtMs + this.wallMs()) / 2;
     });
     if (clocks.length > 0) this.aheadMs = Math.min(...(await Promise.all(clocks)));
   }

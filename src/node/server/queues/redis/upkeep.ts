@@ -10,7 +10,7 @@ export interface Answer {
   readonly left: number;
 }
 
-type Ask = (name: "advance" | "arrange", queue: string, inputs: readonly RedisArgument[]) => Promise<Answer>;
+type RunQuery = (name: "advance" | "arrange", queue: string, inputs: readonly RedisArgument[]) => Promise<Answer>;
 
 /** How long a request waits for leftover work, which then continues in the background. */
 const MAX_WAIT_MS = 2_000;
@@ -29,7 +29,7 @@ export class Upkeep {
   private readonly arrangedAtMs = new Map<string, number>();
 
   constructor(
-    private readonly call: Ask,
+    private readonly call: RunQuery,
     /** Returns a cluster-wide unique id for a rebuild. */
     private readonly nextMark: () => string,
   ) {}

@@ -3,7 +3,7 @@ import { QueueError } from "../backend.ts";
 import type { CancelSignal } from "../../../../core/kernel/interrupt.ts";
 import { limits } from "../../../../core/kernel/limits.ts";
 import type { Delivery, SettlementResult } from "../../../../core/queue/types.ts";
-import type { Asked, Taken, WorkerRequest } from "./reception.ts";
+import type { ReceiveTerms, Taken, WorkerRequest } from "./reception.ts";
 
 interface WaitRequest {
   /** Unique among the waiters of all nodes. */
@@ -31,7 +31,7 @@ interface Waiting extends WaitRequest {
 
 export interface ReceiverStore {
   isUsable(queue: string): boolean;
-  take(queue: string, asked: Asked): Promise<Taken>;
+  take(queue: string, asked: ReceiveTerms): Promise<Taken>;
   /** Requeues deliveries whose receiver has left. */
   giveBack(deliveries: readonly Delivery[]): void;
   /** Unregisters a receiver that got no message. */

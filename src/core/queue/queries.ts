@@ -24,27 +24,27 @@ import type { SearchStep } from "./search/step.ts";
 import type { SpaceHolder } from "./space.ts";
 import type { MessageState, StoredRecord, WorkerView } from "./types.ts";
 import type { QueueView, ScheduleState, StoredMessageView } from "./views.ts";
-import { type JobAnswer, type JobQuestion, jobQuestion } from "../jobs/questions.ts";
+import { type JobAnswer, type JobQuery, jobQuery } from "../jobs/queries.ts";
 
 /** See `QueueMachine.messages`. `withReasons` includes nack reasons. */
-function messagesQuestion(code: number, since: number, withReasons: boolean) {
+function messagesQuery(code: number, since: number, withReasons: boolean) {
   return variant({
     type: "messages",
     code,
     since,
     fields: { queue: string, state: messageState, after: varint, limit: varint, withReasons: constant(withReasons) },
-    when: (question) => question.withReasons === withReasons,
+    when: (query) => query.withReasons === withReasons,
   });
 }
 
-const questions = union([
+const queries = union([
   variant({ type: "queue", code: 0, fields: { queue: string } }),
   // By name in code-unit order, after `after`, at most `limit`.
   variant({ type: "queues", code: 1, fields: { prefix: string, after: string, limit: varint } }),
-  messagesQuestion(2, 0, false),
+  messagesQuery(2, 0, false),
   // By id, after `after`.
   variant({ type: "schedules", code: 3, fields: { queue: string, after: string } }),
-  messagesQuestion(4, CORRECTIONS_LEVEL, true),
+  messagesQuery(4, CORRECTIONS_LEVEL, true),
   // One message by its number: answered as `messages`.
   variant({ type: "message", code: 5, since: CORRECTIONS_LEVEL, fields: { queue: string, message: varint } }),
   // The shard's feature level.
@@ -72,25 +72,25 @@ const questions = union([
     since: LEVEL_0_7,
     fields: { prefix: string, after: string, limit: varint, isSubscribed: flag, isBySize: flag },
   }),
-  variant({ type: "jobs", code: 64, since: JOBS_LEVEL, fields: { prefix: string, question: jobQuestion } }),
+  variant({ type: "jobs", code: 64, since: JOBS_LEVEL, fields: { prefix: string, query: jobQuery } }),
 ]);
 
 /** A read-only query of a shard. Nodes without a replica send it over the network. */
-export type QueueQuestion = ValueOf<typeof questions>;
+export type QueueQuery = ValueOf<typeof queries>;
 
-/** The feature level that a node must support to decode the question. */
-export function levelOfQuestion(question: QueueQuestion): number {
-  const inner = question.type === "jobs" ? jobQuestion.variantOf(question.question).since : 0;
-  return Math.max(questions.variantOf(question).since, inner);
+/** The feature level that a node must support to decode the query. */
+export function levelOfQuery(query: QueueQuery): number {
+  const inner = query.type === "jobs" ? jobQuery.variantOf(query.query).since : 0;
+  return Math.max(queries.variantOf(query).since, inner);
 }
 
-export function encodeQuestion(question: QueueQuestion): Uint8Array {
-  return encode(questions, question);
+export function encodeQuery(query: QueueQuery): Uint8Array {
+  return encode(queries, query);
 }
 
 /** @throws {DecodeError} */
-export function decodeQuestion(bytes: Uint8Array): QueueQuestion {
-  return decode(questions, bytes);
+export function decodeQuery(bytes: Uint8Array): QueueQuery {
+  return decode(queries, bytes);
 }
 
 /** The read methods of `QueueMachine`. */
@@ -112,19 +112,19 @@ interface ShardReader {
   moveTasks(name: string): readonly MoveTask[];
   describePush(name: string): FoundPush | undefined;
   recorded(options: { prefix: string; after: string; limit: number }, target: string | undefined): string[];
-  askJobs(prefix: string, question: JobQuestion, nowMs: number): JobAnswer;
+  queryJobs(prefix: string, query: JobQuery, nowMs: number): JobAnswer;
 }
 
 /** Answers as of the last applied entry. @param nowMs the latest known lease time */
-export function answerTo(machine: ShardReader, question: QueueQuestion, nowMs: number): QueueAnswer {
+export function answerTo(machine: ShardReader, query: QueueQuery, nowMs: number): QueueAnswer {
   const leaseTimeMs = Math.max(nowMs, machine.leaseTimeMs);
-  switch (question.type) {
+  switch (query.type) {
     case "queue":
-      return { type: "queues", queues: [machine.view(question.queue)] };
+      return { type: "queues", queues: [machine.view(query.queue)] };
     case "queues":
-      return { type: "queues", queues: machine.page(question) };
+      return { type: "queues", queues: machine.page(query) };
     case "messages": {
-      const { queue, state, after, limit, withReasons } = question;
+      const { queue, state, after, limit, withReasons } = query;
       const found = machine.messages(queue, state, after, limit);
       const messages = fitting(found, ({ body }) => body.length);
       return {
@@ -136,25 +136,25 @@ export function answerTo(machine: ShardReader, question: QueueQuestion, nowMs: n
       };
     }
     case "message": {
-      const found = machine.message(question.queue, question.message);
+      const found = machine.message(query.queue, query.message);
       const messages = found === undefined ? [] : [found];
       return { type: "messages", messages, nowMs: leaseTimeMs, isTruncated: false, withReasons: true };
     }
     case "search":
-      return { type: "found", nowMs: leaseTimeMs, ...machine.search(question) };
+      return { type: "found", nowMs: leaseTimeMs, ...machine.search(query) };
     case "schedules": {
-      const found = machine.schedules(question.queue).filter(({ schedule: { id } }) => id > question.after);
+      const found = machine.schedules(query.queue).filter(({ schedule: { id } }) => id > query.after);
       const schedules = fitting(found, ({ schedule }) => schedule.message.body.length);
       return { type: "schedules", schedules, isTruncated: schedules.length < found.length };
     }
     case "workers":
-      return { type: "workers", workers: machine.workers(question.queue, leaseTimeMs) };
+      return { type: "workers", workers: machine.workers(query.queue, leaseTimeMs) };
     case "record":
-      return { type: "record", ...machine.describe(question.queue), view: machine.view(question.queue) };
+      return { type: "record", ...machine.describe(query.queue), view: machine.view(query.queue) };
     case "moveTasks":
-      return { type: "moveTasks", tasks: machine.moveTasks(question.queue) };
+      return { type: "moveTasks", tasks: machine.moveTasks(query.queue) };
     case "push":
-      return { type: "push", found: machine.describePush(question.queue) };
+      return { type: "push", found: machine.describePush(query.queue) };
     case "defaultBounds":
       return { type: "defaultBounds", bounds: machine.defaultBounds };
     case "jobBound":
@@ -162,17 +162,17 @@ export function answerTo(machine: ShardReader, question: QueueQuestion, nowMs: n
     case "largest":
       return { type: "largest", queues: machine.largest() };
     case "recorded":
-      return { type: "names", names: machine.recorded(question, question.deadLetterQueue) };
+      return { type: "names", names: machine.recorded(query, query.deadLetterQueue) };
     case "events":
-      return { type: "events", page: machine.topics.isInterrupted ? undefined : readEvents(machine.topics, question) };
+      return { type: "events", page: machine.topics.isInterrupted ? undefined : readEvents(machine.topics, query) };
     case "topic": {
-      const subscriptions = viewSubscriptions(machine.topics, question.topic);
-      return { type: "topic", view: viewTopic(machine.topics, question.topic), subscriptions };
+      const subscriptions = viewSubscriptions(machine.topics, query.topic);
+      return { type: "topic", view: viewTopic(machine.topics, query.topic), subscriptions };
     }
     case "topics":
-      return { type: "topics", topics: listTopics(machine.topics, question) };
+      return { type: "topics", topics: listTopics(machine.topics, query) };
     case "jobs":
-      return { type: "jobs", answer: machine.askJobs(question.prefix, question.question, leaseTimeMs) };
+      return { type: "jobs", answer: machine.queryJobs(query.prefix, query.query, leaseTimeMs) };
     case "level":
       return { type: "level", level: machine.featureLevel };
   }

@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import { encodeCommand, type QueueCommand } from "../../../../src/core/queue/commands.ts";
 import { decodeResult, encodeResult, type QueueResult } from "../../../../src/core/queue/results.ts";
 import { decodeAnswer, encodeAnswer } from "../../../../src/core/queue/answers.ts";
-import { answerTo, decodeQuestion, encodeQuestion, type QueueQuestion } from "../../../../src/core/queue/questions.ts";
+import { answerTo, decodeQuery, encodeQuery, type QueueQuery } from "../../../../src/core/queue/queries.ts";
 import { QueueMachine } from "../../../../src/core/queue/queue-machine.ts";
 import { DEFAULT_SETTINGS } from "../../../../src/core/queue/settings.ts";
 
@@ -19,7 +19,7 @@ function machineAfter(commands: readonly QueueCommand[]): QueueMachine {
   return machine;
 }
 
-describe("a question about a shard", () => {
+describe("a query about a shard", () => {
   const machine = machineAfter([
     {
       type: "publish",
@@ -39,7 +39,7 @@ describe("a question about a shard", () => {
       schedule: { id: "s", cron: "* * * * *", zone: "UTC", missed: "skip", message: { ...plain, body: body("tick") } },
     },
   ]);
-  const questions: QueueQuestion[] = [
+  const queries: QueueQuery[] = [
     { type: "queue", queue: "a" },
     { type: "queue", queue: "never used" },
     { type: "queues", prefix: "", after: "", limit: 10 },
@@ -51,11 +51,11 @@ describe("a question about a shard", () => {
     { type: "level" },
   ];
 
-  test.each(questions)("gets the same answer over the wire as locally: %j", (question) => {
-    expect(decodeQuestion(encodeQuestion(question))).toEqual(question);
-    const answer = answerTo(machine, question, 200);
+  test.each(queries)("gets the same answer over the wire as locally: %j", (query) => {
+    expect(decodeQuery(encodeQuery(query))).toEqual(query);
+    const answer = answerTo(machine, query, 200);
     expect(decodeAnswer(encodeAnswer(answer))).toEqual(answer);
-    expect(decodeAnswer(machine.answer(encodeQuestion(question), 200))).toEqual(answer);
+    expect(decodeAnswer(machine.answer(encodeQuery(query), 200))).toEqual(answer);
   });
 
   test("is answered in pieces that fit in a frame, each with at least one message", () => {
@@ -71,7 +71,7 @@ describe("a question about a shard", () => {
   });
 
   test("is rejected if it is malformed, as is a truncated answer", () => {
-    expect(() => decodeQuestion(new Uint8Array([9]))).toThrow();
+    expect(() => decodeQuery(new Uint8Array([9]))).toThrow();
     const answer = encodeAnswer(answerTo(machine, { type: "queues", prefix: "", after: "", limit: 10 }, 0));
     for (let length = 0; length < answer.length; length++) {
       expect(() => decodeAnswer(answer.subarray(0, length))).toThrow();

@@ -33,7 +33,7 @@ import { failureGroup, foundJob, jobFilter, jobPlace, searchCursor } from "./sea
 import { exportedJob } from "./transfer-fields.ts";
 import { listCursor, listItem, listSubject } from "./listing-fields.ts";
 
-// What a client can read of the job queues of one prefix. Each answer has its question's type. An unknown queue
+// What a client can read of the job queues of one prefix. Each answer has its query's type. An unknown queue
 // appears empty. A list ends after `maxJobsPerStep` items, or with the item that reaches `maxAnswerBytes`.
 
 const MAX = limits.maxJobsPerStep;
@@ -46,7 +46,7 @@ const pageFields = { total: varint, next: optional(varint) };
 
 const queuesFields = { startsWith: string, after: string, limit: upTo(MAX), wallMs: ms };
 
-export const jobQuestion = union([
+export const jobQuery = union([
   // Lists the queues of all prefixes, by `PREFIX:QUEUE` in code-unit order.
   variant({ type: "queues", code: 0, fields: queuesFields }),
   // Like `queues`, with more figures.
@@ -65,7 +65,7 @@ export const jobQuestion = union([
   onQueue(6, "range", { state: jobState, ...rangeFields }),
   onQueue(7, "logs", { id, ...rangeFields }),
   onQueue(8, "children", { id, kind: childKind, ...rangeFields }),
-  // The ranks apply to each list. Unlike the questions that page by rank, it omits nothing when rows move (rule J8).
+  // The ranks apply to each list. Unlike the queries that page by rank, it omits nothing when rows move (rule J8).
   onQueue(32, "list", { of: listSubject, ...rangeFields, cursor: optional(listCursor) }),
   onQueue(9, "deduplication", { id }),
   // Lists the schedulers by due time. With `id`, the list has only that scheduler.
@@ -206,9 +206,9 @@ export const jobAnswer = union([
   answer(99, "upkeep", { stallsInMs: optional(varint), listedMs: varint }),
 ]);
 
-export type JobQuestion = ValueOf<typeof jobQuestion>;
+export type JobQuery = ValueOf<typeof jobQuery>;
 export type JobAnswer = ValueOf<typeof jobAnswer>;
-export type QuestionOf<Type extends JobQuestion["type"]> = Extract<JobQuestion, { type: Type }>;
+export type QueryOf<Type extends JobQuery["type"]> = Extract<JobQuery, { type: Type }>;
 export type AnswerOf<Type extends JobAnswer["type"]> = Extract<JobAnswer, { type: Type }>;
 
 /** Whether a client that waits goes on waiting. Only an entry that touches the queue can change that. */

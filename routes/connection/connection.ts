@@ -6,7 +6,7 @@ import { utf8Length } from "../../src/core/kernel/utf8.ts";
 import { nodeLimits } from "../../src/node/limits.ts";
 import type { FairPool } from "../../src/node/server/access/addresses.ts";
 import { overLimit } from "../../src/node/server/access/refusals.ts";
-import type { TokenShare } from "../../src/node/server/access/token-share.ts";
+import type { TokenQuota } from "../../src/node/server/access/token-quota.ts";
 import type { Watch } from "../../src/node/server/access/watches.ts";
 import { sleep } from "../../src/node/server/promises.ts";
 import type { ClientSocket, SocketHandler, WireFrame } from "../../src/node/server/request-controls.ts";
@@ -63,7 +63,7 @@ export class Connection implements SocketHandler, CallHost, FrameTarget {
   private readonly outbox: Outbox;
   private readonly throttle: Throttle | undefined;
   /** Set once the connection counts towards its token. */
-  private share: TokenShare | undefined;
+  private quota: TokenQuota | undefined;
   private watch: Watch | undefined;
   private heldBack: WireFrame[] = [];
   private heldBackLength = 0;
@@ -183,7 +183,7 @@ export class Connection implements SocketHandler, CallHost, FrameTarget {
     this.takeHeldBack();
     this.throttle?.close();
     this.host.greeting.delete(this);
-    if (this.share !== undefined) this.share.connections--;
+    if (this.quota !== undefined) this.quota.connections--;
     if (wasOpen) this.dispatcher.statistics.insecureConnections.add(this.token !== undefined, this.hasTls, -1);
     if (this.watch !== undefined) this.dispatcher.access?.watches.delete(this.watch);
     this.doubt?.close();
@@ -227,12 +227,12 @@ export class Connection implements SocketHandler, CallHost, FrameTarget {
     }
     if (this.state !== "verifying") return;
     const rights = this.requester?.rights;
-    if ((rights?.share.connections ?? 0) >= limits.maxTokenConnections)
+    if ((rights?.quota.connections ?? 0) >= limits.maxTokenConnections)
       return this.refuse(overLimit("maxTokenConnections"));
-    // These frames arrived before the token was accepted, so they were never charged to its share.
+    // These frames arrived before the token was accepted, so they were never charged to its quota.
     const early = this.takeHeldBack();
-    this.share = rights?.share;
-    if (this.share !== undefined) this.share.connections++;
+    this.quota = rights?.quota;
+    if (this.quota !== undefined) this.quota.connections++;
     this.host.greeting.delete(this);
     this.watch = rights && { operation: greet, rights, end: (refusal) => void this.expel(refusal) };
     if (this.watch !== undefined) access?.watches.add(this.watch);
@@ -273,7 +273,7 @@ export class Connection implements SocketHandler, CallHost, FrameTarget {
   }
 
   private takeHeldBack(): WireFrame[] {
-    if (this.share !== undefined) this.share.heldBackBytes -= this.heldBackLength;
+    if (this.quota !== undefined) this.quota.heldBackBytes -= this.heldBackLength;
     const frames = this.heldBack;
     for (const frame of frames) this.dispatcher.intake?.free(frame.length);
     this.heldBack = [];
@@ -291,8 +291,8 @@ export class Connection implements SocketHandler, CallHost, FrameTarget {
       this.socket.pause?.();
       this.wasUnread(Number.POSITIVE_INFINITY);
     }
-    if (this.share !== undefined) this.share.heldBackBytes += length;
-    if ((this.share?.heldBackBytes ?? 0) > limits.maxTokenHeldBackBytes) {
+    if (this.quota !== undefined) this.quota.heldBackBytes += length;
+    if ((this.quota?.heldBackBytes ?? 0) > limits.maxTokenHeldBackBytes) {
       throw new ProtocolError(
         closeCodes.limit,
         "the token's clients do not read their replies",

@@ -9,12 +9,12 @@ import { bodyBytes } from "./input.ts";
  * Requests that store nothing, such as acks, may use this multiple of the memory for waiting requests. They then still
  * get through when producers have filled that memory.
  */
-const RESERVED_SHARE = 1.25;
+const RESERVED_FRACTION = 1.25;
 /**
  * Bodies whose signatures are not checked yet may use only this share of the memory for waiting requests. The id of an
  * SQS key is public, so any client can send such bodies.
  */
-const UNVERIFIED_SHARE = 0.5;
+const UNVERIFIED_FRACTION = 0.5;
 
 /**
  * Counts one large body towards the node's {@link Intake}. The body is read before it waits, because the runtime buffers
@@ -80,9 +80,10 @@ export class Upload {
     };
     const hold = (size: number): void => {
       if (size <= nodeLimits.smallRequestBytes) return;
-      const share = (this.surelyStores(size) ? 1 : RESERVED_SHARE) * (this.isUnverified ? UNVERIFIED_SHARE : 1);
+      const fraction =
+        (this.surelyStores(size) ? 1 : RESERVED_FRACTION) * (this.isUnverified ? UNVERIFIED_FRACTION : 1);
       const moreBytes = size - this.heldBytes;
-      if (isAborted || !intake.tryHold(moreBytes, share)) throw intake.refusal();
+      if (isAborted || !intake.tryHold(moreBytes, fraction)) throw intake.refusal();
       // Making room may have aborted this very upload. The end of `read` then frees these bytes.
       this.heldBytes += moreBytes;
     };

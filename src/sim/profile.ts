@@ -46,7 +46,7 @@ export interface Profile {
   /** Maximum length of a partition. Beyond 5 s, requests fail for lack of a leader. */
   readonly partitionMs: number;
   /** Share of crashes that are power cuts. */
-  readonly powerShare: number;
+  readonly powerLossFraction: number;
   /** Tiny, so that lagging followers need snapshots. */
   readonly snapshotLimits: SnapshotLimits & SnapshotPace;
   /** A rolling upgrade restarts the leader first instead of last. */
@@ -137,7 +137,7 @@ export function drawProfile(random: Prng, nodes: number | undefined): Profile {
     thinkMs: random.pick([5, 20, 60, 500]),
     everyMs,
     partitionMs: random.pick([300, 1500, 1500, 9000]),
-    powerShare: random.pick([0, 0.3, 0.7, 1]),
+    powerLossFraction: random.pick([0, 0.3, 0.7, 1]),
     snapshotLimits: drawSnapshotLimits(random),
     upgradesLeaderFirst: random.chance(0.5),
     // Draw new parameters last, so that existing seeds keep their other values.

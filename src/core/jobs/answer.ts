@@ -12,7 +12,7 @@ import { GROUPED } from "./moves.ts";
 import type { AnswerOf, JobAnswer, JobQuery, QueryOf } from "./queries.ts";
 import { noteBytes, type Queue, Queues } from "./queue.ts";
 import { search } from "./search.ts";
-import { countWaiting } from "./share.ts";
+import { countWaiting } from "./claim-batch.ts";
 import { countByState, listQueues, liveClients, overviewOf, readStats, summarizeQueue } from "./summaries.ts";
 import type { Range, Row, Rows } from "./store/rows.ts";
 import type { JobTable } from "./table.ts";

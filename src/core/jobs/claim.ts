@@ -20,7 +20,7 @@ export function startJobs(
   queue: Queue,
   claim: ClaimTerms & { readonly tokens: Iterable<string> },
   wallMs: number,
-  isShare: boolean,
+  isBatch: boolean,
 ): ResultOf<"claimed"> {
   const { nowMs } = queue;
   const max = queue.head.rateMax ?? claim.limiter?.max;
@@ -31,7 +31,7 @@ export function startJobs(
     if (!mayStart(queue) || limitedMs(queue.head.window, max, nowMs) > 0) break;
     const ungrouped = queue.first("waiting", GROUPED - 1) ?? queue.first("prioritized", GROUPED - 1);
     const job = nextInTurn(queue, ungrouped, claim.groups, isSpent);
-    if (job === undefined || (isShare && !mayFollow(job, jobs.at(-1)))) break;
+    if (job === undefined || (isBatch && !mayFollow(job, jobs.at(-1)))) break;
     // A job that is only taken to be failed does not count against the rate limit.
     if (max !== undefined && job.head.deferredFailure === undefined) {
       queue.change({ window: withStart(queue.head.window, windowMs(queue, claim), nowMs) });
@@ -45,12 +45,12 @@ export function startJobs(
   return { type: "claimed", jobs, limitedMs: limitedMs(queue.head.window, max, nowMs), nextDueMs };
 }
 
-/** Whether a share may go on with this job, which its worker has not fetched yet and might return. */
+/** Whether a batch may go on with this job, which its worker has not fetched yet and might return. */
 function mayFollow(job: Job, previous: JobView | undefined): boolean {
   if (previous === undefined) return true;
   // After a scheduler's job, a Worker awaits a commit for the next iteration before it fetches again.
   if (previous.scheduler !== undefined) return false;
-  // A job that has stalled may have crashed its worker. A second crash would fail all jobs of its share.
+  // A job that has stalled may have crashed its worker. A second crash would fail all jobs of its batch.
   if (previous.stalls > 0 || job.head.stalls > 0) return false;
   // After `retryJobs`, a job waits ahead of its priority, and `unclaim` could not put it back there.
   return job.list === "prioritized" || job.head.priority === 0;

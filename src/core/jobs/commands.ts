@@ -97,7 +97,7 @@ export const jobCommand = union([
   // → `claimed`. Promotes the jobs that are due, then takes jobs.
   onQueue(1, "claim", { wallMs: ms, claim }),
   // → `share`. As `claim`, for a worker's share of the waiting jobs. Their tokens are the stem and rising numbers.
-  onQueue(64, "claimShare", {
+  onQueue(64, "claimBatch", {
     wallMs: ms,
     terms: claimTerms,
     tokenStem: name,

@@ -21,7 +21,7 @@ import { detach } from "./remove.ts";
 import { beyond, counted, type JobResult, refuse } from "./results.ts";
 import { advanceScheduler, removeScheduler, setScheduler } from "./schedulers.ts";
 import { announce, forgetDeduplication, pause, publishEvent, setMeta, throttle, trimEvents } from "./settings.ts";
-import { claimShare } from "./share.ts";
+import { claimBatch } from "./claim-batch.ts";
 import { actOnMatches, obliterate, sweep } from "./sweep.ts";
 import type { JobTable } from "./table.ts";
 import { transfer } from "./transfer.ts";
@@ -48,7 +48,7 @@ const handlers: { readonly [Type in Exclude<JobCommand["type"], "add">]: Handler
   stage,
   collect,
   claim: (queue, { claim, wallMs }) => claimJobs(queue, claim, wallMs),
-  claimShare,
+  claimBatch,
   extend,
   finish: onJob(finish),
   postpone: onJob(postpone),

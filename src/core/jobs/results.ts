@@ -74,7 +74,7 @@ export const jobResult = union([
   // The scheduler's next job.
   variant({ type: "scheduled", code: 7, fields: { id: string, delayMs: varint } }),
   variant({
-    type: "share",
+    type: "batch",
     code: 8,
     fields: {
       jobs: list(jobView),

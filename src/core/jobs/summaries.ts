@@ -4,7 +4,7 @@ import { JOB_STATES, type JobState, splitQueueKey } from "./fields.ts";
 import { GROUPED } from "./moves.ts";
 import type { AnswerOf, JobQueueOverview, JobQueueSummary, QueryOf } from "./queries.ts";
 import { type Queue, Queues } from "./queue.ts";
-import { isWorkerName } from "./share.ts";
+import { isWorkerName } from "./claim-batch.ts";
 import type { JobTable } from "./table.ts";
 import { limitedMs } from "./windows.ts";
 

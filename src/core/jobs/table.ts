@@ -170,11 +170,11 @@ export class JobTable {
     adds: { jobs?: number; records?: number; bytes: number },
     usesReserve = false,
   ): ResultOf<"limit"> | undefined {
-    const share = usesReserve ? 1.1 : 1;
+    const fraction = usesReserve ? 1.1 : 1;
     const { maxJobs, maxJobRecords, maxKeptJobBytes } = this.host.limits;
-    if (adds.jobs && this.tables.jobs.size + adds.jobs > maxJobs * share) return beyond("maxJobs");
-    if (this.store.bytes + adds.bytes > maxKeptJobBytes * share) return beyond("maxKeptJobBytes");
+    if (adds.jobs && this.tables.jobs.size + adds.jobs > maxJobs * fraction) return beyond("maxJobs");
+    if (this.store.bytes + adds.bytes > maxKeptJobBytes * fraction) return beyond("maxKeptJobBytes");
     if (!adds.records) return undefined;
-    return this.records + adds.records > maxJobRecords * share ? beyond("maxJobRecords") : undefined;
+    return this.records + adds.records > maxJobRecords * fraction ? beyond("maxJobRecords") : undefined;
   }
 }

@@ -20,7 +20,7 @@ import {
   type OperationId,
   type Refusal,
   STALE_OPERATION,
-  unreservedShare,
+  unreservedFraction,
 } from "./types.ts";
 
 /** What a subsystem supplies to {@link ReplicatedMachine}. Every function must be deterministic. */
@@ -216,7 +216,7 @@ export abstract class ReplicatedMachine<T extends MachineTypes, State extends Ma
     window.raiseFloor(floor);
     // Check this before the window: a waiting operation may be below the floor.
     if (ingress.waiting.has(sequence)) return state.reply(envelope, undefined);
-    const width = this.shareOf(state.limits.maxOperationWindow, sequence - floor, command);
+    const width = this.quotaOf(state.limits.maxOperationWindow, sequence - floor, command);
     switch (window.classify(sequence, floor, width)) {
       case "new":
         return this.execute(envelope);
@@ -255,7 +255,7 @@ export abstract class ReplicatedMachine<T extends MachineTypes, State extends Ma
     const known = state.keys.find(key);
     if (known === undefined) {
       const { size } = state.keys;
-      if (size < this.shareOf(state.limits.maxIdempotencyKeys, size, command)) {
+      if (size < this.quotaOf(state.limits.maxIdempotencyKeys, size, command)) {
         return { ...keyless, key: rules.claimKey(state, key, fingerprint, command) };
       }
       state.finish(keyless, limitReached("maxIdempotencyKeys"));
@@ -265,8 +265,8 @@ export abstract class ReplicatedMachine<T extends MachineTypes, State extends Ma
   }
 
   /** The share of `limit` that the command may use (rule R9). It is inspected only if `used` is in the reserve. */
-  private shareOf(limit: number, used: number, command: T["command"] | CommonCommand): number {
-    const unreserved = unreservedShare(limit);
+  private quotaOf(limit: number, used: number, command: T["command"] | CommonCommand): number {
+    const unreserved = unreservedFraction(limit);
     if (used < unreserved) return unreserved;
     const { state, rules } = this;
     return isReserved(rules.traits, command) || rules.isRenewal?.(state, command) === true ? limit : unreserved;

@@ -73,7 +73,7 @@ export function isReserved<Command extends { readonly type: string }>(
 }
 
 /** The part of a limit that commands without a claim on the reserve may use. */
-export function unreservedShare(limit: number): number {
+export function unreservedFraction(limit: number): number {
   return limit - Math.floor(limit / 10);
 }
 

@@ -12,7 +12,7 @@ const BODY_SLACK = 1.25;
  * Above twice `maxHotBytes`, a queue writes a page once it can fill this share of one. Otherwise thousands of short
  * queues could each keep almost a page of bodies in memory.
  */
-const SMALL_PAGE_SHARE = 1 / 8;
+const SMALL_PAGE_FRACTION = 1 / 8;
 
 /** Moves the messages that this queue will not need soon into pages. */
 export function pageOut(state: QueueState, queue: Queue): void {
@@ -46,7 +46,7 @@ export function pageOutBodies(state: QueueState, { bodies }: Queue): void {
   const { maxHotBytes, pageMessages, pageBytes } = state.limits;
   if (!state.pagesBodies || state.hotBytes <= BODY_SLACK * maxHotBytes) return;
   for (let pages = 0; pages < MAX_BODY_PAGES && state.hotBytes > maxHotBytes; pages++) {
-    if (bodies.hotBytes < (state.hotBytes > 2 * maxHotBytes ? SMALL_PAGE_SHARE : 1) * pageBytes) return;
+    if (bodies.hotBytes < (state.hotBytes > 2 * maxHotBytes ? SMALL_PAGE_FRACTION : 1) * pageBytes) return;
     bodies.pageOut(pageMessages, pageBytes);
   }
 }

@@ -20,7 +20,7 @@ import type { NewMessage } from "./types.ts";
 import { noteWallTime } from "./wall-clock.ts";
 
 /** A body may keep this multiple of its size alive, beyond a small frame. */
-const MAX_SHARE_FACTOR = 2;
+const MAX_EXCESS_FACTOR = 2;
 const MIN_FRAME_BYTES = 4096;
 
 const fields = { queue: name, wallMs: varint, messages: list(newMessage, 1, limits.maxPublishMessages) };
@@ -157,7 +157,7 @@ export function checkCapacity(
 function detached(message: NewMessage, batchLength: number): NewMessage {
   const { body, delayMs } = message;
   const sharedBytes = (delayMs > 0 ? 1 : batchLength) * body.length;
-  const isMinor = body.buffer.byteLength > MAX_SHARE_FACTOR * sharedBytes + MIN_FRAME_BYTES;
+  const isMinor = body.buffer.byteLength > MAX_EXCESS_FACTOR * sharedBytes + MIN_FRAME_BYTES;
   return isMinor ? { ...message, body: new Uint8Array(body) } : message;
 }
 

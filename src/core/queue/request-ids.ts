@@ -4,7 +4,7 @@ import { LEVEL_0_2 } from "../kernel/feature-level.ts";
 import { hashText } from "../kernel/hash-table.ts";
 import { readUpTo, writePositive, writeUpTo } from "../machine/codec.ts";
 import type { Field } from "../machine/fields.ts";
-import { limitReached, unreservedShare } from "../machine/types.ts";
+import { limitReached, unreservedFraction } from "../machine/types.ts";
 import { union, type Variant } from "../machine/variants.ts";
 import { command as declareCommand, type Declared } from "./command.ts";
 import type { BasicCommand } from "./commands.ts";
@@ -122,7 +122,7 @@ function findOrAdd(state: QueueState, id: number, isReserved: boolean): RequestC
 }
 
 function isFull(used: number, limit: number, isReserved: boolean): boolean {
-  return used >= unreservedShare(limit) && (used >= limit || !isReserved);
+  return used >= unreservedFraction(limit) && (used >= limit || !isReserved);
 }
 
 function addWeight(state: QueueState, client: RequestClient, weight: number): void {

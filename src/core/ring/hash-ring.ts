@@ -70,7 +70,7 @@ export class HashRing {
   }
 
   /** The fraction of the key space that each member owns, by id. */
-  shares(): Map<string, number> {
+  fractions(): Map<string, number> {
     const lengths = new Map<string, number>(this.members.map(({ id }) => [id, 0]));
     let previous = (this.points.at(-1) ?? 0) - TWO_53;
     for (const [i, point] of this.points.entries()) {

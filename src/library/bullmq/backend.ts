@@ -33,7 +33,7 @@ import { parseJobKey, RemoteQueue } from "./remote-queue.ts";
 import type { Retention } from "./retention.ts";
 import { Schedulers } from "./schedulers.ts";
 import type { Session } from "./session.ts";
-import { Shares } from "./shares.ts";
+import { BatchClaims } from "./batch-claims.ts";
 import { Slots } from "./slots.ts";
 import { type Finished, Work } from "./work.ts";
 import { type FlowEntry, Writes } from "./writes.ts";
@@ -81,9 +81,9 @@ export class JobBackend extends EventEmitter implements IQueueBackend {
     this.writes = new Writes(this.queue);
     this.schedulers = new Schedulers(this.queue);
     const slots = new Slots(options.concurrency ?? 1);
-    const shares = new Shares(this.queue, slots);
-    this.fetches = new Fetches(this.queue, options, this, slots, shares);
-    this.work = new Work(this.queue, options, this, slots, shares);
+    const batchClaims = new BatchClaims(this.queue, slots);
+    this.fetches = new Fetches(this.queue, options, this, slots, batchClaims);
+    this.work = new Work(this.queue, options, this, slots, batchClaims);
     this.events = new EventStream(this.queue, this);
   }
 

@@ -7,7 +7,7 @@ import { closed } from "./errors.ts";
 import type { BackendOptions } from "./options.ts";
 import type { RemoteQueue } from "./remote-queue.ts";
 import { after, pause, RETRY_MS } from "./session.ts";
-import type { Shares } from "./shares.ts";
+import type { BatchClaims } from "./batch-claims.ts";
 import type { LoopToken, Slots } from "./slots.ts";
 import { toClaim, toClaimTerms } from "./worker-options.ts";
 
@@ -30,7 +30,7 @@ export class Fetches {
     private readonly options: BackendOptions,
     private readonly backend: Pick<IQueueBackend, "closing" | "waitUntilReady">,
     private readonly slots: Slots,
-    private readonly shares: Shares,
+    private readonly batchClaims: BatchClaims,
   ) {}
 
   async moveToActive(token: string): Promise<NextJob> {
@@ -41,7 +41,8 @@ export class Fetches {
     }
     const { signal } = this.fetching;
     try {
-      const [job, id, limitedMs] = this.shares.take(token) ?? (await this.claimUnlessStopped(token, ofLoop, signal));
+      const [job, id, limitedMs] =
+        this.batchClaims.take(token) ?? (await this.claimUnlessStopped(token, ofLoop, signal));
       if (job === null) this.slots.empty(token);
       else this.slots.fill(token);
       if (job !== null && this.slots.areSeveral) this.queue.session.turns.start();
@@ -50,7 +51,7 @@ export class Fetches {
       return [job, id, limitedMs, job === null ? 0 : Date.now()];
     } catch (error) {
       this.slots.empty(token);
-      this.shares.noteRefusal(error);
+      this.batchClaims.noteRefusal(error);
       await pause(RETRY_MS, signal);
       throw error;
     }
@@ -69,14 +70,14 @@ export class Fetches {
       if (isReady) return { member: "0", score: 0 };
     } catch (error) {
       await pause(RETRY_MS, signal);
-      if (!this.shares.noteRefusal(error) && !signal.aborted) throw error;
+      if (!this.batchClaims.noteRefusal(error) && !signal.aborted) throw error;
     }
     return null;
   }
 
   async disconnectBlocking(): Promise<void> {
     this.fetching.abort();
-    this.shares.hurry();
+    this.batchClaims.hurry();
   }
 
   async reconnectBlocking(): Promise<void> {
@@ -85,7 +86,7 @@ export class Fetches {
 
   /** The process may exit after a forced close. So even that waits, if unstarted jobs have to go back. */
   async awaitReturns(closing: Promise<void>): Promise<void> {
-    if (!this.shares.isUnderWay) return;
+    if (!this.batchClaims.isUnderWay) return;
     const hasClosed = new AbortController();
     void closing.then(() => hasClosed.abort());
     await pause(RETURN_MS, hasClosed.signal);
@@ -93,13 +94,13 @@ export class Fetches {
 
   private async wait(mostMs: number, signal: AbortSignal): Promise<AnswerOf<"work" | "backlog">> {
     const { session, prefix, name: queue } = this.queue;
-    const { shares, dueMs: knownDueMs } = this;
+    const { batchClaims, dueMs: knownDueMs } = this;
     const wallMs = Date.now();
     const timeoutMs = Math.min(mostMs, limits.maxWaitMs, (knownDueMs || Infinity) - wallMs);
-    if (!shares.isSupported)
+    if (!batchClaims.isSupported)
       return session.wait(prefix, { type: "work", queue, wallMs, knownDueMs }, timeoutMs, signal);
     const answer = await session.wait(prefix, { type: "backlog", queue, wallMs }, timeoutMs, signal);
-    shares.seen = answer.jobs;
+    batchClaims.seen = answer.jobs;
     return answer;
   }
 
@@ -130,17 +131,17 @@ export class Fetches {
     signal: AbortSignal,
     isAbandoned: () => boolean,
   ): Promise<NextJob> {
-    const { queue, options, slots, shares } = this;
+    const { queue, options, slots, batchClaims } = this;
     await this.backend.waitUntilReady();
-    if (ofLoop !== undefined && slots.areSeveral) await shares.checkSupport(signal);
-    await shares.yieldToOthers();
-    return shares.inOrder(async () => {
+    if (ofLoop !== undefined && slots.areSeveral) await batchClaims.checkSupport(signal);
+    await batchClaims.yieldToOthers();
+    return batchClaims.inOrder(async () => {
       if (signal.aborted) return NO_JOB;
-      // Even one free slot takes a share, which keeps its job in order with those of the other slots.
-      if (ofLoop !== undefined && shares.isSupported) {
-        return shares.claim(ofLoop, toClaimTerms(options), isAbandoned);
+      // Even one free slot takes a batch, which keeps its job in order with those of the other slots.
+      if (ofLoop !== undefined && batchClaims.isSupported) {
+        return batchClaims.claim(ofLoop, toClaimTerms(options), isAbandoned);
       }
-      shares.seen = 0;
+      batchClaims.seen = 0;
       const command = { type: "claim", queue: queue.name, wallMs: Date.now(), claim: toClaim(options, token) } as const;
       const { jobs, limitedMs } = await queue.run("claimed", command);
       const [job] = jobs;

@@ -12,7 +12,7 @@ import { requireAtLeast } from "./numbers.ts";
 import type { BackendOptions } from "./options.ts";
 import type { RemoteQueue } from "./remote-queue.ts";
 import { type Retention } from "./retention.ts";
-import type { Shares } from "./shares.ts";
+import type { BatchClaims } from "./batch-claims.ts";
 import type { Slots } from "./slots.ts";
 import { DEFAULT_LOCK_MS, toClaim, toStallCheck } from "./worker-options.ts";
 
@@ -25,7 +25,7 @@ export class Work {
     private readonly options: BackendOptions,
     private readonly backend: Pick<IQueueBackend, "waitUntilReady">,
     private readonly slots: Slots,
-    private readonly shares: Shares,
+    private readonly batchClaims: BatchClaims,
   ) {}
 
   async moveToCompleted(job: MinimalJob, value: unknown, keep: Retention, token: string, fetchNext: boolean): Finished {
@@ -143,8 +143,8 @@ export class Work {
     const isOverdue = this.slots.areSeveral && session.turns.isOverdue();
     // The next job has probably stalled in the same crash, and may be its cause. The loop fetches such jobs one by one.
     const hasStalled = (job.stalledCounter ?? 0) > 0;
-    // A result that also claims would have to wait for the share.
-    const leavesNextToLoop = (hasStalled || (isOverdue && this.shares.isUnderWay)) && this.slots.isBusy(token);
+    // A result that also claims would have to wait for the batch.
+    const leavesNextToLoop = (hasStalled || (isOverdue && this.batchClaims.isUnderWay)) && this.slots.isBusy(token);
     const next = fetchNext && !leavesNextToLoop ? toClaim(this.options, token) : undefined;
     const ofWorker = state === "completed" ? this.options.removeOnComplete : this.options.removeOnFail;
     const { keepCount, keepMs, keepLimit } = chooseRetention(retention, ofWorker);
@@ -175,12 +175,12 @@ export class Work {
     script: string,
     command: Extract<JobCommand, { token: string }>,
   ): Promise<ResultOf<Type>> {
-    const { queue, slots, shares } = this;
+    const { queue, slots, batchClaims } = this;
     const send = (): Promise<ResultOf<Type>> => queue.run(type, command, { command: script, jobId: command.id });
     slots.fill(command.token);
-    shares.hurry();
+    batchClaims.hurry();
     try {
-      const result = await ("next" in command && command.next !== undefined ? shares.inOrder(send) : send());
+      const result = await ("next" in command && command.next !== undefined ? batchClaims.inOrder(send) : send());
       if (!hasJob(result)) slots.empty(command.token);
       else if (slots.areSeveral) queue.session.turns.start();
       return result;
@@ -188,7 +188,7 @@ export class Work {
       slots.empty(command.token);
       return queue.endRetries(error);
     } finally {
-      shares.hurry();
+      batchClaims.hurry();
     }
   }
 }

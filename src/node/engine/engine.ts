@@ -326,9 +326,9 @@ export class Engine implements PeerEvents, GroupServices {
     // Busy groups share the budget. Otherwise nine groups that take 8 ms each would delay heartbeats by 72 ms.
     let applying = 0;
     for (const group of groups) if (group.isApplying) applying++;
-    const share = 1 / Math.max(1, applying);
+    const fraction = 1 / Math.max(1, applying);
     for (const group of groups) {
-      if (!group.apply(share)) this.wake();
+      if (!group.apply(fraction)) this.wake();
     }
     this.components.applied();
     turns.lap("apply");

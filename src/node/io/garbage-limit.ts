@@ -7,10 +7,10 @@ const MIB = 2 ** 20;
 const YOUNG_BYTES = 16 * MIB;
 /** The growth of the heap after which all objects are collected. A large heap takes longer, so it may grow more. */
 const MIN_OLD_BYTES = 48 * MIB;
-const OLD_SHARE = 1 / 4;
+const OLD_FRACTION = 1 / 4;
 /** With a small budget, these shares of it replace the two sizes above. */
-const YOUNG_BUDGET_SHARE = 1 / 64;
-const OLD_BUDGET_SHARE = 1 / 24;
+const YOUNG_BUDGET_FRACTION = 1 / 64;
+const OLD_BUDGET_FRACTION = 1 / 24;
 
 /** The garbage collector of one thread. */
 export interface Collector {
@@ -39,8 +39,8 @@ export class GarbageLimit {
     budgetBytes: number = Number.POSITIVE_INFINITY,
   ) {
     const bytes = Math.max(budgetBytes, nodeLimits.minMemoryBytes);
-    this.youngBytes = Math.min(YOUNG_BYTES, YOUNG_BUDGET_SHARE * bytes);
-    this.minOldBytes = Math.min(MIN_OLD_BYTES, OLD_BUDGET_SHARE * bytes);
+    this.youngBytes = Math.min(YOUNG_BYTES, YOUNG_BUDGET_FRACTION * bytes);
+    this.minOldBytes = Math.min(MIN_OLD_BYTES, OLD_BUDGET_FRACTION * bytes);
   }
 
   check(): void {
@@ -49,7 +49,7 @@ export class GarbageLimit {
     const residentBytes = collector.residentBytes();
     this.lowestHeapBytes = Math.min(this.lowestHeapBytes, heapBytes);
     this.lowestResidentBytes = Math.min(this.lowestResidentBytes, residentBytes);
-    if (heapBytes >= this.lowestHeapBytes + Math.max(this.minOldBytes, OLD_SHARE * this.lowestHeapBytes)) {
+    if (heapBytes >= this.lowestHeapBytes + Math.max(this.minOldBytes, OLD_FRACTION * this.lowestHeapBytes)) {
       collector.collectAll();
       this.lowestHeapBytes = collector.heapBytes();
     } else if (residentBytes >= this.lowestResidentBytes + this.youngBytes) collector.collectYoung();

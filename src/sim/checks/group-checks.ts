@@ -6,7 +6,7 @@ import { Candidacies } from "./candidacies.ts";
 import { LeaseChecks } from "./lease-checks.ts";
 import { LonelyLeaders } from "./lonely-leaders.ts";
 import { RaftChecks } from "./raft-checks.ts";
-import { ReservedShare } from "./reserved-share.ts";
+import { ReservedCapacity } from "./reserved-capacity.ts";
 
 export interface GroupChecksOptions<Result, Machine> {
   /** The initial configuration. */
@@ -29,7 +29,7 @@ export class GroupChecks<Result extends { readonly type: string }, Machine exten
   readonly raft: RaftChecks;
   readonly candidacies: Candidacies;
   readonly lonely: LonelyLeaders;
-  readonly reserved: ReservedShare;
+  readonly reserved: ReservedCapacity;
   readonly lease: LeaseChecks;
   readonly applied: AppliedLog<Result, Machine>;
 
@@ -39,7 +39,7 @@ export class GroupChecks<Result extends { readonly type: string }, Machine exten
     this.raft = new RaftChecks(first, maxUncommittedBytes, this.appended, mayReturn);
     this.candidacies = new Candidacies(votersOf);
     this.lonely = new LonelyLeaders(electionTimeoutMs, heartbeatIntervalMs);
-    this.reserved = new ReservedShare(maxUncommittedBytes);
+    this.reserved = new ReservedCapacity(maxUncommittedBytes);
     this.lease = new LeaseChecks(2 * heartbeatIntervalMs, clockSkew);
     this.applied = new AppliedLog(judge, (entry) => this.appended.atMs(entry), compares);
   }

@@ -130,7 +130,7 @@ export class Nemesis {
   }
 
   private crash(node: SimNode): void {
-    const kind: CrashKind = this.random.chance(this.world.profile.powerShare) ? "power" : "process";
+    const kind: CrashKind = this.random.chance(this.world.profile.powerLossFraction) ? "power" : "process";
     if (this.random.chance(0.5)) node.crashSoon(kind);
     else node.crash(kind);
   }

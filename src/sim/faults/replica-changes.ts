@@ -4,7 +4,7 @@ import type { Scheduler } from "../scheduler.ts";
 import type { Administrator } from "../workloads/administrator.ts";
 import { FaultSchedule } from "./fault-schedule.ts";
 
-const SHARE_OF_RUNS = 0.3;
+const FRACTION_OF_RUNS = 0.3;
 /** A move begins after a second, so some changes interrupt the one before and others let it finish. */
 const MEAN_MS = 2_000;
 const COUNTS: readonly ReplicaCount[] = [3, 5, "all"];
@@ -15,7 +15,7 @@ export function changeReplicas(
   administrator: Administrator,
   random: Prng,
 ): FaultSchedule | undefined {
-  if (!random.chance(SHARE_OF_RUNS)) return undefined;
+  if (!random.chance(FRACTION_OF_RUNS)) return undefined;
   const schedule = new FaultSchedule(scheduler, random);
   schedule.every(MEAN_MS, () => administrator.setReplicas(random.pick(COUNTS)));
   return schedule;

@@ -67,7 +67,7 @@ export class LedgerNemesis {
   }
 
   private crash(node: LedgerNode, kind?: "power"): void {
-    node.crash(kind ?? (this.random.chance(this.world.profile.base.powerShare) ? "power" : "process"));
+    node.crash(kind ?? (this.random.chance(this.world.profile.base.powerLossFraction) ? "power" : "process"));
     this.schedule.after(this.random.chance(0.2) ? 2_000 * this.random.next() : 200 * this.random.next(), () =>
       node.start(),
     );

@@ -5,7 +5,7 @@ import type { NumberedCommand } from "../../core/queue/request-ids.ts";
  * The share of unanswered requests that the client repeats. It abandons the others, so its floor rises above them while
  * delayed copies may still reach the shard.
  */
-const RETRY_SHARE = 0.85;
+const RETRY_FRACTION = 0.85;
 
 /** The request ids of one client (rule Q1). */
 export class RequestNumbers {
@@ -34,7 +34,7 @@ export class RequestNumbers {
   }
 
   unanswered(request: NumberedCommand): void {
-    if (this.random.chance(RETRY_SHARE)) this.retries.push(request);
+    if (this.random.chance(RETRY_FRACTION)) this.retries.push(request);
     else this.answered(request);
   }
 }

@@ -60,9 +60,9 @@ export function Ring({ cacheKey }: { cacheKey: string }): VNode {
         <text y={20}>{home === undefined ? "virtual nodes" : "is the key's home"}</text>
       </svg>
       <ul class="legend">
-        {[...ring.shares()].map(([id, share]) => (
+        {[...ring.fractions()].map(([id, fraction]) => (
           <li key={id} class={`key ${hueOf(members, nameOf(id))}`}>
-            {nameOf(id)} <b>{percent(share)}</b>
+            {nameOf(id)} <b>{percent(fraction)}</b>
           </li>
         ))}
       </ul>

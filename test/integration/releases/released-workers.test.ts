@@ -68,7 +68,7 @@ withHistory(
 
     expect(started.toSorted()).toEqual(ids(500).toSorted());
     for (const job of await queue.getCompleted()) expect([job.attemptsStarted, job.stalledCounter]).toEqual([1, 0]);
-    expect(current.sent("claimShare")).not.toBeEmpty();
+    expect(current.sent("claimBatch")).not.toBeEmpty();
     expect([oldest, older, old, latest, current].flatMap(({ errors }) => errors)).toEqual([]);
   },
   LIMIT_MS,
@@ -90,19 +90,19 @@ withHistory(
     await using first = new BullmqApp(connect(nodes.url("node1")));
     const burstOfFirst = burstsFor(first, "first");
     await burstOfFirst();
-    expect([first.errors, first.sent("claimShare")]).toEqual([[], []]);
+    expect([first.errors, first.sent("claimBatch")]).toEqual([[], []]);
     expect(warn).toHaveBeenCalledTimes(1);
 
     await restart({ "--hold-level": String(release("0.4.0").level) });
     await using second = new BullmqApp(connect(nodes.url("node1")));
     const burstOfSecond = burstsFor(second, "second");
     await Promise.all([burstOfFirst(), burstOfSecond()]);
-    expect([second.errors, first.sent("claimShare"), second.sent("claimShare")]).toEqual([[], [], []]);
+    expect([second.errors, first.sent("claimBatch"), second.sent("claimBatch")]).toEqual([[], [], []]);
 
     await restart();
     // A Worker asks again after a minute, when it next has a job.
     const deadlineMs = performance.now() + 150_000;
-    while ([first, second].some((app) => app.sent("claimShare").length === 0)) {
+    while ([first, second].some((app) => app.sent("claimBatch").length === 0)) {
       if (performance.now() > deadlineMs) throw new Error("A Worker still claims single jobs.");
       await Bun.sleep(5_000);
       await Promise.all([burstOfFirst(), burstOfSecond()]);

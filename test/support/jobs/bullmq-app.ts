@@ -86,7 +86,7 @@ export class BullmqApp implements AsyncDisposable {
 }
 
 export function isClaim({ type }: JobCommand): boolean {
-  return type === "claim" || type === "claimShare";
+  return type === "claim" || type === "claimBatch";
 }
 
 /** Starts workers, and returns once each has found the queue empty and waits at the node. */

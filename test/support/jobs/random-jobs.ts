@@ -59,7 +59,7 @@ export class RandomJobs {
     if (roll < 28) {
       const slots = 1 + prng.int(4);
       return {
-        type: "claimShare",
+        type: "claimBatch",
         queue,
         wallMs,
         terms: this.claim(),

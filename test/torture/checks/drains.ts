@@ -3,8 +3,8 @@ import type { DrainedRecord, DrainRecord, HistoryRecord } from "../history.ts";
 import { seconds } from "./spans.ts";
 import type { Violation } from "./violation.ts";
 
-const STARTING_SHARE = 0.8;
-const RUNNING_SHARE = 0.95;
+const STARTING_FRACTION = 0.8;
+const RUNNING_FRACTION = 0.95;
 const CONFIRM_US = 2e6;
 /** A function notices its own stalls only from this length on. */
 const SLACK_US = 100_000;
@@ -40,9 +40,9 @@ function checkTimes(call: DrainRecord, runs: readonly DrainedRecord[]): Violatio
   }
   for (const run of runs) {
     const rule = "a drain keeps its handlers within its time";
-    if (isAfter(run.from_us, STARTING_SHARE * timeout_us))
+    if (isAfter(run.from_us, STARTING_FRACTION * timeout_us))
       found.push(violation(rule, "started one too late", call, run));
-    if (isAfter(run.to_us, RUNNING_SHARE * timeout_us)) found.push(violation(rule, "did not abort one", call, run));
+    if (isAfter(run.to_us, RUNNING_FRACTION * timeout_us)) found.push(violation(rule, "did not abort one", call, run));
     const open = runs.filter((other) => other.from_us <= run.from_us && run.from_us < other.to_us);
     if (open.length > call.concurrency) {
       found.push(violation("a drain keeps its concurrency", `ran ${open.length} handlers`, call, ...open));

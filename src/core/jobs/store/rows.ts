@@ -14,7 +14,7 @@ import { Values } from "./values.ts";
 /** A line is a scope times this, plus the index of a list. */
 const MAX_LISTS = 16;
 /** Heads are read in any order, so their pages are this much smaller than those of bodies. */
-const HEAD_PAGE_SHARE = 1 / 8;
+const HEAD_PAGE_FRACTION = 1 / 8;
 /**
  * A scan by page first locates this many rows at most, so that a small queue in a large shard loads only its own pages.
  * It does so in each step, which would take quadratic time without a limit.
@@ -93,7 +93,7 @@ export class Rows<Head, List extends string = string> {
     private readonly lists: readonly List[],
   ) {
     assert(lists.length <= MAX_LISTS, "a table has too many lists");
-    this.heads = new Values(host, this.slots, host.limits.pageBytes * HEAD_PAGE_SHARE);
+    this.heads = new Values(host, this.slots, host.limits.pageBytes * HEAD_PAGE_FRACTION);
     this.bodies = new Values(host, this.slots, host.limits.pageBytes);
   }
 

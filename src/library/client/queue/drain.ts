@@ -27,8 +27,8 @@ const { prefetch: _, ...sharedOptions } = workOptions;
 const drainOptions: OptionReaders<DrainOptions> = { ...sharedOptions, timeoutMs: readNumber };
 const DEFAULT_TIMEOUT_MS = 25_000;
 /** The share of the time in which handlers may start, and that in which they may run. The rest is for returning their messages. */
-const STARTING_SHARE = 0.8;
-const RUNNING_SHARE = 0.95;
+const STARTING_FRACTION = 0.8;
+const RUNNING_FRACTION = 0.95;
 
 /** Runs a worker whose requests never wait, until it finds nothing or the time is over. */
 export async function drain<Data>(
@@ -38,7 +38,7 @@ export async function drain<Data>(
   given: DrainOptions<Data> | undefined,
 ): Promise<Drained> {
   const { timeoutMs = DEFAULT_TIMEOUT_MS, ...options } = readOptions("queue.drain", given, drainOptions);
-  const startingMs = inRange("timeoutMs", timeoutMs, 1, limits.maxVisibilityMs) * STARTING_SHARE;
+  const startingMs = inRange("timeoutMs", timeoutMs, 1, limits.maxVisibilityMs) * STARTING_FRACTION;
   const { handlerTimeoutMs = Math.ceil(startingMs) } = options;
   let completed = 0;
   let isEmpty = false;
@@ -50,7 +50,7 @@ export async function drain<Data>(
   const onDeadLetter = options.onDeadLetter?.bind(given);
   const known = { concurrency, visibilityMs, handlerTimeoutMs, signal, onCompleted, onDeadLetter, onError };
   const { clock } = caller;
-  const runningMs = timeoutMs * RUNNING_SHARE;
+  const runningMs = timeoutMs * RUNNING_FRACTION;
   const beganMs = clock.monotonicMs();
   const endMs = beganMs + runningMs;
   const worker = new QueueWorker(caller, queue, handler, known, {

@@ -54,11 +54,11 @@ export class Applier<Result> {
   }
 
   /**
-   * Applies entries for its `share` of the budget, and at least one slice.
+   * Applies entries for its `fraction` of the budget, and at least one slice.
    *
    * @throws {ApplyError} if the process must exit
    */
-  run(share = 1): void {
+  run(fraction = 1): void {
     if (!this.hasMore || this.isOutdated(this.options.log.appliedIndex)) return;
     const { log, journal, nowMs } = this.options;
     const startMs = nowMs();
@@ -69,7 +69,7 @@ export class Applier<Result> {
       journal.begin(this.options.group, first, first + entries.length - 1);
       this.apply(entries);
       this.forgetSuspect();
-    } while (this.hasMore && nowMs() - startMs <= share * APPLY_BUDGET_MS);
+    } while (this.hasMore && nowMs() - startMs <= fraction * APPLY_BUDGET_MS);
     journal.end();
   }
 

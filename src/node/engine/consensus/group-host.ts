@@ -407,16 +407,16 @@ export class GroupHost<Command, Result> {
   }
 
   /**
-   * @param share this group's fraction of the turn's budget, 0…1 (rule D10)
+   * @param fraction this group's fraction of the turn's budget, 0…1 (rule D10)
    * @returns false if another turn is needed, because work remains or a time entry is due
    */
-  apply(share: number): boolean {
+  apply(fraction: number): boolean {
     const { log } = this.raft;
     const before = log.appliedIndex;
-    this.applier.run(share);
+    this.applier.run(fraction);
     this.services.statistics.appliedEntries += log.appliedIndex - before;
     this.router.flushOutcomes();
-    const isSettled = this.snapshots.proceed(share);
+    const isSettled = this.snapshots.proceed(fraction);
     if (log.appliedIndex > before) log.evictSpent(this.raft.leads?.replicatedIndex ?? log.lastIndex);
     log.trimCache();
     this.router.releaseReads(log.appliedIndex);

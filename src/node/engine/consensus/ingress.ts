@@ -103,9 +103,9 @@ const SWEEP_QUEUED_MS = 1_000;
 /** A waiter times out locally this long after its wait should have ended. Lease time pauses during elections. */
 const WAIT_GRACE_MS = 10_000;
 /** The fractions of each limit available to ordinary operations, cancels and reserved operations (rule R9). */
-const SHARE = 0.9;
-const CANCEL_SHARE = 0.95;
-const RESERVED_SHARE = 1;
+const FRACTION = 0.9;
+const CANCEL_FRACTION = 0.95;
+const RESERVED_FRACTION = 1;
 
 /**
  * The first stage of ingress → router → replica: numbers the operations that clients submit to this node, and tracks
@@ -188,7 +188,7 @@ export class Ingress<Command, Result> {
     onProposed?: () => void,
   ): number | undefined {
     const reserved = options.reserved ?? false;
-    if (!this.hasRoom(reserved ? RESERVED_SHARE : SHARE)) {
+    if (!this.hasRoom(reserved ? RESERVED_FRACTION : FRACTION)) {
       settle?.({ failure: "limit" });
       return undefined;
     }
@@ -379,9 +379,9 @@ export class Ingress<Command, Result> {
     return this.lowest;
   }
 
-  private hasRoom(share: number): boolean {
-    if (this.outstanding.size >= nodeLimits.maxOutstandingOperations * share) return false;
-    return this.nextSequence - this.floor < limits.maxOperationWindow * share;
+  private hasRoom(fraction: number): boolean {
+    if (this.outstanding.size >= nodeLimits.maxOutstandingOperations * fraction) return false;
+    return this.nextSequence - this.floor < limits.maxOperationWindow * fraction;
   }
 
   private register(nowMs: number): void {
@@ -466,7 +466,7 @@ export class Ingress<Command, Result> {
 
   private submitCancels(nowMs: number): void {
     for (const sequence of this.cancels) {
-      if (!this.hasRoom(CANCEL_SHARE)) return;
+      if (!this.hasRoom(CANCEL_FRACTION)) return;
       this.cancels.delete(sequence);
       this.submit(this.protocol.cancel(this.identity, sequence), nowMs, { reserved: true }, undefined);
     }

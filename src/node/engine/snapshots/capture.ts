@@ -8,7 +8,7 @@ import type { StateMachine } from "../consensus/state-machine.ts";
 const STEP_BYTES = 256 * 1024;
 const PAGE_STEP_BYTES = 256;
 /** The checksum of a piece takes this share of the time that its encoding takes. */
-const CHECKSUM_SHARE = 1 / 8;
+const CHECKSUM_FRACTION = 1 / 8;
 
 /** Freezes any machine. One without `freeze` is encoded at once, and its pages are loaded. */
 export function freezeState(machine: StateMachine<unknown>): FrozenState {
@@ -74,7 +74,7 @@ export class Capture {
         const next = this.state.frozen.next();
         if (next.done === true) this.isComplete = true;
         else bytes += this.add(next.value);
-      } else bytes += CHECKSUM_SHARE * this.sum(unsummed);
+      } else bytes += CHECKSUM_FRACTION * this.sum(unsummed);
     }
   }
 

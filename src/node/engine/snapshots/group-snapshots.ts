@@ -404,9 +404,9 @@ export class GroupSnapshots implements BudgetedGroup {
   }
 
   /** @returns false when another turn should follow */
-  proceed(share: number): boolean {
+  proceed(fraction: number): boolean {
     const isEncoded = this.scheduler.proceed();
-    return this.installer.proceed(share) && isEncoded;
+    return this.installer.proceed(fraction) && isEncoded;
   }
 
   /** Reads a chunk for a follower. Returns undefined if the snapshot is gone or unreadable. */

@@ -87,7 +87,7 @@ function rateBeyond(allowed: number, lag: number): number {
 /** A shorter pause is not worth a message. */
 const MIN_PAUSE_MS = 20;
 /** A group that has worked less than this share of a budget since the last look is no cause of the backlog. */
-const LIGHT_SHARE = 1 / 1_000;
+const LIGHT_FRACTION = 1 / 1_000;
 
 /** Turns a limit on a group's rate into pauses of its writers. */
 export class WritePacer {
@@ -109,7 +109,7 @@ export class WritePacer {
 
   /** @param rate in budgets a second @returns how long the writers must pause now, or 0 */
   pauseMs(rate: number): number {
-    if (this.done < LIGHT_SHARE) return 0;
+    if (this.done < LIGHT_FRACTION) return 0;
     const pauseMs = Math.min((1000 * this.done) / rate - this.elapsedMs, nodeLimits.maxWritePauseMs);
     return pauseMs >= MIN_PAUSE_MS ? Math.round(pauseMs) : 0;
   }

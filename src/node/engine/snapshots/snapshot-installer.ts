@@ -90,8 +90,8 @@ export class SnapshotInstaller {
     if (raft.snapshots.receiving === undefined) store.abandonIncoming(group);
   }
 
-  /** Continues the installation for its `share` of the budget. @returns false if another turn is needed */
-  proceed(share: number): boolean {
+  /** Continues the installation for its `fraction` of the budget. @returns false if another turn is needed */
+  proceed(fraction: number): boolean {
     const { installation } = this;
     if (installation === undefined) return true;
     const { snapshot } = installation;
@@ -101,7 +101,7 @@ export class SnapshotInstaller {
     }
     if (installation.completing) return true;
     try {
-      this.restore(installation, share);
+      this.restore(installation, fraction);
     } catch (error) {
       if (!(error instanceof DecodeError)) throw error;
       this.refuse(snapshot, error);
@@ -111,10 +111,10 @@ export class SnapshotInstaller {
     return false;
   }
 
-  private restore(installation: Installation, share: number): void {
+  private restore(installation: Installation, fraction: number): void {
     const { store, group, nowMs } = this.options;
     const { snapshot, restoration } = installation;
-    const untilMs = nowMs() + share * RESTORE_BUDGET_MS;
+    const untilMs = nowMs() + fraction * RESTORE_BUDGET_MS;
     while (installation.takenBytes < snapshot.totalBytes && nowMs() < untilMs) {
       const length = Math.min(RESTORE_BYTES, snapshot.totalBytes - installation.takenBytes);
       restoration.take(store.readIncoming(group, snapshot, installation.takenBytes, length));

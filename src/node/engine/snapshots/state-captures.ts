@@ -11,7 +11,7 @@ const CAPTURE_FORMULA = 1_000;
 /** Release 0.4.0 captures no larger state, and none with pages, so its nodes would never confirm such a capture. */
 const SMALL_STATE_BYTES = 1024 * 1024;
 /** The reference to a page counts as this share of a record, because it is quicker to encode. */
-const PAGE_SHARE = 1 / 8;
+const PAGE_FRACTION = 1 / 8;
 
 export interface CaptureOptions extends Pick<ExchangeOptions, "group" | "self" | "send"> {
   readonly machine: StateMachine<unknown>;
@@ -65,7 +65,7 @@ export class StateCaptures {
     if (machine.featureLevel < LEVEL_0_5) {
       return records > maxCaptureRecords ? undefined : encodeSmallState(machine, SMALL_STATE_BYTES);
     }
-    const liveRecords = records - frozenRecords - (1 - PAGE_SHARE) * pageRecords;
+    const liveRecords = records - frozenRecords - (1 - PAGE_FRACTION) * pageRecords;
     if (liveRecords > maxCaptureRecords || bodyBytes > nodeLimits.maxCaptureBytes) return undefined;
     return freezeState(machine);
   }

@@ -19,7 +19,7 @@ import {
 } from "./refusals.ts";
 import type { Rights } from "./rights.ts";
 import { hashToken, isWellFormed } from "./secret.ts";
-import type { TokenShare } from "./token-share.ts";
+import type { TokenQuota } from "./token-quota.ts";
 import type { TokenStore, TokenStoreOptions } from "./token-store.ts";
 import { Watches } from "./watches.ts";
 
@@ -78,20 +78,20 @@ export class AccessGate implements RunGate {
 
   /**
    * {@link authenticate} for a signed request. A token's id is public, so the request uses neither the token's rate nor
-   * its share, and learns nothing of its rights, until the signature has matched.
+   * its quota, and learns nothing of its rights, until the signature has matched.
    */
   async authenticateProof(operation: Operation, proof: TokenProof, address: Requester["address"]): Promise<Requester> {
     const unproven = { token: undefined, rights: undefined, address };
     if ("fault" in proof) throw this.denied(operation, unproven, badSignature(proof.fault));
     const find = (): Rights | undefined => this.store.findById(proof.id);
     const rights = find() ?? (await this.lookUp(operation, unproven, find, () => false));
-    const { share } = rights;
+    const { quota } = rights;
     const bytes = Math.max(proof.maxBytes, MIN_UNVERIFIED_BYTES);
-    if (share.unverifiedBytes + bytes > nodeLimits.maxUnverifiedBytes) {
+    if (quota.unverifiedBytes + bytes > nodeLimits.maxUnverifiedBytes) {
       throw this.denied(operation, unproven, overLimit("maxUnverifiedBytes", "unverified"));
     }
-    share.unverifiedBytes += bytes;
-    const fault = await proof.verify(rights.token).finally(() => (share.unverifiedBytes -= bytes));
+    quota.unverifiedBytes += bytes;
+    const fault = await proof.verify(rights.token).finally(() => (quota.unverifiedBytes -= bytes));
     if (fault !== undefined) throw this.denied(operation, unproven, badSignature(fault));
     return this.recheck(operation, { token: undefined, rights, address });
   }
@@ -131,13 +131,13 @@ export class AccessGate implements RunGate {
 
   /** Whether the token exists and has not expired, or none is sent and none is needed. */
   knows(token: string | undefined): boolean {
-    return token === undefined ? !this.isRequired : this.shareOf(token) !== undefined;
+    return token === undefined ? !this.isRequired : this.quotaOf(token) !== undefined;
   }
 
   /** @returns undefined unless the token exists and has not expired */
-  shareOf(token: string | undefined): TokenShare | undefined {
+  quotaOf(token: string | undefined): TokenQuota | undefined {
     const rights = token === undefined ? undefined : this.store.find(hashToken(token));
-    return rights === undefined || this.store.isExpired(rights.token) ? undefined : rights.share;
+    return rights === undefined || this.store.isExpired(rights.token) ? undefined : rights.quota;
   }
 
   /** Whether an HTTP socket may stay open after a request without a valid token. */

@@ -111,7 +111,7 @@ function explained(gate: RunGate, context: TokenContext, error: ApiError): ApiEr
 class TokenContext implements RunContext, Watch {
   /** Why the gate has ended the request's wait. */
   refusal: ApiError | undefined;
-  /** The request exceeds its token's share of the node. */
+  /** The request exceeds its token's quota of the node. */
   readonly isInReserve: boolean;
   /** The request keeps its owner and its key as it sent them. */
   predatesToken = false;
@@ -123,7 +123,7 @@ class TokenContext implements RunContext, Watch {
     readonly isWithinRate: boolean,
     private readonly transport: RunContext,
   ) {
-    this.isInReserve = rights.share.isBusy;
+    this.isInReserve = rights.quota.isBusy;
   }
 
   get idempotencyKey(): string | undefined {

@@ -1,7 +1,7 @@
 import type { Subsystem } from "../../../api/operation.ts";
 import { RANKED_ROLES, type RankedRole } from "../../../core/control/roles.ts";
 import type { AccessToken } from "../../../core/control/access/table.ts";
-import { TokenShare } from "./token-share.ts";
+import { TokenQuota } from "./token-quota.ts";
 
 /** One name, or all names that start with it. */
 export interface NameRange {
@@ -11,10 +11,10 @@ export interface NameRange {
 
 const EVERYTHING: readonly NameRange[] = [{ start: "", isPrefix: true }];
 
-/** A token as one node checks it: its parsed grants, its rate limit and its share of the node. */
+/** A token as one node checks it: its parsed grants, its rate limit and its quota of the node. */
 export class Rights {
   isRevoked = false;
-  readonly share: TokenShare = new TokenShare();
+  readonly quota: TokenQuota = new TokenQuota();
   readonly isRestricted: boolean;
   /** Equal for a token and its replacement: see namespaces.ts. */
   readonly identity: string;

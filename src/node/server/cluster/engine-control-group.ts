@@ -19,7 +19,7 @@ import {
   type ObserveOptions,
   type SubmitOptions,
 } from "./control-group.ts";
-import { LockShare } from "./lock-share.ts";
+import { LockQuota } from "./lock-quota.ts";
 import { GroupClient } from "./group-client.ts";
 import { type NodeClock, systemClock } from "../../io/clocks.ts";
 import { Observers } from "./observers.ts";
@@ -37,7 +37,7 @@ export class EngineControlGroup implements ControlGroup {
   private readonly client: GroupClient<ControlCommand, ControlResult>;
   private keepalives = new Map<string, WaitingKeepalive[]>();
   private readonly observers: Observers;
-  private readonly lockShare = new LockShare();
+  private readonly lockQuota = new LockQuota();
 
   constructor(
     readonly nodeId: string,
@@ -145,7 +145,7 @@ export class EngineControlGroup implements ControlGroup {
 
   /** Call regularly. */
   followShortage(): void {
-    this.lockShare.follow(this.isShort, this.state.records);
+    this.lockQuota.follow(this.isShort, this.state.records);
   }
 
   private get isShort(): boolean {
@@ -155,9 +155,9 @@ export class EngineControlGroup implements ControlGroup {
   /** Below `LEVEL_0_6`, a node cannot report that its reserve is spent, so locks get no share of it. */
   private refusalOfNewLocks(): ApiError | undefined {
     if (!this.isShort) return undefined;
-    const { state, engine, lockShare } = this;
-    const hasShare = state.featureLevel >= LEVEL_0_6 && !engine.disk.isAnySpent && lockShare.hasRoom(state.records);
-    return hasShare ? undefined : this.refusalOfNewData();
+    const { state, engine, lockQuota } = this;
+    const hasQuota = state.featureLevel >= LEVEL_0_6 && !engine.disk.isAnySpent && lockQuota.hasRoom(state.records);
+    return hasQuota ? undefined : this.refusalOfNewData();
   }
 
   /** The refusal of new work while a member is short of memory. Every release's client knows its code, and retries. */

@@ -18,7 +18,7 @@ export interface GroupClientOptions<Command> {
 }
 
 /** The share of pending requests open to ordinary commands. The rest is for releases and keepalives (rule R9). */
-const UNRESERVED_SHARE = 0.9;
+const UNRESERVED_FRACTION = 0.9;
 
 /** A promise-based client for one Raft group. It applies admission limits, then submits to the group's ingress. */
 export class GroupClient<Command, Result> {
@@ -168,7 +168,7 @@ export class GroupClient<Command, Result> {
     // Otherwise every request would wait for a leader that cannot be elected, and one lost shard would stall the list
     // of all queues.
     if (this.engine.shards.remnantsOf(this.group) !== undefined) return lostShard(this.group);
-    if (this.pending >= nodeLimits.maxPendingRequests * (reserved ? 1 : UNRESERVED_SHARE))
+    if (this.pending >= nodeLimits.maxPendingRequests * (reserved ? 1 : UNRESERVED_FRACTION))
       return new GroupError("limit");
     return undefined;
   }

@@ -17,17 +17,17 @@ export interface Reserve {
 /** Two checkpoints are kept while the next is written. They share their pages, but each has its own copy of the rest. */
 const STATE_COPIES = 3;
 /** Without this cap, a very small volume would never take any data. */
-const MAX_DRAIN_SHARE = 1 / 4;
+const MAX_DRAIN_FRACTION = 1 / 4;
 /** Locks may use this much of the space for the log of a drain. */
-const LOCK_SHARE = 3 / 4;
-const LARGE_BACKLOG_SHARE = 1 / 4;
+const LOCK_FRACTION = 3 / 4;
+const LARGE_BACKLOG_FRACTION = 1 / 4;
 /** A refusal ends only this far above the reserve, so that it does not begin and end with every check. */
 const RESUME_FACTOR = 1.125;
 /** Reclaiming begins early, so that unused space rarely causes a refusal, and aims beyond the point at which it began. */
 const RECLAIM_FROM_FACTOR = 2;
 const RECLAIM_TO_FACTOR = 3;
 /** A job's result is on disk several times before it is freed: in the log, the working pages, a replay and the checkpoints. */
-const LOG_SHARE = 1 / 8;
+const LOG_FRACTION = 1 / 8;
 /** Without this floor, an ordinary drain would pause on the last megabytes of a disk. */
 const MIN_LOG_BYTES = 4 * 1024 * 1024;
 
@@ -37,7 +37,7 @@ export function reserveOf(
   groups: readonly CheckpointSize[],
   wasMissing: boolean,
 ): Reserve {
-  const drainBytes = Math.min(nodeLimits.drainReserveBytes, MAX_DRAIN_SHARE * totalBytes);
+  const drainBytes = Math.min(nodeLimits.drainReserveBytes, MAX_DRAIN_FRACTION * totalBytes);
   const checkpointBytes = groups.reduce((sum, size) => sum + STATE_COPIES * size.stateBytes + size.newPageBytes, 0);
   // One group is built at a time, and its replay keeps the new pages in a temporary file.
   const buildBytes = Math.max(0, ...groups.map((size) => size.newPageBytes));
@@ -45,8 +45,8 @@ export function reserveOf(
   const missingBytes = wasMissing || freeBytes < bytes ? Math.max(0, Math.ceil(RESUME_FACTOR * bytes) - freeBytes) : 0;
   const wantedBytes = freeBytes < RECLAIM_FROM_FACTOR * bytes ? RECLAIM_TO_FACTOR * bytes - freeBytes : 0;
   const backlogBytes = groups.reduce((sum, size) => sum + size.backlogBytes, 0);
-  const isBacklogLarge = backlogBytes >= LARGE_BACKLOG_SHARE * totalBytes;
-  return { bytes, missingBytes, wantedBytes, isBacklogLarge, isSpent: freeBytes < (1 - LOCK_SHARE) * drainBytes };
+  const isBacklogLarge = backlogBytes >= LARGE_BACKLOG_FRACTION * totalBytes;
+  return { bytes, missingBytes, wantedBytes, isBacklogLarge, isSpent: freeBytes < (1 - LOCK_FRACTION) * drainBytes };
 }
 
 /**
@@ -60,5 +60,5 @@ export function fitsCheckpoint({ freeBytes }: DiskSpace, { newPageBytes }: Check
 
 /** How much a shard may write beyond its newest snapshot, on a disk that has only its reserve left. */
 export function logAllowance({ freeBytes }: DiskSpace): number {
-  return Math.max(MIN_LOG_BYTES, LOG_SHARE * freeBytes);
+  return Math.max(MIN_LOG_BYTES, LOG_FRACTION * freeBytes);
 }

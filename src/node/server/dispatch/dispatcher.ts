@@ -6,7 +6,7 @@ import type { Interrupt } from "../../../core/kernel/interrupt.ts";
 import { nodeLimits } from "../../limits.ts";
 import type { AccessGate } from "../access/gate.ts";
 import { overLimit } from "../access/refusals.ts";
-import type { TokenShare } from "../access/token-share.ts";
+import type { TokenQuota } from "../access/token-quota.ts";
 import type { Intake } from "../memory/intake.ts";
 import { HttpStatistics } from "../telemetry/http-statistics.ts";
 import { hasSpans, parseTraceparent, type RequestTrace, type Tracer } from "../telemetry/tracing/trace.ts";
@@ -49,7 +49,7 @@ type AnyExchange = Exchange<{ readonly status: number }>;
 
 /**
  * Takes every request of every transport from its arrival to its reply. A transport only translates: see
- * {@link Exchange}. The first refusal wins, in this order: the token and its role, the token's share of the node, the
+ * {@link Exchange}. The first refusal wins, in this order: the token and its role, the token's quota of the node, the
  * node's limit on requests, the input, a late write, and then the token's grants and rate.
  */
 export class Dispatcher {
@@ -97,7 +97,7 @@ export class Dispatcher {
   async dispatch<Reply extends { readonly status: number }>(exchange: Exchange<Reply>): Promise<Reply> {
     const { operation, statistics: counters } = exchange.endpoint;
     let trace = this.startSpan(exchange);
-    let share: TokenShare | undefined;
+    let quota: TokenQuota | undefined;
     let error: ApiError | undefined;
     let reply: Reply;
     this.statistics.inFlight++;
@@ -105,8 +105,8 @@ export class Dispatcher {
       exchange.screen?.();
       const requester = this.authenticate(exchange, trace);
       exchange.requester = requester instanceof Promise ? await requester : requester;
-      share = exchange.requester?.rights?.share;
-      if (share?.begin(operation) === false) throw overLimit("maxTokenRequests");
+      quota = exchange.requester?.rights?.quota;
+      if (quota?.begin(operation) === false) throw overLimit("maxTokenRequests");
       exchange.check();
       if (!this.hasRoomFor(operation)) throw overLimit("maxPendingRequests");
       const read = exchange.read();
@@ -127,7 +127,7 @@ export class Dispatcher {
       reply = exchange.fail(error, traceId);
     } finally {
       this.statistics.inFlight--;
-      share?.end();
+      quota?.end();
       exchange.end();
     }
     const status =

@@ -3,7 +3,7 @@ import type { listJobQueues } from "../../../api/jobs.ts";
 import type { OperationOutput } from "../../../api/operation.ts";
 import { splitQueueKey } from "../../../core/jobs/fields.ts";
 import type { JobQueueOverview, JobQueueSummary, QueryOf } from "../../../core/jobs/queries.ts";
-import { isWorkerName } from "../../../core/jobs/share.ts";
+import { isWorkerName } from "../../../core/jobs/claim-batch.ts";
 import { LEVEL_0_7 } from "../../../core/kernel/feature-level.ts";
 import type { JobShards } from "./job-shards.ts";
 

@@ -1,11 +1,11 @@
 /** A shortage begins at the first share of the budget and ends below the second. The rest is left for running work. */
-const SHORT_SHARE = 0.8;
-const RECOVERED_SHARE = 0.7;
+const SHORT_FRACTION = 0.8;
+const RECOVERED_FRACTION = 0.7;
 /** Above this share, a node does not wait for a collection before its cache gives way or it refuses work. */
-const URGENT_SHARE = 0.9;
+const URGENT_FRACTION = 0.9;
 /** The cache may grow up to the first share. It shrinks back to that if a collection leaves more than the second. */
-const CACHE_SHARE = 0.65;
-const CACHE_YIELDS_SHARE = RECOVERED_SHARE;
+const CACHE_FRACTION = 0.65;
+const CACHE_YIELDS_FRACTION = RECOVERED_FRACTION;
 /**
  * Bun 1.4.5 returns freed memory to the system within this time after a collection. After a blocking one it usually does so
  * at once, but not always. Without that wait, "a full cache gives way" in test/integration/cluster/memory-budget.test.ts fails often.
@@ -92,10 +92,10 @@ export class MemoryBudget {
     const { cache, isShort, bytes } = this;
     // A build that has only begun to load its copy must not end a shortage.
     const copyBytes = copy.isLoaded && !isShort ? 0 : copy.bytes;
-    const limitBytes = (isShort ? RECOVERED_SHARE : SHORT_SHARE) * bytes;
+    const limitBytes = (isShort ? RECOVERED_FRACTION : SHORT_FRACTION) * bytes;
     const residentBytes = this.collect(nowMs, limitBytes - copyBytes);
     const usedBytes = residentBytes + copyBytes;
-    const isUrgent = residentBytes >= URGENT_SHARE * bytes;
+    const isUrgent = residentBytes >= URGENT_FRACTION * bytes;
     let lastingBytes = usedBytes - requestBytes;
     let isSettled = this.settledAtMs !== undefined && nowMs >= this.settledAtMs;
     if (this.wasBlocking && this.settledAtMs !== undefined) {
@@ -103,7 +103,7 @@ export class MemoryBudget {
       this.leastBytes = Math.min(this.leastBytes, lastingBytes - cache.bytes);
       if (!isUrgent) lastingBytes = this.leastBytes + cache.bytes;
       // Waiting for more memory to return serves only to avoid an eviction or a shortage, and needs room.
-      const isHarmless = lastingBytes < (cache.canShrink ? CACHE_YIELDS_SHARE * bytes : limitBytes);
+      const isHarmless = lastingBytes < (cache.canShrink ? CACHE_YIELDS_FRACTION * bytes : limitBytes);
       // Without the wait, evicted bytes that are still resident would make the cache give way a second time.
       const awaitsEvicted = this.eviction === "collecting" && cache.canShrink;
       isSettled ||= isHarmless || isShort || (isUrgent && !awaitsEvicted);
@@ -116,15 +116,15 @@ export class MemoryBudget {
     // An eviction that freed nothing waits for someone else. Repeating it must not hold off the refusal.
     const isStuck = isEvictionOver && cache.bytes >= this.evictedFromBytes;
     const isCertain = this.eviction === "none" && (isSettled || isUrgent);
-    const cacheBytes = cache.bytes + CACHE_SHARE * bytes - lastingBytes;
-    if (isCertain && lastingBytes >= CACHE_YIELDS_SHARE * bytes && cache.canShrink && !isStuck) {
+    const cacheBytes = cache.bytes + CACHE_FRACTION * bytes - lastingBytes;
+    if (isCertain && lastingBytes >= CACHE_YIELDS_FRACTION * bytes && cache.canShrink && !isStuck) {
       this.evictedFromBytes = cache.bytes;
       cache.lowerLimit(cacheBytes);
       this.eviction = "evicting";
       this.pressure = isShort ? "short" : "tight";
       return;
     }
-    if (usedBytes < CACHE_SHARE * bytes) cache.raiseLimit(cacheBytes);
+    if (usedBytes < CACHE_FRACTION * bytes) cache.raiseLimit(cacheBytes);
     if (usedBytes < limitBytes) this.pressure = "none";
     else if (isShort || (isCertain && lastingBytes >= limitBytes)) this.pressure = "short";
     else this.pressure = this.settledAtMs === undefined ? "tight" : "collecting";

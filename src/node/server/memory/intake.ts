@@ -4,9 +4,9 @@ import { nodeLimits } from "../../limits.ts";
 import type { Pressure } from "./budget.ts";
 
 /** The shares of the budget for the bytes of held requests, of those at work, and of unsent cached values. */
-const HELD_SHARE = 1 / 8;
-const WORK_SHARE = 1 / 96;
-const UNSENT_SHARE = 1 / 32;
+const HELD_FRACTION = 1 / 8;
+const WORK_FRACTION = 1 / 96;
+const UNSENT_FRACTION = 1 / 32;
 /** A request at work takes this many times its size: as text, parsed, as a command, in the log and in peer frames. */
 const WORK_FACTOR = 6;
 
@@ -67,16 +67,16 @@ export class Intake {
     const { budgetBytes } = this;
     const minWorkBytes = limits.maxBodyBytes;
     const isAmple = pressure === "none" || pressure === "collecting";
-    this.maxHeldBytes = Math.max(2 * limits.maxSqsRequestBytes, isAmple ? HELD_SHARE * budgetBytes : 0);
-    if (pressure === "none") this.maxWorkBytes = Math.max(minWorkBytes, WORK_SHARE * budgetBytes);
+    this.maxHeldBytes = Math.max(2 * limits.maxSqsRequestBytes, isAmple ? HELD_FRACTION * budgetBytes : 0);
+    if (pressure === "none") this.maxWorkBytes = Math.max(minWorkBytes, WORK_FRACTION * budgetBytes);
     else this.maxWorkBytes = pressure === "collecting" ? 0 : minWorkBytes;
-    if (unsentBytes > UNSENT_SHARE * budgetBytes) this.maxWorkBytes = 0;
+    if (unsentBytes > UNSENT_FRACTION * budgetBytes) this.maxWorkBytes = 0;
     this.schedule();
   }
 
-  /** Counts bytes as held, unless that takes more than `share` of the room. @returns whether it has counted them */
-  tryHold(bytes: number, share: number = 1): boolean {
-    const maxBytes = share * this.maxHeldBytes;
+  /** Counts bytes as held, unless that takes more than `fraction` of the room. @returns whether it has counted them */
+  tryHold(bytes: number, fraction: number = 1): boolean {
+    const maxBytes = fraction * this.maxHeldBytes;
     if (this.heldBytes + bytes > maxBytes) this.abortSlowUpload();
     if (this.heldBytes + bytes > maxBytes) return false;
     this.hold(bytes);

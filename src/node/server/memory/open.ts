@@ -6,7 +6,7 @@ import { nodeLimits } from "../../limits.ts";
 import { DEFAULT_CACHE, type NodeConfiguration } from "../configuration.ts";
 import type { NodeContext, Subsystem } from "../subsystem.ts";
 import { MemoryBudget, type ProcessMemory } from "./budget.ts";
-import { CacheShare } from "./cache-share.ts";
+import { CacheQuota } from "./cache-quota.ts";
 import { describeUse, tooSmallBudget } from "./holders.ts";
 import { Intake } from "./intake.ts";
 import { budgetBytesOf, memoryLimitBytes } from "./limit.ts";
@@ -15,14 +15,14 @@ const MIB = 2 ** 20;
 /** Caps the estimate of a record, because the heap also holds the cache and the connections. */
 const MAX_RECORD_BYTES = 1024;
 /** Below this share of its budget, a process has room even for a snapshot's copy of its whole heap. */
-const SMALL_SHARE = 0.3;
+const SMALL_FRACTION = 0.3;
 /** Up to this size of the heap's objects, a full collection is short enough to run on the loop. */
 const MAX_BLOCKING_HEAP_BYTES = 48 * MIB;
-/** The next check comes before a process that grows at this rate can reach `NEAR_SHARE` of its budget. */
+/** The next check comes before a process that grows at this rate can reach `NEAR_FRACTION` of its budget. */
 const GROWTH_BYTES_PER_MS = MIB;
-const NEAR_SHARE = 0.75;
+const NEAR_FRACTION = 0.75;
 /** Near its budget, a process collects whenever it has grown by this share of it. */
-const GROWTH_SHARE = 1 / 24;
+const GROWTH_FRACTION = 1 / 24;
 const MIN_INTERVAL_MS = 10;
 const TICK_MS = 250;
 
@@ -98,7 +98,7 @@ class MemoryWatch {
   readonly intake: Intake;
   private readonly collector = new BackgroundCollector(memoryLimitBytes());
   private readonly garbage: GarbageLimit;
-  private readonly cache: CacheShare;
+  private readonly cache: CacheQuota;
   private checkedBytes = 0;
   private uncheckedBytes = 0;
   private appliedEntries = 0;
@@ -111,9 +111,9 @@ class MemoryWatch {
     private readonly host: CacheHost,
   ) {
     this.garbage = new GarbageLimit(this.collector, budgetBytes);
-    this.cache = new CacheShare(host, () => context.clock.monotonicMs());
+    this.cache = new CacheQuota(host, () => context.clock.monotonicMs());
     // A node with too small a budget would otherwise do little but collect.
-    const growthBytes = GROWTH_SHARE * Math.max(budgetBytes, nodeLimits.minMemoryBytes);
+    const growthBytes = GROWTH_FRACTION * Math.max(budgetBytes, nodeLimits.minMemoryBytes);
     this.budget = new MemoryBudget(budgetBytes, toProcessMemory(this.collector), this.cache, growthBytes);
     this.intake = new Intake(context.configuration.nodeId, budgetBytes, this.received);
     context.engine.memory.received = this.received;
@@ -126,7 +126,7 @@ class MemoryWatch {
     // The checks cost a tenth of an idle node's time. They can find nothing while a small process keeps its size.
     const residentBytes = collector.residentBytes();
     const isSteady = Math.abs(residentBytes - this.checkedBytes) < MIB;
-    if (isSteady && residentBytes < SMALL_SHARE * budget.bytes && this.intake.hasRoom) return;
+    if (isSteady && residentBytes < SMALL_FRACTION * budget.bytes && this.intake.hasRoom) return;
     this.garbage.check();
     this.check();
   }
@@ -145,7 +145,7 @@ class MemoryWatch {
     this.uncheckedBytes += bytes;
     if (this.uncheckedBytes < MIB) return;
     this.uncheckedBytes = 0;
-    if (this.collector.residentBytes() >= SMALL_SHARE * this.budget.bytes) this.check();
+    if (this.collector.residentBytes() >= SMALL_FRACTION * this.budget.bytes) this.check();
   };
 
   private check(): void {
@@ -163,7 +163,7 @@ class MemoryWatch {
     if (budget.isShort || engine.memory.isShort) this.report(residentBytes, groups, copyBytes);
     const isChanging = Math.abs(residentBytes - this.checkedBytes) >= MIB;
     this.checkedBytes = residentBytes;
-    const untilNearMs = (NEAR_SHARE * budget.bytes - residentBytes - copyBytes) / GROWTH_BYTES_PER_MS;
+    const untilNearMs = (NEAR_FRACTION * budget.bytes - residentBytes - copyBytes) / GROWTH_BYTES_PER_MS;
     clearTimeout(this.timer);
     // An idle node is left to the ticks, because a timer would wake it.
     if (untilNearMs >= TICK_MS || !(isChanging || requestBytes > 0 || this.isApplying())) return;

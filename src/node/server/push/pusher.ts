@@ -16,7 +16,7 @@ import type { Endpoints } from "./endpoints.ts";
 import { Pace } from "./pace.ts";
 import { RequestBuilder, shownUrl } from "./request.ts";
 import { decideRetry, isVerdict, outcomeOf, type RetryDecision, type Trouble, withoutCount } from "./retry-decision.ts";
-import { roomFor, type Use } from "./shares.ts";
+import { roomFor, type Use } from "./quota.ts";
 import { Troubles, type Try } from "./troubles.ts";
 
 export interface PushedShard extends HostedShard {

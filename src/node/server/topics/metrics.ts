@@ -78,7 +78,7 @@ export function topicMetrics({ shards, counters, waitingReads, wallMs, limit }: 
       );
       add(
         "mufakat_topic_fill_ratio",
-        "The share of `max_bytes` that those events take. Near 1, the topic refuses publishes.",
+        "The fraction of `max_bytes` that those events take. Near 1, the topic refuses publishes.",
         fillOf,
       );
     },

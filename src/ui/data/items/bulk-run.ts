@@ -94,12 +94,12 @@ export class BulkRun {
 
   private end(preface: string): void {
     const { changed, skipped, plan, words } = this;
-    const share =
+    const portion =
       changed < plan.total ? `${count(changed)} of ${plural(plan.total, words.noun)}` : plural(changed, words.noun);
     const doubt = this.isUncertain ? " One step is unconfirmed, so it may be more." : "";
     const rest = skipped === 0 ? "" : ` Skipped ${count(skipped)}. ${visible(this.skipReason)}`;
     this.phase = "ended";
-    this.onEnd(`${preface}${words.pastTense} ${share}.${doubt}${rest}`);
+    this.onEnd(`${preface}${words.pastTense} ${portion}.${doubt}${rest}`);
   }
 }
 

@@ -7,6 +7,6 @@ export const plant: Patch = patch(
   RemoteQueue.prototype.execute,
   (original) =>
     function (command) {
-      return original.call(this, command.type === "claimShare" ? { ...command, seen: 1_000 } : command);
+      return original.call(this, command.type === "claimBatch" ? { ...command, seen: 1_000 } : command);
     },
 );

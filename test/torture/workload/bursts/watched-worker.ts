@@ -88,7 +88,7 @@ export class WatchedWorker {
         for (const id of returnedBy(command))
           this.record("returned", { job: Number(id), is_refused: result.ids.includes(id), from_us });
       }
-      if (result.type !== "share" && result.type !== "claimed") continue;
+      if (result.type !== "batch" && result.type !== "claimed") continue;
       if (result.jobs.length > 1) this.record("share", { count: result.jobs.length, from_us });
       for (const { id, attemptsStarted: starts, attemptsMade: attempts, stalls } of result.jobs) {
         this.hasClaimed = true;

@@ -18,7 +18,7 @@ function named(nodes: number, prefix = "node"): string[] {
 
 /** The largest relative deviation of any share from the mean. */
 function maxDeviation(ring: HashRing): number {
-  return Math.max(...[...ring.shares().values()].map((share) => Math.abs(share * ring.members.length - 1)));
+  return Math.max(...[...ring.fractions().values()].map((share) => Math.abs(share * ring.members.length - 1)));
 }
 
 describe("the shares of a ring", () => {
@@ -42,11 +42,12 @@ describe("the shares of a ring", () => {
 
   test("sum to one and match the distribution of keys", () => {
     const ring = ringOf(named(5));
-    expect([...ring.shares().values()].reduce((sum, share) => sum + share, 0)).toBeCloseTo(1, 12);
+    expect([...ring.fractions().values()].reduce((sum, share) => sum + share, 0)).toBeCloseTo(1, 12);
     const found = new Map<string, number>();
     const keys = 50_000;
     for (let i = 0; i < keys; i++) found.set(ring.owner(`k${i}`), (found.get(ring.owner(`k${i}`)) ?? 0) + 1);
-    for (const [id, share] of ring.shares()) expect(Math.abs((found.get(id) ?? 0) / keys - share)).toBeLessThan(0.01);
+    for (const [id, share] of ring.fractions())
+      expect(Math.abs((found.get(id) ?? 0) / keys - share)).toBeLessThan(0.01);
   });
 
   test("follow the weights", () => {
@@ -61,9 +62,9 @@ describe("the shares of a ring", () => {
     fc.assert(
       fc.property(weights, (members) => {
         const total = members.reduce((sum, { weight }) => sum + weight, 0);
-        const shares = new HashRing(members).shares();
+        const fractions = new HashRing(members).fractions();
         for (const { id, weight } of members) {
-          expect(Math.abs(((shares.get(id) ?? 0) * total) / weight - 1)).toBeLessThan(6 / Math.sqrt(VIRTUAL_NODES));
+          expect(Math.abs(((fractions.get(id) ?? 0) * total) / weight - 1)).toBeLessThan(6 / Math.sqrt(VIRTUAL_NODES));
         }
       }),
       { numRuns: 20 },

@@ -95,7 +95,7 @@ export function addQueues(
   page.add(
     "mufakat_queue_fill_ratio",
     "gauge",
-    "The used share of the nearer of `maxMessages` and `maxBytes`. Only bounded queues have it.",
+    "The used fraction of the nearer of `maxMessages` and `maxBytes`. Only bounded queues have it.",
     series.flatMap(([labels, queue]) => (queue.bounds === undefined ? [] : [[labels, fillOf(queue) ?? 0] as const])),
   );
 }

@@ -140,7 +140,7 @@ export class WaitingReceivers {
   /** Checks for messages now. */
   poll(): void {
     this.heard += 1;
-    if (!this.isLooking) void this.share();
+    if (!this.isLooking) void this.distribute();
   }
 
   /** Repeats each receiver's first call, because Redis may have lost its registration. */
@@ -203,7 +203,7 @@ export class WaitingReceivers {
   }
 
   /** Serves the oldest receiver, and later ones with the same visibility timeout, subscription and epoch, in one call. */
-  private async share(): Promise<void> {
+  private async distribute(): Promise<void> {
     this.isLooking = true;
     try {
       for (let heard = -1; heard !== this.heard && this.waiting.size > 0;) {

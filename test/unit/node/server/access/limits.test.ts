@@ -97,7 +97,7 @@ describe("one token", () => {
   test("is refused beyond its connections, until one closes", async () => {
     await using node = await GuardedApp.start();
     const token = await node.token("reader");
-    node.gate.shareOf(token)!.connections = limits.maxTokenConnections - 1;
+    node.gate.quotaOf(token)!.connections = limits.maxTokenConnections - 1;
     using last = await open(node, token);
     using refused = await open(node, token);
     using other = await open(node, await node.token("reader"));
@@ -105,7 +105,7 @@ describe("one token", () => {
     last.handler.closed(1000);
     using next = await open(node, token);
     expect([last, refused, other, next].map(({ seen }) => seen.code)).toEqual([0, 4429, 0, 0]);
-    expect(node.gate.shareOf(token)!.connections).toBe(limits.maxTokenConnections);
+    expect(node.gate.quotaOf(token)!.connections).toBe(limits.maxTokenConnections);
   });
 
   test("is checked once per tick however many connections it has, and its revocation closes them all", async () => {
@@ -130,13 +130,13 @@ describe("one token", () => {
     expect(stalled.findIndex(({ seen }) => seen.code === 4429)).toBe(32);
     stalled[0]!.handler.drained();
     for (const { handler } of stalled) handler.closed(1000);
-    expect(node.gate.shareOf(token)).toMatchObject({ heldBackBytes: 0, connections: 0 });
+    expect(node.gate.quotaOf(token)).toMatchObject({ heldBackBytes: 0, connections: 0 });
   });
 
   test("has a bounded reserve, and refused requests leave its count unchanged", async () => {
     await using node = await GuardedApp.start();
     const token = await node.token("writer");
-    const share = node.gate.shareOf(token)!;
+    const share = node.gate.quotaOf(token)!;
     const full = (share.requests = limits.maxTokenRequests + limits.reservedTokenRequests);
     expect(await node.ask(token, "DELETE /lock/a?owner=me")).toMatchObject(refusal("maxTokenRequests"));
     expect(await node.ask(token, "GET /cache/a")).toMatchObject(refusal("maxTokenRequests"));

@@ -6,7 +6,7 @@ import type { YieldingCache } from "./budget.ts";
 const STUCK_MS = 2_000;
 
 /** Moves the cache's limit between `minCacheBytes` and `--cache-mib`, as the budget asks. */
-export class CacheShare implements YieldingCache {
+export class CacheQuota implements YieldingCache {
   private readonly minBytes: number;
   private readonly maxBytes: number;
   private lowestBytes = 0;

@@ -2,7 +2,7 @@ import type { Operation } from "../../../api/operation.ts";
 import { limits } from "../../../core/kernel/limits.ts";
 
 /** What one token currently uses of a node. The dispatcher and the connections keep the counts. */
-export class TokenShare {
+export class TokenQuota {
   /** Requests under way, including those that wait and those whose body is still arriving. */
   requests = 0;
   connections = 0;
@@ -16,7 +16,7 @@ export class TokenShare {
     return this.requests > limits.maxTokenRequests;
   }
 
-  /** Counts a request until {@link end}, even if it is refused. @returns false if it exceeds the share */
+  /** Counts a request until {@link end}, even if it is refused. @returns false if it exceeds the quota */
   begin({ access }: Operation): boolean {
     this.requests++;
     if (!this.isBusy) return true;

@@ -58,7 +58,7 @@ test("a Worker is not drained while jobs wait for a listed worker that takes non
 test.each([
   ["newest", Worker],
   ["oldest", OldestWorker as unknown as typeof Worker],
-])("the tokens of the %s BullMQ lock the jobs of a share, also for other objects", async (_, WorkerClass) => {
+])("the tokens of the %s BullMQ lock the jobs of a batch, also for other objects", async (_, WorkerClass) => {
   await using app = new BullmqApp(memoryCluster());
   using calls = spyOn(app.cluster, "call");
   const queue = app.queue();
@@ -202,7 +202,7 @@ test("on a cluster without shares, a Worker starts each job before it claims the
   expect([startedAtClaims, refusals, app.errors]).toEqual([[0, 1, 2, 3], 1, []]);
 });
 
-test("jobs start in order when some of their predecessors have ended during the handover of a share", async () => {
+test("jobs start in order when some of their predecessors have ended during the handover of a batch", async () => {
   await using app = new BullmqApp(memoryCluster());
   const ran: string[] = [];
   await app.queue().addBulk(jobs(60));
@@ -232,7 +232,7 @@ test("short jobs that have stalled together run one after another, because one o
   expect(Math.max(...unconfirmed)).toBeLessThanOrEqual(1);
 });
 
-test("a job that another program has made unreadable fails one fetch, and the rest of its share runs", async () => {
+test("a job that another program has made unreadable fails one fetch, and the rest of its batch runs", async () => {
   await using app = new BullmqApp(memoryCluster());
   await app.queue().addBulk(jobs(4));
   const commands = encode(jobCommands, [{ type: "setProgress", queue: "mail", id: "2", progress: Buffer.from("{") }]);

@@ -14,7 +14,7 @@ interface Turn {
 }
 
 /** Checks that releases and keepalives are shed only when their reserved tenth is used up too (rule R9). */
-export class ReservedShare {
+export class ReservedCapacity {
   /** Payload size of each forwarded reserved proposal, by ingress and attempt. */
   private readonly reservedBytes = new Map<string, number>();
   /** By node. */

@@ -1,12 +1,12 @@
 import { expect, test } from "bun:test";
 import { nodeLimits } from "../../../../src/node/limits.ts";
-import { LockShare } from "../../../../src/node/server/cluster/lock-share.ts";
+import { LockQuota } from "../../../../src/node/server/cluster/lock-quota.ts";
 
 const SHARE = nodeLimits.reservedLockRecords;
 
 // Rule D12.
 test("locks may grow by their share in each shortage, however many there were before", () => {
-  const share = new LockShare();
+  const share = new LockQuota();
   share.follow(true, 500_000);
   share.follow(true, 500_000 + SHARE - 1);
   expect(share.hasRoom(500_000 + SHARE - 1)).toBe(true);

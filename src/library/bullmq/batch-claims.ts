@@ -7,14 +7,14 @@ import type { RemoteQueue } from "./remote-queue.ts";
 import { after } from "./session.ts";
 import type { LoopToken, Slots } from "./slots.ts";
 
-/** A cluster that knows no shares is asked again after this time, because it may have been upgraded. */
+/** A cluster that knows no batches is asked again after this time, because it may have been upgraded. */
 const RETRY_MS = 60_000;
 /** The longest that a Worker leaves the rest of a burst to other workers, which may be busy or dead. */
 const MAX_YIELD_MS = 100;
 /** A processor that blocks the event loop delays the fetches. No lock is renewed meanwhile, so the jobs go back. */
 const MAX_HANDOVER_MS = 1_000;
 
-/** What a share answers to the Worker's next fetches, which follow within one turn of the event loop. */
+/** What a batch answers to the Worker's next fetches, which follow within one turn of the event loop. */
 interface Handover {
   readonly answers: { readonly token: string; readonly job: JobView | undefined }[];
   readonly limitedMs: number;
@@ -26,7 +26,7 @@ interface Handover {
  * Fills a Worker's free slots with one commit (rule J7). A Worker fetches for one slot after another, so a claim locks
  * its jobs with the tokens of the fetches that will follow. The jobs that the Worker does not fetch at once go back.
  */
-export class Shares {
+export class BatchClaims {
   /** Whether the cluster is known to have the feature level for shares. */
   isSupported = false;
   /** How many jobs were waiting when the Worker was last woken, or 0 if it has claimed since. */
@@ -61,7 +61,7 @@ export class Shares {
     }
   }
 
-  /** @returns whether the error says that the cluster knows no shares */
+  /** @returns whether the error says that the cluster knows no batches */
   noteRefusal(error: unknown): boolean {
     if (!isUnsupported(error)) return false;
     this.isSupported = false;
@@ -70,7 +70,7 @@ export class Shares {
     return true;
   }
 
-  /** Sends a command that claims. It waits for a share that is under way, whose earlier jobs might yet go back. */
+  /** Sends a command that claims. It waits for a batch that is under way, whose earlier jobs might yet go back. */
   async inOrder<Result>(send: () => Promise<Result>): Promise<Result> {
     while (this.current !== undefined) await this.current;
     // Each result must take the same number of microtasks from here on, or the jobs of one reply would change places.
@@ -83,15 +83,15 @@ export class Shares {
     const slots = this.slots.free;
     const end = this.begin();
     const sentMs = performance.now();
-    let share: ResultOf<"share">;
+    let batch: ResultOf<"batch">;
     try {
-      const command = { type: "claimShare", queue: queue.name, wallMs: Date.now(), terms, slots, seen } as const;
-      share = await queue.run("share", { ...command, ...first });
+      const command = { type: "claimBatch", queue: queue.name, wallMs: Date.now(), terms, slots, seen } as const;
+      batch = await queue.run("batch", { ...command, ...first });
     } catch (error) {
       end();
       throw error;
     }
-    const { jobs, limitedMs, hasMore, isDivided } = share;
+    const { jobs, limitedMs, hasMore, isDivided } = batch;
     // The same reply may have had earlier jobs for other slots, which take longer on their way through BullMQ.
     if (jobs.length > 0) await new Promise<void>((resolve) => queue.session.defer(resolve));
     const nowMs = performance.now();
@@ -116,8 +116,8 @@ export class Shares {
   }
 
   /**
-   * After its share of a burst, a Worker leaves the rest to the others for as long as single claims would have taken.
-   * Otherwise it would take the share of a worker that is one commit late.
+   * After its batch of a burst, a Worker leaves the rest to the others for as long as single claims would have taken.
+   * Otherwise it would take the batch of a worker that is one commit late.
    */
   async yieldToOthers(): Promise<void> {
     const restMs = this.yieldUntilMs - performance.now();

@@ -1,4 +1,4 @@
-/** How many jobs a share has, and that returned jobs get their places back (rule J7). */
+/** How many jobs a batch has, and that returned jobs get their places back (rule J7). */
 import { expect, test } from "bun:test";
 import type { ClaimTerms, NewJob } from "../../../../src/core/jobs/fields.ts";
 import type { ResultOf } from "../../../../src/core/jobs/results.ts";
@@ -17,8 +17,8 @@ function withWorkers(workers: number, ...added: NewJob[]): TestTable {
 }
 
 function share(jobs: TestTable, seen = 0, slots = 100, changes: Partial<ClaimTerms> = {}): string[] {
-  const command = { type: "claimShare", queue, wallMs: WALL_MS, tokenStem: "t", firstToken: 0, slots, seen } as const;
-  return (jobs.run({ ...command, terms: claimOf(1, changes) }) as ResultOf<"share">).jobs.map(({ id }) => id);
+  const command = { type: "claimBatch", queue, wallMs: WALL_MS, tokenStem: "t", firstToken: 0, slots, seen } as const;
+  return (jobs.run({ ...command, terms: claimOf(1, changes) }) as ResultOf<"batch">).jobs.map(({ id }) => id);
 }
 
 function fourShares(jobs: TestTable, seen: number, changes?: Partial<ClaimTerms>): number[] {
@@ -56,7 +56,7 @@ test("workers divide what a limit allows, and not the backlog", () => {
   expect(fourShares(withWorkers(4, ...grouped.flat()), 360, { groups })).toEqual([3, 3, 3, 3]);
 });
 
-test("a share ends with a scheduler's job", () => {
+test("a batch ends with a scheduler's job", () => {
   expect(share(withWorkers(1, newJob("a"), newJob("tick", { scheduler: "s" }), newJob("b")))).toEqual(["a", "tick"]);
 });
 
@@ -106,7 +106,7 @@ test.each([
   expect(jobs.ids("waiting")).toEqual(waiting);
 });
 
-test("a job that has stalled is claimed alone, so that a second crash does not fail a whole share", () => {
+test("a job that has stalled is claimed alone, so that a second crash does not fail a whole batch", () => {
   const jobs = withWorkers(1, ...many(4));
   jobs.claim(2, { lockMs: 0 });
   jobs.run({ type: "recoverStalled", queue, maxStalls: 1, intervalMs: 0 });

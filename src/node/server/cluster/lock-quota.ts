@@ -4,7 +4,7 @@ import { nodeLimits } from "../../limits.ts";
  * Lets locks and sessions go on while a backlog has used up memory or disk space, but grow only by so much (rule D12). The
  * growth counts from the start of the shortage, because the reserves already allow for the state of that moment.
  */
-export class LockShare {
+export class LockQuota {
   private recordsAtStart: number | undefined;
 
   /** Call regularly, so that a shortage does not inherit the start of an earlier one. */

@@ -4,21 +4,21 @@ import { GROUPED } from "./moves.ts";
 import type { Queue } from "./queue.ts";
 import type { ResultOf } from "./results.ts";
 
-// A worker with several free slots claims its share of the waiting jobs with one command (rule J7).
+// A worker with several free slots claims its batch of the waiting jobs with one command (rule J7).
 
-export function claimShare(queue: Queue, command: CommandOf<"claimShare">): ResultOf<"share"> {
+export function claimBatch(queue: Queue, command: CommandOf<"claimBatch">): ResultOf<"batch"> {
   const { wallMs, terms, slots } = command;
   promoteDue(queue, wallMs);
   const waiting = countWaiting(queue);
   const workers = waiting > 1 && slots > 1 ? countWorkers(queue) : 1;
-  const share = workers > 1 ? Math.floor(jobsToDivide(queue, command, waiting) / workers) : waiting;
-  const tokens = tokensOf(command, Math.max(1, Math.min(share, slots)));
+  const batchSize = workers > 1 ? Math.floor(jobsToDivide(queue, command, waiting) / workers) : waiting;
+  const tokens = tokensOf(command, Math.max(1, Math.min(batchSize, slots)));
   const { jobs, limitedMs } = startJobs(queue, { ...terms, tokens }, wallMs, true);
-  return { type: "share", jobs, limitedMs, hasMore: hasWork(queue, wallMs), isDivided: workers > 1 };
+  return { type: "batch", jobs, limitedMs, hasMore: hasWork(queue, wallMs), isDivided: workers > 1 };
 }
 
-/** Lazy, because a share of thousands of slots may end after one job. */
-function* tokensOf({ tokenStem, firstToken }: CommandOf<"claimShare">, count: number): Iterable<string> {
+/** Lazy, because a batch of thousands of slots may end after one job. */
+function* tokensOf({ tokenStem, firstToken }: CommandOf<"claimBatch">, count: number): Iterable<string> {
   for (let at = 0; at < count; at++) yield `${tokenStem}${firstToken + at}`;
 }
 
@@ -38,8 +38,8 @@ function countWorkers({ scope, nowMs, table, tables, siblings }: Queue): number 
   return listed.filter(({ head }) => isWorkerName(siblings.prefix, head)).length;
 }
 
-/** How many jobs all workers together can start now. Under a limit, a share of the whole backlog would be all of them. */
-function jobsToDivide(queue: Queue, { terms, seen }: CommandOf<"claimShare">, waiting: number): number {
+/** How many jobs all workers together can start now. Under a limit, a batch of the whole backlog would be all of them. */
+function jobsToDivide(queue: Queue, { terms, seen }: CommandOf<"claimBatch">, waiting: number): number {
   const { scope, nowMs, head, tables } = queue;
   // A group's limits may allow no more than its first job.
   const startable = countWaiting(queue, GROUPED - 1) + tables.groups.count({ scope, list: "ready", maxScore: nowMs });
